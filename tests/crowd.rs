@@ -82,6 +82,31 @@ fn writes_of_other_servers_clients_begin_a_round() {
     });
 }
 
+/// On a machine with few cores, the thread that reads from clients is woken to answer many GETs
+/// itself (`node/tray.rs`). If it were not, they would wait for the next request; here none comes.
+#[cfg(target_os = "linux")]
+#[test]
+fn many_readers_are_answered_on_one_core() {
+    use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
+
+    let mut this_core = CpuSet::new();
+    this_core.set(sched_getcpu());
+    sched_setaffinity(None, &this_core).expect("we run there"); // the servers inherit it
+    let cluster = Cluster::start(3);
+    let mut writer = Typist::at(&cluster.address(cluster.leader()));
+    for id in 1..=3 {
+        let mut readers: Vec<Typist> =
+            (0..CLIENTS).map(|_| Typist::at(&cluster.address(id))).collect();
+        for round in 0..10 {
+            assert_eq!(writer.one(&format!("SET k {id}.{round}")), "+OK");
+            readers.iter_mut().for_each(|reader| reader.type_in("GET k\n"));
+            for reader in &mut readers {
+                assert_eq!(reader.line(), format!("+{id}.{round}"));
+            }
+        }
+    }
+}
+
 /// Writes in a row, and reads in a row, are done as one. The client sees no difference.
 #[test]
 fn a_pipeline_is_answered_one_by_one() {

@@ -3,7 +3,8 @@
 //! There is one state machine, and only the thread that has it may apply. It rests behind the
 //! monitor's mutex. A thread that leaves the mutex takes it out if there are tasks, and executes a
 //! few small ones itself, which saves a hand-over; the rest is for the thread `applier` (see
-//! `monitor`). The machine is put back only when nothing more is due: no other thread need look.
+//! `monitor`), or for `client-read` (see `tray`). The machine is put back only when nothing more is
+//! due: no other thread need look.
 //!
 //! To send an answer takes longer than to find it. So the thread `applier` leaves that to the
 //! thread `replier` while there is more to apply. (It does not leave the machine to another thread
@@ -35,6 +36,12 @@ const PASSING_TASKS_MAX: usize = 256;
 /// time of a read is the system call that sends the answer. (With 8 or 32, 64 readers get 0.93 to
 /// 0.98 times as much.)
 const PASSING_READERS_MAX: usize = 16;
+
+/// Fewer GETs than this are not worth waking `client-read` (see `tray`).
+const MANY_GETS_MIN: usize = 5;
+
+/// More are left to the thread `applier`: while `client-read` answers, nobody is read from.
+const MANY_GETS_MAX: usize = 1024;
 
 /// An applier that is further behind does not step aside. So many entries, with up to 32 keys each,
 /// are some tens of milliseconds of work, and less than what keeps a new leader from taking writes.
@@ -114,6 +121,12 @@ impl Applier {
         self.execute_within(AnswerBounds { readers_max: PASSING_READERS_MAX, ..self.bounds });
     }
 
+    /// The same for `client-read`, which answers all its readers, unless their values are large.
+    pub fn execute_gets(&mut self) {
+        let (outcomes_max, readers_max) = (MANY_GETS_MAX, MANY_GETS_MAX);
+        self.execute_within(AnswerBounds { outcomes_max, readers_max, ..self.bounds });
+    }
+
     fn execute_within(&mut self, bounds: AnswerBounds) {
         let executed = server::execute_some(
             &mut self.machine,
@@ -141,6 +154,13 @@ impl Applier {
         entries <= PASSING_ENTRIES_MAX
             && self.tasks.len() <= PASSING_TASKS_MAX
             && self.tasks.iter().all(Task::is_short)
+    }
+
+    /// Whether the tasks are many single GETs and nothing else. (Runs of GETs take longer to find
+    /// than to send. If `client-read` did that, too, pipelines would get 0.9 of the reads.)
+    pub fn has_many_gets(&self) -> bool {
+        (MANY_GETS_MIN..=MANY_GETS_MAX).contains(&self.tasks.len())
+            && self.tasks.iter().all(|task| task.key_to_get().is_some())
     }
 }
 

@@ -6,6 +6,8 @@
 //! server pays one lock, one question for a read index and one frame to each peer for a whole round
 //! of clients, instead of a thread switch for each of them; and an idle client costs no thread.
 //!
+//! On a machine with few cores, it also answers GETs (see `tray`).
+//!
 //! The thread never waits for one client: a client that must wait, or ends, gets a thread of its
 //! own (see `own_thread`).
 
@@ -57,7 +59,7 @@ impl Door {
         self.ring();
     }
 
-    /// A client comes, or other servers' writes wait for the next round.
+    /// A client comes, other servers' writes wait for the next round, or GETs lie in the tray.
     pub fn ring(&self) {
         if let Err(error) = self.bell.wake() {
             log::error!("the thread that reads from clients cannot be woken: {error}");
@@ -127,6 +129,7 @@ impl Crowd {
     pub fn run(mut self, clients: &Arc<Clients>) {
         loop {
             let now = Instant::now();
+            clients.monitor.tray().open();
             self.wait();
             let mut has_entered = self.read_all(clients) || self.gather(clients);
             if !has_entered && let Some(rest) = self.rest(clients) {
@@ -146,14 +149,18 @@ impl Crowd {
             if others_have_work {
                 thread::yield_now(); // see "Stepping aside" in `node`
             }
+            // Last: each poll above may have swallowed the ring that announced the GETs. And so the
+            // next round is confirmed while this one is answered.
+            clients.monitor.empty_tray();
         }
     }
 
-    /// See "Gathering" in `node`: it ends when no client has sent anything while we stepped aside.
-    /// Returns whether the server was entered.
+    /// See "Gathering" in `node`: it ends when no client has sent anything while we stepped aside,
+    /// or when there are GETs to answer. Returns whether the server was entered.
     fn gather(&mut self, clients: &Arc<Clients>) -> bool {
         for _ in 0..GATHERINGS_MAX {
-            if !self.round.is_worth_gathering(self.last_writes.requests) {
+            let answers_wait = !clients.monitor.tray().is_empty();
+            if answers_wait || !self.round.is_worth_gathering(self.last_writes.requests) {
                 return false;
             }
             thread::yield_now();
@@ -227,14 +234,23 @@ impl Crowd {
                 let client = self.remove(id);
                 self.leaving.extend(client.map(|client| (client, why)));
             }
-            self.round.note_forwarded(clients.monitor.forwarded());
+            self.look_for_writes(clients);
             if self.round.is_large() {
                 clients.submit(&mut self.round); // see "Gathering" in `node`
                 has_entered = true;
             }
         }
-        self.round.note_forwarded(clients.monitor.forwarded());
+        self.look_for_writes(clients);
         has_entered
+    }
+
+    /// Notes the writes that other servers have forwarded. With those or with a write of our own
+    /// clients, this round may take long, or rest: the state machine must not wait for its end.
+    fn look_for_writes(&mut self, clients: &Clients) {
+        self.round.note_forwarded(clients.monitor.forwarded());
+        if self.round.has_writes() {
+            clients.monitor.close_tray();
+        }
     }
 
     /// Waits until a client has sent something.

@@ -13,7 +13,7 @@
 //! | `peer-accept`, `peer-recv-…` | 1 + one a peer | socket | `connected`, `step` | read, decode |
 //! | `introductions` | 1 | a channel | – | read `cluster.toml` when a peer has called |
 //! | `client-accept` | 1 | socket | – | – |
-//! | `client-read` | 1 | the sockets of all clients | `submit` | read, parse |
+//! | `client-read` | 1 | the sockets of all clients | `submit` | read, parse; see `tray` |
 //! | `client-N` | one a client that had to wait | socket | `submit` | read, parse |
 //! | `client-out-…` | while a client is slow | socket | – | write replies |
 //! | `client-feed-…` | while a client has a feed | history | – | send changes |
@@ -45,6 +45,9 @@
 //! sync on each server. But a very large round of writes, as from clients that pipeline, enters in
 //! parts: the first is on its way to the disks while `client-read` reads the next.
 //!
+//! The tray: with two cores or one, `client-read` also answers GETs, if a peer's message has
+//! confirmed many and there is nothing else to apply (see `tray`).
+//!
 //! Runs: plain SETs that one client sends in a row enter as one, and so do GETs (`kv::run`).
 //!
 //! Rhythm: a leader spaces its rounds with writes by about the time that one write takes
@@ -61,9 +64,9 @@
 //!
 //! Locks: the monitor's mutex, and leaves: a thread that holds a leaf never takes the mutex. Among
 //! them are one for each client's output, one for each link's wire, the table of connections, the
-//! peers met, the history of changes, the names of scripts, the snapshots that are open, what was
-//! logged, and what is broken on purpose. (The thread that looks for a new server in `cluster.toml`
-//! locks out others, and takes leaves meanwhile.)
+//! tray, the peers met, the history of changes, the names of scripts, the snapshots that are open,
+//! what was logged, and what is broken on purpose. (The thread that looks for a new server in
+//! `cluster.toml` locks out others, and takes leaves meanwhile.)
 
 mod admin;
 mod applier;
@@ -103,6 +106,7 @@ mod snapshotter;
 mod space;
 mod start;
 mod ticker;
+mod tray;
 
 pub use self::ending::{Ending, ServeError};
 pub use self::scripts::Scripts;

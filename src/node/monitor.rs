@@ -2,7 +2,7 @@
 //! [`Monitor`]. Under the mutex there is no I/O, no logging and no waiting (except FAULT PAUSE,
 //! with which a teacher asks for it).
 //!
-//! A thread that leaves the mutex carries out what its input made possible, so that nothing waits
+//! A thread that leaves the mutex carries out what its input made possible, so that little waits
 //! for a wake-up: it delivers the answers that became known, it *takes and sends* to every peer
 //! whose link is idle, and it executes small tasks. On the path of a single write that saves a
 //! hand-over between threads (about 25 µs each) at the leader's proposal, the follower's
@@ -20,7 +20,8 @@
 //! # Who applies
 //!
 //! The same rule, with the state machine in place of a right: it rests behind the mutex while there
-//! is nothing to apply (see `applier`).
+//! is nothing to apply. Who takes it out executes the tasks, or hands it to the thread `applier`
+//! (see `applier`) or to `client-read` (see `tray`).
 //!
 //! # What time it is
 //!
@@ -48,6 +49,7 @@ use super::doorbell::Button;
 use super::forwards::Forwards;
 use super::links::Links;
 use super::ticker::Ticks;
+use super::tray::Tray;
 
 /// How often in a row a passing thread sends to the same peers before it leaves the rest to their
 /// workers.
@@ -74,6 +76,8 @@ pub struct Workers {
     pub applier: Mailbox,
     /// Takes answers from the applier, if nothing else is being sent there.
     pub replier: Sender<Vec<Answered>>,
+    /// Takes tasks that `client-read` is to execute.
+    pub tray: Tray,
     /// Rung for snapshots.
     pub snapshotter: Button,
 }
@@ -95,6 +99,8 @@ pub struct Heard {
     pub others_have_work: bool,
     /// The first forwarded writes wait for the next round: `client-read` must be woken.
     pub calls_for_a_round: bool,
+    /// The state machine lies in the tray: `client-read` must be woken.
+    pub has_filled_tray: bool,
 }
 
 struct State {
@@ -167,8 +173,38 @@ impl Monitor {
         self.forwarded.store(forwards.writes(), Ordering::Relaxed);
         let raft = server.raft();
         let others_have_work = raft.is_leader() || raft.durable().index() < raft.log().last_index();
-        self.leave(state);
-        Heard { others_have_work, calls_for_a_round }
+        let (answers, applier) = self.leave_unanswered(state);
+        self.answer(answers);
+        let offered = applier.map(|applier| self.workers.tray.offer(applier));
+        let has_filled_tray = matches!(offered, Some(Ok(())));
+        if let Some(Err(applier)) = offered {
+            self.apply_passing(applier);
+        }
+        Heard { others_have_work, calls_for_a_round, has_filled_tray }
+    }
+
+    /// Where the state machine waits for `client-read`.
+    pub fn tray(&self) -> &Tray {
+        &self.workers.tray
+    }
+
+    /// For `client-read`: executes and answers the GETs in the tray, if there are any.
+    pub fn empty_tray(&self) {
+        if let Some(applier) = self.workers.tray.take() {
+            self.answer_gets(applier);
+        }
+    }
+
+    /// The same, and the tray takes nothing more until it is opened.
+    pub fn close_tray(&self) {
+        if let Some(applier) = self.workers.tray.close() {
+            self.answer_gets(applier);
+        }
+    }
+
+    fn answer_gets(&self, mut applier: Box<Applier>) {
+        applier.execute_gets();
+        self.finish_passing(applier);
     }
 
     /// How many writes of other servers' clients wait for the next round.
@@ -250,6 +286,12 @@ impl Monitor {
             return self.workers.applier.put(applier);
         }
         applier.execute_passing();
+        self.finish_passing(applier);
+    }
+
+    /// Reports the tasks that a passing thread has executed, and sends their answers. If there are
+    /// more, the thread `applier` gets the state machine first.
+    fn finish_passing(&self, mut applier: Box<Applier>) {
         let mut state = self.enter();
         applier.tell(&mut state.server);
         if !applier.take_tasks(&mut state.server) {
@@ -473,6 +515,7 @@ pub(super) mod testing {
                 log_writer: doorbell().0,
                 applier: Mailbox::default(),
                 replier: bounded(0).0,
+                tray: Tray::new(1),
                 snapshotter: doorbell().0,
             };
             let links = Arc::new(Links::new(Arc::default()));
@@ -736,6 +779,7 @@ mod tests {
             log_writer,
             applier: Mailbox::default(),
             replier: bounded(0).0,
+            tray: Tray::new(1),
             snapshotter: doorbell().0,
         };
         let links = Arc::new(Links::new(Arc::default()));

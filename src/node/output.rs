@@ -1,6 +1,6 @@
 //! The replies to one client, in the order of its requests, whichever thread completes them.
 //!
-//! The thread that completes a reply (under load `applier` or `replier`) writes it, without
+//! The thread that completes a reply (whichever that is: see `applier`) writes it, without
 //! blocking. What the socket does not take is left to a writer thread that exists only while there
 //! is a remainder. So a client that does not read holds up no other. The server is faster than any
 //! network, so a long remainder is not the client's fault: at the bound, replies are held back and

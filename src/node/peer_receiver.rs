@@ -40,7 +40,7 @@ pub struct PeerReceivers {
     pub heartbeat: Duration,
     /// Looks for new servers.
     pub introductions: Arc<Introductions>,
-    /// To wake `client-read` when writes that peers forward wait for its next round.
+    /// To wake `client-read` when forwarded writes wait for its next round, or GETs in the tray.
     pub door: Arc<Door>,
     /// What is broken on purpose.
     pub faults: Arc<Faults>,
@@ -196,10 +196,11 @@ impl PeerReceivers {
                 && frame.gateway.iter().all(|it| matches!(it, GatewayMessage::ReadQuestion { .. }));
             let incoming = Messages { raft: frame.raft, gateway: frame.gateway };
             let heard = self.monitor.step(peer, incoming);
-            if heard.calls_for_a_round {
+            if heard.calls_for_a_round || heard.has_filled_tray {
                 self.door.ring();
             }
-            if heard.others_have_work && !only_asks {
+            // After filling the tray, this thread would get its core back only when all is sent.
+            if heard.others_have_work && !only_asks && !heard.has_filled_tray {
                 thread::yield_now(); // see "Stepping aside" in `node`
             }
         }

@@ -59,6 +59,7 @@ use super::snapshot_files::SnapshotFiles;
 use super::snapshotter::{SharedShelf, Snapshotter};
 use super::space::Keeper;
 use super::ticker;
+use super::tray::Tray;
 
 /// Unless the configuration says otherwise, keys and values may take the memory divided by this.
 /// They are there twice while a snapshot is installed, or while one is written and all is
@@ -331,6 +332,7 @@ impl Running {
                 log_writer: log_writer_button.clone(),
                 applier: Mailbox::default(),
                 replier,
+                tray: Tray::new(thread::available_parallelism().map_or(usize::MAX, usize::from)),
                 snapshotter: snapshotter_button.clone(),
             },
             Arc::clone(&links),

@@ -41,7 +41,7 @@ impl Task {
     }
 
     /// The key of a GET.
-    fn key_to_get(&self) -> Option<&[u8]> {
+    pub fn key_to_get(&self) -> Option<&[u8]> {
         match self {
             Task::Query(PendingRead { query: Query::Get { key }, .. }) => Some(key),
             _ => None,
