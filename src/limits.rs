@@ -139,7 +139,8 @@ pub const APPLY_BYTES_MAX: usize = 128 * 1024;
 pub const OUTCOMES_MAX: usize = 128;
 
 /// Clients whose reads the applier executes before the answers are sent, for the same reason:
-/// clients that have their answers ask for more meanwhile.
+/// clients that have their answers ask for more meanwhile. (Neither bound holds for the thread that
+/// reads requests, when it answers GETs itself: nobody would read the next ones meanwhile.)
 pub const READERS_MAX: usize = 64;
 
 /// Bytes of outcomes that the applier gathers before it hands them to their connections.

@@ -36,8 +36,9 @@
 //! syncs. The other threads wait for a core, as often as not for this one, and meanwhile the next
 //! work grows into one batch. A follower that has only answered a leader's question has given no
 //! work to other threads, and does not step aside; nor does a leader that has only answered a
-//! follower's. The applier of a follower steps aside, too, before tasks for which no client of that
-//! server waits: to store an entry is urgent, to apply it is not, as long as the applier keeps up.
+//! follower's, nor a thread that has filled the tray (below). The applier of a follower steps
+//! aside, too, before tasks for which no client of that server waits: to store an entry is urgent,
+//! to apply it is not, as long as the applier keeps up.
 //!
 //! Gathering: when a round has several requests, or is a write and the last round of writes had
 //! several, `client-read` steps aside and looks for other clients' requests before it enters the
