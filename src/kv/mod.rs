@@ -61,7 +61,7 @@ use session::Sessions;
 use store::{Entry, Store};
 
 use crate::limits::{
-    EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX, INDEXES_LEFT_OUT, QUERY_WORK_MAX,
+    EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX, QUERY_WORK_MAX, RESTORE_INDEX_GAP,
 };
 
 /// The replicated state: equal on all servers after the same entries.
@@ -207,7 +207,7 @@ impl StateMachine {
     /// before that.
     pub fn begin_cluster(&mut self) {
         self.sessions = Sessions::default();
-        self.applied_index += INDEXES_LEFT_OUT;
+        self.applied_index += RESTORE_INDEX_GAP;
     }
 
     /// Begins an entry: advances the log time; removes expired keys, old tombstones, idle clients.

@@ -25,7 +25,7 @@ use super::outcome::Outcome;
 use super::snapshot::{Checked, Octets, Record, ensure};
 use crate::lab::{Rule, removed};
 use crate::limits::{
-    ONCE_ANSWERS_BYTES_MAX, ONCE_ANSWERS_MAX, ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX,
+    ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, ONCE_REPLIES_BYTES_MAX, ONCE_REPLIES_MAX,
 };
 
 /// The assumed weight of a client or an answer beside its bytes.
@@ -70,8 +70,8 @@ impl Client {
     /// Whether the oldest answer must go. The newest stays however long it is: it is the one that a
     /// retry asks for.
     fn has_too_much(&self, name: &[u8]) -> bool {
-        let bytes_max = OVERHEAD_BYTES + name.len() + ONCE_ANSWERS_BYTES_MAX;
-        self.answers.len() > 1 && (self.answers.len() > ONCE_ANSWERS_MAX || self.bytes > bytes_max)
+        let bytes_max = OVERHEAD_BYTES + name.len() + ONCE_REPLIES_BYTES_MAX;
+        self.answers.len() > 1 && (self.answers.len() > ONCE_REPLIES_MAX || self.bytes > bytes_max)
     }
 
     fn hash(&self, name: &[u8]) -> u64 {

@@ -17,7 +17,7 @@ use super::digest::{Digest, Kind, Sum};
 use super::key::{Key, Name};
 use super::snapshot::{Checked, Octets, Record, ensure};
 use crate::lab::{Rule, removed};
-use crate::limits::{TOMBSTONE_SPAN_ENTRIES, TOMBSTONES_FORGOTTEN_PER_ENTRY_MAX, TOMBSTONES_MAX};
+use crate::limits::{TOMBSTONE_SPAN_ENTRIES, TOMBSTONES_MAX, TOMBSTONES_PRUNED_PER_ENTRY_MAX};
 
 /// The tombstones, and how far back they reach.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -63,7 +63,7 @@ impl Tombstones {
     /// Forgets some tombstones older than the span, now that the log is at `index`: a few per
     /// entry, so that no entry takes long.
     pub(super) fn forget_old(&mut self, index: u64) {
-        for _ in 0..TOMBSTONES_FORGOTTEN_PER_ENTRY_MAX {
+        for _ in 0..TOMBSTONES_PRUNED_PER_ENTRY_MAX {
             match self.by_index.get_min() {
                 Some((oldest, _)) if oldest + TOMBSTONE_SPAN_ENTRIES < index => {
                     self.forget_oldest();
@@ -176,7 +176,7 @@ mod tests {
     #[test]
     fn tombstones_outlive_a_span_of_the_log() {
         let mut tombstones = Tombstones::default();
-        let many = TOMBSTONES_FORGOTTEN_PER_ENTRY_MAX + 1;
+        let many = TOMBSTONES_PRUNED_PER_ENTRY_MAX + 1;
         for number in 0..many {
             tombstones.record(key(number), 7);
         }

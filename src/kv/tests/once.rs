@@ -3,7 +3,7 @@
 use super::*;
 use crate::kv::once::OnceTable;
 use crate::limits::{
-    ONCE_ANSWERS_BYTES_MAX, ONCE_ANSWERS_MAX, ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX,
+    ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, ONCE_REPLIES_BYTES_MAX, ONCE_REPLIES_MAX,
 };
 
 fn once(client: &str, sequence: u64, command: Command) -> Write {
@@ -36,7 +36,7 @@ fn gaps_strangers_and_the_forgotten_are_refused() {
     assert_eq!(server.write(once("ana", 0, increment("n"))), Outcome::OnceUnknownClient);
     server.write(once("ana", 1, increment("n")));
     assert_eq!(server.write(once("ana", 3, increment("n"))), Outcome::OnceGap { expected: 2 });
-    let many = ONCE_ANSWERS_MAX as u64 + 1;
+    let many = ONCE_REPLIES_MAX as u64 + 1;
     for sequence in 2..=many {
         server.write(once("ana", sequence, increment("n")));
     }
@@ -88,7 +88,7 @@ fn beyond_the_bound_the_idlest_client_is_forgotten() {
     assert_eq!(use_it(&mut table, "0", 2, &Outcome::Done), None, "it was used since");
 
     // Bytes are bounded, too, per client and in all; but the newest answer is never given up.
-    let large = Outcome::Value(Bytes::from(vec![b'x'; ONCE_ANSWERS_BYTES_MAX]));
+    let large = Outcome::Value(Bytes::from(vec![b'x'; ONCE_REPLIES_BYTES_MAX]));
     for sequence in 1..=3 {
         assert_eq!(use_it(&mut table, "large", sequence, &large), None);
     }
@@ -98,10 +98,10 @@ fn beyond_the_bound_the_idlest_client_is_forgotten() {
     let mut summed_up = table.clone();
     summed_up.sum_up();
     assert_eq!(table, summed_up, "the sums that are kept are those that would be computed");
-    for number in 0..=ONCE_BYTES_MAX / ONCE_ANSWERS_BYTES_MAX {
+    for number in 0..=ONCE_BYTES_MAX / ONCE_REPLIES_BYTES_MAX {
         use_it(&mut table, &format!("large {number}"), 1, &large);
     }
     assert_eq!(use_it(&mut table, "large", 4, &large), unknown);
-    let last = format!("large {}", ONCE_BYTES_MAX / ONCE_ANSWERS_BYTES_MAX);
+    let last = format!("large {}", ONCE_BYTES_MAX / ONCE_REPLIES_BYTES_MAX);
     assert_eq!(use_it(&mut table, &last, 1, &large), Some(large));
 }

@@ -6,7 +6,7 @@ use super::*;
 use crate::kv::encoding::tests::write_of;
 use crate::kv::snapshot::{Octets, Pair, Record, Restore, RestoreError, pairs, write};
 use crate::limits::{
-    ONCE_ANSWERS_MAX, SNAPSHOT_ITEM_BYTES, TOMBSTONES_FORGOTTEN_PER_ENTRY_MAX, TOMBSTONES_MAX,
+    ONCE_REPLIES_MAX, SNAPSHOT_ITEM_BYTES, TOMBSTONES_MAX, TOMBSTONES_PRUNED_PER_ENTRY_MAX,
 };
 
 fn items(machine: &StateMachine) -> Vec<Vec<u8>> {
@@ -158,7 +158,7 @@ fn what_is_half_forgotten_comes_back() {
     assert_eq!(reread(&server.machine), server.machine);
 
     let mut server = Server::default();
-    fill(&mut server, TOMBSTONES_FORGOTTEN_PER_ENTRY_MAX + 2);
+    fill(&mut server, TOMBSTONES_PRUNED_PER_ENTRY_MAX + 2);
     server.write(Command::Flush);
     let flushed = server.machine.applied_index();
     while server.machine.store.tombstones().horizon() == 0 {
@@ -283,7 +283,7 @@ fn crafted_records_are_refused() {
     let server = |server| Record::Server { server, incarnation: 1, floor: 5 };
     let range = |first, last| Record::Range { first, last };
     let answer = || Record::Answer((&Outcome::Done).into());
-    let many_answers = [vec![client("c", 99, 100, 1)], vec![answer(); ONCE_ANSWERS_MAX + 1]];
+    let many_answers = [vec![client("c", 99, 100, 1)], vec![answer(); ONCE_REPLIES_MAX + 1]];
     let names: Vec<String> = (0..=TOMBSTONES_MAX).map(|number| format!("{number:06}")).collect();
     let many_tombstones = names.iter().map(|name| {
         let key = Octets(name.as_bytes());

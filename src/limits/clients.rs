@@ -1,0 +1,36 @@
+//! Limits on client connections and on what a server buffers for them.
+
+/// Maximum number of client connections. When many are open one thread polls them, so an idle
+/// connection costs only its buffers.
+pub const CONNECTIONS_MAX: usize = 4096;
+
+/// How many of [`CONNECTIONS_MAX`] are reserved for connections from the server's own host.
+pub const CONNECTIONS_FOR_OPERATORS: usize = 4;
+
+/// Maximum time for a partly received request to arrive in full. Also the maximum time that a
+/// client may go without reading any of its pending replies.
+pub const REQUEST_ARRIVAL_SECONDS_MAX: u64 = 30;
+
+/// Every request gets a reply within this time.
+pub const REQUEST_DEADLINE_MS: u64 = 5000;
+
+/// The server stops reading from a connection that has this many unanswered commands.
+pub const PIPELINE_COMMANDS_MAX: usize = 1024;
+
+/// The server stops reading from a connection whose unanswered commands reach this size.
+pub const PIPELINE_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// The server stops reading from a connection whose unread replies reach this size.
+pub const UNREAD_REPLY_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// Maximum total size of the requests pending in a gateway. Beyond it a request is refused with
+/// TRYAGAIN before any part of it is accepted.
+pub const GATEWAY_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// Size of the change buffer, from which a FEED that lags or reconnects catches up. It covers every
+/// log entry still in memory, unless small entries produce large changes.
+pub const CHANGE_BUFFER_BYTES_MAX: usize = 192 * 1024 * 1024;
+
+/// Maximum number of concurrent backups per server. Each holds a snapshot file open, which keeps
+/// the file on disk even after a newer snapshot has replaced it.
+pub const BACKUPS_MAX: usize = 4;

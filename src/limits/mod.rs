@@ -1,0 +1,37 @@
+//! Every limit of the server, with its unit and the reason for its value.
+//!
+//! A limit that affects the result of applying an entry is either a constant here or part of the
+//! entry, never a setting. Otherwise two servers with different settings could reach different
+//! states. Many of the other constants are the defaults of settings in `cluster.toml`.
+//!
+//! | file | limits on |
+//! |---|---|
+//! | `requests.rs` | the size of one request and of its reply |
+//! | `clients.rs` | connections, pipelines and what is buffered for clients |
+//! | `replication.rs` | the Raft log: replication, applying, snapshots, compaction |
+//! | `transport.rs` | frames, handshakes and timeouts between servers |
+//! | `storage.rs` | journal segments, snapshot files, background disk work |
+//! | `state_machine.rs` | the work of one entry or query, tombstones, ONCE |
+//! | `logging.rs` | log lines |
+
+mod clients;
+mod compat;
+mod logging;
+mod replication;
+mod requests;
+mod state_machine;
+mod storage;
+mod transport;
+
+pub use clients::*;
+#[doc(hidden)]
+pub use compat::*;
+pub use logging::*;
+pub use replication::*;
+pub use requests::*;
+pub use state_machine::*;
+pub use storage::*;
+pub use transport::*;
+
+/// Length of one tick. Every timeout of the core and the gateway is a multiple of it.
+pub const TICK_MS: u64 = 10;

@@ -1,0 +1,85 @@
+//! Limits on the Raft log: replicating it, applying it, snapshotting and compacting it.
+
+/// Maximum size of the leader's backlog: entries not yet applied, or not yet on its disk.
+pub const UNCOMMITTED_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// Maximum size of the entries in one AppendEntries.
+pub const APPEND_BYTES_MAX: usize = 1024 * 1024;
+
+/// Flow-control window: maximum size of the entries sent to one follower and not yet acknowledged.
+pub const WINDOW_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// Commit rate, one per millisecond, from which a leader uses thrifty replication and no longer
+/// sends each new entry to every follower immediately. With slower disks, an extra follower hides
+/// another's slow sync. With faster ones it mostly competes with the others, if they share a
+/// machine.
+pub const THRIFTY_COMMITS_PER_TICK: u32 = 10;
+
+/// Maximum size of the writes forwarded to the leader in one message.
+pub const FORWARD_BYTES_MAX: usize = 1024 * 1024;
+
+/// Maximum size of the entries that the applier takes in one batch, about 2,000 of the smallest.
+/// Entries count as applied once they are taken, and even a tiny one can be slow to execute.
+pub const APPLY_BYTES_MAX: usize = 128 * 1024;
+
+/// The applier delivers outcomes to their connections once it has this many. Without the limit,
+/// every client of a large batch would wait for the whole batch, and the applier would then sit
+/// idle waiting for their next requests.
+pub const OUTCOMES_MAX: usize = 128;
+
+/// The applier delivers outcomes to their connections once they reach this size.
+pub const OUTCOME_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// The applier delivers outcomes once it has executed the reads of this many clients, for the same
+/// reason as [`OUTCOMES_MAX`].
+pub const READERS_MAX: usize = 64;
+
+/// Minimum interval between clock entries, which a leader appends only to advance log time. On an
+/// idle cluster a key expires late by at most this much plus the time to commit an entry.
+pub const CLOCK_ENTRY_MS_MIN: u64 = 100;
+
+/// A leader appends a clock entry after this long without a write. It bounds how far log time falls
+/// behind when a recently restarted server becomes leader.
+pub const CLOCK_ENTRY_MS_MAX: u64 = 60_000;
+
+/// Servers exchange their state hash after the first entry in each period of this much log time.
+/// Log time comes from the entries, so all servers pick the same ones. While there are writes,
+/// divergence is detected within one period, at a cost that does not grow with the write rate.
+pub const STATE_HASH_EVERY_MS: u64 = 100;
+
+/// Log size that triggers a snapshot. It bounds the time and memory to replay the log at startup.
+/// A smaller value means more frequent snapshots, which cost write throughput and tail latency.
+pub const SNAPSHOT_LOG_BYTES: u64 = 128 * 1024 * 1024;
+
+/// Number of log entries that triggers a snapshot, however small they are.
+pub const SNAPSHOT_LOG_ENTRIES: u64 = 1_000_000;
+
+/// Age of the last snapshot that triggers a new one, if the log has grown since.
+pub const SNAPSHOT_AGE_SECONDS: u64 = 60 * 60;
+
+/// Delay before retrying a snapshot that could not be written.
+pub const SNAPSHOT_RETRY_MS: u64 = 10_000;
+
+/// Size of one InstallSnapshot chunk. It delays a heartbeat queued behind it no longer than an
+/// ordinary AppendEntries does.
+pub const SNAPSHOT_CHUNK_BYTES: u64 = 256 * 1024;
+
+/// Flow-control window: maximum snapshot bytes sent to one follower and not yet stored there.
+pub const SNAPSHOT_WINDOW_BYTES_MAX: u64 = 1024 * 1024;
+
+/// Size of the log tail that compaction leaves in memory for followers that lag slightly. A server
+/// restarted under load can usually catch up from it without a snapshot.
+pub const LOG_TAIL_BYTES: u64 = 32 * 1024 * 1024;
+
+/// Minimum tail of fully replicated entries kept in memory, along with their changes, whatever the
+/// configuration says. A FEED that pauses for a few milliseconds must find what it missed.
+pub const REPLICATED_TAIL_BYTES_MIN: u64 = 4 * 1024 * 1024;
+
+/// Number of entries that one compaction step drops from memory, which keeps the step short. Every
+/// tick takes another step. A step drops 1/64 of the droppable entries if that is more, so that
+/// compaction keeps up with any write rate.
+pub const COMPACTION_STEP_ENTRIES: u64 = 4096;
+
+/// Maximum size of the log retained for a follower that is receiving a snapshot, so that it can
+/// continue from the snapshot's last entry. A slower follower needs another snapshot.
+pub const LOG_CATCH_UP_BYTES_MAX: u64 = 256 * 1024 * 1024;

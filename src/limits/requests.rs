@@ -1,0 +1,83 @@
+//! Limits on one request and on its reply.
+//!
+//! A `_CEILING` or `_FLOOR` is the highest or lowest value that the configuration may give a limit.
+
+/// Maximum length of a key.
+pub const KEY_BYTES_MAX: usize = 1024;
+
+/// Highest allowed value of `limits.key_bytes`.
+pub const KEY_BYTES_CEILING: usize = 64 * 1024;
+
+/// Maximum length of a value. Checked when a request is parsed and, for APPEND and SETRANGE, again
+/// when it is applied.
+pub const VALUE_BYTES_MAX: usize = 1024 * 1024;
+
+/// Maximum length of an inline request, excluding the line terminator.
+pub const LINE_BYTES_MAX: usize = 64 * 1024;
+
+/// Maximum number of arguments in a request, including the command name.
+pub const ARGUMENTS_MAX: usize = 1024;
+
+/// Highest allowed value of `limits.arguments` and `limits.transaction_commands`.
+pub const ARGUMENTS_CEILING: usize = 64 * 1024;
+
+/// Maximum size of a request.
+pub const REQUEST_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// Highest allowed value of `limits.request_bytes`. A request of this size plus its encoding
+/// overhead still fits in one frame between servers.
+pub const REQUEST_BYTES_CEILING: usize = 8 * 1024 * 1024;
+
+/// An oversized RESP array is refused and skipped if it has at most this many arguments; a longer
+/// one closes the connection. The value is Redis's.
+pub const SKIPPED_ARGUMENTS_MAX: usize = 1024 * 1024;
+
+/// An oversized RESP array is refused and skipped if its arguments total at most this size; a
+/// larger one closes the connection. The value is Redis's limit for one argument.
+pub const SKIPPED_BYTES_MAX: usize = 512 * 1024 * 1024;
+
+/// Maximum number of commands queued by MULTI, and of keys watched by WATCH.
+pub const TRANSACTION_COMMANDS_MAX: usize = 1024;
+
+/// Maximum size of the commands queued by MULTI, and of the keys watched by WATCH. A transaction is
+/// a single log entry.
+pub const TRANSACTION_BYTES_MAX: usize = 1024 * 1024;
+
+/// Maximum length of the connection name or library name that a client sets.
+pub const CONNECTION_NAME_BYTES_MAX: usize = 256;
+
+/// Maximum size of the keys and values in one reply, checked before the reply is built. A
+/// transaction always uses this constant and not `limits.reply_bytes`, because its reply is decided
+/// when the entry is applied.
+pub const REPLY_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// Lowest allowed value of `limits.reply_bytes`. Introspection replies must still fit.
+pub const REPLY_BYTES_FLOOR: usize = 64 * 1024;
+
+/// Highest allowed value of `limits.reply_bytes`. Formatting a reply occupies a thread that other
+/// clients may be waiting for.
+pub const REPLY_BYTES_CEILING: usize = 64 * 1024 * 1024;
+
+/// Maximum number of key-value pairs that RANGE and PREFIX return.
+pub const RANGE_PAIRS_MAX: usize = 1000;
+
+/// RANGE and PREFIX stop early once the keys and values of the reply reach this size.
+pub const RANGE_BYTES_MAX: usize = 1024 * 1024;
+
+/// Maximum number of keys that SCAN visits for one page, whatever COUNT requests.
+pub const SCAN_KEYS_MAX: usize = 1000;
+
+/// Maximum number of entries in one reply to LOG.
+pub const LOG_ENTRIES_SHOWN_MAX: usize = 100;
+
+/// Maximum timeout argument of WAITINDEX. The wait also ends at half the request deadline.
+pub const WAIT_INDEX_MS_MAX: u64 = 60_000;
+
+/// Maximum pause or disk delay that FAULT injects.
+pub const FAULT_MS_MAX: u64 = 60_000;
+
+/// Maximum time that BACKUP BEGIN waits for a snapshot to be written.
+pub const BACKUP_WAIT_MS_MAX: u64 = 60_000;
+
+/// Maximum number of snapshot bytes in one reply to BACKUP READ.
+pub const BACKUP_READ_BYTES_MAX: usize = 1024 * 1024;

@@ -1,0 +1,54 @@
+//! Limits of the state machine. Most of them affect the replicated state, so every server of a
+//! cluster must use the same values.
+
+/// Maximum number of keys that FLUSHALL deletes. It is a single entry, and it blocks the applier of
+/// every server while it runs.
+pub const FLUSHED_KEYS_MAX: usize = 100_000;
+
+/// Maximum number of keys that a query visits on the applier. A longer query runs on another
+/// thread, against a copy-on-write view of the store.
+pub const QUERY_WORK_MAX: usize = 4096;
+
+/// Maximum number of keys that the queries of one transaction visit in total. A transaction cannot
+/// move to another thread, so it blocks the applier while it runs.
+pub const TRANSACTION_WORK_MAX: usize = 10_000;
+
+/// Maximum number of expired keys that an entry removes before its command runs. Removal delays the
+/// command, most of all just after a snapshot has started, when every modified node is copied.
+pub const EXPIRED_PER_ENTRY_MAX: usize = 256;
+
+/// Maximum number of expired keys that an entry without a command removes. It is higher because no
+/// command is waiting, and because an idle cluster appends only a few such entries per second.
+pub const EXPIRED_PER_CLOCK_ENTRY_MAX: usize = 4096;
+
+/// Number of entries for which the tombstone of a deleted key is kept: seconds under full load,
+/// hours under light load. A transaction that watches a missing key for longer is aborted.
+pub const TOMBSTONE_SPAN_ENTRIES: u64 = 100_000;
+
+/// Maximum number of tombstones. Together with the maximum key length it bounds their memory.
+pub const TOMBSTONES_MAX: usize = 65_536;
+
+/// Maximum number of old tombstones that one entry prunes, more than most entries create.
+pub const TOMBSTONES_PRUNED_PER_ENTRY_MAX: usize = 256;
+
+/// Number of indexes that a cluster restored from a backup skips, so that it reuses none that the
+/// old cluster has assigned since. At 100,000 entries per second the gap lasts 115 days. Servers
+/// that skip different numbers refuse to connect to each other.
+pub const RESTORE_INDEX_GAP: u64 = 1_000_000_000_000;
+
+/// Maximum number of clients in the ONCE table.
+pub const ONCE_CLIENTS_MAX: usize = 10_000;
+
+/// Maximum total size of the ONCE table.
+pub const ONCE_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// Maximum number of replies cached per ONCE client. A client that pipelines at most this many
+/// commands can retry them all.
+pub const ONCE_REPLIES_MAX: usize = 16;
+
+/// Maximum size of the replies cached per ONCE client. The newest reply is always cached.
+pub const ONCE_REPLIES_BYTES_MAX: usize = 64 * 1024;
+
+/// An idle ONCE client is evicted after this much log time, one day. A later retry is refused as
+/// coming from an unknown client.
+pub const ONCE_IDLE_MS_MAX: u64 = 24 * 60 * 60 * 1000;

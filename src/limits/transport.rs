@@ -1,0 +1,50 @@
+//! Limits on the connections between servers.
+
+use super::replication::APPEND_BYTES_MAX;
+
+/// Maximum size of a frame. It must hold the largest single message: one entry or one forwarded
+/// command of maximum size, which is always admitted. A larger batch is split across frames.
+pub const FRAME_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// Buffer capacity that an idle link retains. A full AppendEntries usually fits, and the memory of
+/// an occasional huge frame is released.
+pub const LINK_IDLE_BYTES_MAX: usize = 2 * APPEND_BYTES_MAX;
+
+/// Maximum length of a cluster id, which is sent in every handshake.
+pub const CLUSTER_ID_BYTES_MAX: usize = 64;
+
+/// Maximum length of the cluster name in a handshake: the cluster id plus the index, term and hash
+/// of the backup that the cluster was restored from.
+pub const CLUSTER_NAME_BYTES_MAX: usize = CLUSTER_ID_BYTES_MAX + 64;
+
+/// Maximum body size of a handshake message: a hello with the longest cluster name, or a refusal
+/// that quotes two such names.
+pub const HANDSHAKE_BYTES_MAX: usize = 512;
+
+/// Timeout for a whole handshake, during which the acceptor may have to write to its disk.
+pub const HANDSHAKE_MS_MAX: u64 = 2000;
+
+/// Timeout for connecting to a peer. It is below an election timeout because several addresses may
+/// have to be tried.
+pub const CONNECT_MS_MAX: u64 = 300;
+
+/// Connect timeout of every eighth attempt, long enough to reach a peer on another continent.
+pub const CONNECT_FAR_MS_MAX: u64 = 2000;
+
+/// Initial backoff after failing to reach a peer. A restarting server is back within a few of them.
+pub const DIAL_BACKOFF_MS_MIN: u64 = 10;
+
+/// Maximum backoff between attempts to reach a peer. It is about one election timeout, so that a
+/// peer that becomes reachable again is reconnected before a server campaigns.
+pub const DIAL_BACKOFF_MS_MAX: u64 = 500;
+
+/// A peer connection is dead once sent data stays unacknowledged for this long (S51). Otherwise a
+/// half-open connection would keep a recovered peer waiting for minutes.
+pub const LINK_UNACKED_MS_MAX: u64 = 2000;
+
+/// Timeout of one blocking send to a peer, after which the sender retries.
+pub const LINK_SEND_MS_MAX: u64 = 500;
+
+/// How long an accept loop sleeps when it is out of file descriptors, its spare one included. Long
+/// enough to avoid spinning, short enough to go unnoticed.
+pub const ACCEPT_BACKOFF_MS: u64 = 50;
