@@ -1,0 +1,4 @@
+//! The program as a process: arguments, exit codes and log output.
+
+mod command_line;
+mod logger;

@@ -1,0 +1,4 @@
+//! The protocol between servers.
+
+mod frames;
+mod transport;

@@ -1,0 +1,287 @@
+//! Durability as a guard (diss. §3.8, §10.2.1): a promise leaves only when the server would still
+//! know it after a crash. And: owed replies belong to one term.
+
+use raft_server::raft::RoleName;
+use raft_server::raft::event::{Event, StepDownReason};
+use raft_server::raft::message::{Message, RequestVote, Round};
+use raft_server::raft::types::{HardState, ServerId};
+
+use crate::support::*;
+
+/// Figure 2, "persistent state": a vote that is sent and then forgotten can elect two leaders in
+/// one term (S1, L9).
+#[test]
+fn a_vote_is_on_disk_before_it_is_sent() {
+    let mut voter = server(2);
+    voter.step(N1, request_vote(term(1), at(1, 1)));
+    assert!(voter.sent(N1).is_empty(), "decided, not durable");
+    let write = voter.take_write(usize::MAX).expect("term and vote are to be written");
+    let vote_in_1 = HardState { current_term: term(1), voted_for: Some(N1) };
+    assert_eq!(write.hard_state, Some(vote_in_1), "in one record (S2)");
+    assert!(voter.sent(N1).is_empty(), "taken by the writer, not durable");
+
+    let mut crashed = voter.clone().crash();
+    crashed.step(N3, request_vote(term(1), at(1, 1)));
+    assert_eq!(crashed.status().voted_for, Some(N3), "nobody has heard of the first vote");
+
+    voter.persisted(write.ticket);
+    assert_eq!(voter.sent(N1), [vote(term(1))]);
+    let mut crashed = voter.crash();
+    crashed.step(N3, request_vote(term(1), at(1, 1)));
+    assert_eq!(crashed.status().voted_for, Some(N1));
+}
+
+/// A refusal promises nothing, so it does not wait for the disk, not even while a vote for another
+/// candidate is being written.
+#[test]
+fn a_refused_vote_is_sent_at_once() {
+    let mut voter = server(2);
+    voter.step(N1, request_vote(term(1), at(1, 1)));
+    voter.step(N3, request_vote(term(1), at(1, 1)));
+    assert_eq!(voter.sent(N3), [no_vote(term(1))]);
+}
+
+/// A vote request tells the others that we voted for ourselves. Until that vote is on disk, no
+/// request leaves, the vote does not count, and our clock stands still: nobody has been asked yet.
+#[test]
+fn a_vote_request_is_sent_when_our_own_vote_is_on_disk() {
+    let mut candidate = server(1).candidate();
+    candidate.ticks(100);
+    assert_eq!(candidate.role_name(), RoleName::Candidate);
+    assert!(candidate.sent(N2).is_empty());
+    candidate.step(N2, vote(term(1)));
+    candidate.step(N3, vote(term(1)));
+    assert_eq!(candidate.role_name(), RoleName::Candidate, "two votes, and ours is not on disk");
+
+    let mut asking = server(1).candidate();
+    asking.sync();
+    let request = RequestVote { term: term(1), last: at(0, 0) };
+    assert_eq!(asking.sent(N2), [Message::RequestVote(request)]);
+    candidate.sync();
+    assert_eq!(candidate.role_name(), RoleName::Leader);
+}
+
+/// §5.3: an acknowledgement is counted towards commitment, so it vouches only for what is on disk
+/// (S33, L9). The echo promises only the term: it leaves at once, or a slow disk would look like a
+/// dead server (S48).
+#[test]
+fn the_echo_leaves_at_once_and_the_acknowledgement_waits_for_the_disk() {
+    let mut follower = server(2).in_term(1);
+    follower.step(LEADER, append(term(1)).entries(&[(1, 1), (2, 1)]).round(5));
+    let echo = follower.append_reply(LEADER);
+    assert_eq!((echo.round, echo.match_index), (Round(5), index(0)));
+
+    let write = follower.take_write(usize::MAX).expect("the entries are to be written");
+    follower.step(LEADER, append(term(1)).after(2, 1).entries(&[(3, 1)])); // while the disk works
+    assert!(follower.sent(LEADER).is_empty(), "nothing new to say");
+    follower.persisted(write.ticket);
+    assert_eq!(follower.append_reply(LEADER).match_index, index(2), "what that write proved");
+    follower.sync();
+    assert_eq!(follower.append_reply(LEADER).match_index, index(3));
+}
+
+/// An acknowledgement vouches for entries in the leader's *term*: a server that forgot the term
+/// could follow an earlier term's leader again, which would replace these very entries.
+#[test]
+fn nothing_is_acknowledged_in_a_term_that_is_not_on_disk() {
+    let mut follower = server(2).with_log(&[(1, 1)]);
+    follower.step(LEADER, append(term(2)).after(1, 1).round(1));
+    assert_eq!(follower.append_reply(LEADER).match_index, index(0), "term 2 is not on disk");
+    follower.sync();
+    assert_eq!(follower.append_reply(LEADER).match_index, index(1));
+}
+
+/// Entries left by an earlier leader are on disk, but this leader may not have them: we vouch only
+/// for entries that this leader's messages have covered (S9).
+#[test]
+fn only_what_this_terms_leader_has_covered_is_acknowledged() {
+    let mut follower = server(2).with_log(&[(1, 1), (2, 1), (3, 1)]).in_term(2);
+    follower.step(LEADER, append(term(2)).after(1, 1).entries(&[(2, 1)]).round(1));
+    assert_eq!(follower.append_reply(LEADER).match_index, index(2));
+}
+
+/// diss. §10.2.1: the leader sends entries while it writes them, so it must count itself like a
+/// follower: by its disk (S33).
+#[test]
+fn a_leader_counts_itself_when_its_disk_has_the_entry() {
+    let mut leader = server(1).settled_leader();
+    leader.propose(command("x")).expect("it leads");
+    assert_eq!(leader.appends(N2).len(), 1, "sent before it is synced");
+    leader.step(N2, reply(term(1)).matching(2));
+    assert_eq!(leader.status().commit_index, index(1), "on one disk, not two");
+    let mut other = leader.clone();
+    leader.sync();
+    assert_eq!(leader.status().commit_index, index(2));
+    other.step(N3, reply(term(1)).matching(2));
+    assert_eq!(other.status().commit_index, index(2), "a majority need not include the leader");
+}
+
+/// Entries may be replaced while they are being written. That write then proves only the entries
+/// before them, or we would acknowledge an entry that is not on disk (S41).
+#[test]
+fn truncation_clamps_what_the_disk_proves() {
+    let given = || server(2).with_log(&[(1, 1), (2, 1), (3, 1)]);
+    let replace = || append(term(2)).after(1, 1).entries(&[(2, 2), (3, 2)]);
+
+    let mut follower = given();
+    follower.step(LEADER, replace());
+    assert_eq!(follower.status().durable_index, index(1), "3@T1 is durable, 3@T2 is not");
+
+    // The same with the old entries still on their way to the disk.
+    let mut follower = server(2).in_term(1);
+    follower.step(N3, append(term(1)).entries(&[(1, 1), (2, 1), (3, 1)]));
+    let write = follower.take_write(usize::MAX).expect("three entries of term 1");
+    assert_eq!(write.entries.len(), 3);
+    follower.step(LEADER, replace());
+    assert_eq!(follower.take_write(usize::MAX), None, "one write at a time");
+    follower.persisted(write.ticket);
+    assert_eq!(follower.status().durable_index, index(1), "the write proves only entry 1");
+    let write = follower.take_write(usize::MAX).expect("what replaced them");
+    assert_eq!(write.entries, [entry(at(2, 2)), entry(at(3, 2))]);
+    assert_eq!(write.hard_state.map(|it| it.current_term), Some(term(2)));
+    follower.persisted(write.ticket);
+    assert_eq!(follower.append_reply(LEADER).match_index, index(3));
+}
+
+/// A write is bounded, because a vote may have to wait for it; but one entry always fits (S48).
+#[test]
+fn a_write_takes_a_bounded_number_of_bytes() {
+    let mut follower = server(2);
+    follower.step(LEADER, append(term(1)).entries(&[(1, 1), (2, 1), (3, 1)]));
+    let sizes: Vec<usize> = std::iter::from_fn(|| {
+        let write = follower.take_write(2 * entry(at(1, 1)).bytes())?;
+        follower.persisted(write.ticket);
+        Some(write.entries.len())
+    })
+    .collect();
+    assert_eq!(sizes, [2, 1]);
+    follower.step(LEADER, append(term(1)).after(3, 1).entries(&[(4, 1)]));
+    assert_eq!(follower.take_write(0).map(|write| write.entries.len()), Some(1));
+}
+
+/// A follower whose state machine is slower than the cluster must not gather entries without end:
+/// it acknowledges no new ones until it has caught up a little. Earlier acknowledgements stay true.
+#[test]
+fn who_applies_slowly_acknowledges_slowly() {
+    let mut follower = server(2).with_options(|options| {
+        (options.backlog_bytes_max, options.snapshots.log_bytes_max) = (100, 50);
+    });
+    follower.step(LEADER, append(term(1)).entries(&[(1, 1), (2, 1), (3, 1)]).leader_commit(3));
+    follower.sync();
+    assert!(follower.sent(LEADER).is_empty(), "three entries wait");
+    follower.step(LEADER, append(term(1)).after(3, 1).leader_commit(3).round(1));
+    let answer = follower.append_reply(LEADER);
+    assert_eq!(
+        (answer.round, answer.match_index),
+        (Round(1), index(0)),
+        "it is there all the same"
+    );
+    follower.take_applies(1);
+    assert_eq!(follower.append_reply(LEADER).match_index, index(3), "two are left");
+}
+
+/// A reply of an older term that leaves late could vouch for an entry that has been replaced
+/// meanwhile. So a change of term drops all owed replies (S53).
+#[test]
+fn what_is_owed_is_dropped_with_its_term() {
+    let mut follower = server(2);
+    follower.step(LEADER, append(term(1)).entries(&[(1, 1)]).round(3));
+    follower.sync();
+    follower.step(N3, pre_vote(term(2), at(0, 0)));
+    follower.step(N3, request_vote(term(1), at(1, 1)));
+    assert!(follower.has_messages(LEADER) && follower.has_messages(N3));
+    follower.step(N3, no_vote(term(2)));
+    assert!(follower.sent(LEADER).is_empty() && follower.sent(N3).is_empty());
+
+    // Nor may we vouch to the new leader for what the old leader's messages covered.
+    follower.sync();
+    follower.step(N3, append(term(2)).round(1));
+    assert_eq!(follower.append_reply(N3).match_index, index(0));
+}
+
+/// This term's leader does not know what we acknowledged to an earlier one, so it is told, too.
+#[test]
+fn each_terms_leader_is_told_what_matches() {
+    let mut follower = server(2).in_term(1);
+    follower.step(LEADER, append(term(1)).entries(&[(1, 1)]));
+    follower.sync();
+    assert_eq!(follower.append_reply(LEADER).match_index, index(1));
+    follower.step(N3, append(term(2)).entries(&[(1, 1)]));
+    follower.sync();
+    assert_eq!(follower.append_reply(N3).match_index, index(1));
+}
+
+/// Requests that arrive together get one reply, which says what is true when it is taken.
+#[test]
+fn a_reply_is_made_when_it_is_taken() {
+    let mut follower = server(2).in_term(1);
+    follower.step(LEADER, append(term(1)).entries(&[(1, 1)]).round(3));
+    follower.step(LEADER, append(term(1)).after(1, 1).entries(&[(2, 1)]).round(4));
+    follower.step(LEADER, append(term(1)).entries(&[(1, 1)]).round(2)); // late
+    follower.sync();
+    let answer = follower.append_reply(LEADER);
+    assert_eq!((answer.round, answer.match_index), (Round(4), index(2)), "one reply for both");
+}
+
+/// A leader whose disk hangs, while those of a majority do not, holds up the cluster: one of the
+/// others would do better. If all disks are slow, stepping down helps nobody (S16, S48).
+#[test]
+fn a_leader_whose_disk_hangs_steps_down_if_the_others_do_not() {
+    let hung = |matched: &[ServerId], taken_at: u32, write_ticks: u32| {
+        let mut leader = server(1).settled_leader();
+        let mut write = None;
+        leader.propose(command("x")).expect("it leads");
+        for tick in 0..60 {
+            for peer in [N2, N3] {
+                let match_index = if matched.contains(&peer) { 2 } else { 1 };
+                leader.step(peer, reply(term(1)).matching(match_index));
+            }
+            if tick == taken_at {
+                write = leader.take_write(usize::MAX);
+            } else if tick == write_ticks {
+                leader.persisted(write.take().expect("taken before").ticket);
+            }
+            leader.tick();
+        }
+        let reason = StepDownReason::HungDisk;
+        leader.tells(|it| *it == Event::SteppedDown { term: term(1), reason })
+    };
+    let for_ever = u32::MAX;
+    assert!(hung(&[N2, N3], 0, for_ever));
+    assert!(hung(&[N2, N3], for_ever, for_ever), "the log writer hangs in something else");
+    assert!(hung(&[N2, N3], 30, for_ever), "it began late, and hangs");
+    assert!(!hung(&[N2], 0, for_ever), "one other is no majority without us");
+    assert!(!hung(&[], 0, for_ever));
+    assert!(!hung(&[N2, N3], 0, 40), "slow, but it works");
+    assert!(!hung(&[N2, N3], 20, 40));
+}
+
+/// All disks take longer than an election timeout for a sync, and the others began theirs a little
+/// later, so theirs include entries that came in between. That does not make them quicker (S48).
+#[test]
+fn a_leader_is_deposed_by_who_has_what_it_is_writing() {
+    let mut leader = server(1).settled_leader();
+    leader.propose(command("x")).expect("it leads");
+    leader.propose(command("y")).expect("it leads");
+    leader.take_write(usize::MAX).expect("both");
+    for (match_index, leads) in [(2, true), (3, false)] {
+        for _ in 0..60 {
+            leader.step(N2, reply(term(1)).matching(match_index));
+            leader.step(N3, reply(term(1)).matching(match_index));
+            leader.tick();
+        }
+        assert_eq!(leader.is_leader(), leads, "others have {match_index}");
+    }
+}
+
+/// Everything a server promised survives its crash; what it only decided may not.
+#[test]
+fn a_server_comes_back_with_what_its_disk_held() {
+    let mut follower = server(2);
+    follower.step(LEADER, append(term(1)).entries(&[(1, 1)]).leader_commit(1));
+    follower.sync();
+    follower.step(LEADER, append(term(1)).after(1, 1).entries(&[(2, 1)]));
+    let back = follower.crash();
+    assert_eq!((back.current_term(), back.status().last_index), (term(1), index(1)));
+    assert_eq!(back.status().commit_index, index(0), "volatile: the leader will tell it again");
+}

@@ -1,0 +1,180 @@
+//! Where commits are quick, a leader sends new entries at once only to as many followers as a
+//! majority needs.
+
+use raft_server::raft::types::{Command, EntryId, Index, ServerId};
+use raft_server::raft::{ConnectionId, Options};
+
+use crate::support::*;
+
+/// Makes this server the leader. All are connected and have two entries; this tick's message with
+/// entries has been sent to each follower.
+fn leading(server: Server, change: impl FnOnce(&mut Options)) -> Server {
+    let mut leader = server.with_options(change).settled_leader();
+    let followers = followers(&leader);
+    for &follower in &followers {
+        leader.connected(follower, ConnectionId(1));
+    }
+    leader.ticks(1);
+    assert_eq!(sent_at_once(&mut leader), followers, "this tick's message");
+    for follower in followers {
+        leader.step(follower, reply(term(1)).matching(2));
+    }
+    leader
+}
+
+fn thrifty(server: Server) -> Server {
+    leading(server, |options| options.quick_commits = 0)
+}
+
+fn followers(leader: &Server) -> Vec<ServerId> {
+    leader.membership().peers_of(leader.id()).collect()
+}
+
+/// The entries that this follower is sent now.
+fn entries(leader: &mut Server, to: ServerId) -> Vec<EntryId> {
+    let sent = leader.appends(to).into_iter().flat_map(|append| append.entries);
+    sent.map(|entry| entry.id).collect()
+}
+
+/// Proposes a command, and tells which followers are sent something at once.
+fn sent_at_once(leader: &mut Server) -> Vec<ServerId> {
+    leader.propose(command("x")).expect("it leads");
+    let sent =
+        followers(leader).into_iter().filter(|&it| !entries(leader, it).is_empty()).collect();
+    leader.sync();
+    sent
+}
+
+/// One follower is enough for a majority of three. The other gets the entries with the next tick.
+#[test]
+fn a_majority_of_three_needs_one_follower() {
+    let mut leader = thrifty(server(1));
+    assert_eq!(sent_at_once(&mut leader), [N2]);
+    leader.step(N2, reply(term(1)).matching(3));
+    assert_eq!(leader.status().commit_index, index(3));
+    assert_eq!(sent_at_once(&mut leader), [N2]);
+    leader.ticks(1);
+    assert_eq!(entries(&mut leader, N3), [at(3, 1), at(4, 1)]);
+}
+
+/// A leader writes each entry anyway, so a follower that has as much as the leader is spared first,
+/// whatever their ids.
+#[test]
+fn a_leader_relies_on_itself_first() {
+    let mut leader = thrifty(server(3));
+    assert_eq!(sent_at_once(&mut leader), [N1]);
+}
+
+/// Nothing else is due with the next tick here: no heartbeat, and no news of a commit.
+#[test]
+fn the_next_tick_matters_to_who_waits() {
+    let mut leader = leading(server(1), |options| {
+        (options.quick_commits, options.heartbeat_ticks) = (0, 5);
+    });
+    leader.ticks(1);
+    leader.send_all();
+    assert_eq!(sent_at_once(&mut leader), [N2, N3]);
+    assert!(leader.ticks_until_due() > 1);
+    assert_eq!(sent_at_once(&mut leader), [N2]);
+    assert_eq!(leader.ticks_until_due(), 1);
+}
+
+#[test]
+fn a_majority_of_five_needs_two_followers() {
+    assert_eq!(sent_at_once(&mut thrifty(server(1).of(5))), [N2, N3]);
+}
+
+/// A majority of two, and one of a server alone, need everybody.
+#[test]
+fn a_small_cluster_can_spare_nobody() {
+    assert_eq!(sent_at_once(&mut thrifty(server(1).of(2))), [N2]);
+}
+
+/// The needed follower hangs. With the next tick the other one gets ahead, and is needed from then
+/// on.
+#[test]
+fn who_is_ahead_is_needed() {
+    let mut leader = thrifty(server(1));
+    assert_eq!(sent_at_once(&mut leader), [N2]);
+    leader.ticks(1);
+    assert_eq!(entries(&mut leader, N3), [at(3, 1)]);
+    leader.step(N3, reply(term(1)).matching(3));
+    assert_eq!(leader.status().commit_index, index(3));
+    assert_eq!(sent_at_once(&mut leader), [N2, N3], "N2 may have one message in a tick");
+    assert_eq!(sent_at_once(&mut leader), [N3]);
+}
+
+/// Our own disk can be the one that nobody should wait for.
+#[test]
+fn two_followers_are_needed_if_our_disk_hangs() {
+    let mut leader = thrifty(server(1));
+    leader.propose(command("x")).expect("it leads");
+    assert!(leader.take_write(usize::MAX).is_some(), "this write hangs");
+    leader.ticks(1);
+    for follower in [N2, N3] {
+        assert_eq!(entries(&mut leader, follower), [at(3, 1)]);
+        leader.step(follower, reply(term(1)).matching(3));
+    }
+    leader.propose(command("x")).expect("it leads");
+    assert_eq!([N2, N3].map(|peer| entries(&mut leader, peer)), [[at(4, 1)], [at(4, 1)]]);
+}
+
+/// A connection that ends shows at once that its server cannot be relied on.
+#[test]
+fn who_hangs_up_is_not_needed() {
+    let mut leader = thrifty(server(1));
+    assert_eq!(sent_at_once(&mut leader), [N2]);
+    leader.disconnected(N2, ConnectionId(1));
+    assert_eq!(entries(&mut leader, N3), [at(3, 1)]);
+}
+
+/// A follower's client gets its answer only when that follower has applied its write.
+#[test]
+fn who_has_waiting_clients_gets_entries_at_once() {
+    let mut leader = thrifty(server(1));
+    assert_eq!(sent_at_once(&mut leader), [N2]);
+    leader.await_commit(N3, Index(3));
+    assert_eq!(entries(&mut leader, N3), [at(3, 1)]);
+}
+
+/// Until the successor has everything, the leader takes no writes.
+#[test]
+fn a_successor_gets_entries_at_once() {
+    let mut leader = thrifty(server(1));
+    assert_eq!(sent_at_once(&mut leader), [N2]);
+    leader.transfer_leadership(Some(N3)).expect("it is ready");
+    assert_eq!(entries(&mut leader, N3), [at(3, 1)]);
+}
+
+/// Many bytes are worth a message, and no follower should get them all in one go.
+#[test]
+fn much_is_sent_to_all_at_once() {
+    let mut leader = leading(server(1), |options| {
+        (options.quick_commits, options.backlog_bytes_max) = (0, 1 << 20);
+    });
+    leader.propose(Command::from(vec![0; 8 * 1024].as_slice())).expect("there is room for it");
+    assert_eq!(entries(&mut leader, N3), [at(3, 1)]);
+}
+
+/// Where commits take long, a third disk may make up for a slow one: all get entries at once.
+#[test]
+fn a_leader_is_thrifty_while_commits_are_quick() {
+    let mut leader = leading(server(1), |options| options.quick_commits = 3);
+    let after_commits = |leader: &mut Server, count| {
+        leader.ticks(1);
+        for _ in 0..count {
+            leader.propose(command("x")).expect("it leads");
+            leader.sync();
+            leader.send_all();
+            let last = leader.log().last_index().0;
+            leader.step(N2, reply(term(1)).matching(last));
+            leader.step(N3, reply(term(1)).matching(last));
+        }
+        leader.ticks(1);
+        sent_at_once(leader); // this tick's message
+        sent_at_once(leader)
+    };
+    assert_eq!(after_commits(&mut leader, 2), [N2, N3]);
+    assert_eq!(after_commits(&mut leader, 3), [N2]);
+    assert_eq!(after_commits(&mut leader, 0), [N2, N3]);
+}

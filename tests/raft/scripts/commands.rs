@@ -1,0 +1,193 @@
+//! The commands of a script.
+//!
+//! | command | what it does |
+//! |---|---|
+//! | `cluster 5` | begins with this many new servers (without it, three) |
+//! | `members 1 2 3` | before anything happens: only these vote at the beginning |
+//! | `add 1 4` | server 1 is told to let server 4 join |
+//! | `remove 1 3` | server 1 is told to take the vote of server 3 |
+//! | `one-entry-a-message` | before anything happens: an AppendEntries has one entry at most |
+//! | `log 2  1 1 4  term 5` | server 2 starts in term 5, with a log of entries of these terms |
+//! | `timeout 1` | server 1's clock runs until its election timeout, the others' stand still |
+//! | `tick 10 2 3` | ten ticks at servers 2 and 3 |
+//! | `wait 10 2 3` | the same, without showing the messages |
+//! | `deliver 1->2` | what is on this wire arrives; `deliver 1->2 first` only the first message |
+//! | `deliver all` | all messages arrive, and those sent in answer, until no wire is busy |
+//! | `settle` | as `deliver all`, without showing the messages |
+//! | `drop 1->2` | what is on this wire is lost; `drop all` on all wires |
+//! | `copy 1->2`, `repeat 1->2` | sets aside a copy of what is on this wire; puts it there again |
+//! | `elect 1` | `timeout 1` and `settle`, showing only the events of server 1 |
+//! | `propose 1 x` | a client's command arrives at server 1; clients of all servers wait for it |
+//! | `read 1` | a client's read arrives at server 1 |
+//! | `snapshot 1` | server 1 takes a snapshot, and forgets the log before it |
+//! | `transfer 1 2` | server 1 is told to hand leadership over to server 2 |
+//! | `slow 2` | from now on server 2's disk works only when told to |
+//! | `write 2`, `sync 2` | the slow disk takes the next write; the write is synced |
+//! | `write 2 first` | the same, but the write has only one entry |
+//! | `crash 1`, `restart 1` | the process dies, its connections close; it comes back |
+//! | `partition 1 2 \| 3` | messages between these groups are lost; no connection ends |
+//! | `heal` | messages between all servers arrive again |
+//! | `state` | all servers, a line each |
+
+use raft_server::raft::types::{Command, ServerId, Term};
+
+use super::cluster::{Cluster, Wire};
+use crate::render;
+
+/// Executes one command; returns what happened, a line each.
+pub fn execute(cluster: &mut Cluster, line: &str) -> Result<Vec<String>, String> {
+    let words: Vec<&str> = line.split_whitespace().collect();
+    match words.as_slice() {
+        ["cluster", servers] => *cluster = Cluster::new(number(servers)?),
+        ["members", ids @ ..] => cluster.begin_with(servers(ids)?),
+        ["add", id, other] => {
+            let (id, other) = (server(id)?, server(other)?);
+            if let Err(refused) = cluster.raft(id)?.add_server(other) {
+                cluster.tell(format!("{id}  does not add {other}: {refused}"));
+            }
+        }
+        ["remove", id, other] => {
+            let (id, other) = (server(id)?, server(other)?);
+            if let Err(refused) = cluster.raft(id)?.remove_server(other) {
+                cluster.tell(format!("{id}  does not remove {other}: {refused}"));
+            }
+        }
+        ["one-entry-a-message"] => cluster.one_entry_a_message(),
+        ["log", id, terms @ .., "term", current] => {
+            let terms = terms.iter().map(|term| number(term)).collect::<Result<Vec<u64>, _>>()?;
+            cluster.set_past(server(id)?, &terms, Term(number(current)?));
+        }
+        ["timeout", id] => time_out(cluster, server(id)?)?,
+        ["tick", count, ids @ ..] => tick(cluster, number(count)?, &servers(ids)?)?,
+        ["wait", count, ids @ ..] => {
+            cluster.events_only = true;
+            tick(cluster, number(count)?, &servers(ids)?)?;
+            cluster.events_only = false;
+        }
+        ["deliver", "all"] => deliver_all(cluster)?,
+        ["settle"] => settle(cluster)?,
+        ["elect", id] => {
+            cluster.events_only = true;
+            time_out(cluster, server(id)?)?;
+            settle(cluster)?;
+            let its_own = format!("n{id}  ");
+            let happened = cluster.take_happened().into_iter();
+            happened.filter(|line| line.starts_with(&its_own)).for_each(|line| cluster.tell(line));
+        }
+        ["copy", on] => cluster.copy(wire(on)?),
+        ["repeat", on] => cluster.put_copies(wire(on)?)?,
+        ["deliver", on] => cluster.deliver(wire(on)?, usize::MAX)?,
+        ["deliver", on, "first"] => cluster.deliver(wire(on)?, 1)?,
+        ["drop", "all"] => {
+            for wire in cluster.busy_wires() {
+                cluster.take_wire(wire, usize::MAX)?;
+            }
+        }
+        ["drop", on] => drop(cluster.take_wire(wire(on)?, usize::MAX)?),
+        ["propose", id, command] => propose(cluster, server(id)?, command)?,
+        ["read", id] => cluster.read(server(id)?)?,
+        ["snapshot", id] => cluster.raft(server(id)?)?.request_snapshot(),
+        ["transfer", id, to] => {
+            let to = server(to)?;
+            if let Err(refused) = cluster.raft(server(id)?)?.transfer_leadership(Some(to)) {
+                cluster.tell(format!("n{id}  refuses to hand over to {to}: {refused}"));
+            }
+        }
+        ["slow", id] => cluster.slow_disk(server(id)?),
+        ["write", id] => cluster.begin_write(server(id)?, usize::MAX)?,
+        ["write", id, "first"] => cluster.begin_write(server(id)?, 0)?,
+        ["sync", id] => cluster.end_write(server(id)?)?,
+        ["crash", id] => cluster.crash(server(id)?),
+        ["restart", id] => cluster.start(server(id)?),
+        ["partition", ..] => {
+            let groups = line["partition".len()..].split('|');
+            let groups: Result<Vec<_>, _> = groups
+                .map(|group| servers(&group.split_whitespace().collect::<Vec<_>>()))
+                .collect();
+            cluster.partition(&groups?);
+        }
+        ["heal"] => cluster.heal(),
+        ["state"] => {
+            for id in cluster.servers() {
+                let state = cluster.raft(id).map(|raft| render::state(raft));
+                cluster.tell(state.unwrap_or(format!("{id}  down")));
+            }
+        }
+        _ => return Err(format!("no such command: {line}")),
+    }
+    cluster.work();
+    Ok(cluster.take_happened())
+}
+
+fn time_out(cluster: &mut Cluster, id: ServerId) -> Result<(), String> {
+    for _ in 0..1000 {
+        cluster.raft(id)?.tick();
+        if cluster.raft(id)?.has_events() {
+            return Ok(()); // it asks for pre-votes
+        }
+    }
+    Err(format!("{id} does not time out"))
+}
+
+fn tick(cluster: &mut Cluster, count: u32, ids: &[ServerId]) -> Result<(), String> {
+    for _ in 0..count {
+        for &id in ids {
+            cluster.raft(id)?.tick();
+        }
+        cluster.work();
+    }
+    Ok(())
+}
+
+fn deliver_all(cluster: &mut Cluster) -> Result<(), String> {
+    cluster.work();
+    for _ in 0..1000 {
+        let wires = cluster.busy_wires();
+        if wires.is_empty() {
+            return Ok(());
+        }
+        for wire in wires {
+            cluster.deliver(wire, usize::MAX)?;
+            cluster.work();
+        }
+    }
+    Err("the servers do not stop talking".to_string())
+}
+
+fn settle(cluster: &mut Cluster) -> Result<(), String> {
+    cluster.events_only = true;
+    let settled = deliver_all(cluster);
+    cluster.events_only = false;
+    settled
+}
+
+fn propose(cluster: &mut Cluster, id: ServerId, command: &str) -> Result<(), String> {
+    let raft = cluster.raft(id)?;
+    match raft.propose(Command::from(command.as_bytes())) {
+        Ok(entry) => {
+            // Without a tick, only followers whose clients wait hear of each commit.
+            let peers: Vec<_> = raft.membership().peers_of(id).collect();
+            peers.into_iter().for_each(|peer| raft.await_commit(peer, entry.index));
+            cluster.tell(format!("{id}  appends {entry} {command}"));
+        }
+        Err(refused) => cluster.tell(format!("{id}  refuses {command}: {refused}")),
+    }
+    Ok(())
+}
+
+fn number<N: std::str::FromStr>(word: &str) -> Result<N, String> {
+    word.parse().map_err(|_| format!("{word} is no number"))
+}
+
+fn server(word: &str) -> Result<ServerId, String> {
+    Ok(ServerId(number(word)?))
+}
+
+fn servers(words: &[&str]) -> Result<Vec<ServerId>, String> {
+    words.iter().map(|word| server(word)).collect()
+}
+
+fn wire(word: &str) -> Result<Wire, String> {
+    let (from, to) = word.split_once("->").ok_or(format!("{word} is no wire like 1->2"))?;
+    Ok((server(from)?, server(to)?))
+}

@@ -1,0 +1,4 @@
+//! Simulated clusters, and tests of the simulator's linearizability checker.
+
+mod linearizability;
+mod simulation;

@@ -1,0 +1,8 @@
+//! The journal, snapshots and the data directory under crashes and corruption.
+
+mod compaction;
+mod crash_states;
+mod data_directory;
+mod formats;
+mod journal;
+mod snapshots;
