@@ -1,7 +1,7 @@
-//! The settings in force: flag before environment before `cluster.toml` before default.
+//! The settings in force. Precedence: flag, environment, `cluster.toml`, default.
 //!
-//! The origin of every value is kept, because "where does it get *that* from?" is the first
-//! question about any server that behaves unexpectedly; `serve --check-config` prints the answer.
+//! The origin of every value is recorded, because it is the first thing to check when a server
+//! behaves unexpectedly. `serve --check-config` prints it.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -10,29 +10,27 @@ use serde::Serialize;
 
 use super::validate::check_address;
 use super::{
-    Config, ConfigError, Limits, PLACEHOLDER_CLUSTER, Storage, Teaching, Timings, nearest,
+    ClusterFile, ConfigError, Limits, Member, Overrides, PLACEHOLDER_CLUSTER, Storage, Teaching,
+    Timings, Tuning,
 };
 
-/// Environment variables that begin with this are ours; an unknown one is an error.
-pub const ENVIRONMENT_PREFIX: &str = "RAFT_SERVER_";
-
-/// The file that is read if nothing names another.
 const DEFAULT_FILE: &str = "cluster.toml";
 
-/// Everything a server needs to know to run.
+/// The complete configuration of one server.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Effective {
-    /// The file it came from.
+    /// The path of the cluster file.
     pub file: PathBuf,
     /// `[cluster] id`.
     pub cluster: String,
-    /// Which of the members this process is.
+    /// This server's id.
     pub id: u32,
-    /// All servers of the cluster with this one, by rising id.
+    /// All servers in the file, including this one, sorted by id.
     pub members: Vec<Member>,
-    /// Where to listen for clients.
+    /// The listen address for clients.
     pub client_listen: String,
-    /// Where to listen for the other servers.
+    /// The listen address for peers.
     pub peer_listen: String,
     /// The data directory.
     pub data: PathBuf,
@@ -44,19 +42,10 @@ pub struct Effective {
     pub storage: Storage,
     /// `[teaching]`.
     pub teaching: Teaching,
-    /// Where each value comes from, by the name it has in [`Effective::to_lines`].
+    /// `[tuning]`.
+    pub tuning: Tuning,
+    /// The origin of each value, keyed by its name in [`Effective::to_lines`].
     origins: Vec<(String, Origin)>,
-}
-
-/// A server of the cluster as the others see it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Member {
-    /// Its id.
-    pub id: u32,
-    /// Where clients reach it, to be resolved whenever it is dialled.
-    pub client: String,
-    /// Where the other servers reach it, to be resolved whenever it is dialled.
-    pub peer: String,
 }
 
 /// Where a value comes from.
@@ -64,27 +53,12 @@ pub struct Member {
 pub enum Origin {
     /// The command line.
     Flag,
-    /// A variable of the environment.
+    /// An environment variable.
     Environment,
     /// `cluster.toml`.
     File,
-    /// It is not set anywhere.
+    /// The built-in default.
     Default,
-}
-
-/// Settings of the command line and, under the same names, of the environment.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Overrides {
-    /// `--config`, `RAFT_SERVER_CONFIG`: the file to read; default `cluster.toml`.
-    pub config: Option<PathBuf>,
-    /// `--id`, `RAFT_SERVER_ID`: which server of the file this is.
-    pub id: Option<u32>,
-    /// `--data`, `RAFT_SERVER_DATA`: its data directory, relative to the current directory.
-    pub data: Option<PathBuf>,
-    /// `--client-listen`, `RAFT_SERVER_CLIENT_LISTEN`: where to listen for clients.
-    pub client_listen: Option<String>,
-    /// `--peer-listen`, `RAFT_SERVER_PEER_LISTEN`: where to listen for the other servers.
-    pub peer_listen: Option<String>,
 }
 
 impl fmt::Display for Origin {
@@ -98,77 +72,31 @@ impl fmt::Display for Origin {
     }
 }
 
-impl Overrides {
-    /// Takes our variables from the environment. An unknown name with our prefix is an error, and
-    /// so is an unreadable value; an empty value, as in `NAME=$UNSET`, is ignored.
-    pub fn from_environment(
-        variables: impl IntoIterator<Item = (String, String)>,
-    ) -> Result<Overrides, ConfigError> {
-        const WORDS: [&str; 5] = ["CONFIG", "ID", "DATA", "CLIENT_LISTEN", "PEER_LISTEN"];
-        let mut overrides = Overrides::default();
-        for (name, value) in variables {
-            let Some(word) = name.strip_prefix(ENVIRONMENT_PREFIX) else { continue };
-            match word {
-                _ if value.is_empty() && WORDS.contains(&word) => {}
-                "CONFIG" => overrides.config = Some(value.into()),
-                "ID" => overrides.id = Some(parse_id(&name, &value)?),
-                "DATA" => overrides.data = Some(value.into()),
-                "CLIENT_LISTEN" => overrides.client_listen = Some(value),
-                "PEER_LISTEN" => overrides.peer_listen = Some(value),
-                _ => {
-                    // Kubernetes sets these for a service `raft-server` or `raft-server-…`.
-                    let is_link = ["_SERVICE_", "_PORT"].iter().any(|part| name.contains(part));
-                    let known = format!("known after {ENVIRONMENT_PREFIX}: {}", WORDS.join(", "));
-                    let hint = match nearest(word, &WORDS) {
-                        _ if is_link => format!(
-                            "{known}; if Kubernetes has set it, because of a service of this name, \
-                             say `enableServiceLinks: false` in the pod's spec"
-                        ),
-                        Some(meant) => format!("did you mean {ENVIRONMENT_PREFIX}{meant}?"),
-                        None => known,
-                    };
-                    let problem = format!("environment: unknown variable {name}; {hint}");
-                    return Err(ConfigError::Override(problem));
-                }
-            }
-        }
-        Ok(overrides)
-    }
-}
-
-fn parse_id(name: &str, value: &str) -> Result<u32, ConfigError> {
-    value.parse().map_err(|_| {
-        ConfigError::Override(format!(
-            "environment: {name}={value:?} is no server id; say 1 to 255"
-        ))
-    })
-}
-
-/// Reads the file that `flags` or `environment` name, and applies their other settings to it.
+/// Loads the file named by `flags` or `environment` and applies their other overrides to it.
 ///
-/// If `sample_allowed`, the sample's placeholder id is accepted, and the server's id may be missing
-/// (the first server stands for all): so a file can be checked by itself.
+/// With `sample_allowed`, the placeholder cluster id is accepted and the server id defaults to the
+/// first in the file, so that a file can be checked on its own.
 pub fn effective(
     flags: &Overrides,
     environment: &Overrides,
     sample_allowed: bool,
 ) -> Result<Effective, ConfigError> {
     let (file, _) = choose(&flags.config, &environment.config, None, || DEFAULT_FILE.into());
-    let config = Config::load(&file)?;
+    let config = ClusterFile::load(&file)?;
     if !sample_allowed {
         config.check_not_placeholder()?;
     }
     let first = config.servers.first().map(|server| server.id);
-    let anyone = if sample_allowed { first } else { None };
+    let default_id = if sample_allowed { first } else { None };
     let id = flags
         .id
         .or(environment.id)
-        .or(anyone)
+        .or(default_id)
         .ok_or_else(|| ConfigError::NoId { file: file.clone(), known: known_ids(&config) })?;
     Effective::assemble(&config, id, flags, environment)
 }
 
-/// The first that is set, and where it was set.
+/// The value with the highest precedence, and its origin.
 fn choose<T: Clone>(
     flag: &Option<T>,
     environment: &Option<T>,
@@ -181,22 +109,22 @@ fn choose<T: Clone>(
     flag.or(environment).or(file).unwrap_or_else(|| (default(), Origin::Default))
 }
 
-fn known_ids(config: &Config) -> String {
+fn known_ids(config: &ClusterFile) -> String {
     let ids: Vec<String> = config.servers.iter().map(|server| server.id.to_string()).collect();
     format!("server {}", ids.join(", "))
 }
 
 impl Effective {
     fn assemble(
-        config: &Config,
+        config: &ClusterFile,
         id: u32,
         flags: &Overrides,
         environment: &Overrides,
     ) -> Result<Effective, ConfigError> {
         let server = config.servers.iter().find(|server| server.id == id).ok_or_else(|| {
-            config.invalid(format!("no [[server]] has id {id}; there is {}", known_ids(config)))
+            config.invalid(format!("no [[server]] has id {id}; the file has {}", known_ids(config)))
         })?;
-        let directory = config.file.parent().unwrap_or(Path::new(""));
+        let directory = config.path.parent().unwrap_or(Path::new(""));
         let in_file = server.data.as_ref().map(|data| directory.join(data));
         let (data, data_origin) = choose(&flags.data, &environment.data, in_file, || {
             directory.join(format!("data/server-{id}"))
@@ -218,7 +146,7 @@ impl Effective {
         }
         let id_origin = choose(&flags.id, &environment.id, None, || id).1;
         let mut effective = Effective {
-            file: config.file.clone(),
+            file: config.path.clone(),
             cluster: config.cluster.id.clone(),
             id,
             members: config.members(),
@@ -229,6 +157,7 @@ impl Effective {
             limits: config.limits.clone(),
             storage: config.storage.clone(),
             teaching: config.teaching.clone(),
+            tuning: config.tuning.clone(),
             origins: vec![
                 ("cluster.id".into(), Origin::File),
                 ("id".into(), id_origin),
@@ -238,25 +167,25 @@ impl Effective {
             ],
         };
         for (section, key, _) in effective.settings() {
-            let present = config.present.get(&section).and_then(|table| table.get(&key)).is_some();
+            let present = config.raw.get(&section).and_then(|table| table.get(&key)).is_some();
             let origin = if present { Origin::File } else { Origin::Default };
             effective.origins.push((format!("{section}.{key}"), origin));
         }
         Ok(effective)
     }
 
-    /// This server, as the others see it.
+    /// This server's id and advertised addresses.
     pub fn member(&self) -> &Member {
         self.members.iter().find(|member| member.id == self.id).expect("assemble found our id")
     }
 
-    /// Where a value comes from: `raft.heartbeat_ms`, `data` …
+    /// The origin of a setting such as `raft.heartbeat_ms` or `data`.
     pub fn origin(&self, name: &str) -> Option<Origin> {
         self.origins.iter().find(|(known, _)| known == name).map(|(_, origin)| *origin)
     }
 
-    /// The configuration as TOML with the origin of each value beside it. The first part is a valid
-    /// `cluster.toml` again; the values of this server alone come last, as comments.
+    /// The configuration as a valid `cluster.toml`, with the origin of each value in a comment.
+    /// Values specific to this server come last, commented out.
     pub fn to_lines(&self) -> Vec<String> {
         let mut lines = vec![
             format!("# {}", self.file.display()),
@@ -295,33 +224,20 @@ impl Effective {
         format!("{key} = {value} # {origin}")
     }
 
-    /// Section, key and value of every setting, in the order of their definitions.
+    /// Section, key and value of every setting, grouped by section.
     pub fn settings(&self) -> Vec<(String, String, String)> {
         let mut settings = section_settings("raft", &self.raft);
         settings.extend(section_settings("limits", &self.limits));
         settings.extend(section_settings("storage", &self.storage));
         settings.extend(section_settings("teaching", &self.teaching));
+        settings.extend(section_settings("tuning", &self.tuning));
         settings
     }
 }
 
 fn section_settings(section: &str, values: &impl Serialize) -> Vec<(String, String, String)> {
-    let table = toml::Table::try_from(values).expect("numbers and arrays of numbers are TOML");
+    let table = toml::Table::try_from(values).expect("every section serializes to a TOML table");
     let setting =
         |(key, value): (String, toml::Value)| (section.to_owned(), key, value.to_string());
     table.into_iter().map(setting).collect()
-}
-
-impl Config {
-    /// All servers that the file names, by rising id.
-    pub fn members(&self) -> Vec<Member> {
-        let member = |server: &super::Server| Member {
-            id: server.id,
-            client: server.client.clone(),
-            peer: server.peer.clone(),
-        };
-        let mut members: Vec<Member> = self.servers.iter().map(member).collect();
-        members.sort_by_key(|member| member.id);
-        members
-    }
 }

@@ -1,12 +1,15 @@
-//! The sample shows the defaults; errors name their line; flags override the file.
+//! Tests of defaults, error messages and precedence.
+
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use super::*;
 
 const SAMPLE: &str = include_str!("../../cluster.toml");
 const SERVER: &str = "[[server]]\nid = 1\nclient = \"localhost:7001\"\npeer = \"[::1]:7101\"\n";
 
-fn parse(text: &str) -> Result<Config, ConfigError> {
-    Config::parse(text, Path::new("/etc/raft/cluster.toml"))
+fn parse(text: &str) -> Result<ClusterFile, ConfigError> {
+    ClusterFile::parse(text, Path::new("/etc/raft/cluster.toml"))
 }
 
 fn problem(text: &str) -> String {
@@ -20,7 +23,7 @@ fn with(more: &str) -> String {
     format!("cluster.id = \"blue\"\n{more}\n{SERVER}")
 }
 
-/// Writes `text` to a file of its own and returns its directory (which removes it) and its path.
+/// Writes `text` to a temporary file. Returns the guard of its directory, and its path.
 fn file_with(text: &str) -> (tempfile::TempDir, PathBuf) {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let file = directory.path().join("cluster.toml");
@@ -32,7 +35,7 @@ fn overrides(config: &Path, id: u32) -> Overrides {
     Overrides { config: Some(config.to_owned()), id: Some(id), ..Overrides::default() }
 }
 
-/// The sample shows each setting with its default: nobody tunes a number that is not there.
+/// The sample is the reference for the settings, so it must list each with its default.
 #[test]
 fn the_sample_states_every_default() {
     let sample = parse(SAMPLE).expect("the sample is valid");
@@ -40,6 +43,7 @@ fn the_sample_states_every_default() {
     assert_eq!(sample.limits, Limits::default());
     assert_eq!(sample.storage, Storage::default());
     assert_eq!(sample.teaching, Teaching::default());
+    assert_eq!(sample.tuning, Tuning::default());
     assert_eq!(sample.cluster.id, PLACEHOLDER_CLUSTER);
     assert_eq!(sample.servers.len(), 3);
 
@@ -52,25 +56,25 @@ fn the_sample_states_every_default() {
 }
 
 #[test]
-fn a_server_does_not_run_under_the_samples_name() {
+fn the_placeholder_cluster_id_is_rejected() {
     let (_directory, file) = file_with(SAMPLE);
     let refused = effective(&overrides(&file, 1), &Overrides::default(), false);
     assert!(refused.expect_err("the placeholder").to_string().contains("change-me"));
 }
 
 #[test]
-fn an_unknown_key_is_named_with_its_line_and_the_key_that_was_meant() {
+fn an_unknown_key_is_reported_with_its_line_and_a_suggestion() {
     let expected = "/etc/raft/cluster.toml:3: unknown key `hartbeat_ms`; \
                     did you mean `heartbeat_ms`?";
     assert_eq!(problem(&with("[raft]\nhartbeat_ms = 50")), expected);
     assert!(problem(&with("[rafd]")).contains(":2: unknown key `rafd`; did you mean `raft`?"));
-    assert!(problem(&with("[limits]\nxyzzy = 1")).contains("known here: connections"));
+    assert!(problem(&with("[limits]\nxyzzy = 1")).contains("valid keys: connections"));
     let server = format!("{}clientt = \"a:1\"", with(""));
     assert!(problem(&server).ends_with(":7: unknown key `clientt`; did you mean `client`?"));
 }
 
 #[test]
-fn what_is_no_toml_is_named_with_its_line() {
+fn a_syntax_error_is_reported_with_its_line() {
     assert!(problem("[cluster]\nid = \n").contains("cluster.toml:2: "));
     assert!(problem(&with("[raft]\nheartbeat_ms = \"50\"")).ends_with(
         "cluster.toml:3: `heartbeat_ms`: invalid type: string \"50\", expected a number"
@@ -79,7 +83,7 @@ fn what_is_no_toml_is_named_with_its_line() {
 }
 
 #[test]
-fn what_cannot_work_is_refused() {
+fn unworkable_values_are_rejected() {
     let cases = [
         (with("raft.heartbeat_ms = 150"), "three times heartbeat_ms"),
         (with("raft.heartbeat_ms = 0"), "between 1 and"),
@@ -94,9 +98,9 @@ fn what_cannot_work_is_refused() {
         (with("").replace("blue", "b l u e"), "letters, digits"),
         (with("").replace("id = 1", "id = 256"), "not between 1 and 255"),
         (with("").replace("localhost:7001", "localhost"), "has no port"),
-        (with("").replace("localhost:7001", "localhost:0"), "no port from 1"),
-        (with("").replace("localhost:7001", "::1:7001"), "no host"),
-        (with("").replace("[::1]", "[::g]"), "no IPv6 address"),
+        (with("").replace("localhost:7001", "localhost:0"), "not a port from 1"),
+        (with("").replace("localhost:7001", "::1:7001"), "not a host"),
+        (with("").replace("[::1]", "[::g]"), "not an IPv6 address"),
         (with("").replace("localhost", "0.0.0.0"), "client_listen"),
         (with("").replace("[::1]:7101", "LOCALHOST:7001"), "are both"),
         (with(SERVER), "given twice"),
@@ -108,9 +112,9 @@ fn what_cannot_work_is_refused() {
     }
 }
 
-/// A quota is enough for a cluster that says nothing else about its storage.
+/// Setting a quota must not require adjusting the other storage settings.
 #[test]
-fn the_log_takes_half_of_a_quota_at_most() {
+fn the_log_takes_at_most_half_of_the_quota() {
     let storage = |text: &str| {
         let (_directory, file) = file_with(&with(text));
         effective(&overrides(&file, 1), &Overrides::default(), false).expect("valid").storage
@@ -123,7 +127,7 @@ fn the_log_takes_half_of_a_quota_at_most() {
 }
 
 #[test]
-fn the_nearer_word_wins() {
+fn flags_override_the_environment_which_overrides_the_file() {
     let text = format!("{}data = \"in-file\"\n", with("raft.heartbeat_ms = 40"));
     let (directory, file) = file_with(&text);
     let nothing = Overrides::default();
@@ -165,11 +169,13 @@ fn an_unknown_variable_with_our_prefix_is_refused() {
     let variables = [("RAFT_SERVER_ID".to_owned(), "one".to_owned())];
     assert!(Overrides::from_environment(variables).is_err());
     let variables = [("RAFT_SERVER_DATA".to_owned(), String::new())];
-    assert!(Overrides::from_environment(variables).expect("nothing is said").data.is_none());
+    assert!(
+        Overrides::from_environment(variables).expect("an empty value is ignored").data.is_none()
+    );
 }
 
 #[test]
-fn an_id_that_is_missing_or_in_no_block_is_refused() {
+fn a_missing_or_unknown_server_id_is_rejected() {
     let (_directory, file) = file_with(&with(""));
     let nothing = Overrides::default();
     let flags = Overrides { id: None, ..overrides(&file, 1) };
@@ -179,7 +185,7 @@ fn an_id_that_is_missing_or_in_no_block_is_refused() {
     assert!(refused.to_string().contains("no [[server]] has id 9"));
 }
 
-/// `run_cluster.sh` builds its file from these lines, so they are TOML and mean the same.
+/// `run_cluster.sh` builds its file from these lines, so they must round-trip.
 #[test]
 fn the_printed_configuration_reads_back() {
     let (_directory, file) = file_with(&with("raft.heartbeat_ms = 40"));
@@ -189,4 +195,31 @@ fn the_printed_configuration_reads_back() {
     assert_eq!(again.limits, shown.limits);
     assert_eq!(again.cluster.id, shown.cluster);
     assert!(shown.to_lines().contains(&"heartbeat_ms = 40 # file".to_owned()));
+}
+
+#[test]
+fn fast_paths_are_on_unless_the_file_turns_them_off() {
+    for (text, is_on, line) in [
+        ("", true, "fast_paths = true # default"),
+        ("tuning.fast_paths = false", false, "fast_paths = false # file"),
+    ] {
+        let (_directory, file) = file_with(&with(text));
+        let found = effective(&overrides(&file, 1), &Overrides::default(), false).expect("valid");
+        assert_eq!(found.tuning.fast_paths, is_on);
+        assert!(found.to_lines().contains(&line.to_owned()));
+        let setting = ("tuning".to_owned(), "fast_paths".to_owned(), is_on.to_string());
+        assert!(found.settings().contains(&setting), "CONFIG GET lists it");
+    }
+    assert!(problem(&with("tuning.fast_path = false")).contains("did you mean `fast_paths`?"));
+}
+
+#[test]
+#[allow(deprecated)]
+fn the_released_config_accepts_newer_sections() {
+    let text = with("tuning.fast_paths = false");
+    let Config { cluster, raft: _, limits: _, storage: _, teaching: _, servers, file: _, present } =
+        Config::parse(&text, Path::new("cluster.toml")).expect("valid");
+    assert_eq!((cluster.id.as_str(), servers.len()), ("blue", 1));
+    assert!(present.contains_key("tuning"));
+    assert!(toml::from_str::<Config>(&text).is_ok());
 }

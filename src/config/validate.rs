@@ -1,32 +1,33 @@
-//! Checks whether a cluster can work with a well-formed `cluster.toml`.
+//! Semantic checks on a syntactically valid `cluster.toml`.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 
-use super::{Config, ConfigError, PLACEHOLDER_CLUSTER, Server};
+use super::{ClusterFile, ConfigError, PLACEHOLDER_CLUSTER, Server};
 use crate::limits::{self, CLUSTER_ID_BYTES_MAX, TICK_MS};
 
-/// Timings above a minute are a wrong unit, not a slow network.
+/// Timings above a minute indicate a wrong unit rather than a slow network.
 const TIMING_MS_MAX: u64 = 60_000;
 
-/// Segments that must fit into a quota beside the log that waits for a snapshot: the one being
-/// written, the next, and two being removed.
+/// Segments that must fit in the quota in addition to the log since the last snapshot: the active
+/// one, the next one, and two being removed.
 const QUOTA_SEGMENTS_MIN: u64 = 4;
 
-/// A segment holds a few batches at the least, or every write would begin a new file.
+/// A segment must hold a few batches, or every write would start a new file.
 const SEGMENT_BYTES_MIN: u64 = 4096;
 
-impl Config {
-    /// Refuses a configuration that cannot work, with one line that says what to do.
+impl ClusterFile {
+    /// Rejects a configuration that cannot work, with a one-line message that says what to do.
     pub(super) fn validate(&self) -> Result<(), ConfigError> {
         check_cluster_id(&self.cluster.id)
             .and_then(|()| self.check_timings())
             .and_then(|()| self.check_limits())
+            .and_then(|()| self.check_storage())
             .and_then(|()| self.check_servers())
             .map_err(|problem| self.invalid(problem))
     }
 
-    /// Required before a data directory is touched: the cluster has a name of its own.
+    /// Rejects the sample's cluster id. Must run before a data directory is touched.
     pub(super) fn check_not_placeholder(&self) -> Result<(), ConfigError> {
         if self.cluster.id != PLACEHOLDER_CLUSTER {
             return Ok(());
@@ -37,9 +38,9 @@ impl Config {
         )))
     }
 
-    /// A problem of this file.
+    /// An error that names this file.
     pub(super) fn invalid(&self, problem: String) -> ConfigError {
-        ConfigError::Invalid { file: self.file.clone(), problem }
+        ConfigError::Invalid { file: self.path.clone(), problem }
     }
 
     fn check_timings(&self) -> Result<(), String> {
@@ -47,19 +48,18 @@ impl Config {
         let [low, high] = self.raft.election_ms;
         if heartbeat == 0 || high > TIMING_MS_MAX {
             return Err(format!(
-                "[raft] timings must lie between 1 and {TIMING_MS_MAX} ms; \
+                "[raft] timings must be between 1 and {TIMING_MS_MAX} ms; \
                  heartbeat_ms is {heartbeat}, election_ms [{low}, {high}]"
             ));
         }
-        // One lost heartbeat, or two, must not cost the leader its leadership.
+        // One or two lost heartbeats must not trigger an election.
         if low < heartbeat.saturating_mul(3) {
             return Err(format!(
-                "[raft] election_ms begins with {low}; it must be at least three times \
+                "[raft] election_ms starts at {low}; it must be at least three times \
                  heartbeat_ms, which is {heartbeat}"
             ));
         }
-        // §5.2: without a spread to draw from, servers time out together and split the vote for
-        // ever.
+        // Without randomized timeouts, split votes can repeat indefinitely (§5.2).
         if high <= low {
             return Err(format!("[raft] election_ms [{low}, {high}]: the second must be larger"));
         }
@@ -76,14 +76,8 @@ impl Config {
 
     fn check_limits(&self) -> Result<(), String> {
         let set = &self.limits;
-        let at_least = |key: &str, value: u64, least: u64, why: &str| {
-            if value >= least {
-                return Ok(());
-            }
-            Err(format!("{key} is {value}; it must be at least {least} ({why})"))
-        };
         let one_request = set.request_bytes as u64;
-        // A transaction's answer has a bound of its own.
+        // The reply to EXEC has its own fixed limit.
         let one_reply = set.reply_bytes.max(limits::REPLY_BYTES_MAX) as u64;
         let one_pair = set.key_bytes.saturating_add(set.value_bytes) as u64;
         let connections = limits::CONNECTIONS_FOR_OPERATORS as u64 + 1;
@@ -99,20 +93,28 @@ impl Config {
             election,
             "an election takes that long",
         )?;
-        at_least("[limits] request_arrival_ms", set.request_arrival_ms, 1, "0 closes everything")?;
-        at_least("[limits] pipeline_commands", set.pipeline_commands as u64, 1, "one must pass")?;
-        at_least("[limits] pipeline_bytes", set.pipeline_bytes as u64, 1, "one must pass")?;
+        at_least(
+            "[limits] request_arrival_ms",
+            set.request_arrival_ms,
+            1,
+            "0 would close every connection",
+        )?;
+        at_least("[limits] pipeline_commands", set.pipeline_commands as u64, 1, "one command")?;
+        at_least("[limits] pipeline_bytes", set.pipeline_bytes as u64, 1, "one command")?;
         at_least("[limits] reply_bytes", set.reply_bytes as u64, one_pair, "a key and its value")?;
         at_least("[limits] unread_reply_bytes", unread, one_reply, "one full reply")?;
         at_least("[limits] gateway_bytes", gateway, one_request, "one full request")?;
         at_least("[limits] uncommitted_bytes", uncommitted, one_request, "one full request")?;
-        self.check_request_limits()?;
+        self.check_request_limits()
+    }
+
+    fn check_storage(&self) -> Result<(), String> {
         let segment = self.storage.segment_bytes;
         at_least("[storage] segment_bytes", segment, SEGMENT_BYTES_MIN, "a few small batches")?;
         if segment > limits::SEGMENT_BYTES_MAX {
             return Err(format!(
-                "[storage] segment_bytes is {segment}; it must be at most {} (each start writes \
-                 the newest segment afresh)",
+                "[storage] segment_bytes is {segment}; it must be at most {} (every start \
+                 rewrites the newest segment)",
                 limits::SEGMENT_BYTES_MAX
             ));
         }
@@ -123,15 +125,15 @@ impl Config {
         if storage.quota_bytes > 0 {
             // The log may take half of the quota (`log_bytes_max`), the segments the rest.
             let half = QUOTA_SEGMENTS_MIN * segment;
-            let least = half + storage.snapshot_bytes.min(half);
+            let min = half + storage.snapshot_bytes.min(half);
             let why = "the log until a snapshot is taken, and some segments";
-            at_least("[storage] quota_bytes", storage.quota_bytes, least, why)?;
+            at_least("[storage] quota_bytes", storage.quota_bytes, min, why)?;
         }
         Ok(())
     }
 
-    /// The bounds of one request. Each has a ceiling: a request must fit into one frame between
-    /// servers, and a value into one reply.
+    /// Checks the per-request limits. Each has a ceiling, because a request must fit in one peer
+    /// frame and a value in one reply.
     fn check_request_limits(&self) -> Result<(), String> {
         let set = &self.limits;
         let bounds = [
@@ -149,9 +151,9 @@ impl Config {
             ("transaction_commands", set.transaction_commands, 1, limits::ARGUMENTS_CEILING),
             ("transaction_bytes", set.transaction_bytes, 1024, limits::REQUEST_BYTES_CEILING),
         ];
-        for (key, value, least, most) in bounds {
-            if value < least || value > most {
-                return Err(format!("[limits] {key} is {value}; it must lie in {least}..={most}"));
+        for (key, value, min, max) in bounds {
+            if value < min || value > max {
+                return Err(format!("[limits] {key} is {value}; it must be in {min}..={max}"));
             }
         }
         Ok(())
@@ -159,7 +161,7 @@ impl Config {
 
     fn check_servers(&self) -> Result<(), String> {
         if self.servers.is_empty() {
-            return Err("no [[server]]; a cluster has at least one".to_owned());
+            return Err("no [[server]]; a cluster needs at least one".to_owned());
         }
         let mut ids = BTreeMap::new();
         let mut addresses = BTreeMap::new();
@@ -183,6 +185,13 @@ impl Config {
     }
 }
 
+fn at_least(key: &str, value: u64, min: u64, why: &str) -> Result<(), String> {
+    if value >= min {
+        return Ok(());
+    }
+    Err(format!("{key} is {value}; it must be at least {min} ({why})"))
+}
+
 fn check_cluster_id(id: &str) -> Result<(), String> {
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     if !id.is_empty() && id.len() <= CLUSTER_ID_BYTES_MAX && id.bytes().all(allowed) {
@@ -198,11 +207,11 @@ fn check_addresses(server: &Server) -> Result<(), String> {
     let id = server.id;
     for (key, address) in [("client", &server.client), ("peer", &server.peer)] {
         let host = check_address(address).map_err(|why| format!("{key} of server {id}: {why}"))?;
-        // Clients or other servers dial this address.
+        // Clients or peers connect to this address.
         if host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) {
             return Err(format!(
-                "{key} of server {id}: {address} cannot be dialled from elsewhere; \
-                 write it as {key}_listen, and a name or address that others reach as {key}"
+                "{key} of server {id}: {address} is not reachable from other hosts; \
+                 use it as {key}_listen, and set {key} to a reachable name or address"
             ));
         }
     }
@@ -215,30 +224,30 @@ fn check_addresses(server: &Server) -> Result<(), String> {
     let client = server.client_listen.as_ref().unwrap_or(&server.client);
     let peer = server.peer_listen.as_ref().unwrap_or(&server.peer);
     if client == peer {
-        return Err(format!("server {id} listens for clients and for servers on {client}"));
+        return Err(format!("server {id} listens for both clients and peers on {client}"));
     }
     Ok(())
 }
 
-/// `host:port` with a name, an IPv4 address or a bracketed IPv6 address; returns the bare host.
+/// Checks `host:port` (a name, an IPv4 address or a bracketed IPv6 address) and returns the host.
 ///
-/// The name is not resolved: it may not resolve yet, and it is resolved at each dial anyway.
+/// The name is not resolved: it may not resolve yet, and every connection resolves it anyway.
 pub(super) fn check_address(address: &str) -> Result<&str, String> {
     let shape = "an address is host:port, or [IPv6]:port";
     let (host, port) =
         address.rsplit_once(':').ok_or_else(|| format!("{address:?} has no port; {shape}"))?;
     if !port.parse::<u16>().is_ok_and(|port| port > 0) {
-        return Err(format!("{address:?}: {port:?} is no port from 1 to 65535; {shape}"));
+        return Err(format!("{address:?}: {port:?} is not a port from 1 to 65535; {shape}"));
     }
     if let Some(inside) = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
         return match inside.parse::<Ipv6Addr>() {
             Ok(_) => Ok(inside),
-            Err(_) => Err(format!("{address:?}: {inside:?} is no IPv6 address; {shape}")),
+            Err(_) => Err(format!("{address:?}: {inside:?} is not an IPv6 address; {shape}")),
         };
     }
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
     if host.is_empty() || !host.bytes().all(allowed) {
-        return Err(format!("{address:?}: {host:?} is no host; {shape}"));
+        return Err(format!("{address:?}: {host:?} is not a host; {shape}"));
     }
     Ok(host)
 }

@@ -1,0 +1,47 @@
+//! Names from earlier releases.
+#![allow(deprecated, missing_docs)]
+
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+
+use super::{
+    Cluster, ClusterFile, ConfigError, Limits, Member, Server, Storage, Teaching, Timings,
+};
+
+/// A [`ClusterFile`] with a fixed set of sections. Newer sections appear only in `present`.
+#[deprecated(note = "use `ClusterFile`")]
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(from = "ClusterFile")]
+pub struct Config {
+    pub cluster: Cluster,
+    pub raft: Timings,
+    pub limits: Limits,
+    pub storage: Storage,
+    pub teaching: Teaching,
+    pub servers: Vec<Server>,
+    pub file: PathBuf,
+    pub present: toml::Table,
+}
+
+impl From<ClusterFile> for Config {
+    fn from(file: ClusterFile) -> Config {
+        let ClusterFile { cluster, raft, limits, storage, teaching, servers, path, raw, .. } = file;
+        Config { cluster, raft, limits, storage, teaching, servers, file: path, present: raw }
+    }
+}
+
+impl Config {
+    pub fn load(file: &Path) -> Result<Config, ConfigError> {
+        ClusterFile::load(file).map(Config::from)
+    }
+
+    pub fn parse(text: &str, file: &Path) -> Result<Config, ConfigError> {
+        ClusterFile::parse(text, file).map(Config::from)
+    }
+
+    pub fn members(&self) -> Vec<Member> {
+        super::file::members(&self.servers)
+    }
+}

@@ -1,0 +1,34 @@
+//! Configuration: `cluster.toml`, environment variables and flags.
+//!
+//! One file, the [`ClusterFile`], describes the whole cluster and is identical on every host;
+//! `--id` selects the server that a process runs as. The process uses the [`Effective`]
+//! configuration, in which flags override the environment, the environment overrides the file, and
+//! the file overrides the defaults.
+//!
+//! Parsing is strict, because a silently ignored setting is noticed only when it is needed. An
+//! unknown key is an error that names the file, the line and the likely intended key, and a value
+//! that cannot work is rejected before anything starts.
+//!
+//! Settings may differ between servers and between restarts. A limit that affects the result of
+//! applying a log entry must therefore be a constant in [`crate::limits`], never a setting: two
+//! values of it in one cluster would make the replicas diverge.
+
+mod compat;
+mod effective;
+mod error;
+mod file;
+mod overrides;
+mod sections;
+mod suggest;
+mod validate;
+
+#[doc(hidden)]
+pub use compat::*;
+pub use effective::{Effective, Origin, effective};
+pub use error::ConfigError;
+pub use file::{ClusterFile, Member, PLACEHOLDER_CLUSTER};
+pub use overrides::{ENVIRONMENT_PREFIX, Overrides};
+pub use sections::{Cluster, Limits, Server, Storage, Teaching, Timings, Tuning};
+
+#[cfg(test)]
+mod tests;

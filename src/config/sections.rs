@@ -1,0 +1,188 @@
+//! The sections of `cluster.toml` and their defaults.
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use crate::limits;
+
+/// `[cluster]`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Cluster {
+    /// The cluster's name, unique among all clusters that could ever reach each other. It is
+    /// recorded in every data directory and sent in every peer handshake.
+    pub id: String,
+}
+
+/// `[raft]`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Timings {
+    /// The leader's heartbeat interval, in milliseconds. When idle, the interval may double.
+    pub heartbeat_ms: u64,
+    /// The range from which election timeouts are drawn, in milliseconds: the first value is
+    /// inclusive, the second exclusive (§5.2).
+    pub election_ms: [u64; 2],
+}
+
+/// `[limits]`. [`crate::limits`] explains the defaults.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Limits {
+    /// Maximum number of client connections. One beyond it gets an error and is closed.
+    pub connections: usize,
+    /// Every request gets a reply within this time, in milliseconds.
+    pub request_deadline_ms: u64,
+    /// How long a partly received request may take to complete, and how long a client may read
+    /// none of its pending replies, in milliseconds.
+    pub request_arrival_ms: u64,
+    /// Unanswered commands per connection at which the server stops reading from it.
+    pub pipeline_commands: usize,
+    /// The same limit in bytes.
+    pub pipeline_bytes: usize,
+    /// Longest line in the line protocol, in bytes.
+    pub line_bytes: usize,
+    /// Longest key, in bytes.
+    pub key_bytes: usize,
+    /// Longest value, in bytes.
+    pub value_bytes: usize,
+    /// Maximum number of arguments in a request, including the command name.
+    pub arguments: usize,
+    /// Largest request, in bytes.
+    pub request_bytes: usize,
+    /// Commands that one connection may queue between MULTI and EXEC.
+    pub transaction_commands: usize,
+    /// The same limit in bytes.
+    pub transaction_bytes: usize,
+    /// Largest reply to one request, in bytes of keys and values.
+    pub reply_bytes: usize,
+    /// Bytes of unread replies per connection at which the server stops reading from it.
+    pub unread_reply_bytes: usize,
+    /// Total bytes of pending requests on one server. Further requests get `TRYAGAIN`.
+    pub gateway_bytes: usize,
+    /// Bytes of log on the leader that may be unapplied or not yet durable.
+    pub uncommitted_bytes: usize,
+    /// Size of the change buffer, in bytes, for FEED clients that reconnect or fall behind.
+    pub feed_history_bytes: usize,
+    /// Approximate memory limit for keys and values, in bytes. 0 means a third of all memory.
+    pub store_bytes: u64,
+}
+
+/// `[storage]`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Storage {
+    /// Size in bytes at which the journal (the write-ahead log) starts a new segment.
+    pub segment_bytes: u64,
+    /// Take a snapshot when the log has grown by this many bytes. See also
+    /// [`Storage::log_bytes_max`].
+    pub snapshot_bytes: u64,
+    /// Take a snapshot when the log has grown by this many entries.
+    pub snapshot_entries: u64,
+    /// Take a snapshot when the log has grown at all and the last snapshot is this old, in seconds.
+    pub snapshot_age_s: u64,
+    /// Bytes of log kept in memory even when fully replicated, for slightly lagging followers and
+    /// for LOG and FEED.
+    pub log_tail_bytes: u64,
+    /// Size limit of the data directory, in bytes. 0 means the size of the disk. Terms, votes and
+    /// deletions may exceed it.
+    pub quota_bytes: u64,
+}
+
+/// `[teaching]`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Teaching {
+    /// Enables fault injection with the FAULT command.
+    pub faults: bool,
+}
+
+/// `[tuning]`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Tuning {
+    /// Enables the latency shortcuts and the polling connection driver. If false, each connection
+    /// has its own blocking thread, and all work passes between threads over channels.
+    pub fast_paths: bool,
+}
+
+/// One `[[server]]`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Server {
+    /// 1 to 255. Never reused, even after the server is removed.
+    pub id: u32,
+    /// The address that clients connect to: `host:port`, resolved again for each connection.
+    pub client: String,
+    /// The address that peers connect to.
+    pub peer: String,
+    /// The listen address for clients, if it differs from `client`.
+    pub client_listen: Option<String>,
+    /// The listen address for peers, if it differs from `peer`.
+    pub peer_listen: Option<String>,
+    /// The data directory, relative to the file's directory. Default: `data/server-<id>`.
+    pub data: Option<PathBuf>,
+}
+
+impl Default for Timings {
+    fn default() -> Timings {
+        Timings { heartbeat_ms: 50, election_ms: [300, 500] }
+    }
+}
+
+impl Default for Limits {
+    fn default() -> Limits {
+        Limits {
+            connections: limits::CONNECTIONS_MAX,
+            request_deadline_ms: limits::REQUEST_DEADLINE_MS,
+            request_arrival_ms: limits::REQUEST_ARRIVAL_SECONDS_MAX * 1000,
+            pipeline_commands: limits::PIPELINE_COMMANDS_MAX,
+            pipeline_bytes: limits::PIPELINE_BYTES_MAX,
+            line_bytes: limits::LINE_BYTES_MAX,
+            key_bytes: limits::KEY_BYTES_MAX,
+            value_bytes: limits::VALUE_BYTES_MAX,
+            arguments: limits::ARGUMENTS_MAX,
+            request_bytes: limits::REQUEST_BYTES_MAX,
+            transaction_commands: limits::TRANSACTION_COMMANDS_MAX,
+            transaction_bytes: limits::TRANSACTION_BYTES_MAX,
+            reply_bytes: limits::REPLY_BYTES_MAX,
+            unread_reply_bytes: limits::UNREAD_REPLY_BYTES_MAX,
+            gateway_bytes: limits::GATEWAY_BYTES_MAX,
+            uncommitted_bytes: limits::UNCOMMITTED_BYTES_MAX,
+            feed_history_bytes: limits::CHANGE_BUFFER_BYTES_MAX,
+            store_bytes: 0,
+        }
+    }
+}
+
+impl Default for Storage {
+    fn default() -> Storage {
+        Storage {
+            segment_bytes: limits::SEGMENT_BYTES,
+            snapshot_bytes: limits::SNAPSHOT_LOG_BYTES,
+            snapshot_entries: limits::SNAPSHOT_LOG_ENTRIES,
+            snapshot_age_s: limits::SNAPSHOT_AGE_SECONDS,
+            log_tail_bytes: limits::LOG_TAIL_BYTES,
+            quota_bytes: 0,
+        }
+    }
+}
+
+impl Default for Tuning {
+    fn default() -> Tuning {
+        Tuning { fast_paths: true }
+    }
+}
+
+impl Storage {
+    /// Bytes of log that trigger a snapshot: `snapshot_bytes`, capped at half the quota. Without
+    /// the cap, the snapshot could come due only when the quota is nearly used up.
+    pub fn log_bytes_max(&self) -> u64 {
+        match self.quota_bytes {
+            0 => self.snapshot_bytes,
+            quota_bytes => self.snapshot_bytes.min(quota_bytes / 2),
+        }
+    }
+}
