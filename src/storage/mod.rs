@@ -24,13 +24,14 @@ pub mod error;
 pub mod identity;
 pub mod init;
 pub mod journal;
-pub mod memory_disk;
-pub mod pace;
 pub mod peers_met;
 pub mod record;
-pub mod recording_disk;
 pub mod recovery;
 pub mod reserve;
 pub mod scan;
 pub mod snapshot;
 pub mod walk;
+
+mod compat;
+#[doc(hidden)]
+pub use compat::*;
