@@ -104,8 +104,6 @@
 // The tags of Figure 2, such as [AE3], look like links to rustdoc.
 #![allow(rustdoc::broken_intra_doc_links)]
 
-// The event loop of `bench` is Linux' `epoll`.
-#[cfg(target_os = "linux")]
 pub mod bench;
 pub mod config;
 pub mod gateway;

@@ -1,4 +1,4 @@
-//! Arguments in, exit code out.
+//! The `raft-server` binary. The subcommands are in `cli`.
 
 mod cli;
 

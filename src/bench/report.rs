@@ -1,28 +1,28 @@
-//! What a run tells: a table for a person, one JSON object for a program.
+//! The report of a run, as a table or as one JSON object:
 //!
 //! ```text
 //! {
 //!   "protocol": "resp", "to": "leader", "clients": 64, "pipeline": 1, "reads_percent": 0,
-//!   "keys": 100000, "value_bytes": 256,      what was asked for
-//!   "machine": "2 cores …",                  where the load came from
-//!   "seconds": 10.0,                         how long it was measured
-//!   "interrupted": false,                    whether it was stopped before its time
-//!   "requests": 317430,                      that ended in this time, well or not
-//!   "done": 317430,                          that succeeded
-//!   "throughput": 31743.0,                   of those, a second
+//!   "keys": 100000, "value_bytes": 256,      the options
+//!   "machine": "2 cores …",                  the load generator's host
+//!   "seconds": 10.0,                         length of the measurement
+//!   "interrupted": false,                    whether a signal ended it early
+//!   "requests": 317430,                      completed, successfully or not
+//!   "done": 317430,                          successful
+//!   "throughput": 31743.0,                   successful requests per second
 //!   "latency_ms": { "count": 317430, "mean": 2.0, "p50": 1.9, "p90": 2.6, "p99": 4.4,
 //!                   "p99_9": 7.1, "max": 9.0 },
 //!   "writes": { … }, "reads": null,          the same for each kind, null if there was none
 //!   "reads_absent": 0,                       reads that found no such key
 //!   "errors": { "refused": 0, "unknown": 0, "lost": 0, "wrong": 0, "nonsense": 0 },
-//!   "unfinished": 64,                        in flight at the end: perhaps executed, not counted
+//!   "unfinished": 64,                        in flight at the end: possibly executed, not counted
 //!   "connections": { "cut": 0, "not_made": 0 },
-//!   "examples": { "refused": "…" },          the first text of each kind of trouble
-//!   "outage": {                              only if it was asked for
+//!   "examples": { "refused": "…" },          the first message of each kind of failure
+//!   "outage": {                              only with --outage
 //!     "longest": { "start_s": 3.1, "start_unix_ms": 1790000003100, "length_ms": 15.2 },
 //!     "threshold_ms": 50.0,
-//!     "gaps": [ … ],                         those that are at least that long, as they came
-//!     "gaps_unlisted": 0                     how many more there were
+//!     "gaps": [ … ],                         gaps that reach the threshold, in order
+//!     "gaps_unlisted": 0                     further such gaps, only counted
 //!   }
 //! }
 //! ```
@@ -34,10 +34,12 @@ use std::time::UNIX_EPOCH;
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
-use super::tally::{Gap, Tally};
-use super::{Options, Protocol, To};
+use super::gaps::Gap;
+use super::options::{Options, To};
+use super::stats::Stats;
+use super::wire::Protocol;
 
-/// What a run tells.
+/// The result of a run. `Display` prints the table.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     protocol: Protocol,
@@ -107,13 +109,13 @@ struct Outage {
 }
 
 impl Report {
-    pub(super) fn new(options: &Options, tally: &Tally, interrupted: bool) -> Report {
+    pub(super) fn new(options: &Options, stats: &Stats, interrupted: bool) -> Report {
         let Options { protocol, to, clients, pipeline, reads_percent, keys, value_bytes, .. } =
             *options;
-        let mut all = tally.writes.clone();
-        all.add(&tally.reads).expect("both histograms have the same bounds");
-        let seconds = tally.elapsed.as_secs_f64();
-        let trouble = &tally.trouble;
+        let mut all = stats.writes.clone();
+        all.add(&stats.reads).expect("both histograms have the same bounds");
+        let seconds = stats.elapsed.as_secs_f64();
+        let failures = &stats.failures;
         let kind =
             |latencies: &Histogram<u64>| (!latencies.is_empty()).then(|| Latencies::of(latencies));
         Report {
@@ -127,51 +129,51 @@ impl Report {
             machine: machine(),
             seconds,
             interrupted,
-            requests: tally.ended(),
-            done: tally.done(),
-            throughput: tally.done() as f64 / seconds,
+            requests: stats.completed(),
+            done: stats.succeeded(),
+            throughput: stats.succeeded() as f64 / seconds,
             latency_ms: Latencies::of(&all),
-            writes: kind(&tally.writes),
-            reads: kind(&tally.reads),
-            reads_absent: tally.reads_absent,
+            writes: kind(&stats.writes),
+            reads: kind(&stats.reads),
+            reads_absent: stats.reads_absent,
             errors: Errors {
-                refused: trouble.refused,
-                unknown: trouble.unknown,
-                lost: trouble.lost,
-                wrong: trouble.wrong,
-                nonsense: trouble.nonsense,
+                refused: failures.refused,
+                unknown: failures.unknown,
+                lost: failures.lost,
+                wrong: failures.wrong,
+                nonsense: failures.nonsense,
             },
-            unfinished: tally.unfinished,
-            connections: Connections { cut: trouble.cut, not_made: trouble.not_connected },
-            examples: trouble.examples.clone(),
-            outage: options.outage.then(|| Outage::of(options, tally)),
+            unfinished: stats.unfinished,
+            connections: Connections { cut: failures.cut, not_made: failures.not_connected },
+            examples: failures.examples.clone(),
+            outage: options.outage.then(|| Outage::of(options, stats)),
         }
     }
 
-    /// Answers that a working store cannot give.
+    /// The number of invalid replies, which no correct store could have sent.
     pub fn nonsense(&self) -> u64 {
         self.errors.nonsense
     }
 
-    /// For a program.
+    /// The report as one JSON object.
     pub fn to_json(&self) -> String {
-        serde_json::to_string_pretty(self).expect("it is numbers and strings under string keys")
+        serde_json::to_string_pretty(self).expect("a report serializes to JSON")
     }
 }
 
 impl Outage {
-    fn of(options: &Options, tally: &Tally) -> Outage {
+    fn of(options: &Options, stats: &Stats) -> Outage {
         let report = |gap: &Gap| {
-            let since_epoch = (tally.began + gap.start).duration_since(UNIX_EPOCH);
+            let since_epoch = (stats.started_wall + gap.start).duration_since(UNIX_EPOCH);
             GapReport {
                 start_s: gap.start.as_secs_f64(),
                 start_unix_ms: since_epoch.unwrap_or_default().as_millis() as u64,
                 length_ms: gap.length.as_secs_f64() * 1e3,
             }
         };
-        let (gaps, gaps_unlisted) = tally.gaps.long();
+        let (gaps, gaps_unlisted) = stats.gaps.over_threshold();
         Outage {
-            longest: report(&tally.gaps.longest()),
+            longest: report(&stats.gaps.longest()),
             threshold_ms: options.gap.as_secs_f64() * 1e3,
             gaps: gaps.iter().map(report).collect(),
             gaps_unlisted,
@@ -179,7 +181,7 @@ impl Outage {
     }
 }
 
-/// `  312.4 ms from 03:12:44.120Z, second 3.402`: the time of day is that of the servers' logs.
+/// `312.4 ms from 03:12:44.120Z, second 3.402`: UTC, like the servers' logs.
 impl fmt::Display for GapReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let GapReport { start_s, start_unix_ms, length_ms } = self;
@@ -197,9 +199,9 @@ impl fmt::Display for Outage {
         let Outage { longest, threshold_ms, gaps, gaps_unlisted } = self;
         let count = gaps.len() as u64 + gaps_unlisted;
         write!(f, "outage     no write succeeded for {longest}")?;
-        write!(f, "\n           times of {threshold_ms} ms or more: {count}")?;
+        write!(f, "\n           gaps of {threshold_ms} ms or more: {count}")?;
         if count <= 1 {
-            return Ok(()); // it would be the longest again
+            return Ok(()); // a single gap is the longest, shown above
         }
         for gap in gaps {
             write!(f, "\n             {gap}")?;
@@ -236,7 +238,6 @@ impl Latencies {
     }
 }
 
-/// For a person.
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Report { clients, pipeline, reads_percent, keys, value_bytes, .. } = self;
@@ -253,17 +254,17 @@ impl fmt::Display for Report {
         writeln!(f, "machine    {}", self.machine)?;
         writeln!(
             f,
-            "throughput {:.0} a second: {} in {:.2} s{}",
+            "throughput {:.0} requests/s: {} in {:.2} s{}",
             self.throughput,
             self.done,
             self.seconds,
             if self.interrupted { ", then stopped" } else { "" }
         )?;
-        let heads = ["latency ms", "count", "mean", "p50", "p90", "p99", "p99.9", "max"];
-        let [name, count, rest @ ..] = heads;
+        let headings = ["latency ms", "count", "mean", "p50", "p90", "p99", "p99.9", "max"];
+        let [name, count, rest @ ..] = headings;
         write!(f, "{name:10} {count:>10}")?;
-        for head in rest {
-            write!(f, " {head:>9}")?;
+        for heading in rest {
+            write!(f, " {heading:>9}")?;
         }
         writeln!(f)?;
         for (name, latencies) in [("  writes", self.writes), ("  reads", self.reads)] {
@@ -279,12 +280,12 @@ impl fmt::Display for Report {
         write!(
             f,
             "errors     refused {refused}, wrong {wrong}: not executed; unknown {unknown}, lost \
-             {lost}, unfinished {}: perhaps executed\n           nonsense {nonsense}; connections \
+             {lost}, unfinished {}: possibly executed\n           nonsense {nonsense}; connections \
              cut {cut}, not made {not_made}",
             self.unfinished
         )?;
         for (kind, text) in &self.examples {
-            write!(f, "\n           the first {kind}: {text}")?;
+            write!(f, "\n           first {kind}: {text}")?;
         }
         match &self.outage {
             Some(outage) => write!(f, "\n{outage}"),
@@ -293,7 +294,8 @@ impl fmt::Display for Report {
     }
 }
 
-/// The machine that the load comes from, in a line.
+/// A one-line description of the machine that generates the load. Without `/proc`, it falls back to
+/// the architecture and the name of the system.
 fn machine() -> String {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let read = |file| std::fs::read_to_string(file).unwrap_or_default();
@@ -302,4 +304,6 @@ fn machine() -> String {
     let model = model.map_or(std::env::consts::ARCH, |(_, model)| model);
     let release = read("/proc/sys/kernel/osrelease");
     format!("{cores} cores, {model}, {} {}", std::env::consts::OS, release.trim())
+        .trim_end()
+        .to_owned()
 }

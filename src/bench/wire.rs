@@ -1,44 +1,44 @@
-//! SET and GET as bytes, and their answers back: RESP, or a line each way.
+//! Encodes SET and GET and parses their replies, in RESP or the line protocol.
 
 use serde::Serialize;
 
-/// How requests are spelled.
+/// How requests are encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Protocol {
-    /// Arrays of bulk strings, as Redis' clients send them.
+    /// Arrays of bulk strings, as Redis clients send them.
     Resp,
-    /// A line, as a person types it.
+    /// One line per request, as typed into netcat.
     Line,
 }
 
-/// One answer to any request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reply<'a> {
-    /// A text: `+OK`, or a value.
+    /// `+OK`, or a value.
     Text(&'a [u8]),
     /// No such key.
-    Nothing,
+    Nil,
     /// `-CODE prose`, without the sign.
     Error(&'a [u8]),
 }
 
-/// Any other answer: the server does not speak this protocol.
+/// The bytes are not a reply to SET or GET in this protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
 
-/// What a person must know about an answer that begins with `-`.
+/// What an error reply says about the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Family {
-    /// Certainly not executed; asking again is safe.
+pub enum ErrorClass {
+    /// Not executed; safe to retry.
     Refused,
     /// May have been executed.
     Unknown,
-    /// Will never be executed: the request is wrong.
-    Wrong,
+    /// Not executed; retrying will not help.
+    InvalidRequest,
 }
 
-/// First words of refusals. An unknown word counts as wrong, so that it is seen.
+/// The error codes of refusals. An unrecognized code counts as an invalid request, so that it
+/// stands out.
 const REFUSED: [&[u8]; 8] = [
     b"NOLEADER",
     b"CLUSTERDOWN",
@@ -50,23 +50,23 @@ const REFUSED: [&[u8]; 8] = [
     b"SHUTDOWN",
 ];
 
-impl Family {
-    /// The family of an error by its first word, or by several if that is `ERR`.
-    pub fn of(error: &[u8]) -> Family {
+impl ErrorClass {
+    /// Classifies an error by its code, and by its text if the code is `ERR`.
+    pub fn of(error: &[u8]) -> ErrorClass {
         if error.starts_with(b"ERR too many connections") {
-            return Family::Refused;
+            return ErrorClass::Refused;
         }
         let word = error.split(|byte| *byte == b' ').next().unwrap_or_default();
         match word {
-            b"UNKNOWN" => Family::Unknown,
-            word if REFUSED.contains(&word) => Family::Refused,
-            _ => Family::Wrong,
+            b"UNKNOWN" => ErrorClass::Unknown,
+            word if REFUSED.contains(&word) => ErrorClass::Refused,
+            _ => ErrorClass::InvalidRequest,
         }
     }
 }
 
 impl Protocol {
-    /// Begins a SET of `key` to `value_bytes` bytes; the value and [`Protocol::end_set`] follow.
+    /// Writes a SET up to its value. The caller appends the value and calls [`Protocol::end_set`].
     pub fn begin_set(self, key: &[u8], value_bytes: usize, output: &mut Vec<u8>) {
         match self {
             Protocol::Resp => {
@@ -82,12 +82,12 @@ impl Protocol {
         }
     }
 
-    /// What follows the value of a SET.
+    /// Writes the terminator of a SET.
     pub fn end_set(self, output: &mut Vec<u8>) {
         output.extend_from_slice(if self == Protocol::Resp { b"\r\n" } else { b"\n" });
     }
 
-    /// A GET of `key`.
+    /// Writes a GET.
     pub fn get(self, key: &[u8], output: &mut Vec<u8>) {
         match self {
             Protocol::Resp => {
@@ -102,7 +102,8 @@ impl Protocol {
         }
     }
 
-    /// The first answer in `bytes` and its length, if all of it is there.
+    /// Parses the first reply in `bytes`. Returns its length and the reply, or `None` if it is
+    /// incomplete.
     pub fn reply(self, bytes: &[u8]) -> Result<Option<(usize, Reply<'_>)>, Malformed> {
         let Some(&sign) = bytes.first() else { return Ok(None) };
         let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else { return Ok(None) };
@@ -111,8 +112,8 @@ impl Protocol {
         let reply = match sign {
             b'+' => Reply::Text(line),
             b'-' => Reply::Error(line),
-            b'_' if line.is_empty() => Reply::Nothing,
-            b'$' if self == Protocol::Resp && line == b"-1" => Reply::Nothing,
+            b'_' if line.is_empty() => Reply::Nil,
+            b'$' if self == Protocol::Resp && line == b"-1" => Reply::Nil,
             b'$' if self == Protocol::Resp => return bulk(bytes, line, end + 1),
             _ => return Err(Malformed),
         };
@@ -120,7 +121,7 @@ impl Protocol {
     }
 }
 
-/// The bulk string whose bytes begin at `start`, after its length.
+/// Parses the bulk string whose payload begins at `start`.
 fn bulk<'a>(
     bytes: &'a [u8],
     length: &[u8],
@@ -148,36 +149,25 @@ fn push_length(output: &mut Vec<u8>, length: usize) {
     output.extend_from_slice(b"\r\n");
 }
 
-/// A number as text; `write!` would cost a tenth of a pipelined request.
-pub fn push_decimal(output: &mut Vec<u8>, mut number: u64) {
-    let mut digits = [0; 20];
-    let mut at = digits.len();
-    loop {
-        at -= 1;
-        digits[at] = b'0' + (number % 10) as u8;
-        number /= 10;
-        if number == 0 {
-            break;
-        }
-    }
-    output.extend_from_slice(&digits[at..]);
+/// Avoids `write!`, whose overhead is noticeable with deep pipelines.
+pub fn push_decimal(output: &mut Vec<u8>, number: u64) {
+    output.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Only whole answers are counted: a part of one is none yet.
     #[test]
-    fn an_answer_is_taken_only_when_all_of_it_has_come() {
+    fn a_reply_is_parsed_only_when_complete() {
         let cases: [(Protocol, &[u8], Reply); 7] = [
             (Protocol::Resp, b"+OK\r\n", Reply::Text(b"OK")),
             (Protocol::Resp, b"$5\r\na\r\nbc\r\n", Reply::Text(b"a\r\nbc")),
             (Protocol::Resp, b"$0\r\n\r\n", Reply::Text(b"")),
-            (Protocol::Resp, b"$-1\r\n", Reply::Nothing),
-            (Protocol::Resp, b"_\r\n", Reply::Nothing),
+            (Protocol::Resp, b"$-1\r\n", Reply::Nil),
+            (Protocol::Resp, b"_\r\n", Reply::Nil),
             (Protocol::Line, b"-NOLEADER since 3 s\n", Reply::Error(b"NOLEADER since 3 s")),
-            (Protocol::Line, b"_\n", Reply::Nothing),
+            (Protocol::Line, b"_\n", Reply::Nil),
         ];
         for (protocol, bytes, reply) in cases {
             for length in 0..bytes.len() {
@@ -186,14 +176,14 @@ mod tests {
             let with_more = [bytes, b"+next"].concat();
             assert_eq!(protocol.reply(&with_more), Ok(Some((bytes.len(), reply))));
         }
-        for foreign in [&b"HTTP/1.1 400\r\n"[..], b"$x\r\n", b"$1\r\nabc", b"\n", b":1\r\n"] {
-            assert_eq!(Protocol::Resp.reply(foreign), Err(Malformed), "{foreign:?}");
+        for malformed in [&b"HTTP/1.1 400\r\n"[..], b"$x\r\n", b"$1\r\nabc", b"\n", b":1\r\n"] {
+            assert_eq!(Protocol::Resp.reply(malformed), Err(Malformed), "{malformed:?}");
         }
         assert_eq!(Protocol::Line.reply(b"$3\nabc\n"), Err(Malformed));
     }
 
     #[test]
-    fn requests_are_spelled_as_the_protocol_says() {
+    fn requests_are_encoded_for_each_protocol() {
         let mut bytes = Vec::new();
         Protocol::Resp.begin_set(b"k10", 2, &mut bytes);
         bytes.extend_from_slice(b"ab");
@@ -210,14 +200,14 @@ mod tests {
         assert_eq!(String::from_utf8_lossy(&bytes), "SET k10 ab\nGET k10\n");
     }
 
-    /// README, "What is guaranteed": the first word tells which of the families it is.
+    /// See `src/docs/guarantees.md`.
     #[test]
-    fn errors_are_told_apart_by_their_first_word() {
-        assert_eq!(Family::of(b"NOLEADER no leader"), Family::Refused);
-        assert_eq!(Family::of(b"CLUSTERDOWN No leader"), Family::Refused);
-        assert_eq!(Family::of(b"UNKNOWN deadline"), Family::Unknown);
-        assert_eq!(Family::of(b"ERR unknown command"), Family::Wrong);
-        assert_eq!(Family::of(b"ERR too many connections; a limit"), Family::Refused);
-        assert_eq!(Family::of(b"NOLEADERS"), Family::Wrong);
+    fn errors_are_classified_by_their_code() {
+        assert_eq!(ErrorClass::of(b"NOLEADER no leader"), ErrorClass::Refused);
+        assert_eq!(ErrorClass::of(b"CLUSTERDOWN No leader"), ErrorClass::Refused);
+        assert_eq!(ErrorClass::of(b"UNKNOWN deadline"), ErrorClass::Unknown);
+        assert_eq!(ErrorClass::of(b"ERR unknown command"), ErrorClass::InvalidRequest);
+        assert_eq!(ErrorClass::of(b"ERR too many connections; a limit"), ErrorClass::Refused);
+        assert_eq!(ErrorClass::of(b"NOLEADERS"), ErrorClass::InvalidRequest);
     }
 }

@@ -1,4 +1,4 @@
-//! Exit codes: a script, or a service manager, decides by them what to do next.
+//! Exit codes. Scripts and service managers rely on them to decide whether to retry.
 
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -12,46 +12,42 @@ use raft_server::storage::snapshot::SnapshotError;
 use raft_server::transport::listener::BindError;
 use rustix::io::Errno;
 
-/// Success, and a server that was told to stop.
+/// Success, including a server stopped by a signal.
 pub const OK: i32 = 0;
-/// Something went wrong while running.
+/// A runtime failure.
 pub const FAILED: i32 = 1;
-/// The command line is wrong.
+/// A usage error.
 pub const USAGE: i32 = 2;
-/// The configuration is wrong.
+/// An invalid configuration.
 pub const CONFIG: i32 = 3;
-/// A data directory is locked, missing, or of another server.
-pub const NOT_THERE: i32 = 4;
-/// The data is damaged.
+/// A data directory is locked, missing, or belongs to another server.
+pub const DIRECTORY: i32 = 4;
 pub const DAMAGED: i32 = 5;
-/// Another process listens on an address.
-const IN_USE: i32 = 6;
-/// A write or sync has failed.
-const DISK: i32 = 7;
-/// The disk is full.
+const ADDRESS_IN_USE: i32 = 6;
+const DISK_ERROR: i32 = 7;
 const DISK_FULL: i32 = 8;
-/// Asked for, but refused; asking again is safe.
+/// The request was not executed, and is safe to retry.
 pub const REFUSED: i32 = 10;
-/// The condition that was asked about does not hold.
+/// The condition being tested or awaited is false.
 pub const FALSE: i32 = 12;
 
 /// For `--help`.
 pub const TABLE: &str = "\
 Exit codes:
    0  success; a server stopped by SIGTERM or SIGINT
-   1  failure while running
-   2  wrong usage
-   3  configuration invalid
-   4  data directory locked, missing, or of another server
+   1  runtime failure
+   2  usage error
+   3  invalid configuration
+   4  data directory locked, missing, or owned by another server
    5  data damaged: the server refuses to start
    6  address in use
    7  disk error: a write or sync failed
-   8  disk full, and no room even to start
-  10  refused, certainly not executed: try again
+   8  disk full: not enough space to start
+  10  refused, not executed: try again
   11  unknown whether it was executed
   12  not found, or the condition is false";
 
-/// Why the program has failed, in one line, and its exit code.
+/// A one-line error message and its exit code.
 #[derive(Debug)]
 pub struct Failure {
     code: i32,
@@ -59,12 +55,10 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// A failure that ends with `code`.
     pub fn new(code: i32, message: impl Into<String>) -> Failure {
         Failure { code, message: message.into() }
     }
 
-    /// A mistake on the command line.
     pub fn usage(message: impl Into<String>) -> Failure {
         Failure::new(USAGE, message)
     }
@@ -85,7 +79,7 @@ impl From<ConfigError> for Failure {
     }
 }
 
-/// A failed write to stdout. A reader that went away is no failure.
+/// A failed write to stdout. A closed pipe is not a failure.
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Failure {
         match error.kind() {
@@ -95,14 +89,20 @@ impl From<io::Error> for Failure {
     }
 }
 
-/// The exit code of a server that could not start, or could not go on.
+/// Converts an error that `serve` could also encounter, giving it the same exit code.
+pub fn failure(error: impl Into<ServeError>) -> Failure {
+    let error = error.into();
+    Failure::new(serve_exit_code(&error), error.to_string())
+}
+
+/// The exit code of a server that failed to start or to keep running.
 pub fn serve_exit_code(error: &ServeError) -> i32 {
     match error {
         ServeError::Directory(error) => directory_exit_code(error),
         ServeError::Journal(error) => journal_exit_code(error),
         ServeError::Snapshot(error) => state_file_exit_code(error),
         ServeError::Diverged(_) => DAMAGED,
-        ServeError::Bind(BindError::InUse(_)) => IN_USE,
+        ServeError::Bind(BindError::InUse(_)) => ADDRESS_IN_USE,
         ServeError::Bind(_) | ServeError::System { .. } => FAILED,
     }
 }
@@ -114,11 +114,11 @@ fn directory_exit_code(error: &DirectoryError) -> i32 {
         | DirectoryError::NotEmpty { .. }
         | DirectoryError::Locked { .. }
         | DirectoryError::NotOurs { .. }
-        | DirectoryError::NotSafe { .. } => NOT_THERE,
+        | DirectoryError::NotSafe { .. } => DIRECTORY,
         DirectoryError::Damaged { .. } => DAMAGED,
         DirectoryError::Io { source, .. } => disk_exit_code(source),
         DirectoryError::Journal(error) => journal_exit_code(error),
-        DirectoryError::Peers(_) => DISK,
+        DirectoryError::Peers(_) => DISK_ERROR,
     }
 }
 
@@ -127,7 +127,7 @@ fn journal_exit_code(error: &JournalError) -> i32 {
         JournalError::Damaged { .. } | JournalError::UnknownFormat { .. } => DAMAGED,
         JournalError::Io { source, .. } => disk_exit_code(source),
         JournalError::NoSpace { .. } => DISK_FULL,
-        JournalError::Poisoned => DISK,
+        JournalError::Poisoned => DISK_ERROR,
     }
 }
 
@@ -140,21 +140,16 @@ fn state_file_exit_code(error: &StateFileError) -> i32 {
     }
 }
 
-/// Tells a full disk from a broken one: the remedies differ.
+/// Distinguishes a full disk from a failed one, because the remedies differ.
 fn disk_exit_code(error: &io::Error) -> i32 {
     let full = [Errno::NOSPC, Errno::DQUOT].map(Errno::raw_os_error);
-    if error.raw_os_error().is_some_and(|code| full.contains(&code)) { DISK_FULL } else { DISK }
-}
-
-/// Writes lines and flushes them.
-pub fn write_lines(output: &mut impl Write, lines: &[String]) -> io::Result<()> {
-    for line in lines {
-        writeln!(output, "{line}")?;
+    if error.raw_os_error().is_some_and(|code| full.contains(&code)) {
+        DISK_FULL
+    } else {
+        DISK_ERROR
     }
-    output.flush()
 }
 
-/// The code as the system wants it.
 pub fn code(code: i32) -> ExitCode {
     ExitCode::from(u8::try_from(code).unwrap_or(FAILED as u8))
 }

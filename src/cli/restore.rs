@@ -1,7 +1,7 @@
-//! `raft-server restore`: a server of a *new* cluster, which begins with the state of a backup, or
-//! of a server of a lost cluster.
+//! `raft-server restore`: creates a server of a *new* cluster from a backup, or from the data
+//! directory of a server that survived the loss of its cluster.
 
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use raft_server::config::Effective;
@@ -16,13 +16,16 @@ use raft_server::storage::identity::{
 use raft_server::storage::snapshot::{Header, SnapshotError, SnapshotFile, store};
 use raft_server::storage::{init, recovery};
 
-use super::backup::place;
-use super::exit::{CONFIG, DAMAGED, FAILED, Failure};
-use super::snapshots;
-use super::wiring::{self, failure};
+use super::exit::{CONFIG, DAMAGED, FAILED, Failure, OK, failure};
+use super::{files, output};
 
-/// Makes the data directory of the configured server from a backup, or from another server's data
-/// directory. All of that is read and checked before anything is made.
+pub const EXIT_CODES: &str = "\
+Exit codes: 0 the server can be started, 1 no such file, 2 usage error, 3 the configuration is
+invalid or has the backup's cluster id, 4 the data directory is not empty, or the source server is
+running, 5 the source is damaged or from a newer version, 7 disk error, 8 disk full. After any
+failure it is safe to run the same command again.";
+
+/// The source is read and verified in full before anything is created.
 pub fn run(source: &Path, config: &Effective) -> Result<i32, Failure> {
     let (header, mut state) = match source.is_dir() {
         true => read_directory(source, config)?,
@@ -34,16 +37,16 @@ pub fn run(source: &Path, config: &Effective) -> Result<i32, Failure> {
     let last = EntryId::new(header.id.last.term, Index(state.applied_index()));
     let id = SnapshotId { last, ..header.id };
     let origin = Origin { cluster_id: from.clone(), snapshot: id, state_hash: header.state_hash };
-    wiring::create_parents(config)?;
+    files::create_parents(&config.data)?;
     let write = |snapshots: RealDisk| -> Result<(), ServeError> {
         let (cluster, members) = (&expected.cluster_id, expected.membership.clone());
         state_file::save_restored(snapshots, cluster, members, id, &state)?;
         Ok(())
     };
     init::restore(&config.data, &expected, origin, write).map_err(failure)?;
-    wiring::println_or_not(&format!(
-        "server {} of cluster {} now has the data of cluster {from} up to index {} in {}: keys={}; \
-         its log goes on after index {}; restore all other servers from the same {}",
+    output::confirm(&format!(
+        "restored server {} of cluster {} from cluster {from} up to index {} in {}: keys={}; its \
+         log continues after index {}; restore all other servers from the same {}",
         config.id,
         config.cluster,
         header.id.last.index,
@@ -52,16 +55,16 @@ pub fn run(source: &Path, config: &Effective) -> Result<i32, Failure> {
         last.index,
         if source.is_dir() { "directory" } else { "file" },
     ));
-    Ok(super::exit::OK)
+    Ok(OK)
 }
 
 fn read_backup(file: &Path, config: &Effective) -> Result<(Header, StateMachine), Failure> {
-    let (disk, name) = place(file)?;
-    // As it seems to be for who knows etcd.
+    let (disk, name) = files::open_parent(file)?;
+    // etcd users expect to restore from a snapshot file, but that would lose the log after it.
     if let Some(directory) = directory_of(file) {
         let text = format!(
-            "{} is a part of the data directory {}, whose log has what came later: restore from \
-             that directory; only if its journal is damaged, copy this file out of there first",
+            "{} is part of the data directory {}, whose log has later writes: restore from that \
+             directory; only if its journal is damaged, restore a copy of this file instead",
             file.display(),
             directory.display()
         );
@@ -77,7 +80,7 @@ fn read_backup(file: &Path, config: &Effective) -> Result<(Header, StateMachine)
     state_file::read_backup(reader).map_err(failure)
 }
 
-/// The data directory that this file is a snapshot in, if it is one.
+/// The data directory that `file` is a snapshot of, if any.
 fn directory_of(file: &Path) -> Option<PathBuf> {
     let file = file.canonicalize().ok()?;
     let snapshots = file.parent().filter(|it| it.ends_with(SNAPSHOTS))?;
@@ -85,9 +88,11 @@ fn directory_of(file: &Path) -> Option<PathBuf> {
     identity::read_identity(directory).is_ok().then(|| directory.to_owned())
 }
 
-/// Reads the state of a stopped server: its newest snapshot and all of its log. When a majority of
-/// servers is lost, nobody can tell any more which of the last entries were committed. Acknowledged
-/// entries are in the logs of a majority; so the last of them may be missing here.
+/// Reads the state of a stopped server: its newest snapshot plus its whole log.
+///
+/// Without a majority there is no way to tell which of the last entries were committed, so all are
+/// applied. The last acknowledged writes may still be missing: they are on some majority, which
+/// need not include this server.
 fn read_directory(directory: &Path, config: &Effective) -> Result<(Header, StateMachine), Failure> {
     let owner = identity::read_identity(directory).map_err(failure)?;
     check_is_new(&owner.cluster_id, directory, config)?;
@@ -97,41 +102,30 @@ fn read_directory(directory: &Path, config: &Effective) -> Result<(Header, State
     }
     if owner.format > DIRECTORY_FORMAT {
         let (directory, format) = (directory.display(), owner.format);
-        let text = format!("{directory} has format {format}, which a later version has made");
+        let text = format!("{directory} has format {format}, written by a newer version");
         return Err(Failure::new(DAMAGED, text));
     }
-    let found = match snapshots::open(directory)? {
+    let found = match files::open_snapshots(directory)? {
         Some(disk) => Some(store::look(&disk, &owner.cluster_id).map_err(failure)?),
         None => None,
     };
     for error in found.iter().flat_map(|found| &found.damaged) {
-        // Whether anybody reads it or not: the journal decides if we can do without.
-        let _ = writeln!(io::stderr(), "raft-server: {error}; trying to do without it");
+        // Recovery fails below if the journal does not cover the damaged snapshot.
+        output::note(&format!("raft-server: {error}; skipping it"));
     }
     let newest = found.and_then(|found| found.newest);
-    let mut id = newest.as_ref().map_or(SnapshotId::NONE, SnapshotFile::id);
+    let snapshot_id = newest.as_ref().map_or(SnapshotId::NONE, SnapshotFile::id);
     let state = newest.as_ref().map(state_file::load).transpose().map_err(failure)?;
     let mut state = state.unwrap_or_default();
     let path = directory.join(JOURNAL);
     let journal = RealDisk::open(&path)
         .map_err(|source| failure(DirectoryError::Io { doing: "opening", path, source }))?;
     let options = owner.journal_options(0);
-    let (image, report) = recovery::look(&journal, &options, id, &mut |_| {});
+    let (recovered, report) = recovery::look(&journal, &options, snapshot_id, &mut |_| {});
     report.map_err(failure)?;
-    for Entry { id: last, stamp, payload } in image.entries {
-        let mut changes = Vec::new(); // nobody watches
-        match payload {
-            Payload::Noop | Payload::Membership(_) => {
-                state.apply_nothing(last.index.0, stamp.0, &mut changes);
-            }
-            Payload::Command(command) => {
-                state.apply(last.index.0, stamp.0, &command.0, &mut changes);
-            }
-        }
-        id = SnapshotId { last, stamp };
-    }
+    let id = replay(recovered.entries, &mut state).unwrap_or(snapshot_id);
     if id == SnapshotId::NONE {
-        let text = format!("{} holds nothing: its server never had an entry", directory.display());
+        let text = format!("{} has no log entries and no snapshot", directory.display());
         return Err(Failure::new(FAILED, text));
     }
     let header = Header {
@@ -144,13 +138,31 @@ fn read_directory(directory: &Path, config: &Effective) -> Result<(Header, State
     Ok((header, state))
 }
 
-/// Two clusters with the same id could meet, and take each other's servers for their own.
+/// Applies the entries, and returns the position of the last one.
+fn replay(entries: Vec<Entry>, state: &mut StateMachine) -> Option<SnapshotId> {
+    let mut id = None;
+    for Entry { id: last, stamp, payload } in entries {
+        let mut changes = Vec::new(); // no FEED is listening
+        match payload {
+            Payload::Noop | Payload::Membership(_) => {
+                state.apply_nothing(last.index.0, stamp.0, &mut changes);
+            }
+            Payload::Command(command) => {
+                state.apply(last.index.0, stamp.0, &command.0, &mut changes);
+            }
+        }
+        id = Some(SnapshotId { last, stamp });
+    }
+    id
+}
+
+/// Servers of two clusters with the same id would accept each other as peers.
 fn check_is_new(from: &str, source: &Path, config: &Effective) -> Result<(), Failure> {
     if from != config.cluster {
         return Ok(());
     }
     let text = format!(
-        "{} is of cluster {from} itself: give the new cluster an id of its own in {}",
+        "{} is from cluster {from}: give the new cluster a different id in {}",
         source.display(),
         config.file.display()
     );

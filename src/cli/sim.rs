@@ -1,89 +1,77 @@
-//! `raft-server sim`: the simulator as a tool. Watch Raft work, and try to break it.
+//! `raft-server sim`: runs the deterministic simulator.
 
-use std::io::{self, Write};
 use std::time::Instant;
 
 use clap::Args;
 use raft_server::sim::{self, Kinds, Options, Report};
 
 use super::exit::{FAILED, Failure, OK};
+use super::output;
 
-/// What to simulate.
 #[derive(Args)]
 #[command(after_help = "\
-Exit codes: 0 no property was broken, 1 one was (its seed, and the command that replays it, are
-printed), 2 wrong usage.")]
+Exit codes: 0 no property was violated, 1 a violation was found (its seed and replay command are
+printed), 2 usage error.")]
 pub struct SimArguments {
-    /// Servers of each cluster, 1 to 7 [default: each seed draws its own number]
+    /// Servers per cluster, 1 to 7 [default: chosen by the seed]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=7))]
     servers: Option<u8>,
-    /// How many seeds to run; each is another world [default: 100, or 1 with --seed]
+    /// Number of seeds to run [default: 100, or 1 with --seed]
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     seeds: Option<u64>,
-    /// The first seed; without --seeds the only one: the same seed is the same run
+    /// The first seed, or the only one without --seeds. The same seed gives the same run
     #[arg(long)]
     seed: Option<u64>,
-    /// How many events each run has before the faults end and the cluster must recover
+    /// Events per run before faults stop and the cluster must recover
     #[arg(long, default_value_t = 10_000)]
     steps: u64,
-    /// What may go wrong: all, none, or a list such as crashes,disks. There are crashes,
-    /// partitions, messages, freezes, clocks, disks and clients
+    /// Faults to inject: all, none, or a comma-separated list of crashes, partitions, messages,
+    /// freezes, clocks, disks and clients
     #[arg(long, default_value = "all", value_parser = Kinds::parse)]
     faults: Kinds,
-    /// Print everything that happens; best with --seed
+    /// Print every event; best with --seed
     #[arg(long)]
     trace: bool,
-    /// Threads that share the seeds; it changes nothing about any of them
+    /// Threads to divide the seeds among; results do not depend on it
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=64))]
     threads: u8,
-    /// Pretend that an assertion breaks at this step, to see what is told when one does
+    /// Fake an assertion failure at this step, to see what a failure report looks like
     #[arg(long)]
     break_at: Option<u64>,
 }
 
-/// Runs the seeds, with a line of progress on stderr. For a broken promise it prints the seed, the
-/// command that replays it, the faults that it needs and the last events; then the exit code is 1.
+/// Runs the seeds, with progress on stderr. On a violation it prints the seed, the replay command,
+/// the faults needed to trigger it and the last events, and exits 1.
 pub fn run(arguments: &SimArguments) -> Result<i32, Failure> {
-    let one = if arguments.seed.is_some() { 1 } else { 100 };
+    let default_seeds = if arguments.seed.is_some() { 1 } else { 100 };
     let options = Options {
         servers: arguments.servers.map(usize::from),
-        seeds: arguments.seeds.unwrap_or(one),
+        seeds: arguments.seeds.unwrap_or(default_seeds),
         first_seed: arguments.seed.unwrap_or(0),
         steps: arguments.steps,
         faults: arguments.faults,
         trace: arguments.trace,
-        // One transcript at a time.
+        // Parallel runs would interleave their traces.
         threads: if arguments.trace { 1 } else { usize::from(arguments.threads) },
         break_at: arguments.break_at,
     };
-    let since = Instant::now();
-    let mut told = since;
+    let start = Instant::now();
+    let mut last_progress = start;
     let report = sim::run_telling(&options, |so_far| {
-        if told.elapsed().as_secs() >= 1 {
-            told = Instant::now();
-            tell_progress(so_far, options.seeds);
+        if last_progress.elapsed().as_secs() >= 1 {
+            last_progress = Instant::now();
+            print_progress(so_far, options.seeds);
         }
     });
-    let seconds = since.elapsed().as_secs_f64();
-    let mut output = io::stdout().lock();
-    writeln!(output, "{report}")?;
-    writeln!(
-        output,
-        "{:.1} s, {:.0} steps a second",
-        seconds,
-        report.stats.steps as f64 / seconds
-    )?;
-    output.flush()?;
+    let seconds = start.elapsed().as_secs_f64();
+    let rate = report.stats.steps as f64 / seconds;
+    output::print_lines(&[report.to_string(), format!("{seconds:.1} s, {rate:.0} steps/s")])?;
     Ok(if report.failure.is_none() && report.is_conclusive() { OK } else { FAILED })
 }
 
-fn tell_progress(report: &Report, seeds: u64) {
-    // Nobody may be looking; the run goes on.
-    let _ = writeln!(
-        io::stderr(),
+fn print_progress(report: &Report, seeds: u64) {
+    output::note(&format!(
         "seeds {}/{seeds}  steps {}  operations {}",
-        report.seeds,
-        report.stats.steps,
-        report.stats.operations
-    );
+        report.seeds, report.stats.steps, report.stats.operations
+    ));
 }

@@ -1,31 +1,60 @@
-//! The snapshots of a data directory, or a single one, for people and their scripts: the summary of
-//! each, its lengths, and its keys. Reads only, and needs no lock.
+//! `raft-server snapshot`: prints and verifies the snapshots of a data directory, or one file. It
+//! only reads, and takes no lock.
 
-use std::io::{self, Write};
-use std::path::Path;
+use std::io::{self, BufWriter, Write};
+use std::path::{Path, PathBuf};
 
+use clap::{Args, Subcommand};
 use raft_server::kv::snapshot::{Pair, RestoreError, pairs};
-use raft_server::raft::types::SnapshotId;
 use raft_server::state_file::{self, StateFileError};
 use raft_server::storage::disk::{Disk, RealDisk};
-use raft_server::storage::identity::{self, DirectoryError, SNAPSHOTS};
-use raft_server::storage::snapshot::{Found, Reader, SnapshotError, Summary, file_name, store};
+use raft_server::storage::identity;
+use raft_server::storage::snapshot::{Reader, SnapshotError, Summary, file_name, store};
 use serde::Serialize;
 
-use super::backup::place;
-use super::exit::{DAMAGED, Failure, NOT_THERE, OK};
-use super::wiring::failure;
+use super::exit::{DAMAGED, DIRECTORY, Failure, OK, failure};
+use super::files;
+use super::output::write_json;
 
-/// What could not be read, and why.
+pub const EXIT_CODES: &str = "\
+Exit codes: 0 all snapshots are intact, 2 usage error, 4 no such data directory or file, 5 a
+snapshot is damaged, 7 the disk cannot be read.";
+
+#[derive(Subcommand)]
+pub enum SnapshotCommand {
+    /// Print each snapshot's header and the length of each item
+    #[command(after_help = EXIT_CODES)]
+    Dump {
+        #[command(flatten)]
+        of: SnapshotArguments,
+        /// Print the keys instead, each with its value, version and deadline in log time
+        #[arg(long)]
+        state: bool,
+    },
+    /// Check every byte of every snapshot; for a single file, also check the state's hash
+    #[command(after_help = EXIT_CODES)]
+    Verify(SnapshotArguments),
+}
+
+#[derive(Args)]
+pub struct SnapshotArguments {
+    /// A server's data directory, or a single backup or snapshot file
+    path: PathBuf,
+    /// Print JSON, one object per line
+    #[arg(long)]
+    json: bool,
+}
+
+/// The JSON line for a damaged snapshot.
 #[derive(Serialize)]
 struct Damaged {
     file: String,
     damaged: String,
 }
 
-/// A snapshot that is whole and well.
+/// The JSON line for an intact snapshot.
 #[derive(Serialize)]
-struct Well<'a> {
+struct Intact<'a> {
     file: String,
     #[serde(flatten)]
     summary: &'a Summary,
@@ -38,7 +67,7 @@ struct Item {
     bytes: usize,
 }
 
-/// One key of a state. Bytes that are no UTF-8 are printed in hexadecimal digits.
+/// The JSON line for one key. Bytes that are not UTF-8 are printed in hex.
 #[derive(Serialize)]
 struct Key<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -53,53 +82,56 @@ struct Key<'a> {
     deadline_ms: Option<u64>,
 }
 
-/// How to print snapshots.
 #[derive(Clone, Copy, Debug)]
-pub struct Form {
-    /// As JSON, one object a line.
-    pub json: bool,
-    /// What to print of each snapshot beside its summary.
-    pub inside: Inside,
+struct Format {
+    json: bool,
+    detail: Detail,
 }
 
-/// The part of a snapshot's inside that is printed.
+/// What to print of a snapshot before its summary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Inside {
-    /// Nothing.
+enum Detail {
     Nothing,
     /// The length of each item.
     Lengths,
-    /// The keys, one by one, whatever the state's size: no more than a block of the file is in
-    /// memory.
+    /// Every key. Streams, so only one block of the file is in memory.
     Keys,
 }
 
-/// Reads the snapshots of a data directory, the newest first, or a single file, and says of each
-/// whether it is well.
-pub fn print(path: &Path, form: Form, output: &mut impl Write) -> Result<i32, Failure> {
+pub fn run(command: SnapshotCommand) -> Result<i32, Failure> {
+    let (SnapshotArguments { path, json }, detail) = match command {
+        SnapshotCommand::Dump { of, state: false } => (of, Detail::Lengths),
+        SnapshotCommand::Dump { of, state: true } => (of, Detail::Keys),
+        SnapshotCommand::Verify(of) => (of, Detail::Nothing),
+    };
+    print(&path, Format { json, detail }, &mut BufWriter::new(io::stdout().lock()))
+}
+
+/// Prints and verifies the snapshots of a data directory, newest first, or a single file.
+fn print(path: &Path, format: Format, output: &mut impl Write) -> Result<i32, Failure> {
     if path.is_file() {
-        let (disk, file) = place(path)?;
-        let judge = || verify_file(&disk, &file);
-        let code = print_one(&disk, &file, form, judge, output)?;
+        let (disk, file) = files::open_parent(path)?;
+        let verify = || verify_file(&disk, &file);
+        let code = print_one(&disk, &file, format, verify, output)?;
         output.flush()?;
         return Ok(code);
     }
     if !path.try_exists().unwrap_or(true) {
         let text = format!("there is no file or directory {}", path.display());
-        return Err(Failure::new(NOT_THERE, text));
+        return Err(Failure::new(DIRECTORY, text));
     }
     let owner = identity::read_identity(path).map_err(failure)?;
-    let Some(disk) = open(path)? else {
-        return nothing(form.json, output);
+    let Some(disk) = files::open_snapshots(path)? else {
+        return print_none(format.json, output);
     };
     let listing = store::list(&disk).map_err(failure)?;
     if listing.snapshots.is_empty() {
-        return nothing(form.json, output);
+        return print_none(format.json, output);
     }
     let mut code = OK;
     for last in listing.snapshots {
-        let judge = || Ok(store::verify(&disk, last, &owner.cluster_id)?);
-        code = code.max(print_one(&disk, &file_name(last), form, judge, output)?);
+        let verify = || Ok(store::verify(&disk, last, &owner.cluster_id)?);
+        code = code.max(print_one(&disk, &file_name(last), format, verify, output)?);
     }
     output.flush()?;
     Ok(code)
@@ -108,25 +140,25 @@ pub fn print(path: &Path, form: Form, output: &mut impl Write) -> Result<i32, Fa
 fn print_one(
     disk: &RealDisk,
     file: &str,
-    Form { json, inside }: Form,
-    judge: impl FnOnce() -> Result<Summary, StateFileError>,
+    Format { json, detail }: Format,
+    verify: impl FnOnce() -> Result<Summary, StateFileError>,
     output: &mut impl Write,
 ) -> Result<i32, Failure> {
-    // If the file is damaged, `judge` says so below.
-    let reader = store::open(disk, file).ok().filter(|_| inside != Inside::Nothing);
-    let shown = match (reader, inside) {
-        (Some(reader), Inside::Keys) => print_keys(reader, json, output),
-        (Some(reader), _) => print_lengths(file, reader, json, output).map_err(Stopped::from),
+    // If the file is damaged, `verify` reports it below.
+    let reader = store::open(disk, file).ok().filter(|_| detail != Detail::Nothing);
+    let shown = match (reader, detail) {
+        (Some(reader), Detail::Keys) => print_keys(reader, json, output),
+        (Some(reader), _) => print_lengths(file, reader, json, output).map_err(PrintError::from),
         (None, _) => Ok(()),
     };
-    let judged = match shown {
-        Err(Stopped::Output(error)) => return Err(error.into()),
-        Err(Stopped::State(error)) => judge().and_then(|summary| {
+    let verified = match shown {
+        Err(PrintError::Output(error)) => return Err(error.into()),
+        Err(PrintError::State(error)) => verify().and_then(|summary| {
             Err(StateFileError::State { id: summary.header.id, source: error })
         }),
-        Ok(()) => judge(),
+        Ok(()) => verify(),
     };
-    match judged {
+    match verified {
         Ok(summary) => {
             print_summary(file, &summary, json, output)?;
             Ok(OK)
@@ -135,7 +167,7 @@ fn print_one(
         Err(error) => {
             let (file, damaged) = (file.to_owned(), error.to_string());
             match json {
-                true => print_json(&Damaged { file, damaged }, output)?,
+                true => write_json(&Damaged { file, damaged }, output)?,
                 false => writeln!(output, "{damaged}")?,
             }
             Ok(DAMAGED)
@@ -143,34 +175,15 @@ fn print_one(
     }
 }
 
-/// Verifies a file whose name says nothing of its content: it must be whole, and its state must
-/// have the right hash.
+/// Verifies a standalone file, whose name says nothing about its content: its checksums, and the
+/// hash of its state.
 fn verify_file(disk: &RealDisk, file: &str) -> Result<Summary, StateFileError> {
     let summary = store::open(disk, file)?.verify()?;
     state_file::build(store::open(disk, file)?)?;
     Ok(summary)
 }
 
-/// The newest snapshot that a start would take, and those that it would leave aside.
-pub fn find(directory: &Path, cluster_id: &str) -> Result<(SnapshotId, Vec<String>), Failure> {
-    let Some(disk) = open(directory)? else {
-        return Ok((SnapshotId::NONE, Vec::new()));
-    };
-    let found: Found<RealDisk> = store::look(&disk, cluster_id).map_err(failure)?;
-    Ok((found.id(), found.damaged.iter().map(SnapshotError::to_string).collect()))
-}
-
-/// `None`: the directory is of a format without snapshots, and no server has used it since.
-pub fn open(directory: &Path) -> Result<Option<RealDisk>, Failure> {
-    let path = directory.join(SNAPSHOTS);
-    match RealDisk::open(&path) {
-        Ok(disk) => Ok(Some(disk)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(source) => Err(failure(DirectoryError::Io { doing: "opening", path, source })),
-    }
-}
-
-fn nothing(json: bool, output: &mut impl Write) -> Result<i32, Failure> {
+fn print_none(json: bool, output: &mut impl Write) -> Result<i32, Failure> {
     if !json {
         writeln!(output, "there is no snapshot")?;
     }
@@ -178,21 +191,21 @@ fn nothing(json: bool, output: &mut impl Write) -> Result<i32, Failure> {
     Ok(OK)
 }
 
-/// Why no more of a snapshot's inside is printed.
-enum Stopped {
+/// Why printing a snapshot's contents stopped.
+enum PrintError {
     Output(io::Error),
     State(RestoreError),
 }
 
-impl From<io::Error> for Stopped {
-    fn from(error: io::Error) -> Stopped {
-        Stopped::Output(error)
+impl From<io::Error> for PrintError {
+    fn from(error: io::Error) -> PrintError {
+        PrintError::Output(error)
     }
 }
 
-impl From<RestoreError> for Stopped {
-    fn from(error: RestoreError) -> Stopped {
-        Stopped::State(error)
+impl From<RestoreError> for PrintError {
+    fn from(error: RestoreError) -> PrintError {
+        PrintError::State(error)
     }
 }
 
@@ -207,7 +220,7 @@ fn print_lengths(
         item += 1;
         let bytes = bytes.len();
         if json {
-            print_json(&Item { file: file.to_owned(), item, bytes }, output)?;
+            write_json(&Item { file: file.to_owned(), item, bytes }, output)?;
         } else {
             writeln!(output, "{file} item={item} bytes={bytes}")?;
         }
@@ -219,11 +232,11 @@ fn print_keys(
     mut reader: Reader<<RealDisk as Disk>::Reader>,
     json: bool,
     output: &mut impl Write,
-) -> Result<(), Stopped> {
+) -> Result<(), PrintError> {
     let mut number = 0;
     while let Ok(Some(item)) = reader.next_item() {
         number += 1;
-        pairs(number, item, &mut |pair| Ok::<(), Stopped>(print_key(&pair, json, output)?))?;
+        pairs(number, item, &mut |pair| Ok::<(), PrintError>(print_key(&pair, json, output)?))?;
     }
     Ok(())
 }
@@ -239,7 +252,7 @@ fn print_key(pair: &Pair<'_>, json: bool, output: &mut impl Write) -> io::Result
         };
         let (key_hex, value_hex) = (hex(key), hex(value));
         let (key, value) = (text(key), text(value));
-        return print_json(&Key { key, key_hex, value, value_hex, version, deadline_ms }, output);
+        return write_json(&Key { key, key_hex, value, value_hex, version, deadline_ms }, output);
     }
     let deadline = deadline_ms.map_or(String::new(), |ms| format!(" deadline_ms={ms}"));
     let (key, value) = (key.escape_ascii(), value.escape_ascii());
@@ -253,7 +266,7 @@ fn print_summary(
     output: &mut impl Write,
 ) -> io::Result<()> {
     if json {
-        return print_json(&Well { file: file.to_owned(), summary }, output);
+        return write_json(&Intact { file: file.to_owned(), summary }, output);
     }
     let Summary { header, file_bytes, items, item_bytes, longest_item_bytes } = summary;
     let members: Vec<String> = header.membership.iter().map(ToString::to_string).collect();
@@ -261,7 +274,7 @@ fn print_summary(
         output,
         "{file} covers all entries up to {}: cluster={} members={} stamp={} state={:016x} keys={} \
          items={items} item_bytes={item_bytes} longest_item_bytes={longest_item_bytes} \
-         file_bytes={file_bytes}, all of it well",
+         file_bytes={file_bytes}, verified",
         header.id,
         header.cluster_id,
         members.join(","),
@@ -269,9 +282,4 @@ fn print_summary(
         header.state_hash,
         header.keys,
     )
-}
-
-fn print_json(line: &impl Serialize, output: &mut impl Write) -> io::Result<()> {
-    let text = serde_json::to_string(line).expect("a line can be written as JSON");
-    writeln!(output, "{text}")
 }

@@ -1,0 +1,144 @@
+//! Downloads one server's snapshot with BACKUP BEGIN and BACKUP READ, and verifies it.
+
+use std::io;
+use std::time::{Duration, Instant};
+
+use raft_server::limits::{BACKUP_READ_BYTES_MAX, BACKUP_WAIT_MS_MAX};
+use raft_server::state_file::{self, StateFileError};
+use raft_server::storage::snapshot::{Header, SnapshotError};
+
+use super::temp_file::TempFile;
+use crate::cli::client::{self, Connection, Reply};
+use crate::cli::exit::{DAMAGED, FAILED, Failure, REFUSED, USAGE, failure};
+use crate::cli::output;
+
+/// Longer than the server's own request deadline, so that its error reply arrives first.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long a server may take to write its snapshot. Its disk may have hung.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60 * 60);
+
+/// Error codes after which a retry may succeed.
+const RETRYABLE: [&str; 6] =
+    ["CLUSTERDOWN", "NOLEADER", "TRYAGAIN", "LOADING", "SHUTDOWN", "MOVED"];
+
+pub enum DownloadError {
+    /// The server failed, and another one may succeed. `text` follows the server's address.
+    Server { code: i32, text: String },
+    /// The local disk failed, so no other server can help.
+    Local(Failure),
+}
+
+/// The reply to BACKUP BEGIN: the snapshot's last entry and its length.
+struct Announced {
+    index: u64,
+    term: u64,
+    bytes: u64,
+}
+
+/// Fills `file` with a synced, verified snapshot that contains every write acknowledged so far.
+pub fn download(address: &str, file: &TempFile) -> Result<Header, DownloadError> {
+    let mut server = Connection::open(address)?;
+    let announced = begin(&mut server, address)?;
+    file.clear()?;
+    let (index, count) = (announced.index.to_string(), BACKUP_READ_BYTES_MAX.to_string());
+    let mut offset = 0;
+    while offset < announced.bytes {
+        let request = ["BACKUP", "READ", &index, &offset.to_string(), &count];
+        match server.call(&request, REPLY_TIMEOUT)? {
+            Reply::Bulk(bytes) if !bytes.is_empty() => {
+                file.write_at(offset, &bytes)?;
+                offset += bytes.len() as u64;
+            }
+            Reply::Bulk(_) => return Err(server_error(DAMAGED, "sent a truncated snapshot")),
+            other => return Err(unexpected(&other)),
+        }
+    }
+    drop(server); // lets the server release the snapshot while we verify our copy
+    file.sync()?;
+    verify(file, &announced)
+}
+
+/// Waits until the server has a snapshot that is recent enough.
+fn begin(server: &mut Connection, address: &str) -> Result<Announced, DownloadError> {
+    // LASTINDEX is linearizable: no write acknowledged earlier has a higher index.
+    let index = match server.call(&["LASTINDEX"], REPLY_TIMEOUT)? {
+        Reply::Integer(index) => index.to_string(),
+        other => return Err(unexpected(&other)),
+    };
+    let timeout = REPLY_TIMEOUT + Duration::from_millis(BACKUP_WAIT_MS_MAX);
+    let start = Instant::now();
+    loop {
+        let reply = server.call(&["BACKUP", "BEGIN", &index], timeout)?;
+        let Reply::Array(items) = &reply else { return Err(unexpected(&reply)) };
+        match items[..] {
+            [] => output::note(&format!("raft-server: {address} is still writing its snapshot")),
+            [Reply::Integer(index), Reply::Integer(term), Reply::Integer(bytes)] => {
+                let [index, term, bytes] =
+                    [index, term, bytes].map(|number| u64::try_from(number).unwrap_or_default());
+                return Ok(Announced { index, term, bytes });
+            }
+            _ => return Err(unexpected(&reply)),
+        }
+        if start.elapsed() > SNAPSHOT_TIMEOUT {
+            return Err(server_error(REFUSED, "did not write a snapshot within an hour"));
+        }
+    }
+}
+
+/// Loads the file with the code that startup uses, which also checks the state's hash.
+fn verify(file: &TempFile, announced: &Announced) -> Result<Header, DownloadError> {
+    let reader = file.open_snapshot().map_err(unreadable)?;
+    let header = reader.header().clone();
+    let last = header.id.last;
+    if (last.index.0, last.term.0) != (announced.index, announced.term) {
+        return Err(server_error(DAMAGED, "sent a different snapshot than it announced"));
+    }
+    let state = state_file::build(reader).map_err(unreadable)?;
+    if state.store().len() as u64 != header.keys {
+        return Err(server_error(DAMAGED, "sent a snapshot with a wrong key count"));
+    }
+    Ok(header)
+}
+
+fn server_error(code: i32, text: impl Into<String>) -> DownloadError {
+    DownloadError::Server { code, text: text.into() }
+}
+
+fn unexpected(reply: &Reply) -> DownloadError {
+    let Reply::Error(error) = reply else {
+        return client::unexpected(&format!("{reply:?}")).into();
+    };
+    match error.split(' ').next() {
+        Some("NOPERM") => server_error(
+            USAGE,
+            "serves backups only to its own host: run this command there, with an address of that \
+             host, or localhost if the server listens on 0.0.0.0",
+        ),
+        Some(code) if RETRYABLE.contains(&code) => {
+            server_error(REFUSED, format!("refused: {error}"))
+        }
+        _ => server_error(FAILED, format!("replied: {error}")),
+    }
+}
+
+/// An I/O error is the local disk's fault; invalid content is the server's.
+fn unreadable(error: impl Into<StateFileError>) -> DownloadError {
+    match error.into() {
+        error @ StateFileError::File(SnapshotError::Io { .. }) => failure(error).into(),
+        error => server_error(DAMAGED, format!("sent an invalid backup: {error}")),
+    }
+}
+
+/// A network error.
+impl From<io::Error> for DownloadError {
+    fn from(error: io::Error) -> DownloadError {
+        server_error(FAILED, error.to_string())
+    }
+}
+
+impl From<Failure> for DownloadError {
+    fn from(failure: Failure) -> DownloadError {
+        DownloadError::Local(failure)
+    }
+}

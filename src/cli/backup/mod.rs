@@ -1,0 +1,114 @@
+//! `raft-server backup`: saves a snapshot of a running cluster to a file.
+//!
+//! A backup is a byte-for-byte copy of a server's snapshot file. It is downloaded under a temporary
+//! name, synced, loaded and checked against its hash, and only then renamed. So a file with the
+//! requested name is always a complete backup.
+
+mod download;
+mod temp_file;
+
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use clap::Args;
+use raft_server::storage::snapshot::Header;
+use serde::Serialize;
+
+use super::exit::{self, FAILED, Failure, REFUSED};
+use super::{client, output};
+use download::{DownloadError, download};
+use temp_file::TempFile;
+
+#[derive(Args)]
+#[command(after_help = "\
+Exit codes: 0 the backup is written and verified, 1 no server could be reached, or FILE exists,
+2 usage error, or no ADDRESS is on this host, 5 the received data is damaged, 7 disk error,
+8 disk full, 10 refused: try again. With code 0, FILE is complete; otherwise it is untouched.")]
+pub struct BackupArguments {
+    /// Client addresses of servers on this host, tried in order
+    #[arg(required = true, value_name = "ADDRESS")]
+    addresses: Vec<String>,
+    /// The file to write; named FILE.new until it is complete
+    #[arg(long, value_name = "FILE")]
+    to: PathBuf,
+    /// Replace FILE if it exists
+    #[arg(long)]
+    force: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Serialize)]
+struct Report<'a> {
+    file: &'a Path,
+    address: &'a str,
+    cluster: String,
+    index: u64,
+    term: u64,
+    keys: u64,
+    bytes: u64,
+    ms: u64,
+}
+
+/// Takes a backup from the first server that provides one.
+pub fn run(arguments: &BackupArguments) -> Result<i32, Failure> {
+    let BackupArguments { addresses, to, force, json } = arguments;
+    client::check_addresses(addresses)?;
+    let start = Instant::now();
+    check_destination(to, *force)?;
+    let mut temp_file = TempFile::create(to)?;
+    let mut failures = Vec::new();
+    for (number, address) in addresses.iter().enumerate() {
+        let header = match download(address, &temp_file) {
+            Ok(header) => header,
+            Err(DownloadError::Local(failure)) => return Err(failure),
+            Err(DownloadError::Server { code, text }) => {
+                if let Some(next) = addresses.get(number + 1) {
+                    output::note(&format!("raft-server: {address} {text}; trying {next}"));
+                }
+                failures.push((code, format!("{address} {text}")));
+                continue;
+            }
+        };
+        check_destination(to, *force)?;
+        let bytes = temp_file.publish()?;
+        let ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let (index, term) = (header.id.last.index.0, header.id.last.term.0);
+        let Header { cluster_id: cluster, keys, .. } = header;
+        let report = Report { file: to, address, cluster, index, term, keys, bytes, ms };
+        return print(&report, *json);
+    }
+    // A retryable error takes precedence, so that a script retries.
+    let refused = failures.iter().any(|(code, _)| *code == REFUSED);
+    let code = if refused { REFUSED } else { failures.first().map_or(FAILED, |it| it.0) };
+    let texts: Vec<String> = failures.into_iter().map(|(_, text)| text).collect();
+    Err(Failure::new(code, format!("backup failed: {}", texts.join("; "))))
+}
+
+fn print(report: &Report<'_>, json: bool) -> Result<i32, Failure> {
+    let line = if json {
+        serde_json::to_string(report).expect("a report serializes to JSON")
+    } else {
+        let Report { file, address, cluster, index, term, keys, bytes, ms } = report;
+        format!(
+            "{} holds cluster {cluster} up to index {index}, term {term}: keys={keys} \
+             bytes={bytes} ms={ms} from {address}, verified",
+            file.display()
+        )
+    };
+    output::print_lines(&[line])?;
+    Ok(exit::OK)
+}
+
+/// Checks that `file` may be created or replaced. The rename would replace a device or a symlink
+/// instead of writing through it, so those are always refused.
+fn check_destination(file: &Path, force: bool) -> Result<(), Failure> {
+    let why = match file.symlink_metadata() {
+        Err(_) => return Ok(()),
+        Ok(metadata) if !metadata.is_file() => "is not a regular file and will not be replaced",
+        Ok(_) if force => return Ok(()),
+        Ok(_) => "already exists: use --force to replace it",
+    };
+    Err(Failure::new(FAILED, format!("{} {why}", file.display())))
+}

@@ -1,0 +1,47 @@
+//! Opens the directories that hold snapshots and backups.
+
+use std::io;
+use std::path::Path;
+
+use raft_server::storage::disk::RealDisk;
+use raft_server::storage::identity::{DirectoryError, SNAPSHOTS};
+
+use super::exit::{FAILED, Failure, failure};
+
+/// Opens the directory that contains `file`, and returns it with the file's name.
+pub fn open_parent(file: &Path) -> Result<(RealDisk, String), Failure> {
+    let Some(name) = file.file_name().and_then(|name| name.to_str()) else {
+        return Err(Failure::usage(format!("{} is not a valid file name", file.display())));
+    };
+    let parent = match file.parent() {
+        Some(parent) if parent.as_os_str().is_empty() => Path::new("."),
+        Some(parent) => parent,
+        None => Path::new("/"),
+    };
+    match RealDisk::open(parent) {
+        Ok(disk) => Ok((disk, name.to_owned())),
+        Err(error) => {
+            let text = format!("cannot open the directory {}: {error}", parent.display());
+            Err(Failure::new(FAILED, text))
+        }
+    }
+}
+
+/// Opens the snapshot directory of a data directory. Returns `None` if there is none: the data
+/// directory has a format without snapshots, and no server has upgraded it.
+pub fn open_snapshots(directory: &Path) -> Result<Option<RealDisk>, Failure> {
+    let path = directory.join(SNAPSHOTS);
+    match RealDisk::open(&path) {
+        Ok(disk) => Ok(Some(disk)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(source) => Err(failure(DirectoryError::Io { doing: "opening", path, source })),
+    }
+}
+
+/// Creates the directories above a data directory.
+pub fn create_parents(directory: &Path) -> Result<(), Failure> {
+    let Some(parent) = directory.parent() else { return Ok(()) };
+    std::fs::create_dir_all(parent).map_err(|source| {
+        failure(DirectoryError::Io { doing: "creating", path: parent.to_owned(), source })
+    })
+}

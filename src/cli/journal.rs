@@ -1,0 +1,154 @@
+//! `raft-server log`: reads a data directory's journal, and reports what startup would do with it.
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use raft_server::kv::encoding;
+use raft_server::raft::types::{Command, SnapshotId};
+use raft_server::storage::disk::RealDisk;
+use raft_server::storage::dump::{self, Form, Verdict};
+use raft_server::storage::identity::{self, DirectoryError};
+use raft_server::storage::snapshot::{SnapshotError, store};
+use serde::Serialize;
+
+use super::exit::{DAMAGED, Failure, OK, failure, serve_exit_code};
+use super::{files, output};
+
+pub const EXIT_CODES: &str = "\
+Exit codes: 0 the server would start, 2 usage error, 4 not a data directory, or writable by other
+users, 5 the data is damaged and the server would not start, 7 the disk cannot be read.";
+
+#[derive(Subcommand)]
+pub enum LogCommand {
+    /// Print every record: offset, checksum, index, term, command
+    #[command(after_help = EXIT_CODES)]
+    Dump(LogArguments),
+    /// Check every record and report whether the server would start
+    #[command(after_help = EXIT_CODES)]
+    Verify(LogArguments),
+}
+
+#[derive(Args)]
+pub struct LogArguments {
+    /// A server's data directory, as set by `data` or --data
+    directory: PathBuf,
+    /// Print JSON, one object per line
+    #[arg(long)]
+    json: bool,
+}
+
+/// The conclusion, and the last line of `--json`.
+#[derive(Serialize)]
+struct Summary {
+    #[serde(flatten)]
+    verdict: Verdict,
+    in_use_by: Option<String>,
+    #[serde(rename = "snapshots_left_aside")]
+    damaged_snapshots: Vec<String>,
+}
+
+pub fn run(command: LogCommand) -> Result<i32, Failure> {
+    let stdout = &mut io::stdout().lock();
+    let (LogArguments { directory, json }, records): (_, &mut dyn Write) = match command {
+        LogCommand::Dump(arguments) => (arguments, stdout),
+        LogCommand::Verify(arguments) => (arguments, &mut io::sink()),
+    };
+    let form = if json { Form::Json } else { Form::Text };
+    let (summary, code) = inspect(&directory, form, records)?;
+    if json {
+        output::write_json(&summary, stdout)?;
+    } else {
+        write_summary(&summary, stdout)?;
+    }
+    stdout.flush()?;
+    Ok(code)
+}
+
+/// Writes each record to `records`. Returns the summary and the exit code.
+fn inspect(
+    directory: &Path,
+    form: Form,
+    records: &mut dyn Write,
+) -> Result<(Summary, i32), Failure> {
+    let owner = identity::read_identity(directory).map_err(failure)?;
+    let journal = directory.join(identity::JOURNAL);
+    let in_use_by = identity::in_use_by(directory).map_err(failure)?;
+    // A running server creates and removes files, so this check would raise false alarms.
+    let directory_error = match in_use_by {
+        None => identity::check_parts(directory, &owner).err(),
+        Some(_) => None,
+    };
+    let disk = match RealDisk::open(&journal) {
+        Ok(disk) => disk,
+        Err(source) => {
+            let error = DirectoryError::Io { doing: "opening", path: journal, source };
+            return Err(failure(directory_error.unwrap_or(error)));
+        }
+    };
+    let (snapshot, damaged_snapshots) = newest_snapshot(directory, &owner.cluster_id)?;
+    let options = owner.journal_options(0);
+    let mut verdict = dump::dump(&disk, &options, snapshot, &render, form, records)?;
+    let mut code = if matches!(verdict, Verdict::Starts { .. }) { OK } else { DAMAGED };
+    // Startup checks the directory before the journal, so that error takes precedence.
+    if let Some(error) = directory_error {
+        verdict = Verdict::Refuses { reason: error.to_string(), file: None, offset_bytes: None };
+        code = serve_exit_code(&error.into());
+    }
+    Ok((Summary { verdict, in_use_by, damaged_snapshots }, code))
+}
+
+/// The snapshot that startup would load, and the errors of the damaged ones that it would skip.
+fn newest_snapshot(
+    directory: &Path,
+    cluster_id: &str,
+) -> Result<(SnapshotId, Vec<String>), Failure> {
+    let Some(disk) = files::open_snapshots(directory)? else {
+        return Ok((SnapshotId::NONE, Vec::new()));
+    };
+    let found = store::look(&disk, cluster_id).map_err(failure)?;
+    Ok((found.id(), found.damaged.iter().map(SnapshotError::to_string).collect()))
+}
+
+fn write_summary(summary: &Summary, output: &mut impl Write) -> io::Result<()> {
+    if let Some(process) = &summary.in_use_by {
+        writeln!(
+            output,
+            "the directory is in use by process {process}: its files may be changing, and a torn \
+             write may be a write in progress"
+        )?;
+    }
+    for damaged in &summary.damaged_snapshots {
+        writeln!(output, "a start would skip: {damaged}")?;
+    }
+    match &summary.verdict {
+        Verdict::Starts { snapshot, last, hard_state, report } => {
+            if report.cut_bytes > 0 {
+                writeln!(
+                    output,
+                    "a start would truncate a torn write of {} bytes, at byte {} of segment {}",
+                    report.cut_bytes, report.valid_bytes, report.newest_segment
+                )?;
+            }
+            let vote = hard_state.voted_for.map_or("none".to_owned(), |vote| vote.to_string());
+            writeln!(
+                output,
+                "a start would succeed: {} segments, {} batches, snapshot {snapshot}, last entry \
+                 {last}, term {}, vote {vote}",
+                report.segments, report.batches, hard_state.current_term
+            )
+        }
+        Verdict::Refuses { reason, .. } => writeln!(output, "a start would refuse: {reason}"),
+    }
+}
+
+/// Formats a command as a user would type it, after the request id that deduplicates it.
+fn render(command: &Command) -> String {
+    match encoding::decode(&command.0) {
+        Ok((request, _, command)) => format!(
+            "request=n{}.{}.{} {command}",
+            request.server, request.incarnation, request.serial
+        ),
+        Err(error) => format!("unreadable command ({error}): {command:?}"),
+    }
+}

@@ -1,0 +1,76 @@
+//! `raft-server init` and `raft-server serve`, and the arguments that select a server.
+
+use std::env;
+use std::path::PathBuf;
+
+use clap::Args;
+use raft_server::config::{self, Effective, Overrides};
+use raft_server::node;
+use raft_server::storage::init;
+
+use super::exit::{Failure, OK, failure, serve_exit_code};
+use super::{files, output};
+
+/// A flag overrides the environment variable of the same name, which overrides the file.
+#[derive(Args)]
+pub struct ServerArguments {
+    /// The cluster's configuration file [env: RAFT_SERVER_CONFIG] [default: cluster.toml]
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// This server's id in the file; required [env: RAFT_SERVER_ID]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=255))]
+    id: Option<u32>,
+    /// Data directory [env: RAFT_SERVER_DATA] [default: from the file]
+    #[arg(long, value_name = "DIR")]
+    data: Option<PathBuf>,
+    /// Listen address for clients [env: RAFT_SERVER_CLIENT_LISTEN] [default: from the file]
+    #[arg(long, value_name = "HOST:PORT")]
+    client_listen: Option<String>,
+    /// Listen address for peers [env: RAFT_SERVER_PEER_LISTEN] [default: from the file]
+    #[arg(long, value_name = "HOST:PORT")]
+    peer_listen: Option<String>,
+}
+
+impl ServerArguments {
+    /// Merges flags, environment and file. `sample_allowed` accepts the placeholder cluster id.
+    pub fn effective(self, sample_allowed: bool) -> Result<Effective, Failure> {
+        let variables = env::vars_os().map(|(name, value)| {
+            (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())
+        });
+        let environment = Overrides::from_environment(variables)?;
+        let ServerArguments { config, id, data, client_listen, peer_listen } = self;
+        let flags = Overrides { config, id, data, client_listen, peer_listen };
+        Ok(config::effective(&flags, &environment, sample_allowed)?)
+    }
+}
+
+/// Runs a server until it is stopped or fails.
+pub fn serve(config: &Effective) -> Result<i32, Failure> {
+    #[cfg(feature = "lab")]
+    super::lab::refuse_to_serve()?;
+    node::serve(config).map_err(|error| {
+        // The server has already logged the error, unless logging is off.
+        let is_logged = log::log_enabled!(target: "raft_server::node", log::Level::Error);
+        let message = if is_logged { String::new() } else { error.to_string() };
+        Failure::new(serve_exit_code(&error), message)
+    })?;
+    Ok(OK)
+}
+
+/// Creates the data directory. A server that joins a running cluster starts with an empty
+/// membership, and learns the real one from the log.
+pub fn init(config: &Effective, join: bool) -> Result<i32, Failure> {
+    files::create_parents(&config.data)?;
+    let mut expected = node::expected(config);
+    if join {
+        expected.membership.clear();
+    }
+    init::init(&config.data, &expected).map_err(failure)?;
+    output::confirm(&format!(
+        "initialized server {} of cluster {} in {}",
+        config.id,
+        config.cluster,
+        config.data.display()
+    ));
+    Ok(OK)
+}

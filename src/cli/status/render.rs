@@ -1,0 +1,59 @@
+//! Formats the results as a table or as JSON.
+
+use raft_server::protocol::status::{PeerReport, StatusReport};
+
+use super::probe::Probe;
+
+pub fn to_json(probes: &[Probe]) -> Vec<String> {
+    let json = match probes {
+        [one] => serde_json::to_string_pretty(one),
+        several => serde_json::to_string_pretty(several),
+    };
+    vec![json.expect("a report serializes to JSON")]
+}
+
+pub fn to_table(probes: &[Probe]) -> Vec<String> {
+    let width = probes.iter().map(|probe| probe.address.len()).max().unwrap_or(0).max(7);
+    let reports = probes.iter().filter_map(|probe| probe.report.as_ref());
+    let indexes = reports.map(|report| report.commit.max(report.applied).to_string().len());
+    let digits = indexes.max().unwrap_or(0).max(9);
+    let mut lines = vec![format!(
+        "{:width$}  {:6}  {:13}  {:>6}  {:6}  {:>digits$}  {:>digits$}  peers",
+        "address", "server", "role", "term", "leader", "commit", "applied"
+    )];
+    for Probe { address, report, error, .. } in probes {
+        let Some(report) = report else {
+            lines.push(format!("{address:width$}  {}", error.as_deref().unwrap_or_default()));
+            continue;
+        };
+        let StatusReport { term, commit, applied, role, .. } = report;
+        let server = format!("n{}", report.server);
+        let leader = report.leader.map_or("-".to_owned(), |leader| format!("n{leader}"));
+        let peers: Vec<String> = report.peers.iter().map(peer_text).collect();
+        lines.push(format!(
+            "{address:width$}  {server:6}  {role:13}  {term:>6}  {leader:6}  {commit:>digits$}  \
+             {applied:>digits$}  {}",
+            peers.join(", ")
+        ));
+        if !report.votes {
+            lines.push(format!("{:width$}  {server:6}  not a voter", ""));
+        }
+        for (is_full, what) in [(report.disk_full, "DISK"), (report.memory_full, "MEMORY")] {
+            if is_full {
+                lines.push(format!("{:width$}  {server:6}  {what} FULL: writes are refused", ""));
+            }
+        }
+    }
+    lines
+}
+
+/// For example `n2 stream match 120 12 ms ago`.
+fn peer_text(peer: &PeerReport) -> String {
+    let matched = peer.match_index.map_or(String::new(), |index| format!(" match {index}"));
+    let contact = match peer.last_contact_ms {
+        Some(age) => format!(" {age} ms ago"),
+        None => String::new(), // a follower receives messages only from its leader
+    };
+    let vote = if peer.votes { "" } else { " (no vote)" };
+    format!("n{} {}{matched}{contact}{vote}", peer.id, peer.state)
+}
