@@ -106,16 +106,25 @@
 
 pub mod bench;
 pub mod config;
-pub mod gateway;
-pub mod kv;
 pub mod lab;
 pub mod limits;
 pub mod node;
 pub mod observe;
 pub mod protocol;
-pub mod raft;
-pub mod server;
 pub mod sim;
 pub mod state_file;
-pub mod storage;
 pub mod transport;
+
+// The `lab` feature replaces these modules with copies that contain the mutants.
+#[cfg(not(feature = "lab"))]
+pub mod gateway;
+#[cfg(not(feature = "lab"))]
+pub mod kv;
+#[cfg(not(feature = "lab"))]
+pub mod raft;
+#[cfg(not(feature = "lab"))]
+pub mod server;
+#[cfg(not(feature = "lab"))]
+pub mod storage;
+#[cfg(feature = "lab")]
+include!(concat!(env!("OUT_DIR"), "/woven_modules.rs"));

@@ -1,28 +1,33 @@
-//! `raft-server lab`: take one rule out of the server, and see what breaks.
+//! `raft-server lab`: run the simulator with a deliberate bug and see what breaks.
 //!
-//! The rules stand in `raft_server::lab`. Only a program built with the feature `lab` can leave one
-//! out, and only in the simulator.
+//! The mutants are defined in `raft_server::lab`. They exist only in a binary built with the `lab`
+//! feature, and run only in the simulator.
 
 use clap::{Args, Subcommand};
 
 #[cfg(not(feature = "lab"))]
 use super::exit::Failure;
 
-/// What to do in the lab.
+/// The subcommands of `lab`.
 #[derive(Subcommand)]
 pub enum LabCommand {
-    /// Every rule that can be switched off, where it stands, and what breaks without it
+    /// List all mutants: the rule each one breaks, the properties at risk, and its diff
     List,
-    /// Switch a rule off and run seeds until something breaks; tell how it came to that
+    /// Show one mutant
+    Show {
+        /// The mutant, as named by `lab list`
+        name: String,
+    },
+    /// Simulate a mutant until a property fails, and show the events that led there
     Run(RunArguments),
-    /// Switch each rule off in turn: how many seeds does it take until something breaks?
+    /// Measure how many seeds it takes to detect each mutant
     Measure(MeasureArguments),
 }
 
-/// What to run.
+/// The arguments of `lab run`.
 #[derive(Args)]
 pub struct RunArguments {
-    /// The switch, as `lab list` names it
+    /// The mutant, as named by `lab list`
     name: String,
     /// How many seeds to try
     #[arg(long, default_value_t = SEEDS_MAX)]
@@ -30,47 +35,47 @@ pub struct RunArguments {
     /// The first seed
     #[arg(long, default_value_t = 0)]
     seed: u64,
-    /// Steps of each run before the faults end
+    /// Steps of fault injection in each run
     #[arg(long, default_value_t = STEPS)]
     steps: u64,
 }
 
-/// What to measure.
+/// The arguments of `lab measure`.
 #[derive(Args)]
 pub struct MeasureArguments {
-    /// Only these switches
+    /// Measure only these mutants
     names: Vec<String>,
-    /// From how many first seeds to look
+    /// How many searches to run for each mutant, from different first seeds
     #[arg(long, default_value_t = 9)]
     starts: u64,
-    /// How many seeds to try from each
+    /// How many seeds to try in each search
     #[arg(long, default_value_t = SEEDS_MAX)]
     seeds: u64,
-    /// Steps of each run before the faults end
+    /// Steps of fault injection in each run
     #[arg(long, default_value_t = STEPS)]
     steps: u64,
 }
 
-/// No switch may take more seeds than this.
+/// Every mutant must be detected within this many seeds.
 const SEEDS_MAX: u64 = 20_000;
 
-/// Steps of one run.
+/// The run length for which the seeds in `tests/lab_seeds.txt` were found.
 const STEPS: u64 = 15_000;
 
-/// Without the feature there is no lab.
+/// Without the `lab` feature, explains how to enable it.
 #[cfg(not(feature = "lab"))]
 pub fn run(_: &LabCommand) -> Result<i32, Failure> {
     Err(Failure::usage(HOW_TO_BUILD))
 }
 
-const HOW_TO_BUILD: &str = "this program cannot do without a rule. Build one that can: \
+const HOW_TO_BUILD: &str = "this binary cannot run mutants. Build one that can: \
                             cargo run --profile lab --features lab -- lab list";
 
 #[cfg(feature = "lab")]
-pub use rooms::{refuse_to_serve, run};
+pub use enabled::{refuse_to_serve, run};
 
 #[cfg(feature = "lab")]
-mod rooms {
+mod enabled {
     use std::io::{self, Write};
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::sync::mpsc;
@@ -83,31 +88,34 @@ mod rooms {
     use super::super::exit::{FAILED, FALSE, Failure, OK};
     use super::{LabCommand, MeasureArguments, RunArguments};
 
-    /// Threads that measure.
-    const THREADS: usize = 2;
+    const MEASURE_THREADS: usize = 2;
 
-    /// How far apart the first seeds of a measurement are.
+    /// The distance between the first seeds of two searches.
     const START_DISTANCE: u64 = 1_000_000;
 
-    /// Does what is asked in the lab.
+    /// Runs a `lab` subcommand.
     pub fn run(command: &LabCommand) -> Result<i32, Failure> {
         match command {
             LabCommand::List => list(),
-            // A broken assertion is a finding here, and must not end the program.
+            LabCommand::Show { name } => {
+                describe(&mut io::stdout(), rule(name)?)?;
+                Ok(OK)
+            }
+            // A failed assertion is a result here, so it must unwind instead of aborting.
             _ if cfg!(panic = "abort") => Err(Failure::usage(super::HOW_TO_BUILD)),
             LabCommand::Run(arguments) => run_one(arguments),
             LabCommand::Measure(arguments) => measure(arguments),
         }
     }
 
-    /// A server with a rule switched off would lose its clients' data.
+    /// Fails if a mutant is active: a real server with one could lose its clients' data.
     pub fn refuse_to_serve() -> Result<(), Failure> {
         match raft_server::lab::switched_off() {
             None => Ok(()),
             Some(rule) => {
                 let name = rule.lesson().name;
                 Err(Failure::usage(format!(
-                    "{name} is on: a server without a rule serves nobody; use the simulator"
+                    "mutant {name} is active: mutants run only in the simulator"
                 )))
             }
         }
@@ -115,21 +123,26 @@ mod rooms {
 
     fn list() -> Result<i32, Failure> {
         let mut output = io::stdout().lock();
-        for rule in Rule::ALL {
-            let lesson = rule.lesson();
-            writeln!(output, "{}", lesson.name)?;
-            writeln!(output, "    rule    {}", lesson.rule)?;
-            writeln!(output, "    why     {}", lesson.source)?;
-            writeln!(output, "    code    grep -rn 'removed(Rule::{rule:?})' src")?;
-            writeln!(output, "    breaks  {}", lesson.properties.join(", or "))?;
+        for &rule in Rule::ALL {
+            describe(&mut output, rule)?;
         }
-        writeln!(output, "\n{} switches", Rule::ALL.len())?;
+        writeln!(output, "{} mutants", Rule::ALL.len())?;
         output.flush()?;
         Ok(OK)
     }
 
+    fn describe(output: &mut impl Write, rule: Rule) -> io::Result<()> {
+        let lesson = rule.lesson();
+        writeln!(output, "{}", lesson.name)?;
+        writeln!(output, "    rule    {}", lesson.rule)?;
+        writeln!(output, "    why     {}", lesson.source)?;
+        writeln!(output, "    breaks  {}", lesson.properties.join(", or "))?;
+        rule.diff().lines().try_for_each(|line| writeln!(output, "    {line}"))?;
+        writeln!(output)
+    }
+
     fn rule(name: &str) -> Result<Rule, Failure> {
-        let unknown = || Failure::usage(format!("no switch is called {name:?}: see `lab list`"));
+        let unknown = || Failure::usage(format!("no mutant is named {name:?}: see `lab list`"));
         Rule::named(name).ok_or_else(unknown)
     }
 
@@ -143,7 +156,7 @@ mod rooms {
         };
         let lesson = rule.lesson();
         let mut output = io::stdout().lock();
-        writeln!(output, "switched off: {}\n    {}\n", lesson.rule, lesson.source)?;
+        describe(&mut output, rule)?;
         let Some((hit, mut failure)) = lab::explain(rule, &options) else {
             writeln!(output, "nothing broke in {} seeds", options.seeds)?;
             return Ok(FALSE);
@@ -155,7 +168,7 @@ mod rooms {
         Ok(OK)
     }
 
-    /// The results of one switch: a hit, or none, from each first seed.
+    /// The result of each search for one mutant.
     type Measured = Vec<Option<Hit>>;
 
     fn measure(arguments: &MeasureArguments) -> Result<i32, Failure> {
@@ -167,20 +180,20 @@ mod rooms {
         let next = AtomicUsize::new(0);
         let (done, measured) = mpsc::channel();
         thread::scope(|scope| -> Result<(), Failure> {
-            for _ in 0..THREADS {
+            for _ in 0..MEASURE_THREADS {
                 let (done, next, rules) = (done.clone(), &next, &rules);
                 scope.spawn(move || {
                     while let Some(&rule) = rules.get(next.fetch_add(1, Ordering::Relaxed)) {
-                        // Nobody listens any more if stdout is gone.
+                        // The receiver is gone if stdout was closed.
                         let _ = done.send((rule, measure_one(rule, arguments)));
                     }
                 });
             }
             drop(done);
-            println_row(["switch", "median", "most", "found", "what breaks (how often)"])?;
+            println_row(["mutant", "median", "max", "found", "what breaks (how often)"])?;
             for (rule, hits) in measured {
                 all_found &= hits.iter().all(Option::is_some);
-                tell(rule, &hits)?;
+                print_summary(rule, &hits)?;
             }
             Ok(())
         })?;
@@ -197,7 +210,7 @@ mod rooms {
         (0..arguments.starts).map(|start| lab::find(rule, &options(start))).collect()
     }
 
-    fn tell(rule: Rule, hits: &Measured) -> Result<(), Failure> {
+    fn print_summary(rule: Rule, hits: &Measured) -> Result<(), Failure> {
         let seeds = |hit: &Option<Hit>| hit.as_ref().map_or(u64::MAX, |hit| hit.seeds);
         let mut counts: Vec<u64> = hits.iter().map(seeds).collect();
         counts.sort_unstable();
@@ -206,7 +219,7 @@ mod rooms {
             count => count.to_string(),
         };
         let median = shown(counts[counts.len() / 2]);
-        let most = shown(counts[counts.len() - 1]);
+        let max = shown(counts[counts.len() - 1]);
         let mut names: Vec<&str> = hits.iter().flatten().map(Hit::property).collect();
         names.sort_unstable();
         let mut properties = names.clone();
@@ -215,7 +228,7 @@ mod rooms {
         let properties: Vec<String> =
             properties.iter().map(|name| format!("{name} ({})", times(name))).collect();
         let found = format!("{}/{}", names.len(), hits.len());
-        println_row([rule.lesson().name, &median, &most, &found, &properties.join("; ")])
+        println_row([rule.lesson().name, &median, &max, &found, &properties.join("; ")])
     }
 
     fn println_row(cells: [&str; 5]) -> Result<(), Failure> {
@@ -225,11 +238,10 @@ mod rooms {
         Ok(output.flush()?)
     }
 
-    /// A server that serves clients keeps all the rules.
     #[test]
-    fn a_server_with_a_switch_on_refuses_to_serve() {
+    fn a_server_with_an_active_mutant_refuses_to_serve() {
         assert!(refuse_to_serve().is_ok());
         let refused = raft_server::lab::without(Rule::VoteWaitsForDisk, refuse_to_serve);
-        assert!(format!("{refused:?}").contains("vote-before-fsync is on"));
+        assert!(format!("{refused:?}").contains("vote-before-fsync is active"));
     }
 }

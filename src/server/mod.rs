@@ -191,9 +191,7 @@ impl Server {
     /// the process, the first input may be a `SET … PX 500` that waited in a socket. Stamped with
     /// the time before the pause, the key would expire at the first tick.
     pub fn set_time(&mut self, now_ms: u64) {
-        if !removed(Rule::TimeComesFirst) {
-            self.advance_clock(now_ms);
-        }
+        self.advance_clock(now_ms);
     }
 
     /// One tick passes: the unit of all timeouts in the options. `now_ms` is as for `set_time`.
@@ -452,9 +450,6 @@ impl Server {
                 Apply::Freeze(snapshot) => tasks.push(Task::Freeze(snapshot)),
                 Apply::Read(done) => self.read_done(&done),
             }
-        }
-        if removed(Rule::ApplyInOrder) {
-            tasks.reverse();
         }
         // Everything up to `last_applied` has been handed out before them.
         let queries = self.gateway.take_queries(self.raft.last_applied());

@@ -308,7 +308,7 @@ fn every_rule_of_the_lab_stands_in_the_code() {
         .collect();
     for rule in raft_server::lab::Rule::ALL {
         let switch = format!("removed(Rule::{rule:?})");
-        assert!(sources.contains(&switch), "{switch} stands nowhere");
+        assert!(sources.contains(&switch) || !rule.diff().is_empty(), "{rule:?} has no edit");
     }
 }
 

@@ -1,0 +1,61 @@
+//! The crate's build script. It does nothing without the `lab` feature.
+//!
+//! With the feature, it copies the modules that have mutants to `OUT_DIR`, weaves the mutants into
+//! the copies, and writes `woven_modules.rs`, which `lib.rs` includes in place of the originals.
+
+#[cfg(feature = "lab")]
+mod mutants;
+#[cfg(feature = "lab")]
+mod record;
+#[cfg(feature = "lab")]
+mod tokens;
+#[cfg(feature = "lab")]
+mod weave;
+
+#[cfg(not(feature = "lab"))]
+fn main() {
+    println!("cargo::rerun-if-changed=src/lab/build.rs");
+}
+
+#[cfg(feature = "lab")]
+fn main() -> std::io::Result<()> {
+    use std::{env, fs, path::PathBuf};
+
+    let out_dir = PathBuf::from(env::var_os("OUT_DIR").expect("Cargo sets OUT_DIR"));
+    if out_dir.join("src").exists() {
+        fs::remove_dir_all(out_dir.join("src"))?;
+    }
+    let mut declarations = String::new();
+    for module in weave::MODULES {
+        let directory = format!("src/{module}");
+        println!("cargo::rerun-if-changed={directory}");
+        copy_directory(directory.as_ref(), &out_dir.join(&directory))?;
+        // Mutated code has unused variables and dead branches. The plain build lints the originals.
+        let root = out_dir.join(directory).join("mod.rs");
+        declarations +=
+            &format!("#[allow(warnings, clippy::all)] #[path = {root:?}] pub mod {module};\n");
+    }
+    match weave::weave_all(&mutants::all(), |file| fs::read_to_string(file).ok()) {
+        Ok(woven) => {
+            woven.iter().try_for_each(|(file, text)| fs::write(out_dir.join(file), text))?
+        }
+        Err(errors) => errors.iter().for_each(|error| println!("cargo::error=mutant {error}")),
+    }
+    fs::write(out_dir.join("woven_modules.rs"), declarations)
+}
+
+#[cfg(feature = "lab")]
+fn copy_directory(from: &std::path::Path, to: &std::path::Path) -> std::io::Result<()> {
+    std::fs::create_dir_all(to)?;
+    for entry in std::fs::read_dir(from)? {
+        let entry = entry?;
+        let target = to.join(entry.file_name());
+        if entry.path().is_dir() {
+            copy_directory(&entry.path(), &target)?;
+        } else {
+            // Unlike `fs::copy`, this leaves the copy writable if the source is read-only.
+            std::fs::write(target, std::fs::read(entry.path())?)?;
+        }
+    }
+    Ok(())
+}

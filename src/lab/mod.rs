@@ -1,0 +1,142 @@
+//! Mutants: deliberate bugs that show what each rule of the protocol is for.
+//!
+//! A mutant breaks one rule, such as "persist the vote before replying". The simulator then finds a
+//! schedule of faults under which a property fails. This teaches why the rule exists, and proves
+//! that the simulator's checkers can detect its absence.
+//!
+//! The server's source contains no trace of the mutants. Each is a small diff in `mutants/`, in the
+//! format described in `record.rs`. With `--features lab`, the build script (`build.rs`) compiles a
+//! copy of the source into which `weave.rs` has inserted every mutant behind a run-time check. At
+//! most one mutant is active on a thread, and none by default.
+//!
+//! ```text
+//! cargo run --profile lab --features lab -- lab run commit-old-term
+//! ```
+//!
+//! # Rules without a mutant
+//!
+//! Some rules are redundant, or only save work:
+//!
+//! - *A candidate counts its own vote only once it is durable.* It sends no RequestVote before
+//!   then, and a single-server cluster counts votes only when its write completes.
+//! - *Probes are repeated.* The next heartbeat is an empty AppendEntries at the same index.
+//! - *A leader that steps down fails its pending reads.* The gateway retries with the next leader
+//!   anyway.
+//! - *A command carries its gateway's lowest pending sequence number.* Forwarded writes are
+//!   accepted in order, so the command's own number would do as the low-water mark.
+//! - *A snapshot of entries that are already committed is ignored; a duplicate snapshot is loaded
+//!   once; a follower that cannot store a snapshot pauses.* These only save work.
+//! - *A snapshot from another leader starts a new file; chunks are resent after a reconnect.* Equal
+//!   states give equal files, and the next heartbeat would reveal the missing chunks.
+//! - *A server that receives no committed entries refuses requests.* This saves clients a wait.
+//! - *A server that rejects a candidate's shorter log campaigns early.* This only shortens the
+//!   election.
+//!
+//! Some cannot be broken by a small edit: *one disk write at a time* (there is one log writer), *a
+//! write is forwarded one hop* (`propose_all` cannot forward), and *an ignored duplicate has no
+//! outcome* (there is none to reply with).
+//!
+//! The rest need a fault that the simulator never or rarely produces, and have other tests:
+//!
+//! - *A snapshot is verified before its predecessor is deleted, and loaded before it is renamed; a
+//!   follower that restarts a transfer gets the newest one.* Unit tests corrupt files and memory.
+//! - *A follower that has lost the end of its log is sent the entries again, or a snapshot.* No
+//!   simulated disk loses synced data.
+//! - *An abandoned write is not executed after later writes of its connection.* Only about one seed
+//!   in a thousand shows it.
+//! - *A follower that applies too slowly stops acknowledging; a server that lags far behind delays
+//!   its candidacy.* Simulated state machines never lag that far.
+//! - *A leader changes the membership only after it commits an entry of its term* (S78). This needs
+//!   two leaders, two changes and five servers in one exact order, which a golden script provides.
+//! - *A full server discards what it cannot store before it campaigns; a failed snapshot is retried
+//!   when space is free.* Simulated disks regain their space, and there is no disk monitor.
+//! - *No lock is held while sending* (L15), and *a cloned data directory is rejected* by the
+//!   handshake. Both are tested with real processes.
+
+mod mutants;
+mod record;
+mod rule;
+#[cfg(test)]
+mod tests;
+#[cfg(test)]
+mod tokens;
+#[cfg(test)]
+mod weave;
+
+use std::sync::LazyLock;
+
+use record::Mutant;
+pub use rule::Rule;
+
+/// The description of a mutant and of the rule it breaks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Lesson {
+    /// The mutant's name on the command line.
+    pub name: &'static str,
+    /// The rule that the mutant breaks.
+    pub rule: &'static str,
+    /// Where the rule comes from: the paper (§), the dissertation (diss.), or the failure that it
+    /// prevents.
+    pub source: &'static str,
+    /// The mutant violates at least one of these properties.
+    pub properties: &'static [&'static str],
+}
+
+impl Rule {
+    /// The rule that the mutant with this name breaks.
+    pub fn named(name: &str) -> Option<Rule> {
+        Rule::ALL.iter().copied().find(|rule| rule.lesson().name == name)
+    }
+
+    /// Describes the rule and its mutant.
+    pub fn lesson(self) -> Lesson {
+        let Mutant { name, rule, source, properties, .. } = self.mutant();
+        Lesson { name, rule, source, properties }
+    }
+
+    /// The mutant as a diff against the correct code.
+    pub fn diff(self) -> String {
+        let hunk = |edit: &record::Edit| format!("@@ {}\n{}\n", edit.file, edit.lines.join("\n"));
+        self.mutant().edits.iter().map(hunk).collect()
+    }
+
+    fn mutant(self) -> &'static Mutant {
+        static MUTANTS: LazyLock<Vec<Mutant>> = LazyLock::new(mutants::all);
+        let variant = format!("{self:?}");
+        MUTANTS.iter().find(|mutant| mutant.variant == variant).expect("every rule has a record")
+    }
+}
+
+#[cfg(feature = "lab")]
+thread_local! {
+    /// Per thread, so that simulations of different mutants can run in parallel.
+    static REMOVED: std::cell::Cell<Option<Rule>> = const { std::cell::Cell::new(None) };
+}
+
+/// Whether this rule's mutant is active. Always false without the `lab` feature.
+#[cfg(not(feature = "lab"))]
+#[inline(always)]
+pub const fn removed(_: Rule) -> bool {
+    false
+}
+
+/// Whether this rule's mutant is active on this thread.
+#[cfg(feature = "lab")]
+pub fn removed(rule: Rule) -> bool {
+    REMOVED.get() == Some(rule)
+}
+
+/// The rule whose mutant is active on this thread, if any.
+#[cfg(feature = "lab")]
+pub fn switched_off() -> Option<Rule> {
+    REMOVED.get()
+}
+
+/// Runs `work` with this rule's mutant active on this thread.
+#[cfg(feature = "lab")]
+pub fn without<T>(rule: Rule, work: impl FnOnce() -> T) -> T {
+    let before = REMOVED.replace(Some(rule));
+    let result = work();
+    REMOVED.set(before);
+    result
+}

@@ -1,0 +1,25 @@
+//! The mutant records, one file for each area of the code.
+
+use super::record::{self, Mutant};
+
+const FILES: &[(&str, &str)] = &[
+    ("raft/election.diff", include_str!("raft/election.diff")),
+    ("raft/follower.diff", include_str!("raft/follower.diff")),
+    ("raft/membership.diff", include_str!("raft/membership.diff")),
+    ("raft/durability.diff", include_str!("raft/durability.diff")),
+    ("raft/leader.diff", include_str!("raft/leader.diff")),
+    ("raft/snapshot.diff", include_str!("raft/snapshot.diff")),
+    ("raft/read.diff", include_str!("raft/read.diff")),
+    ("server.diff", include_str!("server.diff")),
+    ("gateway.diff", include_str!("gateway.diff")),
+    ("kv.diff", include_str!("kv.diff")),
+    ("storage.diff", include_str!("storage.diff")),
+];
+
+/// Parses all records. Panics on a malformed one, which is a bug in this crate.
+pub(super) fn all() -> Vec<Mutant> {
+    let parse = |&(file, text)| {
+        record::parse(text).unwrap_or_else(|error| panic!("src/lab/mutants/{file}: {error}"))
+    };
+    FILES.iter().flat_map(parse).collect()
+}

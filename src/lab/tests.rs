@@ -1,0 +1,74 @@
+//! Checks the records against the source, and the weaver on small examples.
+
+use std::fs;
+use std::path::Path;
+
+use super::weave::weave_all;
+use super::{Rule, mutants, record};
+
+#[test]
+fn every_rule_has_exactly_one_complete_record() {
+    assert_eq!(mutants::all().len(), Rule::ALL.len());
+    for rule in Rule::ALL {
+        let lesson = rule.lesson();
+        assert!(!lesson.rule.is_empty() && !lesson.source.is_empty(), "{rule:?}");
+        assert!(!lesson.properties.is_empty(), "{rule:?}");
+    }
+}
+
+/// If this fails after a change to the server, update the record in `src/lab/mutants`.
+#[test]
+fn every_edit_matches_the_source_exactly_once() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let woven = weave_all(&mutants::all(), |file| fs::read_to_string(root.join(file)).ok());
+    if let Err(errors) = woven {
+        panic!("{}", errors.join("\n"));
+    }
+}
+
+/// Weaves `records` into `source`, which stands for `src/raft/a.rs`.
+fn weave(records: &'static str, source: &str) -> Result<String, String> {
+    let woven = weave_all(&record::parse(records)?, |_| Some(source.to_owned()));
+    let woven = woven.map_err(|errors| errors.join("\n"))?;
+    Ok(woven["src/raft/a.rs"].replace("crate::lab::", ""))
+}
+
+#[test]
+fn overlapping_mutants_get_separate_bodies_on_the_first_line() {
+    let records = "mutant: a\nvariant: A\n@@ src/raft/a.rs\n-x && y\n+x\n\
+                   mutant: b\nvariant: B\n@@ src/raft/a.rs\n-y\n+true\n";
+    let woven = weave(records, "fn f() -> bool {\n    x && y // why\n}\nfn g() {}\n");
+    let expected = "fn f() -> bool { if removed(Rule::A) { return { x }; } \
+                    if removed(Rule::B) { return { x && true }; }\n    \
+                    x && y // why\n}\nfn g() {}\n";
+    assert_eq!(woven.as_deref(), Ok(expected));
+}
+
+#[test]
+fn matching_ignores_layout_comments_and_unit_tests() {
+    let records = "mutant: a\nvariant: A\n@@ src/raft/a.rs\n-g(a, b);\n";
+    let source = "fn f() {\n    g(\n        a, // g(a, b);\n        b,\n    );\n    gg(a, b);\n}\n\
+                  #[cfg(test)]\nmod tests {\n    fn t() { g(a, b); }\n}\n";
+    assert!(weave(records, source).expect("one match").contains("return { gg(a, b); };"));
+}
+
+#[test]
+fn brackets_in_literals_do_not_end_a_function() {
+    let records = "mutant: a\nvariant: A\n@@ src/raft/a.rs\n-x\n+y\n";
+    let source = r##"fn f<'a>(_: [&'a u8; 1]) { g('}', b'\'', "\"} //", r#""}"#, x) }"##;
+    let body = r##"return { g('}', b'\'', "\"} //", r#""}"#, y) };"##;
+    assert!(weave(records, source).expect("one match").contains(body));
+}
+
+#[test]
+fn an_edit_that_does_not_apply_is_reported() {
+    let error = |source| {
+        weave("mutant: a\nvariant: A\n@@ src/raft/a.rs\n-x\n+y\n", source).expect_err(source)
+    };
+    assert!(error("fn f() { z }").contains("0 matches"));
+    assert!(error("fn f() { x + x }").contains("2 matches"));
+    assert!(error("fn f(x: u8) {}").contains("outside a function body"));
+    let unchanged = weave("mutant: a\n@@ src/raft/a.rs\n x\n", "fn f() { x }");
+    assert!(unchanged.is_err_and(|error| error.contains("change nothing")));
+    assert!(record::parse("mutant: a\nrules: typo\n").is_err());
+}
