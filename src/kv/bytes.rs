@@ -1,4 +1,4 @@
-//! The bytes of keys, values and answers.
+//! The byte strings used for keys, values and replies.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -8,36 +8,35 @@ use std::ops::Deref;
 use byteview::ByteView;
 use serde::{Deserialize, Serialize};
 
-/// Bytes, cloned in no time.
+/// An immutable byte string that is cheap to clone: inline when short, reference-counted when long.
 ///
-/// Up to 20 bytes, enough for most keys, lie in this struct itself. Longer ones are shared, and
-/// their reference count stands right before them (or before the frame that they are part of):
-/// cloning or dropping them waits for memory once at most, and they take one allocation.
+/// Up to 20 bytes, enough for most keys, are stored inline. A longer string takes one allocation
+/// that starts with its reference count (or is a slice of a frame that does), so cloning or
+/// dropping it costs at most one cache miss.
 ///
-/// The store copies the bytes of an entry into memory of its own: the log drops its entries at
-/// another time, in another thread, and shared memory would be freed in no order. Code that needs
-/// bytes about as long as the log does shares the entry's memory.
+/// The store copies bytes out of a log entry instead of sharing them. The log frees its entries at
+/// other times and on another thread, so shared memory would be freed in no useful order. Code that
+/// needs the bytes for about as long as the log does shares the entry's memory.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Bytes(ByteView);
 
 impl Bytes {
-    /// Becomes a copy of `bytes`. It reuses its memory if it has the same length and nobody shares
-    /// it. So a SET that replaces a value usually allocates nothing.
+    /// Overwrites `self` with a copy of `bytes`, reusing the allocation if it is unshared and has
+    /// the same length. A SET that replaces a value therefore usually allocates nothing.
     pub fn copy_from(&mut self, bytes: &[u8]) {
         if self.len() == bytes.len()
-            && let Some(mut room) = self.0.get_mut()
+            && let Some(mut buffer) = self.0.get_mut()
         {
-            return room.copy_from_slice(bytes);
+            return buffer.copy_from_slice(bytes);
         }
         *self = Bytes::from(bytes);
     }
 
-    /// Brings the reference counts of these, some 32 of them, into the processor's caches, as they
-    /// will change soon. Each change would wait for memory, one after the other; here the processor
-    /// waits for many counts at once.
-    pub fn fetch_owners<'a>(all: impl Iterator<Item = &'a Bytes>) {
-        // The result must be used, or the compiler removes the reads.
+    /// Prefetches the reference counts of a few dozen strings that are about to be cloned or
+    /// dropped, so that the cache misses overlap instead of following one another.
+    pub fn prefetch_ref_counts<'a>(all: impl Iterator<Item = &'a Bytes>) {
+        // Without `black_box` the compiler would remove the reads.
         black_box(all.filter(|bytes| bytes.0.ref_count() == 1).count());
     }
 }
@@ -62,7 +61,7 @@ impl From<ByteView> for Bytes {
     }
 }
 
-/// A copy.
+/// Copies the bytes.
 impl<T: AsRef<[u8]> + ?Sized> From<&T> for Bytes {
     fn from(bytes: &T) -> Bytes {
         Bytes(ByteView::new(bytes.as_ref()))
@@ -92,11 +91,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_takes_the_same_memory_unless_somebody_shares_it() {
+    fn copy_from_reuses_memory_unless_it_is_shared() {
         let mut value = Bytes::from(&[1; 100]);
-        let place = value.as_ptr();
+        let address = value.as_ptr();
         value.copy_from(&[2; 100]);
-        assert_eq!((&value[..], value.as_ptr()), (&[2; 100][..], place));
+        assert_eq!((&value[..], value.as_ptr()), (&[2; 100][..], address));
 
         let seen = value.clone();
         value.copy_from(&[3; 100]);

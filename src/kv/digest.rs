@@ -1,20 +1,19 @@
-//! Hashes that are the same on every machine and in every version of this program.
+//! Hashes that are stable across machines and versions.
 //!
-//! Servers compare hashes of their states. SCAN's cursors come from hashes, too, and a client may
-//! bring them to another server. The standard library's hasher does not promise equal hashes.
+//! Servers compare the hashes of their states, and a client may take a SCAN cursor, which is
+//! derived from a hash, to another server. The standard library's hasher guarantees no such
+//! stability.
 //!
-//! The hash of a state is needed often and a state is large, so the hash is not computed each time:
-//! it is *kept*. Each table of the state has a [`Sum`] of the hashes of its elements, and each
-//! change of an element subtracts the old hash and adds the new one. A sum does not depend on the
-//! order, so equal tables have equal sums, whatever their history.
+//! The state is large and its hash is needed often, so the hash is maintained incrementally. Each
+//! table keeps a [`Sum`] of its elements' hashes, and a change subtracts the old hash and adds the
+//! new one. Addition is commutative, so equal tables have equal sums whatever their history.
 //!
-//! So every write computes hashes, and this must be fast. [`Digest`] takes eight bytes at a time,
-//! and of long values four times eight, whose multiplications do not wait for each other: 256 bytes
-//! take some 30 ns, where FNV-1a, a byte at a time, takes 300. (Two rounds of CRC-32 would be as
-//! fast, but CRCs are linear: their sums collide far too easily.) The digest withstands accidents,
-//! not an adversary. It need not: all servers apply the same log, whoever wrote it.
+//! Every write therefore computes hashes, which must be fast. [`Digest`] consumes eight bytes per
+//! step, and long values in four independent lanes. A CRC would not do: it is linear, so sums of
+//! CRCs collide easily. The digest detects accidents and does not resist an adversary. It need not,
+//! because all servers apply the same log no matter who wrote it.
 
-/// FNV-1a, 64 bits: for SCAN's order.
+/// 64-bit FNV-1a, which defines the SCAN order.
 pub(super) struct Fnv1a(u64);
 
 impl Fnv1a {
@@ -22,7 +21,7 @@ impl Fnv1a {
         Fnv1a(0xcbf2_9ce4_8422_2325)
     }
 
-    pub(super) fn raw(&mut self, bytes: &[u8]) {
+    pub(super) fn update(&mut self, bytes: &[u8]) {
         for byte in bytes {
             self.0 = (self.0 ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
         }
@@ -33,33 +32,34 @@ impl Fnv1a {
     }
 }
 
-/// Spreads the differences between numbers over all bits. Different numbers stay different.
-pub(super) fn spread(mut number: u64) -> u64 {
+/// A bijective bit mixer (the finalizer of SplitMix64).
+pub(super) fn mix(mut number: u64) -> u64 {
     number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     number ^ (number >> 31)
 }
 
-/// What kind of thing is hashed, so that things of two kinds with the same content differ.
+/// Domain separation: objects of different kinds hash differently even if their content is equal.
+/// The numbers are part of the state hash and must not change.
 #[derive(Clone, Copy)]
 pub(super) enum Kind {
     /// A key with its value.
     Pair = 1,
     /// A deleted key.
     Tombstone,
-    /// A range of serials.
+    /// A range of sequence numbers.
     Range,
     /// A client of ONCE.
     Client,
-    /// An answer to such a client.
-    Answer,
+    /// A cached reply to a client of ONCE.
+    Reply,
     /// A table with all of its elements.
     Table,
     /// A whole state.
     State,
 }
 
-/// The hash of one thing, as far as it is computed.
+/// A hash in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Digest(u64);
 
@@ -68,15 +68,15 @@ impl Digest {
         Digest(0).number(kind as u64)
     }
 
-    /// Different digests stay different, and equal ones differ after different numbers.
+    /// Mixes in a number. The step is a bijection of both the digest and the number.
     #[inline]
     pub(super) fn number(self, number: u64) -> Digest {
         let product = (self.0 ^ number).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         Digest(product ^ (product >> 32))
     }
 
-    /// The length goes first, so that `ab` + `c` and `a` + `bc` differ, and a short end can be
-    /// filled up with zeros.
+    /// Mixes in a byte string. The length goes first, so that `ab` + `c` differs from `a` + `bc`
+    /// and the last word can be zero-padded.
     pub(super) fn bytes(self, bytes: &[u8]) -> Digest {
         let mut digest = self.number(bytes.len() as u64);
         let (blocks, rest) = bytes.as_chunks::<32>();
@@ -93,7 +93,7 @@ impl Digest {
             digest = digest.number(u64::from_le_bytes(*word));
         }
         if !end.is_empty() {
-            // The last byte is the highest.
+            // Little-endian, like the full words.
             let filled = end.iter().rfold(0, |word, byte| word << 8 | u64::from(*byte));
             digest = digest.number(filled);
         }
@@ -101,7 +101,7 @@ impl Digest {
     }
 
     pub(super) fn value(self) -> u64 {
-        spread(self.0)
+        mix(self.0)
     }
 }
 
@@ -139,19 +139,18 @@ mod tests {
         Digest::of(Kind::Pair).bytes(bytes).value()
     }
 
-    /// Servers of two versions compare their states, and a snapshot is checked by a later version:
-    /// these numbers may change only together with the version of the snapshot's encoding.
+    /// Servers of different versions compare their states, and a later version verifies a snapshot.
+    /// These values may change only together with the snapshot's encoding version.
     #[test]
-    fn hashes_are_the_same_everywhere_and_for_ever() {
+    fn hash_values_are_stable() {
         let bytes: Vec<u8> = (0..100).collect();
         assert_eq!(hash(b""), 0x9ef9_ea8d_d217_236e);
         assert_eq!(hash(b"color"), 0x79ab_d864_5d02_b2b8);
         assert_eq!(hash(&bytes), 0x07b3_7733_ffd9_f41a);
     }
 
-    /// One byte more, less or different anywhere makes another hash.
     #[test]
-    fn every_byte_has_its_share() {
+    fn every_bit_and_the_length_affect_the_hash() {
         let mut seen = BTreeSet::new();
         for length in 0..100 {
             let mut bytes = vec![0; length];

@@ -1,20 +1,24 @@
-//! The state machine as a whole: against the model, and each rule by itself.
+//! Tests of the whole state machine: against a reference model, and rule by rule.
 
+mod coalesce;
 mod expiry;
 mod machine;
+mod model;
 mod model_agrees;
 mod once;
-mod reads;
-mod run;
 mod scan;
 mod snapshot;
+pub(super) mod strategies;
+mod strings;
 mod transactions;
 
+use byteview::ByteView;
+
 use super::command::*;
-use super::*;
+use super::{Applied, StateMachine};
 use crate::limits::REPLY_BYTES_MAX;
 
-/// A state machine that gets one write after the other, each 1 ms after the one before.
+/// Drives a state machine, with writes 1 ms apart.
 #[derive(Clone, Default)]
 struct Server {
     machine: StateMachine,
@@ -32,29 +36,29 @@ impl Server {
         applied.outcome.expect("each request is new")
     }
 
-    /// An entry that only carries time.
+    /// Applies a clock entry.
     fn tick(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
-        self.machine.apply_nothing(self.machine.applied_index() + 1, now_ms, &mut self.changes);
+        self.machine.apply_noop(self.machine.applied_index() + 1, now_ms, &mut self.changes);
     }
 
-    fn ask(&mut self, query: Query) -> Outcome {
+    fn query(&mut self, query: Query) -> Outcome {
         match self.machine.query(&query, self.now_ms, REPLY_BYTES_MAX) {
-            Outcome::Frozen(frozen) => frozen.answer(),
+            Outcome::Frozen(deferred) => deferred.run(),
             outcome => outcome,
         }
     }
 
     fn watch(&mut self, key: &str) -> Watch {
-        match self.ask(Query::Watch { keys: vec![bytes(key)] }) {
+        match self.query(Query::Watch { keys: vec![bytes(key)] }) {
             Outcome::Watched { seen_at, existed } => {
                 Watch { key: bytes(key), seen_at, existed: existed[0] }
             }
-            other => panic!("WATCH answers what it saw, not {other:?}"),
+            other => panic!("expected `Watched`, got {other:?}"),
         }
     }
 
-    /// Whether a transaction under this watch takes place.
+    /// Whether a transaction with this watch commits.
     fn exec(&mut self, watch: &Watch) -> bool {
         let operations = vec![Operation::Query(Query::AppliedIndex)];
         let watches = vec![watch.clone()];
@@ -81,7 +85,7 @@ fn set_for(key: &str, value: &str, ms: i64) -> Command {
         value: bytes(value),
         condition: Condition::Always,
         expiry: Expiry::Set(Deadline::In(ms)),
-        answer: SetAnswer::Done,
+        answer: SetReply::Done,
     }
 }
 

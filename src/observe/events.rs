@@ -1,4 +1,4 @@
-//! Events of the core as log lines: the core itself never logs.
+//! Turns the core's events into log lines.
 
 use log::Level;
 
@@ -6,8 +6,8 @@ use super::logger;
 use crate::raft::event::Event;
 use crate::raft::types::ServerId;
 
-/// Logs what happened in server `id`'s core, and from then on names its new term and role in every
-/// line.
+/// Logs an event of server `id`. If the event changes the term or role, later lines show the new
+/// one.
 pub fn log_event(id: ServerId, event: &Event) {
     if let Some((term, role)) = new_role(event) {
         logger::set_context(id.0, term, role);
@@ -15,7 +15,7 @@ pub fn log_event(id: ServerId, event: &Event) {
     log::log!(target: "raft", level(event), "{event}");
 }
 
-/// The term and the role's letter after an event that changes them.
+/// The new term and role letter, if the event changes them.
 fn new_role(event: &Event) -> Option<(u64, u8)> {
     match event {
         Event::BecameFollower { term }
@@ -28,8 +28,8 @@ fn new_role(event: &Event) -> Option<(u64, u8)> {
     }
 }
 
-/// `info` has one line for each change of role, and the events that a person looks for after an
-/// incident. Events of every write are only at `trace`.
+/// `info` covers role changes and what an operator looks for after an incident. Per-write events
+/// are at `trace`.
 fn level(event: &Event) -> Level {
     match event {
         Event::BecameFollower { .. }

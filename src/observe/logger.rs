@@ -1,12 +1,12 @@
-//! Log lines: formatted by the thread that logs, written to stderr by one `logger` thread.
+//! A non-blocking logger: the calling thread formats a line and the `logger` thread writes it.
 //!
-//! A stderr that nobody reads must not stop a server (S69): the queue is bounded, a line that finds
-//! it full is dropped and counted, and the count is written when there is room again. Until the
-//! thread runs, lines are written directly.
+//! A blocked stderr must not stop the server (S69). The queue is bounded, a line that does not fit
+//! is dropped and counted, and the count is reported once the queue drains. Until the thread has
+//! started, lines are written directly.
 //!
-//! A line is `time level n1 T7 L target message`: which server, its term, its role's letter. These
-//! three are set from outside ([`set_context`]), because the thread that logs may not know them and
-//! must not enter the one mutex to ask.
+//! The format is `time level n1 T7 L target message`, with the server id, the term and the role
+//! letter. These three come from [`set_context`], because the thread that logs may not know them
+//! and must not take the server's mutex to find out.
 
 use std::env;
 use std::io::{self, Write};
@@ -19,22 +19,21 @@ use log::Level;
 
 use crate::limits::{LOG_DROPPED_REPORT_MS, LOG_LINES_MAX, LOG_MESSAGE_BYTES_MAX};
 
-/// How long the `logger` thread waits before it looks whether lines were dropped.
+/// How often an idle `logger` thread checks for dropped lines.
 const DROPPED_REPORT: Duration = Duration::from_millis(LOG_DROPPED_REPORT_MS);
 
 /// This server's id.
 static SERVER: AtomicU64 = AtomicU64::new(0);
-/// Term and role change together: the role's letter is the lowest byte.
+/// The term and, in the low byte, the role letter. One atomic, so that they change together.
 static TERM_AND_ROLE: AtomicU64 = AtomicU64::new(b'-' as u64);
 
-/// Says what each line tells about this server: its id, its term and its role's letter.
+/// Sets the server id, term and role letter shown in every subsequent line.
 pub fn set_context(server: u32, term: u64, role: u8) {
     SERVER.store(u64::from(server), Ordering::Relaxed);
     TERM_AND_ROLE.store(term << 8 | u64::from(role), Ordering::Relaxed);
 }
 
-/// The installed logger, for its `logger` thread and for threads that wait until their lines are
-/// written.
+/// A handle to the installed logger, for running its thread and for flushing.
 #[derive(Clone, Debug)]
 pub struct Logger {
     sender: Sender<Item>,
@@ -42,26 +41,25 @@ pub struct Logger {
     state: Arc<State>,
 }
 
-/// What the two ends of the queue share.
+/// State shared by both ends of the queue.
 #[derive(Debug, Default)]
 struct State {
-    /// The `logger` thread runs. Never unset.
+    /// Whether the `logger` thread has started. Never cleared.
     running: AtomicBool,
     /// Lines dropped and not reported yet.
     dropped: AtomicU64,
 }
 
-/// What waits in the queue.
 #[derive(Debug)]
 enum Item {
-    /// A line with its end.
+    /// A line, including its newline.
     Line(Vec<u8>),
-    /// Asks to be told when all lines before it are written.
+    /// Requests a notification once all earlier lines are written.
     Flush(Sender<()>),
 }
 
-/// Installs the process's logger: `RUST_LOG` as env_logger reads it, `info` without it or if it is
-/// empty, as where `RUST_LOG=${RUST_LOG}` passes on nothing.
+/// Installs the global logger. `RUST_LOG` has env_logger's syntax and defaults to `info`, also when
+/// it is empty, as after `RUST_LOG=${RUST_LOG}` in a script.
 pub fn install() -> Result<Logger, log::SetLoggerError> {
     let logger = Logger::new(LOG_LINES_MAX);
     let filter = env::var("RUST_LOG").unwrap_or_default();
@@ -78,10 +76,10 @@ pub fn install() -> Result<Logger, log::SetLoggerError> {
             writeln!(out, "{time} {level:<5} n{server} T{term} {role} {target} {message}")
         })
         .try_init()?;
-    // A misspelt level is taken for the name of a module, and everything else is silent.
-    let names_us = filter.contains("raft_server") || filter.eq_ignore_ascii_case("off");
-    if !names_us && !log::log_enabled!(target: "raft_server", Level::Error) {
-        // Where stderr fails there is nobody to tell.
+    // env_logger takes a misspelled level for a module name, which silences everything else.
+    let is_deliberate = filter.contains("raft_server") || filter.eq_ignore_ascii_case("off");
+    if !is_deliberate && !log::log_enabled!(target: "raft_server", Level::Error) {
+        // There is nowhere to report a failure of stderr.
         let _ = writeln!(
             io::stderr(),
             "RUST_LOG={filter} hides all that this program logs; its levels are error, warn, info, \
@@ -92,17 +90,17 @@ pub fn install() -> Result<Logger, log::SetLoggerError> {
 }
 
 impl Logger {
-    /// What the `logger` thread runs, until the process ends.
+    /// The body of the `logger` thread. Runs until the process exits.
     pub fn run(&self) {
         self.write_to(&mut io::stderr());
     }
 
-    /// Whether the `logger` thread has taken over: from then on, logging never waits for stderr.
+    /// Whether the `logger` thread has started. From then on, logging never blocks on stderr.
     pub fn is_running(&self) -> bool {
         self.state.running.load(Ordering::Acquire)
     }
 
-    /// Waits until what was logged before is written, or until `limit` has passed.
+    /// Waits until all earlier lines are written, or until `limit` has passed.
     pub fn flush(&self, limit: Duration) {
         if !self.is_running() {
             return; // lines are written directly
@@ -110,7 +108,7 @@ impl Logger {
         let deadline = Instant::now() + limit;
         let (done, written) = bounded(1);
         if self.sender.send_deadline(Item::Flush(done), deadline).is_ok() {
-            let _late_or_not = written.recv_deadline(deadline); // the process goes on
+            let _best_effort = written.recv_deadline(deadline);
         }
     }
 
@@ -126,14 +124,14 @@ impl Logger {
     fn write_to(&self, sink: &mut impl Write) {
         self.state.running.store(true, Ordering::Release);
         loop {
-            // Where stderr fails there is nobody left to tell.
+            // Write errors are ignored: there is nowhere to report them.
             match self.receiver.recv_timeout(DROPPED_REPORT) {
                 Ok(Item::Line(line)) => drop(sink.write_all(&line)),
                 Ok(Item::Flush(done)) => drop(done.try_send(())),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            // Reported once there is room again, so that a flood is summed up, not commented on.
+            // Wait for the queue to drain, so that a flood produces one report instead of many.
             if self.receiver.len() <= self.receiver.capacity().unwrap_or(usize::MAX) / 2 {
                 self.report_dropped(sink);
             }
@@ -148,7 +146,7 @@ impl Logger {
     }
 }
 
-/// The end of the queue that env_logger writes to, a line at a time.
+/// The sending end of the queue. env_logger writes one line per call.
 struct Queue {
     sender: Sender<Item>,
     state: Arc<State>,
@@ -169,24 +167,23 @@ impl Write for Queue {
     }
 }
 
-/// Spells out control characters, so that no message can forge a line (S95), and cuts a message
-/// that is too long.
+/// Escapes control characters, so that a message cannot forge a line (S95), and truncates a long
+/// message.
 fn escaped(message: &str) -> String {
     let mut text = String::with_capacity(message.len().min(LOG_MESSAGE_BYTES_MAX));
-    for letter in message.chars() {
+    for character in message.chars() {
         if text.len() >= LOG_MESSAGE_BYTES_MAX {
-            text.push_str(" (cut)");
+            text.push_str(" (truncated)");
             break;
         }
-        if letter.is_control() {
-            text.extend(letter.escape_default());
+        if character.is_control() {
+            text.extend(character.escape_default());
         } else {
-            text.push(letter);
+            text.push(character);
         }
     }
     text
 }
 
 #[cfg(test)]
-#[path = "logger/tests.rs"]
 mod tests;

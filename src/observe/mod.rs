@@ -1,4 +1,7 @@
-//! What a person gets to see of a running server.
+//! Logging: what an operator sees of a running server.
+//!
+//! The Raft core never logs. It records events, which [`events`] turns into log lines. [`logger`]
+//! writes the lines to stderr without ever blocking the thread that logs.
 
 pub mod events;
 pub mod logger;

@@ -1,39 +1,69 @@
-//! Builds a state from the items of a snapshot.
+//! Rebuilds a state machine from the items of a snapshot.
 
-use super::{Checked, ENCODING, Octets, Record, RestoreError, ensure};
-use crate::kv::StateMachine;
-use crate::kv::once::OnceTable;
-use crate::kv::session::Sessions;
-use crate::kv::store::Loading;
+use thiserror::Error;
+
+use super::record::{ByteSlice, ENCODING, Record};
+use crate::kv::dedup::{OnceTable, Sessions};
+use crate::kv::machine::StateMachine;
+use crate::kv::store::Loader;
+use crate::kv::validate::{Validation, ensure};
+
+/// Why a state could not be restored from a snapshot's items.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+pub enum RestoreError {
+    /// The snapshot uses an encoding that this version cannot read.
+    #[error("the state uses encoding {found}, but this version reads only encoding {ENCODING}")]
+    Encoding {
+        /// The snapshot's encoding version.
+        found: u32,
+    },
+    /// An item is corrupt, or describes a state that no server can reach.
+    #[error("the state is corrupt in item {item}: {what}")]
+    Damaged {
+        /// The item's number, from 1. The last item if the problem was detected at the end.
+        item: u64,
+        /// What is wrong with it.
+        what: &'static str,
+    },
+    /// The snapshot is truncated.
+    #[error("the state is incomplete: it ends after item {item}")]
+    Incomplete {
+        /// Number of items read.
+        item: u64,
+    },
+    /// Every item is valid, but the restored state differs from the one written.
+    #[error("the restored state has hash {found:016x}, but {expected:016x} was recorded")]
+    Hash {
+        /// The hash of the restored state.
+        found: u64,
+        /// The hash recorded in the snapshot.
+        expected: u64,
+    },
+}
 
 /// A state that is being restored, item by item.
 #[derive(Debug, Default)]
 pub struct Restore {
-    /// How many items have come.
+    /// Number of items consumed.
     items: u64,
-    /// Which kind of record came last.
     stage: Stage,
-    /// The index of the last entry applied; known after the head, like the log time.
+    /// From the header, as is `clock_ms`.
     applied_index: u64,
-    /// The log time, in milliseconds.
     clock_ms: u64,
-    /// The keys, values and tombstones so far.
-    store: Loading,
-    /// The servers so far.
+    store: Loader,
     sessions: Sessions,
-    /// The clients so far.
     once: OnceTable,
-    /// The hash that the state must have; known at the end.
+    /// The expected state hash, from the last record.
     hash: u64,
 }
 
-/// How far the sequence of records has come. It only goes forward.
+/// The section of the snapshot being read. It only moves forward.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     #[default]
-    Nothing,
+    Start,
     Encoding,
-    Head,
+    Header,
     Pairs,
     Tombstones,
     Sessions,
@@ -42,14 +72,14 @@ enum Stage {
 }
 
 impl Restore {
-    /// Takes the next item. After an error the state cannot be restored.
+    /// Consumes the next item. After an error the restore cannot continue.
     pub fn item(&mut self, item: &[u8]) -> Result<(), RestoreError> {
         self.items += 1;
         let mut rest = item;
         while !rest.is_empty() {
-            let (record, behind) = postcard::take_from_bytes(rest)
-                .map_err(|_| self.damaged("its bytes are no record that this version knows"))?;
-            rest = behind;
+            let (record, after) = postcard::take_from_bytes(rest)
+                .map_err(|_| self.damaged("unknown or malformed record"))?;
+            rest = after;
             if let Record::Encoding(found) = record
                 && found != ENCODING
             {
@@ -60,7 +90,7 @@ impl Restore {
         Ok(())
     }
 
-    /// The state, when all items have come.
+    /// Verifies and returns the state, once every item has been consumed.
     pub fn finish(mut self) -> Result<StateMachine, RestoreError> {
         let item = self.items;
         if self.stage != Stage::Complete {
@@ -68,7 +98,7 @@ impl Restore {
         }
         let damaged = |what| RestoreError::Damaged { item, what };
         self.once.check_loaded().map_err(damaged)?;
-        self.once.sum_up();
+        self.once.recompute_sums();
         let store = self.store.finish().map_err(damaged)?;
         let Restore { sessions, once, applied_index, hash: expected, .. } = self;
         let machine = StateMachine { store, sessions, once, applied_index };
@@ -80,42 +110,45 @@ impl Restore {
         RestoreError::Damaged { item: self.items, what }
     }
 
-    fn record(&mut self, record: Record<'_>) -> Checked {
+    fn record(&mut self, record: Record<'_>) -> Validation {
         match record {
-            Record::Encoding(_) => self.begin(Stage::Nothing, Stage::Encoding),
-            Record::Head { applied_index, clock_ms, horizon } => {
-                self.begin(Stage::Encoding, Stage::Head)?;
-                ensure(i64::try_from(applied_index).is_ok(), "no log comes to its index")?;
-                ensure(horizon <= applied_index, "its horizon is yet to come")?;
+            Record::Encoding(_) => self.begin(Stage::Start, Stage::Encoding),
+            Record::Header { applied_index, clock_ms, horizon } => {
+                self.begin(Stage::Encoding, Stage::Header)?;
+                ensure(i64::try_from(applied_index).is_ok(), "the applied index is out of range")?;
+                ensure(
+                    horizon <= applied_index,
+                    "the tombstone horizon is beyond the applied index",
+                )?;
                 (self.applied_index, self.clock_ms) = (applied_index, clock_ms);
-                self.store = Loading::new(applied_index, clock_ms, horizon);
+                self.store = Loader::new(applied_index, clock_ms, horizon);
                 Ok(())
             }
-            Record::Pair { key: Octets(key), value: Octets(value), version, deadline_ms } => {
+            Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline_ms } => {
                 self.advance(Stage::Pairs)?;
                 self.store.pair(key, value, version, deadline_ms)
             }
-            Record::Tombstone { key: Octets(key), index } => {
+            Record::Tombstone { key: ByteSlice(key), index } => {
                 self.advance(Stage::Tombstones)?;
                 self.store.tombstone(key, index)
             }
-            Record::Server { server, incarnation, floor } => {
+            Record::Server { server, incarnation, low_water_mark } => {
                 self.advance(Stage::Sessions)?;
-                self.sessions.load_server(server, incarnation, floor)
+                self.sessions.load_server(server, incarnation, low_water_mark)
             }
             Record::Range { first, last } => {
                 self.advance(Stage::Sessions)?;
                 self.sessions.load_range(first, last)
             }
-            Record::Client { name: Octets(name), last, used_at, used_ms } => {
+            Record::Client { name: ByteSlice(name), last, used_at, used_ms } => {
                 self.advance(Stage::Clients)?;
                 let is_past = used_at <= self.applied_index && used_ms <= self.clock_ms;
-                ensure(is_past, "a client will be named only later")?;
+                ensure(is_past, "a client's last use is in the future")?;
                 self.once.load_client(name, last, used_at, used_ms)
             }
-            Record::Answer(answer) => {
+            Record::Reply(reply) => {
                 self.advance(Stage::Clients)?;
-                self.once.load_answer(answer.into())
+                self.once.load_reply(reply.into())
             }
             Record::End { hash } => {
                 self.advance(Stage::Complete)?;
@@ -125,17 +158,17 @@ impl Restore {
         }
     }
 
-    /// Enters a stage that has a single record, directly after the stage `before`.
-    fn begin(&mut self, before: Stage, stage: Stage) -> Checked {
-        ensure(self.stage == before, "a record stands in the wrong place")?;
+    /// Enters a single-record stage, which must directly follow `before`.
+    fn begin(&mut self, before: Stage, stage: Stage) -> Validation {
+        ensure(self.stage == before, "a record is out of order")?;
         self.stage = stage;
         Ok(())
     }
 
-    /// Enters a stage after the head, or stays in it.
-    fn advance(&mut self, stage: Stage) -> Checked {
-        let is_open = self.stage >= Stage::Head && self.stage < Stage::Complete;
-        ensure(is_open && self.stage <= stage, "a record stands in the wrong place")?;
+    /// Enters, or stays in, a stage after the header.
+    fn advance(&mut self, stage: Stage) -> Validation {
+        let is_open = self.stage >= Stage::Header && self.stage < Stage::Complete;
+        ensure(is_open && self.stage <= stage, "a record is out of order")?;
         self.stage = stage;
         Ok(())
     }

@@ -1,39 +1,35 @@
-//! A list of rows that is cloned in no time.
+//! A copy-on-write vector of rows that is cheap to clone.
 //!
-//! A tree of two levels, branches and leaves, below a list. The list and the branches stay in the
-//! processor's caches, so finding a row waits for memory once. Changing it also waits for the head
-//! of its leaf, which has the leaf's reference count, but at the same time (see `is_own`). A clone
-//! shares leaves and branches with its original until either changes a row; then the row's leaf and
-//! branch are copied. A leaf is small, because copying a row raises the reference count of its
-//! value, which means waiting for memory.
+//! It is a list of branches, each holding leaves, each holding rows. The list and the branches stay
+//! in the CPU cache, so finding a row costs one cache miss. Modifying the row also reads its leaf's
+//! reference count, but the two misses overlap (see `is_unshared`). A general-purpose persistent
+//! vector would read the header of every node on the path, one dependent miss after another.
 //!
-//! A library's persistent vector would do, too. But to find a row it reads the head of every node
-//! on the way, and of the leaf, before it knows where to look next: side by side, a SET took 1.1 to
-//! 1.2 times the processor time with it.
+//! A clone shares branches and leaves with the original. The first write to a shared row copies its
+//! leaf and its branch. Leaves are small because copying a row increments its value's reference
+//! count, which is another cache miss.
 
 use std::array;
 
 use triomphe::Arc;
 
-/// How many rows a leaf has.
 const LEAF_ROWS: usize = 16;
 
-/// How many leaves a branch has. A clone raises one reference count for each branch, and the first
-/// change to a branch after that raises one for each leaf.
+/// A clone increments one reference count per branch, and the first write to a branch after that
+/// increments one per leaf.
 const BRANCH_LEAVES: usize = 256;
 
-/// How many rows a branch has.
 const BRANCH_ROWS: usize = LEAF_ROWS * BRANCH_LEAVES;
 
-/// A list of rows, which are added and removed at its end.
+/// A vector that grows and shrinks at its end.
 #[derive(Clone, Debug)]
 pub(super) struct Rows<R> {
-    /// All are full but the last; none is empty.
+    /// Every branch but the last is full, and none is empty.
     branches: Vec<Arc<Branch<R>>>,
     len: usize,
 }
 
-/// All leaves are full but the very last.
+/// Every leaf is full, except the last leaf of the last branch.
 type Branch<R> = [Option<Arc<Leaf<R>>>; BRANCH_LEAVES];
 
 type Leaf<R> = [Option<R>; LEAF_ROWS];
@@ -54,23 +50,21 @@ impl<R: Clone> Rows<R> {
     }
 
     pub(super) fn get_mut(&mut self, row: usize) -> Option<&mut R> {
-        if row < self.len { self.place(row).as_mut() } else { None }
+        if row < self.len { self.slot(row).as_mut() } else { None }
     }
 
-    /// Adds a row at the end.
     pub(super) fn push(&mut self, row: R) {
         if self.len.is_multiple_of(BRANCH_ROWS) {
             self.branches.push(Arc::new(array::from_fn(|_| None)));
         }
         let at = self.len;
         self.len += 1;
-        *self.place(at) = Some(row);
+        *self.slot(at) = Some(row);
     }
 
-    /// Takes the last row out.
     pub(super) fn pop(&mut self) -> Option<R> {
         self.len = self.len.checked_sub(1)?;
-        let last = self.place(self.len).take();
+        let last = self.slot(self.len).take();
         if self.len.is_multiple_of(BRANCH_ROWS) {
             self.branches.pop();
         } else if self.len.is_multiple_of(LEAF_ROWS) {
@@ -84,8 +78,8 @@ impl<R: Clone> Rows<R> {
         (0..self.len).filter_map(|row| self.get(row))
     }
 
-    /// Whether a change to the row copies nothing: no clone shares its leaf or its branch.
-    pub(super) fn is_own(&self, row: usize) -> bool {
+    /// Whether the row can be modified without copying, because no clone shares its leaf or branch.
+    pub(super) fn is_unshared(&self, row: usize) -> bool {
         self.leaf(row).is_some_and(Arc::is_unique) && self.branches[row / BRANCH_ROWS].is_unique()
     }
 
@@ -93,8 +87,8 @@ impl<R: Clone> Rows<R> {
         self.branches.get(row / BRANCH_ROWS)?[row / LEAF_ROWS % BRANCH_LEAVES].as_ref()
     }
 
-    /// Where a row is or will be, in memory that no clone shares.
-    fn place(&mut self, row: usize) -> &mut Option<R> {
+    /// The slot of a row, after creating or unsharing its leaf and branch as needed.
+    fn slot(&mut self, row: usize) -> &mut Option<R> {
         let branch = Arc::make_mut(&mut self.branches[row / BRANCH_ROWS]);
         let leaf = branch[row / LEAF_ROWS % BRANCH_LEAVES]
             .get_or_insert_with(|| Arc::new(array::from_fn(|_| None)));
@@ -116,11 +110,11 @@ mod tests {
         assert_eq!(leaves.count(), list.len().div_ceil(LEAF_ROWS), "no leaf is kept empty");
     }
 
-    /// It behaves like a list, across the ends of leaves and branches, and so do its clones.
+    /// Checked at the boundaries of leaves and branches, for clones too.
     #[test]
-    fn it_is_a_list() {
+    fn rows_behave_like_a_vector() {
         let (mut rows, mut list) = (Rows::default(), Vec::new());
-        let mut frozen = Vec::new();
+        let mut clones = Vec::new();
         let edges = [0, 1, LEAF_ROWS, BRANCH_ROWS - 1, BRANCH_ROWS, 2 * BRANCH_ROWS + LEAF_ROWS];
         for step in 0..=2 * BRANCH_ROWS + 2 * LEAF_ROWS {
             rows.push(step);
@@ -128,10 +122,10 @@ mod tests {
             let changed = step / 2;
             *rows.get_mut(changed).expect("it is there") += 1_000_000;
             list[changed] += 1_000_000;
-            assert!(rows.is_own(changed));
+            assert!(rows.is_unshared(changed));
             if edges.contains(&step) {
-                frozen.push((rows.clone(), list.clone()));
-                assert!(!rows.is_own(changed));
+                clones.push((rows.clone(), list.clone()));
+                assert!(!rows.is_unshared(changed));
             }
         }
         assert_eq!(rows.get_mut(list.len()), None);
@@ -143,7 +137,7 @@ mod tests {
             }
         }
         assert_eq!((rows.pop(), rows.len()), (None, 0));
-        assert_eq!(frozen.len(), edges.len());
-        frozen.iter().for_each(|(rows, list)| compare(rows, list));
+        assert_eq!(clones.len(), edges.len());
+        clones.iter().for_each(|(rows, list)| compare(rows, list));
     }
 }

@@ -7,24 +7,23 @@ fn ttl(server: &mut Server, key: &str, now_ms: u64, format: DeadlineFormat) -> O
     server.machine.query(&Query::TimeToLive { key: bytes(key), format }, now_ms, REPLY_BYTES_MAX)
 }
 
-/// The log's clock decides: the stamp of an entry counts for its write, and for the keys that the
-/// write finds.
+/// Expiry follows log time, including the timestamp of the entry being applied.
 #[test]
 fn a_key_is_absent_from_its_deadline_on() {
     let mut server = Server::default();
     server.write(set_for("k", "v", 100)); // at 1: until 101
     server.tick(100);
-    assert_eq!(server.ask(get("k")), value("v"));
+    assert_eq!(server.query(get("k")), value("v"));
     server.tick(101);
-    assert_eq!(server.ask(get("k")), Outcome::Nothing);
-    assert_eq!(server.ask(Query::Count), Outcome::Integer(0));
+    assert_eq!(server.query(get("k")), Outcome::Nothing);
+    assert_eq!(server.query(Query::Count), Outcome::Integer(0));
     let gone = Change { index: 3, key: bytes("k"), value: None };
     assert_eq!(server.changes.last(), Some(&gone));
 }
 
-/// A leader whose clock is behind must not bring keys back, nor make them live longer than said.
+/// A leader with a slow clock must neither revive keys nor extend their lifetime.
 #[test]
-fn time_does_not_go_back() {
+fn log_time_never_decreases() {
     let mut server = Server::default();
     server.tick(1000);
     server.now_ms = 10;
@@ -32,13 +31,12 @@ fn time_does_not_go_back() {
     assert_eq!(server.machine.clock_ms(), 1000);
     assert_eq!(server.machine.next_deadline_ms(), Some(1005));
     server.tick(500);
-    assert_eq!(server.ask(get("k")), value("v"));
+    assert_eq!(server.query(get("k")), value("v"));
     server.tick(1005);
-    assert_eq!(server.ask(get("k")), Outcome::Nothing);
+    assert_eq!(server.query(get("k")), Outcome::Nothing);
 }
 
-/// A million keys with one deadline must not stop the server: they are absent at once, and leave
-/// the memory a few per entry.
+/// A million keys with the same deadline must not stall the server.
 #[test]
 fn expired_keys_are_absent_at_once_and_removed_a_few_at_a_time() {
     let mut server = Server::default();
@@ -48,7 +46,7 @@ fn expired_keys_are_absent_at_once_and_removed_a_few_at_a_time() {
         value: bytes("v"),
         condition: Condition::Always,
         expiry: Expiry::Set(Deadline::At(1_000_000)),
-        answer: SetAnswer::Done,
+        answer: SetReply::Done,
     };
     for number in 0..count {
         server.write(set_at(format!("k{number:05}")));
@@ -57,31 +55,31 @@ fn expired_keys_are_absent_at_once_and_removed_a_few_at_a_time() {
     server.changes.clear();
     server.tick(1_000_000);
     assert_eq!(server.changes.len(), EXPIRED_PER_CLOCK_ENTRY_MAX);
-    assert_eq!(server.ask(Query::Count), Outcome::Integer(1));
+    assert_eq!(server.query(Query::Count), Outcome::Integer(1));
     assert_eq!(server.machine.next_deadline_ms(), Some(1_000_000), "there is more to remove");
 
-    // A key that is overdue and still in memory is absent for everybody.
+    // An expired key that is still in memory is invisible to every command.
     let last = format!("k{:05}", count - 1);
-    assert_eq!(server.ask(get(&last)), Outcome::Nothing);
-    assert_eq!(server.ask(Query::Exists { keys: vec![bytes(&last)] }), Outcome::Integer(0));
+    assert_eq!(server.query(get(&last)), Outcome::Nothing);
+    assert_eq!(server.query(Query::Exists { keys: vec![bytes(&last)] }), Outcome::Integer(0));
     let range = Query::Range { from: bytes("k"), to: None, pairs_max: 5 };
-    assert_eq!(server.ask(range), Outcome::List(vec![value("z"), value("stays")]));
-    assert_eq!(server.ask(Query::Keys { pattern: bytes("*") }), Outcome::List(vec![value("z")]));
+    assert_eq!(server.query(range), Outcome::List(vec![value("z"), value("stays")]));
+    assert_eq!(server.query(Query::Keys { pattern: bytes("*") }), Outcome::List(vec![value("z")]));
 
     server.changes.clear();
     assert_eq!(server.write(delete(&last)), Outcome::Integer(0));
     assert_eq!(server.changes.len(), EXPIRED_PER_ENTRY_MAX);
     server.write(increment(&last));
-    assert_eq!(server.ask(get(&last)), value("1"), "it begins at nothing, not at the old value");
+    assert_eq!(server.query(get(&last)), value("1"), "the expired value is not reused");
     assert_eq!(ttl(&mut server, &last, 0, DeadlineFormat::Seconds), Outcome::Integer(-1));
     assert_eq!(server.machine.next_deadline_ms(), None);
-    assert_eq!(server.ask(Query::Count), Outcome::Integer(2));
+    assert_eq!(server.query(Query::Count), Outcome::Integer(2));
     server.machine.store.check();
 }
 
-/// Redis rounds to the nearest second, and so a key set for 10 s shows 10 and not 9.
+/// Like Redis, TTL rounds to the nearest second, so a key set for 10 s shows 10 and not 9.
 #[test]
-fn the_time_left_is_counted_from_now_and_never_below_zero() {
+fn ttl_counts_from_now_and_stops_at_zero() {
     let mut server = Server::default();
     server.tick(999);
     server.write(set_for("k", "v", 10_000)); // at 1000: until 11000
@@ -95,13 +93,13 @@ fn the_time_left_is_counted_from_now_and_never_below_zero() {
         assert_eq!(shown(DeadlineFormat::UnixMilliseconds), Outcome::Integer(11_000));
     }
     let before_the_clock = ttl(&mut server, "k", 0, DeadlineFormat::Milliseconds);
-    assert_eq!(before_the_clock, Outcome::Integer(10_000), "an estimate behind is no estimate");
+    assert_eq!(before_the_clock, Outcome::Integer(10_000), "a stale estimate is ignored");
     assert_eq!(ttl(&mut server, "none", 0, DeadlineFormat::Seconds), Outcome::Integer(-2));
 }
 
 /// As in Redis: a deadline in the past deletes the key at once.
 #[test]
-fn a_deadline_in_the_past_leaves_no_key() {
+fn a_deadline_in_the_past_deletes_the_key() {
     let expire = |deadline| Command::Expire {
         key: bytes("k"),
         deadline,
@@ -113,19 +111,19 @@ fn a_deadline_in_the_past_leaves_no_key() {
         server.write(set("k", "v"));
         assert_eq!(server.write(expire(Deadline::In(i64::MAX))), Outcome::BadDeadline);
         let version = server.machine.store.get(&bytes("k")).map(|found| found.version);
-        assert_eq!(version, Some(2), "what is refused leaves no trace");
+        assert_eq!(version, Some(2), "a refused command changes nothing");
         assert_eq!(server.write(expire(past)), Outcome::Integer(1));
-        assert_eq!(server.ask(get("k")), Outcome::Nothing);
+        assert_eq!(server.query(get("k")), Outcome::Nothing);
         let index = server.machine.applied_index();
         assert_eq!(server.changes.last(), Some(&Change { index, key: bytes("k"), value: None }));
         assert_eq!(server.write(set_for("k", "v", 0)), Outcome::Done);
-        assert_eq!(server.ask(get("k")), Outcome::Nothing);
+        assert_eq!(server.query(get("k")), Outcome::Nothing);
     }
 }
 
-/// Commands that make a new value remove the deadline; commands that change the old value keep it.
+/// Commands that replace the value remove the deadline. Commands that modify it keep the deadline.
 #[test]
-fn some_commands_keep_the_deadline() {
+fn modifying_a_value_keeps_its_deadline_and_replacing_it_does_not() {
     let key = || bytes("k");
     let keeping: [Command; 4] = [
         increment("k"),
@@ -136,7 +134,7 @@ fn some_commands_keep_the_deadline() {
             value: bytes("2"),
             condition: Condition::Always,
             expiry: Expiry::Keep,
-            answer: SetAnswer::Done,
+            answer: SetReply::Done,
         },
     ];
     let clearing = [

@@ -1,10 +1,10 @@
-//! Every write and every query does what the model does, with time moving on.
+//! Compares random writes and queries with the reference model as time advances.
 
 use proptest::prelude::*;
 
+use super::model::{Model, Pair};
+use super::strategies::{query_of, write_of};
 use super::*;
-use crate::kv::encoding::tests::{query_of, write_of};
-use crate::kv::model::{Model, Pair};
 
 const KEYS: [&str; 4] = ["", "a", "ab", "b"];
 
@@ -21,8 +21,8 @@ fn has_scan(write: &Write) -> bool {
     matches!(write, Write::Transaction { operations, .. } if operations.iter().any(is_scan))
 }
 
-/// Watches look at the past, but the strategy does not know how long the log is. So its `seen_at`
-/// counts back from the end, and whether the key existed then is looked up.
+/// Makes the watches valid. The strategy does not know the length of the log, so its `seen_at` is
+/// taken as a distance from the end, and `existed` is looked up in the model of that time.
 fn look_back(write: &mut Write, past: &[Model]) {
     let Write::Transaction { watches, .. } = write else { return };
     for watch in watches {
@@ -36,7 +36,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
 
     #[test]
-    fn the_state_machine_does_what_the_model_does(
+    fn the_state_machine_agrees_with_the_model(
         steps in proptest::collection::vec((
             proptest::option::weighted(0.9, write_of(keys(), values())),
             prop_oneof![Just(0_u64), 0..12_u64],
@@ -46,15 +46,15 @@ proptest! {
     ) {
         let (mut machine, mut past) = (StateMachine::default(), vec![Model::default()]);
         let mut mirror: std::collections::BTreeMap<Bytes, Bytes> = Default::default();
-        let mut stamp_ms = 0;
+        let mut timestamp_ms = 0;
         for (index, (write, step_ms, query)) in (1_u64..).zip(steps) {
-            // A stamp may also lie before the last one: time does not go back.
-            stamp_ms = if step_ms == 11 { stamp_ms / 2 } else { stamp_ms + step_ms };
+            // Sometimes the timestamp goes backwards, which log time must not.
+            timestamp_ms = if step_ms == 11 { timestamp_ms / 2 } else { timestamp_ms + step_ms };
             let mut model = past.last().expect("there is always one").clone();
-            model.advance(index, stamp_ms);
+            model.advance(index, timestamp_ms);
 
             let mut changes = Vec::new();
-            let mut entry = machine.advance_to(index, stamp_ms, removed_max, &mut changes);
+            let mut entry = machine.advance_to(index, timestamp_ms, removed_max, &mut changes);
             if let Some(mut write) = write.filter(|write| !has_scan(write)) {
                 look_back(&mut write, &past);
                 let expected = model.apply(&write);
@@ -64,7 +64,7 @@ proptest! {
             prop_assert_eq!(machine.state_hash(), machine.recomputed_hash());
 
             let now_ms = machine.clock_ms() + 3;
-            machine.fetch_to_get(KEYS.iter().map(|key| key.as_bytes()));
+            machine.prefetch_gets(KEYS.iter().map(|key| key.as_bytes()));
             for key in KEYS {
                 let get = get(key);
                 let outcome = machine.query(&get, now_ms, REPLY_BYTES_MAX);
@@ -72,13 +72,13 @@ proptest! {
             }
             if !matches!(query, Query::Scan { .. }) {
                 let mut outcome = machine.query(&query, now_ms, REPLY_BYTES_MAX);
-                if let Outcome::Frozen(frozen) = outcome {
-                    outcome = frozen.answer();
+                if let Outcome::Frozen(deferred) = outcome {
+                    outcome = deferred.run();
                 }
                 prop_assert_eq!(outcome, model.query(&query, i128::from(now_ms)), "{}", query);
             }
 
-            // Watchers of the changes have the same keys; expired ones perhaps a little longer.
+            // Replaying the changes yields the same keys, except that expired ones may linger.
             for change in changes {
                 prop_assert_eq!(change.index, index);
                 match change.value {

@@ -1,7 +1,7 @@
-//! Clients that number their commands.
+//! ONCE: deduplication of client retries.
 
 use super::*;
-use crate::kv::once::OnceTable;
+use crate::kv::dedup::OnceTable;
 use crate::limits::{
     ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, ONCE_REPLIES_BYTES_MAX, ONCE_REPLIES_MAX,
 };
@@ -10,9 +10,9 @@ fn once(client: &str, sequence: u64, command: Command) -> Write {
     Write::once(bytes(client), sequence, command)
 }
 
-/// S71: the second attempt gets the first one's answer, through whichever server it comes.
+/// S71: a retry gets the reply of the first attempt, through whichever server it arrives.
 #[test]
-fn a_number_is_executed_once_and_answered_as_often_as_asked() {
+fn a_retry_gets_the_cached_reply_and_is_not_executed() {
     let mut server = Server::default();
     for _ in 0..3 {
         assert_eq!(server.write(once("ana", 1, increment("n"))), Outcome::Integer(1));
@@ -20,17 +20,17 @@ fn a_number_is_executed_once_and_answered_as_often_as_asked() {
     assert_eq!(server.write(once("ana", 2, increment("n"))), Outcome::Integer(2));
     assert_eq!(server.write(once("ana", 1, increment("n"))), Outcome::Integer(1), "no restart");
     assert_eq!(server.write(once("bob", 1, increment("n"))), Outcome::Integer(3));
-    // A refusal because of the value is an answer, too, and is repeated.
+    // An error caused by the value is cached like any other reply.
     server.write(set("n", "x"));
     assert_eq!(server.write(once("ana", 3, increment("n"))), Outcome::NotInteger);
     server.write(set("n", "7"));
     assert_eq!(server.write(once("ana", 3, increment("n"))), Outcome::NotInteger);
-    assert_eq!(server.ask(get("n")), value("7"));
+    assert_eq!(server.query(get("n")), value("7"));
 }
 
-/// A command that may have been executed before, or that came too early, is not executed.
+/// A command that may already have executed, or that arrives too early, is not executed.
 #[test]
-fn gaps_strangers_and_the_forgotten_are_refused() {
+fn gaps_unknown_clients_and_evicted_replies_are_refused() {
     let mut server = Server::default();
     assert_eq!(server.write(once("ana", 2, increment("n"))), Outcome::OnceUnknownClient);
     assert_eq!(server.write(once("ana", 0, increment("n"))), Outcome::OnceUnknownClient);
@@ -45,12 +45,12 @@ fn gaps_strangers_and_the_forgotten_are_refused() {
     assert_eq!(server.machine.state_hash(), server.machine.recomputed_hash());
     assert_eq!(server.write(once("ana", 2, increment("n"))), Outcome::Integer(2));
     assert_eq!(server.write(once("ana", 0, increment("n"))), forgotten);
-    assert_eq!(server.ask(get("n")), Outcome::Value(bytes(&many.to_string())));
+    assert_eq!(server.query(get("n")), Outcome::Value(bytes(&many.to_string())));
 }
 
-/// The day of log time counts from the client's last command, even if that was a repetition.
+/// The idle time counts from the client's last command, even if that was a retry.
 #[test]
-fn an_idle_client_is_forgotten_after_a_day() {
+fn an_idle_client_is_evicted_after_a_day() {
     let mut server = Server::default();
     server.write(once("ana", 1, increment("n"))); // at 1
     server.now_ms = 99;
@@ -61,20 +61,20 @@ fn an_idle_client_is_forgotten_after_a_day() {
     late.tick(100 + ONCE_IDLE_MS_MAX);
     assert_eq!(late.write(once("ana", 2, increment("n"))), Outcome::OnceUnknownClient);
     assert_eq!(late.machine.once, OnceTable::default());
-    server.now_ms = 0; // the stamp of a clock that is behind: time does not go back
+    server.now_ms = 0; // a timestamp from a slow clock does not rewind log time
     assert_eq!(server.write(once("ana", 2, increment("n"))), Outcome::Integer(2));
 }
 
-/// Names cost nothing, so a client could invent them without end.
+/// Clients can invent any number of names, so the table must be bounded.
 #[test]
-fn beyond_the_bound_the_idlest_client_is_forgotten() {
+fn a_full_table_evicts_the_least_recently_used_client() {
     let mut table = OnceTable::default();
     let mut index = 0;
-    let mut use_it = |table: &mut OnceTable, name: &str, sequence: u64, answer: &Outcome| {
+    let mut use_it = |table: &mut OnceTable, name: &str, sequence: u64, reply: &Outcome| {
         index += 1;
-        let found = table.look_up(index, 0, &bytes(name), sequence);
+        let found = table.lookup(index, 0, &bytes(name), sequence);
         if found.is_none() {
-            table.remember(index, 0, bytes(name), answer);
+            table.record(index, 0, bytes(name), reply);
         }
         found
     };
@@ -87,7 +87,7 @@ fn beyond_the_bound_the_idlest_client_is_forgotten() {
     assert_eq!(use_it(&mut table, "1", 2, &Outcome::Done), unknown);
     assert_eq!(use_it(&mut table, "0", 2, &Outcome::Done), None, "it was used since");
 
-    // Bytes are bounded, too, per client and in all; but the newest answer is never given up.
+    // Bytes are limited too, per client and in total, but the newest reply is always kept.
     let large = Outcome::Value(Bytes::from(vec![b'x'; ONCE_REPLIES_BYTES_MAX]));
     for sequence in 1..=3 {
         assert_eq!(use_it(&mut table, "large", sequence, &large), None);
@@ -95,9 +95,9 @@ fn beyond_the_bound_the_idlest_client_is_forgotten() {
     assert_eq!(use_it(&mut table, "large", 3, &large), Some(large.clone()));
     let forgotten = Outcome::OnceForgotten { last: 3 };
     assert_eq!(use_it(&mut table, "large", 2, &large), Some(forgotten));
-    let mut summed_up = table.clone();
-    summed_up.sum_up();
-    assert_eq!(table, summed_up, "the sums that are kept are those that would be computed");
+    let mut recomputed = table.clone();
+    recomputed.recompute_sums();
+    assert_eq!(table, recomputed, "the incremental sums match the recomputed ones");
     for number in 0..=ONCE_BYTES_MAX / ONCE_REPLIES_BYTES_MAX {
         use_it(&mut table, &format!("large {number}"), 1, &large);
     }

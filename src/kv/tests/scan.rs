@@ -1,4 +1,4 @@
-//! Walking through all keys while they change.
+//! SCAN and KEYS, including scans of a changing keyspace.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,13 +14,13 @@ fn page(
     count: usize,
 ) -> (u64, Vec<Bytes>) {
     let Outcome::List(mut parts) =
-        server.ask(Query::Scan { cursor, pattern: pattern.map(bytes), count })
+        server.query(Query::Scan { cursor, pattern: pattern.map(bytes), count })
     else {
-        panic!("SCAN answers a list");
+        panic!("SCAN returns a list");
     };
     let (Some(Outcome::List(keys)), Some(Outcome::Value(cursor))) = (parts.pop(), parts.pop())
     else {
-        panic!("of a cursor and a list of keys");
+        panic!("SCAN returns a cursor and a list of keys");
     };
     let key = |outcome| match outcome {
         Outcome::Value(key) => key,
@@ -30,7 +30,7 @@ fn page(
     (cursor.parse().expect("cursors are decimal"), keys.into_iter().map(key).collect())
 }
 
-/// Some are neighbours in the order of SCAN, and some are not.
+/// Some of these keys are adjacent in SCAN order and some are not.
 fn number() -> impl Strategy<Value = u32> {
     (0..6_u32, 0..10_u32).prop_map(|(hundreds, ones)| hundreds * 100 + ones)
 }
@@ -38,10 +38,10 @@ fn number() -> impl Strategy<Value = u32> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
-    /// What Redis promises: a key that exists from the beginning to the end is returned at least
-    /// once, whatever comes and goes meanwhile; a key that never existed is not returned.
+    /// Redis's guarantee: a key that exists throughout the scan is returned at least once, and a
+    /// key that never existed is not returned.
     #[test]
-    fn a_key_that_stays_is_seen(
+    fn a_key_present_throughout_a_scan_is_returned(
         keys in proptest::collection::btree_set(number(), 0..40),
         meanwhile in proptest::collection::vec((number(), any::<bool>()), 0..80),
         counts in proptest::collection::vec(0..9_usize, 1..9),
@@ -73,14 +73,14 @@ proptest! {
                 }
             }
         }
-        let told: BTreeSet<u32> = seen.keys().copied().collect();
-        prop_assert!(told.is_superset(&staying), "{:?} are missing", staying.difference(&told));
-        prop_assert!(told.is_subset(&ever));
+        let reported: BTreeSet<u32> = seen.keys().copied().collect();
+        prop_assert!(reported.is_superset(&staying), "{:?} are missing", staying.difference(&reported));
+        prop_assert!(reported.is_subset(&ever));
         prop_assert!(seen.values().all(|times| *times == 1));
     }
 }
 
-/// The applier looks at a bounded number of keys, however many are asked for.
+/// The applier visits a bounded number of keys, whatever COUNT requests.
 #[test]
 fn a_page_is_bounded() {
     let mut server = Server::default();
@@ -93,18 +93,18 @@ fn a_page_is_bounded() {
     assert_eq!(more.len(), 1, "there is always progress");
     assert!(!keys.contains(&more[0]));
     let (beyond, keys) = page(&mut server, u64::MAX, None, 10);
-    assert_eq!((beyond, keys.len()), (0, 0), "no cursor of ours, and no harm");
+    assert_eq!((beyond, keys.len()), (0, 0), "an invalid cursor ends the scan");
 
-    // A pattern may take long to compare: then a page has fewer keys.
+    // A pattern that is slow to match makes the page shorter.
     let long = format!("*{}", "x".repeat(10_000));
     let (cursor, keys) = page(&mut server, 0, Some(&long), usize::MAX);
     assert!(cursor != 0 && keys.is_empty());
 }
 
-/// During an upgrade a client may bring a cursor of a server that had another order: it must not
-/// miss keys because of that.
+/// During an upgrade a client may bring a cursor from a server with the older order. It must not
+/// miss keys as a result.
 #[test]
-fn a_cursor_of_the_former_order_begins_anew() {
+fn a_cursor_from_the_older_order_restarts_the_scan() {
     let mut server = Server::default();
     let keys: BTreeSet<Bytes> = (0..100).map(|number| bytes(&number.to_string())).collect();
     for number in 0..100 {
@@ -112,27 +112,27 @@ fn a_cursor_of_the_former_order_begins_anew() {
     }
     let latest_former = (1 << 52) - 1;
     for cursor in [1, 1 << 36, latest_former] {
-        let (next, told) = page(&mut server, cursor, None, 1000);
-        assert_eq!((next, told.into_iter().collect()), (0, keys.clone()));
+        let (next, reported) = page(&mut server, cursor, None, 1000);
+        assert_eq!((next, reported.into_iter().collect()), (0, keys.clone()));
     }
 }
 
-/// A cursor could not say at which of them to go on.
+/// A cursor could not say at which of them to continue.
 #[test]
-fn keys_with_equal_places_come_together() {
-    let twins = ["475510:x", "678461:x"];
-    let place = |key: &str| crate::kv::scan::position(key.as_bytes());
-    assert_eq!(place(twins[0]), place(twins[1]));
+fn keys_with_equal_positions_share_a_page() {
+    let colliding = ["475510:x", "678461:x"];
+    let position = |key: &str| crate::kv::store::scan_position(key.as_bytes());
+    assert_eq!(position(colliding[0]), position(colliding[1]));
     let mut server = Server::default();
-    twins.iter().for_each(|key| {
+    colliding.iter().for_each(|key| {
         server.write(set(key, "v"));
     });
-    assert_eq!(page(&mut server, 0, None, 1), (0, twins.map(bytes).to_vec()));
+    assert_eq!(page(&mut server, 0, None, 1), (0, colliding.map(bytes).to_vec()));
 }
 
-/// Half an answer would look like a whole one.
+/// A partial reply would look like a complete one.
 #[test]
-fn keys_answers_all_or_says_that_there_are_too_many() {
+fn keys_returns_every_match_or_an_error() {
     let mut server = Server::default();
     for number in 0..RANGE_PAIRS_MAX {
         server.write(set(&format!("user:{number}"), "v"));
@@ -141,8 +141,8 @@ fn keys_answers_all_or_says_that_there_are_too_many() {
     let keys = |server: &mut Server, pattern: &str| {
         let asked =
             server.machine.query(&Query::Keys { pattern: bytes(pattern) }, 0, REPLY_BYTES_MAX);
-        assert!(matches!(asked, Outcome::Frozen(_)), "it may take long");
-        server.ask(Query::Keys { pattern: bytes(pattern) })
+        assert!(matches!(asked, Outcome::Frozen(_)), "KEYS is always deferred");
+        server.query(Query::Keys { pattern: bytes(pattern) })
     };
     let count = |outcome| match outcome {
         Outcome::List(list) => list.len(),
@@ -153,9 +153,9 @@ fn keys_answers_all_or_says_that_there_are_too_many() {
     assert_eq!(keys(&mut server, "o?h[a-f]r"), Outcome::List(vec![value("other")]));
     assert_eq!(keys(&mut server, r"\user:7"), Outcome::List(vec![value("user:7")]));
 
-    // The answer is of the moment when the query came.
-    let frozen = server.machine.query(&Query::Keys { pattern: bytes("o*") }, 0, REPLY_BYTES_MAX);
+    // A deferred query sees the store as of its arrival.
+    let outcome = server.machine.query(&Query::Keys { pattern: bytes("o*") }, 0, REPLY_BYTES_MAX);
     server.write(Command::Flush);
-    let Outcome::Frozen(frozen) = frozen else { panic!("KEYS is answered elsewhere") };
-    assert_eq!(frozen.answer(), Outcome::List(vec![value("other")]));
+    let Outcome::Frozen(deferred) = outcome else { panic!("KEYS is always deferred") };
+    assert_eq!(deferred.run(), Outcome::List(vec![value("other")]));
 }

@@ -1,10 +1,11 @@
-//! Snapshots: a restored state goes on like its original, and damaged ones are refused.
+//! Snapshots: a restored state behaves like the original, and corrupt snapshots are rejected.
 
 use proptest::prelude::*;
 
+use super::strategies::write_of;
 use super::*;
-use crate::kv::encoding::tests::write_of;
-use crate::kv::snapshot::{Octets, Pair, Record, Restore, RestoreError, pairs, write};
+use crate::kv::snapshot::record::{ByteSlice, Record};
+use crate::kv::snapshot::{Pair, Restore, RestoreError, pairs, write};
 use crate::limits::{
     ONCE_REPLIES_MAX, SNAPSHOT_ITEM_BYTES, TOMBSTONES_MAX, TOMBSTONES_PRUNED_PER_ENTRY_MAX,
 };
@@ -25,13 +26,13 @@ fn restore<I: AsRef<[u8]>>(items: &[I]) -> Result<StateMachine, RestoreError> {
     restore.finish()
 }
 
-/// The state as it comes back from a snapshot.
-pub(super) fn reread(machine: &StateMachine) -> StateMachine {
-    restore(&items(machine)).expect("what was written can be read")
+/// Writes a snapshot of the state and restores it.
+pub(super) fn round_trip(machine: &StateMachine) -> StateMachine {
+    restore(&items(machine)).expect("a written snapshot restores")
 }
 
-/// A state in which there is something of everything.
-fn rich() -> Server {
+/// A state that produces every kind of record.
+fn populated() -> Server {
     let mut server = Server::default();
     for number in 0..20 {
         server.write(set_for(&format!("key {number}"), "1", 5 + 7 * number));
@@ -50,19 +51,18 @@ fn rich() -> Server {
         let index = server.machine.applied_index() + 1;
         server.machine.apply(index, server.now_ms, &bytes, &mut server.changes);
     }
-    // Some keys are overdue and still there.
+    // Leave some keys expired but not yet removed.
     let index = server.machine.applied_index() + 1;
     server.machine.advance_to(index, server.now_ms + 60, 0, &mut server.changes);
     server
 }
 
-/// A state that another cluster begins with. Put the bug back by leaving `begin_cluster` out: then
-/// the first write of a server's first incarnation is ignored, as with `old` here.
+/// Without the reset, as with `old` here, the first write of a new server would be ignored.
 #[test]
-fn a_new_cluster_is_not_taken_for_an_older_life_of_its_servers() {
-    let old = reread(&rich().machine);
+fn a_restored_cluster_accepts_writes_from_first_incarnations() {
+    let old = round_trip(&populated().machine);
     let mut new = old.clone();
-    new.begin_cluster();
+    new.reset_for_new_cluster();
     for (mut machine, is_executed) in [(old.clone(), false), (new.clone(), true)] {
         let mut bytes = encoding::encode(&set("first", "write").into());
         encoding::tag(&mut bytes, RequestId { server: 2, incarnation: 1, serial: 1 }, 1);
@@ -70,8 +70,8 @@ fn a_new_cluster_is_not_taken_for_an_older_life_of_its_servers() {
         let applied = machine.apply(index, machine.clock_ms(), &bytes, &mut Vec::new());
         assert_eq!(applied.outcome.is_some(), is_executed);
     }
-    // All else is as it was, above all ONCE.
-    assert_eq!(new, reread(&new));
+    // Everything else is preserved, in particular the ONCE table.
+    assert_eq!(new, round_trip(&new));
     assert_eq!((new.store(), new.clock_ms()), (old.store(), old.clock_ms()));
     let mut again = new.clone();
     let once = Write::once(bytes("ana"), 3, increment("number"));
@@ -79,27 +79,27 @@ fn a_new_cluster_is_not_taken_for_an_older_life_of_its_servers() {
     encoding::tag(&mut encoded, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
     let index = again.applied_index() + 1;
     let repeated = again.apply(index, again.clock_ms(), &encoded, &mut Vec::new());
-    assert_eq!(repeated.outcome, Some(Outcome::Integer(44)), "answered as before, not executed");
+    assert_eq!(repeated.outcome, Some(Outcome::Integer(44)), "the reply is cached");
     let number = Query::Get { key: bytes("number") };
     assert_eq!(again.query(&number, 0, usize::MAX), new.query(&number, 0, usize::MAX));
 }
 
-/// A snapshot can be looked at without building its state: all keys, in their order, and no others.
+/// A snapshot's keys can be listed, in order, without building the state.
 #[test]
 fn the_pairs_of_a_snapshot_are_those_of_its_state() {
-    let mut machine = rich().machine;
+    let mut machine = populated().machine;
     let mut shown = Vec::new();
     for (number, item) in (1..).zip(items(&machine)) {
         let mut each = |pair: Pair<'_>| {
             shown.push((pair.key.to_vec(), pair.value.to_vec(), pair.version, pair.deadline_ms));
             Ok::<(), RestoreError>(())
         };
-        pairs(number, &item, &mut each).expect("they are well");
+        pairs(number, &item, &mut each).expect("the items are valid");
     }
     let clock_ms = machine.clock_ms();
     let is_alive = |deadline: &Option<u64>| deadline.is_none_or(|at| at > clock_ms);
     let alive = shown.iter().filter(|(.., deadline)| is_alive(deadline)).count();
-    assert_eq!(alive, machine.store().len(), "overdue keys are part of the state, and not counted");
+    assert_eq!(alive, machine.store().len(), "expired keys are listed but not counted");
     assert!(shown.is_sorted_by_key(|(key, ..)| key.clone()));
     for (key, value, version, deadline_ms) in shown {
         assert!(version <= machine.applied_index());
@@ -114,37 +114,36 @@ fn the_pairs_of_a_snapshot_are_those_of_its_state() {
     assert!(matches!(error, RestoreError::Damaged { item: 7, .. }), "{error}");
 }
 
-/// S72: requests seen before a snapshot are known after it, so a second attempt changes nothing.
+/// S72: a snapshot preserves the requests seen, so a retry after it changes nothing.
 #[test]
-fn a_retry_behind_a_snapshot_is_executed_once() {
+fn a_retry_after_a_snapshot_is_executed_once() {
     let mut server = Server::default();
     let once = Write::once(bytes("ana"), 1, increment("n"));
     assert_eq!(server.write(once.clone()), Outcome::Integer(1));
-    let mut twin = encoding::encode(&increment("n").into());
-    encoding::tag(&mut twin, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
+    let mut duplicate = encoding::encode(&increment("n").into());
+    encoding::tag(&mut duplicate, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
 
-    server.machine = reread(&server.machine);
-    assert_eq!(server.machine.apply(2, 2, &twin, &mut server.changes).outcome, None);
+    server.machine = round_trip(&server.machine);
+    assert_eq!(server.machine.apply(2, 2, &duplicate, &mut server.changes).outcome, None);
     assert_eq!(server.write(once), Outcome::Integer(1));
-    assert_eq!(server.ask(get("n")), value("1"));
+    assert_eq!(server.query(get("n")), value("1"));
 }
 
-/// A server that was restored must go on like those that were not.
 #[test]
-fn everything_in_a_state_comes_back() {
-    let machine = rich().machine;
-    let restored = reread(&machine);
+fn the_whole_state_round_trips() {
+    let machine = populated().machine;
+    let restored = round_trip(&machine);
     restored.store.check();
     assert_eq!(restored, machine);
     assert_eq!(restored.state_hash(), machine.recomputed_hash());
-    assert_eq!(reread(&StateMachine::default()), StateMachine::default());
+    assert_eq!(round_trip(&StateMachine::default()), StateMachine::default());
 }
 
-/// An entry can delete so many keys that only some of their tombstones are kept: at once, as there
-/// are too many, or a span of the log later, as each entry forgets a few. The rest lie at the
-/// horizon. If no server could load a snapshot of such a state, all servers would end.
+/// Only some of one entry's tombstones may survive, either because there are too many or because
+/// pruning is incremental. The survivors are then at the horizon. If such a snapshot could not be
+/// loaded, no server could restart.
 #[test]
-fn what_is_half_forgotten_comes_back() {
+fn partly_pruned_tombstones_round_trip() {
     let mut server = Server::default();
     let fill = |server: &mut Server, keys: usize| {
         for numbers in (0..keys).collect::<Vec<_>>().chunks(1000) {
@@ -155,7 +154,7 @@ fn what_is_half_forgotten_comes_back() {
     fill(&mut server, TOMBSTONES_MAX + 2);
     server.write(Command::Flush);
     assert_eq!(server.machine.store.tombstones().horizon(), server.machine.applied_index());
-    assert_eq!(reread(&server.machine), server.machine);
+    assert_eq!(round_trip(&server.machine), server.machine);
 
     let mut server = Server::default();
     fill(&mut server, TOMBSTONES_PRUNED_PER_ENTRY_MAX + 2);
@@ -165,12 +164,12 @@ fn what_is_half_forgotten_comes_back() {
         server.tick(server.now_ms);
     }
     assert_eq!(server.machine.store.tombstones().horizon(), flushed);
-    assert_eq!(server.machine.store.tombstones().keys().count(), 2);
-    assert_eq!(reread(&server.machine), server.machine);
+    assert_eq!(server.machine.store.tombstones().iter().count(), 2);
+    assert_eq!(round_trip(&server.machine), server.machine);
 }
 
-/// A large state is in many items, and its trees have more than a few nodes. A snapshot is written
-/// and read item by item, so that little of it is in memory.
+/// Snapshots are streamed item by item, so the item size bounds the memory needed. The state is
+/// large enough for trees with many nodes.
 #[test]
 fn items_are_small_unless_a_value_is_large() {
     let mut server = Server::default();
@@ -187,23 +186,23 @@ fn items_are_small_unless_a_value_is_large() {
     server.tick(10_050);
 
     let items = items(&server.machine);
-    let restored = restore(&items).expect("what was written can be read");
+    let restored = restore(&items).expect("a written snapshot restores");
     restored.store.check();
     assert_eq!(restored, server.machine);
     assert!(items.iter().all(|item| !item.is_empty()));
     let larger: Vec<_> = items.iter().filter(|item| item.len() > SNAPSHOT_ITEM_BYTES).collect();
     assert_eq!(larger.len(), 1);
     assert!(larger[0].len() < large.len() + 64);
-    assert!(items.len() < 12, "small ones are put together");
+    assert!(items.len() < 12, "small records share an item");
 }
 
-/// A snapshot that a full disk cut off, or that lacks a piece, is no state.
+/// A snapshot cut short by a full disk, for example, must not restore.
 #[test]
-fn a_cut_or_a_missing_or_doubled_item_is_noticed() {
-    let whole = items(&rich().machine).concat();
+fn a_truncated_or_duplicated_snapshot_is_rejected() {
+    let whole = items(&populated().machine).concat();
     for length in 0..whole.len() {
         assert!(restore(&[&whole[..length]]).is_err(), "cut at {length}");
-        // Where items end does not matter, as long as no record is torn.
+        // Item boundaries do not matter, as long as they do not split a record.
         let halves = restore(&[&whole[..length], &whole[length..]]);
         assert!(
             halves.is_err_and(|error| matches!(error, RestoreError::Damaged { .. }))
@@ -211,23 +210,23 @@ fn a_cut_or_a_missing_or_doubled_item_is_noticed() {
         );
     }
     assert_eq!(restore::<&[u8]>(&[]), Err(RestoreError::Incomplete { item: 0 }));
-    let what = "a record stands in the wrong place";
+    let what = "a record is out of order";
     assert_eq!(restore(&[&whole, &whole]), Err(RestoreError::Damaged { item: 2, what }));
 }
 
-/// A later version will write other items: this one must say so, whatever bytes follow.
+/// A snapshot from a later version must be reported as such, whatever bytes follow.
 #[test]
-fn another_encoding_is_named_and_not_guessed() {
+fn an_unknown_encoding_version_is_reported() {
     let mut items = items(&StateMachine::default());
     items[0][1] = 2;
     items[0].extend([0xff; 9]);
     assert_eq!(restore(&items), Err(RestoreError::Encoding { found: 2 }));
 }
 
-/// Snapshots on disks outlive the program that wrote them: if this test must be changed, so must
-/// the version of the encoding.
+/// Snapshots outlive the binary that wrote them. If this test must change, so must the encoding
+/// version.
 #[test]
-fn the_encoding_stays_as_it_is() {
+fn the_snapshot_encoding_is_stable() {
     let mut server = Server::default();
     server.write(set_for("color", "blue", 1000));
     server.write(delete("gone"));
@@ -242,9 +241,9 @@ fn the_encoding_stays_as_it_is() {
 fn records(item: &[u8]) -> Vec<Record<'_>> {
     let (mut rest, mut records) = (item, Vec::new());
     while !rest.is_empty() {
-        let (record, behind) = postcard::take_from_bytes(rest).expect("a record");
+        let (record, after) = postcard::take_from_bytes(rest).expect("a record");
         records.push(record);
-        rest = behind;
+        rest = after;
     }
     records
 }
@@ -253,7 +252,7 @@ fn encoded(records: &[Record<'_>]) -> Vec<u8> {
     records.iter().flat_map(|it| postcard::to_stdvec(it).expect("a record")).collect()
 }
 
-/// Restores a crafted item as if its author had computed the right hash.
+/// Restores a crafted item after fixing up its hash.
 fn restore_crafted(item: &[u8]) -> Result<StateMachine, RestoreError> {
     match restore(&[item]) {
         Err(RestoreError::Hash { found, .. }) => {
@@ -266,66 +265,69 @@ fn restore_crafted(item: &[u8]) -> Result<StateMachine, RestoreError> {
     }
 }
 
-/// S98: everything that the tables rely on is checked. Otherwise their own assertions would end the
-/// process, or a command would, days later.
+/// S98: every invariant of the tables is validated on load. Otherwise an assertion would crash the
+/// server, possibly days later.
 #[test]
 fn crafted_records_are_refused() {
     let pair = |key: &'static str, version, deadline_ms| {
-        let (key, value) = (Octets(key.as_bytes()), Octets(b"v"));
+        let (key, value) = (ByteSlice(key.as_bytes()), ByteSlice(b"v"));
         Record::Pair { key, value, version, deadline_ms }
     };
     let tombstone =
-        |key: &'static str, index| Record::Tombstone { key: Octets(key.as_bytes()), index };
+        |key: &'static str, index| Record::Tombstone { key: ByteSlice(key.as_bytes()), index };
     let client = |name: &'static str, last, used_at, used_ms| {
-        let name = Octets(name.as_bytes());
+        let name = ByteSlice(name.as_bytes());
         Record::Client { name, last, used_at, used_ms }
     };
-    let server = |server| Record::Server { server, incarnation: 1, floor: 5 };
+    let server = |server| Record::Server { server, incarnation: 1, low_water_mark: 5 };
     let range = |first, last| Record::Range { first, last };
-    let answer = || Record::Answer((&Outcome::Done).into());
-    let many_answers = [vec![client("c", 99, 100, 1)], vec![answer(); ONCE_REPLIES_MAX + 1]];
+    let reply = || Record::Reply((&Outcome::Done).into());
+    let many_replies = [vec![client("c", 99, 100, 1)], vec![reply(); ONCE_REPLIES_MAX + 1]];
     let names: Vec<String> = (0..=TOMBSTONES_MAX).map(|number| format!("{number:06}")).collect();
     let many_tombstones = names.iter().map(|name| {
-        let key = Octets(name.as_bytes());
+        let key = ByteSlice(name.as_bytes());
         Record::Tombstone { key, index: 50 }
     });
     let cases = [
         ("keys are not in order", vec![pair("b", 1, None), pair("a", 1, None)]),
         ("keys are not in order", vec![pair("a", 1, None), pair("a", 1, None)]),
-        ("a value will be written only later", vec![pair("a", 101, None)]),
-        ("a value will be written only later", vec![pair("a", 0, None)]),
-        ("a deadline is no time", vec![pair("a", 1, Some(0))]),
-        ("a deadline is no time", vec![pair("a", 1, Some(1 << 63))]),
-        ("a record stands in the wrong place", vec![tombstone("b", 50), pair("a", 1, None)]),
+        ("a key's version is out of range", vec![pair("a", 101, None)]),
+        ("a key's version is out of range", vec![pair("a", 0, None)]),
+        ("a deadline is out of range", vec![pair("a", 1, Some(0))]),
+        ("a deadline is out of range", vec![pair("a", 1, Some(1 << 63))]),
+        ("a record is out of order", vec![tombstone("b", 50), pair("a", 1, None)]),
         ("tombstones are not in order", vec![tombstone("b", 50), tombstone("a", 50)]),
-        ("a key will be deleted only later", vec![tombstone("a", 101)]),
+        ("a tombstone's index is out of range", vec![tombstone("a", 101)]),
         ("a tombstone is older than the horizon", vec![tombstone("a", 9)]),
-        ("there are more tombstones than are kept", many_tombstones.collect()),
+        ("too many tombstones", many_tombstones.collect()),
         ("a key that exists has a tombstone", vec![pair("a", 1, None), tombstone("a", 50)]),
         ("servers are not in order", vec![server(2), server(2)]),
-        ("a range of serials belongs to no server", vec![range(7, 8)]),
-        ("a range of serials is none", vec![server(2), range(8, 7)]),
-        ("a range of serials is none", vec![server(2), range(8, u64::MAX)]),
-        ("ranges of serials touch", vec![server(2), range(5, 8)]),
-        ("ranges of serials touch", vec![server(2), range(7, 8), range(9, 9)]),
-        ("an answer belongs to no client", vec![answer()]),
+        ("a sequence range belongs to no server", vec![range(7, 8)]),
+        ("a sequence range is invalid", vec![server(2), range(8, 7)]),
+        ("a sequence range is invalid", vec![server(2), range(8, u64::MAX)]),
+        ("sequence ranges overlap or are adjacent", vec![server(2), range(5, 8)]),
+        ("sequence ranges overlap or are adjacent", vec![server(2), range(7, 8), range(9, 9)]),
+        ("a reply belongs to no client", vec![reply()]),
         ("clients are not in order", vec![client("b", 1, 1, 1), client("a", 1, 2, 1)]),
-        ("a client will be named only later", vec![client("a", 1, 101, 1)]),
-        ("a client will be named only later", vec![client("a", 1, 1, 1001)]),
-        ("a client has done more than there was time for", vec![client("a", 0, 1, 1)]),
-        ("a client has done more than there was time for", vec![client("a", 2, 1, 1)]),
-        ("two clients were named by one entry", vec![client("a", 1, 1, 1), client("b", 1, 1, 1)]),
-        ("a client has no answer", vec![client("a", 1, 1, 1)]),
-        ("a client has more answers than are kept", vec![client("a", 1, 1, 1), answer(), answer()]),
-        ("a client has more answers than are kept", many_answers.concat()),
+        ("a client's last use is in the future", vec![client("a", 1, 101, 1)]),
+        ("a client's last use is in the future", vec![client("a", 1, 1, 1001)]),
+        ("a client's sequence number is out of range", vec![client("a", 0, 1, 1)]),
+        ("a client's sequence number is out of range", vec![client("a", 2, 1, 1)]),
         (
-            "log time went back between two clients",
-            vec![client("a", 1, 1, 2), answer(), client("b", 1, 2, 1), answer()],
+            "two clients were last used at the same index",
+            vec![client("a", 1, 1, 1), client("b", 1, 1, 1)],
+        ),
+        ("a client has no reply", vec![client("a", 1, 1, 1)]),
+        ("a client has too many replies", vec![client("a", 1, 1, 1), reply(), reply()]),
+        ("a client has too many replies", many_replies.concat()),
+        (
+            "log time decreases between two clients",
+            vec![client("a", 1, 1, 2), reply(), client("b", 1, 2, 1), reply()],
         ),
     ];
     for (what, middle) in cases {
-        let head = Record::Head { applied_index: 100, clock_ms: 1000, horizon: 10 };
-        let mut all = vec![Record::Encoding(1), head];
+        let header = Record::Header { applied_index: 100, clock_ms: 1000, horizon: 10 };
+        let mut all = vec![Record::Encoding(1), header];
         all.extend(middle);
         all.push(Record::End { hash: 0 });
         let found = restore_crafted(&encoded(&all));
@@ -336,9 +338,9 @@ fn crafted_records_are_refused() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(500))]
 
-    /// Whenever a snapshot is taken, a server that begins with it does what the others do.
+    /// Wherever the snapshot is taken, a server restored from it stays equal to the others.
     #[test]
-    fn a_restored_state_goes_on_like_its_original(
+    fn a_restored_state_behaves_like_the_original(
         steps in proptest::collection::vec(
             (
                 proptest::option::weighted(0.9, write_of(
@@ -352,36 +354,36 @@ proptest! {
         ),
         taken_after in 0..40_usize,
     ) {
-        let (mut machine, mut restored, mut stamp_ms) = (StateMachine::default(), None, 0);
+        let (mut machine, mut restored, mut timestamp_ms) = (StateMachine::default(), None, 0);
         for (position, (write, step_ms, numbers)) in steps.into_iter().enumerate() {
             if position == taken_after {
-                let copy = reread(&machine);
+                let copy = round_trip(&machine);
                 prop_assert_eq!(&copy, &machine);
                 prop_assert_eq!(items(&copy), items(&machine), "equal states give equal bytes");
                 restored = Some(copy);
             }
-            stamp_ms += step_ms;
-            let (server, incarnation, serial, floor) = numbers;
+            timestamp_ms += step_ms;
+            let (server, incarnation, serial, low_water_mark) = numbers;
             let encoded = write.map(|write| {
                 let mut bytes = encoding::encode(&write);
                 let request = RequestId { server, incarnation, serial };
-                encoding::tag(&mut bytes, request, floor.min(serial));
+                encoding::tag(&mut bytes, request, low_water_mark.min(serial));
                 bytes
             });
             let apply = |machine: &mut StateMachine| {
                 let (index, mut changes) = (machine.applied_index() + 1, Vec::new());
                 let applied = match &encoded {
-                    Some(bytes) => Some(machine.apply(index, stamp_ms, bytes, &mut changes)),
+                    Some(bytes) => Some(machine.apply(index, timestamp_ms, bytes, &mut changes)),
                     None => {
-                        machine.apply_nothing(index, stamp_ms, &mut changes);
+                        machine.apply_noop(index, timestamp_ms, &mut changes);
                         None
                     }
                 };
                 (applied, changes)
             };
-            let told = apply(&mut machine);
+            let reported = apply(&mut machine);
             if let Some(restored) = &mut restored {
-                prop_assert_eq!(apply(restored), told);
+                prop_assert_eq!(apply(restored), reported);
                 prop_assert_eq!(&*restored, &machine);
                 restored.store.check();
             }
@@ -390,19 +392,15 @@ proptest! {
     }
 }
 
-/// S98: a snapshot with some bytes changed is refused, even if an attacker repairs the hash; or it
-/// is a state like any other, and executes further commands.
+/// S98: a mutated snapshot, even with its hash fixed up, is either rejected or restores a
+/// consistent state that can execute further commands.
 #[test]
-fn a_hundred_thousand_mutations_do_no_harm() {
-    let server = rich();
+fn a_mutated_snapshot_is_rejected_or_consistent() {
+    let server = populated();
     let whole = items(&server.machine).concat();
-    let mut seed = 0x2545_f491_4f6c_dd1d_u64;
-    let mut random = |below: usize| {
-        seed ^= seed << 13;
-        seed ^= seed >> 7;
-        seed ^= seed << 17;
-        (seed >> 33) as usize % below
-    };
+    const SEED: u64 = 1;
+    let mut rng = fastrand::Rng::with_seed(SEED);
+    let mut random = |below: usize| rng.usize(..below);
     let mut accepted = 0;
     for round in 0..100_000 {
         let mut mutated = whole.clone();
@@ -425,7 +423,10 @@ fn a_hundred_thousand_mutations_do_no_harm() {
             }
         }
         if let Ok(machine) = restore(&[&mutated]) {
-            assert_eq!(machine, server.machine, "the hash is right, and the state is not: {round}");
+            assert_eq!(
+                machine, server.machine,
+                "the hash missed a change: seed {SEED}, round {round}"
+            );
         }
         let Ok(machine) = restore_crafted(&mutated) else { continue };
         accepted += 1;
@@ -443,5 +444,5 @@ fn a_hundred_thousand_mutations_do_no_harm() {
         }
         server.machine.store.check();
     }
-    assert!(accepted > 1000, "only {accepted} mutations got as far as the hash");
+    assert!(accepted > 1000, "seed {SEED}: only {accepted} mutations passed validation");
 }

@@ -1,12 +1,12 @@
 //! MULTI, WATCH, and versions.
 
+use super::model::Model;
 use super::*;
-use crate::kv::model::Model;
 use crate::limits::{REPLY_BYTES_MAX, TOMBSTONE_SPAN_ENTRIES, TOMBSTONES_MAX};
 
-/// Every way in which a key can change and look as if it had not.
+/// Includes every way for a key to change and still look the same.
 #[test]
-fn a_watched_key_that_was_touched_aborts() {
+fn modifying_a_watched_key_aborts() {
     let expire = |key: &str, ms| Command::Expire {
         key: bytes(key),
         deadline: Deadline::In(ms),
@@ -16,8 +16,8 @@ fn a_watched_key_that_was_touched_aborts() {
         ("written", "k", vec![set("k", "2")]),
         ("written with the same value", "k", vec![set("k", "1")]),
         ("deleted", "k", vec![delete("k")]),
-        ("deleted and created afresh", "k", vec![delete("k"), set("k", "1")]),
-        ("flushed and created afresh", "k", vec![Command::Flush, set("k", "1")]),
+        ("deleted and recreated", "k", vec![delete("k"), set("k", "1")]),
+        ("flushed and recreated", "k", vec![Command::Flush, set("k", "1")]),
         ("given a deadline", "k", vec![expire("k", 1000)]),
         ("created", "none", vec![set("none", "1")]),
         ("created and deleted", "none", vec![set("none", "1"), delete("none")]),
@@ -35,7 +35,7 @@ fn a_watched_key_that_was_touched_aborts() {
 
 /// As in Redis, removing a key's deadline is a change, but not if the key has none.
 #[test]
-fn a_watched_key_that_was_made_to_stay_aborts() {
+fn removing_the_deadline_of_a_watched_key_aborts() {
     let persist = || Command::Persist { key: bytes("k") };
     let keep = || Command::GetAndExpire { key: bytes("k"), expiry: Expiry::Never };
     for command in [persist, keep] {
@@ -50,9 +50,8 @@ fn a_watched_key_that_was_made_to_stay_aborts() {
     }
 }
 
-/// Commands that did not touch the key do not abort, however many there were.
 #[test]
-fn a_watched_key_that_was_left_alone_does_not_abort() {
+fn an_unmodified_watched_key_does_not_abort() {
     let mut server = Server::default();
     server.write(set("k", "1"));
     server.write(set("gone", "1"));
@@ -71,28 +70,27 @@ fn a_watched_key_that_was_left_alone_does_not_abort() {
     assert!(server.exec(&watches[2]));
 }
 
-/// No entry causes expiry, but a client that saw the key must not act as if it were still there.
+/// No entry causes expiry, but a client that saw the key must not act as if it still existed.
 #[test]
-fn expiry_between_watch_and_exec_is_noticed() {
+fn expiry_between_watch_and_exec_aborts() {
     let mut server = Server::default();
     server.write(set_for("k", "1", 10)); // at 1: until 11
     let watch = server.watch("k");
     server.tick(10);
-    assert!(!server.clone().exec(&watch), "EXEC's own stamp is the deadline");
+    assert!(!server.clone().exec(&watch), "the key expires at EXEC's own entry");
     server.tick(11);
     let absent = server.watch("k");
     assert!(!server.exec(&watch), "expired");
-    assert!(server.exec(&absent), "it was not there, and is not");
+    assert!(server.exec(&absent), "absent before and after");
     server.write(set_for("k", "1", 10));
-    assert!(!server.exec(&watch), "expired and created afresh");
+    assert!(!server.exec(&watch), "expired and recreated");
     server.tick(1000);
     assert!(!server.exec(&absent), "created and expired");
 }
 
-/// A key had expired when WATCH looked, but was still in memory. A later entry removes it: that is
-/// no change.
+/// The key had already expired at WATCH but was still in memory, and a later entry removes it.
 #[test]
-fn the_removal_of_an_expired_key_is_no_change() {
+fn removing_an_already_expired_key_does_not_abort() {
     let (mut machine, mut changes) = (StateMachine::default(), Vec::new());
     let mut entry = machine.advance_to(1, 1, 0, &mut changes);
     machine.execute(&mut entry, set_for("k", "1", 1).into());
@@ -113,7 +111,7 @@ fn the_removal_of_an_expired_key_is_no_change() {
     assert!(server.exec(&watch));
 }
 
-/// A forgotten tombstone must not pass for "nothing happened".
+/// A pruned tombstone must not be mistaken for an unmodified key.
 #[test]
 fn a_watch_from_before_the_horizon_aborts() {
     let mut server = Server::default();
@@ -135,22 +133,22 @@ fn a_watch_from_before_the_horizon_aborts() {
     }
     for mut server in [by_age, by_number] {
         assert!(!server.exec(&missing));
-        assert!(server.exec(&present), "a key that exists tells by itself");
+        assert!(server.exec(&present), "an existing key has its version");
         let recent = server.watch("missing");
         assert!(server.exec(&recent));
     }
 }
 
-/// IFVER is for the same purpose, one key at a time: a version never comes back.
+/// IFVER is a single-key WATCH, and relies on versions never being reused.
 #[test]
-fn a_version_is_of_one_write_only() {
+fn a_version_identifies_one_write() {
     let set_if = |version| Command::set(bytes("k"), bytes("v"), Condition::IfVersion(version));
     let mut server = Server::default();
     assert_eq!(server.write(set_if(1)), Outcome::Nothing, "it does not exist");
     assert_eq!(server.write(set_if(0)), Outcome::Done); // 2
     assert_eq!(server.write(set_if(0)), Outcome::Nothing, "it exists");
     let versioned = Outcome::List(vec![value("v"), Outcome::Integer(2)]);
-    assert_eq!(server.ask(Query::GetVersioned { key: bytes("k") }), versioned);
+    assert_eq!(server.query(Query::GetVersioned { key: bytes("k") }), versioned);
     server.write(delete("k"));
     server.write(set("k", "v")); // 5
     assert_eq!(server.write(set_if(2)), Outcome::Nothing);
@@ -161,10 +159,10 @@ fn a_version_is_of_one_write_only() {
     assert_eq!(server.write(set_if(0)), Outcome::Done);
 }
 
-/// One entry: the queries see what the commands before them did, and an operation that fails does
-/// not undo the others.
+/// Queries see the effects of earlier commands, and a failing operation does not roll back the
+/// others.
 #[test]
-fn operations_follow_each_other_in_one_entry() {
+fn operations_run_in_order_within_one_entry() {
     let mut server = Server::default();
     let operations = vec![
         Operation::Command(set("n", "x")),
@@ -186,14 +184,14 @@ fn operations_follow_each_other_in_one_entry() {
         Outcome::Integer(1),
     ];
     assert_eq!(outcome, Outcome::List(expected));
-    let told = Change { index: 1, key: bytes("n"), value: Some(bytes("2")) };
-    assert_eq!(server.changes, [told], "watchers see what the entry left");
+    let reported = Change { index: 1, key: bytes("n"), value: Some(bytes("2")) };
+    assert_eq!(server.changes, [reported], "only the final value is reported");
 }
 
-/// S76: a few bytes of queries can ask for gigabytes. The answers are bounded, and a command whose
-/// answer does not fit changes nothing: GETDEL deletes the only copy of the value.
+/// S76: a few bytes of queries can request gigabytes. A command whose reply does not fit must not
+/// execute, because GETDEL deletes the only copy of the value.
 #[test]
-fn the_answers_of_a_transaction_are_bounded() {
+fn the_reply_of_a_transaction_is_bounded() {
     let mut server = Server::default();
     let large = Bytes::from(vec![b'x'; 1024 * 1024]);
     server.write(Command::set(bytes("k"), large.clone(), Condition::Always));
@@ -204,7 +202,7 @@ fn the_answers_of_a_transaction_are_bounded() {
         value: bytes("new"),
         condition: Condition::Always,
         expiry: Expiry::Never,
-        answer: SetAnswer::Old,
+        answer: SetReply::Old,
     };
     let commands = [Command::GetAndDelete { key: bytes("k") }, set_and_get];
     operations.extend(commands.map(Operation::Command));
@@ -215,16 +213,16 @@ fn the_answers_of_a_transaction_are_bounded() {
     let expected = model.apply(&transaction);
     let outcome = server.write(transaction);
     assert_eq!(outcome, expected, "as in the model");
-    let Outcome::List(list) = outcome else { panic!("it takes place") };
+    let Outcome::List(list) = outcome else { panic!("the transaction commits") };
     let too_big = Outcome::ReplyTooBig { bytes_max: REPLY_BYTES_MAX };
     assert!(list[..fitting].iter().all(|outcome| *outcome == Outcome::Value(large.clone())));
     let length = Outcome::Integer(large.len() as i64);
     assert_eq!(list[fitting..], [too_big.clone(), too_big.clone(), too_big, length]);
 }
 
-/// In the middle of an entry, the applier cannot leave a long query to another thread.
+/// The applier cannot defer a slow query in the middle of an entry.
 #[test]
-fn the_keys_that_a_transaction_looks_at_are_bounded() {
+fn the_work_of_a_transaction_is_bounded() {
     let mut server = Server::default();
     for number in 0..6000 {
         server.write(set(&number.to_string(), "v"));
@@ -234,7 +232,7 @@ fn the_keys_that_a_transaction_looks_at_are_bounded() {
     let operations = vec![keys(), keys(), keys(), Operation::Query(scan)];
     let Outcome::List(list) = server.write(Write::Transaction { watches: Vec::new(), operations })
     else {
-        panic!("it takes place");
+        panic!("the transaction commits");
     };
     assert_eq!(list[0], Outcome::List(Vec::new()));
     assert!(list[1..3].iter().all(|outcome| matches!(outcome, Outcome::TooMany { .. })));

@@ -1,0 +1,135 @@
+//! The results of commands and queries.
+//!
+//! An outcome is independent of the client's protocol: the same value is formatted as a line of
+//! text or as RESP.
+
+use super::{Bytes, Query};
+use crate::kv::digest::{Digest, Kind};
+use crate::kv::store::Store;
+
+/// The result of a command or a query.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Outcome {
+    /// Success without a value.
+    Done,
+    /// The key does not exist, or a condition did not hold.
+    Nothing,
+    /// A number.
+    Integer(i64),
+    /// A value.
+    Value(Bytes),
+    /// A constant string.
+    Text(&'static str),
+    /// A list of outcomes.
+    List(Vec<Outcome>),
+    /// A transaction was not executed because a watched key changed.
+    Aborted,
+    /// The state observed by WATCH.
+    Watched {
+        /// The index of the last entry applied.
+        seen_at: u64,
+        /// Whether each key existed, in argument order.
+        existed: Vec<bool>,
+    },
+    /// Not a result yet: a slow query, deferred so that another thread can call
+    /// [`DeferredQuery::run`].
+    Frozen(Box<DeferredQuery>),
+    /// Not executed: RENAME of a key that does not exist.
+    NoSuchKey,
+    /// Not executed: the value is not a 64-bit integer.
+    NotInteger,
+    /// Not executed: the result would overflow a 64-bit integer.
+    Overflow,
+    /// Not executed: the deadline is out of range.
+    BadDeadline,
+    /// Not executed: the value would become too long.
+    TooBig {
+        /// The length it would have.
+        bytes: usize,
+        /// The maximum length.
+        bytes_max: usize,
+    },
+    /// Refused: the reply would be too large.
+    ReplyTooBig {
+        /// The maximum size of the keys and values in a reply.
+        bytes_max: usize,
+    },
+    /// Refused: the request involves too many keys.
+    TooMany {
+        /// The maximum number of keys.
+        keys_max: usize,
+    },
+    /// Not executed: ONCE with a sequence number other than 1 from an unknown or evicted client.
+    OnceUnknownClient,
+    /// Not executed: the sequence number of ONCE skips ahead.
+    OnceGap {
+        /// The client's next sequence number.
+        expected: u64,
+    },
+    /// Executed earlier, but the reply is no longer cached.
+    OnceForgotten {
+        /// The client's last executed sequence number.
+        last: u64,
+    },
+}
+
+impl Outcome {
+    /// Total size of the keys and values in the outcome.
+    pub fn bytes(&self) -> usize {
+        match self {
+            Outcome::Value(value) => value.len(),
+            Outcome::List(list) => list.iter().map(Outcome::bytes).sum(),
+            _ => 0,
+        }
+    }
+
+    /// Hashes the outcome of a single command, for the ONCE table.
+    pub(in crate::kv) fn hash(&self) -> u64 {
+        let digest = Digest::of(Kind::Reply);
+        let digest = match self {
+            Outcome::Done => digest.number(0),
+            Outcome::Nothing => digest.number(1),
+            Outcome::Integer(number) => digest.number(2).number(number.cast_unsigned()),
+            Outcome::Value(value) => digest.number(3).bytes(value),
+            Outcome::NotInteger => digest.number(4),
+            Outcome::Overflow => digest.number(5),
+            Outcome::BadDeadline => digest.number(6),
+            Outcome::TooBig { bytes, bytes_max } => {
+                digest.number(7).number(*bytes as u64).number(*bytes_max as u64)
+            }
+            Outcome::TooMany { keys_max } => digest.number(8).number(*keys_max as u64),
+            Outcome::NoSuchKey => digest.number(9),
+            Outcome::Text(_)
+            | Outcome::List(_)
+            | Outcome::Aborted
+            | Outcome::Watched { .. }
+            | Outcome::Frozen(_)
+            | Outcome::ReplyTooBig { .. }
+            | Outcome::OnceUnknownClient
+            | Outcome::OnceGap { .. }
+            | Outcome::OnceForgotten { .. } => unreachable!("no single command returns {self:?}"),
+        };
+        digest.value()
+    }
+}
+
+/// A slow query together with a copy-on-write view of the store as of its arrival, so that it can
+/// run on another thread without blocking the applier.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct DeferredQuery {
+    pub(in crate::kv) store: Store,
+    pub(in crate::kv) query: Query,
+    pub(in crate::kv) context: QueryContext,
+}
+
+/// The inputs of a query other than the store, and its limits.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(in crate::kv) struct QueryContext {
+    pub(in crate::kv) applied_index: u64,
+    /// The estimated current log time, for TTL.
+    pub(in crate::kv) now_ms: u64,
+    /// How many more keys the query may visit.
+    pub(in crate::kv) work_left: usize,
+    /// Maximum size of the keys and values in the outcome.
+    pub(in crate::kv) reply_bytes_max: usize,
+}

@@ -1,0 +1,283 @@
+//! Requests that go through the log.
+//!
+//! Postcard encodes variants and fields by position, so their order is part of the log format. Add
+//! new variants at the end.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Bytes, Query};
+
+/// Identifies a write uniquely, so that the state machine executes it at most once no matter how
+/// often it is sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct RequestId {
+    /// The server whose gateway accepted the request (the number of its `ServerId`).
+    pub server: u32,
+    /// The server's incarnation: a durable counter incremented at each start.
+    pub incarnation: u64,
+    /// The sequence number of the write within the incarnation, starting at 1.
+    pub serial: u64,
+}
+
+/// The condition under which a SET takes effect.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Condition {
+    /// Unconditionally.
+    #[default]
+    Always,
+    /// NX: only if the key does not exist.
+    IfAbsent,
+    /// XX: only if the key exists.
+    IfPresent,
+    /// IFEQ: only if the key exists and its value equals this one.
+    IfEqual(Bytes),
+    /// IFVER: only if the key was last written by the entry at this log index. Version 0 means that
+    /// the key must not exist.
+    IfVersion(u64),
+}
+
+/// The time at which a key expires, in milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Deadline {
+    /// EX, PX: relative to the log time of the entry. May be negative for EXPIRE.
+    In(i64),
+    /// EXAT, PXAT: an absolute log time, since the Unix epoch.
+    At(i64),
+}
+
+/// What happens to a key's deadline when its value is set.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Expiry {
+    /// Removes the deadline.
+    #[default]
+    Never,
+    /// KEEPTTL: keeps the deadline.
+    Keep,
+    /// Sets this deadline.
+    Set(Deadline),
+}
+
+/// The condition under which EXPIRE takes effect.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum ExpireCondition {
+    /// Unconditionally.
+    #[default]
+    Always,
+    /// NX: only if the key has no deadline.
+    IfNone,
+    /// XX: only if the key has a deadline.
+    IfSome,
+    /// GT: only if the new deadline is later; never if the key has none.
+    IfLater,
+    /// LT: only if the new deadline is sooner, or if the key has none.
+    IfSooner,
+    /// XX LT: only if the key has a deadline and the new one is sooner. (XX GT is GT.)
+    IfSomeAndSooner,
+}
+
+/// The form of the reply to a SET.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum SetReply {
+    /// `Done`, or `Nothing` when the condition does not hold.
+    #[default]
+    Done,
+    /// GET: the old value, or `Nothing` if there was none, whether or not the condition holds.
+    Old,
+    /// SETNX: `Integer(1)`, or `Integer(0)` when the condition does not hold.
+    Flag,
+}
+
+/// A command that changes the store.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Command {
+    /// SET key value [NX|XX|IFEQ old|IFVER n] [GET] [EX|PX|EXAT|PXAT n|KEEPTTL] → see [`SetReply`].
+    Set {
+        /// The key.
+        key: Bytes,
+        /// Its new value.
+        value: Bytes,
+        /// When the SET takes effect.
+        condition: Condition,
+        /// What happens to its deadline.
+        expiry: Expiry,
+        /// The form of the reply.
+        answer: SetReply,
+    },
+    /// DEL key… → `Integer`: how many existed.
+    Delete {
+        /// The keys.
+        keys: Vec<Bytes>,
+    },
+    /// DELEX key IFEQ old → `Integer`: 1 deleted, 0 not equal or absent.
+    DeleteIfEqual {
+        /// The key.
+        key: Bytes,
+        /// The expected value.
+        old: Bytes,
+    },
+    /// GETDEL key → the deleted `Value`, or `Nothing`.
+    GetAndDelete {
+        /// The key.
+        key: Bytes,
+    },
+    /// GETEX key PERSIST|EX|PX|EXAT|PXAT n → `Value` or `Nothing`.
+    GetAndExpire {
+        /// The key.
+        key: Bytes,
+        /// What happens to its deadline.
+        expiry: Expiry,
+    },
+    /// APPEND key value → `Integer`: the new length in bytes, or `TooBig`. Keeps the deadline.
+    Append {
+        /// The key; an absent one counts as empty.
+        key: Bytes,
+        /// The bytes to append.
+        value: Bytes,
+        /// Maximum length of the resulting value. The accepting server puts its own setting here,
+        /// so that every server applies the same limit.
+        value_bytes_max: u64,
+    },
+    /// CAS key old new → `Integer(1)` done, `Integer(0)` not equal, `Nothing` no such key. Keeps
+    /// the deadline.
+    CompareAndSet {
+        /// The key.
+        key: Bytes,
+        /// The expected value.
+        old: Bytes,
+        /// The new value.
+        new: Bytes,
+    },
+    /// INCR, DECR, INCRBY, DECRBY → `Integer`: the new value, or `NotInteger`, or `Overflow`. Keeps
+    /// the deadline.
+    Increment {
+        /// The key; an absent one counts as 0.
+        key: Bytes,
+        /// The amount to add.
+        delta: i64,
+    },
+    /// MSET key value… → `Done`; MSETNX → `Integer(1)`, or `Integer(0)` if any of the keys exists.
+    SetMany {
+        /// Keys and values, set in this order, all in one entry.
+        pairs: Vec<(Bytes, Bytes)>,
+        /// MSETNX: all or none.
+        if_absent: bool,
+    },
+    /// EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT → `Integer`: 1 if set, 0 if the key is absent or the
+    /// condition does not hold. A deadline in the past deletes the key.
+    Expire {
+        /// The key.
+        key: Bytes,
+        /// The new deadline.
+        deadline: Deadline,
+        /// When the command takes effect.
+        condition: ExpireCondition,
+    },
+    /// PERSIST → `Integer`: 1 if the key had a deadline, else 0.
+    Persist {
+        /// The key.
+        key: Bytes,
+    },
+    /// FLUSHALL → `Done`: deletes every key; or `TooMany`.
+    Flush,
+    /// SETRANGE key offset value → `Integer`: the new length in bytes, or `TooBig`. Keeps the
+    /// deadline.
+    SetRange {
+        /// The key; an absent one counts as empty.
+        key: Bytes,
+        /// The offset to write at. A gap before it is filled with zeros.
+        offset: u64,
+        /// The bytes to write. If empty, nothing changes.
+        value: Bytes,
+        /// Maximum length of the resulting value, as for APPEND.
+        value_bytes_max: u64,
+    },
+    /// RENAME key newkey → `Done`; RENAMENX → `Integer(1)`, or `Integer(0)` if the new key exists.
+    /// Both → `NoSuchKey` if the key is absent. The deadline moves with the value.
+    Rename {
+        /// The key.
+        key: Bytes,
+        /// Its new name.
+        new_key: Bytes,
+        /// RENAMENX: only if the new key does not exist yet.
+        if_absent: bool,
+    },
+    /// COPY key newkey [REPLACE] → `Integer(1)`, or `Integer(0)` if there is no such key or the new
+    /// one exists. The deadline is copied, too.
+    Copy {
+        /// The key.
+        key: Bytes,
+        /// The destination, which must differ from `key`.
+        new_key: Bytes,
+        /// REPLACE: even if the new key exists.
+        replace: bool,
+    },
+}
+
+/// A key that a transaction depends on, as observed by WATCH.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Watch {
+    /// The key.
+    pub key: Bytes,
+    /// The applied index when WATCH ran.
+    pub seen_at: u64,
+    /// Whether the key existed then.
+    pub existed: bool,
+}
+
+/// One step of a transaction.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Operation {
+    /// A command.
+    Command(Command),
+    /// A query, which sees the effects of the preceding steps.
+    Query(Query),
+}
+
+/// The payload of one log entry.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Write {
+    /// One command.
+    Command(Command),
+    /// MULTI … EXEC → `List` of the operations' outcomes. `Aborted` if a watched key was written,
+    /// deleted or has expired since WATCH, or if WATCH is too old to tell.
+    ///
+    /// The operations run in isolation, and a failing one does not roll back the others. An
+    /// operation whose outcome does not fit in the reply is not executed: `ReplyTooBig`.
+    Transaction {
+        /// The watched keys.
+        watches: Vec<Watch>,
+        /// The steps, in order.
+        operations: Vec<Operation>,
+    },
+    /// ONCE client sequence command → the command's outcome, or the cached one if this sequence
+    /// number was already executed.
+    Once {
+        /// The name that the client chose for itself.
+        client: Bytes,
+        /// The client's sequence number, starting at 1.
+        sequence: u64,
+        /// The command to execute.
+        command: Command,
+    },
+}
+
+impl From<Command> for Write {
+    fn from(command: Command) -> Write {
+        Write::Command(command)
+    }
+}
+
+impl Write {
+    /// Builds a ONCE write.
+    pub fn once(client: Bytes, sequence: u64, command: Command) -> Write {
+        Write::Once { client, sequence, command }
+    }
+}
+
+impl Command {
+    /// SET key value with a condition and no other option.
+    pub fn set(key: Bytes, value: Bytes, condition: Condition) -> Command {
+        let (expiry, answer) = (Expiry::Never, SetReply::Done);
+        Command::Set { key, value, condition, expiry, answer }
+    }
+}

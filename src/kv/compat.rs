@@ -1,0 +1,78 @@
+//! Released names and module paths that have been replaced.
+
+use super::command::{Bytes, Change, Outcome};
+use super::store::Store;
+use super::{DeferredQuery, StateMachine};
+
+pub use super::DeferredQuery as FrozenQuery;
+
+#[doc(hidden)]
+pub mod outcome {
+    pub use crate::kv::command::{Change, Outcome};
+}
+
+#[doc(hidden)]
+pub mod query {
+    pub use crate::kv::command::{DeadlineFormat, Query};
+}
+
+#[doc(hidden)]
+pub mod run {
+    #[deprecated(note = "use `command::coalesce::COALESCED_KEYS_MAX`")]
+    pub const KEYS_MAX: usize = crate::kv::command::coalesce::COALESCED_KEYS_MAX;
+}
+
+#[doc(hidden)]
+pub mod session {
+    pub use crate::kv::dedup::Sessions;
+}
+
+impl StateMachine {
+    #[deprecated(note = "use `apply_noop`")]
+    #[doc(hidden)]
+    pub fn apply_nothing(&mut self, index: u64, stamp_ms: u64, changes: &mut Vec<Change>) {
+        self.apply_noop(index, stamp_ms, changes)
+    }
+
+    #[deprecated(note = "use `prefetch_gets`")]
+    #[doc(hidden)]
+    pub fn fetch_to_get<'a>(&mut self, keys: impl Iterator<Item = &'a [u8]>) {
+        self.prefetch_gets(keys)
+    }
+
+    #[deprecated(note = "use `prefetch_sets`")]
+    #[doc(hidden)]
+    pub fn fetch_to_set<'a>(&mut self, commands: impl Iterator<Item = &'a [u8]>) {
+        self.prefetch_sets(commands)
+    }
+
+    #[deprecated(note = "use `reset_for_new_cluster`")]
+    #[doc(hidden)]
+    pub fn begin_cluster(&mut self) {
+        self.reset_for_new_cluster()
+    }
+}
+
+impl Bytes {
+    #[deprecated(note = "use `prefetch_ref_counts`")]
+    #[doc(hidden)]
+    pub fn fetch_owners<'a>(all: impl Iterator<Item = &'a Bytes>) {
+        Bytes::prefetch_ref_counts(all);
+    }
+}
+
+impl Store {
+    #[deprecated(note = "use `len_with_expired`")]
+    #[doc(hidden)]
+    pub fn held(&self) -> usize {
+        self.len_with_expired()
+    }
+}
+
+impl DeferredQuery {
+    #[deprecated(note = "use `run`")]
+    #[doc(hidden)]
+    pub fn answer(&self) -> Outcome {
+        self.run()
+    }
+}

@@ -1,0 +1,250 @@
+//! ONCE: deduplicates retries by a client (diss. §6.3).
+//!
+//! When a *server* resends a write, the session table recognizes it. But when a client's connection
+//! breaks, only the client knows that its next attempt, through another server, is the same
+//! command. So a client may name itself and number its commands: `ONCE ana 1 INCR visits`. The
+//! state machine keeps each client's last sequence number and last few replies, and returns the
+//! cached reply to a retry instead of executing it again.
+//!
+//! Memory is bounded. A client is evicted after a day of log time without use, and the least
+//! recently used one is evicted when there are too many clients or bytes. An evicted client that
+//! continues its sequence gets an error, because its command may already have been executed.
+//! Sequence number 1 from an unknown client must execute, however, or there could be no new
+//! clients. So a retry of command 1 after an eviction executes twice. That is why clients should
+//! keep their names for a long time, and why the limits are far above a day's normal use.
+//!
+//! The table depends only on the entries and their timestamps, and is part of the replicated state.
+
+use std::collections::VecDeque;
+
+use imbl::OrdMap;
+
+use crate::kv::command::{Bytes, Outcome};
+use crate::kv::digest::{Digest, Kind, Sum};
+use crate::kv::validate::{Validation, ensure};
+use crate::lab::{Rule, removed};
+use crate::limits::{
+    ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, ONCE_REPLIES_BYTES_MAX, ONCE_REPLIES_MAX,
+};
+
+/// Estimated fixed size of a client or of a cached reply.
+const OVERHEAD_BYTES: usize = 64;
+
+/// The clients that use ONCE.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(in crate::kv) struct OnceTable {
+    clients: OrdMap<Bytes, Client>,
+    /// Client names by the index of their last entry, least recently used first.
+    by_last_use: OrdMap<u64, Bytes>,
+    /// Estimated size of all clients.
+    bytes: usize,
+    /// Sum of the hashes of all clients.
+    sum: Sum,
+}
+
+/// The state kept for one client.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(in crate::kv) struct Client {
+    /// The last sequence number executed.
+    pub(in crate::kv) last: u64,
+    /// The replies to the most recent commands, oldest first. The newest belongs to `last`.
+    pub(in crate::kv) replies: VecDeque<Outcome>,
+    /// The index of the client's last entry.
+    pub(in crate::kv) used_at: u64,
+    /// The log time of that entry.
+    pub(in crate::kv) used_ms: u64,
+    /// Estimated size, replies included.
+    bytes: usize,
+    /// Sum of the hashes of the replies, kept incrementally because replies can be large.
+    sum: Sum,
+}
+
+impl Client {
+    fn new(name: &[u8], last: u64, used_at: u64, used_ms: u64) -> Client {
+        let (replies, sum) = (VecDeque::new(), Sum::default());
+        Client { last, replies, used_at, used_ms, bytes: OVERHEAD_BYTES + name.len(), sum }
+    }
+
+    /// Whether the oldest reply must be evicted. The newest stays whatever its size, because a
+    /// retry most likely needs it.
+    fn is_over_limit(&self, name: &[u8]) -> bool {
+        let bytes_max = OVERHEAD_BYTES + name.len() + ONCE_REPLIES_BYTES_MAX;
+        self.replies.len() > 1 && (self.replies.len() > ONCE_REPLIES_MAX || self.bytes > bytes_max)
+    }
+
+    fn hash(&self, name: &[u8]) -> u64 {
+        let digest = Digest::of(Kind::Client).bytes(name).number(self.last);
+        let digest = digest.number(self.used_at).number(self.used_ms).number(self.sum.value());
+        digest.number(self.replies.len() as u64).value()
+    }
+}
+
+fn reply_hash(sequence: u64, reply: &Outcome) -> u64 {
+    Digest::of(Kind::Reply).number(sequence).number(reply.hash()).value()
+}
+
+impl OnceTable {
+    /// Looks up a client's sequence number. `None` means that it is the next one: the caller
+    /// executes the command and [records](Self::record) the reply. Otherwise returns the cached
+    /// reply or an error.
+    pub(in crate::kv) fn lookup(
+        &mut self,
+        index: u64,
+        clock_ms: u64,
+        name: &Bytes,
+        sequence: u64,
+    ) -> Option<Outcome> {
+        let Some(client) = self.clients.get_mut(name) else {
+            let may_execute = sequence == 1 || removed(Rule::UnknownOnceIsRefused);
+            return if may_execute { None } else { Some(Outcome::OnceUnknownClient) };
+        };
+        self.by_last_use.remove(&client.used_at);
+        self.by_last_use.insert(index, name.clone());
+        self.sum.subtract(client.hash(name));
+        client.used_at = index;
+        client.used_ms = clock_ms;
+        self.sum.add(client.hash(name));
+        let expected = client.last + 1;
+        if sequence >= expected {
+            let is_gap = sequence > expected && !removed(Rule::OnceLeavesNoGaps);
+            return is_gap.then_some(Outcome::OnceGap { expected });
+        }
+        if removed(Rule::OnceIsRemembered) {
+            return None;
+        }
+        let age = usize::try_from(client.last - sequence).unwrap_or(usize::MAX);
+        let cached = client.replies.iter().rev().nth(age).cloned();
+        Some(cached.unwrap_or(Outcome::OnceForgotten { last: client.last }))
+    }
+
+    /// Caches the reply to a client's next sequence number.
+    pub(in crate::kv) fn record(
+        &mut self,
+        index: u64,
+        clock_ms: u64,
+        name: Bytes,
+        reply: &Outcome,
+    ) {
+        let known = self.remove(&name);
+        let mut client = known.unwrap_or_else(|| Client::new(&name, 0, index, clock_ms));
+        client.last += 1;
+        client.sum.add(reply_hash(client.last, reply));
+        client.bytes += OVERHEAD_BYTES + reply.bytes();
+        client.replies.push_back(reply.clone());
+        while client.is_over_limit(&name)
+            && let Some(oldest) = client.replies.pop_front()
+        {
+            client.bytes -= OVERHEAD_BYTES + oldest.bytes();
+            let sequence = client.last - client.replies.len() as u64;
+            client.sum.subtract(reply_hash(sequence, &oldest));
+        }
+        self.bytes += client.bytes;
+        self.sum.add(client.hash(&name));
+        self.by_last_use.insert(client.used_at, name.clone());
+        self.clients.insert(name, client);
+        while self.is_over_limit() {
+            self.evict_least_recent();
+        }
+    }
+
+    /// Evicts every client that has been idle for too long. The work is amortized, because adding
+    /// each one took an entry.
+    pub(in crate::kv) fn evict_idle(&mut self, clock_ms: u64) {
+        while let Some((_, name)) = self.by_last_use.get_min()
+            && let Some(client) = self.clients.get(name)
+            && client.used_ms.saturating_add(ONCE_IDLE_MS_MAX) <= clock_ms
+        {
+            self.evict_least_recent();
+        }
+    }
+
+    pub(in crate::kv) fn hash(&self) -> u64 {
+        let digest = Digest::of(Kind::Table).number(self.sum.value());
+        digest.number(self.clients.len() as u64).value()
+    }
+
+    /// Every client in name order, for a snapshot.
+    pub(in crate::kv) fn clients(&self) -> impl Iterator<Item = (&Bytes, &Client)> {
+        self.clients.iter()
+    }
+
+    /// Validates and adds the next client of a snapshot.
+    pub(in crate::kv) fn load_client(
+        &mut self,
+        name: &[u8],
+        last: u64,
+        used_at: u64,
+        used_ms: u64,
+    ) -> Validation {
+        let before = self.clients.get_max();
+        ensure(before.is_none_or(|(before, _)| before[..] < *name), "clients are not in order")?;
+        ensure(self.clients.len() < ONCE_CLIENTS_MAX, "too many clients")?;
+        // Every sequence number took an entry, and an entry belongs to one client.
+        ensure((1..=used_at).contains(&last), "a client's sequence number is out of range")?;
+        ensure(
+            !self.by_last_use.contains_key(&used_at),
+            "two clients were last used at the same index",
+        )?;
+        let name = Bytes::from(name);
+        let client = Client::new(&name, last, used_at, used_ms);
+        self.bytes += client.bytes;
+        self.by_last_use.insert(used_at, name.clone());
+        self.clients.insert(name, client);
+        Ok(())
+    }
+
+    /// Validates and adds the next reply of the last client loaded. Its sequence number is unknown
+    /// until all replies are loaded, so the caller recomputes the sums at the end.
+    pub(in crate::kv) fn load_reply(&mut self, reply: Outcome) -> Validation {
+        let name = self.clients.get_max().map(|(name, _)| name.clone());
+        let name = name.ok_or("a reply belongs to no client")?;
+        let client = self.clients.get_mut(&name).expect("the client was just found");
+        let bytes = OVERHEAD_BYTES + reply.bytes();
+        client.bytes += bytes;
+        self.bytes += bytes;
+        client.replies.push_back(reply);
+        let is_possible = client.replies.len() as u64 <= client.last;
+        ensure(is_possible && !client.is_over_limit(&name), "a client has too many replies")
+    }
+
+    /// Validates the table once every client is loaded.
+    pub(in crate::kv) fn check_loaded(&self) -> Validation {
+        let has_replies = self.clients.values().all(|client| !client.replies.is_empty());
+        ensure(has_replies, "a client has no reply")?;
+        ensure(!self.is_over_limit(), "the ONCE table exceeds its size limit")?;
+        let names = self.by_last_use.values();
+        let uses = names.filter_map(|name| self.clients.get(name).map(|client| client.used_ms));
+        ensure(uses.is_sorted(), "log time decreases between two clients")
+    }
+
+    fn is_over_limit(&self) -> bool {
+        self.clients.len() > ONCE_CLIENTS_MAX
+            || self.bytes > ONCE_BYTES_MAX && self.clients.len() > 1
+    }
+
+    /// Recomputes the hash sums from every reply of every client.
+    pub(in crate::kv) fn recompute_sums(&mut self) {
+        let clients = std::mem::take(&mut self.clients).into_iter().map(|(name, mut client)| {
+            let numbered = (1..=client.last).rev().zip(client.replies.iter().rev());
+            client.sum = numbered.map(|(number, reply)| reply_hash(number, reply)).collect();
+            (name, client)
+        });
+        self.clients = clients.collect();
+        self.sum = self.clients.iter().map(|(name, client)| client.hash(name)).collect();
+    }
+
+    fn evict_least_recent(&mut self) {
+        if let Some((_, name)) = self.by_last_use.get_min() {
+            let name = name.clone();
+            self.remove(&name);
+        }
+    }
+
+    fn remove(&mut self, name: &Bytes) -> Option<Client> {
+        let client = self.clients.remove(name)?;
+        self.by_last_use.remove(&client.used_at);
+        self.bytes -= client.bytes;
+        self.sum.subtract(client.hash(name));
+        Some(client)
+    }
+}

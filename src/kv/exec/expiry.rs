@@ -1,0 +1,132 @@
+//! Commands on deadlines: EXPIRE, PERSIST, GETEX, TTL and their variants.
+//!
+//! No server consults its own clock to decide whether a key exists. The leader timestamps each
+//! entry, and deadlines are on that scale, *log time*. A relative deadline counts from the highest
+//! timestamp applied, including that of its own entry. So every server expires the same keys at the
+//! same entry, whatever its clock says.
+
+use crate::kv::command::{Bytes, Deadline, DeadlineFormat, ExpireCondition, Expiry, Outcome};
+use crate::kv::store::{EntryContext, Store};
+
+/// A deadline resolved against the current log time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Lifetime {
+    /// The key does not expire.
+    Persistent,
+    /// The key expires at this time, in the future.
+    Until(u64),
+    /// The deadline has passed, so the key must be removed.
+    Expired,
+}
+
+impl Store {
+    /// Resolves a deadline. `None` if it is out of range.
+    pub(super) fn lifetime(&self, deadline: Deadline) -> Option<Lifetime> {
+        let clock_ms = i64::try_from(self.clock_ms()).ok()?;
+        let at_ms = match deadline {
+            Deadline::In(span_ms) => clock_ms.checked_add(span_ms)?,
+            Deadline::At(at_ms) => at_ms,
+        };
+        if at_ms <= clock_ms {
+            return Some(Lifetime::Expired);
+        }
+        Some(Lifetime::Until(u64::try_from(at_ms).expect("a future time is positive")))
+    }
+
+    /// The lifetime of a key after a SET with this option.
+    pub(super) fn lifetime_after_set(&self, key: &Bytes, expiry: Expiry) -> Option<Lifetime> {
+        match expiry {
+            Expiry::Never => Some(Lifetime::Persistent),
+            Expiry::Keep => Some(match self.get(key).and_then(|found| found.deadline_ms) {
+                Some(deadline_ms) => Lifetime::Until(deadline_ms),
+                None => Lifetime::Persistent,
+            }),
+            Expiry::Set(deadline) => self.lifetime(deadline),
+        }
+    }
+
+    pub(super) fn expire(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: &Bytes,
+        deadline: Deadline,
+        condition: ExpireCondition,
+    ) -> Outcome {
+        let Some(lifetime) = self.lifetime(deadline) else { return Outcome::BadDeadline };
+        let Some(found) = self.get(key) else { return Outcome::Integer(0) };
+        let current_ms = found.deadline_ms.unwrap_or(u64::MAX);
+        // A deadline in the past compares as now, which is earlier than that of any existing key.
+        let new_ms = match lifetime {
+            Lifetime::Until(deadline_ms) => deadline_ms,
+            Lifetime::Expired | Lifetime::Persistent => self.clock_ms(),
+        };
+        let holds = match condition {
+            ExpireCondition::Always => true,
+            ExpireCondition::IfNone => found.deadline_ms.is_none(),
+            ExpireCondition::IfSome => found.deadline_ms.is_some(),
+            ExpireCondition::IfLater => new_ms > current_ms,
+            ExpireCondition::IfSooner => new_ms < current_ms,
+            ExpireCondition::IfSomeAndSooner => found.deadline_ms.is_some() && new_ms < current_ms,
+        };
+        if holds {
+            self.set_lifetime(entry, key, lifetime);
+        }
+        Outcome::Integer(i64::from(holds))
+    }
+
+    pub(super) fn persist(&mut self, entry: &mut EntryContext<'_>, key: &Bytes) -> Outcome {
+        let had_one = self.get(key).is_some_and(|found| found.deadline_ms.is_some());
+        if had_one {
+            self.set_deadline(entry, key, None);
+        }
+        Outcome::Integer(i64::from(had_one))
+    }
+
+    pub(super) fn get_and_expire(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: &Bytes,
+        expiry: Expiry,
+    ) -> Outcome {
+        let Some(lifetime) = self.lifetime_after_set(key, expiry) else {
+            return Outcome::BadDeadline;
+        };
+        let Some(found) = self.get(key) else { return Outcome::Nothing };
+        let value = found.value.clone();
+        match expiry {
+            Expiry::Never => {
+                self.persist(entry, key);
+            }
+            Expiry::Keep => {}
+            Expiry::Set(_) => self.set_lifetime(entry, key, lifetime),
+        }
+        Outcome::Value(value)
+    }
+
+    /// TTL and its variants. `now_ms` is this server's estimate of log time and is ignored if it is
+    /// behind the store's clock. It affects only the number returned, so an existing key may show
+    /// 0.
+    pub(super) fn time_to_live(&self, key: &Bytes, format: DeadlineFormat, now_ms: u64) -> Outcome {
+        let Some(found) = self.get(key) else { return Outcome::Integer(-2) };
+        let Some(deadline_ms) = found.deadline_ms else { return Outcome::Integer(-1) };
+        let left_ms = deadline_ms.saturating_sub(now_ms.max(self.clock_ms()));
+        let seconds = |ms: u64| ms / 1000 + u64::from(ms % 1000 >= 500);
+        let number = match format {
+            DeadlineFormat::Seconds => seconds(left_ms),
+            DeadlineFormat::Milliseconds => left_ms,
+            DeadlineFormat::UnixSeconds => seconds(deadline_ms),
+            DeadlineFormat::UnixMilliseconds => deadline_ms,
+        };
+        Outcome::Integer(i64::try_from(number).expect("deadlines are 63-bit numbers"))
+    }
+
+    fn set_lifetime(&mut self, entry: &mut EntryContext<'_>, key: &Bytes, lifetime: Lifetime) {
+        match lifetime {
+            Lifetime::Persistent => self.set_deadline(entry, key, None),
+            Lifetime::Until(deadline_ms) => self.set_deadline(entry, key, Some(deadline_ms)),
+            Lifetime::Expired => {
+                self.remove(entry, key);
+            }
+        }
+    }
+}

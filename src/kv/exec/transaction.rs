@@ -1,0 +1,95 @@
+//! MULTI … EXEC: several operations in one entry, with optimistic concurrency control.
+//!
+//! An entry is applied as a whole, so isolation is free. That leaves WATCH: the client has read
+//! some keys and wants its operations executed only if they have not changed since. For each
+//! watched key the entry carries the log index at which WATCH ran and whether the key existed.
+//! Every server aborts the transaction if any of these holds:
+//!
+//! - A key was written or deleted after that index, according to its version or tombstone. Deleting
+//!   and recreating a key does not bring back the old version.
+//! - A key's existence differs. Expiry is caused by no entry and leaves the version alone, so this
+//!   is checked separately. Removing a key that had already expired at WATCH is not a change.
+//! - WATCH is older than the tombstone horizon, so a deletion could have been missed.
+
+use std::collections::BTreeSet;
+
+use crate::kv::command::{Change, Command, Operation, Outcome, QueryContext, SetReply, Watch};
+use crate::kv::store::{EntryContext, Store};
+use crate::lab::{Rule, removed};
+use crate::limits::{REPLY_BYTES_MAX, TRANSACTION_WORK_MAX};
+
+impl Store {
+    /// Executes the operations in order, unless a watched key has changed.
+    pub(in crate::kv) fn execute_transaction(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        watches: &[Watch],
+        operations: Vec<Operation>,
+    ) -> Outcome {
+        if watches.iter().any(|watch| self.has_changed(watch)) {
+            return Outcome::Aborted;
+        }
+        entry.unreported = Some(Vec::new());
+        let applied_index = entry.index;
+        let now_ms = self.clock_ms();
+        // Not the configured limit: this decides which operations execute, so servers must agree.
+        let reply_bytes_max = REPLY_BYTES_MAX;
+        let work_left = TRANSACTION_WORK_MAX;
+        let mut context = QueryContext { applied_index, now_ms, work_left, reply_bytes_max };
+        let mut bytes_left = reply_bytes_max;
+        let mut outcomes = Vec::with_capacity(operations.len());
+        for operation in operations {
+            if removed(Rule::WatchIsCheckedOnce) && watches.iter().any(|it| self.has_changed(it)) {
+                return Outcome::Aborted;
+            }
+            let outcome = match operation {
+                // Check before executing, because GETDEL deletes the only copy of the value.
+                Operation::Command(command) if self.returned_bytes(&command) > bytes_left => {
+                    Outcome::ReplyTooBig { bytes_max: reply_bytes_max }
+                }
+                Operation::Command(command) => self.execute(entry, command),
+                Operation::Query(query) => self.evaluate(&query, &mut context),
+            };
+            // The outcome only references its values, so nothing large has been allocated yet.
+            outcomes.push(match bytes_left.checked_sub(outcome.bytes()) {
+                Some(left) => {
+                    bytes_left = left;
+                    outcome
+                }
+                None => Outcome::ReplyTooBig { bytes_max: reply_bytes_max },
+            });
+        }
+        self.report_changes(entry);
+        Outcome::List(outcomes)
+    }
+
+    /// Reports the final value of each changed key. Intermediate values must not be visible, and
+    /// reporting one would also share its memory, which the next SET could then not reuse.
+    fn report_changes(&self, entry: &mut EntryContext<'_>) {
+        let mut reported = BTreeSet::new();
+        for key in entry.unreported.take().into_iter().flatten() {
+            if reported.insert(key.clone()) {
+                let value = self.get(&key).map(|found| found.value.clone());
+                entry.changes.push(Change { index: entry.index, key, value });
+            }
+        }
+    }
+
+    fn has_changed(&self, watch: &Watch) -> bool {
+        let exists = self.get(&watch.key).is_some();
+        let existence_changed = exists != watch.existed && !removed(Rule::WatchSeesExpiry);
+        self.last_modified(&watch.key) > watch.seen_at || existence_changed
+    }
+
+    /// The size of the value that the command would return if executed now.
+    fn returned_bytes(&self, command: &Command) -> usize {
+        match command {
+            Command::Set { key, answer: SetReply::Old, .. }
+            | Command::GetAndDelete { key }
+            | Command::GetAndExpire { key, .. } => {
+                self.get(key).map_or(0, |found| found.value.len())
+            }
+            _ => 0,
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! The state machine: applies committed entries in order and runs queries.
+
+use byteview::ByteView;
+
+use super::command::{
+    Bytes, Change, Command, Outcome, Query, QueryContext, RequestId, Write, encoding,
+};
+use super::dedup::{OnceTable, Sessions};
+use super::digest::{Digest, Kind, Sum};
+use super::store::{EntryContext, Store};
+use crate::limits::{
+    EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX, QUERY_WORK_MAX, RESTORE_INDEX_GAP,
+};
+
+/// The replicated state: equal on all servers after the same entries.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct StateMachine {
+    pub(super) store: Store,
+    pub(super) sessions: Sessions,
+    pub(super) once: OnceTable,
+    /// The index of the last entry applied; 0 before the first.
+    pub(super) applied_index: u64,
+}
+
+/// The result of applying the command in one entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Applied {
+    /// The request that the entry carries.
+    pub request: RequestId,
+    /// The command's outcome, or `None` if the entry was ignored because the request is a duplicate
+    /// or was abandoned by its gateway. `None` is *not* a reply: whether the request executed was
+    /// decided by another entry.
+    pub outcome: Option<Outcome>,
+}
+
+impl StateMachine {
+    /// Applies the write in the log entry at `index`. Appends the resulting changes to `changes`,
+    /// including those of expired keys that the entry removes.
+    ///
+    /// # Panics
+    ///
+    /// If `index` is not the next index, or if `command` would not pass [`encoding::check`].
+    /// Continuing would make this server diverge from the others.
+    pub fn apply(
+        &mut self,
+        index: u64,
+        timestamp_ms: u64,
+        command: &ByteView,
+        changes: &mut Vec<Change>,
+    ) -> Applied {
+        let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, changes);
+        let (request, low_water_mark, write) =
+            encoding::decode_shared(command).unwrap_or_else(|error| {
+                panic!(
+                    "State Machine Safety: the committed entry {index} cannot be executed: {error}"
+                )
+            });
+        let is_new = self.sessions.admit(request, low_water_mark);
+        let outcome = is_new.then(|| self.execute(&mut entry, write));
+        Applied { request, outcome }
+    }
+
+    /// Applies an entry without a command, such as a new leader's no-op or a clock entry.
+    pub fn apply_noop(&mut self, index: u64, timestamp_ms: u64, changes: &mut Vec<Change>) {
+        self.advance_to(index, timestamp_ms, EXPIRED_PER_CLOCK_ENTRY_MAX, changes);
+    }
+
+    /// Runs a query against the state at `applied_index`. The caller must ensure that this is
+    /// recent enough (diss. §6.4). `now_ms` is the caller's estimate of log time and affects only
+    /// what TTL returns. `reply_bytes_max` limits the size of the keys and values in the outcome.
+    pub fn query(&mut self, query: &Query, now_ms: u64, reply_bytes_max: usize) -> Outcome {
+        let (applied_index, work_left) = (self.applied_index, QUERY_WORK_MAX);
+        self.store.query(query, QueryContext { applied_index, now_ms, work_left, reply_bytes_max })
+    }
+
+    /// Prefetches the memory that the next GETs, of these keys, will read. Affects only speed.
+    pub fn prefetch_gets<'a>(&mut self, keys: impl Iterator<Item = &'a [u8]>) {
+        self.store.prefetch_gets(&collect_keys(keys));
+    }
+
+    /// Prefetches the memory that the SETs among the next commands will touch. Affects only speed.
+    pub fn prefetch_sets<'a>(&mut self, commands: impl Iterator<Item = &'a [u8]>) {
+        self.store.prefetch_sets(&collect_keys(commands.filter_map(encoding::key_of_set)));
+    }
+
+    /// Log time: the highest timestamp applied.
+    pub fn clock_ms(&self) -> u64 {
+        self.store.clock_ms()
+    }
+
+    /// The earliest deadline of any key in memory. It is in the past while expired keys await
+    /// removal.
+    pub fn next_deadline_ms(&self) -> Option<u64> {
+        self.store.next_deadline_ms()
+    }
+
+    /// The index of the last entry applied; 0 before the first.
+    pub fn applied_index(&self) -> u64 {
+        self.applied_index
+    }
+
+    /// The keys and values.
+    pub fn store(&self) -> &Store {
+        &self.store
+    }
+
+    /// The requests seen from each server.
+    pub fn sessions(&self) -> &Sessions {
+        &self.sessions
+    }
+
+    /// A hash of the state, for comparing servers at the same `applied_index`. It is maintained
+    /// incrementally and cheap to read. It does not resist deliberate collisions.
+    pub fn state_hash(&self) -> u64 {
+        let digest = Digest::of(Kind::State).number(self.applied_index).number(self.store.hash());
+        digest.number(self.once.hash()).number(self.sessions.hash()).value()
+    }
+
+    /// Recomputes [`state_hash`](Self::state_hash) from every byte of the state, for tests and to
+    /// detect memory corruption. Takes time proportional to the size of the state.
+    pub fn recomputed_hash(&self) -> u64 {
+        self.hash_with(self.store.recomputed_sum())
+    }
+
+    /// Recomputes the hash, given the sum of the hashes of all key-value pairs.
+    pub(super) fn hash_with(&self, pairs: Sum) -> u64 {
+        let mut copy = self.clone();
+        copy.store.recompute_sums(pairs);
+        copy.once.recompute_sums();
+        copy.sessions.recompute_sums();
+        copy.state_hash()
+    }
+
+    /// Simulates a bit flip: the state no longer matches its hash.
+    #[cfg(test)]
+    pub fn damage(&mut self) {
+        self.store.damage();
+    }
+
+    /// Turns a backup's state into the initial state of a new cluster. The ONCE table is kept, so
+    /// clients can still retry safely. Two things change.
+    ///
+    /// The sessions are cleared, because new servers count incarnations from 1 again. If the old
+    /// server 1 had reached incarnation 5, every write of the new server 1 would look stale and be
+    /// ignored, and its client would get UNKNOWN. No request of an old server can still arrive,
+    /// because the two clusters never communicate.
+    ///
+    /// The applied index skips those that the old cluster may have used after the backup. Otherwise
+    /// a client that saw version 1234 of a key in the old cluster could overwrite a different
+    /// version 1234 with `SET … IFVER 1234`, and its `FEED … FROM 1234` would miss changes.
+    pub fn reset_for_new_cluster(&mut self) {
+        self.sessions = Sessions::default();
+        self.applied_index += RESTORE_INDEX_GAP;
+    }
+
+    /// Starts an entry: advances log time and removes expired keys, old tombstones and idle
+    /// clients.
+    pub(super) fn advance_to<'a>(
+        &mut self,
+        index: u64,
+        timestamp_ms: u64,
+        expired_max: usize,
+        changes: &'a mut Vec<Change>,
+    ) -> EntryContext<'a> {
+        assert_eq!(index, self.applied_index + 1, "entries are applied in order, each once");
+        self.applied_index = index;
+        let mut entry = EntryContext { index, changes, unreported: None };
+        self.store.advance(&mut entry, timestamp_ms, expired_max);
+        self.once.evict_idle(self.store.clock_ms());
+        entry
+    }
+
+    pub(super) fn execute(&mut self, entry: &mut EntryContext<'_>, write: Write) -> Outcome {
+        match write {
+            Write::Command(command) => self.store.execute(entry, command),
+            Write::Transaction { watches, operations } => {
+                self.store.execute_transaction(entry, &watches, operations)
+            }
+            Write::Once { client, sequence, command } => {
+                self.execute_once(entry, client, sequence, command)
+            }
+        }
+    }
+
+    fn execute_once(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        client: Bytes,
+        sequence: u64,
+        command: Command,
+    ) -> Outcome {
+        let clock_ms = self.store.clock_ms();
+        if let Some(cached) = self.once.lookup(entry.index, clock_ms, &client, sequence) {
+            return cached;
+        }
+        let outcome = self.store.execute(entry, command);
+        self.once.record(entry.index, clock_ms, client, &outcome);
+        outcome
+    }
+}
+
+/// Collects into a vector sized by the iterator's upper bound, to avoid regrowing on the hot path.
+fn collect_keys<'a>(keys: impl Iterator<Item = &'a [u8]>) -> Vec<&'a [u8]> {
+    let mut all = Vec::with_capacity(keys.size_hint().1.unwrap_or(0));
+    all.extend(keys);
+    all
+}

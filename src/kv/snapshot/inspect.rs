@@ -1,0 +1,47 @@
+//! Lists the keys of a snapshot without building the state, so that only one item is in memory.
+//!
+//! Items are only decoded. Validating their order and the hash is left to
+//! [`Restore`](super::Restore).
+
+use super::record::{ByteSlice, ENCODING, Record};
+use super::restore::RestoreError;
+
+/// A key-value pair, borrowed from its item.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Pair<'a> {
+    /// The key.
+    pub key: &'a [u8],
+    /// Its value.
+    pub value: &'a [u8],
+    /// The log index of its last write.
+    pub version: u64,
+    /// The log time at which it expires, if any.
+    pub deadline_ms: Option<u64>,
+}
+
+/// Calls `each` for every pair in `item`, stopping at the first error. `number` is the item's
+/// position in the snapshot, for error messages.
+pub fn pairs<E: From<RestoreError>>(
+    number: u64,
+    item: &[u8],
+    each: &mut impl FnMut(Pair<'_>) -> Result<(), E>,
+) -> Result<(), E> {
+    let mut rest = item;
+    while !rest.is_empty() {
+        let (record, after) = postcard::take_from_bytes(rest).map_err(|_| {
+            let what = "unknown or malformed record";
+            RestoreError::Damaged { item: number, what }
+        })?;
+        rest = after;
+        match record {
+            Record::Encoding(found) if found != ENCODING => {
+                return Err(RestoreError::Encoding { found }.into());
+            }
+            Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline_ms } => {
+                each(Pair { key, value, version, deadline_ms })?;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}

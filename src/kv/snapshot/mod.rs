@@ -1,0 +1,37 @@
+//! Serializes the state machine for a snapshot, and restores it (§7).
+//!
+//! A snapshot is taken from a clone, a copy-on-write view that stays unchanged while the server
+//! keeps applying entries. [`write()`] streams it as a sequence of *items*, so that only one is in
+//! memory at a time, and [`Restore`] consumes them in the same order. To the files that store
+//! items and the messages that carry them, they are opaque byte strings.
+//!
+//! An item is a concatenation of postcard-encoded *records*, without a count. Records are packed
+//! into items of up to 32 KiB, and a larger record gets an item of its own. The records are:
+//!
+//! 1. `Encoding`: the format version. Nothing else is interpreted before it is known.
+//! 2. `Header`: the applied index, the log time and the tombstone horizon.
+//! 3. A `Pair` per key, in key order: value, version and deadline. Expired keys that are not yet
+//!    removed are included, because they are part of the state.
+//! 4. A `Tombstone` per tombstone, in key order.
+//! 5. A `Server` per session, in server order, each followed by its `Range`s, ascending.
+//! 6. A `Client` per ONCE client, in name order, each followed by its cached `Reply`s, oldest
+//!    first.
+//! 7. `End`: marks the snapshot complete and holds the state hash.
+//!
+//! Secondary indexes, sums and counts are derived from these. Content determines every order, so
+//! equal states produce equal bytes. The deduplication tables must be included: without them, a
+//! command retried after a snapshot would execute twice (S72).
+//!
+//! **Input is untrusted** (S98). Bytes from a disk or a peer may be corrupt or crafted, so every
+//! invariant that the tables rely on is validated: order, bounds and mutual exclusion. A length in
+//! an item never allocates more than the item holds. Finally, the restored state must match the
+//! recorded hash.
+
+mod inspect;
+pub(super) mod record;
+mod restore;
+mod writer;
+
+pub use inspect::{Pair, pairs};
+pub use restore::{Restore, RestoreError};
+pub use writer::write;

@@ -1,0 +1,373 @@
+//! The keyspace: keys and values, and the indexes over them. It knows nothing of commands.
+//!
+//! Keys are indexed in three ways: by name, for GET and RANGE; by deadline, to find expired keys;
+//! and by position, for SCAN. This file keeps the indexes, the tombstones and the hash consistent.
+//! All other code modifies the store only through `put`, `put_copy`, `modify`, `set_deadline`,
+//! `remove` and `clear`.
+//!
+//! The maps are persistent data structures: a clone shares their nodes, and a write copies only the
+//! path that it modifies. A snapshot or a slow query can therefore take a cheap copy-on-write view
+//! and read it while the store keeps changing.
+//!
+//! Expiry is lazy. A key has expired once its deadline is at or before `clock_ms`, the highest
+//! timestamp applied. From that entry on it is absent for every command and query, although it may
+//! still be in the maps. Each entry removes only a few expired keys, so that a million keys with
+//! the same deadline do not stall the server.
+
+mod change;
+mod key;
+mod loader;
+mod rows;
+mod scan_order;
+mod table;
+mod tombstones;
+mod value;
+
+use imbl::OrdSet;
+
+use super::bytes::Bytes;
+use super::digest::{Digest, Kind, Sum};
+use crate::lab::{Rule, removed};
+use key::{Key, KeyBytes};
+use table::Table;
+use tombstones::Tombstones;
+use value::{finish_hash, pair_digest};
+
+pub use change::Change;
+pub(super) use change::EntryContext;
+pub(super) use loader::Loader;
+pub(super) use scan_order::scan_position;
+pub use value::Versioned;
+pub(super) use value::pair_hash;
+
+/// The keyspace: every key with its value, version and deadline.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Store {
+    /// Every key with its value, expired keys included.
+    values: Table,
+    /// The keys that have a deadline, ordered by it.
+    deadlines: OrdSet<(u64, KeyBytes)>,
+    /// Every key, ordered by its SCAN position.
+    positions: OrdSet<(u64, KeyBytes)>,
+    /// Number of keys that have expired but are not yet removed.
+    expired: usize,
+    /// Total size of the keys and values in memory, expired keys included.
+    bytes: u64,
+    /// Sum of the hashes of all key-value pairs.
+    sum: Sum,
+    tombstones: Tombstones,
+    /// Log time: the highest timestamp applied.
+    clock_ms: u64,
+}
+
+impl Store {
+    /// The value of a key, if the key exists.
+    pub fn get(&self, key: &[u8]) -> Option<&Versioned> {
+        self.values.get(&Key::new(key)).filter(|found| !self.is_expired(found))
+    }
+
+    /// Like `get`, but faster for the next key passed to `prefetch_gets`.
+    pub(super) fn get_prefetched(&mut self, key: &[u8]) -> Option<&Versioned> {
+        let clock_ms = self.clock_ms;
+        let found = self.values.get_prefetched(&Key::new(key))?;
+        Some(found).filter(|found| !found.is_expired(clock_ms))
+    }
+
+    /// Prefetches the memory that GETs of these keys will read.
+    pub(super) fn prefetch_gets(&mut self, keys: &[&[u8]]) {
+        self.values.prefetch_gets(keys);
+    }
+
+    /// Prefetches the memory that SETs of these keys will touch.
+    pub(super) fn prefetch_sets(&mut self, keys: &[&[u8]]) {
+        self.values.prefetch_sets(keys);
+    }
+
+    /// Number of keys that exist.
+    pub fn len(&self) -> usize {
+        self.values.len() - self.expired
+    }
+
+    /// Number of keys in memory, including expired keys that are not yet removed.
+    pub fn len_with_expired(&self) -> usize {
+        self.values.len()
+    }
+
+    /// Number of keys with a deadline, expired keys included.
+    pub fn expiring(&self) -> usize {
+        self.deadlines.len()
+    }
+
+    /// Total size of the keys and values in memory, expired keys included.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Whether no key exists.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Iterates in key order, starting at `from`. Expired keys are yielded with `None`, so that a
+    /// caller with a work budget can count them.
+    pub fn iter_from(&self, from: &[u8]) -> impl Iterator<Item = (&Bytes, Option<&Versioned>)> {
+        self.values
+            .iter_from(Key::new(from))
+            .map(|(key, found)| (key.name(), Some(found).filter(|found| !self.is_expired(found))))
+    }
+
+    /// Iterates in SCAN order, starting at `position`. The flag is false for expired keys.
+    pub(super) fn scan_from(&self, position: u64) -> impl Iterator<Item = (u64, &Bytes, bool)> {
+        let range = self.positions.range((position, KeyBytes::default())..);
+        range.map(|(position, name)| (*position, name, self.get(name).is_some()))
+    }
+
+    /// An upper bound on the index of the last entry that wrote or deleted this key or changed its
+    /// deadline. Expiry does not count, because no entry causes it.
+    pub(super) fn last_modified(&self, key: &[u8]) -> u64 {
+        let key = Key::new(key);
+        match self.values.get(&key) {
+            Some(found) => found.version,
+            None => self.tombstones.last_modified(&key),
+        }
+    }
+
+    /// The log time, in milliseconds.
+    pub fn clock_ms(&self) -> u64 {
+        self.clock_ms
+    }
+
+    /// The earliest deadline of any key in memory, expired keys included.
+    pub fn next_deadline_ms(&self) -> Option<u64> {
+        self.deadlines.get_min().map(|(deadline_ms, _)| *deadline_ms)
+    }
+
+    /// Starts an entry: advances log time, then removes some expired keys and old tombstones.
+    pub(super) fn advance(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        timestamp_ms: u64,
+        removed_max: usize,
+    ) {
+        if timestamp_ms > self.clock_ms {
+            let since = (self.clock_ms + 1, KeyBytes::default());
+            let due = self.deadlines.range(since..).take_while(|(at_ms, _)| *at_ms <= timestamp_ms);
+            self.expired += due.count();
+            self.clock_ms = timestamp_ms;
+        }
+        for _ in 0..self.expired.min(removed_max) {
+            let (_, name) = self.deadlines.get_min().expect("an expired key has a deadline");
+            let name = KeyBytes::clone(name);
+            let (key, found) = self.unlink(&Key::new(&name)).expect("a deadline belongs to a key");
+            self.tombstones.record(key, found.version);
+            entry.record_change(KeyBytes::clone(&name), None);
+        }
+        self.tombstones.prune(entry.index);
+    }
+
+    /// Sets a key's value and deadline. The deadline must be in the future.
+    pub(super) fn put(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: Bytes,
+        value: Bytes,
+        deadline_ms: Option<u64>,
+    ) {
+        self.put_with(entry, key, value, deadline_ms, Bytes::clone_from);
+    }
+
+    /// Like `put`, but stores a copy, for a value that shares memory with a log entry or another
+    /// key.
+    pub(super) fn put_copy(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: Bytes,
+        value: Bytes,
+        deadline_ms: Option<u64>,
+    ) {
+        self.put_with(entry, key, value, deadline_ms, |kept, value| kept.copy_from(value));
+    }
+
+    fn put_with(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: Bytes,
+        value: Bytes,
+        deadline_ms: Option<u64>,
+        assign: impl FnOnce(&mut Bytes, &Bytes),
+    ) {
+        let digest = pair_digest(&key, &value);
+        self.sum.add(finish_hash(digest, entry.index, deadline_ms));
+        let search_key = Key::new(&key[..]);
+        // Keep the stored key, because the other indexes share its memory.
+        if let Some((name, found)) = self.values.get_mut(&search_key) {
+            self.sum.subtract(found.hash());
+            self.bytes = self.bytes - found.value.len() as u64 + value.len() as u64;
+            assign(&mut found.value, &value);
+            (found.version, found.digest) = (entry.index, digest);
+            let old_ms = std::mem::replace(&mut found.deadline_ms, deadline_ms);
+            if old_ms != deadline_ms {
+                let name = KeyBytes::clone(name);
+                self.move_deadline(&name, old_ms, deadline_ms);
+            }
+        } else {
+            self.tombstones.remove(&search_key);
+            self.bytes += (key.len() + value.len()) as u64;
+            let name = KeyBytes::from(&key[..]);
+            self.move_deadline(&name, None, deadline_ms);
+            self.positions.insert((scan_position(&key), KeyBytes::clone(&name)));
+            let mut kept = Bytes::default();
+            assign(&mut kept, &value);
+            let new = Versioned { value: kept, version: entry.index, deadline_ms, digest };
+            self.values.insert(Key::new(name), new);
+        }
+        entry.record_change(key, Some(value));
+    }
+
+    /// Replaces the value of an existing key and keeps its deadline.
+    pub(super) fn modify(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: Bytes,
+        modify: impl FnOnce(&Bytes) -> Bytes,
+    ) {
+        let found = self.values.get_mut(&Key::new(&key[..]));
+        let (_, found) = found.expect("only a key that exists is changed");
+        self.sum.subtract(found.hash());
+        self.bytes -= found.value.len() as u64;
+        found.value = modify(&found.value);
+        self.bytes += found.value.len() as u64;
+        found.version = entry.index;
+        found.digest = pair_digest(&key, &found.value);
+        self.sum.add(found.hash());
+        entry.record_change(key, Some(found.value.clone()));
+    }
+
+    /// Sets or removes the deadline of an existing key. The deadline must be in the future. As in
+    /// Redis, this counts as a write for WATCH.
+    pub(super) fn set_deadline(
+        &mut self,
+        entry: &EntryContext<'_>,
+        key: &[u8],
+        deadline_ms: Option<u64>,
+    ) {
+        let found = self.values.get_mut(&Key::new(key));
+        let (name, found) = found.expect("only a key that exists gets a deadline");
+        self.sum.subtract(found.hash());
+        if !removed(Rule::DeadlineIsAChange) {
+            found.version = entry.index;
+        }
+        let old_ms = std::mem::replace(&mut found.deadline_ms, deadline_ms);
+        self.sum.add(found.hash());
+        let name = KeyBytes::clone(name);
+        self.move_deadline(&name, old_ms, deadline_ms);
+    }
+
+    /// Deletes a key. An absent key is treated as if it had just been created: it too gets a
+    /// tombstone and a change.
+    pub(super) fn remove(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: &Bytes,
+    ) -> Option<Versioned> {
+        let taken = self.unlink(&Key::new(key));
+        entry.record_change(key.clone(), None);
+        let (kept, found) = taken.unzip();
+        let kept = kept.unwrap_or_else(|| Key::new(KeyBytes::from(&key[..])));
+        self.tombstones.record(kept, entry.index);
+        found
+    }
+
+    /// Deletes every key, leaving tombstones up to their limit. A key that had already expired does
+    /// not count as modified for WATCH.
+    pub(super) fn clear(&mut self, entry: &mut EntryContext<'_>) {
+        self.deadlines.clear();
+        self.positions.clear();
+        (self.expired, self.bytes) = (0, 0);
+        self.sum = Sum::default();
+        for (key, found) in std::mem::take(&mut self.values).iter() {
+            let index = if self.is_expired(found) { found.version } else { entry.index };
+            entry.record_change(KeyBytes::clone(key.name()), None);
+            self.tombstones.record(key.clone(), index);
+        }
+    }
+
+    /// The hash of the store. The secondary indexes are derived from the values and not hashed.
+    pub(super) fn hash(&self) -> u64 {
+        let digest = Digest::of(Kind::Table).number(self.clock_ms).number(self.sum.value());
+        digest.number(self.values.len() as u64).number(self.tombstones.hash()).value()
+    }
+
+    pub(super) fn tombstones(&self) -> &Tombstones {
+        &self.tombstones
+    }
+
+    /// Every pair in key order, expired keys included, for a snapshot.
+    pub(super) fn pairs(&self) -> impl Iterator<Item = &(Bytes, Versioned)> {
+        self.values.iter_prefetching()
+    }
+
+    /// The sum of the hashes of all pairs, recomputed from their bytes.
+    pub(super) fn recomputed_sum(&self) -> Sum {
+        self.values.rows().map(|(name, found)| found.recomputed_hash(name)).collect()
+    }
+
+    /// Replaces the sum of the pairs' hashes and recomputes that of the tombstones.
+    pub(super) fn recompute_sums(&mut self, pairs: Sum) {
+        self.sum = pairs;
+        self.tombstones.recompute_sums();
+    }
+
+    /// Makes the maintained hash disagree with the contents.
+    #[cfg(test)]
+    pub(super) fn damage(&mut self) {
+        self.sum.add(1);
+    }
+
+    fn is_expired(&self, found: &Versioned) -> bool {
+        found.is_expired(self.clock_ms)
+    }
+
+    fn unlink(&mut self, search_key: &Key<&[u8]>) -> Option<(Key, Versioned)> {
+        let (key, found) = self.values.remove(search_key)?;
+        self.sum.subtract(found.hash());
+        self.bytes -= (key.name().len() + found.value.len()) as u64;
+        self.positions.remove(&(scan_position(key.name()), KeyBytes::clone(key.name())));
+        self.move_deadline(key.name(), found.deadline_ms, None);
+        Some((key, found))
+    }
+
+    fn move_deadline(&mut self, name: &KeyBytes, old_ms: Option<u64>, new_ms: Option<u64>) {
+        if old_ms == new_ms {
+            return;
+        }
+        if let Some(old_ms) = old_ms {
+            self.deadlines.remove(&(old_ms, KeyBytes::clone(name)));
+            self.expired -= usize::from(old_ms <= self.clock_ms);
+        }
+        if let Some(new_ms) = new_ms {
+            assert!(new_ms > self.clock_ms, "a key never gets a deadline in the past");
+            self.deadlines.insert((new_ms, KeyBytes::clone(name)));
+        }
+    }
+
+    /// Asserts that the indexes and counters agree with the table.
+    #[cfg(test)]
+    pub(super) fn check(&self) {
+        self.values.check();
+        let deadlines: OrdSet<_> = self
+            .values
+            .iter()
+            .filter_map(|(key, found)| Some((found.deadline_ms?, KeyBytes::clone(key.name()))))
+            .collect();
+        let keys = self.values.iter().map(|(key, _)| key);
+        let positions: OrdSet<_> =
+            keys.map(|key| (scan_position(key.name()), KeyBytes::clone(key.name()))).collect();
+        let expired = self.values.iter().filter(|(_, found)| self.is_expired(found)).count();
+        assert_eq!(deadlines, self.deadlines);
+        assert_eq!(positions, self.positions);
+        assert_eq!(expired, self.expired);
+        let bytes = |(key, found): (&Key, &Versioned)| key.name().len() + found.value.len();
+        assert_eq!(self.values.iter().map(bytes).sum::<usize>() as u64, self.bytes);
+    }
+}

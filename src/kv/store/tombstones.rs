@@ -1,0 +1,182 @@
+//! Tombstones: when each absent key was last written or deleted.
+//!
+//! Suppose that WATCH saw a key absent, and another client creates *and* deletes it before EXEC.
+//! The transaction must abort, but the key has left no trace. So removing a key leaves a tombstone
+//! with the index of the last entry that wrote or deleted it. An existing key needs none, because
+//! its version serves the same purpose.
+//!
+//! Tombstones are limited in age and number. Pruning one raises the *horizon*: an absent key
+//! without a tombstone may have been modified at or before the horizon, but not after it. A WATCH
+//! older than the horizon may have missed a change, so its transaction aborts.
+
+use imbl::{OrdMap, OrdSet};
+
+use super::key::{Key, KeyBytes};
+use crate::kv::digest::{Digest, Kind, Sum};
+use crate::kv::validate::{Validation, ensure};
+use crate::lab::{Rule, removed};
+use crate::limits::{TOMBSTONE_SPAN_ENTRIES, TOMBSTONES_MAX, TOMBSTONES_PRUNED_PER_ENTRY_MAX};
+
+/// The tombstones and their horizon.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(in crate::kv) struct Tombstones {
+    /// The last index at which each key was written or deleted.
+    by_key: OrdMap<Key, u64>,
+    /// The same tombstones, oldest first.
+    by_index: OrdSet<(u64, KeyBytes)>,
+    /// The highest index of any pruned tombstone. Never decreases.
+    horizon: u64,
+    /// Sum of the hashes of all tombstones.
+    sum: Sum,
+}
+
+fn hash(key: &[u8], index: u64) -> u64 {
+    Digest::of(Kind::Tombstone).bytes(key).number(index).value()
+}
+
+impl Tombstones {
+    /// Records a removed key, which was last written or deleted at `index`.
+    pub(super) fn record(&mut self, key: Key, index: u64) {
+        self.remove(&Key::new(key.name()));
+        if index <= self.horizon || removed(Rule::DeletionLeavesATombstone) {
+            return; // the horizon already covers it
+        }
+        self.sum.add(hash(key.name(), index));
+        self.by_index.insert((index, KeyBytes::clone(key.name())));
+        self.by_key.insert(key, index);
+        while self.by_key.len() > TOMBSTONES_MAX {
+            self.prune_oldest();
+        }
+    }
+
+    /// Removes a key's tombstone, because the key exists again.
+    pub(super) fn remove(&mut self, key: &Key<&[u8]>) {
+        if let Some((key, index)) = self.by_key.remove_with_key(key) {
+            self.sum.subtract(hash(key.name(), index));
+            self.by_index.remove(&(index, KeyBytes::clone(key.name())));
+        }
+    }
+
+    /// Prunes tombstones that are too old at log index `index`, a limited number per entry so that
+    /// no entry is slow.
+    pub(super) fn prune(&mut self, index: u64) {
+        for _ in 0..TOMBSTONES_PRUNED_PER_ENTRY_MAX {
+            match self.by_index.get_min() {
+                Some((oldest, _)) if oldest + TOMBSTONE_SPAN_ENTRIES < index => {
+                    self.prune_oldest();
+                }
+                _ => return,
+            }
+        }
+    }
+
+    /// An upper bound on the index of the last entry that wrote or deleted this absent key.
+    pub(super) fn last_modified(&self, key: &Key<&[u8]>) -> u64 {
+        self.by_key.get(key).copied().unwrap_or(self.horizon)
+    }
+
+    pub(super) fn hash(&self) -> u64 {
+        let digest = Digest::of(Kind::Table).number(self.horizon).number(self.sum.value());
+        digest.number(self.by_key.len() as u64).value()
+    }
+
+    /// The highest index of any pruned tombstone.
+    pub(in crate::kv) fn horizon(&self) -> u64 {
+        self.horizon
+    }
+
+    /// Every key with the index of its tombstone, in key order.
+    pub(in crate::kv) fn iter(&self) -> impl Iterator<Item = (&[u8], u64)> {
+        self.by_key.iter().map(|(key, index)| (&key.name()[..], *index))
+    }
+
+    /// An empty table for [`load`](Self::load) to fill.
+    pub(super) fn with_horizon(horizon: u64) -> Tombstones {
+        Tombstones { horizon, ..Tombstones::default() }
+    }
+
+    /// Validates and adds the next tombstone of a snapshot.
+    pub(super) fn load(&mut self, key: &[u8], index: u64) -> Validation {
+        let last = self.by_key.get_max();
+        ensure(last.is_none_or(|(last, _)| last.name()[..] < *key), "tombstones are not in order")?;
+        // A tombstone is at the horizon if only some of one entry's tombstones were pruned.
+        ensure(index >= self.horizon, "a tombstone is older than the horizon")?;
+        ensure(self.by_key.len() < TOMBSTONES_MAX, "too many tombstones")?;
+        let name = KeyBytes::from(key);
+        self.sum.add(hash(key, index));
+        self.by_index.insert((index, KeyBytes::clone(&name)));
+        self.by_key.insert(Key::new(name), index);
+        Ok(())
+    }
+
+    /// Recomputes the hash sum from the tombstones.
+    pub(super) fn recompute_sums(&mut self) {
+        self.sum = self.by_key.iter().map(|(key, index)| hash(key.name(), *index)).collect();
+    }
+
+    fn prune_oldest(&mut self) {
+        if let Some((index, name)) = self.by_index.remove_min() {
+            self.sum.subtract(hash(&name, index));
+            self.by_key.remove(&Key::new(&name[..]));
+            self.horizon = self.horizon.max(index);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(number: usize) -> Key {
+        Key::new(KeyBytes::from(number.to_string().as_bytes()))
+    }
+
+    fn last_modified(tombstones: &Tombstones, key: &Key) -> u64 {
+        tombstones.last_modified(&Key::new(key.name()))
+    }
+
+    /// Asserts that the incremental sum equals the recomputed one.
+    fn check_sum(tombstones: &Tombstones) {
+        let mut recomputed = tombstones.clone();
+        recomputed.recompute_sums();
+        assert_eq!(tombstones.sum, recomputed.sum);
+    }
+
+    /// A key whose tombstone was pruned must count as modified: a spurious abort is safe.
+    #[test]
+    fn pruning_raises_the_horizon() {
+        let mut tombstones = Tombstones::default();
+        for number in 1..=TOMBSTONES_MAX {
+            tombstones.record(key(number), number as u64);
+        }
+        assert_eq!(last_modified(&tombstones, &key(0)), 0);
+        assert_eq!(last_modified(&tombstones, &key(1)), 1);
+        tombstones.record(key(0), TOMBSTONES_MAX as u64 + 1);
+        assert_eq!(tombstones.by_key.len(), TOMBSTONES_MAX);
+        assert_eq!(last_modified(&tombstones, &key(1)), 1, "now taken from the horizon");
+        assert_eq!(tombstones.last_modified(&Key::new(b"never seen")), 1);
+        assert_eq!(last_modified(&tombstones, &key(2)), 2);
+
+        tombstones.remove(&Key::new(key(2).name()));
+        assert_eq!(last_modified(&tombstones, &key(2)), 1, "unused while the key exists");
+        check_sum(&tombstones);
+    }
+
+    #[test]
+    fn old_tombstones_are_pruned_incrementally_and_never_early() {
+        let mut tombstones = Tombstones::default();
+        let many = TOMBSTONES_PRUNED_PER_ENTRY_MAX + 1;
+        for number in 0..many {
+            tombstones.record(key(number), 7);
+        }
+        tombstones.prune(7 + TOMBSTONE_SPAN_ENTRIES);
+        assert_eq!(tombstones.by_key.len(), many);
+        tombstones.prune(8 + TOMBSTONE_SPAN_ENTRIES);
+        assert_eq!((tombstones.by_key.len(), tombstones.horizon), (1, 7));
+        check_sum(&tombstones);
+        tombstones.prune(9 + TOMBSTONE_SPAN_ENTRIES);
+        assert_eq!((tombstones.by_key.len(), tombstones.by_index.len()), (0, 0));
+        tombstones.record(key(1), 7);
+        assert!(tombstones.by_key.is_empty(), "the horizon covers it");
+    }
+}

@@ -1,0 +1,64 @@
+//! What the store holds under a key, and its hash.
+
+use crate::kv::bytes::Bytes;
+use crate::kv::digest::{Digest, Kind};
+
+/// A value with its version and deadline.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Versioned {
+    /// The value.
+    pub value: Bytes,
+    /// The log index of the last entry that wrote the value or its deadline: the same on every
+    /// server.
+    pub version: u64,
+    /// The log time at which the key expires, if any.
+    pub deadline_ms: Option<u64>,
+    /// Cached digest of the key and the value. Replacing a value or changing its deadline needs the
+    /// old hash, and recomputing that would read the whole old value.
+    pub(super) digest: Digest,
+}
+
+impl Versioned {
+    pub(super) fn new(
+        key: &[u8],
+        value: Bytes,
+        version: u64,
+        deadline_ms: Option<u64>,
+    ) -> Versioned {
+        let digest = pair_digest(key, &value);
+        Versioned { value, version, deadline_ms, digest }
+    }
+
+    pub(super) fn is_expired(&self, clock_ms: u64) -> bool {
+        self.deadline_ms.is_some_and(|deadline_ms| deadline_ms <= clock_ms)
+    }
+
+    /// The hash of the key, value, version and deadline.
+    pub(super) fn hash(&self) -> u64 {
+        finish_hash(self.digest, self.version, self.deadline_ms)
+    }
+
+    /// Like `hash`, but ignores the cached digest.
+    pub(super) fn recomputed_hash(&self, key: &[u8]) -> u64 {
+        pair_hash(key, &self.value, self.version, self.deadline_ms)
+    }
+}
+
+/// The contribution of one key to the state hash.
+pub(in crate::kv) fn pair_hash(
+    key: &[u8],
+    value: &[u8],
+    version: u64,
+    deadline_ms: Option<u64>,
+) -> u64 {
+    finish_hash(pair_digest(key, value), version, deadline_ms)
+}
+
+pub(super) fn pair_digest(key: &[u8], value: &[u8]) -> Digest {
+    Digest::of(Kind::Pair).bytes(key).bytes(value)
+}
+
+pub(super) fn finish_hash(digest: Digest, version: u64, deadline_ms: Option<u64>) -> u64 {
+    // `u64::MAX` is never a valid deadline.
+    digest.number(version).number(deadline_ms.unwrap_or(u64::MAX)).value()
+}
