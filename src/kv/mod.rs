@@ -8,7 +8,7 @@
 //! The state is one plain value. Cloning it for a snapshot is cheap, and an incrementally
 //! maintained hash lets servers compare their states.
 //!
-//! Each of these uses only those listed after it:
+//! Each module uses only those below it in this table:
 //!
 //! | module | content |
 //! |---|---|

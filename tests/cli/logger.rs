@@ -1,4 +1,4 @@
-//! The logger in a process of its own: `stderr` is a pipe that nobody reads (S69).
+//! The logger in a child process whose stderr is a pipe that is not being read (S69).
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Stdio};
@@ -11,8 +11,8 @@ use raft_server::observe::logger;
 
 /// Set in the child.
 const CHILD: &str = "LOGGER_TEST_CHILD";
-/// Longer than anything here takes on a loaded machine.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Generous even on a loaded machine.
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// More than the pipe and the queue hold.
 const LINES: usize = 3 * LOG_LINES_MAX;
 
@@ -29,43 +29,46 @@ fn child() {
     }
     logger.flush(Duration::from_millis(100));
     println!("alive");
-    // The parent reads now, and everything that was kept arrives.
-    logger.flush(PATIENCE);
+    // The parent starts reading now, so every queued line arrives.
+    logger.flush(TIMEOUT);
 }
 
-/// Logging and flushing go on with a full pipe, and afterwards a line tells how many lines are
-/// missing. Each line names its server, term and role.
+/// Logging and flushing continue while the pipe is full, and a later line reports how many lines
+/// were dropped. Each line shows its server, term and role.
 #[test]
-fn a_stderr_that_nobody_reads_stops_nobody() {
+fn a_blocked_stderr_does_not_block_logging() {
     if std::env::var_os(CHILD).is_some() {
         return child();
     }
-    let this = std::env::current_exe().expect("a test knows where it is");
+    let this = std::env::current_exe().expect("the test binary has a path");
     let mut process = Command::new(this)
-        .args(["--exact", "logger::a_stderr_that_nobody_reads_stops_nobody", "--nocapture"])
+        .args(["--exact", "logger::a_blocked_stderr_does_not_block_logging", "--nocapture"])
         .env(CHILD, "1")
-        .env("RUST_LOG", "") // as without it
+        .env("RUST_LOG", "") // same as unset
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .expect("a test can be started again");
+        .expect("the test binary starts");
     let stdout = BufReader::new(process.stdout.take().expect("it is piped"));
     let (alive, is_alive) = mpsc::channel();
     thread::spawn(move || {
-        // Reads to the end: a test runner that cannot print fails.
+        // Read to the end, because the child's test runner fails if it cannot print.
         for line in stdout.lines().map_while(Result::ok) {
             if line.contains("alive") {
-                let _the_test_has_given_up = alive.send(());
+                let _receiver_may_be_gone = alive.send(());
             }
         }
     });
-    let said = is_alive.recv_timeout(PATIENCE);
-    if said.is_err() {
-        process.kill().expect("it is ours");
+    let reported = is_alive.recv_timeout(TIMEOUT);
+    if reported.is_err() {
+        process.kill().expect("the process is our child");
     }
     let mut text = String::new();
     process.stderr.take().expect("it is piped").read_to_string(&mut text).expect("text");
-    assert!(process.wait().expect("it is ours").success() && said.is_ok(), "the child hangs");
+    assert!(
+        process.wait().expect("the process is our child").success() && reported.is_ok(),
+        "the child hangs"
+    );
     let kept = text.lines().filter(|line| line.contains(" n3 T7 L logger line=")).count();
     let report = text.lines().find(|line| line.contains("dropped")).expect("lines were dropped");
     let dropped: usize = report.split(' ').next().and_then(|n| n.parse().ok()).expect("a count");

@@ -114,11 +114,11 @@ pub fn decode(bytes: &[u8]) -> Result<(RequestId, u64, Write), DecodeError> {
 /// does. The keys and values of an MSET share the entry's memory, and so do those of a SET whose
 /// value makes up most of the entry.
 pub fn decode_shared(command: &ByteView) -> Result<(RequestId, u64, Write), DecodeError> {
-    match decode_set(command).or_else(|| decode_set_many(command)) {
-        Some(it) => decode_header(command)
-            .map(|(request, low_water_mark)| (request, low_water_mark, Write::Command(it))),
-        None => decode(command),
-    }
+    let Some(shared) = decode_set(command).or_else(|| decode_set_many(command)) else {
+        return decode(command);
+    };
+    let (request, low_water_mark) = decode_header(command)?;
+    Ok((request, low_water_mark, Write::Command(shared)))
 }
 
 /// The key of an encoded command, if it is a SET.
@@ -260,7 +260,9 @@ mod tests {
 
         /// `check` runs on bytes from peers.
         #[test]
-        fn checking_arbitrary_bytes_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..80)) {
+        fn checking_arbitrary_bytes_never_panics(
+            bytes in proptest::collection::vec(any::<u8>(), 0..80)
+        ) {
             let _ = check(&bytes);
             let _ = key_of_set(&bytes);
         }

@@ -22,7 +22,6 @@ use imbl::OrdMap;
 use crate::kv::command::{Bytes, Outcome};
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
-use crate::lab::{Rule, removed};
 use crate::limits::{
     ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, ONCE_REPLIES_BYTES_MAX, ONCE_REPLIES_MAX,
 };
@@ -95,8 +94,7 @@ impl OnceTable {
         sequence: u64,
     ) -> Option<Outcome> {
         let Some(client) = self.clients.get_mut(name) else {
-            let may_execute = sequence == 1 || removed(Rule::UnknownOnceIsRefused);
-            return if may_execute { None } else { Some(Outcome::OnceUnknownClient) };
+            return (sequence != 1).then_some(Outcome::OnceUnknownClient);
         };
         self.by_last_use.remove(&client.used_at);
         self.by_last_use.insert(index, name.clone());
@@ -105,11 +103,10 @@ impl OnceTable {
         client.used_ms = clock_ms;
         self.sum.add(client.hash(name));
         let expected = client.last + 1;
-        if sequence >= expected {
-            let is_gap = sequence > expected && !removed(Rule::OnceLeavesNoGaps);
-            return is_gap.then_some(Outcome::OnceGap { expected });
+        if sequence > expected {
+            return Some(Outcome::OnceGap { expected });
         }
-        if removed(Rule::OnceIsRemembered) {
+        if sequence == expected {
             return None;
         }
         let age = usize::try_from(client.last - sequence).unwrap_or(usize::MAX);

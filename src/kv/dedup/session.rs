@@ -24,7 +24,6 @@ use std::collections::BTreeMap;
 use crate::kv::command::RequestId;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
-use crate::lab::{Rule, removed};
 
 /// The requests seen from each server's gateway, so that each executes at most once (diss. §6.3).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -54,14 +53,14 @@ impl Sessions {
         assert!(low_water_mark <= request.serial, "a gateway waits for the request that it sends");
         let newest = Session::new(request.incarnation, low_water_mark);
         let session = self.servers.entry(request.server).or_insert_with(|| newest.clone());
-        if request.incarnation < session.incarnation && !removed(Rule::OlderLivesAreOver) {
+        if request.incarnation < session.incarnation {
             return false;
         }
         if request.incarnation > session.incarnation {
             *session = newest;
         }
         session.raise_low_water_mark(low_water_mark);
-        session.insert(request.serial) || removed(Rule::RequestsAreExecutedOnce)
+        session.insert(request.serial)
     }
 
     /// Whether an entry with this id would be ignored. After installing a snapshot, a gateway
@@ -145,8 +144,7 @@ impl Session {
 
     fn contains(&self, sequence: u64) -> bool {
         let range_before = self.ranges.range(..=sequence).next_back();
-        (sequence < self.low_water_mark && !removed(Rule::FloorIsRespected))
-            || range_before.is_some_and(|(_, last)| sequence <= *last)
+        sequence < self.low_water_mark || range_before.is_some_and(|(_, last)| sequence <= *last)
     }
 
     /// Records a sequence number. Returns false if it was already seen.
@@ -155,7 +153,7 @@ impl Session {
             return false;
         }
         // The common case: requests arrive in order, and no range is needed.
-        if sequence <= self.low_water_mark {
+        if sequence == self.low_water_mark {
             self.raise_low_water_mark(sequence + 1);
             return true;
         }
@@ -179,8 +177,7 @@ impl Session {
 
     /// Raises the mark to at least `low_water_mark`, and then past every range that it reaches.
     fn raise_low_water_mark(&mut self, low_water_mark: u64) {
-        let risen = self.low_water_mark.max(low_water_mark);
-        self.low_water_mark = if removed(Rule::FloorOnlyRises) { low_water_mark } else { risen };
+        self.low_water_mark = self.low_water_mark.max(low_water_mark);
         while let Some(range) = self.ranges.first_entry()
             && *range.key() <= self.low_water_mark
         {

@@ -8,7 +8,7 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | this one, `query.rs` | dispatch of commands and of queries |
+//! | `mod.rs`, `query.rs` | dispatch of commands and of queries |
 //! | `strings.rs` | the string type; each data type has one file |
 //! | `keys.rs`, `expiry.rs` | commands on keys of any type, and on their deadlines |
 //! | `scan.rs`, `glob.rs` | queries over many keys, and their patterns |

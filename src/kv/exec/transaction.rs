@@ -15,7 +15,6 @@ use std::collections::BTreeSet;
 
 use crate::kv::command::{Change, Command, Operation, Outcome, QueryContext, SetReply, Watch};
 use crate::kv::store::{EntryContext, Store};
-use crate::lab::{Rule, removed};
 use crate::limits::{REPLY_BYTES_MAX, TRANSACTION_WORK_MAX};
 
 impl Store {
@@ -39,9 +38,6 @@ impl Store {
         let mut bytes_left = reply_bytes_max;
         let mut outcomes = Vec::with_capacity(operations.len());
         for operation in operations {
-            if removed(Rule::WatchIsCheckedOnce) && watches.iter().any(|it| self.has_changed(it)) {
-                return Outcome::Aborted;
-            }
             let outcome = match operation {
                 // Check before executing, because GETDEL deletes the only copy of the value.
                 Operation::Command(command) if self.returned_bytes(&command) > bytes_left => {
@@ -77,8 +73,7 @@ impl Store {
 
     fn has_changed(&self, watch: &Watch) -> bool {
         let exists = self.get(&watch.key).is_some();
-        let existence_changed = exists != watch.existed && !removed(Rule::WatchSeesExpiry);
-        self.last_modified(&watch.key) > watch.seen_at || existence_changed
+        self.last_modified(&watch.key) > watch.seen_at || exists != watch.existed
     }
 
     /// The size of the value that the command would return if executed now.

@@ -19,8 +19,8 @@ pub struct Pair<'a> {
     pub deadline_ms: Option<u64>,
 }
 
-/// Calls `each` for every pair in `item`, stopping at the first error. `number` is the item's
-/// position in the snapshot, for error messages.
+/// Calls `each` for every pair in `item`, stopping at the first error. `number` is the position of
+/// the item in the snapshot, for error messages.
 pub fn pairs<E: From<RestoreError>>(
     number: u64,
     item: &[u8],

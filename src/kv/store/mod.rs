@@ -27,7 +27,6 @@ use imbl::OrdSet;
 
 use super::bytes::Bytes;
 use super::digest::{Digest, Kind, Sum};
-use crate::lab::{Rule, removed};
 use key::{Key, KeyBytes};
 use table::Table;
 use tombstones::Tombstones;
@@ -254,9 +253,7 @@ impl Store {
         let found = self.values.get_mut(&Key::new(key));
         let (name, found) = found.expect("only a key that exists gets a deadline");
         self.sum.subtract(found.hash());
-        if !removed(Rule::DeadlineIsAChange) {
-            found.version = entry.index;
-        }
+        found.version = entry.index;
         let old_ms = std::mem::replace(&mut found.deadline_ms, deadline_ms);
         self.sum.add(found.hash());
         let name = KeyBytes::clone(name);

@@ -29,7 +29,6 @@ use super::key::{Key, KeyBytes};
 use super::rows::Rows;
 use crate::kv::bytes::Bytes;
 use crate::kv::digest;
-use crate::lab::{Rule, removed};
 
 /// Size of a CPU cache line.
 const CACHE_LINE_BYTES: usize = 64;
@@ -82,7 +81,7 @@ impl Table {
         self.index.insert(key.name(), row);
         self.rows.push((KeyBytes::clone(key.name()), value));
         let before = self.order.insert(key, row);
-        assert!(before.is_none() || removed(Rule::MovedRowsAreFound), "a key has one row");
+        assert!(before.is_none(), "a key has one row");
     }
 
     /// Removes a key and moves the last row into the gap.
@@ -301,7 +300,6 @@ impl Index {
         let hash = self.hash(key);
         if let Some(shard) = self.shards.get_mut(shard_of(hash))
             && let Some(slot) = shard.find_mut(shard_hash(hash), |slot| slot.row == from)
-            && !removed(Rule::MovedRowsAreFound)
         {
             slot.row = to;
         }

@@ -14,7 +14,6 @@ use imbl::{OrdMap, OrdSet};
 use super::key::{Key, KeyBytes};
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
-use crate::lab::{Rule, removed};
 use crate::limits::{TOMBSTONE_SPAN_ENTRIES, TOMBSTONES_MAX, TOMBSTONES_PRUNED_PER_ENTRY_MAX};
 
 /// The tombstones and their horizon.
@@ -38,7 +37,7 @@ impl Tombstones {
     /// Records a removed key, which was last written or deleted at `index`.
     pub(super) fn record(&mut self, key: Key, index: u64) {
         self.remove(&Key::new(key.name()));
-        if index <= self.horizon || removed(Rule::DeletionLeavesATombstone) {
+        if index <= self.horizon {
             return; // the horizon already covers it
         }
         self.sum.add(hash(key.name(), index));

@@ -40,11 +40,14 @@ fn any_write() -> impl Strategy<Value = Write> {
 
 proptest! {
     #[test]
-    fn a_coalesced_batch_is_equivalent_to_its_writes(writes in proptest::collection::vec(any_write(), 0..80)) {
+    fn a_coalesced_batch_is_equivalent_to_its_writes(
+        writes in proptest::collection::vec(any_write(), 0..80)
+    ) {
         let (mut alone, mut together) = (Server::default(), Server::default());
         let expected: Vec<Outcome> = writes.iter().map(|it| alone.write(it.clone())).collect();
         let batches = batches(&writes).into_iter();
-        let outcomes = batches.flat_map(|(batch, count)| iter::repeat_n(together.write(batch), count));
+        let outcomes =
+            batches.flat_map(|(batch, count)| iter::repeat_n(together.write(batch), count));
         prop_assert_eq!(outcomes.collect::<Vec<_>>(), expected);
         for key in ["a", "b", "c"].map(get) {
             prop_assert_eq!(together.query(key.clone()), alone.query(key));

@@ -74,7 +74,8 @@ proptest! {
             }
         }
         let reported: BTreeSet<u32> = seen.keys().copied().collect();
-        prop_assert!(reported.is_superset(&staying), "{:?} are missing", staying.difference(&reported));
+        let missing = staying.difference(&reported);
+        prop_assert!(reported.is_superset(&staying), "{:?} are missing", missing);
         prop_assert!(reported.is_subset(&ever));
         prop_assert!(seen.values().all(|times| *times == 1));
     }

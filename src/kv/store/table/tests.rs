@@ -93,7 +93,9 @@ fn growing_and_shrinking_preserves_contents_and_frees_memory() {
 proptest! {
     /// Covers a table with an index, a clone without one, and a clone that stays unchanged.
     #[test]
-    fn the_table_behaves_like_an_ordered_map(steps in proptest::collection::vec((any::<u8>(), 0..4_u8), 0..300)) {
+    fn the_table_behaves_like_an_ordered_map(
+        steps in proptest::collection::vec((any::<u8>(), 0..4_u8), 0..300)
+    ) {
         let (mut tables, mut view) = (Vec::from([Table::default()]), None);
         let mut tree: BTreeMap<Vec<u8>, Versioned> = BTreeMap::new();
         for (version, (number, step)) in (1_u64..).zip(&steps) {
