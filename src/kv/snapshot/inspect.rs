@@ -19,7 +19,7 @@ pub struct Pair<'a> {
     pub deadline_ms: Option<u64>,
 }
 
-/// Calls `each` for every pair in `item`, stopping at the first error. `number` is the position of
+/// Calls `each` on every pair in `item`, stopping at the first error. `number` is the position of
 /// the item in the snapshot, for error messages.
 pub fn pairs<E: From<RestoreError>>(
     number: u64,

@@ -10,7 +10,7 @@
 //! and read it while the store keeps changing.
 //!
 //! Expiry is lazy. A key has expired once its deadline is at or before `clock_ms`, the highest
-//! timestamp applied. From that entry on it is absent for every command and query, although it may
+//! timestamp applied. From that entry on it is absent to every command and query, although it may
 //! still be in the maps. Each entry removes only a few expired keys, so that a million keys with
 //! the same deadline do not stall the server.
 
