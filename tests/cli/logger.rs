@@ -25,7 +25,7 @@ fn child() {
     }
     logger::set_context(3, 7, b'L');
     for line in 0..LINES {
-        log::info!("line={line} forged=\"\nERROR\" {}", "x".repeat(100));
+        log::info!(target: "logger", "line={line} forged=\"\nERROR\" {}", "x".repeat(100));
     }
     logger.flush(Duration::from_millis(100));
     println!("alive");

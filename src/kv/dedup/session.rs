@@ -12,10 +12,10 @@
 //! merge into the mark, and a session is a few numbers. For example, with the mark at 4 and
 //! requests 6 and 7 applied, the session is `4, [6..=7]`. After 4 and 5 it is `8, []`.
 //!
-//! A restarted server loses its pending requests and starts a new *incarnation* at sequence number
-//! 1. Its first command replaces its session. From then on, delayed commands of the old incarnation
-//! are ignored: no gateway is waiting for them, and executing them late would surprise clients that
-//! have read in the meantime.
+//! A restarted server loses its pending requests and starts a new *incarnation*, which counts from
+//! 1 again. Its first command replaces its session. From then on, delayed commands of the old
+//! incarnation are ignored: no gateway is waiting for them, and executing them late would surprise
+//! clients that have read in the meantime.
 //!
 //! The table depends only on the commands applied, and is part of every snapshot.
 
