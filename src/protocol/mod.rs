@@ -1,38 +1,41 @@
-//! PURE. Turns client bytes into [`Request`]s, and [`Reply`]s into client bytes.
+//! The client protocol: turns a client's bytes into requests, and replies into bytes.
 //!
-//! A person types lines through netcat and gets lines back; a Redis client sends arrays and gets
-//! RESP. Both reach the same server through one path:
+//! A person types lines into netcat and gets lines back. A Redis client sends arrays and gets RESP.
+//! Both use the same port and the same code:
 //!
 //! ```text
-//! bytes ─ parser ─ arguments ─ commands ─ conversation ─ Request ─ … ─ Reply ─ bytes
-//!           ├ quoting: lines     │          └ MULTI, WATCH, HELLO, FEED     └ line, resp
-//!           └ array: RESP        └ one table: names, arity, help
+//! bytes ──▶ wire::Parser ──▶ commands ──▶ Session ──▶ ClientRequest ──▶ (the server)
+//!           arguments        one table    MULTI, WATCH,                      │
+//!                                         HELLO, FEED                        ▼
+//! bytes ◀───────────────────────── Protocol::encode ◀───────────────────── Reply
 //! ```
 //!
-//! Each request, not each connection, has a dialect: lines, RESP2 or RESP3. The dialect travels
-//! with the request to the code that prints its reply.
+//! Start with [`Session`], the state of one connection. [`wire`] has the formats, [`commands`] the
+//! syntax of each command, and [`introspect`] the replies to STATUS, WHY and EXPLAIN.
+//!
+//! # Invariants
+//!
+//! - The module is pure: no sockets, clocks or threads. The caller does all I/O.
+//! - Replies do not depend on how the network fragments the input, and a partial request is never
+//!   executed.
+//! - Memory use follows the bytes received, never a length that a client declares.
+//! - The [`Protocol`] belongs to each request, not to the connection. It travels with the request
+//!   to the code that encodes the reply.
+//! - An [`Error`] says by its type whether the request may have been executed.
 
-mod array;
-mod bounds;
-mod close;
 pub mod commands;
-mod conversation;
-mod dialect;
-pub mod error;
-pub mod explain;
-pub mod line;
-pub mod parser;
-pub mod quoting;
-pub mod reply;
-pub mod request;
-pub mod resp;
-pub mod status;
-mod transaction;
-pub mod why;
+mod compat;
+pub mod introspect;
+mod session;
+mod types;
+pub mod wire;
 
-pub use bounds::Limits;
-pub use close::{CloseReason, Malformed};
-pub use conversation::{Conversation, Input, Parsed, REDIS_VERSION};
-pub use dialect::Dialect;
-pub use reply::Reply;
-pub use request::{Insight, Local, Request};
+pub use commands::{ScriptCache, ScriptKind};
+#[doc(hidden)]
+pub use compat::*;
+pub use session::{Incoming, REDIS_VERSION, Session, Step};
+pub use types::{
+    AdminCommand, Arity, ClientRequest, Error, Fault, Introspection, InvalidRequest, Limits,
+    Refused, Reply, Route, TransactionError, Unknown,
+};
+pub use wire::{CloseReason, Malformed, Protocol};

@@ -1,111 +1,104 @@
-//! The arguments of a command, with the checks that many commands share.
+//! A cursor over a command's arguments, with the checks that many commands share.
 
 use crate::kv::command::{Bytes, parse_integer};
-use crate::protocol::bounds::Limits;
-use crate::protocol::error::{Wrong, shown};
+use crate::protocol::types::{InvalidRequest, Limits, excerpt};
 
-use super::scripts::ScriptNames;
+use super::scripts::ScriptCache;
 
-/// The arguments after the command word; `Arity` has counted those that must be there.
+/// The arguments after the command name. The arity check guarantees the required ones.
 pub struct Arguments<'a> {
-    /// The command, in capitals.
+    /// The command name, in upper case.
     pub command: &'static str,
-    /// What a client may ask for.
     pub limits: &'a Limits,
-    /// The scripts that clients have sent to this server, by name.
-    pub scripts: &'a dyn ScriptNames,
+    pub scripts: &'a dyn ScriptCache,
     words: std::vec::IntoIter<Bytes>,
 }
 
 impl<'a> Arguments<'a> {
-    /// A request: the command's word comes first, and `command` is not known yet.
-    pub fn new(words: Vec<Bytes>, limits: &'a Limits, scripts: &'a dyn ScriptNames) -> Self {
+    /// Wraps a whole request, including the command name. `command` is set after the lookup.
+    pub fn new(words: Vec<Bytes>, limits: &'a Limits, scripts: &'a dyn ScriptCache) -> Self {
         Arguments { command: "", limits, scripts, words: words.into_iter() }
     }
 
-    /// How many are left.
+    /// The number of remaining arguments.
     pub fn count(&self) -> usize {
         self.words.len()
     }
 
-    /// All that are left, without taking them.
+    /// The remaining arguments, without consuming them.
     pub fn words(&self) -> &[Bytes] {
         self.words.as_slice()
     }
 
-    /// All that are left.
     pub fn into_words(self) -> std::vec::IntoIter<Bytes> {
         self.words
     }
 
-    /// The next, if there is one.
     pub fn next(&mut self) -> Option<Bytes> {
         self.words.next()
     }
 
-    /// The next, which must be there.
+    /// The next argument, which the arity check must have guaranteed.
     pub fn word(&mut self) -> Bytes {
         self.words.next().expect("the arity was checked")
     }
 
-    /// A key.
-    pub fn key(&mut self) -> Result<Bytes, Wrong> {
+    pub fn key(&mut self) -> Result<Bytes, InvalidRequest> {
         at_most(self.word(), "bytes of the key", self.limits.key_bytes, "key_bytes")
     }
 
-    /// One end of a range. To go on after the longest key, a client asks from that key and `\0`.
-    pub fn bound(&mut self) -> Result<Bytes, Wrong> {
-        at_most(self.word(), "bytes of a range's end", self.limits.key_bytes + 1, "key_bytes")
+    /// A range bound. It may be one byte longer than a key, because a client continues after a key
+    /// by appending `\0` to it.
+    pub fn bound(&mut self) -> Result<Bytes, InvalidRequest> {
+        at_most(self.word(), "bytes of a range bound", self.limits.key_bytes + 1, "key_bytes")
     }
 
-    /// A glob.
-    pub fn pattern(&mut self) -> Result<Bytes, Wrong> {
+    pub fn pattern(&mut self) -> Result<Bytes, InvalidRequest> {
         at_most(self.word(), "bytes of the pattern", self.limits.key_bytes, "key_bytes")
     }
 
-    /// All that are left, as globs. Together they may be as long as one: the thread that reads from
-    /// clients matches them, and a kilobyte of glob takes a while.
-    pub fn patterns(mut self) -> Result<Vec<Bytes>, Wrong> {
+    /// The remaining arguments as globs. Their total length is limited like that of a single glob,
+    /// because matching is slow and runs on a thread that may serve many clients.
+    pub fn patterns(mut self) -> Result<Vec<Bytes>, InvalidRequest> {
         let patterns: Vec<Bytes> = (0..self.count()).map(|_| self.word()).collect();
         let bytes = patterns.iter().map(|pattern| pattern.len()).sum();
         check_at_most(bytes, "bytes of the patterns", self.limits.key_bytes, "key_bytes")?;
         Ok(patterns)
     }
 
-    /// A value.
-    pub fn value(&mut self) -> Result<Bytes, Wrong> {
+    pub fn value(&mut self) -> Result<Bytes, InvalidRequest> {
         at_most(self.word(), "bytes of the value", self.limits.value_bytes, "value_bytes")
     }
 
-    /// All that are left, as keys.
-    pub fn keys(mut self) -> Result<Vec<Bytes>, Wrong> {
+    /// The remaining arguments as keys.
+    pub fn keys(mut self) -> Result<Vec<Bytes>, InvalidRequest> {
         (0..self.count()).map(|_| self.key()).collect()
     }
 
-    /// A 64-bit integer.
-    pub fn number(&mut self) -> Result<i64, Wrong> {
-        parse_integer(&self.word()).ok_or(Wrong::NotInteger)
+    pub fn number(&mut self) -> Result<i64, InvalidRequest> {
+        parse_integer(&self.word()).ok_or(InvalidRequest::NotInteger)
     }
 
-    /// A log index or a sequence number: at least `min`.
-    pub fn position(&mut self, min: u64) -> Result<u64, Wrong> {
+    /// An unsigned number of at least `min`, such as a log index or a sequence number.
+    pub fn position(&mut self, min: u64) -> Result<u64, InvalidRequest> {
         let number = u64::try_from(self.number()?).ok();
-        number.filter(|number| *number >= min).ok_or(Wrong::NotInteger)
+        number.filter(|number| *number >= min).ok_or(InvalidRequest::NotInteger)
     }
 
-    /// The argument of the option `name`, which the client must give.
-    pub fn argument_of(&mut self, name: &str) -> Result<Bytes, Wrong> {
+    /// The required argument of the option `name`.
+    pub fn argument_of(&mut self, name: &str) -> Result<Bytes, InvalidRequest> {
         let command = self.command;
-        self.next().ok_or_else(|| Wrong::Syntax(format!("{command}: {name} takes an argument")))
+        self.next()
+            .ok_or_else(|| InvalidRequest::Syntax(format!("{command}: {name} takes an argument")))
     }
 
-    /// The number that the option `name` takes.
-    pub fn number_of(&mut self, name: &str) -> Result<i64, Wrong> {
-        parse_integer(&self.argument_of(name)?).ok_or(Wrong::NotInteger)
+    /// The required integer argument of the option `name`.
+    pub fn number_of(&mut self, name: &str) -> Result<i64, InvalidRequest> {
+        parse_integer(&self.argument_of(name)?).ok_or(InvalidRequest::NotInteger)
     }
 
-    /// `[LIMIT n]`, and nothing after it.
-    pub fn limit(mut self, max: usize) -> Result<usize, Wrong> {
+    /// Parses a final `[LIMIT n]`.
+    pub fn limit(mut self, max: usize) -> Result<usize, InvalidRequest> {
         let Some(word) = self.next() else {
             return Ok(max);
         };
@@ -115,30 +108,44 @@ impl<'a> Arguments<'a> {
         }
         let number = number.and_then(|number| usize::try_from(parse_integer(&number)?).ok());
         number.filter(|number| (1..=max).contains(number)).ok_or_else(|| {
-            Wrong::Other(format!("{}: LIMIT takes a number from 1 to {max}", self.command))
+            InvalidRequest::Other(format!("{}: LIMIT takes a number from 1 to {max}", self.command))
         })
     }
 
-    /// The error for an option that the command does not have.
-    pub fn unexpected(&self, expected: &str, got: &[u8]) -> Wrong {
-        Wrong::Syntax(format!("{}: expected {expected}, got {}", self.command, shown(got)))
+    /// The error for an unknown option.
+    pub fn unexpected(&self, expected: &str, got: &[u8]) -> InvalidRequest {
+        InvalidRequest::Syntax(format!(
+            "{}: expected {expected}, got {}",
+            self.command,
+            excerpt(got)
+        ))
     }
 }
 
-/// Whether a client's word is this one; `name` is in capitals.
+/// Case-insensitive comparison with a keyword.
 pub fn is(word: &[u8], name: &str) -> bool {
     word.eq_ignore_ascii_case(name.as_bytes())
 }
 
-fn at_most(argument: Bytes, what: &str, max: usize, setting: &str) -> Result<Bytes, Wrong> {
+fn at_most(
+    argument: Bytes,
+    what: &str,
+    max: usize,
+    setting: &str,
+) -> Result<Bytes, InvalidRequest> {
     check_at_most(argument.len(), what, max, setting)?;
     Ok(argument)
 }
 
-fn check_at_most(bytes: usize, what: &str, max: usize, setting: &str) -> Result<(), Wrong> {
+fn check_at_most(
+    bytes: usize,
+    what: &str,
+    max: usize,
+    setting: &str,
+) -> Result<(), InvalidRequest> {
     if bytes > max {
         let text = format!("{what}: {bytes}, the limit is {max} (limits.{setting})");
-        return Err(Wrong::TooBig(text));
+        return Err(InvalidRequest::TooBig(text));
     }
     Ok(())
 }

@@ -1,15 +1,15 @@
-//! COMMAND: the table for programs, in the form of Redis. redis-cli makes its hints from DOCS, and
-//! clients find keys among arguments by INFO.
+//! COMMAND: the command table in the format of Redis. redis-cli builds its hints from COMMAND DOCS,
+//! and clients use COMMAND INFO to locate the keys among the arguments.
 //!
-//! All is derived from the row's usage, such as `key value [NX|XX|IFEQ old] [key ...]`: words in
-//! small letters are names of arguments, capitals are tokens.
+//! Everything is derived from a row's usage string, such as `key value [NX|XX|IFEQ old]`, in which
+//! lower-case words are argument names and upper-case words are literal tokens.
 
 use crate::kv::command::Bytes;
-use crate::protocol::reply::Reply;
+use crate::protocol::types::Reply;
 
-use super::{COMMANDS, Entry, Group, find};
+use super::{COMMANDS, Category, CommandSpec, find};
 
-/// The version since which a command exists: the format of Redis requires one.
+/// The format requires the version that introduced each command.
 const SINCE: &str = "1.0.0";
 
 /// COMMAND COUNT
@@ -19,10 +19,10 @@ pub fn count() -> Reply {
 
 /// COMMAND LIST
 pub fn list() -> Reply {
-    Reply::List(COMMANDS.iter().map(|entry| text(&entry.name.to_ascii_lowercase())).collect())
+    Reply::List(COMMANDS.iter().map(|spec| text(&spec.name.to_ascii_lowercase())).collect())
 }
 
-/// COMMAND, COMMAND INFO [name…]: nothing for unknown ones.
+/// COMMAND, COMMAND INFO [name…]: null for an unknown name.
 pub fn info(names: &[Bytes]) -> Reply {
     if names.is_empty() {
         return Reply::List(COMMANDS.iter().map(info_of).collect());
@@ -30,26 +30,26 @@ pub fn info(names: &[Bytes]) -> Reply {
     Reply::List(names.iter().map(|name| find(name).map_or(Reply::NoList, info_of)).collect())
 }
 
-/// COMMAND DOCS [name…]: unknown ones are left out.
+/// COMMAND DOCS [name…]: unknown names are omitted.
 pub fn docs(names: &[Bytes]) -> Reply {
-    let entry_docs = |entry: &Entry| (text(&entry.name.to_ascii_lowercase()), docs_of(entry));
+    let spec_docs = |spec: &CommandSpec| (text(&spec.name.to_ascii_lowercase()), docs_of(spec));
     Reply::Map(if names.is_empty() {
-        COMMANDS.iter().map(entry_docs).collect()
+        COMMANDS.iter().map(spec_docs).collect()
     } else {
-        names.iter().filter_map(|name| find(name)).map(entry_docs).collect()
+        names.iter().filter_map(|name| find(name)).map(spec_docs).collect()
     })
 }
 
-/// Name, arity, flags, first key, last key, step; and four lists that we leave empty.
-fn info_of(entry: &Entry) -> Reply {
-    // Redis counts the word itself, and marks a minimum by its sign.
-    let min = i64::try_from(entry.arity.min + 1).expect("few arguments");
-    let is_fixed = entry.arity.max == Some(entry.arity.min);
-    let (first, last, step) = key_positions(entry.arguments);
-    let flag = if entry.writes { "write" } else { "readonly" };
-    let flags = if first > 0 || entry.writes { vec![Reply::Text(flag)] } else { Vec::new() };
+/// Name, arity, flags, first key, last key, step, and four lists that stay empty.
+fn info_of(spec: &CommandSpec) -> Reply {
+    // Redis counts the command name, and negates the arity if it is a minimum.
+    let min = i64::try_from(spec.arity.min + 1).expect("few arguments");
+    let is_fixed = spec.arity.max == Some(spec.arity.min);
+    let (first, last, step) = key_positions(spec.arguments);
+    let flag = if spec.writes { "write" } else { "readonly" };
+    let flags = if first > 0 || spec.writes { vec![Reply::Text(flag)] } else { Vec::new() };
     let mut fields = vec![
-        text(&entry.name.to_ascii_lowercase()),
+        text(&spec.name.to_ascii_lowercase()),
         Reply::Integer(if is_fixed { min } else { -min }),
         Reply::List(flags),
         Reply::Integer(first),
@@ -60,7 +60,7 @@ fn info_of(entry: &Entry) -> Reply {
     Reply::List(fields)
 }
 
-/// Where the keys stand among the arguments; 0 for none, -1 for the last argument.
+/// First key position, last key position and step. 0 means no keys, -1 the last argument.
 fn key_positions(usage: &str) -> (i64, i64, i64) {
     match usage {
         usage if !usage.starts_with("key") => (0, 0, 0),
@@ -71,28 +71,28 @@ fn key_positions(usage: &str) -> (i64, i64, i64) {
     }
 }
 
-fn docs_of(entry: &Entry) -> Reply {
-    let group = match entry.group {
-        Group::Data | Group::Expiry => "string",
-        Group::Transactions => "transactions",
-        Group::Scan => "generic",
-        Group::Insight => "server",
-        Group::Connection => "connection",
+fn docs_of(spec: &CommandSpec) -> Reply {
+    let group = match spec.category {
+        Category::Data | Category::Expiry => "string",
+        Category::Transactions => "transactions",
+        Category::Scan => "generic",
+        Category::Server => "server",
+        Category::Connection => "connection",
     };
-    let complexity = match entry.group {
-        Group::Scan => "O(N) in the keys examined",
-        _ => "O(N) in the keys and bytes named",
+    let complexity = match spec.category {
+        Category::Scan => "O(N) in the keys examined",
+        _ => "O(N) in the keys and bytes given",
     };
     Reply::Map(vec![
-        (text("summary"), text(entry.summary)),
+        (text("summary"), text(spec.summary)),
         (text("since"), text(SINCE)),
         (text("group"), text(group)),
         (text("complexity"), text(complexity)),
-        (text("arguments"), Reply::List(arguments(entry.arguments))),
+        (text("arguments"), Reply::List(arguments(spec.arguments))),
     ])
 }
 
-/// The arguments of a usage, one after the other.
+/// Describes each argument of a usage string.
 fn arguments(usage: &str) -> Vec<Reply> {
     let mut found = Vec::new();
     let mut rest = usage.trim();
@@ -118,8 +118,8 @@ fn arguments(usage: &str) -> Vec<Reply> {
     found
 }
 
-/// Where the first argument of `usage` ends: a word; a token with its word; or, if there are
-/// alternatives, all that is left.
+/// The end of the first argument in `usage`: one word, a token with its value or, if there are
+/// alternatives, all required words.
 fn required_end(usage: &str) -> usize {
     let all = usage.find(" [").unwrap_or(usage.len());
     if usage[..all].contains('|') {
@@ -158,7 +158,7 @@ fn argument(item: &str, flags: &[&'static str]) -> Reply {
     }
 }
 
-/// The type of the value that this word stands for.
+/// The Redis type of the argument with this name.
 fn kind(name: &str) -> &'static str {
     match name {
         "key" => "key",

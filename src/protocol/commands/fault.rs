@@ -1,24 +1,27 @@
-//! FAULT: faults that a teacher causes on purpose.
+//! FAULT: fault injection for teaching.
 
 use std::collections::BTreeSet;
 
 use crate::kv::command::parse_integer;
 use crate::limits::FAULT_MS_MAX;
-use crate::protocol::error::{Wrong, shown};
-use crate::protocol::request::{Admin, Fault, Local};
+use crate::protocol::types::{AdminCommand, Arity, Fault, InvalidRequest, excerpt};
 
+use super::Invocation;
 use super::arguments::{Arguments, is};
-use super::session::local;
-use super::{Action, Arity};
+use super::server::admin;
 
 /// FAULT [HERE] PARTITION a,b | c, FAULT [HERE] HEAL, FAULT PAUSE ms, FAULT DISK ms, FAULT DROP
 /// percent
-pub fn fault(mut arguments: Arguments<'_>) -> Result<Action, Wrong> {
+pub fn fault(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let mut word = arguments.word();
-    let is_here = is(&word, "HERE");
-    if is_here {
+    let local_only = is(&word, "HERE");
+    if local_only {
         let arity = Arity::at_least(1);
-        word = arguments.next().ok_or(Wrong::Arity { command: "FAULT HERE", arity, got: 0 })?;
+        word = arguments.next().ok_or(InvalidRequest::Arity {
+            command: "FAULT HERE",
+            arity,
+            got: 0,
+        })?;
     }
     let fault = if is(&word, "PARTITION") {
         Fault::Partition { groups: groups(arguments)? }
@@ -32,49 +35,55 @@ pub fn fault(mut arguments: Arguments<'_>) -> Result<Action, Wrong> {
     } else if is(&word, "DROP") {
         Fault::Drop { percent: number(arguments, "FAULT DROP", 100)? }
     } else {
-        return Err(Wrong::UnknownSubcommand { command: "FAULT", word: shown(&word) });
+        return Err(InvalidRequest::UnknownSubcommand { command: "FAULT", word: excerpt(&word) });
     };
-    local(Local::Admin(Admin::Fault { fault, is_here }))
+    admin(AdminCommand::Fault { fault, local_only })
 }
 
-/// `1,2 | 3`, with or without the blanks.
-fn groups(arguments: Arguments<'_>) -> Result<Vec<BTreeSet<u32>>, Wrong> {
+/// Parses `1,2 | 3`, with or without the spaces.
+fn groups(arguments: Arguments<'_>) -> Result<Vec<BTreeSet<u32>>, InvalidRequest> {
     let words: Vec<_> = arguments.into_words().collect();
     let text = words.join(&b' ');
-    let wrong = || {
-        let text = shown(&text);
-        Wrong::Syntax(format!("FAULT PARTITION: expected servers as in 1,2 | 3, got {text}"))
+    let invalid = || {
+        let text = excerpt(&text);
+        InvalidRequest::Syntax(format!(
+            "FAULT PARTITION: expected servers as in 1,2 | 3, got {text}"
+        ))
     };
     let mut groups = Vec::new();
     let mut known = BTreeSet::new();
     for part in text.split(|byte| *byte == b'|') {
         let numbers = part.split(|byte| matches!(byte, b',' | b' ')).filter(|it| !it.is_empty());
         let numbers = numbers.map(|it| u32::try_from(parse_integer(it)?).ok());
-        let group = numbers.collect::<Option<BTreeSet<u32>>>().ok_or_else(wrong)?;
+        let group = numbers.collect::<Option<BTreeSet<u32>>>().ok_or_else(invalid)?;
         if group.is_empty() || group.iter().any(|server| !known.insert(*server)) {
-            return Err(wrong());
+            return Err(invalid());
         }
         groups.push(group);
     }
     Ok(groups)
 }
 
-fn none(arguments: &Arguments<'_>, command: &'static str) -> Result<(), Wrong> {
+fn none(arguments: &Arguments<'_>, command: &'static str) -> Result<(), InvalidRequest> {
     match arguments.count() {
         0 => Ok(()),
-        got => Err(Wrong::Arity { command, arity: Arity::exactly(0), got }),
+        got => Err(InvalidRequest::Arity { command, arity: Arity::exactly(0), got }),
     }
 }
 
 /// One number, from 0 to `max`.
-fn number(mut arguments: Arguments<'_>, command: &'static str, max: u64) -> Result<u64, Wrong> {
+fn number(
+    mut arguments: Arguments<'_>,
+    command: &'static str,
+    max: u64,
+) -> Result<u64, InvalidRequest> {
     let got = arguments.count();
     if got != 1 {
-        return Err(Wrong::Arity { command, arity: Arity::exactly(1), got });
+        return Err(InvalidRequest::Arity { command, arity: Arity::exactly(1), got });
     }
     let number = arguments.position(0)?;
     match number <= max {
         true => Ok(number),
-        false => Err(Wrong::Other(format!("{command} takes a number from 0 to {max}"))),
+        false => Err(InvalidRequest::Other(format!("{command} takes a number from 0 to {max}"))),
     }
 }

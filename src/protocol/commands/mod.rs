@@ -1,105 +1,104 @@
-//! The commands: the name, the arguments and the meaning of each.
+//! The commands: the name, syntax and meaning of each.
 //!
-//! `table` has one row per command, from which parsing, arity errors, HELP and COMMAND are made. To
-//! add a command, add a row and the function that turns its arguments into an [`Action`].
+//! [`COMMANDS`] has one row per command. Parsing, arity errors, HELP and COMMAND are all derived
+//! from it. To add a command, add a row to `table.rs` and a function that parses its arguments.
 //!
-//! ```text
-//! table ─ the rows          arguments ─ the arguments, with checks that many commands share
-//! help  ─ HELP              data, options, scripts, session, insight, fault ─ those functions
-//! docs  ─ COMMAND           nearest ─ did you mean …?
-//! ```
+//! | file | content |
+//! |---|---|
+//! | `table` | the rows |
+//! | `data`, `options`, `scripts`, `connection`, `server`, `fault` | the parsing functions |
+//! | `arguments` | the argument cursor, with the checks that many commands share |
+//! | `help`, `docs`, `suggest` | HELP, COMMAND, and "did you mean" |
 
 mod arguments;
+mod compat;
+mod connection;
 mod data;
 mod docs;
 mod fault;
 pub mod help;
-mod insight;
-mod nearest;
 mod options;
 mod scripts;
-mod session;
+mod server;
+mod suggest;
 mod table;
 
-use std::fmt;
-
 use crate::kv::command::Bytes;
-use crate::protocol::bounds::Limits;
-use crate::protocol::error::{Wrong, shown};
-use crate::protocol::reply::Reply;
-use crate::protocol::request::Request;
+use crate::protocol::types::{ClientRequest, InvalidRequest, Limits, Reply, excerpt};
 
+pub use crate::protocol::types::Arity;
 use arguments::Arguments;
-pub use scripts::{Purpose, ScriptNames};
+#[doc(hidden)]
+pub use compat::*;
+pub use scripts::{ScriptCache, ScriptKind};
 pub use table::COMMANDS;
 
-/// One command: a row of the table.
-pub struct Entry {
-    /// Its word, in capitals; clients may use small letters, too.
+/// One row of the command table.
+pub struct CommandSpec {
+    /// The command name, in upper case. Lookup is case-insensitive.
     pub name: &'static str,
-    /// Its arguments, as HELP shows them: words in small letters stand for the client's values,
-    /// capitals for themselves, `[]` can be left out, `|` separates alternatives.
+    /// The usage string that HELP shows. Lower-case words are placeholders, upper-case words are
+    /// literal, `[]` marks optional parts and `|` separates alternatives.
     pub arguments: &'static str,
-    /// How many arguments it takes, its own word not counted.
+    /// How many arguments the command takes.
     pub arity: Arity,
-    /// What it does, in one line.
+    /// A one-line description.
     pub summary: &'static str,
-    /// Its group.
-    pub group: Group,
-    /// Whether it changes the store.
+    /// The section of HELP that lists the command.
+    pub category: Category,
+    /// Whether the command modifies the store.
     pub writes: bool,
-    /// Turns its arguments, as many as `arity` allows, into an action.
-    build: fn(Arguments<'_>) -> Result<Action, Wrong>,
+    /// Parses the arguments, whose number has been checked against `arity`.
+    build: fn(Arguments<'_>) -> Result<Invocation, InvalidRequest>,
+    #[doc(hidden)]
+    #[deprecated(note = "use `category`")]
+    pub group: compat::Group,
 }
 
-/// The group of a command.
+/// A section of HELP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Group {
-    /// About keys and values.
+#[non_exhaustive]
+pub enum Category {
+    /// Keys and values.
     Data,
-    /// About compare-and-set, transactions, and commands that are executed once.
+    /// Compare-and-set, transactions and exactly-once writes.
     Transactions,
-    /// About keys that expire.
+    /// Key expiry.
     Expiry,
-    /// About keys in their order.
+    /// Range scans and change feeds.
     Scan,
-    /// About the server.
-    Insight,
-    /// About the connection.
+    /// Introspection and administration.
+    Server,
+    /// The connection itself.
     Connection,
 }
 
-impl Group {
-    /// All, in the order in which HELP shows them.
-    pub const ALL: [Group; 6] = [
-        Group::Data,
-        Group::Transactions,
-        Group::Expiry,
-        Group::Scan,
-        Group::Insight,
-        Group::Connection,
-    ];
+/// A parsed command, classified by what handles it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Invocation {
+    /// The server executes it.
+    Request(ClientRequest),
+    /// Parsing has already produced the reply.
+    Reply(Reply),
+    /// The session executes it.
+    Session(SessionCommand),
 }
 
-/// What a command means to the conversation.
+/// A command that the session executes without the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Action {
-    /// Ask the server.
-    Ask(Request),
-    /// Answer this at once.
-    Answer(Reply),
-    /// Change or show the connection's own state.
-    Session(Session),
-}
-
-/// Commands about the connection's own state.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Session {
-    /// HELLO
+pub(super) enum SessionCommand {
+    Ping {
+        message: Option<Bytes>,
+    },
+    Echo {
+        message: Bytes,
+    },
+    Help {
+        command: Option<Bytes>,
+    },
+    /// `None` keeps the current version or name.
     Hello {
-        /// 1, 2 or 3; `None`: as before.
         version: Option<u8>,
-        /// SETNAME
         name: Option<Bytes>,
     },
     /// CLIENT SETNAME
@@ -110,101 +109,56 @@ pub enum Session {
     Id,
     /// CLIENT INFO
     Info,
-    /// CLIENT REPLY
-    Replies {
-        /// How many replies the client does not want, from the one to this command on.
-        unwanted: u64,
+    /// CLIENT REPLY. `count` includes the reply to this command.
+    SuppressReplies {
+        count: u64,
     },
-    /// MULTI
     Multi,
-    /// EXEC
     Exec,
-    /// DISCARD
     Discard,
-    /// UNWATCH
     Unwatch,
-    /// RESET
     Reset,
 }
 
-/// How many arguments a command takes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Arity {
-    /// At least so many.
-    pub min: usize,
-    /// At most so many; `None`: as many as a request may have.
-    pub max: Option<usize>,
-}
-
-impl Arity {
-    const fn exactly(count: usize) -> Arity {
-        Arity { min: count, max: Some(count) }
-    }
-
-    const fn between(min: usize, max: usize) -> Arity {
-        Arity { min, max: Some(max) }
-    }
-
-    const fn at_least(min: usize) -> Arity {
-        Arity { min, max: None }
-    }
-
-    fn allows(self, count: usize) -> bool {
-        count >= self.min && self.max.is_none_or(|max| count <= max)
-    }
-}
-
-/// `1 argument`, `0 or 1 arguments`, `2 to 4 arguments`, `at least 1 argument`.
-impl fmt::Display for Arity {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let plural = |count| if count == 1 { "argument" } else { "arguments" };
-        let min = self.min;
-        match self.max {
-            Some(0) => write!(formatter, "no arguments"),
-            Some(max) if max == min => write!(formatter, "{min} {}", plural(min)),
-            Some(max) if max == min + 1 => write!(formatter, "{min} or {max} arguments"),
-            Some(max) => write!(formatter, "{min} to {max} arguments"),
-            None => write!(formatter, "at least {min} {}", plural(min)),
-        }
-    }
-}
-
-/// Turns the words of a request, of which the first must be there, into an action.
-pub fn understand(
+/// Parses a request. `arguments` must not be empty; the first is the command name.
+pub(super) fn parse(
     arguments: Vec<Bytes>,
     limits: &Limits,
-    scripts: &dyn ScriptNames,
-) -> Result<Action, Wrong> {
+    scripts: &dyn ScriptCache,
+) -> Result<Invocation, InvalidRequest> {
     let mut arguments = Arguments::new(arguments, limits, scripts);
-    let entry = take_command(&mut arguments)?;
-    build(entry, arguments)
+    let spec = take_command(&mut arguments)?;
+    build(spec, arguments)
 }
 
-/// Takes the next word and finds its command; the words left are its arguments.
-fn take_command(arguments: &mut Arguments<'_>) -> Result<&'static Entry, Wrong> {
+/// Consumes the command name and looks it up.
+fn take_command(arguments: &mut Arguments<'_>) -> Result<&'static CommandSpec, InvalidRequest> {
     let word = arguments.word();
     find(&word).ok_or_else(|| unknown_command(&word, arguments.words()))
 }
 
-fn build(entry: &'static Entry, mut arguments: Arguments<'_>) -> Result<Action, Wrong> {
+fn build(
+    spec: &'static CommandSpec,
+    mut arguments: Arguments<'_>,
+) -> Result<Invocation, InvalidRequest> {
     let got = arguments.count();
-    if !entry.arity.allows(got) {
-        return Err(Wrong::Arity { command: entry.name, arity: entry.arity, got });
+    if !spec.arity.allows(got) {
+        return Err(InvalidRequest::Arity { command: spec.name, arity: spec.arity, got });
     }
-    arguments.command = entry.name;
-    (entry.build)(arguments)
+    arguments.command = spec.name;
+    (spec.build)(arguments)
 }
 
-fn find(word: &[u8]) -> Option<&'static Entry> {
-    COMMANDS.iter().find(|entry| entry.name.as_bytes().eq_ignore_ascii_case(word))
+fn find(word: &[u8]) -> Option<&'static CommandSpec> {
+    COMMANDS.iter().find(|spec| spec.name.as_bytes().eq_ignore_ascii_case(word))
 }
 
-fn unknown_command(word: &[u8], arguments: &[Bytes]) -> Wrong {
+fn unknown_command(word: &[u8], arguments: &[Bytes]) -> InvalidRequest {
     const SHOWN_ARGUMENTS_MAX: usize = 4;
     let arguments = arguments.iter().take(SHOWN_ARGUMENTS_MAX);
-    Wrong::UnknownCommand {
-        word: shown(word),
-        arguments: arguments.map(|argument| format!("'{}' ", shown(argument))).collect(),
-        nearest: nearest::nearest(word),
+    InvalidRequest::UnknownCommand {
+        word: excerpt(word),
+        arguments: arguments.map(|argument| format!("'{}' ", excerpt(argument))).collect(),
+        nearest: suggest::nearest(word),
     }
 }

@@ -1,24 +1,23 @@
-//! The options of SET, GETEX and the EXPIRE family: conditions, and times to live.
+//! Conditions and expiry options of SET, GETEX and the EXPIRE family.
 //!
-//! Options may stand in any order, and contradictions are errors, as in Redis. Times in seconds are
-//! turned into milliseconds here. Relative times stay relative: the stamp of the log entry decides
-//! what `EX 10` means, not this server's clock.
+//! As in Redis, options may come in any order and conflicting ones are an error. Seconds are
+//! converted to milliseconds here. Relative times stay relative: the timestamp of the log entry
+//! determines what `EX 10` means, not this server's clock.
 
 use crate::kv::command::SetAnswer;
 use crate::kv::command::{Bytes, Command, Condition, Deadline, ExpireCondition, Expiry, Query};
-use crate::protocol::error::{Wrong, shown};
-use crate::protocol::request::Request;
+use crate::protocol::types::{ClientRequest, InvalidRequest, excerpt};
 
-use super::Action;
+use super::Invocation;
 use super::arguments::{Arguments, is};
 use super::data::write;
 
-/// A relative time above this would lie beyond 2^63 milliseconds for any stamp of the next
-/// centuries (2^43 ms after 1970 is the year 2248).
+/// A larger relative time could overflow `i64` when added to a timestamp. (2^43 ms after 1970 is
+/// the year 2248.)
 const RELATIVE_MS_MAX: i64 = i64::MAX - (1 << 43);
 
 /// SET key value [options]
-pub fn set(mut arguments: Arguments<'_>) -> Result<Action, Wrong> {
+pub fn set(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let (key, value) = (arguments.key()?, arguments.value()?);
     let (mut condition, mut expiry) = (None, None);
     let mut answer = SetAnswer::Done;
@@ -49,23 +48,26 @@ pub fn set(mut arguments: Arguments<'_>) -> Result<Action, Wrong> {
 fn condition_option(
     option: &[u8],
     arguments: &mut Arguments<'_>,
-) -> Result<Option<Condition>, Wrong> {
+) -> Result<Option<Condition>, InvalidRequest> {
     Ok(if is(option, "NX") {
         Some(Condition::IfAbsent)
     } else if is(option, "XX") {
         Some(Condition::IfPresent)
     } else if is(option, "IFEQ") {
-        need(arguments, "SET: IFEQ takes the old value")?;
+        require_argument(arguments, "SET: IFEQ takes the old value")?;
         Some(Condition::IfEqual(arguments.value()?))
     } else if is(option, "IFVER") {
-        need(arguments, "SET: IFVER takes the version, as GETV answers it")?;
+        require_argument(arguments, "SET: IFVER takes the version, as returned by GETV")?;
         Some(Condition::IfVersion(arguments.position(0)?))
     } else {
         None
     })
 }
 
-fn expiry_option(option: &[u8], arguments: &mut Arguments<'_>) -> Result<Option<Expiry>, Wrong> {
+fn expiry_option(
+    option: &[u8],
+    arguments: &mut Arguments<'_>,
+) -> Result<Option<Expiry>, InvalidRequest> {
     if arguments.command == "SET" && is(option, "KEEPTTL") {
         return Ok(Some(Expiry::Keep));
     }
@@ -77,21 +79,21 @@ fn expiry_option(option: &[u8], arguments: &mut Arguments<'_>) -> Result<Option<
     {
         if is(option, name) {
             let number = arguments.number_of(name)?;
-            return live_for(arguments.command, number, unit_ms, is_absolute).map(Some);
+            return positive_expiry(arguments.command, number, unit_ms, is_absolute).map(Some);
         }
     }
     Ok(None)
 }
 
-/// A time that must lie in the future, in units of so many milliseconds.
-pub fn live_for(
+/// An expiry from a time that must be positive, given in units of `unit_ms` milliseconds.
+pub fn positive_expiry(
     command: &'static str,
     number: i64,
     unit_ms: i64,
     is_absolute: bool,
-) -> Result<Expiry, Wrong> {
+) -> Result<Expiry, InvalidRequest> {
     if number <= 0 {
-        return Err(Wrong::ExpireTime { command: Some(command) });
+        return Err(InvalidRequest::ExpireTime { command: Some(command) });
     }
     deadline(command, number, unit_ms, is_absolute).map(Expiry::Set)
 }
@@ -101,58 +103,59 @@ fn deadline(
     number: i64,
     unit_ms: i64,
     is_absolute: bool,
-) -> Result<Deadline, Wrong> {
-    let wrong = Wrong::ExpireTime { command: Some(command) };
+) -> Result<Deadline, InvalidRequest> {
+    let invalid = InvalidRequest::ExpireTime { command: Some(command) };
     match number.checked_mul(unit_ms) {
-        None => Err(wrong),
+        None => Err(invalid),
         Some(ms) if is_absolute => Ok(Deadline::At(ms)),
-        Some(ms) if ms > RELATIVE_MS_MAX => Err(wrong),
+        Some(ms) if ms > RELATIVE_MS_MAX => Err(invalid),
         Some(ms) => Ok(Deadline::In(ms)),
     }
 }
 
-/// The same option twice is no contradiction; the last one counts.
+/// Sets one of several mutually exclusive options. Repeating the same option is allowed, and the
+/// last value wins.
 fn set_once<T>(
-    place: &mut Option<(Bytes, T)>,
+    chosen: &mut Option<(Bytes, T)>,
     option: Bytes,
     found: T,
-    contradiction: &str,
-) -> Result<(), Wrong> {
-    if place.as_ref().is_some_and(|(before, _)| !before.eq_ignore_ascii_case(&option)) {
-        return Err(Wrong::Syntax(contradiction.to_owned()));
+    conflict: &str,
+) -> Result<(), InvalidRequest> {
+    if chosen.as_ref().is_some_and(|(before, _)| !before.eq_ignore_ascii_case(&option)) {
+        return Err(InvalidRequest::Syntax(conflict.to_owned()));
     }
-    *place = Some((option, found));
+    *chosen = Some((option, found));
     Ok(())
 }
 
-fn need(arguments: &Arguments<'_>, text: &str) -> Result<(), Wrong> {
-    if arguments.count() == 0 { Err(Wrong::Syntax(text.to_owned())) } else { Ok(()) }
+fn require_argument(arguments: &Arguments<'_>, text: &str) -> Result<(), InvalidRequest> {
+    if arguments.count() == 0 { Err(InvalidRequest::Syntax(text.to_owned())) } else { Ok(()) }
 }
 
 /// SETNX key value
-pub fn set_if_absent(mut arguments: Arguments<'_>) -> Result<Action, Wrong> {
+pub fn set_if_absent(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let (key, value) = (arguments.key()?, arguments.value()?);
     let (condition, expiry) = (Condition::IfAbsent, Expiry::Never);
     write(Command::Set { key, value, condition, expiry, answer: SetAnswer::Flag })
 }
 
 /// SETEX key seconds value, PSETEX key milliseconds value
-pub fn set_for(mut arguments: Arguments<'_>, unit_ms: i64) -> Result<Action, Wrong> {
+pub fn set_for(mut arguments: Arguments<'_>, unit_ms: i64) -> Result<Invocation, InvalidRequest> {
     let (key, number) = (arguments.key()?, arguments.number()?);
-    let expiry = live_for(arguments.command, number, unit_ms, false)?;
+    let expiry = positive_expiry(arguments.command, number, unit_ms, false)?;
     let (condition, answer) = (Condition::Always, SetAnswer::Done);
     write(Command::Set { key, value: arguments.value()?, condition, expiry, answer })
 }
 
 /// GETSET key value
-pub fn get_and_set(mut arguments: Arguments<'_>) -> Result<Action, Wrong> {
+pub fn get_and_set(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let (key, value) = (arguments.key()?, arguments.value()?);
     let (condition, expiry) = (Condition::Always, Expiry::Never);
     write(Command::Set { key, value, condition, expiry, answer: SetAnswer::Old })
 }
 
 /// GETEX key [PERSIST|EX s|PX ms|EXAT s|PXAT ms]
-pub fn get_and_expire(mut arguments: Arguments<'_>) -> Result<Action, Wrong> {
+pub fn get_and_expire(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let key = arguments.key()?;
     let mut expiry = None;
     while let Some(option) = arguments.next() {
@@ -165,7 +168,7 @@ pub fn get_and_expire(mut arguments: Arguments<'_>) -> Result<Action, Wrong> {
         }
     }
     match expiry {
-        None => Ok(Action::Ask(Request::Read(Query::Get { key }))), // changes nothing
+        None => Ok(Invocation::Request(ClientRequest::Read(Query::Get { key }))), // changes nothing
         Some((_, expiry)) => write(Command::GetAndExpire { key, expiry }),
     }
 }
@@ -175,7 +178,7 @@ pub fn expire(
     mut arguments: Arguments<'_>,
     unit_ms: i64,
     is_absolute: bool,
-) -> Result<Action, Wrong> {
+) -> Result<Invocation, InvalidRequest> {
     let (key, number) = (arguments.key()?, arguments.number()?);
     let command = arguments.command;
     let condition = expire_condition(arguments)?;
@@ -183,23 +186,28 @@ pub fn expire(
     write(Command::Expire { key, deadline, condition })
 }
 
-fn expire_condition(mut arguments: Arguments<'_>) -> Result<ExpireCondition, Wrong> {
+fn expire_condition(mut arguments: Arguments<'_>) -> Result<ExpireCondition, InvalidRequest> {
     let (mut nx, mut xx, mut gt, mut lt) = (false, false, false, false);
     while let Some(option) = arguments.next() {
         let names = [("NX", &mut nx), ("XX", &mut xx), ("GT", &mut gt), ("LT", &mut lt)];
         match names.into_iter().find(|(name, _)| is(&option, name)) {
             Some((_, flag)) => *flag = true,
-            None => return Err(Wrong::Other(format!("Unsupported option {}", shown(&option)))),
+            None => {
+                return Err(InvalidRequest::Other(format!(
+                    "Unsupported option {}",
+                    excerpt(&option)
+                )));
+            }
         }
     }
     match (nx, xx, gt, lt) {
         (true, true, _, _) | (true, _, true, _) | (true, _, _, true) => {
             let text = "NX and XX, GT or LT options at the same time are not compatible";
-            Err(Wrong::Other(text.to_owned()))
+            Err(InvalidRequest::Other(text.to_owned()))
         }
-        (_, _, true, true) => {
-            Err(Wrong::Other("GT and LT options at the same time are not compatible".to_owned()))
-        }
+        (_, _, true, true) => Err(InvalidRequest::Other(
+            "GT and LT options at the same time are not compatible".to_owned(),
+        )),
         (_, true, _, true) => Ok(ExpireCondition::IfSomeAndSooner),
         // GT never holds for a key without a deadline, so XX adds nothing to it.
         (_, _, true, _) => Ok(ExpireCondition::IfLater),
@@ -211,13 +219,13 @@ fn expire_condition(mut arguments: Arguments<'_>) -> Result<ExpireCondition, Wro
 }
 
 /// SCAN's cursor: unsigned, unlike every other number.
-pub fn cursor(word: &[u8]) -> Result<u64, Wrong> {
+pub fn cursor(word: &[u8]) -> Result<u64, InvalidRequest> {
     let digits = std::str::from_utf8(word).ok();
     let digits = digits.filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()));
-    digits.and_then(|digits| digits.parse().ok()).ok_or(Wrong::Cursor)
+    digits.and_then(|digits| digits.parse().ok()).ok_or(InvalidRequest::Cursor)
 }
 
 /// `key value key value …`
-pub fn pairs(arguments: &mut Arguments<'_>) -> Result<Vec<(Bytes, Bytes)>, Wrong> {
+pub fn pairs(arguments: &mut Arguments<'_>) -> Result<Vec<(Bytes, Bytes)>, InvalidRequest> {
     (0..arguments.count() / 2).map(|_| Ok((arguments.key()?, arguments.value()?))).collect()
 }

@@ -1,17 +1,17 @@
-//! EVAL, EVALSHA, SCRIPT: for scripts that clients send where Redis has had no command.
+//! EVAL, EVALSHA and SCRIPT, for a fixed set of well-known scripts. There is no Lua interpreter.
 //!
-//! A client takes a lock with `SET lock token NX PX 30000`. It may release or prolong the lock only
-//! if it still holds it, so it sends a script that compares the token, and then deletes the key or
-//! gives it another deadline: without that, a lock could be taken and never be released. Caches use
-//! scripts to add a missing key with a deadline, since SET once had no options. Here each of these
-//! scripts becomes the command that it means.
+//! A client acquires a lock with `SET lock token NX PX 30000`. It may release or extend the lock
+//! only while it still holds it, so it sends a script that compares the token and then deletes the
+//! key or changes its expiry. Without these scripts, a lock could be acquired but never released.
+//! Caches also use a script to add a missing key with an expiry, from the time before SET had
+//! options. Each such script is translated into the equivalent command.
 //!
-//! A script is recognised by its text, whatever its spaces, quotes, comments and names for a key or
-//! a token. Other scripts are refused: all servers would have to get the same result from them, for
-//! as long as the log is kept.
+//! A script is recognized by its text, ignoring whitespace, quote style, comments and local names.
+//! Other scripts are refused, because every server would have to compute the same result from them
+//! for as long as the log is kept.
 //!
 //! As in Redis, a script's name is the SHA-1 of its text, which many clients compute themselves. A
-//! client that uses a name unknown to this server is asked for the text (NOSCRIPT).
+//! name that is not in this server's cache gets NOSCRIPT, and the client sends the text.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,51 +20,49 @@ use std::sync::LazyLock;
 use sha1_smol::Sha1;
 
 use crate::kv::command::{Bytes, Command, Condition, SetAnswer};
-use crate::protocol::error::{Wrong, shown};
-use crate::protocol::reply::Reply;
+use crate::protocol::types::{Arity, InvalidRequest, Reply, excerpt};
 
 use super::arguments::{Arguments, is};
-use super::options::live_for;
-use super::{Action, data};
+use super::options::positive_expiry;
+use super::{Invocation, data};
 
-/// The scripts that clients have sent to this server, by their names. All connections share them: a
-/// client may send a text through one and use its name through another. They outlive each
-/// connection, so the owner of all connections keeps them.
-pub trait ScriptNames: fmt::Debug + Send + Sync {
-    /// Remembers the purpose of the script called `name`, in lower case.
-    fn remember(&self, name: String, purpose: Purpose);
+/// The scripts that clients have sent to this server, keyed by SHA-1. All connections share one
+/// cache, because a client may send the text on one connection and use the hash on another.
+pub trait ScriptCache: fmt::Debug + Send + Sync {
+    /// Inserts a script under `name`, its SHA-1 in lower-case hex.
+    fn remember(&self, name: String, kind: ScriptKind);
 
-    /// The purpose of the script called `name`; `None`: its text is to be sent again.
-    fn recall(&self, name: &str) -> Option<Purpose>;
+    /// Looks up a script. `None` means that the client must send the text again.
+    fn recall(&self, name: &str) -> Option<ScriptKind>;
 }
 
-/// The purpose of a script.
+/// What a recognized script does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Purpose {
-    /// key token: `DELEX key IFEQ token`
+pub enum ScriptKind {
+    /// Releases a lock. `key token` becomes `DELEX key IFEQ token`.
     Release,
-    /// key token time: `SET key token IFEQ token PX time`, or EX
+    /// Extends a lock. `key token time` becomes `SET key token IFEQ token PX time`, or EX.
     Prolong {
-        /// Milliseconds of the time's unit: 1 or 1000.
+        /// The unit of `time` in milliseconds: 1 or 1000.
         unit_ms: i64,
     },
-    /// key value seconds: `SET key value NX EX seconds`
+    /// Adds a missing key. `key value seconds` becomes `SET key value NX EX seconds`.
     Add,
-    /// key token milliseconds: `SET key token NX PX milliseconds`, answered 1 or 0
+    /// Acquires a lock and returns 1 or 0. `key token ms` becomes `SET key token NX PX ms`.
     Take,
 }
 
-const ALL: [Purpose; 5] = [
-    Purpose::Release,
-    Purpose::Prolong { unit_ms: 1 },
-    Purpose::Prolong { unit_ms: 1000 },
-    Purpose::Add,
-    Purpose::Take,
+const ALL: [ScriptKind; 5] = [
+    ScriptKind::Release,
+    ScriptKind::Prolong { unit_ms: 1 },
+    ScriptKind::Prolong { unit_ms: 1000 },
+    ScriptKind::Add,
+    ScriptKind::Take,
 ];
 
-/// How scripts compare the token, with `@` for the action after that. (Some answer -1 if the key is
-/// absent or another client's; we answer 0. One takes a lost lock again, and gets our 0, too:
-/// another client may have had the lock meanwhile.)
+/// The ways in which scripts compare the token, with `@` for the guarded action. Some return -1 if
+/// the key is missing or held by another client; this server returns 0. One reacquires a lost lock;
+/// it also gets 0, because another client may have held the lock in between.
 const COMPARISONS: [&str; 8] = [
     "if redis.call('get', KEYS[1]) == ARGV[1] then return @ else return 0 end",
     "if redis.call('get', KEYS[1]) == ARGV[1] then return @ end return 0",
@@ -81,179 +79,184 @@ const COMPARISONS: [&str; 8] = [
      elseif token == ARGV[1] then return @ else return -1 end",
 ];
 
-/// How rslock prolongs a lock. (When this fails, it releases the lock.)
-const PROLONG_BY_SET: &str = "if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 else
+/// How rslock extends a lock. If this fails, rslock releases the lock.
+const EXTEND_WITH_SET: &str = "if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 else
      if redis.call('set', KEYS[1], ARGV[1], 'px', ARGV[2]) ~= nil then return 1 else return 0 end
      end";
 
-/// Scripts for any number of keys, by the SHA-1 of their essence; we take only one key. They are
-/// those of redlock for Node.js, 4 and 5.
-const WITH_LOOPS: [(&str, Purpose); 3] = [
-    ("14403c9f14ced1b4fd18efa229ccd80330761c1f", Purpose::Take),
-    ("3514aa390aa00c4b435e2e314b627071b95eac27", Purpose::Prolong { unit_ms: 1 }),
-    ("ce16cb4de487acef2549f949dce147265226fe3d", Purpose::Release),
+/// The multi-key scripts of redlock 4 and 5 for Node.js, by the SHA-1 of their normalized text.
+/// They are accepted with a single key only.
+const WITH_LOOPS: [(&str, ScriptKind); 3] = [
+    ("14403c9f14ced1b4fd18efa229ccd80330761c1f", ScriptKind::Take),
+    ("3514aa390aa00c4b435e2e314b627071b95eac27", ScriptKind::Prolong { unit_ms: 1 }),
+    ("ce16cb4de487acef2549f949dce147265226fe3d", ScriptKind::Release),
 ];
 
-/// The expressions that a script may name, as `essence` writes them: their values stay the same as
-/// long as nothing has been written.
-const NAMED: [&str; 4] = ["redis.call'get',keys[1]", "keys[1]", "argv[1]", "argv[2]"];
+/// The expressions that a script may bind to a local name, in normalized form. Inlining them is
+/// safe because their values do not change before the first write.
+const INLINABLE: [&str; 4] = ["redis.call'get',keys[1]", "keys[1]", "argv[1]", "argv[2]"];
 
-/// Longest script that the reader of all clients examines, in bytes; known ones are much shorter.
+/// Longer scripts are refused unread, because normalization runs on a thread that may serve many
+/// clients. All known scripts are much shorter.
 const SCRIPT_BYTES_MAX: usize = 4096;
 
-/// No expression of `NAMED` has more words and signs.
-const VALUE_PARTS_MAX: usize = 12;
+/// Upper bound on the number of tokens in an expression of `INLINABLE`.
+const VALUE_TOKENS_MAX: usize = 12;
 
-impl Purpose {
-    fn of(script: &[u8]) -> Option<Purpose> {
+impl ScriptKind {
+    fn of(script: &[u8]) -> Option<ScriptKind> {
         if script.len() > SCRIPT_BYTES_MAX {
             return None;
         }
-        let essence = essence(&String::from_utf8_lossy(script));
+        let normalized = normalize(&String::from_utf8_lossy(script));
         let with_loops = || {
-            let digest = Sha1::from(&essence).digest().to_string();
-            WITH_LOOPS.iter().find(|(known, _)| *known == digest).map(|(_, purpose)| *purpose)
+            let digest = Sha1::from(&normalized).digest().to_string();
+            WITH_LOOPS.iter().find(|(known, _)| *known == digest).map(|(_, kind)| *kind)
         };
-        SCRIPTS.get(&essence).copied().or_else(with_loops)
+        SCRIPTS.get(&normalized).copied().or_else(with_loops)
     }
 
-    /// The scripts with this purpose.
+    /// The known scripts of this kind.
     fn scripts(self) -> Vec<String> {
-        let act = match self {
-            Purpose::Release => "redis.call('del', KEYS[1])",
-            Purpose::Prolong { unit_ms: 1 } => "redis.call('pexpire', KEYS[1], ARGV[2])",
-            Purpose::Prolong { .. } => "redis.call('expire', KEYS[1], ARGV[2])",
-            Purpose::Add => {
+        let action = match self {
+            ScriptKind::Release => "redis.call('del', KEYS[1])",
+            ScriptKind::Prolong { unit_ms: 1 } => "redis.call('pexpire', KEYS[1], ARGV[2])",
+            ScriptKind::Prolong { .. } => "redis.call('expire', KEYS[1], ARGV[2])",
+            ScriptKind::Add => {
                 let script = "return redis.call('exists', KEYS[1]) < 1
                               and redis.call('setex', KEYS[1], ARGV[2], ARGV[1])";
                 return vec![script.to_owned()];
             }
-            Purpose::Take => {
+            ScriptKind::Take => {
                 let script = "if redis.call('setnx', KEYS[1], ARGV[1]) == 1
                               then redis.call('pexpire', KEYS[1], ARGV[2]) return 1
                               else return 0 end";
                 return vec![script.to_owned()];
             }
         };
-        // redis-py checks the time before it sets a deadline; a time of 0 is refused here.
-        let careful = format!("if tonumber(ARGV[2]) > 0 then {act} end");
-        let acts = [act, &careful];
-        let scripts = acts.iter().flat_map(|act| COMPARISONS.map(|it| it.replace('@', act)));
+        // redis-py checks the time before it sets an expiry. A time of 0 is refused here.
+        let guarded = format!("if tonumber(ARGV[2]) > 0 then {action} end");
+        let actions = [action, &guarded];
+        let scripts =
+            actions.iter().flat_map(|action| COMPARISONS.map(|it| it.replace('@', action)));
         match self {
-            Purpose::Prolong { unit_ms: 1 } => scripts.chain([PROLONG_BY_SET.to_owned()]).collect(),
+            ScriptKind::Prolong { unit_ms: 1 } => {
+                scripts.chain([EXTEND_WITH_SET.to_owned()]).collect()
+            }
             _ => scripts.collect(),
         }
     }
 }
 
-/// All known scripts but `WITH_LOOPS`, by their essence.
-static SCRIPTS: LazyLock<BTreeMap<String, Purpose>> = LazyLock::new(|| {
-    let of_purpose = |purpose: Purpose| {
-        purpose.scripts().into_iter().map(move |script| (essence(&script), purpose))
-    };
-    ALL.into_iter().flat_map(of_purpose).collect()
+/// All known scripts except `WITH_LOOPS`, keyed by their normalized text.
+static SCRIPTS: LazyLock<BTreeMap<String, ScriptKind>> = LazyLock::new(|| {
+    let of_kind =
+        |kind: ScriptKind| kind.scripts().into_iter().map(move |script| (normalize(&script), kind));
+    ALL.into_iter().flat_map(of_kind).collect()
 });
 
-/// A script without the parts that change nothing in these: spaces, comments, brackets, and names,
-/// each replaced by its expression.
-fn essence(script: &str) -> String {
+/// Removes whitespace, comments and parentheses, and inlines local names. None of this changes the
+/// meaning of the known scripts.
+fn normalize(script: &str) -> String {
     let code = script.lines().map(|line| line.split("--").next().unwrap_or_default());
     let code = code.collect::<Vec<_>>().join(" ").to_ascii_lowercase().replace('"', "'");
-    let is_of_word = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
-    // Words, and each sign between them.
-    let parts = code.as_bytes().chunk_by(|one, next| is_of_word(*one) && is_of_word(*next));
-    let mut parts: Vec<String> = parts
-        .map(|part| String::from_utf8_lossy(part).into_owned())
-        .filter(|part| !part.trim().is_empty() && !"();".contains(&**part) && part != "tonumber")
+    let is_word_byte = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
+    // A token is a word or a single other byte.
+    let tokens = code.as_bytes().chunk_by(|one, next| is_word_byte(*one) && is_word_byte(*next));
+    let mut tokens: Vec<String> = tokens
+        .map(|token| String::from_utf8_lossy(token).into_owned())
+        .filter(|token| {
+            !token.trim().is_empty() && !"();".contains(&**token) && token != "tonumber"
+        })
         .collect();
     let mut at = 0;
-    while at < parts.len() {
-        match named(&parts[at..]) {
+    while at < tokens.len() {
+        match local_binding(&tokens[at..]) {
             Some((name, value, length)) => {
-                parts.drain(at..at + length);
-                parts[at..].iter_mut().filter(|part| **part == name).for_each(|part| {
-                    part.clone_from(&value);
+                tokens.drain(at..at + length);
+                tokens[at..].iter_mut().filter(|token| **token == name).for_each(|token| {
+                    token.clone_from(&value);
                 });
             }
             None => at += 1,
         }
     }
-    parts.concat()
+    tokens.concat()
 }
 
-/// If `local name = value` stands here: the name, its value, and how many parts these are.
-fn named(parts: &[String]) -> Option<(String, String, usize)> {
-    let [local, name, is, rest @ ..] = parts else { return None };
+/// Matches a leading `local name = value`. Returns the name, the value and the number of tokens.
+fn local_binding(tokens: &[String]) -> Option<(String, String, usize)> {
+    let [local, name, is, rest @ ..] = tokens else { return None };
     if local != "local" || is != "=" {
         return None;
     }
-    let lengths = 1..=rest.len().min(VALUE_PARTS_MAX);
+    let lengths = 1..=rest.len().min(VALUE_TOKENS_MAX);
     let mut values = lengths.map(|length| (rest[..length].concat(), length));
-    let (value, length) = values.find(|(value, _)| NAMED.contains(&&**value))?;
+    let (value, length) = values.find(|(value, _)| INLINABLE.contains(&&**value))?;
     Some((name.clone(), value, length + 3))
 }
 
-/// The purpose of this script, and its name; remembers both.
-fn learn(script: &[u8], names: &dyn ScriptNames) -> Option<(Purpose, String)> {
-    let purpose = Purpose::of(script)?;
+/// Recognizes a script and adds it to the cache. Returns its kind and its SHA-1.
+fn recognize(script: &[u8], cache: &dyn ScriptCache) -> Option<(ScriptKind, String)> {
+    let kind = ScriptKind::of(script)?;
     let name = Sha1::from(script).digest().to_string();
-    names.remember(name.clone(), purpose);
-    Some((purpose, name))
+    cache.remember(name.clone(), kind);
+    Some((kind, name))
 }
 
-fn recall(name: &[u8], names: &dyn ScriptNames) -> Option<Purpose> {
-    names.recall(&String::from_utf8_lossy(name).to_ascii_lowercase())
+fn look_up(name: &[u8], cache: &dyn ScriptCache) -> Option<ScriptKind> {
+    cache.recall(&String::from_utf8_lossy(name).to_ascii_lowercase())
 }
 
 /// EVAL script 1 key argument…
-pub fn eval(mut arguments: Arguments<'_>) -> Result<Action, Wrong> {
+pub fn eval(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let script = arguments.word();
-    let (purpose, _) =
-        learn(&script, arguments.scripts).ok_or(Wrong::UnknownScript { command: "EVAL" })?;
-    execute(purpose, arguments)
+    let (kind, _) = recognize(&script, arguments.scripts)
+        .ok_or(InvalidRequest::UnknownScript { command: "EVAL" })?;
+    translate(kind, arguments)
 }
 
 /// EVALSHA name 1 key argument…
-pub fn eval_loaded(mut arguments: Arguments<'_>) -> Result<Action, Wrong> {
+pub fn eval_sha(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let name = arguments.word();
-    let purpose = recall(&name, arguments.scripts).ok_or(Wrong::NoScript)?;
-    execute(purpose, arguments)
+    let kind = look_up(&name, arguments.scripts).ok_or(InvalidRequest::NoScript)?;
+    translate(kind, arguments)
 }
 
 /// SCRIPT LOAD script | SCRIPT EXISTS name…
-pub fn script(mut arguments: Arguments<'_>) -> Result<Action, Wrong> {
-    let (word, names) = (arguments.word(), arguments.scripts);
+pub fn script(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let (word, cache) = (arguments.word(), arguments.scripts);
     let mut words = arguments.into_words();
     if is(&word, "EXISTS") {
-        let known = words.map(|name| Reply::Integer(recall(&name, names).is_some().into()));
-        return Ok(Action::Answer(Reply::List(known.collect())));
+        let known = words.map(|name| Reply::Integer(look_up(&name, cache).is_some().into()));
+        return Ok(Invocation::Reply(Reply::List(known.collect())));
     }
     match (is(&word, "LOAD"), words.next()) {
         (true, Some(script)) => {
-            let unknown = Wrong::UnknownScript { command: "SCRIPT LOAD" };
-            let (_, name) = learn(&script, names).ok_or(unknown)?;
-            Ok(Action::Answer(Reply::Value(Bytes::from(name.as_bytes()))))
+            let unknown = InvalidRequest::UnknownScript { command: "SCRIPT LOAD" };
+            let (_, name) = recognize(&script, cache).ok_or(unknown)?;
+            Ok(Invocation::Reply(Reply::Value(Bytes::from(name.as_bytes()))))
         }
-        _ => Err(Wrong::UnknownSubcommand { command: "SCRIPT", word: shown(&word) }),
+        _ => Err(InvalidRequest::UnknownSubcommand { command: "SCRIPT", word: excerpt(&word) }),
     }
 }
 
-/// 1 key argument…
-fn execute(purpose: Purpose, mut arguments: Arguments<'_>) -> Result<Action, Wrong> {
-    let expected = if purpose == Purpose::Release { 2 } else { 3 };
+/// Parses `1 key argument…` into the command that the script stands for.
+fn translate(kind: ScriptKind, mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let expected = if kind == ScriptKind::Release { 2 } else { 3 };
     if arguments.number()? != 1 || arguments.count() != expected {
-        let given = expected - 1;
-        return Err(Wrong::Other(format!("this script takes one key, and arguments: {given}")));
+        let arity = Arity::exactly(expected - 1);
+        return Err(InvalidRequest::Other(format!("this script takes one key and {arity}")));
     }
     let (key, value) = (arguments.key()?, arguments.value()?);
-    let (condition, unit_ms, answer) = match purpose {
-        Purpose::Release => return data::write(Command::DeleteIfEqual { key, old: value }),
-        Purpose::Prolong { unit_ms } => {
+    let (condition, unit_ms, answer) = match kind {
+        ScriptKind::Release => return data::write(Command::DeleteIfEqual { key, old: value }),
+        ScriptKind::Prolong { unit_ms } => {
             (Condition::IfEqual(value.clone()), unit_ms, SetAnswer::Flag)
         }
-        Purpose::Add => (Condition::IfAbsent, 1000, SetAnswer::Done),
-        Purpose::Take => (Condition::IfAbsent, 1, SetAnswer::Flag),
+        ScriptKind::Add => (Condition::IfAbsent, 1000, SetAnswer::Done),
+        ScriptKind::Take => (Condition::IfAbsent, 1, SetAnswer::Flag),
     };
-    let expiry = live_for(arguments.command, arguments.number()?, unit_ms, false)?;
+    let expiry = positive_expiry(arguments.command, arguments.number()?, unit_ms, false)?;
     data::write(Command::Set { key, value, condition, expiry, answer })
 }

@@ -1,24 +1,24 @@
-//! The bounds that a conversation keeps to: settings of the server, each with its default from
-//! `crate::limits`.
+//! The limits that a session enforces. They are server settings, with defaults in
+//! [`crate::limits`].
 
 use crate::limits;
 
-/// How much a client may ask for at once.
+/// Limits on the size of a client's requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Longest line, in bytes, without its end.
+    /// Longest line, in bytes, without its line ending.
     pub line_bytes: usize,
     /// Longest key, in bytes.
     pub key_bytes: usize,
     /// Longest value, and longest argument of an array, in bytes.
     pub value_bytes: usize,
-    /// Most arguments of one request, the command word included.
+    /// Maximum number of arguments in a request, including the command name.
     pub arguments: usize,
     /// Largest request, in bytes of its arguments.
     pub request_bytes: usize,
-    /// Most commands that MULTI gathers, and most keys that WATCH watches.
+    /// Maximum number of commands queued by MULTI, and of watched keys.
     pub transaction_commands: usize,
-    /// Most bytes that MULTI gathers, and that the watched keys take.
+    /// Maximum bytes of queued commands, and of watched keys.
     pub transaction_bytes: usize,
 }
 

@@ -1,12 +1,13 @@
-//! The server's answers, independent of the dialect.
+//! Replies, independent of the wire protocol.
 //!
-//! A client gets one of three kinds of answer: done, refused (certainly not executed), or unknown.
-//! Every answer but "done" is an [`Error`], whose type tells the kind (see `error`).
+//! A request has one of three outcomes: done, refused (certainly not executed) or unknown. Anything
+//! but done is an [`Error`], whose variant says which.
 
 use crate::kv::command::{Bytes, Change, Outcome};
-pub use crate::protocol::error::{Error, Refused, Unknown, Wrong};
 
-/// An answer to one request.
+use super::error::{Error, InvalidRequest, Refused, Unknown};
+
+/// The reply to one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
     /// Done.
@@ -15,28 +16,28 @@ pub enum Reply {
     Text(&'static str),
     /// A number.
     Integer(i64),
-    /// No such key, or a condition that did not hold.
+    /// Null: no such key, or a condition did not hold.
     Nothing,
     /// Bytes, such as a stored value.
     Value(Bytes),
-    /// Several answers.
+    /// An array of replies.
     List(Vec<Reply>),
-    /// No list: a transaction that was not executed, because a watched key has changed.
+    /// A null array: a transaction was aborted because a watched key changed.
     NoList,
-    /// Several answers, each with its name.
+    /// Name-value pairs.
     Map(Vec<(Reply, Reply)>),
-    /// Text for people, line by line.
+    /// Human-readable text, line by line.
     Lines(Vec<String>),
-    /// The answer to INFO, line by line: clients of Redis split it at each CR LF.
+    /// The reply to INFO, line by line. Redis clients split it at CR LF.
     Info(Vec<String>),
-    /// Not an answer: a change that FEED tells.
+    /// A push message: a change sent by FEED.
     Change(Change),
-    /// The request was not done, or its outcome is unknown.
+    /// The request was not executed, or its outcome is unknown.
     Error(Error),
 }
 
 impl Reply {
-    /// Approximate memory that it takes beside a fixed part, in bytes.
+    /// Approximate heap size, in bytes.
     pub fn bytes(&self) -> usize {
         let item = size_of::<Reply>();
         match self {
@@ -52,9 +53,9 @@ impl Reply {
         }
     }
 
-    /// ERR: the request is wrong, and the text says what and where.
+    /// ERR: the request is invalid. The text says what is wrong and where.
     pub fn err(text: impl Into<String>) -> Reply {
-        Reply::from(Wrong::Other(text.into()))
+        Reply::from(InvalidRequest::Other(text.into()))
     }
 
     /// TOOBIG: `what` has `size`, and the limit is `max`.
@@ -62,9 +63,9 @@ impl Reply {
         Reply::too_big_because(format!("{what}: {size}, the limit is {max}"))
     }
 
-    /// TOOBIG, with a text of its own.
+    /// TOOBIG with a custom message.
     pub fn too_big_because(text: impl Into<String>) -> Reply {
-        Reply::from(Wrong::TooBig(text.into()))
+        Reply::from(InvalidRequest::TooBig(text.into()))
     }
 
     /// TOOBIG: the reply would be longer than `bytes_max`.
@@ -76,7 +77,7 @@ impl Reply {
 
     /// NOTINT.
     pub fn not_integer() -> Reply {
-        Reply::from(Wrong::NotInteger)
+        Reply::from(InvalidRequest::NotInteger)
     }
 
     /// NOLEADER: for a request that never left this server. The text names the last leader, if any.
@@ -84,13 +85,13 @@ impl Reply {
         Reply::from(Refused::NoLeader(text.into()))
     }
 
-    /// TRYAGAIN: `limit` names what is full ("bytes pending at this server"), and nothing was
-    /// accepted.
+    /// TRYAGAIN: nothing was accepted. `limit` names what is full, such as "bytes pending at this
+    /// server".
     pub fn try_again(limit: &'static str, max: usize) -> Reply {
         Reply::from(Refused::TryAgain { limit, max })
     }
 
-    /// TRYAGAIN: for a request that never left this server, or only reads. The text says why.
+    /// TRYAGAIN: for a read, or a request that never left this server. The text says why.
     pub fn busy(text: &'static str) -> Reply {
         Reply::from(Refused::Busy(text))
     }
@@ -100,25 +101,23 @@ impl Reply {
         Reply::from(Refused::Shutdown)
     }
 
-    /// The request came while the server was starting, busy with `doing`.
+    /// LOADING: the request arrived during the startup phase `doing`.
     pub fn loading(doing: &'static str, seconds: u64) -> Reply {
         Reply::from(Refused::Loading { doing, seconds })
     }
 
-    /// NOSPACE: for a request that never left this server, as there is no room on that server's
-    /// disk.
+    /// NOSPACE: for a request that never left this server because the disk of `server` is full.
     pub fn no_space(server: u32, used_bytes: u64, limit_bytes: u64) -> Reply {
         Reply::from(Refused::NoSpace { server, used_bytes, limit_bytes })
     }
 
-    /// NOSPACE: for a write that was not accepted, as keys and values take all the memory that they
-    /// may.
+    /// NOSPACE: for a write that was refused because the store reached its memory limit.
     pub fn store_full(used_bytes: u64, limit_bytes: u64) -> Reply {
         Reply::from(Refused::StoreFull { used_bytes, limit_bytes })
     }
 
-    /// UNKNOWN: the request had left this server or entered a log, now or when it was sent before.
-    /// The text says what is known.
+    /// UNKNOWN: this or an earlier attempt left this server or entered a log. The text says what is
+    /// known.
     pub fn unknown(text: impl Into<String>) -> Reply {
         Reply::from(Error::Unknown(Unknown(text.into())))
     }
@@ -130,9 +129,9 @@ impl From<Error> for Reply {
     }
 }
 
-impl From<Wrong> for Reply {
-    fn from(wrong: Wrong) -> Reply {
-        Reply::from(Error::Wrong(wrong))
+impl From<InvalidRequest> for Reply {
+    fn from(invalid: InvalidRequest) -> Reply {
+        Reply::from(Error::Wrong(invalid))
     }
 }
 
@@ -142,7 +141,7 @@ impl From<Refused> for Reply {
     }
 }
 
-/// Executes a frozen query: call this only where it may take long.
+/// Evaluates a deferred query on its copy-on-write view, so call this only where it may take long.
 impl From<Outcome> for Reply {
     fn from(outcome: Outcome) -> Reply {
         match outcome {
@@ -156,27 +155,27 @@ impl From<Outcome> for Reply {
             Outcome::Frozen(query) => Reply::from(query.answer()),
             Outcome::NoSuchKey => Reply::err("no such key"),
             Outcome::NotInteger => Reply::not_integer(),
-            Outcome::Overflow => Wrong::Overflow.into(),
-            Outcome::BadDeadline => Wrong::ExpireTime { command: None }.into(),
+            Outcome::Overflow => InvalidRequest::Overflow.into(),
+            Outcome::BadDeadline => InvalidRequest::ExpireTime { command: None }.into(),
             Outcome::TooBig { bytes, bytes_max } => {
-                Reply::too_big("bytes the value would have", bytes, bytes_max)
+                Reply::too_big("bytes of the resulting value", bytes, bytes_max)
             }
             Outcome::ReplyTooBig { bytes_max } => Reply::reply_too_big(bytes_max),
             Outcome::TooMany { keys_max } => Reply::too_big_because(format!(
-                "more than {keys_max} keys at once, nothing was done; take them in parts, with \
-                 SCAN or PREFIX"
+                "more than {keys_max} keys at once; nothing was executed, process them in batches \
+                 with SCAN or PREFIX"
             )),
-            // Not executed now, but the client must know whether it ever was.
+            // Not executed now, but an earlier attempt may have been, so this is not a refusal.
             Outcome::OnceUnknownClient => Reply::unknown(
-                "ONCE: this client is unknown or was forgotten, and its number is above 1; not \
-                 executed now, whether earlier cannot be told; take a new name and begin at 1",
+                "ONCE: this client is unknown or has expired, and its sequence number is above 1; \
+                 not executed now, but possibly earlier; use a new client name and start at 1",
             ),
             Outcome::OnceGap { expected } => Reply::err(format!(
-                "ONCE: the client's next number is {expected}; nothing was executed"
+                "ONCE: the client's next sequence number is {expected}; nothing was executed"
             )),
             Outcome::OnceForgotten { last } => Reply::unknown(format!(
-                "ONCE: executed before, but its answer is no longer remembered; the client's last \
-                 number is {last}"
+                "ONCE: executed before, but its reply is no longer cached; the client's last \
+                 sequence number is {last}"
             )),
         }
     }

@@ -1,25 +1,24 @@
-//! Replies for people: the line dialect.
+//! Encodes replies in the line protocol, which is meant for netcat.
 //!
-//! One reply is one line whose first character tells its kind: `+` text, `-` error, `:` integer,
-//! `_` nothing, `*N` "N answers follow", `>` a change that FEED tells. A value that would not fit
-//! on a line, or could be taken for something else, is quoted; no byte a client has stored can end
-//! a line and forge a second reply (S95).
+//! The first character of a line gives its type: `+` text, `-` error, `:` integer, `_` null, `*N` a
+//! list of N replies, `>` a change sent by FEED. A value that would be ambiguous or would not fit
+//! on one line is quoted, so no stored byte can end a line and forge a second reply (S95).
 
 use crate::kv::command::Change;
-use crate::protocol::reply::Reply;
+use crate::protocol::types::Reply;
 
-/// How a request line ended, and so how the lines of its reply end.
+/// A request's line ending, which its reply mirrors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LineEnd {
-    /// LF: what netcat and shell scripts send. A CR in the answer would spoil a
-    /// script's `[ "$reply" = "+blue" ]`.
+    /// LF, as sent by netcat and shell scripts. A CR in the reply would break a script's `[
+    /// "$reply" = "+blue" ]`.
     Lf,
-    /// CR LF: telnet, and Redis tools, which insist on it.
+    /// CR LF, as sent by telnet and required by Redis tools.
     CrLf,
 }
 
 impl LineEnd {
-    /// The bytes.
+    /// The bytes of the line ending.
     pub fn bytes(self) -> &'static [u8] {
         match self {
             LineEnd::Lf => b"\n",
@@ -29,76 +28,82 @@ impl LineEnd {
 }
 
 /// Appends the reply's lines to `out`.
-pub fn print(reply: &Reply, end: LineEnd, out: &mut Vec<u8>) {
+pub fn encode(reply: &Reply, end: LineEnd, out: &mut Vec<u8>) {
     match reply {
         Reply::Ok => out.extend_from_slice(b"+OK"),
-        Reply::Text(text) => print_text(text.as_bytes(), out),
-        Reply::Integer(number) => out.extend_from_slice(format!(":{number}").as_bytes()),
+        Reply::Text(text) => encode_text(text.as_bytes(), out),
+        Reply::Integer(number) => encode_number(b':', *number, out),
         Reply::Nothing | Reply::NoList => out.push(b'_'),
-        Reply::Value(value) => print_text(value, out),
+        Reply::Value(value) => encode_text(value, out),
         Reply::List(items) => {
-            print_count(items.len(), end, out);
-            items.iter().for_each(|item| print(item, end, out));
+            encode_count(items.len(), end, out);
+            items.iter().for_each(|item| encode(item, end, out));
             return; // every item has ended its own line
         }
         Reply::Map(pairs) => {
-            print_count(2 * pairs.len(), end, out);
+            encode_count(2 * pairs.len(), end, out);
             for (name, value) in pairs {
-                print(name, end, out);
-                print(value, end, out);
+                encode(name, end, out);
+                encode(value, end, out);
             }
             return;
         }
         Reply::Lines(lines) | Reply::Info(lines) => {
-            print_count(lines.len(), end, out);
+            encode_count(lines.len(), end, out);
             for line in lines {
-                print_text(line.as_bytes(), out);
+                encode_text(line.as_bytes(), out);
                 out.extend_from_slice(end.bytes());
             }
             return;
         }
-        Reply::Change(change) => print_change(change, out),
+        Reply::Change(change) => encode_change(change, out),
         Reply::Error(error) => {
             out.extend_from_slice(format!("-{} ", error.code()).as_bytes());
-            print_sentence(&error.to_string(), out);
+            encode_error_text(&error.to_string(), out);
         }
     }
     out.extend_from_slice(end.bytes());
 }
 
-fn print_count(count: usize, end: LineEnd, out: &mut Vec<u8>) {
-    out.extend_from_slice(format!("*{count}").as_bytes());
+fn encode_number(sigil: u8, number: impl itoa::Integer, out: &mut Vec<u8>) {
+    out.push(sigil);
+    out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
+}
+
+fn encode_count(count: usize, end: LineEnd, out: &mut Vec<u8>) {
+    encode_number(b'*', count, out);
     out.extend_from_slice(end.bytes());
 }
 
-/// An error may show a client's bytes: control characters become `?`, so it stays on its line.
-pub fn print_sentence(text: &str, out: &mut Vec<u8>) {
+/// Appends an error message. It may quote a client's bytes, so control characters become `?` to
+/// keep it on one line.
+pub fn encode_error_text(text: &str, out: &mut Vec<u8>) {
     let is_control = |character: char| character.is_control();
     out.extend_from_slice(text.replace(is_control, "?").as_bytes());
 }
 
 /// `>15 SET color "dark blue"`: the text after the index could be typed as a command.
-fn print_change(change: &Change, out: &mut Vec<u8>) {
+fn encode_change(change: &Change, out: &mut Vec<u8>) {
     let Change { index, key, value } = change;
-    let word = if value.is_some() { "SET" } else { "DEL" };
-    out.extend_from_slice(format!(">{index} {word}").as_bytes());
+    encode_number(b'>', *index, out);
+    out.extend_from_slice(if value.is_some() { b" SET" } else { b" DEL" });
     for argument in [Some(key), value.as_ref()].into_iter().flatten() {
         out.push(b' ');
         let needs_quotes = |byte: &u8| matches!(byte, b' ' | b'\'');
         if is_plain(argument) && !argument.iter().any(needs_quotes) {
             out.extend_from_slice(argument);
         } else {
-            print_quoted(argument, out);
+            encode_quoted(argument, out);
         }
     }
 }
 
-fn print_text(text: &[u8], out: &mut Vec<u8>) {
+fn encode_text(text: &[u8], out: &mut Vec<u8>) {
     out.push(b'+');
     if is_plain(text) {
         out.extend_from_slice(text);
     } else {
-        print_quoted(text, out);
+        encode_quoted(text, out);
     }
 }
 
@@ -108,8 +113,7 @@ fn is_plain(text: &[u8]) -> bool {
     *first != b'"' && (is_printable_ascii(text) || is_readable(text) && !has_ascii_control(text))
 }
 
-/// Looks at all bytes, without an early end, so that the processor compares many at once. (To
-/// compare one by one took an eighth of the time of pipelined reads.)
+/// Avoids an early exit so that the compiler can vectorize the loop.
 fn is_printable_ascii(text: &[u8]) -> bool {
     text.iter().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'))
 }
@@ -118,17 +122,17 @@ fn has_ascii_control(text: &[u8]) -> bool {
     text.iter().any(u8::is_ascii_control)
 }
 
-/// Whether this is text whose letters beyond ASCII can be printed as they are: none of them is a
-/// line end or a control character.
+/// Whether this is UTF-8 whose non-ASCII characters can be printed unescaped: none is a line
+/// separator or a control character.
 fn is_readable(text: &[u8]) -> bool {
-    let is_odd = |letter: char| letter.is_control() && !letter.is_ascii();
-    let ends_line = |letter| matches!(letter, '\u{2028}' | '\u{2029}');
+    let is_control = |character: char| character.is_control() && !character.is_ascii();
+    let ends_line = |character| matches!(character, '\u{2028}' | '\u{2029}');
     std::str::from_utf8(text).is_ok_and(|text| {
-        text.is_ascii() || !text.contains(|letter| is_odd(letter) || ends_line(letter))
+        text.is_ascii() || !text.contains(|character| is_control(character) || ends_line(character))
     })
 }
 
-fn print_quoted(text: &[u8], out: &mut Vec<u8>) {
+fn encode_quoted(text: &[u8], out: &mut Vec<u8>) {
     let is_readable = is_readable(text);
     out.push(b'"');
     for byte in text {

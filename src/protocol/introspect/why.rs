@@ -1,131 +1,130 @@
-//! WHY: what a server does and waits for, with the reasons, for people who learn Raft or wonder why
-//! nothing moves.
-//!
-//! WHY explains STATUS: all its sentences follow from that report. `§` is the Raft paper (extended
-//! version), `diss.` Ongaro's dissertation.
+//! WHY: what a server is doing and waiting for, and the reasons, for people who are learning Raft
+//! or wondering why nothing makes progress. Every sentence is derived from the STATUS report.
 
 use super::status::{PeerReport, PeerState, RoleName, StatusReport};
 
-/// What the server of this report is doing, a sentence a line. A leader hears from each healthy
-/// follower within `election_ms`, the longest election timeout.
+/// Explains the state in `report`, one sentence per line. A follower counts as unresponsive after
+/// `election_ms`, the longest election timeout.
 pub fn why(report: &StatusReport, election_ms: u64) -> Vec<String> {
     let mut lines = match report.leader {
-        Some(leader) if leader == report.server => leads(report, election_ms),
-        Some(leader) => follows(report, leader),
-        None => waits_for_a_leader(report),
+        Some(leader) if leader == report.server => as_leader(report, election_ms),
+        Some(leader) => as_follower(report, leader),
+        None => without_leader(report),
     };
     if !report.votes {
         lines.push(
-            "it has no vote: RAFT ADD at the leader lets it join, and it votes when it has caught \
-             up (§6)"
+            "it is not a voter: RAFT ADD on the leader adds it as a learner, and it votes once it \
+             has caught up (§6)"
                 .to_owned(),
         );
     }
     let StatusReport { applied, commit, pending, .. } = report;
     if applied < commit {
         lines.push(format!(
-            "it knows entries up to {commit} to be committed and executes those up to {applied}: \
-             reads wait until it has caught up (diss. §6.4)"
+            "its commit index is {commit}, but it has applied only up to {applied}: reads wait \
+             until it has caught up (diss. §6.4)"
         ));
     }
     if report.disk_full {
         lines.push(
-            "its disk, or its quota, is full: it acknowledges no entry that needs room".to_owned(),
+            "its disk or quota is full: it acknowledges no entry that needs space".to_owned(),
         );
     }
     if report.memory_full {
         lines.push(
-            "keys and values take all the memory that they may (limits.store_bytes): writes that \
-             need room are refused"
+            "keys and values have reached their memory limit (limits.store_bytes): writes that \
+             need memory are refused"
                 .to_owned(),
         );
     }
     if *pending > 0 {
-        lines.push(format!("requests of its clients that wait for their answer: {pending}"));
+        lines.push(format!("pending client requests: {pending}"));
     }
     lines
 }
 
-/// How many servers vote, and how many of them are a majority.
-pub fn servers_and_majority(report: &StatusReport) -> (usize, usize) {
+/// The number of voters, and how many of them make a majority.
+pub fn voters_and_quorum(report: &StatusReport) -> (usize, usize) {
     let peers = report.peers.iter().filter(|peer| peer.votes).count();
-    let servers = (peers + usize::from(report.votes)).max(1); // a joining server knows of none
-    (servers, servers / 2 + 1)
+    let voters = (peers + usize::from(report.votes)).max(1); // a new learner knows of none
+    (voters, voters / 2 + 1)
 }
 
-fn leads(report: &StatusReport, election_ms: u64) -> Vec<String> {
+fn as_leader(report: &StatusReport, election_ms: u64) -> Vec<String> {
     let StatusReport { term, commit, last_index, .. } = report;
-    let (servers, majority) = servers_and_majority(report);
+    let (voters, quorum) = voters_and_quorum(report);
     let mut lines = vec![format!(
-        "this server leads term {term}: a majority, at least {majority} of {servers}, has voted \
-         for it (§5.2)"
+        "this server leads term {term}: a majority, at least {quorum} of {voters}, voted for it \
+         (§5.2)"
     )];
     if !report.committed_in_term {
         lines.push(
-            "it does not answer yet: once an entry of its own term is committed, it knows what \
-             earlier terms have committed (§5.4.2, §8)"
+            "it cannot reply yet: it learns which earlier entries are committed only by committing \
+             an entry of its own term (§5.4.2, §8)"
                 .to_owned(),
         );
     }
     if commit < last_index {
         lines.push(format!(
-            "entries {} to {last_index} are not committed: {majority} of {servers} servers must \
-             have them on disk (§5.3)",
+            "entries {} to {last_index} are not committed: {quorum} of {voters} servers must have \
+             them on disk (§5.3)",
             commit + 1
         ));
         lines.push(format!("  this server has entries up to {}", report.durable_index));
         lines.extend(report.peers.iter().filter_map(|peer| {
-            let has = peer.match_index?;
-            Some(format!("  server {} is known to have entries up to {has}", peer.id))
+            let match_index = peer.match_index?;
+            Some(format!("  server {} is known to have entries up to {match_index}", peer.id))
         }));
     } else {
         lines.push(format!(
-            "its whole log is committed, up to entry {commit}: {majority} of {servers} servers or \
-             more have it on disk (§5.3)"
+            "its whole log is committed, up to entry {commit}: at least {quorum} of {voters} \
+             servers have it on disk (§5.3)"
         ));
     }
-    lines.extend(report.peers.iter().filter_map(|peer| trouble(peer, election_ms)));
+    lines.extend(report.peers.iter().filter_map(|peer| replication_problem(peer, election_ms)));
     lines
 }
 
-/// Why a leader cannot send new entries to a follower as they come.
-fn trouble(peer: &PeerReport, election_ms: u64) -> Option<String> {
+/// Why the leader is not streaming new entries to this follower, if it is not.
+fn replication_problem(peer: &PeerReport, election_ms: u64) -> Option<String> {
     let id = peer.id;
     match peer.state {
         PeerState::Down => Some(format!(
-            "server {id} is not connected: it gets what it misses when it is back (§5.3), unless \
-             it is refused; then the log says why"
+            "server {id} is not connected: it will catch up when it is back (§5.3); if its \
+             handshake is rejected, the server log says why"
         )),
-        PeerState::Probe => {
-            Some(format!("server {id} is asked up to where its log equals this one (§5.3)"))
-        }
+        PeerState::Probe => Some(format!(
+            "server {id} is being probed for the last entry on which both logs agree (§5.3)"
+        )),
         PeerState::Snapshot => Some(format!(
-            "server {id} is sent a snapshot: what it lacks is no longer in the log (§7)"
+            "server {id} is receiving a snapshot: the entries it needs have been compacted (§7)"
         )),
         PeerState::Stream | PeerState::Connected => {
             let silent_ms = peer.last_contact_ms.filter(|ms| *ms >= election_ms)?;
-            Some(format!("server {id} is connected, but has not answered for {silent_ms} ms"))
+            Some(format!("server {id} is connected, but has not responded for {silent_ms} ms"))
         }
     }
 }
 
-fn follows(report: &StatusReport, leader: u32) -> Vec<String> {
+fn as_follower(report: &StatusReport, leader: u32) -> Vec<String> {
     let StatusReport { term, last_index, durable_index, .. } = report;
-    let contact = report.peers.iter().find(|peer| peer.id == leader);
-    let heard = match contact.and_then(|peer| peer.last_contact_ms) {
-        Some(ms) => format!("was heard {ms} ms ago"),
-        None => "is not connected any more: an election comes soon".to_owned(),
+    let peer = report.peers.iter().find(|peer| peer.id == leader);
+    let contact = match peer.and_then(|peer| peer.last_contact_ms) {
+        Some(ms) => format!("last made contact {ms} ms ago"),
+        None => "is no longer connected: an election will follow soon".to_owned(),
     };
     let mut lines = vec![
-        format!("this server follows server {leader}, which leads term {term} and {heard} (§5.2)"),
         format!(
-            "what clients ask here goes by server {leader}: it gives writes their order, and knows \
-             how new an answer must be (§8)"
+            "this server follows server {leader}, which leads term {term} and {contact} (§5.2)"
+        ),
+        format!(
+            "client requests go through server {leader}: it orders the writes and provides the \
+             read index for reads (§8)"
         ),
     ];
     if durable_index < last_index {
         lines.push(format!(
-            "entries {} to {last_index} are not on its disk yet: it acknowledges them when they \
+            "entries {} to {last_index} are not on its disk yet: it acknowledges them once they \
              are (Figure 2)",
             durable_index + 1
         ));
@@ -133,33 +132,34 @@ fn follows(report: &StatusReport, leader: u32) -> Vec<String> {
     lines
 }
 
-fn waits_for_a_leader(report: &StatusReport) -> Vec<String> {
+fn without_leader(report: &StatusReport) -> Vec<String> {
     let term = report.term;
-    let (servers, majority) = servers_and_majority(report);
+    let (voters, quorum) = voters_and_quorum(report);
     let mut lines = vec![format!(
         "this server knows no leader in term {term}: requests wait for one, and get NOLEADER or \
-         UNKNOWN if they wait in vain"
+         UNKNOWN if they time out"
     )];
     lines.push(match report.role {
         _ if !report.votes => "it cannot be elected itself".to_owned(),
         RoleName::Candidate => {
-            format!("it stands for election, and needs {majority} of {servers} votes (§5.2)")
+            format!("it is a candidate, and needs {quorum} of {voters} votes (§5.2)")
         }
         RoleName::PreCandidate => format!(
-            "it asks the others whether they would vote for it, and needs {majority} of {servers} \
-             to say so before it begins a new term (diss. §9.6)"
+            "it is requesting pre-votes, and needs {quorum} of {voters} before it starts a new \
+             term (diss. §9.6)"
         ),
         RoleName::Follower | RoleName::Leader => {
-            "if it hears none for an election timeout, it will stand for election (§5.2)".to_owned()
+            "it will campaign if no leader contacts it within the election timeout (§5.2)"
+                .to_owned()
         }
     });
-    let is_reached = |peer: &&PeerReport| peer.votes && peer.state != PeerState::Down;
-    let connected = report.peers.iter().filter(is_reached).count() + usize::from(report.votes);
-    if connected < majority && report.votes {
+    let is_reachable = |peer: &&PeerReport| peer.votes && peer.state != PeerState::Down;
+    let reachable = report.peers.iter().filter(is_reachable).count() + usize::from(report.votes);
+    if reachable < quorum && report.votes {
         lines.push(format!(
-            "with itself it reaches {connected} of {servers} servers, and needs {majority} to be \
-             elected: the others may have a leader of their own (§5.2). Whoever refuses it counts \
-             as not reached; then the log says why"
+            "including itself, it reaches {reachable} of {voters} servers, and needs {quorum} to \
+             be elected: the others may have their own leader (§5.2). A peer that rejects its \
+             handshake counts as unreachable; the server log says why"
         ));
     }
     lines
@@ -167,11 +167,11 @@ fn waits_for_a_leader(report: &StatusReport) -> Vec<String> {
 
 #[cfg(test)]
 pub mod testing {
-    //! Reports to explain.
+    //! Sample reports for tests.
 
     use super::*;
 
-    /// A peer that was heard lately.
+    /// A peer with recent contact.
     pub fn peer(id: u32, state: PeerState, match_index: Option<u64>) -> PeerReport {
         PeerReport {
             id,
@@ -217,7 +217,7 @@ mod tests {
     use super::testing::{peer, report};
     use super::*;
 
-    /// The lines of WHY begin like this.
+    /// Asserts that the lines of WHY start with these prefixes.
     fn assert_says(report: &StatusReport, expected: &[&str]) {
         let lines = why(report, 500);
         let begins = |(line, expected): (&String, &&str)| line.starts_with(expected);
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_tells_what_its_entries_wait_for() {
+    fn a_leader_reports_what_its_entries_wait_for() {
         let busy = StatusReport { pending: 4, ..report() };
         assert_says(
             &busy,
@@ -237,46 +237,46 @@ mod tests {
                 "  server 2 is known to have entries up to 117",
                 "  server 3 is known to have entries up to 40",
                 "server 3 is not connected",
-                "requests of its clients that wait for their answer: 4",
+                "pending client requests: 4",
             ],
         );
     }
 
     #[test]
-    fn a_leader_tells_of_a_follower_that_is_silent() {
+    fn a_leader_reports_an_unresponsive_follower() {
         let mut quiet = StatusReport { commit: 121, applied: 121, ..report() };
         quiet.peers[0].last_contact_ms = Some(499);
         quiet.peers[1] = peer(3, PeerState::Stream, Some(121));
-        assert_eq!(why(&quiet, 500).len(), 2, "both are well");
+        assert_eq!(why(&quiet, 500).len(), 2, "both followers are healthy");
         quiet.peers[0].last_contact_ms = Some(500);
         let last = why(&quiet, 500).pop().expect("three lines");
-        assert!(last.contains("server 2 is connected, but has not answered for 500 ms"), "{last}");
+        assert!(last.contains("server 2 is connected, but has not responded for 500 ms"), "{last}");
     }
 
     #[test]
-    fn a_new_leader_tells_why_it_does_not_answer() {
+    fn a_new_leader_explains_why_it_cannot_reply() {
         let new = StatusReport { committed_in_term: false, commit: 121, applied: 121, ..report() };
-        let waits = "it does not answer yet: once an entry of its own term is committed";
+        let waits = "it cannot reply yet: it learns which earlier entries are committed";
         assert_eq!(why(&new, 500).iter().filter(|line| line.starts_with(waits)).count(), 1);
     }
 
     #[test]
-    fn a_follower_tells_whom_it_follows_and_what_reads_wait_for() {
+    fn a_follower_reports_its_leader_and_its_apply_lag() {
         let role = RoleName::Follower;
         let follower =
             StatusReport { role, leader: Some(2), commit: 119, durable_index: 121, ..report() };
         assert_says(
             &follower,
             &[
-                "this server follows server 2, which leads term 7 and was heard 12 ms ago",
-                "what clients ask here goes by server 2",
-                "it knows entries up to 119 to be committed and executes those up to 117",
+                "this server follows server 2, which leads term 7 and last made contact 12 ms ago",
+                "client requests go through server 2",
+                "its commit index is 119, but it has applied only up to 117",
             ],
         );
     }
 
     #[test]
-    fn a_server_alone_tells_that_nobody_can_be_elected() {
+    fn an_isolated_server_reports_that_it_cannot_be_elected() {
         let mut alone = StatusReport { role: RoleName::PreCandidate, leader: None, ..report() };
         for peer in &mut alone.peers {
             peer.state = PeerState::Down;
@@ -285,8 +285,8 @@ mod tests {
             &alone,
             &[
                 "this server knows no leader in term 7: requests wait",
-                "it asks the others whether they would vote for it, and needs 2 of 3",
-                "with itself it reaches 1 of 3 servers, and needs 2 to be elected",
+                "it is requesting pre-votes, and needs 2 of 3",
+                "including itself, it reaches 1 of 3 servers, and needs 2 to be elected",
             ],
         );
         alone.peers[0].state = PeerState::Connected;

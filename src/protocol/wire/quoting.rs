@@ -1,8 +1,8 @@
-//! From a line to its arguments: blanks, quotes and escapes.
+//! Splits a line into arguments, handling whitespace, quotes and escapes.
 //!
-//! Quotes are special only at the start of an argument, so `SET j {"a":1}` and `SET s it's` mean
-//! what they look like. In double quotes a backslash escapes, in single quotes it does so only
-//! before `'`.
+//! Quotes are special only at the start of an argument, so `SET j {"a":1}` and `SET s it's` need no
+//! escaping. Within double quotes a backslash starts an escape. Within single quotes it escapes
+//! only `'`.
 
 use memchr::{memchr, memchr2};
 use thiserror::Error;
@@ -18,35 +18,35 @@ pub enum QuotingError {
         /// Where the quote opens.
         column: usize,
     },
-    /// Something other than a blank follows a closing quote.
+    /// A closing quote is not followed by whitespace.
     #[error("column {column}: expected a space after the closing quote")]
     AfterQuote {
-        /// Where it stands.
+        /// The column of the offending byte.
         column: usize,
     },
-    /// An escape that does not exist.
+    /// An unknown escape sequence.
     #[error(
-        r#"column {column}: unknown escape; known are \\ \" \n \r \t \0 and \x with 2 hex digits"#
+        r#"column {column}: unknown escape; valid are \\ \" \n \r \t \0 and \x with 2 hex digits"#
     )]
     Escape {
-        /// Where its backslash stands.
+        /// The column of the backslash.
         column: usize,
     },
     /// A NUL or CR outside quotes.
     #[error(r#"column {column}: NUL and CR need double quotes: "\0", "\r""#)]
     ControlByte {
-        /// Where it stands.
+        /// The column of the offending byte.
         column: usize,
     },
     /// More arguments than a request may have.
     #[error("the line has more than {arguments_max} arguments")]
     TooMany {
-        /// How many it may have.
+        /// The limit.
         arguments_max: usize,
     },
 }
 
-/// Splits a line, given without its end, into arguments; none if the line is blank.
+/// Splits a line, without its line ending, into arguments. A blank line has none.
 pub fn split(line: &[u8], arguments_max: usize) -> Result<Vec<Bytes>, QuotingError> {
     let mut arguments = Vec::new();
     let mut at = 0;
@@ -72,7 +72,7 @@ fn is_blank(byte: u8) -> bool {
     byte == b' ' || byte == b'\t'
 }
 
-/// The argument that begins at `start`, and where it ends.
+/// The unquoted argument that starts at `start`, and the offset of its end.
 fn bare(line: &[u8], start: usize) -> Result<(Bytes, usize), QuotingError> {
     let rest = &line[start..];
     let length = memchr2(b' ', b'\t', rest).unwrap_or(rest.len());
@@ -86,7 +86,7 @@ fn double_quoted(line: &[u8], start: usize) -> Result<(Bytes, usize), QuotingErr
     let mut argument = Vec::new();
     let mut at = start + 1;
     loop {
-        // Runs without anything special are copied at once.
+        // Copy everything up to the next special byte in one step.
         let special = memchr2(b'"', b'\\', &line[at..]);
         let special = at + special.ok_or(QuotingError::Unclosed { column: start + 1 })?;
         argument.extend_from_slice(&line[at..special]);

@@ -1,52 +1,54 @@
-//! Why a connection is to be closed, and the last reply before that.
+//! Reasons to close a connection, and the message sent before closing.
 
 use std::fmt;
 
-use crate::protocol::dialect::Dialect;
-use crate::protocol::reply::Reply;
+use crate::protocol::types::Reply;
 
-/// Why a connection is to be closed.
+use super::protocol::Protocol;
+
+/// Why a connection must be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CloseReason {
-    /// A line is longer than this many bytes: its end is not known.
+    /// A line exceeds the limit, so the start of the next request is unknown.
     LineTooLong {
         /// The limit.
         bytes_max: usize,
     },
-    /// The input ended within a request. Executing a part could set `x` to 10 where 100 was meant.
+    /// The input ended within a request. Executing the prefix could set `x` to 10 instead of 100.
     Unterminated,
-    /// A malformed array: the start of the next request is not known.
+    /// An array is malformed, so the start of the next request is unknown.
     Malformed(Malformed),
-    /// A RESP type that is no request.
+    /// A RESP type other than an array.
     RespSigil,
     /// An HTTP request line.
     Http,
-    /// Something a browser sends when a web page makes it talk to us (S94).
+    /// A line typical of a cross-protocol attack, in which a web page makes a browser connect
+    /// (S94).
     CrossProtocol,
     /// The first byte of a TLS handshake.
     Tls,
 }
 
-/// What is wrong with an array, in the words of Redis.
+/// What is wrong with an array. The messages match those of Redis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Malformed {
-    /// The text after `*` is no number, or an absurd one.
+    /// The count is not a number, or is absurdly large.
     Count,
-    /// The line after `*` does not end.
+    /// The count line is too long.
     CountTooLong,
-    /// Something other than `$` begins an argument.
+    /// An argument starts with this byte instead of `$`.
     Sigil(u8),
-    /// The text after `$` is no number, or an absurd one.
+    /// The length is not a number, or is out of range.
     Length,
-    /// The line after `$` does not end.
+    /// The length line is too long.
     LengthTooLong,
     /// An argument is not followed by CR LF.
     End,
 }
 
 impl CloseReason {
-    /// The last reply before closing; none if the client would not understand it.
-    pub fn farewell(self, dialect: Dialect, out: &mut Vec<u8>) {
+    /// Appends the close message to `out`, or nothing if the client would not understand it.
+    pub fn encode_message(self, protocol: Protocol, out: &mut Vec<u8>) {
         match self {
             CloseReason::CrossProtocol | CloseReason::Tls => {}
             CloseReason::Http => out.extend_from_slice(
@@ -55,23 +57,23 @@ impl CloseReason {
             ),
             CloseReason::LineTooLong { bytes_max } => {
                 let text = format!("the line is longer than {bytes_max} bytes");
-                dialect.print(&Reply::too_big_because(text), out);
+                protocol.encode(&Reply::too_big_because(text), out);
             }
-            CloseReason::Unterminated => match dialect {
-                Dialect::Line(_) => dialect.print(&Reply::err("unterminated line"), out),
-                _ => dialect.print(&Reply::err("Protocol error: unterminated request"), out),
+            CloseReason::Unterminated => match protocol {
+                Protocol::Line(_) => protocol.encode(&Reply::err("unterminated line"), out),
+                _ => protocol.encode(&Reply::err("Protocol error: unterminated request"), out),
             },
             CloseReason::Malformed(what) => {
-                dialect.print(&Reply::err(format!("Protocol error: {what}")), out);
+                protocol.encode(&Reply::err(format!("Protocol error: {what}")), out);
             }
             CloseReason::RespSigil => {
-                dialect.print(&Reply::err("protocol: expected '*' or a command word"), out);
+                protocol.encode(&Reply::err("protocol: expected '*' or a command word"), out);
             }
         }
     }
 }
 
-/// For the log.
+/// The text for the server's log.
 impl fmt::Display for CloseReason {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {

@@ -1,0 +1,100 @@
+//! Names from earlier releases.
+#![allow(deprecated, missing_docs)]
+
+use crate::kv::command::Bytes;
+use crate::protocol::compat::{Local, Request};
+use crate::protocol::types::{InvalidRequest, Limits, Reply};
+
+use super::{Category, Invocation, ScriptCache, SessionCommand};
+pub use super::{CommandSpec as Entry, ScriptCache as ScriptNames, ScriptKind as Purpose};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Group {
+    Data,
+    Transactions,
+    Expiry,
+    Scan,
+    Insight,
+    Connection,
+}
+
+impl Group {
+    pub const ALL: [Group; 6] = [
+        Group::Data,
+        Group::Transactions,
+        Group::Expiry,
+        Group::Scan,
+        Group::Insight,
+        Group::Connection,
+    ];
+}
+
+impl Group {
+    pub(super) const fn of(category: Category) -> Group {
+        match category {
+            Category::Data => Group::Data,
+            Category::Transactions => Group::Transactions,
+            Category::Expiry => Group::Expiry,
+            Category::Scan => Group::Scan,
+            Category::Server => Group::Insight,
+            Category::Connection => Group::Connection,
+        }
+    }
+}
+
+#[deprecated(note = "use `protocol::Session`")]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Action {
+    Ask(Request),
+    Answer(Reply),
+    Session(Session),
+}
+
+#[deprecated(note = "use `protocol::Session`")]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Session {
+    Hello { version: Option<u8>, name: Option<Bytes> },
+    SetName(Bytes),
+    GetName,
+    Id,
+    Info,
+    Replies { unwanted: u64 },
+    Multi,
+    Exec,
+    Discard,
+    Unwatch,
+    Reset,
+}
+
+#[deprecated(note = "use `protocol::Session`")]
+pub fn understand(
+    arguments: Vec<Bytes>,
+    limits: &Limits,
+    scripts: &dyn ScriptCache,
+) -> Result<Action, InvalidRequest> {
+    Ok(match super::parse(arguments, limits, scripts)? {
+        Invocation::Request(request) => Action::Ask(Request::of(request)),
+        Invocation::Reply(reply) => Action::Answer(reply),
+        Invocation::Session(command) => session_action(command),
+    })
+}
+
+fn session_action(command: SessionCommand) -> Action {
+    let local = |local| Action::Ask(Request::Local(local));
+    Action::Session(match command {
+        SessionCommand::Ping { message } => return local(Local::Ping { message }),
+        SessionCommand::Echo { message } => return local(Local::Echo { message }),
+        SessionCommand::Help { command } => return local(Local::Help { command }),
+        SessionCommand::Hello { version, name } => Session::Hello { version, name },
+        SessionCommand::SetName(name) => Session::SetName(name),
+        SessionCommand::SuppressReplies { count } => Session::Replies { unwanted: count },
+        SessionCommand::GetName => Session::GetName,
+        SessionCommand::Id => Session::Id,
+        SessionCommand::Info => Session::Info,
+        SessionCommand::Multi => Session::Multi,
+        SessionCommand::Exec => Session::Exec,
+        SessionCommand::Discard => Session::Discard,
+        SessionCommand::Unwatch => Session::Unwatch,
+        SessionCommand::Reset => Session::Reset,
+    })
+}

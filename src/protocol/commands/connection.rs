@@ -1,0 +1,184 @@
+//! Connection commands, WATCH and ONCE.
+
+use crate::kv::command::{Bytes, Write, parse_integer};
+use crate::limits::CONNECTION_NAME_BYTES_MAX;
+use crate::protocol::types::{Arity, ClientRequest, Introspection, InvalidRequest, Reply, excerpt};
+
+use super::arguments::{Arguments, is};
+use super::server::introspect;
+use super::{Invocation, SessionCommand, build, take_command};
+
+/// PING [message]
+pub fn ping(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    Ok(Invocation::Session(SessionCommand::Ping { message: arguments.next() }))
+}
+
+/// ECHO message
+pub fn echo(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    Ok(Invocation::Session(SessionCommand::Echo { message: arguments.word() }))
+}
+
+/// HELP [command]
+pub fn help(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    Ok(Invocation::Session(SessionCommand::Help { command: arguments.next() }))
+}
+
+/// READONLY, READWRITE: no-ops, because every server accepts both reads and writes.
+pub fn no_op(_: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    Ok(Invocation::Reply(Reply::Ok))
+}
+
+/// SELECT index
+pub fn select(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    match arguments.number()? {
+        0 => Ok(Invocation::Reply(Reply::Ok)),
+        _ => Err(InvalidRequest::DatabaseIndex),
+    }
+}
+
+/// HELLO [version [AUTH username password] [SETNAME name]]
+pub fn hello(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let version = match arguments.next() {
+        None => None,
+        Some(word) => match parse_integer(&word) {
+            None => {
+                let text = "Protocol version is not an integer or out of range";
+                return Err(InvalidRequest::Other(text.to_owned()));
+            }
+            Some(number) if number < 1 => return Err(InvalidRequest::ProtocolVersion),
+            // A newer client gets the newest supported version.
+            Some(number) => Some(u8::try_from(number.min(3)).expect("from 1 to 3")),
+        },
+    };
+    let mut name = None;
+    while let Some(option) = arguments.next() {
+        if is(&option, "SETNAME") && arguments.count() > 0 {
+            name = Some(connection_name(arguments.word())?);
+        } else if is(&option, "AUTH") && arguments.count() > 1 {
+            let (user, _password) = (arguments.word(), arguments.word());
+            check_user(&user)?;
+        } else {
+            let option = excerpt(&option);
+            return Err(InvalidRequest::Other(format!("Syntax error in HELLO option '{option}'")));
+        }
+    }
+    Ok(Invocation::Session(SessionCommand::Hello { version, name }))
+}
+
+/// AUTH [username] password
+pub fn auth(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    if arguments.count() < 2 {
+        return Err(InvalidRequest::Other(
+            "AUTH <password> called without any password configured for the default user. Are you \
+             sure your configuration is correct?"
+                .to_owned(),
+        ));
+    }
+    check_user(&arguments.word())?;
+    Ok(Invocation::Reply(Reply::Ok))
+}
+
+/// As in Redis without a configured password, the only user is `default` and any password works.
+fn check_user(user: &[u8]) -> Result<(), InvalidRequest> {
+    if user == b"default" { Ok(()) } else { Err(InvalidRequest::Password) }
+}
+
+/// A name must be printable in CLIENT LIST, where spaces separate fields.
+fn connection_name(name: Bytes) -> Result<Bytes, InvalidRequest> {
+    if !name.iter().all(u8::is_ascii_graphic) {
+        let text = "Client names cannot contain spaces, newlines or special characters.";
+        return Err(InvalidRequest::Other(text.to_owned()));
+    }
+    let (bytes, max) = (name.len(), CONNECTION_NAME_BYTES_MAX);
+    if bytes > max {
+        return Err(InvalidRequest::TooBig(format!(
+            "bytes of the name: {bytes}, the limit is {max}"
+        )));
+    }
+    Ok(name)
+}
+
+/// CLIENT ID|INFO|LIST|GETNAME|SETNAME name|SETINFO attribute text|REPLY ON|OFF|SKIP
+pub fn client(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let word = arguments.word();
+    let subcommands = [
+        ("ID", "CLIENT ID", 0),
+        ("INFO", "CLIENT INFO", 0),
+        ("LIST", "CLIENT LIST", 0),
+        ("GETNAME", "CLIENT GETNAME", 0),
+        ("SETNAME", "CLIENT SETNAME", 1),
+        ("SETINFO", "CLIENT SETINFO", 2),
+        ("REPLY", "CLIENT REPLY", 1),
+    ];
+    let Some((name, command, count)) = subcommands.into_iter().find(|(name, ..)| is(&word, name))
+    else {
+        return Err(InvalidRequest::UnknownSubcommand { command: "CLIENT", word: excerpt(&word) });
+    };
+    if arguments.count() != count {
+        let (arity, got) = (Arity::exactly(count), arguments.count());
+        return Err(InvalidRequest::Arity { command, arity, got });
+    }
+    match name {
+        "ID" => Ok(Invocation::Session(SessionCommand::Id)),
+        "INFO" => Ok(Invocation::Session(SessionCommand::Info)),
+        "LIST" => introspect(Introspection::ClientList),
+        "GETNAME" => Ok(Invocation::Session(SessionCommand::GetName)),
+        "SETNAME" => {
+            Ok(Invocation::Session(SessionCommand::SetName(connection_name(arguments.word())?)))
+        }
+        "REPLY" => reply_mode(arguments),
+        _ => set_info(arguments),
+    }
+}
+
+/// CLIENT REPLY must be honored: after one unexpected reply, the client would match every later
+/// reply to the wrong command.
+fn reply_mode(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let word = arguments.word();
+    let modes = [("ON", 0), ("SKIP", 2), ("OFF", u64::MAX)];
+    match modes.into_iter().find(|(name, _)| is(&word, name)) {
+        Some((_, count)) => Ok(Invocation::Session(SessionCommand::SuppressReplies { count })),
+        None => Err(arguments.unexpected("ON, OFF or SKIP", &word)),
+    }
+}
+
+/// Client libraries send their name and version. Both are accepted and ignored.
+fn set_info(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let attribute = arguments.word();
+    if !is(&attribute, "LIB-NAME") && !is(&attribute, "LIB-VER") {
+        return Err(InvalidRequest::Other(format!(
+            "Unrecognized option '{}'",
+            excerpt(&attribute)
+        )));
+    }
+    connection_name(arguments.word()).map(|_| Invocation::Reply(Reply::Ok))
+}
+
+/// WATCH key…
+pub fn watch(arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    Ok(Invocation::Request(ClientRequest::Watch { keys: arguments.keys()? }))
+}
+
+/// ONCE client sequence command…
+pub fn once(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let client = arguments.key()?;
+    if client.is_empty() {
+        return Err(InvalidRequest::Other("ONCE: the client name is empty".to_owned()));
+    }
+    let sequence = arguments.position(1)?;
+    let spec = take_command(&mut arguments)?;
+    let not_a_write = || {
+        let name = spec.name;
+        InvalidRequest::Other(format!("ONCE takes a single write command, and {name} is not one"))
+    };
+    // Checked before parsing the inner command, so that nested ONCEs cannot recurse deeply (S89).
+    if !spec.writes || spec.name == "ONCE" {
+        return Err(not_a_write());
+    }
+    match build(spec, arguments)? {
+        Invocation::Request(ClientRequest::Write(Write::Command(command))) => {
+            Ok(Invocation::Request(ClientRequest::Write(Write::once(client, sequence, command))))
+        }
+        _ => Err(not_a_write()),
+    }
+}

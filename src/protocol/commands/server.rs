@@ -1,0 +1,192 @@
+//! Introspection and admin commands, and FEED.
+
+use crate::kv::command::{Bytes, parse_integer};
+use crate::limits::{BACKUP_READ_BYTES_MAX, LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX};
+use crate::protocol::types::{
+    AdminCommand, Arity, ClientRequest, Introspection, InvalidRequest, Route, excerpt,
+};
+
+use super::arguments::{Arguments, is};
+use super::{Invocation, SessionCommand, build, docs, take_command};
+
+/// The default count of LOG.
+const LOG_ENTRIES_SHOWN: usize = 10;
+
+pub fn introspect(introspection: Introspection) -> Result<Invocation, InvalidRequest> {
+    Ok(Invocation::Request(ClientRequest::Introspect(introspection)))
+}
+
+pub fn admin(command: AdminCommand) -> Result<Invocation, InvalidRequest> {
+    Ok(Invocation::Request(ClientRequest::Admin(command)))
+}
+
+/// STATUS
+pub fn status(_: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    introspect(Introspection::Status)
+}
+
+/// WHY
+pub fn why(_: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    introspect(Introspection::Why)
+}
+
+/// EXPLAIN command…: parses the command without executing it.
+pub fn explain(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let spec = take_command(&mut arguments)?;
+    // Checked before parsing the inner command, so that nested EXPLAINs cannot recurse deeply.
+    let route = match spec.name {
+        "EXPLAIN" => Route::Local,
+        _ => route_of(&build(spec, arguments)?),
+    };
+    introspect(Introspection::Explain { command: spec.name, route })
+}
+
+fn route_of(invocation: &Invocation) -> Route {
+    match invocation {
+        Invocation::Request(request) => match request {
+            ClientRequest::Write(_) => Route::Write,
+            ClientRequest::Read(_) | ClientRequest::Watch { .. } => Route::Read,
+            ClientRequest::StaleRead(_) => Route::StaleRead,
+            ClientRequest::WaitIndex { .. } | ClientRequest::Feed { .. } => Route::AppliedLog,
+            ClientRequest::Admin(_) => Route::Admin,
+            ClientRequest::Introspect(_) | ClientRequest::Quit => Route::Local,
+        },
+        Invocation::Session(SessionCommand::Exec) => Route::Write,
+        Invocation::Session(_) | Invocation::Reply(_) => Route::Local,
+    }
+}
+
+/// INFO [section…]
+pub fn info(arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    introspect(Introspection::Info { sections: arguments.into_words().collect() })
+}
+
+/// LOG from [count]
+pub fn log(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let from = arguments.position(1)?;
+    let max = LOG_ENTRIES_SHOWN_MAX;
+    let count = match arguments.next() {
+        None => LOG_ENTRIES_SHOWN,
+        Some(word) => {
+            let number = parse_integer(&word).ok_or(InvalidRequest::NotInteger)?;
+            let count = usize::try_from(number).ok().filter(|count| (1..=max).contains(count));
+            let text =
+                || InvalidRequest::Other(format!("LOG shows from 1 to {max} entries at once"));
+            count.ok_or_else(text)?
+        }
+    };
+    introspect(Introspection::Log { from, count })
+}
+
+/// WAITINDEX index ms
+pub fn wait_index(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let (index, wait_ms) = (arguments.position(0)?, arguments.position(0)?);
+    if wait_ms > WAIT_INDEX_MS_MAX {
+        let text = format!("WAITINDEX waits for at most {WAIT_INDEX_MS_MAX} ms");
+        return Err(InvalidRequest::Other(text));
+    }
+    Ok(Invocation::Request(ClientRequest::WaitIndex { index, wait_ms }))
+}
+
+/// CONFIG GET pattern…
+pub fn config(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let word = arguments.word();
+    if !is(&word, "GET") {
+        return Err(InvalidRequest::UnknownSubcommand { command: "CONFIG", word: excerpt(&word) });
+    }
+    if arguments.count() == 0 {
+        return Err(InvalidRequest::Arity {
+            command: "CONFIG GET",
+            arity: Arity::at_least(1),
+            got: 0,
+        });
+    }
+    let patterns = arguments.patterns()?;
+    introspect(Introspection::ConfigGet { patterns })
+}
+
+/// RAFT TRANSFER [server] | RAFT STEPDOWN | RAFT ADD server | RAFT REMOVE server | RAFT SNAPSHOT
+pub fn raft(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let word = arguments.word();
+    let server = arguments.next();
+    let no_argument = |command| match server {
+        None => Ok(()),
+        Some(_) => Err(InvalidRequest::Arity { command, arity: Arity::exactly(0), got: 1 }),
+    };
+    let number = |word: &Bytes| parse_integer(word).and_then(|id| u32::try_from(id).ok());
+    let id = server.as_ref().map(|word| number(word).ok_or(InvalidRequest::NotInteger));
+    let missing = |command| InvalidRequest::Arity { command, arity: Arity::exactly(1), got: 0 };
+    let command = if is(&word, "TRANSFER") {
+        AdminCommand::Transfer { to: id.transpose()? }
+    } else if is(&word, "ADD") {
+        AdminCommand::Add { server: id.ok_or_else(|| missing("RAFT ADD"))?? }
+    } else if is(&word, "REMOVE") {
+        AdminCommand::Remove { server: id.ok_or_else(|| missing("RAFT REMOVE"))?? }
+    } else if is(&word, "STEPDOWN") {
+        no_argument("RAFT STEPDOWN")?;
+        AdminCommand::StepDown
+    } else if is(&word, "SNAPSHOT") {
+        no_argument("RAFT SNAPSHOT")?;
+        AdminCommand::Snapshot
+    } else {
+        return Err(InvalidRequest::UnknownSubcommand { command: "RAFT", word: excerpt(&word) });
+    };
+    admin(command)
+}
+
+/// BACKUP BEGIN index | BACKUP READ index offset count
+pub fn backup(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let word = arguments.word();
+    let got = arguments.count();
+    let exactly = |command, count| match got == count {
+        true => Ok(()),
+        false => Err(InvalidRequest::Arity { command, arity: Arity::exactly(count), got }),
+    };
+    let command = if is(&word, "BEGIN") {
+        exactly("BACKUP BEGIN", 1)?;
+        AdminCommand::BackupBegin { index: arguments.position(0)? }
+    } else if is(&word, "READ") {
+        exactly("BACKUP READ", 3)?;
+        let (index, offset_bytes) = (arguments.position(1)?, arguments.position(0)?);
+        let max = BACKUP_READ_BYTES_MAX;
+        let count = usize::try_from(arguments.position(0)?).ok();
+        let count_bytes = count.filter(|count| (1..=max).contains(count)).ok_or_else(|| {
+            InvalidRequest::Other(format!("BACKUP READ returns from 1 to {max} bytes at once"))
+        })?;
+        AdminCommand::BackupRead { index, offset_bytes, count_bytes }
+    } else {
+        return Err(InvalidRequest::UnknownSubcommand { command: "BACKUP", word: excerpt(&word) });
+    };
+    admin(command)
+}
+
+/// FEED prefix [FROM index]
+pub fn feed(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let prefix = arguments.key()?;
+    let from = match arguments.next() {
+        None => None,
+        Some(word) if is(&word, "FROM") && arguments.count() == 1 => Some(arguments.position(1)?),
+        Some(word) => return Err(arguments.unexpected("FROM index", &word)),
+    };
+    Ok(Invocation::Request(ClientRequest::Feed { prefix, from }))
+}
+
+/// COMMAND [COUNT|LIST|INFO [name…]|DOCS [name…]]
+pub fn command(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let word = arguments.next();
+    let names: Vec<_> = arguments.into_words().collect();
+    let reply = match &word {
+        None => docs::info(&[]),
+        Some(word) if is(word, "INFO") => docs::info(&names),
+        Some(word) if is(word, "DOCS") => docs::docs(&names),
+        Some(word) if is(word, "COUNT") && names.is_empty() => docs::count(),
+        Some(word) if is(word, "LIST") && names.is_empty() => docs::list(),
+        Some(word) => {
+            return Err(InvalidRequest::UnknownSubcommand {
+                command: "COMMAND",
+                word: excerpt(word),
+            });
+        }
+    };
+    Ok(Invocation::Reply(reply))
+}

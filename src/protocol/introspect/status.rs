@@ -1,0 +1,352 @@
+//! STATUS: a server's report on itself, for people and for programs.
+//!
+//! [`StatusReport::to_lines`] produces the `key: value` lines of the reply, and
+//! [`StatusReport::parse_lines`] parses them, so `raft-server status` needs no port or format of
+//! its own. The format is compatible across versions: an unknown key is skipped, and a line that an
+//! older server omits defaults to the value that is true for that server.
+//!
+//! As JSON (`raft-server status --json ADDRESS`) a report is one object:
+//!
+//! ```text
+//! {
+//!   "address": "localhost:7001",
+//!   "server": 1,                  the server's id
+//!   "cluster": "blue",            the cluster's id
+//!   "version": "0.1.0",
+//!   "role": "leader",             leader, follower, candidate or pre-candidate
+//!   "term": 7,                    Figure 2: currentTerm
+//!   "votes": true,                whether it is a voter; if not, it can join with RAFT ADD
+//!   "leader": 1,                  the leader of the term, null if this server knows none
+//!   "voted_for": 1,               Figure 2: votedFor, null if it has not voted in this term
+//!   "commit": 120,                Figure 2: commitIndex
+//!   "applied": 120,               Figure 2: lastApplied
+//!   "last_index": 121,            the last entry of its log
+//!   "durable_index": 121,         the last entry that is on its disk
+//!   "first_index": 100,           the first entry that its log still has
+//!   "snapshot": 110,              the last entry of its newest snapshot, 0 if there is none
+//!   "snapshot_bytes": 4096,       the size of that snapshot's file
+//!   "disk_full": false,           it refuses writes because it is out of disk space
+//!   "memory_full": false,         keys and values have reached their memory limit
+//!   "committed_in_term": true,    it knows an entry of `term` to be committed
+//!   "connections": 4,             client connections
+//!   "pending": 2,                 pending requests; a coalesced batch counts as one
+//!   "pending_bytes": 180,         their size, as counted against limits.gateway_bytes
+//!   "peers": [                    the other servers
+//!     { "id": 2,
+//!       "votes": true,            as above, as far as this server knows
+//!       "match_index": 121,       Figure 2: matchIndex; null unless this server leads
+//!       "next_index": 122,        Figure 2: nextIndex; null unless this server leads
+//!       "last_contact_ms": 12,    time since its last reply or, if it leads, message; or null
+//!       "state": "stream" }       down, connected, probe, stream or snapshot
+//!   ]
+//! }
+//! ```
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+/// A server's view of itself and its cluster at one moment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StatusReport {
+    /// The server's id.
+    pub server: u32,
+    /// The cluster id. Configuration validation ensures that it has no spaces.
+    pub cluster: String,
+    /// The program's version.
+    pub version: String,
+    /// The server's role.
+    pub role: RoleName,
+    /// Whether the server is a voter, according to the latest membership entry in its log.
+    pub votes: bool,
+    /// The current term.
+    pub term: u64,
+    /// The leader of the term, if this server knows it.
+    pub leader: Option<u32>,
+    /// The candidate that received this server's vote in the current term.
+    pub voted_for: Option<u32>,
+    /// The commit index.
+    pub commit: u64,
+    /// The highest index passed to the state machine, which may still be applying it.
+    pub applied: u64,
+    /// The last index in the log.
+    pub last_index: u64,
+    /// The last index that is durable on disk.
+    pub durable_index: u64,
+    /// The first index after the compacted prefix of the log.
+    pub first_index: u64,
+    /// The last index covered by the latest snapshot, or 0 if there is none.
+    pub snapshot: u64,
+    /// The size of that snapshot's file, in bytes.
+    pub snapshot_bytes: u64,
+    /// Whether the disk or the quota is full.
+    pub disk_full: bool,
+    /// Whether keys and values have reached their memory limit.
+    pub memory_full: bool,
+    /// Whether an entry of the current term is known to be committed. Once that holds on a leader,
+    /// its commit index covers every acknowledged entry (§8).
+    pub committed_in_term: bool,
+    /// The number of client connections.
+    pub connections: u64,
+    /// The number of pending requests on this server.
+    pub pending: u64,
+    /// The size of those requests, in bytes.
+    pub pending_bytes: u64,
+    /// The other servers, sorted by id.
+    pub peers: Vec<PeerReport>,
+}
+
+/// A server's view of one peer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerReport {
+    /// The peer's id.
+    pub id: u32,
+    /// Whether the peer is a voter, as far as this server knows.
+    pub votes: bool,
+    /// The highest index known to be durable on the peer. Set only on a leader.
+    pub match_index: Option<u64>,
+    /// The next index to send to the peer. Set only on a leader.
+    pub next_index: Option<u64>,
+    /// Milliseconds since the last message from this follower (on a leader) or from this leader (on
+    /// a follower). Otherwise `None`.
+    pub last_contact_ms: Option<u64>,
+    /// The state of the link to the peer.
+    pub state: PeerState,
+}
+
+/// The roles of §5.1, plus the pre-vote phase (diss. §9.6).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RoleName {
+    /// The leader of the current term.
+    Leader,
+    /// A follower.
+    Follower,
+    /// Requesting votes.
+    Candidate,
+    /// Requesting pre-votes.
+    PreCandidate,
+}
+
+/// The state of a server's link to a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum PeerState {
+    /// Not connected.
+    Down,
+    /// Connected, and this server is not the leader.
+    Connected,
+    /// On a leader: probing for the last entry on which both logs agree.
+    Probe,
+    /// On a leader: streaming new entries.
+    Stream,
+    /// On a leader: sending a snapshot, because the peer needs compacted entries.
+    Snapshot,
+}
+
+/// Why a STATUS reply cannot be parsed.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum StatusError {
+    /// A required line is missing.
+    #[error("the STATUS reply has no line \"{0}: …\"; is this a raft-server?")]
+    Missing(&'static str),
+    /// A line has an invalid value.
+    #[error("the STATUS reply has an invalid line: {0:?}")]
+    Unreadable(String),
+}
+
+const ROLES: [(RoleName, &str); 4] = [
+    (RoleName::Leader, "leader"),
+    (RoleName::Follower, "follower"),
+    (RoleName::Candidate, "candidate"),
+    (RoleName::PreCandidate, "pre-candidate"),
+];
+
+const PEER_STATES: [(PeerState, &str); 5] = [
+    (PeerState::Down, "down"),
+    (PeerState::Connected, "connected"),
+    (PeerState::Probe, "probe"),
+    (PeerState::Stream, "stream"),
+    (PeerState::Snapshot, "snapshot"),
+];
+
+impl fmt::Display for RoleName {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.pad(word_of(&ROLES, *self))
+    }
+}
+
+impl fmt::Display for PeerState {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.pad(word_of(&PEER_STATES, *self))
+    }
+}
+
+fn word_of<T: PartialEq>(words: &[(T, &'static str)], value: T) -> &'static str {
+    words.iter().find(|(known, _)| *known == value).expect("the table has every variant").1
+}
+
+fn value_of<T: Copy>(words: &[(T, &'static str)], word: &str) -> Option<T> {
+    words.iter().find(|(_, known)| *known == word).map(|(value, _)| *value)
+}
+
+/// A number, or `-` for none.
+fn or_dash<T: fmt::Display>(value: Option<T>) -> String {
+    value.map_or("-".to_owned(), |value| value.to_string())
+}
+
+impl StatusReport {
+    /// The reply to STATUS, one field per line.
+    pub fn to_lines(&self) -> Vec<String> {
+        let mut lines = vec![
+            format!("server: {}", self.server),
+            format!("cluster: {}", self.cluster),
+            format!("version: {}", self.version),
+            format!("role: {}", self.role),
+            format!("votes: {}", yes(self.votes)),
+            format!("term: {}", self.term),
+            format!("leader: {}", or_dash(self.leader)),
+            format!("voted_for: {}", or_dash(self.voted_for)),
+            format!("commit: {}", self.commit),
+            format!("applied: {}", self.applied),
+            format!("last_index: {}", self.last_index),
+            format!("durable_index: {}", self.durable_index),
+            format!("first_index: {}", self.first_index),
+            format!("snapshot: {}", self.snapshot),
+            format!("snapshot_bytes: {}", self.snapshot_bytes),
+            format!("disk_full: {}", yes(self.disk_full)),
+            format!("memory_full: {}", yes(self.memory_full)),
+            format!("committed_in_term: {}", yes(self.committed_in_term)),
+            format!("connections: {}", self.connections),
+            format!("pending: {}", self.pending),
+            format!("pending_bytes: {}", self.pending_bytes),
+        ];
+        lines.extend(self.peers.iter().map(PeerReport::to_line));
+        lines
+    }
+
+    /// Parses the output of `to_lines`. Lines with unknown keys are skipped.
+    pub fn parse_lines(lines: &[String]) -> Result<StatusReport, StatusError> {
+        let fields = Fields(lines);
+        let mut peers = Vec::new();
+        for line in lines {
+            if let Some(rest) = line.strip_prefix("peer ") {
+                let unreadable = || StatusError::Unreadable(line.clone());
+                peers.push(PeerReport::parse(rest).ok_or_else(unreadable)?);
+            }
+        }
+        Ok(StatusReport {
+            server: fields.number("server")?,
+            cluster: fields.text("cluster")?.to_owned(),
+            version: fields.text("version")?.to_owned(),
+            role: fields.read("role", |word| value_of(&ROLES, word))?,
+            votes: fields.or("votes", true, yes_or_no)?,
+            term: fields.number("term")?,
+            leader: fields.read("leader", number_or_dash)?,
+            voted_for: fields.read("voted_for", number_or_dash)?,
+            commit: fields.number("commit")?,
+            applied: fields.number("applied")?,
+            last_index: fields.number("last_index")?,
+            durable_index: fields.number("durable_index")?,
+            // A server without snapshots does not send these lines.
+            first_index: fields.or("first_index", 1, |text| text.parse().ok())?,
+            snapshot: fields.or("snapshot", 0, |text| text.parse().ok())?,
+            snapshot_bytes: fields.or("snapshot_bytes", 0, |text| text.parse().ok())?,
+            disk_full: fields.or("disk_full", false, yes_or_no)?,
+            memory_full: fields.or("memory_full", false, yes_or_no)?,
+            committed_in_term: fields.read("committed_in_term", yes_or_no)?,
+            connections: fields.number("connections")?,
+            pending: fields.number("pending")?,
+            pending_bytes: fields.number("pending_bytes")?,
+            peers,
+        })
+    }
+}
+
+impl PeerReport {
+    fn to_line(&self) -> String {
+        let PeerReport { id, votes, match_index, next_index, last_contact_ms, state } = self;
+        let (match_index, next_index) = (or_dash(*match_index), or_dash(*next_index));
+        let last_contact_ms = or_dash(*last_contact_ms);
+        format!(
+            "peer {id}: state={state} match_index={match_index} next_index={next_index} \
+             last_contact_ms={last_contact_ms} votes={}",
+            yes(*votes)
+        )
+    }
+
+    /// Reads `2: state=stream match_index=5 …`.
+    fn parse(text: &str) -> Option<PeerReport> {
+        let (id, fields) = text.split_once(": ")?;
+        let field = |name: &str| {
+            let mut pairs = fields.split(' ').filter_map(|pair| pair.split_once('='));
+            pairs.find(|(known, _)| *known == name).map(|(_, value)| value)
+        };
+        Some(PeerReport {
+            id: id.parse().ok()?,
+            votes: field("votes").is_none_or(|word| word == "yes"), // older servers omit it
+            match_index: number_or_dash(field("match_index")?)?,
+            next_index: number_or_dash(field("next_index")?)?,
+            last_contact_ms: number_or_dash(field("last_contact_ms")?)?,
+            state: value_of(&PEER_STATES, field("state")?)?,
+        })
+    }
+}
+
+/// The lines of a STATUS reply, looked up by key.
+struct Fields<'a>(&'a [String]);
+
+impl<'a> Fields<'a> {
+    fn text(&self, key: &'static str) -> Result<&'a str, StatusError> {
+        let pairs = self.0.iter().filter_map(|line| line.split_once(": "));
+        let mut values = pairs.filter(|(known, _)| *known == key).map(|(_, value)| value);
+        values.next().ok_or(StatusError::Missing(key))
+    }
+
+    fn read<T>(
+        &self,
+        key: &'static str,
+        parse: impl FnOnce(&str) -> Option<T>,
+    ) -> Result<T, StatusError> {
+        let text = self.text(key)?;
+        parse(text).ok_or_else(|| StatusError::Unreadable(format!("{key}: {text}")))
+    }
+
+    /// Like `read`, with a default for a line that older servers do not send.
+    fn or<T>(
+        &self,
+        key: &'static str,
+        default: T,
+        parse: impl FnOnce(&str) -> Option<T>,
+    ) -> Result<T, StatusError> {
+        match self.read(key, parse) {
+            Err(StatusError::Missing(_)) => Ok(default),
+            read => read,
+        }
+    }
+
+    fn number<T: FromStr>(&self, key: &'static str) -> Result<T, StatusError> {
+        self.read(key, |text| text.parse().ok())
+    }
+}
+
+fn number_or_dash<T: FromStr>(text: &str) -> Option<Option<T>> {
+    if text == "-" { Some(None) } else { text.parse().ok().map(Some) }
+}
+
+fn yes(value: bool) -> &'static str {
+    if value { "yes" } else { "no" }
+}
+
+fn yes_or_no(text: &str) -> Option<bool> {
+    match text {
+        "yes" => Some(true),
+        "no" => Some(false),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,230 @@
+//! Decides what each command means in the session's current state.
+//!
+//! A transaction can queue only commands that the state machine executes. Commands about the
+//! connection or the server are refused inside one: every server executes the transaction when it
+//! applies the entry, but only one of them has the connection.
+
+use crate::kv::command::{Bytes, Operation, Query, Write};
+use crate::protocol::commands::{self, Invocation, SessionCommand, help};
+use crate::protocol::types::{ClientRequest, InvalidRequest, Reply};
+use crate::protocol::wire::{Decoded, DecodedKind, Framing, Protocol};
+
+use super::transaction::Transaction;
+use super::{Incoming, REDIS_VERSION, Session, Step};
+
+impl Session {
+    pub(super) fn handle(&mut self, decoded: Decoded) -> Incoming {
+        let Decoded { what, form: framing, bytes } = decoded;
+        let step = match what {
+            DecodedKind::Close(reason) => Step::Close(reason),
+            DecodedKind::Wrong { wrong: error, word } => self.reject(is_watch(&word), error),
+            DecodedKind::Arguments(arguments) => {
+                let is_watch = is_watch(&arguments[0]);
+                match self.parse(arguments).and_then(|parsed| self.dispatch(parsed, framing)) {
+                    Ok(step) => step,
+                    Err(error) => self.reject(is_watch, error),
+                }
+            }
+        };
+        // Chosen last, because HELLO is answered in the version that it selects. A feed needs a
+        // protocol for its changes even if replies are suppressed.
+        let is_feed = matches!(step, Step::Execute(ClientRequest::Feed { .. }));
+        let protocol = match self.suppressed_replies {
+            1.. if !is_feed => Protocol::Silence,
+            _ => self.protocol(framing),
+        };
+        self.suppressed_replies = self.suppressed_replies.saturating_sub(1);
+        Incoming { step, protocol, bytes }
+    }
+
+    /// The protocol in which a request with this framing is answered.
+    fn protocol(&self, framing: Framing) -> Protocol {
+        match (framing, self.version) {
+            (Framing::Line(end), 1) => Protocol::Line(end),
+            (_, 3) => Protocol::Resp3,
+            _ => Protocol::Resp2,
+        }
+    }
+
+    /// Parses a command, but refuses FLUSHDB after a failed SELECT. Laravel keeps its cache in
+    /// database 1 and ignores the error from SELECT, so clearing its cache would delete every key.
+    fn parse(&mut self, arguments: Vec<Bytes>) -> Result<Invocation, InvalidRequest> {
+        let is = |name: &str| arguments[0].eq_ignore_ascii_case(name.as_bytes());
+        let is_select = is("SELECT");
+        if self.select_failed && is("FLUSHDB") {
+            return Err(InvalidRequest::DatabaseIndex);
+        }
+        let invocation = commands::parse(arguments, &self.limits, &*self.scripts);
+        if is_select {
+            self.select_failed = invocation.is_err();
+        }
+        invocation
+    }
+
+    /// As in Redis, a misplaced MULTI, EXEC, DISCARD or WATCH leaves the transaction intact, and
+    /// any other error poisons it.
+    fn reject(&mut self, is_watch: bool, error: InvalidRequest) -> Step {
+        if is_watch && matches!(error, InvalidRequest::TooBig(_)) {
+            self.transaction.watch_failed();
+        }
+        if !matches!(error, InvalidRequest::Transaction(_)) {
+            self.transaction.poison();
+        }
+        Step::Reply(error.into())
+    }
+
+    fn dispatch(
+        &mut self,
+        invocation: Invocation,
+        framing: Framing,
+    ) -> Result<Step, InvalidRequest> {
+        if self.has_feed && !is_allowed_during_feed(&invocation) {
+            let text = "after FEED only PING and QUIT are accepted; open another connection";
+            return Err(InvalidRequest::Other(text.to_owned()));
+        }
+        match invocation {
+            Invocation::Request(ClientRequest::Quit) => {
+                self.parser.stop();
+                Ok(Step::Execute(ClientRequest::Quit))
+            }
+            Invocation::Request(ClientRequest::Watch { keys }) => {
+                self.transaction.watch(&keys, &self.limits)?;
+                Ok(Step::Execute(ClientRequest::Watch { keys }))
+            }
+            invocation if self.transaction.is_open() && !ends_or_nests_multi(&invocation) => {
+                self.transaction.queue(queueable(invocation)?, &self.limits)?;
+                Ok(Step::Reply(Reply::Text("QUEUED")))
+            }
+            Invocation::Session(command) => self.execute(command, framing),
+            Invocation::Reply(reply) => Ok(Step::Reply(reply)),
+            Invocation::Request(request @ ClientRequest::Feed { .. }) => {
+                if self.protocol(framing) == Protocol::Resp2 {
+                    let text = "FEED needs RESP3, which has push messages: send HELLO 3 first";
+                    return Err(InvalidRequest::Other(text.to_owned()));
+                }
+                self.has_feed = true;
+                Ok(Step::Execute(request))
+            }
+            Invocation::Request(request) => Ok(Step::Execute(request)),
+        }
+    }
+
+    fn execute(
+        &mut self,
+        command: SessionCommand,
+        framing: Framing,
+    ) -> Result<Step, InvalidRequest> {
+        let reply = match command {
+            SessionCommand::Multi => self.transaction.begin().map(|()| Reply::Ok)?,
+            SessionCommand::Discard => self.transaction.discard().map(|()| Reply::Ok)?,
+            SessionCommand::Exec => match self.transaction.take()? {
+                Some(write) => return Ok(Step::Execute(ClientRequest::Write(write))),
+                None => Reply::List(Vec::new()),
+            },
+            SessionCommand::Unwatch => {
+                self.transaction.unwatch();
+                Reply::Ok
+            }
+            SessionCommand::Reset => {
+                self.transaction = Transaction::default();
+                (self.version, self.name) = (1, Bytes::default());
+                (self.select_failed, self.suppressed_replies) = (false, 0);
+                Reply::Text("RESET")
+            }
+            SessionCommand::Hello { version, name } => {
+                self.version = version.unwrap_or(self.version);
+                self.name = name.unwrap_or_else(|| self.name.clone());
+                self.hello_reply(framing)
+            }
+            SessionCommand::SetName(name) => {
+                self.name = name;
+                Reply::Ok
+            }
+            SessionCommand::SuppressReplies { count } => {
+                self.suppressed_replies = match count {
+                    0 => 0,
+                    _ => count.max(self.suppressed_replies), // SKIP does not end OFF
+                };
+                Reply::Ok
+            }
+            SessionCommand::GetName if self.name.is_empty() => Reply::Nothing,
+            SessionCommand::GetName => Reply::Value(self.name.clone()),
+            SessionCommand::Id => Reply::Integer(self.id()),
+            SessionCommand::Info => Reply::Lines(vec![self.client_info(framing)]),
+            SessionCommand::Ping { message } => message.map_or(Reply::Text("PONG"), Reply::Value),
+            SessionCommand::Echo { message } => Reply::Value(message),
+            SessionCommand::Help { command } => help::help(command.as_ref()),
+        };
+        Ok(Step::Reply(reply))
+    }
+
+    /// Every server reports the role `master`, so that replica-aware clients send it writes.
+    fn hello_reply(&self, framing: Framing) -> Reply {
+        let text = |text: &str| Reply::Value(Bytes::from(text.as_bytes()));
+        Reply::Map(vec![
+            (text("server"), text("raft-server")),
+            (text("version"), text(REDIS_VERSION)),
+            (text("proto"), Reply::Integer(self.protocol(framing).number())),
+            (text("id"), Reply::Integer(self.id())),
+            (text("mode"), text("standalone")),
+            (text("role"), text("master")),
+            (text("modules"), Reply::List(Vec::new())),
+        ])
+    }
+
+    fn id(&self) -> i64 {
+        i64::try_from(self.client_id).unwrap_or(i64::MAX)
+    }
+
+    fn client_info(&self, framing: Framing) -> String {
+        let (id, peer) = (self.client_id, &self.peer);
+        let name = String::from_utf8_lossy(&self.name);
+        format!("id={id} addr={peer} name={name} resp={}", self.protocol(framing).number())
+    }
+}
+
+fn is_watch(word: &[u8]) -> bool {
+    word.eq_ignore_ascii_case(b"WATCH")
+}
+
+fn is_allowed_during_feed(invocation: &Invocation) -> bool {
+    matches!(
+        invocation,
+        Invocation::Session(SessionCommand::Ping { .. }) | Invocation::Request(ClientRequest::Quit)
+    )
+}
+
+/// Whether the command acts on an open transaction instead of being queued in it.
+fn ends_or_nests_multi(invocation: &Invocation) -> bool {
+    use SessionCommand::{Discard, Exec, Multi, Reset};
+    matches!(invocation, Invocation::Session(Multi | Exec | Discard | Reset))
+}
+
+/// The operation that represents the command inside a transaction.
+fn queueable(invocation: Invocation) -> Result<Operation, InvalidRequest> {
+    let query = match invocation {
+        Invocation::Request(ClientRequest::Write(Write::Command(command))) => {
+            return Ok(Operation::Command(command));
+        }
+        Invocation::Request(ClientRequest::Read(query)) => query,
+        // These do not touch the store, but each needs its place in the reply to EXEC.
+        Invocation::Reply(Reply::Ok) | Invocation::Session(SessionCommand::Unwatch) => {
+            Query::Acknowledge
+        }
+        Invocation::Session(SessionCommand::Ping { message }) => Query::Echo { message },
+        Invocation::Session(SessionCommand::Echo { message }) => {
+            Query::Echo { message: Some(message) }
+        }
+        Invocation::Session(_) => {
+            let text = "connection commands are not allowed in a transaction; EXEC will execute \
+                        nothing";
+            return Err(InvalidRequest::Other(text.to_owned()));
+        }
+        _ => {
+            let text = "a transaction can contain only commands on keys, without ONCE or STALE; \
+                        EXEC will execute nothing";
+            return Err(InvalidRequest::Other(text.to_owned()));
+        }
+    };
+    Ok(Operation::Query(query))
+}

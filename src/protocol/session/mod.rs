@@ -1,0 +1,168 @@
+//! The state of one client connection, without I/O.
+//!
+//! A [`Session`] turns bytes into requests and keeps the state that spans them: the protocol
+//! version chosen by HELLO, the connection's name, the MULTI queue, the watched keys, and whether a
+//! FEED is active. It answers commands about the connection itself and passes all others to the
+//! caller as [`ClientRequest`]s. After a [`Step::Close`] or a QUIT it ignores all input, so no
+//! later request is executed.
+
+mod dispatch;
+mod transaction;
+
+use std::sync::Arc;
+
+use crate::kv::command::Bytes;
+use crate::protocol::commands::ScriptCache;
+use crate::protocol::types::{ClientRequest, Limits, Reply};
+use crate::protocol::wire::{CloseReason, Parser, Protocol};
+
+use transaction::Transaction;
+
+/// The Redis version whose behavior the commands follow. Clients check it.
+pub const REDIS_VERSION: &str = "7.2.0";
+
+/// The server's side of one client connection: bytes in, [`Step`]s out.
+///
+/// ```
+/// use std::sync::Arc;
+/// use raft_server::node::Scripts;
+/// use raft_server::protocol::{ClientRequest, Limits, Session, Step};
+///
+/// let scripts = Arc::new(Scripts::default());
+/// let mut session = Session::new(1, "127.0.0.1:5000".into(), Limits::default(), scripts);
+/// session.push(b"GET col");
+/// assert!(session.next().is_none());
+/// session.push(b"or\n");
+/// let incoming = session.next().expect("the line is complete");
+/// assert!(matches!(incoming.step, Step::Execute(ClientRequest::Read(_))));
+/// ```
+#[derive(Clone, Debug)]
+pub struct Session {
+    parser: Parser,
+    limits: Limits,
+    scripts: Arc<dyn ScriptCache>,
+    client_id: u64,
+    /// The client's address, for display only.
+    peer: String,
+    /// The protocol version chosen by HELLO: 1, 2 or 3.
+    version: u8,
+    /// The name set by CLIENT SETNAME, or empty.
+    name: Bytes,
+    transaction: Transaction,
+    has_feed: bool,
+    /// The last SELECT was refused. Some clients carry on as if they had switched databases.
+    select_failed: bool,
+    /// How many of the next replies to suppress (CLIENT REPLY).
+    suppressed_replies: u64,
+}
+
+/// One request from the client, parsed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Incoming {
+    /// What the caller must do.
+    pub step: Step,
+    /// The protocol in which to encode the reply.
+    pub protocol: Protocol,
+    /// The memory that the request occupies until it is answered, in bytes.
+    pub bytes: usize,
+}
+
+/// What the caller must do for one request. Replies must be sent in request order.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Step {
+    /// Execute this request and send its reply.
+    Execute(ClientRequest),
+    /// Send this reply. There is nothing to execute.
+    Reply(Reply),
+    /// Send the pending replies, then [`CloseReason::encode_message`], and close the connection.
+    Close(CloseReason),
+}
+
+impl Session {
+    /// Creates the session for a new connection. All sessions of a server share `scripts`.
+    pub fn new(
+        client_id: u64,
+        peer: String,
+        limits: Limits,
+        scripts: Arc<dyn ScriptCache>,
+    ) -> Session {
+        Session {
+            parser: Parser::new(limits.clone()),
+            limits,
+            scripts,
+            client_id,
+            peer,
+            version: 1,
+            name: Bytes::default(),
+            transaction: Transaction::default(),
+            has_feed: false,
+            select_failed: false,
+            suppressed_replies: 0,
+        }
+    }
+
+    /// Appends received bytes. Call `next` until it returns `None` before pushing again.
+    pub fn push(&mut self, bytes: &[u8]) {
+        self.parser.push(bytes);
+    }
+
+    /// Like `push`, but avoids the copy if possible by borrowing the caller's buffer. Call
+    /// `reclaim_buffer` after `next`.
+    pub fn lend_buffer(&mut self, received: &mut Vec<u8>) {
+        self.parser.lend_buffer(received);
+    }
+
+    /// Returns the lent buffer, emptied, after copying out the bytes that `next` has not consumed.
+    pub fn reclaim_buffer(&mut self, lent: &mut Vec<u8>) {
+        self.parser.reclaim_buffer(lent);
+    }
+
+    /// The next request, or `None` until more bytes are pushed.
+    // Not an iterator: `None` does not mean the end.
+    #[allow(clippy::should_implement_trait)]
+    pub fn next(&mut self) -> Option<Incoming> {
+        let decoded = self.parser.next()?;
+        Some(self.handle(decoded))
+    }
+
+    /// Signals the end of the input. Call it after `next` has returned `None`. Returns a
+    /// [`Step::Close`] if the input ended within a request.
+    pub fn finish(&mut self) -> Option<Incoming> {
+        let decoded = self.parser.finish()?;
+        Some(self.handle(decoded))
+    }
+
+    /// Records the result of the last [`ClientRequest::Watch`]: the applied index at which it read,
+    /// and which of the keys existed. Call it before calling `next` again. `None` means that the
+    /// read failed, which makes the next EXEC abort.
+    pub fn complete_watch(&mut self, seen: Option<(u64, Vec<bool>)>) {
+        self.transaction.complete_watch(seen);
+    }
+
+    /// Records that the last [`ClientRequest::Feed`] was refused, so all commands work again.
+    pub fn cancel_feed(&mut self) {
+        self.has_feed = false;
+    }
+
+    /// Whether a request is partly received. The caller puts a deadline on such a request.
+    pub fn has_partial_request(&self) -> bool {
+        self.parser.has_partial_request()
+    }
+
+    /// Whether the input has ended, after a close or a QUIT. Later bytes are ignored.
+    pub fn is_closed(&self) -> bool {
+        self.parser.is_closed()
+    }
+
+    /// The memory held for buffered input and for the transaction, in bytes.
+    pub fn held_bytes(&self) -> usize {
+        self.parser.held_bytes() + self.transaction.held_bytes()
+    }
+
+    /// The connection's name, or an empty slice if it has none.
+    pub fn name(&self) -> &[u8] {
+        &self.name
+    }
+}

@@ -1,0 +1,197 @@
+//! MULTI and WATCH: the commands and watched keys that a connection accumulates until EXEC.
+//!
+//! Nothing is executed before EXEC, which turns the transaction into a single log entry. That entry
+//! includes what WATCH observed, so every server makes the same decision when it applies the entry:
+//! if a watched key has been written since, none of the commands is executed.
+
+use std::collections::BTreeMap;
+
+use crate::kv::command::{Bytes, Operation, Watch, Write};
+use crate::protocol::types::{InvalidRequest, Limits, TransactionError};
+
+/// Memory overhead of a queued command or a watched key.
+const OVERHEAD_BYTES: usize = 64;
+
+/// A hint for TOOBIG errors: some clients wrap every pipeline in a transaction by default.
+const PIPELINE_HINT: &str =
+    "; send them without MULTI, in redis-py with pipeline(transaction=False)";
+
+/// A connection's transaction and its watched keys.
+#[derive(Clone, Debug, Default)]
+pub struct Transaction {
+    /// The commands since MULTI, or `None` outside a transaction.
+    queue: Option<Queue>,
+    /// What the first WATCH of each key observed.
+    watched: BTreeMap<Bytes, Seen>,
+    watched_bytes: usize,
+    /// The keys of a WATCH whose read is still in flight.
+    pending_keys: Vec<Bytes>,
+    /// A WATCH could not read its keys, so the transaction that it guards must not execute.
+    watch_failed: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Queue {
+    operations: Vec<Operation>,
+    bytes: usize,
+    /// A command failed to queue. EXEC will abort, so nothing is kept.
+    poisoned: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Seen {
+    at: u64,
+    existed: bool,
+}
+
+impl Transaction {
+    /// Whether the connection is between MULTI and EXEC.
+    pub fn is_open(&self) -> bool {
+        self.queue.is_some()
+    }
+
+    /// MULTI
+    pub fn begin(&mut self) -> Result<(), TransactionError> {
+        if self.is_open() {
+            return Err(TransactionError::Nested);
+        }
+        self.queue = Some(Queue::default());
+        Ok(())
+    }
+
+    /// Records a failed command. If a transaction is open, its EXEC will abort.
+    pub fn poison(&mut self) {
+        if let Some(queue) = &mut self.queue {
+            *queue = Queue { poisoned: true, ..Queue::default() };
+        }
+    }
+
+    /// Queues an operation. Requires an open transaction.
+    pub fn queue(&mut self, operation: Operation, limits: &Limits) -> Result<(), InvalidRequest> {
+        let queue = self.queue.as_mut().expect("the caller checked is_open");
+        if queue.poisoned {
+            return Ok(());
+        }
+        let bytes = queue.bytes + operation_bytes(&operation);
+        let count = queue.operations.len() + 1;
+        let error = too_big("queued commands", count, limits.transaction_commands)
+            .or_else(|| too_big("bytes of queued commands", bytes, limits.transaction_bytes));
+        if let Some(InvalidRequest::TooBig(text)) = error {
+            self.poison();
+            return Err(InvalidRequest::TooBig(text + PIPELINE_HINT));
+        }
+        queue.bytes = bytes;
+        queue.operations.push(operation);
+        Ok(())
+    }
+
+    /// EXEC: returns the write to propose, or `None` if nothing was queued or watched. Ends the
+    /// transaction and clears the watched keys, unless there was no MULTI.
+    pub fn take(&mut self) -> Result<Option<Write>, InvalidRequest> {
+        let transaction = std::mem::take(self);
+        let queue = transaction.queue.ok_or(TransactionError::ExecOutside);
+        let queue = match queue {
+            Ok(queue) => queue,
+            Err(error) => {
+                *self = Transaction { queue: None, ..transaction };
+                return Err(error.into());
+            }
+        };
+        if queue.poisoned {
+            return Err(InvalidRequest::Discarded);
+        }
+        if transaction.watch_failed || !transaction.pending_keys.is_empty() {
+            return Err(InvalidRequest::WatchFailed);
+        }
+        if queue.operations.is_empty() && transaction.watched.is_empty() {
+            return Ok(None);
+        }
+        let watches = transaction.watched.into_iter();
+        let watches =
+            watches.map(|(key, Seen { at, existed })| Watch { key, seen_at: at, existed });
+        let (watches, operations) = (watches.collect(), queue.operations);
+        Ok(Some(Write::Transaction { watches, operations }))
+    }
+
+    /// DISCARD
+    pub fn discard(&mut self) -> Result<(), TransactionError> {
+        if !self.is_open() {
+            return Err(TransactionError::DiscardOutside);
+        }
+        *self = Transaction::default();
+        Ok(())
+    }
+
+    /// UNWATCH
+    pub fn unwatch(&mut self) {
+        *self = Transaction { queue: self.queue.take(), ..Transaction::default() };
+    }
+
+    /// WATCH: records that these keys are being read.
+    pub fn watch(&mut self, keys: &[Bytes], limits: &Limits) -> Result<(), InvalidRequest> {
+        if self.is_open() {
+            return Err(TransactionError::WatchInside.into());
+        }
+        // Only new keys count: a client may watch the same key repeatedly without sending EXEC.
+        let new = || keys.iter().filter(|key| !self.watched.contains_key(*key));
+        let count = self.watched.len() + new().count();
+        let bytes = self.watched_bytes + new().map(watched_key_bytes).sum::<usize>();
+        let error = too_big("watched keys", count, limits.transaction_commands)
+            .or_else(|| too_big("bytes of watched keys", bytes, limits.transaction_bytes));
+        if let Some(error) = error {
+            self.watch_failed();
+            return Err(error);
+        }
+        // An earlier WATCH that was never completed counts as failed.
+        self.watch_failed |= !self.pending_keys.is_empty();
+        self.pending_keys = keys.to_vec();
+        Ok(())
+    }
+
+    /// Records a refused WATCH. A pipelining client may already have sent MULTI and EXEC, relying
+    /// on the guard, so that EXEC must abort.
+    pub fn watch_failed(&mut self) {
+        self.watch_failed |= !self.is_open();
+    }
+
+    /// Records the result of the last WATCH: the index at which it read and which keys existed, or
+    /// `None` if the read failed.
+    pub fn complete_watch(&mut self, seen: Option<(u64, Vec<bool>)>) {
+        let pending_keys = std::mem::take(&mut self.pending_keys);
+        match seen {
+            Some((at, existed)) if existed.len() == pending_keys.len() => {
+                for (key, existed) in pending_keys.into_iter().zip(existed) {
+                    // For a key watched twice, any change since the first WATCH counts.
+                    let bytes = watched_key_bytes(&key);
+                    self.watched.entry(key).or_insert_with(|| {
+                        self.watched_bytes += bytes;
+                        Seen { at, existed }
+                    });
+                }
+            }
+            _ => self.watch_failed |= !pending_keys.is_empty(),
+        }
+    }
+
+    /// The memory held, in bytes.
+    pub fn held_bytes(&self) -> usize {
+        let queued = self.queue.as_ref().map_or(0, |queue| queue.bytes);
+        let pending_keys: usize = self.pending_keys.iter().map(watched_key_bytes).sum();
+        queued + pending_keys + self.watched_bytes
+    }
+}
+
+fn watched_key_bytes(key: &Bytes) -> usize {
+    key.len() + OVERHEAD_BYTES
+}
+
+fn operation_bytes(operation: &Operation) -> usize {
+    match operation {
+        Operation::Command(command) => command.bytes(),
+        Operation::Query(query) => query.bytes(),
+    }
+}
+
+fn too_big(what: &str, size: usize, max: usize) -> Option<InvalidRequest> {
+    (size > max).then(|| InvalidRequest::TooBig(format!("{what}: {size}, the limit is {max}")))
+}

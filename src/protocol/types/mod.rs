@@ -1,0 +1,15 @@
+//! The requests, replies and errors that the rest of the module shares.
+
+mod arity;
+mod error;
+mod fault;
+mod limits;
+mod reply;
+mod request;
+
+pub use arity::Arity;
+pub use error::{Error, InvalidRequest, Refused, TransactionError, Unknown, excerpt};
+pub use fault::Fault;
+pub use limits::Limits;
+pub use reply::Reply;
+pub use request::{AdminCommand, ClientRequest, Introspection, Route};

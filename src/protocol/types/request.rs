@@ -1,0 +1,170 @@
+//! Parsed client requests.
+
+use crate::kv::command::{Bytes, Query, Write};
+
+use super::fault::Fault;
+
+/// A request that the session cannot answer itself, classified by its path through the server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ClientRequest {
+    /// A write, which is replicated through the log.
+    Write(Write),
+    /// A linearizable read, answered once the state machine has reached the read index.
+    Read(Query),
+    /// A read of this server's current state, which may be stale.
+    StaleRead(Query),
+    /// WATCH key…: a linearizable read whose result must be passed to
+    /// [`Session::complete_watch`](crate::protocol::Session::complete_watch).
+    Watch {
+        /// The keys to watch.
+        keys: Vec<Bytes>,
+    },
+    /// WAITINDEX index ms: returns the applied index once it reaches `index` or the wait times out.
+    WaitIndex {
+        /// The index to wait for.
+        index: u64,
+        /// The timeout, in milliseconds.
+        wait_ms: u64,
+    },
+    /// FEED prefix [FROM index]: subscribes to changes of keys.
+    Feed {
+        /// The key prefix.
+        prefix: Bytes,
+        /// The log index of the first change to send, or `None` for future changes only.
+        from: Option<u64>,
+    },
+    /// A request for this server's own state.
+    Introspect(Introspection),
+    /// An admin command. Must be accepted only from the server's own host.
+    Admin(AdminCommand),
+    /// QUIT: reply OK, then close the connection. The session ignores all later input.
+    Quit,
+}
+
+/// A request for a server's own state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Introspection {
+    /// STATUS
+    Status,
+    /// WHY
+    Why,
+    /// EXPLAIN command…
+    Explain {
+        /// The command name, in upper case.
+        command: &'static str,
+        /// The path that the command would take.
+        route: Route,
+    },
+    /// INFO [section…]
+    Info {
+        /// The requested sections. Empty means the default ones.
+        sections: Vec<Bytes>,
+    },
+    /// LOG from \[count\]
+    Log {
+        /// The first index.
+        from: u64,
+        /// The maximum number of entries.
+        count: usize,
+    },
+    /// CONFIG GET pattern…
+    ConfigGet {
+        /// Globs. A setting is listed if its name matches any of them.
+        patterns: Vec<Bytes>,
+    },
+    /// CLIENT LIST
+    ClientList,
+}
+
+/// The path that a command takes through the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Route {
+    /// Replicated through the log.
+    Write,
+    /// Read from the state machine after a ReadIndex request.
+    Read,
+    /// Read from the state machine without coordination.
+    StaleRead,
+    /// Waits for, or follows, the entries that this server applies.
+    AppliedLog,
+    /// Answered from the state of this server or connection.
+    Local,
+    /// Handled as an admin command.
+    Admin,
+}
+
+/// A command for the operator of a server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum AdminCommand {
+    /// RAFT TRANSFER \[id\]: transfers leadership.
+    Transfer {
+        /// The next leader, or `None` for the most up-to-date follower.
+        to: Option<u32>,
+    },
+    /// RAFT STEPDOWN: steps down without choosing a successor.
+    StepDown,
+    /// RAFT ADD id: adds a server as a learner, which becomes a voter once it has caught up.
+    Add {
+        /// The server to add.
+        server: u32,
+    },
+    /// RAFT REMOVE id: removes a voter.
+    Remove {
+        /// The server to remove.
+        server: u32,
+    },
+    /// RAFT SNAPSHOT: takes a snapshot now.
+    Snapshot,
+    /// FAULT: injects or heals a fault.
+    Fault {
+        /// The fault.
+        fault: Fault,
+        /// HERE: do not forward the fault to other servers, even if it is cluster-wide.
+        local_only: bool,
+    },
+    /// BACKUP BEGIN index: waits for a snapshot and keeps it open for this connection.
+    BackupBegin {
+        /// The index that the snapshot must cover.
+        index: u64,
+    },
+    /// BACKUP READ index offset count: reads from the connection's open snapshot.
+    BackupRead {
+        /// The index that BACKUP BEGIN returned.
+        index: u64,
+        /// The offset in the snapshot file.
+        offset_bytes: u64,
+        /// The maximum number of bytes to return.
+        count_bytes: usize,
+    },
+}
+
+impl ClientRequest {
+    /// The size of this request, as counted against the byte limits.
+    pub fn bytes(&self) -> usize {
+        match self {
+            ClientRequest::Write(write) => write.bytes(),
+            ClientRequest::Read(query) | ClientRequest::StaleRead(query) => query.bytes(),
+            ClientRequest::Watch { keys } => keys.iter().map(|key| key.len()).sum(),
+            ClientRequest::Feed { prefix, .. } => prefix.len(),
+            ClientRequest::WaitIndex { .. }
+            | ClientRequest::Introspect(_)
+            | ClientRequest::Admin(_)
+            | ClientRequest::Quit => 0,
+        }
+    }
+
+    /// Whether handling the request may take long or needs file I/O. If so, it must not hold up
+    /// earlier replies or other clients.
+    pub fn may_block(&self) -> bool {
+        use AdminCommand::{Add, BackupBegin, Fault};
+        matches!(
+            self,
+            ClientRequest::Introspect(Introspection::ClientList)
+                | ClientRequest::Admin(Add { .. } | BackupBegin { .. } | Fault { .. })
+        )
+    }
+}

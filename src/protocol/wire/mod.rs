@@ -1,0 +1,17 @@
+//! The wire formats: the line protocol, RESP2 and RESP3.
+//!
+//! [`Parser`] splits a byte stream into the arguments of requests, and [`Protocol`] encodes
+//! replies. Neither knows any command.
+
+mod array;
+mod close;
+pub mod line;
+mod parser;
+mod protocol;
+pub mod quoting;
+pub mod resp;
+
+pub use close::{CloseReason, Malformed};
+pub use line::LineEnd;
+pub use parser::{Decoded, DecodedKind, Framing, Parser};
+pub use protocol::Protocol;

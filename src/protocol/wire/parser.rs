@@ -1,0 +1,322 @@
+//! Splits a connection's byte stream into requests, and each request into arguments.
+//!
+//! The caller pushes the bytes it has read and pulls requests until there are none left. The result
+//! depends only on the bytes, never on how the network fragmented them, and only complete requests
+//! are returned. The parser buffers at most one request plus the bytes that arrived with it. It
+//! allocates nothing for lengths that a client merely declares (S88).
+//!
+//! The first byte determines the framing: `*` starts a RESP array (see `array`), and any byte that
+//! does not start another RESP type starts a line (see `quoting`).
+
+use memchr::memchr;
+
+use crate::kv::command::Bytes;
+use crate::protocol::types::{InvalidRequest, Limits};
+
+use super::array::{Array, Progress};
+use super::close::CloseReason;
+use super::line::LineEnd;
+use super::quoting::{self, QuotingError};
+
+/// Buffer capacity that an idle parser keeps. A connection that once sent a huge request must not
+/// hold on to that memory.
+const IDLE_BYTES_MAX: usize = 64 * 1024;
+
+/// An incremental request parser.
+#[derive(Clone, Debug)]
+pub struct Parser {
+    limits: Limits,
+    buffer: Vec<u8>,
+    /// Offset in `buffer` of the next request, or of the next part of an array.
+    start: usize,
+    /// `buffer` has no line feed between `start` and this offset. Without it, a long line that
+    /// arrives byte by byte would take quadratic time.
+    searched: usize,
+    /// The partly received array, if any.
+    array: Option<Array>,
+    /// No further request may be executed.
+    closed: bool,
+    /// `buffer` belongs to the caller and must be returned.
+    is_lent: bool,
+}
+
+/// One result of the parser.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Decoded {
+    /// What was decoded.
+    pub what: DecodedKind,
+    /// How the request was framed.
+    pub form: Framing,
+    /// The bytes of the request that are retained in memory.
+    pub bytes: usize,
+}
+
+/// A request, an invalid request, or the end of the input.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DecodedKind {
+    /// A request's arguments. The first is the command name and is always present.
+    Arguments(Vec<Bytes>),
+    /// An invalid request: it cannot be split into arguments, or is too large.
+    Wrong {
+        /// The error.
+        wrong: InvalidRequest,
+        /// The command name, if known.
+        word: Bytes,
+    },
+    /// The end of the input.
+    Close(CloseReason),
+}
+
+/// The two ways to frame a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Framing {
+    /// A line with this line ending.
+    Line(LineEnd),
+    /// A RESP array.
+    Array,
+}
+
+impl Parser {
+    /// Creates a parser with an empty buffer.
+    pub fn new(limits: Limits) -> Parser {
+        let (buffer, array) = (Vec::new(), None);
+        Parser { limits, buffer, start: 0, searched: 0, array, closed: false, is_lent: false }
+    }
+
+    /// Appends received bytes. Call `next` until it returns `None` before pushing again.
+    pub fn push(&mut self, bytes: &[u8]) {
+        if self.closed {
+            return;
+        }
+        self.buffer.drain(..self.start);
+        self.searched = self.searched.saturating_sub(self.start);
+        self.start = 0;
+        self.buffer.extend_from_slice(bytes);
+    }
+
+    /// Like `push`, but parses in place by borrowing the caller's buffer, unless an earlier request
+    /// is incomplete. Call `reclaim_buffer` after `next`.
+    ///
+    /// With many busy clients, cache misses cost more than parsing. This lets all connections share
+    /// one receive buffer, which stays in the CPU cache.
+    pub fn lend_buffer(&mut self, received: &mut Vec<u8>) {
+        if self.closed || self.start < self.buffer.len() {
+            return self.push(received);
+        }
+        self.shrink_if_idle(); // an earlier request may have been huge
+        std::mem::swap(&mut self.buffer, received);
+        self.is_lent = true;
+    }
+
+    /// Returns the lent buffer, emptied, after copying out the bytes that `next` has not consumed.
+    pub fn reclaim_buffer(&mut self, lent: &mut Vec<u8>) {
+        if std::mem::take(&mut self.is_lent) {
+            std::mem::swap(&mut self.buffer, lent);
+            self.buffer.clear();
+            self.buffer.extend_from_slice(&lent[self.start..]);
+            self.searched = self.searched.saturating_sub(self.start);
+            self.start = 0;
+        }
+        lent.clear();
+    }
+
+    /// The next result, or `None` until more bytes are pushed. Skips blank lines and empty arrays.
+    // Not an iterator: `None` does not mean the end.
+    #[allow(clippy::should_implement_trait)]
+    pub fn next(&mut self) -> Option<Decoded> {
+        while !self.closed {
+            let Some(first) = self.buffer.get(self.start) else {
+                self.shrink_if_idle();
+                return None;
+            };
+            if self.array.is_none() {
+                if let Some((reason, form)) = reject_first_byte(*first) {
+                    return Some(self.close(reason, form));
+                }
+                if *first == b'*' {
+                    self.array = Some(Array::default());
+                }
+            }
+            let progress = match &mut self.array {
+                Some(_) => self.next_array(),
+                None => self.next_line(),
+            };
+            match progress {
+                Attempt::Decoded(decoded) => return Some(decoded),
+                Attempt::Skipped => continue,
+                Attempt::Incomplete => return None,
+            }
+        }
+        None
+    }
+
+    /// Signals the end of the input. Call it after `next` has returned `None`.
+    pub fn finish(&mut self) -> Option<Decoded> {
+        let form = if self.array.is_some() { Framing::Array } else { Framing::Line(LineEnd::Lf) };
+        self.has_partial_request().then(|| self.close(CloseReason::Unterminated, form))
+    }
+
+    /// Whether a request is partly received. The caller puts a deadline on such a request.
+    pub fn has_partial_request(&self) -> bool {
+        !self.closed && (self.array.is_some() || self.start < self.buffer.len())
+    }
+
+    /// Whether the input has ended. Later bytes are ignored.
+    pub fn is_closed(&self) -> bool {
+        self.closed
+    }
+
+    /// The memory that the parser holds, in bytes.
+    pub fn held_bytes(&self) -> usize {
+        self.buffer.capacity() + self.array.as_ref().map_or(0, Array::held_bytes)
+    }
+
+    /// Ends the input: drops the buffered bytes and ignores later ones.
+    pub fn stop(&mut self) {
+        self.closed = true;
+        self.buffer = Vec::new();
+        (self.start, self.searched, self.array) = (0, 0, None);
+    }
+
+    fn next_array(&mut self) -> Attempt {
+        let array = self.array.as_mut().expect("the caller checked for an array");
+        let (used, progress) = array.consume(&self.buffer[self.start..], &self.limits);
+        self.start += used;
+        let what = match progress {
+            Progress::Incomplete => {
+                self.shrink_if_idle();
+                return Attempt::Incomplete;
+            }
+            Progress::Malformed(what) => {
+                let reason = CloseReason::Malformed(what);
+                return Attempt::Decoded(self.close(reason, Framing::Array));
+            }
+            Progress::Empty => {
+                self.array = None;
+                return Attempt::Skipped;
+            }
+            Progress::Arguments(arguments) => DecodedKind::Arguments(arguments),
+            Progress::Refused(wrong, word) => DecodedKind::Wrong { wrong, word },
+        };
+        let bytes = array.kept_bytes();
+        self.array = None;
+        Attempt::Decoded(Decoded { what, form: Framing::Array, bytes })
+    }
+
+    fn next_line(&mut self) -> Attempt {
+        let Some(line_feed) = self.line_feed() else {
+            return if self.is_too_long() { self.line_too_long() } else { Attempt::Incomplete };
+        };
+        let begin = self.start;
+        let (line, end) = match self.buffer[begin..line_feed].strip_suffix(b"\r") {
+            Some(line) => (line, LineEnd::CrLf),
+            None => (&self.buffer[begin..line_feed], LineEnd::Lf),
+        };
+        if line.len() > self.limits.line_bytes {
+            return self.line_too_long();
+        }
+        let form = Framing::Line(end);
+        let what = match detect_http(line) {
+            Some(reason) => return Attempt::Decoded(self.close(reason, form)),
+            None => split_line(line, self.limits.arguments),
+        };
+        self.start = line_feed + 1;
+        self.searched = self.start;
+        match what {
+            None => Attempt::Skipped,
+            Some(what) => Attempt::Decoded(Decoded { what, form, bytes: line_feed + 1 - begin }),
+        }
+    }
+
+    fn line_feed(&mut self) -> Option<usize> {
+        self.searched = self.searched.max(self.start);
+        let found = memchr(b'\n', &self.buffer[self.searched..]);
+        let line_feed = found.map(|distance| self.searched + distance);
+        self.searched = line_feed.unwrap_or(self.buffer.len());
+        line_feed
+    }
+
+    /// Whether an unterminated line already exceeds the limit. A trailing CR does not count,
+    /// because it may belong to the line ending.
+    fn is_too_long(&self) -> bool {
+        let line = &self.buffer[self.start..];
+        line.strip_suffix(b"\r").unwrap_or(line).len() > self.limits.line_bytes
+    }
+
+    /// The request's line ending may be unknown, so the error uses CR LF, which all clients accept.
+    fn line_too_long(&mut self) -> Attempt {
+        let reason = CloseReason::LineTooLong { bytes_max: self.limits.line_bytes };
+        Attempt::Decoded(self.close(reason, Framing::Line(LineEnd::CrLf)))
+    }
+
+    fn close(&mut self, reason: CloseReason, form: Framing) -> Decoded {
+        self.stop();
+        Decoded { what: DecodedKind::Close(reason), form, bytes: 0 }
+    }
+
+    /// Shrinks the buffer if all received bytes have been consumed.
+    fn shrink_if_idle(&mut self) {
+        if self.start == self.buffer.len() {
+            self.buffer.clear();
+            self.buffer.shrink_to(IDLE_BYTES_MAX);
+            (self.start, self.searched) = (0, 0);
+        }
+    }
+}
+
+enum Attempt {
+    Decoded(Decoded),
+    /// A blank line or an empty array was skipped.
+    Skipped,
+    Incomplete,
+}
+
+/// Rejects a first byte that cannot start a request: other RESP types, or a TLS handshake.
+fn reject_first_byte(first: u8) -> Option<(CloseReason, Framing)> {
+    match first {
+        b'$' | b':' | b'+' | b'-' => Some((CloseReason::RespSigil, Framing::Array)),
+        0x16 => Some((CloseReason::Tls, Framing::Array)),
+        _ => None,
+    }
+}
+
+/// Splits a complete line into arguments. `None` if it is blank.
+fn split_line(line: &[u8], arguments_max: usize) -> Option<DecodedKind> {
+    match quoting::split(line, arguments_max) {
+        Ok(arguments) if arguments.is_empty() => None,
+        Ok(arguments) => Some(DecodedKind::Arguments(arguments)),
+        Err(error @ QuotingError::TooMany { .. }) => Some(DecodedKind::Wrong {
+            wrong: InvalidRequest::TooBig(error.to_string()),
+            word: first_word(line),
+        }),
+        Err(error) => Some(DecodedKind::Wrong {
+            wrong: InvalidRequest::Other(error.to_string()),
+            word: first_word(line),
+        }),
+    }
+}
+
+fn first_word(line: &[u8]) -> Bytes {
+    let is_blank = |byte: &u8| matches!(byte, b' ' | b'\t');
+    let word = line.split(is_blank).find(|word| !word.is_empty());
+    Bytes::from(word.unwrap_or_default())
+}
+
+/// Detects HTTP. A web page can make a browser POST a body full of commands to this port, so the
+/// first line of such a request must close the connection.
+fn detect_http(line: &[u8]) -> Option<CloseReason> {
+    let is_blank = |byte: &u8| matches!(byte, b' ' | b'\t');
+    let words = || line.split(is_blank).filter(|word| !word.is_empty());
+    let first = words().next()?;
+    let methods: [&[u8]; 6] = [b"GET", b"HEAD", b"POST", b"PUT", b"DELETE", b"OPTIONS"];
+    let is_post = first.eq_ignore_ascii_case(b"POST");
+    if is_post || methods.contains(&first) {
+        // GET is also a command. Checking the last word first rules out most lines cheaply.
+        let last = line.rsplit(is_blank).find(|word| !word.is_empty());
+        if last.is_some_and(|version| version.starts_with(b"HTTP/1.")) && words().count() == 3 {
+            return Some(CloseReason::Http);
+        }
+    }
+    let is_host = first.get(..5).is_some_and(|word| word.eq_ignore_ascii_case(b"Host:"));
+    (is_post || is_host).then_some(CloseReason::CrossProtocol)
+}

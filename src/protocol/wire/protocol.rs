@@ -1,0 +1,48 @@
+//! The protocols in which a reply can be encoded.
+//!
+//! The protocol belongs to the request, not to the connection: a line gets a line back and an array
+//! gets RESP, on the same port and even on the same connection.
+
+use crate::protocol::types::Reply;
+
+use super::line::{self, LineEnd};
+use super::resp::{self, Version};
+
+/// The protocol in which a request is answered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    /// The line protocol, with this line ending.
+    Line(LineEnd),
+    /// RESP2, which every Redis client understands.
+    Resp2,
+    /// RESP3, after `HELLO 3`.
+    Resp3,
+    /// No reply is sent (CLIENT REPLY).
+    Silence,
+}
+
+impl Protocol {
+    /// For an error sent before any request was read. Errors have the same form in all protocols as
+    /// long as they end in CR LF, which Redis clients require.
+    pub const UNKNOWN: Protocol = Protocol::Line(LineEnd::CrLf);
+
+    /// Appends the encoded reply to `out`.
+    pub fn encode(self, reply: &Reply, out: &mut Vec<u8>) {
+        match self {
+            Protocol::Line(end) => line::encode(reply, end, out),
+            Protocol::Resp2 => resp::encode(reply, Version::Two, out),
+            Protocol::Resp3 => resp::encode(reply, Version::Three, out),
+            Protocol::Silence => {}
+        }
+    }
+
+    /// The protocol's version number in HELLO.
+    pub fn number(self) -> i64 {
+        match self {
+            Protocol::Silence => 0,
+            Protocol::Line(_) => 1,
+            Protocol::Resp2 => 2,
+            Protocol::Resp3 => 3,
+        }
+    }
+}
