@@ -1,15 +1,14 @@
-//! The answer to each mistake, for a person and for a program. Clients and their tests compare the
-//! words of Redis; people want to know what is wrong and where.
+//! The error for each invalid request, in the line protocol and in RESP. Redis clients and their
+//! tests compare the text of Redis; people need to know what is wrong and where.
 
 use raft_server::kv::command::Outcome;
-use raft_server::protocol::error::Refused;
-use raft_server::protocol::line::LineEnd;
-use raft_server::protocol::{Dialect, Reply};
+use raft_server::protocol::wire::LineEnd;
+use raft_server::protocol::{Protocol, Refused, Reply};
 
-use super::server::{answers, words};
+use super::server::{replies, words};
 
-/// The typed line, the error for a person, and the error for a program.
-const MISTAKES: &[(&str, &str, &str)] = &[
+/// The request, its error in the line protocol, and its error in RESP.
+const INVALID_REQUESTS: &[(&str, &str, &str)] = &[
     (
         "foo a b",
         "ERR unknown command foo; HELP lists all commands",
@@ -97,8 +96,8 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("BACKUP BEGIN x", NOTINT, INTEGER),
     (
         "BACKUP READ 1 0 1048577",
-        "ERR BACKUP READ answers from 1 to 1048576 bytes at once",
-        "ERR BACKUP READ answers from 1 to 1048576 bytes at once",
+        "ERR BACKUP READ returns from 1 to 1048576 bytes at once",
+        "ERR BACKUP READ returns from 1 to 1048576 bytes at once",
     ),
     (
         "BACKUP NOW 1",
@@ -122,16 +121,16 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("SET k v EX 1 KEEPTTL", "ERR SET takes only one of EX, PX, EXAT, PXAT and KEEPTTL", SYNTAX),
     ("SET k v EX 1 PX 1", "ERR SET takes only one of EX, PX, EXAT, PXAT and KEEPTTL", SYNTAX),
     ("SET k v EX 1.5", NOTINT, INTEGER),
-    ("SET k v EX 0", "ERR SET: the time to expire", "ERR invalid expire time in 'set' command"),
+    ("SET k v EX 0", "ERR SET: the expiry time", "ERR invalid expire time in 'set' command"),
     (
         "SET k v PX 9223372036854770000",
-        "ERR SET: the time to expire",
+        "ERR SET: the expiry time",
         "ERR invalid expire time in 'set' command",
     ),
-    ("SETEX k -1 v", "ERR SETEX: the time to expire", "ERR invalid expire time in 'setex' command"),
+    ("SETEX k -1 v", "ERR SETEX: the expiry time", "ERR invalid expire time in 'setex' command"),
     (
         "EXPIRE k 9223372036854776",
-        "ERR EXPIRE: the time to expire",
+        "ERR EXPIRE: the expiry time",
         "ERR invalid expire time in 'expire' command",
     ),
     (
@@ -161,30 +160,30 @@ const MISTAKES: &[(&str, &str, &str)] = &[
         "ERR RANGE: LIMIT takes a number from 1 to 1000",
     ),
     ("RANGE a b LIMIT 0", "ERR RANGE: LIMIT takes a number from 1 to 1000", "ERR RANGE: LIMIT"),
-    ("SCAN x", "ERR SCAN: the cursor is a number: 0 to begin", "ERR invalid cursor"),
-    ("SCAN -1", "ERR SCAN: the cursor is a number: 0 to begin", "ERR invalid cursor"),
-    ("SCAN 0 COUNT 0", "ERR SCAN: COUNT takes a number from 1", SYNTAX),
+    ("SCAN x", "ERR SCAN: the cursor must be 0 or a cursor", "ERR invalid cursor"),
+    ("SCAN -1", "ERR SCAN: the cursor must be 0 or a cursor", "ERR invalid cursor"),
+    ("SCAN 0 COUNT 0", "ERR SCAN: COUNT takes a positive number", SYNTAX),
     ("SCAN 0 MATCH", "ERR SCAN: expected MATCH glob, COUNT n or TYPE string, got MATCH", SYNTAX),
     ("SELECT 1", "ERR there is only database 0", "ERR DB index is out of range"),
     ("SELECT x", NOTINT, INTEGER),
-    ("EXEC", "ERR EXEC ends what MULTI begins, and there is no MULTI", "ERR EXEC without MULTI"),
+    ("EXEC", "ERR EXEC without MULTI; start a transaction with MULTI", "ERR EXEC without MULTI"),
     (
         "DISCARD",
-        "ERR DISCARD ends what MULTI begins, and there is no MULTI",
+        "ERR DISCARD without MULTI; there is no transaction to discard",
         "ERR DISCARD without MULTI",
     ),
     (
         "ONCE me 1 GET k",
-        "ERR ONCE takes a single command that writes, and GET is none",
-        "ERR ONCE takes a single command that writes, and GET is none",
+        "ERR ONCE takes a single write command, and GET is not one",
+        "ERR ONCE takes a single write command, and GET is not one",
     ),
-    ("ONCE me 1 EXEC", "ERR ONCE takes a single command that writes, and EXEC is none", "ERR ONCE"),
+    ("ONCE me 1 EXEC", "ERR ONCE takes a single write command, and EXEC is not one", "ERR ONCE"),
     (
         "ONCE me 1 ONCE me 1 INCR k",
-        "ERR ONCE takes a single command that writes, and ONCE is none",
+        "ERR ONCE takes a single write command, and ONCE is not one",
         "ERR ONCE takes",
     ),
-    ("ONCE me 1 GETEX k", "ERR ONCE takes a single command that writes", "ERR ONCE takes"),
+    ("ONCE me 1 GETEX k", "ERR ONCE takes a single write command", "ERR ONCE takes"),
     ("ONCE me 0 INCR k", NOTINT, INTEGER),
     (
         "ONCE me 1 INCR",
@@ -213,17 +212,17 @@ const SYNTAX: &str = "ERR syntax error\r";
 const NOTINT: &str = "NOTINT value is not an integer or out of range";
 const INTEGER: &str = "ERR value is not an integer or out of range\r";
 
-/// An error says what is wrong and where, and the connection goes on.
+/// An error says what is wrong and where, and the connection stays usable.
 #[test]
 fn every_error_says_what_and_where() {
-    for (typed, for_people, for_programs) in MISTAKES {
-        let answer = answers(format!("{typed}\nPING\n"));
-        assert!(answer.starts_with(&format!("-{for_people}")), "{typed}: {answer}");
-        assert!(answer.ends_with("\n+PONG\n") && answer.lines().count() == 2, "{typed}: {answer}");
+    for (typed, as_line, as_resp) in INVALID_REQUESTS {
+        let reply = replies(format!("{typed}\nPING\n"));
+        assert!(reply.starts_with(&format!("-{as_line}")), "{typed}: {reply}");
+        assert!(reply.ends_with("\n+PONG\n") && reply.lines().count() == 2, "{typed}: {reply}");
 
-        let answer = answers([words(typed), words("PING")].concat());
-        assert!(answer.starts_with(&format!("-{for_programs}")), "{typed}: {answer}");
-        assert!(answer.ends_with("\r\n+PONG\r\n") && answer.lines().count() == 2, "{answer}");
+        let reply = replies([words(typed), words("PING")].concat());
+        assert!(reply.starts_with(&format!("-{as_resp}")), "{typed}: {reply}");
+        assert!(reply.ends_with("\r\n+PONG\r\n") && reply.lines().count() == 2, "{reply}");
     }
 }
 
@@ -237,27 +236,27 @@ fn a_bad_line_names_its_column() {
         ("GET a\0b", "ERR column 6: NUL and CR need double quotes: \"\\0\", \"\\r\""),
         ("GET a\rb", "ERR column 6: NUL and CR need double quotes: \"\\0\", \"\\r\""),
     ] {
-        assert_eq!(answers(format!("{typed}\nPING\n")), format!("-{expected}\n+PONG\n"), "{typed}");
+        assert_eq!(replies(format!("{typed}\nPING\n")), format!("-{expected}\n+PONG\n"), "{typed}");
     }
     for escape in ["q", "x", "x1", "xg0", "N"] {
-        let answer = answers(format!("ECHO \"a\\{escape}\"\nPING\n"));
-        assert!(answer.starts_with("-ERR column 8: unknown escape"), "{escape}: {answer}");
-        assert!(answer.ends_with("\n+PONG\n"));
+        let reply = replies(format!("ECHO \"a\\{escape}\"\nPING\n"));
+        assert!(reply.starts_with("-ERR column 8: unknown escape"), "{escape}: {reply}");
+        assert!(reply.ends_with("\n+PONG\n"));
     }
 }
 
 fn both(reply: impl Into<Reply>) -> (String, String) {
     let reply = reply.into();
-    let print = |dialect: Dialect| {
+    let print = |protocol: Protocol| {
         let mut output = Vec::new();
-        dialect.print(&reply, &mut output);
+        protocol.encode(&reply, &mut output);
         String::from_utf8(output).expect("errors are UTF-8")
     };
-    assert_eq!(print(Dialect::Resp2), print(Dialect::Resp3), "errors are the same in both");
-    (print(Dialect::Line(LineEnd::Lf)), print(Dialect::Resp2))
+    assert_eq!(print(Protocol::Resp2), print(Protocol::Resp3), "errors are the same in both");
+    (print(Protocol::Line(LineEnd::Lf)), print(Protocol::Resp2))
 }
 
-/// Refused and unknown requests get the codes that the README names, with a reason.
+/// Refusals and unknown outcomes have their documented codes, and a reason.
 #[test]
 fn errors_have_their_code_and_their_reason() {
     let not_leader = Refused::NotLeader { server: 2, address: "localhost:7002".to_owned() };
@@ -269,7 +268,8 @@ fn errors_have_their_code_and_their_reason() {
         ),
         (
             Reply::from(not_leader),
-            "-NOTLEADER server 2 at localhost:7002 leads; nothing was executed, ask there\n",
+            "-NOTLEADER server 2 at localhost:7002 is the leader; nothing was executed, retry \
+             there\n",
             "-MOVED 0 localhost:7002\r\n",
         ),
         (
@@ -281,8 +281,8 @@ fn errors_have_their_code_and_their_reason() {
         ),
         (
             Reply::shutdown(),
-            "-SHUTDOWN this server is stopping; nothing was executed, use another one\n",
-            "-LOADING this server is stopping; nothing was executed, use another one\r\n",
+            "-SHUTDOWN this server is stopping; nothing was executed, use another server\n",
+            "-LOADING this server is stopping; nothing was executed, use another server\r\n",
         ),
         (
             Reply::unknown("may have been executed"),
@@ -294,9 +294,8 @@ fn errors_have_their_code_and_their_reason() {
     }
 }
 
-/// Every outcome of the store has an answer that says what it is.
 #[test]
-fn every_outcome_has_its_answer() {
+fn every_outcome_has_its_reply() {
     let watched = Outcome::Watched { seen_at: 5, existed: vec![true] };
     for (outcome, line, resp) in [
         (Outcome::Done, "+OK", "+OK"),
@@ -308,19 +307,27 @@ fn every_outcome_has_its_answer() {
         (Outcome::Overflow, "-NOTINT the result", "-ERR increment or decrement would overflow"),
         (Outcome::NoSuchKey, "-ERR no such key", "-ERR no such key"),
         (Outcome::NotInteger, "-NOTINT value is not", "-ERR value is not an integer"),
-        (Outcome::BadDeadline, "-ERR expiry: the time", "-ERR invalid expire time in 'expire'"),
+        (
+            Outcome::BadDeadline,
+            "-ERR expiry: the expiry time",
+            "-ERR invalid expire time in 'expire'",
+        ),
         (Outcome::TooBig { bytes: 9, bytes_max: 8 }, "-TOOBIG bytes", "-TOOBIG bytes"),
         (Outcome::ReplyTooBig { bytes_max: 7 }, "-TOOBIG the reply", "-TOOBIG the reply"),
         (Outcome::TooMany { keys_max: 5 }, "-TOOBIG more than 5 keys", "-TOOBIG more than 5 keys"),
         (Outcome::OnceUnknownClient, "-UNKNOWN ONCE: this client", "-UNKNOWN ONCE: this client"),
-        (Outcome::OnceGap { expected: 4 }, "-ERR ONCE: the client's next number is 4", "-ERR ONCE"),
+        (
+            Outcome::OnceGap { expected: 4 },
+            "-ERR ONCE: the client's next sequence number is 4",
+            "-ERR ONCE",
+        ),
         (Outcome::OnceForgotten { last: 4 }, "-UNKNOWN ONCE: executed", "-UNKNOWN ONCE: executed"),
     ] {
-        for (dialect, expected) in
-            [(Dialect::Line(LineEnd::Lf), line), (Dialect::Resp2, resp), (Dialect::Resp3, resp)]
+        for (protocol, expected) in
+            [(Protocol::Line(LineEnd::Lf), line), (Protocol::Resp2, resp), (Protocol::Resp3, resp)]
         {
             let mut output = Vec::new();
-            dialect.print(&Reply::from(outcome.clone()), &mut output);
+            protocol.encode(&Reply::from(outcome.clone()), &mut output);
             let output = String::from_utf8_lossy(&output);
             assert!(output.starts_with(expected), "{outcome:?}: {output}");
         }

@@ -1,14 +1,14 @@
-//! The request that each command becomes. Lines and arrays mean the same.
+//! The request that each command parses into. Lines and arrays give the same result.
 
 use raft_server::kv::command::{Command, Query, Write};
-use raft_server::protocol::explain::Way;
-use raft_server::protocol::request::Admin;
-use raft_server::protocol::{Input, Insight, Local, Reply, Request, commands};
+use raft_server::protocol::{
+    AdminCommand, ClientRequest, Introspection, Reply, Route, Step, commands,
+};
 
-use super::server::{inputs, words};
+use super::server::{steps, words};
 
-/// The typed command, and the request as it is rendered.
-const MEANINGS: &[(&str, &str)] = &[
+/// The command, and the rendering of its request.
+const REQUESTS: &[(&str, &str)] = &[
     ("GET k", "GET k"),
     ("get k stale", "stale GET k"),
     ("GETV k", "GETV k"),
@@ -74,112 +74,149 @@ const MEANINGS: &[(&str, &str)] = &[
     ("DECRBY k 5", "INCRBY k -5"),
 ];
 
-fn rendered(input: &Input) -> String {
+fn rendered(input: &Step) -> String {
     match input {
-        Input::Request(Request::Write(write)) => write.to_string(),
-        Input::Request(Request::Read(query)) => query.to_string(),
-        Input::Request(Request::StaleRead(query)) => format!("stale {query}"),
+        Step::Execute(ClientRequest::Write(write)) => write.to_string(),
+        Step::Execute(ClientRequest::Read(query)) => query.to_string(),
+        Step::Execute(ClientRequest::StaleRead(query)) => format!("stale {query}"),
         other => panic!("neither read nor write: {other:?}"),
     }
 }
 
 #[test]
-fn every_command_means_what_the_table_says() {
-    for (typed, expected) in MEANINGS {
-        let by_line = inputs(format!("{typed}\n"));
+fn every_command_parses_into_the_expected_request() {
+    for (typed, expected) in REQUESTS {
+        let by_line = steps(format!("{typed}\n"));
         assert_eq!(rendered(&by_line[0]), *expected, "{typed}");
-        assert_eq!(inputs(words(typed)), by_line, "{typed}");
-        assert_eq!(inputs(format!("{}\n", typed.to_lowercase()))[0].clone(), {
-            inputs(words(&typed.to_lowercase()))[0].clone()
+        assert_eq!(steps(words(typed)), by_line, "{typed}");
+        assert_eq!(steps(format!("{}\n", typed.to_lowercase()))[0].clone(), {
+            steps(words(&typed.to_lowercase()))[0].clone()
         });
     }
 }
 
-/// Values that a rendering does not show.
+/// Covers the fields that the rendering omits.
 #[test]
-fn settings_travel_with_the_command() {
-    let [Input::Request(Request::Write(Write::Command(Command::Append { value_bytes_max, .. })))] =
-        &inputs("APPEND k v\n")[..]
+fn limits_and_open_bounds_are_part_of_the_request() {
+    let [
+        Step::Execute(ClientRequest::Write(Write::Command(Command::Append {
+            value_bytes_max,
+            ..
+        }))),
+    ] = &steps("APPEND k v\n")[..]
     else {
         panic!("an APPEND")
     };
     assert_eq!(*value_bytes_max, 1024 * 1024);
-    let [Input::Request(Request::Read(Query::Range { to: None, .. }))] =
-        &inputs("PREFIX \"\\xff\\xff\"\n")[..]
+    let [Step::Execute(ClientRequest::Read(Query::Range { to: None, .. }))] =
+        &steps("PREFIX \"\\xff\\xff\"\n")[..]
     else {
         panic!("a range without an end")
     };
 }
 
 #[test]
-fn questions_about_the_server_are_told_apart() {
-    let insight = |insight| Input::Request(Request::Local(Local::Insight(insight)));
-    let admin = |admin| Input::Request(Request::Local(Local::Admin(admin)));
+fn server_commands_parse_into_the_expected_request() {
+    let introspect = |introspect| Step::Execute(ClientRequest::Introspect(introspect));
+    let admin = |admin| Step::Execute(ClientRequest::Admin(admin));
     let list = |words: &[&str]| words.iter().map(|word| word.as_bytes().to_vec().into()).collect();
     for (typed, expected) in [
-        ("STATUS", insight(Insight::Status)),
-        ("why", insight(Insight::Why)),
-        ("EXPLAIN set k v", insight(Insight::Explain { command: "SET", way: Way::Log })),
-        ("EXPLAIN EXEC", insight(Insight::Explain { command: "EXEC", way: Way::Log })),
-        ("EXPLAIN ONCE a 1 DEL k", insight(Insight::Explain { command: "ONCE", way: Way::Log })),
-        ("EXPLAIN GET k", insight(Insight::Explain { command: "GET", way: Way::Read })),
-        ("EXPLAIN GET k STALE", insight(Insight::Explain { command: "GET", way: Way::StaleRead })),
-        ("EXPLAIN FEED k", insight(Insight::Explain { command: "FEED", way: Way::Progress })),
+        ("STATUS", introspect(Introspection::Status)),
+        ("why", introspect(Introspection::Why)),
+        (
+            "EXPLAIN set k v",
+            introspect(Introspection::Explain { command: "SET", route: Route::Write }),
+        ),
+        (
+            "EXPLAIN EXEC",
+            introspect(Introspection::Explain { command: "EXEC", route: Route::Write }),
+        ),
+        (
+            "EXPLAIN ONCE a 1 DEL k",
+            introspect(Introspection::Explain { command: "ONCE", route: Route::Write }),
+        ),
+        (
+            "EXPLAIN GET k",
+            introspect(Introspection::Explain { command: "GET", route: Route::Read }),
+        ),
+        (
+            "EXPLAIN GET k STALE",
+            introspect(Introspection::Explain { command: "GET", route: Route::StaleRead }),
+        ),
+        (
+            "EXPLAIN FEED k",
+            introspect(Introspection::Explain { command: "FEED", route: Route::AppliedLog }),
+        ),
         (
             "EXPLAIN RAFT SNAPSHOT",
-            insight(Insight::Explain { command: "RAFT", way: Way::Operator }),
+            introspect(Introspection::Explain { command: "RAFT", route: Route::Admin }),
         ),
-        ("EXPLAIN PING", insight(Insight::Explain { command: "PING", way: Way::Here })),
-        ("EXPLAIN EXPLAIN x", insight(Insight::Explain { command: "EXPLAIN", way: Way::Here })),
-        ("INFO", insight(Insight::Info { sections: vec![] })),
-        ("INFO server raft", insight(Insight::Info { sections: list(&["server", "raft"]) })),
-        ("LOG 5", insight(Insight::Log { from: 5, count: 10 })),
-        ("LOG 5 100", insight(Insight::Log { from: 5, count: 100 })),
-        ("CONFIG GET save app*", insight(Insight::ConfigGet { patterns: list(&["save", "app*"]) })),
-        ("CLIENT LIST", insight(Insight::ClientList)),
-        ("RAFT TRANSFER", admin(Admin::Transfer { to: None })),
-        ("RAFT TRANSFER 2", admin(Admin::Transfer { to: Some(2) })),
-        ("RAFT STEPDOWN", admin(Admin::StepDown)),
-        ("RAFT SNAPSHOT", admin(Admin::Snapshot)),
-        ("WAITINDEX 5 60000", Input::Request(Request::WaitIndex { index: 5, wait_ms: 60_000 })),
-        ("QUIT", Input::Request(Request::Local(Local::Quit))),
-        ("PING", Input::Reply(Reply::Text("PONG"))),
-        ("ECHO x", Input::Reply(Reply::Value(b"x".to_vec().into()))),
+        (
+            "EXPLAIN PING",
+            introspect(Introspection::Explain { command: "PING", route: Route::Local }),
+        ),
+        (
+            "EXPLAIN EXPLAIN x",
+            introspect(Introspection::Explain { command: "EXPLAIN", route: Route::Local }),
+        ),
+        ("INFO", introspect(Introspection::Info { sections: vec![] })),
+        (
+            "INFO server raft",
+            introspect(Introspection::Info { sections: list(&["server", "raft"]) }),
+        ),
+        ("LOG 5", introspect(Introspection::Log { from: 5, count: 10 })),
+        ("LOG 5 100", introspect(Introspection::Log { from: 5, count: 100 })),
+        (
+            "CONFIG GET save app*",
+            introspect(Introspection::ConfigGet { patterns: list(&["save", "app*"]) }),
+        ),
+        ("CLIENT LIST", introspect(Introspection::ClientList)),
+        ("RAFT TRANSFER", admin(AdminCommand::Transfer { to: None })),
+        ("RAFT TRANSFER 2", admin(AdminCommand::Transfer { to: Some(2) })),
+        ("RAFT STEPDOWN", admin(AdminCommand::StepDown)),
+        ("RAFT SNAPSHOT", admin(AdminCommand::Snapshot)),
+        (
+            "WAITINDEX 5 60000",
+            Step::Execute(ClientRequest::WaitIndex { index: 5, wait_ms: 60_000 }),
+        ),
+        ("QUIT", Step::Execute(ClientRequest::Quit)),
+        ("PING", Step::Reply(Reply::Text("PONG"))),
+        ("ECHO x", Step::Reply(Reply::Value(b"x".to_vec().into()))),
     ] {
-        assert_eq!(inputs(words(typed)), [expected], "{typed}");
+        assert_eq!(steps(words(typed)), [expected], "{typed}");
     }
 }
 
 #[test]
-fn faults_are_passed_on_as_they_were_typed() {
+fn faults_round_trip_through_their_syntax() {
     for typed in ["PARTITION 1,2 | 3", "PARTITION 3", "HEAL", "PAUSE 20", "DISK 0", "DROP 100"] {
         for (here, expected) in [("", false), ("HERE ", true)] {
-            let found = inputs(words(&format!("FAULT {here}{typed}")));
-            let [Input::Request(Request::Local(Local::Admin(Admin::Fault { fault, is_here })))] =
+            let found = steps(words(&format!("FAULT {here}{typed}")));
+            let [Step::Execute(ClientRequest::Admin(AdminCommand::Fault { fault, local_only }))] =
                 &found[..]
             else {
                 panic!("{typed}: {found:?}")
             };
-            assert_eq!((fault.to_string().as_str(), *is_here), (typed, expected));
+            assert_eq!((fault.to_string().as_str(), *local_only), (typed, expected));
         }
     }
 }
 
-/// A row's usage names exactly what its arity lets through, and every row is reachable.
+/// A row's usage string agrees with its arity, and no name appears twice.
 #[test]
 fn rows_are_consistent() {
-    for entry in commands::COMMANDS {
-        // Every other part stands in brackets.
-        let required: String = entry.arguments.split(['[', ']']).step_by(2).collect();
-        if !entry.arguments.contains('|') || !required.contains('|') {
+    for spec in commands::COMMANDS {
+        // Every second part is inside brackets.
+        let required: String = spec.arguments.split(['[', ']']).step_by(2).collect();
+        if !spec.arguments.contains('|') || !required.contains('|') {
             // CONFIG GET without a pattern is an error of the subcommand.
             let count = required.split_whitespace().count();
-            assert!(count == entry.arity.min || entry.name == "CONFIG", "{}", entry.name);
+            assert!(count == spec.arity.min || spec.name == "CONFIG", "{}", spec.name);
         }
-        let is_fixed = entry.arity.max == Some(entry.arity.min);
-        assert_eq!(is_fixed, !entry.arguments.contains(['[', '|']), "{}", entry.name);
-        let same = commands::COMMANDS.iter().filter(|other| other.name == entry.name);
-        assert_eq!(same.count(), 1, "{}", entry.name);
-        assert!(entry.summary.len() < 80 && !entry.summary.ends_with('.'), "{}", entry.name);
+        let is_fixed = spec.arity.max == Some(spec.arity.min);
+        assert_eq!(is_fixed, !spec.arguments.contains(['[', '|']), "{}", spec.name);
+        let same = commands::COMMANDS.iter().filter(|other| other.name == spec.name);
+        assert_eq!(same.count(), 1, "{}", spec.name);
+        assert!(spec.summary.len() < 80 && !spec.summary.ends_with('.'), "{}", spec.name);
     }
 }

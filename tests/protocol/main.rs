@@ -1,10 +1,12 @@
-//! Byte-level conversations with the client protocol: parser, command table, state machine and
-//! printer, without a network or a cluster between them.
+//! Byte-level tests of the client protocol: parser, command table, state machine and encoder,
+//! without a network or a cluster. `peer` tests the protocol between servers.
 
+mod compat;
 mod errors;
 mod grammar;
 mod peer;
 mod resp;
+mod scripts;
 mod server;
 mod session;
 
@@ -13,24 +15,24 @@ use raft_server::kv::command::Bytes;
 use raft_server::limits::{
     ARGUMENTS_MAX, KEY_BYTES_MAX, LINE_BYTES_MAX, RANGE_PAIRS_MAX, VALUE_BYTES_MAX,
 };
-use raft_server::protocol::line::LineEnd;
-use raft_server::protocol::{CloseReason, Dialect, Reply, line, quoting};
-use server::{Server, answers, play};
+use raft_server::protocol::wire::{LineEnd, line, quoting};
+use raft_server::protocol::{CloseReason, Protocol, Reply};
+use server::{Server, replies, transcript};
 
-/// The first thing a reader sees must be true.
+/// The README's first example must work as shown.
 #[test]
-fn the_first_session_of_the_readme_is_true() {
+fn the_readme_example_works() {
     let typed = "SET color blue\nGET color\nGET nothing\nCAS color blue \"dark blue\"\n\
         INCR visits\nPREFIX c LIMIT 2\nGET color extra\n";
     let expected = "+OK\n+blue\n_\n:1\n:1\n*2\n+color\n+dark blue\n\
         -ERR GET takes 1 argument, got 2\n";
-    assert_eq!(answers(typed), expected);
+    assert_eq!(replies(typed), expected);
 }
 
 /// Every command, in each of its forms.
 #[test]
 fn every_command_does_what_help_says() {
-    play(
+    transcript(
         r#"
         > PING
         +PONG
@@ -104,9 +106,9 @@ fn every_command_does_what_help_says() {
         > HELP get
         *4
         +GET key [STALE]
-        +the key's value, _ if there is none
-        +An answer is the newest value that was acknowledged anywhere in the cluster.
-        +GET key STALE answers at once what this server has, which may be old.
+        +returns the key's value, or _ if there is none
+        +The read is linearizable: it reflects every write acknowledged by any server.
+        +GET key STALE returns this server's current value immediately, which may be stale.
         > STATUS
         *1
         +fine
@@ -117,19 +119,18 @@ fn every_command_does_what_help_says() {
     );
 }
 
-/// An error repeats the client's own word, which must not make a second reply of it (S95).
+/// An error quotes the client's input, which must not be able to forge a second reply (S95).
 #[test]
 fn an_error_stays_on_its_line() {
-    assert_eq!(answers("\"a\\n+OK\"\n"), "-ERR unknown command a\\n+OK; HELP lists all commands\n");
+    assert_eq!(replies("\"a\\n+OK\"\n"), "-ERR unknown command a\\n+OK; HELP lists all commands\n");
     let mut output = Vec::new();
-    line::print(&Reply::no_leader("one\r\ntwo"), LineEnd::Lf, &mut output);
+    line::encode(&Reply::no_leader("one\r\ntwo"), LineEnd::Lf, &mut output);
     assert_eq!(output, b"-NOLEADER one??two\n");
 }
 
-/// Quotes mean something only where an argument begins, so people need few of them.
 #[test]
 fn quotes_are_special_only_at_the_start_of_an_argument() {
-    play(
+    transcript(
         r#"
         > ECHO {"a":1}
         +{"a":1}
@@ -156,47 +157,45 @@ fn quotes_are_special_only_at_the_start_of_an_argument() {
 
 /// Mirrored line ends keep `[ "$(... | nc ...)" = "+blue" ]` true, and suit Redis tools.
 #[test]
-fn a_reply_ends_its_lines_as_the_request_did() {
-    assert_eq!(answers("PING\r\nPING\n\r\n\nMGET a b\r\n"), "+PONG\r\n+PONG\n*2\r\n_\r\n_\r\n");
-    assert_eq!(answers("GTE\r\n"), "-ERR unknown command GTE; did you mean GET?\r\n");
+fn a_reply_mirrors_the_line_ending_of_its_request() {
+    assert_eq!(replies("PING\r\nPING\n\r\n\nMGET a b\r\n"), "+PONG\r\n+PONG\n*2\r\n_\r\n_\r\n");
+    assert_eq!(replies("GTE\r\n"), "-ERR unknown command GTE; did you mean GET?\r\n");
 }
 
-/// Each limit holds at the limit and not one above.
 #[test]
 fn limits_hold_at_the_limit_and_not_above() {
     let key = "k".repeat(KEY_BYTES_MAX);
-    assert_eq!(answers(format!("GET {key}\nRANGE {key}k z\n")), "_\n*0\n");
+    assert_eq!(replies(format!("GET {key}\nRANGE {key}k z\n")), "_\n*0\n");
     let over = "-TOOBIG bytes of the key: 1025, the limit is 1024 (limits.key_bytes)\n+PONG\n";
-    assert_eq!(answers(format!("GET {key}k\nPING\n")), over);
+    assert_eq!(replies(format!("GET {key}k\nPING\n")), over);
 
     let keys = " k".repeat(ARGUMENTS_MAX - 1);
-    assert_eq!(answers(format!("EXISTS{keys}\n")), ":0\n");
-    let answer = answers(format!("EXISTS{keys} k\nPING\n"));
-    assert_eq!(answer, "-TOOBIG the line has more than 1024 arguments\n+PONG\n");
+    assert_eq!(replies(format!("EXISTS{keys}\n")), ":0\n");
+    let reply = replies(format!("EXISTS{keys} k\nPING\n"));
+    assert_eq!(reply, "-TOOBIG the line has more than 1024 arguments\n+PONG\n");
 
     let text = "x".repeat(LINE_BYTES_MAX - "ECHO ".len());
     for end in ["\n", "\r\n"] {
-        assert_eq!(answers(format!("ECHO {text}{end}")), format!("+{text}{end}"));
-        let answer = answers(format!("ECHO {text}x{end}PING\n"));
-        assert_eq!(answer, "-TOOBIG the line is longer than 65536 bytes\r\n");
+        assert_eq!(replies(format!("ECHO {text}{end}")), format!("+{text}{end}"));
+        let reply = replies(format!("ECHO {text}x{end}PING\n"));
+        assert_eq!(reply, "-TOOBIG the line is longer than 65536 bytes\r\n");
     }
 
-    assert!(answers(format!("RANGE a b LIMIT {RANGE_PAIRS_MAX}\n")).starts_with("*0"));
+    assert!(replies(format!("RANGE a b LIMIT {RANGE_PAIRS_MAX}\n")).starts_with("*0"));
 }
 
-/// A value that has grown to the limit stays there, and the client learns why.
 #[test]
 fn append_to_a_full_value_is_too_big() {
     let append = format!("APPEND k {}\n", "x".repeat(LINE_BYTES_MAX / 2));
-    let answer = answers(append.repeat(VALUE_BYTES_MAX / (LINE_BYTES_MAX / 2) + 1));
-    let last = "-TOOBIG bytes the value would have: 1081344, the limit is 1048576";
-    assert_eq!(answer.lines().last(), Some(last));
+    let reply = replies(append.repeat(VALUE_BYTES_MAX / (LINE_BYTES_MAX / 2) + 1));
+    let last = "-TOOBIG bytes of the resulting value: 1081344, the limit is 1048576";
+    assert_eq!(reply.lines().last(), Some(last));
 }
 
-/// S94: clients of another protocol are sent away, and nothing behind their first line is executed.
+/// S94: a client of another protocol is disconnected, and nothing after its first line is executed.
 #[test]
-fn strangers_are_sent_away_at_once() {
-    for (input, reason, farewell) in [
+fn foreign_protocols_are_disconnected_immediately() {
+    for (input, reason, close_message) in [
         ("POST / HTTP/1.1\r\n", CloseReason::Http, "HTTP/1.1 400 Bad Request\r\n"),
         ("GET /key HTTP/1.0\n", CloseReason::Http, "HTTP/1.1 400 Bad Request\r\n"),
         ("Host: localhost\r\n", CloseReason::CrossProtocol, ""),
@@ -213,39 +212,39 @@ fn strangers_are_sent_away_at_once() {
         server.receive(b"SET stolen 1\r\n");
         server.finish();
         assert_eq!(server.closed, Some(reason), "{input}");
-        let output = String::from_utf8(server.output).expect("a farewell is UTF-8");
+        let output = String::from_utf8(server.output).expect("a close message is UTF-8");
         assert!(
-            output.starts_with(farewell) && output.is_empty() == farewell.is_empty(),
+            output.starts_with(close_message) && output.is_empty() == close_message.is_empty(),
             "{output}"
         );
         assert_eq!(server.machine.applied_index(), 0, "{input}");
-        assert!(server.conversation.is_closed() && server.conversation.held_bytes() == 0);
+        assert!(server.session.is_closed() && server.session.held_bytes() == 0);
     }
 }
 
-/// S74: a cut connection could have cut `SET x 100` to `SET x 10`.
+/// S74: a broken connection could truncate `SET x 100` to `SET x 10`.
 #[test]
-fn a_line_without_an_end_is_never_executed() {
+fn an_unterminated_line_is_never_executed() {
     let line = "SET x 100";
     for length in 1..=line.len() {
         let mut server = Server::default();
         server.receive(format!("PING\n{}", &line[..length]).as_bytes());
-        assert!(server.conversation.is_within_request());
+        assert!(server.session.has_partial_request());
         server.finish();
         assert_eq!(String::from_utf8_lossy(&server.output), "+PONG\n-ERR unterminated line\n");
         assert_eq!(server.machine.applied_index(), 0);
     }
-    assert_eq!(answers("PING\n"), "+PONG\n");
-    assert_eq!(answers(""), "");
+    assert_eq!(replies("PING\n"), "+PONG\n");
+    assert_eq!(replies(""), "");
 }
 
-/// S75: the network may cut the bytes anywhere.
+/// S75: the network may fragment the input anywhere.
 #[test]
 fn every_split_gives_the_same_replies() {
     let script =
         b"SET k v\r\n\r\nGET k\nECHO \"a\\x41 \\\"b\"\r\nINCR n\nINCR n\n'unclosed\n\xff\xfe\n\
         MGET k n absent\r\nQUIT\nINCR n\n";
-    let whole = answers(script);
+    let whole = replies(script);
     assert_eq!(whole.lines().count(), 12);
     for first in 0..=script.len() {
         for second in first..=script.len() {
@@ -270,9 +269,9 @@ fn pipelined_requests_are_answered_in_order() {
     }
 }
 
-/// S88, S89: neither large claims nor deep nesting cost memory.
+/// S88, S89: neither large declared lengths nor deep nesting cost memory.
 #[test]
-fn claims_and_nesting_allocate_nothing() {
+fn declared_lengths_and_nesting_allocate_nothing() {
     let nested = "*1\r\n".repeat(100_000);
     let inputs = ["*1048577\r\n", "*1\r\n$536870913\r\n", nested.as_str(), &"[".repeat(200_000)];
     for input in inputs {
@@ -280,16 +279,16 @@ fn claims_and_nesting_allocate_nothing() {
         for chunk in input.as_bytes().chunks(1000) {
             server.receive(chunk);
             assert!(
-                server.conversation.held_bytes() <= 4 * LINE_BYTES_MAX,
+                server.session.held_bytes() <= 4 * LINE_BYTES_MAX,
                 "{}",
-                server.conversation.held_bytes()
+                server.session.held_bytes()
             );
         }
         assert!(server.closed.is_some());
     }
 }
 
-/// A long line that trickles in is searched once, not once per byte.
+/// A long line that arrives slowly is searched once, not once per byte.
 #[test]
 fn a_line_of_full_length_may_arrive_byte_by_byte() {
     let mut server = Server::default();
@@ -298,29 +297,29 @@ fn a_line_of_full_length_may_arrive_byte_by_byte() {
     assert_eq!(server.output.len(), line.len() - "ECHO ".len() + 1);
 }
 
-/// What a client reads back from a `+` line: the bytes that were printed.
-fn read_back(printed: &[u8]) -> Vec<u8> {
-    let text = printed.strip_prefix(b"+").and_then(|text| text.strip_suffix(b"\n"));
+/// Decodes a `+` line as a client would.
+fn read_back(encoded: &[u8]) -> Vec<u8> {
+    let text = encoded.strip_prefix(b"+").and_then(|text| text.strip_suffix(b"\n"));
     let text = text.expect("a value is one + line");
     if !text.starts_with(b"\"") {
         return text.to_vec();
     }
-    let arguments = quoting::split(text, 2).expect("the parser reads what the printer writes");
+    let arguments = quoting::split(text, 2).expect("the parser reads what the encoder writes");
     assert_eq!(arguments.len(), 1);
     arguments[0].to_vec()
 }
 
 fn check_round_trip(value: &[u8]) {
-    let mut printed = Vec::new();
-    Dialect::Line(LineEnd::Lf).print(&Reply::Value(Bytes::from(value.to_vec())), &mut printed);
-    assert!(std::str::from_utf8(&printed).is_ok(), "a terminal can show it");
-    assert!(printed[..printed.len() - 1].iter().all(|byte| !byte.is_ascii_control()));
-    assert_eq!(read_back(&printed), value);
+    let mut encoded = Vec::new();
+    Protocol::Line(LineEnd::Lf).encode(&Reply::Value(Bytes::from(value.to_vec())), &mut encoded);
+    assert!(std::str::from_utf8(&encoded).is_ok(), "a terminal can show it");
+    assert!(encoded[..encoded.len() - 1].iter().all(|byte| !byte.is_ascii_control()));
+    assert_eq!(read_back(&encoded), value);
 }
 
 /// S95: all 256 bytes, alone and beside others.
 #[test]
-fn every_byte_comes_back_from_its_line() {
+fn every_byte_round_trips_through_a_line() {
     for byte in 0..=255 {
         for value in [vec![byte], vec![b'a', byte, b'b'], vec![byte, b'"'], vec![b' ', byte]] {
             check_round_trip(&value);
@@ -333,14 +332,14 @@ fn every_byte_comes_back_from_its_line() {
 proptest! {
     /// S95, for any bytes.
     #[test]
-    fn any_value_comes_back_from_its_line(value in proptest::collection::vec(any::<u8>(), 0..40)) {
+    fn any_value_round_trips_through_a_line(value in proptest::collection::vec(any::<u8>(), 0..40)) {
         check_round_trip(&value);
     }
 
-    /// S75, S88: whatever the bytes, a conversation never panics, and holds at most twice as many
-    /// as it received, and a constant; and the chunks do not matter.
+    /// S75, S88: on any input a session does not panic, holds at most twice the bytes received plus
+    /// a constant, and behaves the same however the input is fragmented.
     #[test]
-    fn any_bytes_in_any_chunks_are_taken_alike(
+    fn fragmentation_never_changes_the_result(
         chunks in proptest::collection::vec(
             prop_oneof![
                 proptest::collection::vec(any::<u8>(), 0..50),
@@ -353,7 +352,7 @@ proptest! {
         for chunk in &chunks {
             received += chunk.len();
             pieces.receive(chunk);
-            prop_assert!(pieces.conversation.held_bytes() <= 2 * received + 64);
+            prop_assert!(pieces.session.held_bytes() <= 2 * received + 64);
         }
         whole.receive(&chunks.concat());
         pieces.finish();

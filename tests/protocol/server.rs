@@ -1,4 +1,5 @@
-//! A server without a cluster, whose log is a counter: conversation, state machine and printer.
+//! A single in-memory server for these tests: a session and a state machine, with a counter in
+//! place of the log.
 
 use std::sync::Arc;
 
@@ -6,15 +7,15 @@ use raft_server::kv::command::{Outcome, Query, RequestId};
 use raft_server::kv::{StateMachine, encoding};
 use raft_server::limits::REPLY_BYTES_MAX;
 use raft_server::node::Scripts;
-use raft_server::protocol::{CloseReason, Conversation, Input, Limits, Parsed, Reply, Request};
+use raft_server::protocol::{ClientRequest, CloseReason, Incoming, Limits, Reply, Session, Step};
 
-/// A server's memory of scripts, which knows nothing yet.
+/// An empty script cache.
 pub fn scripts() -> Arc<Scripts> {
     Arc::default()
 }
 
 pub struct Server {
-    pub conversation: Conversation,
+    pub session: Session,
     pub machine: StateMachine,
     /// What the client has received.
     pub output: Vec<u8>,
@@ -30,7 +31,7 @@ impl Default for Server {
 impl Server {
     pub fn with_limits(limits: Limits) -> Server {
         Server {
-            conversation: Conversation::new(7, "127.0.0.1:5000".to_owned(), limits, scripts()),
+            session: Session::new(7, "127.0.0.1:5000".to_owned(), limits, scripts()),
             machine: StateMachine::default(),
             output: Vec::new(),
             closed: None,
@@ -38,71 +39,76 @@ impl Server {
     }
 
     pub fn receive(&mut self, bytes: &[u8]) {
-        self.conversation.push(bytes);
-        while let Some(parsed) = self.conversation.next() {
-            self.handle(parsed);
+        self.session.push(bytes);
+        while let Some(incoming) = self.session.next() {
+            self.handle(incoming);
         }
     }
 
     pub fn finish(&mut self) {
-        if let Some(parsed) = self.conversation.finish() {
-            self.handle(parsed);
+        if let Some(incoming) = self.session.finish() {
+            self.handle(incoming);
         }
     }
 
-    fn handle(&mut self, parsed: Parsed) {
-        let reply = match parsed.input {
-            Input::Reply(reply) => reply,
-            Input::Close(reason) => {
+    fn handle(&mut self, incoming: Incoming) {
+        let reply = match incoming.step {
+            Step::Reply(reply) => reply,
+            Step::Close(reason) => {
                 assert_eq!(self.closed, None, "a connection closes once");
                 self.closed = Some(reason);
-                return reason.farewell(parsed.dialect, &mut self.output);
+                return reason.encode_message(incoming.protocol, &mut self.output);
             }
-            Input::Request(request) => self.execute(request),
+            Step::Execute(request) => self.execute(request),
+            other => panic!("this server cannot handle {other:?}"),
         };
-        parsed.dialect.print(&reply, &mut self.output);
+        incoming.protocol.encode(&reply, &mut self.output);
     }
 
-    fn execute(&mut self, request: Request) -> Reply {
+    fn execute(&mut self, request: ClientRequest) -> Reply {
         match request {
-            Request::Read(query) | Request::StaleRead(query) => {
+            ClientRequest::Read(query) | ClientRequest::StaleRead(query) => {
                 self.machine.query(&query, 0, REPLY_BYTES_MAX).into()
             }
-            Request::Local(local) => local.reply().unwrap_or(Reply::Lines(vec!["fine".into()])),
-            Request::Watch { keys } => {
+            ClientRequest::Quit => Reply::Ok,
+            ClientRequest::Introspect(_) | ClientRequest::Admin(_) => {
+                Reply::Lines(vec!["fine".into()])
+            }
+            ClientRequest::Watch { keys } => {
                 let outcome = self.machine.query(&Query::Watch { keys }, 0, REPLY_BYTES_MAX);
-                self.conversation.watched(match &outcome {
+                self.session.complete_watch(match &outcome {
                     Outcome::Watched { seen_at, existed } => Some((*seen_at, existed.clone())),
                     _ => None,
                 });
                 outcome.into()
             }
-            Request::WaitIndex { .. } => {
+            ClientRequest::WaitIndex { .. } => {
                 self.machine.query(&Query::AppliedIndex, 0, REPLY_BYTES_MAX).into()
             }
-            Request::Feed { .. } => Reply::Ok,
-            Request::Write(command) => {
+            ClientRequest::Feed { .. } => Reply::Ok,
+            ClientRequest::Write(command) => {
                 let index = self.machine.applied_index() + 1;
                 let mut bytes = encoding::encode(&command);
                 let id = RequestId { server: 1, incarnation: 1, serial: index };
                 encoding::tag(&mut bytes, id, index);
                 let outcome = self.machine.apply(index, 0, &bytes, &mut Vec::new()).outcome;
-                outcome.expect("every serial is new").into()
+                outcome.expect("every sequence number is new").into()
             }
+            other => panic!("this server cannot execute {other:?}"),
         }
     }
 }
 
-/// The answers of a new server to this input, after which the connection ends.
-pub fn answers(input: impl AsRef<[u8]>) -> String {
+/// The output of a new server that receives this input and then end-of-file.
+pub fn replies(input: impl AsRef<[u8]>) -> String {
     let mut server = Server::default();
     server.receive(input.as_ref());
     server.finish();
-    String::from_utf8(server.output).expect("the answers are UTF-8")
+    String::from_utf8(server.output).expect("the replies are UTF-8")
 }
 
-/// `> ` lines are typed, the others must come back.
-pub fn play(script: &str) {
+/// Runs a transcript: lines that start with `> ` are sent, and the others are the expected replies.
+pub fn transcript(script: &str) {
     let mut server = Server::default();
     let mut expected = String::new();
     for line in script.lines().map(str::trim_start).filter(|line| !line.is_empty()) {
@@ -116,7 +122,7 @@ pub fn play(script: &str) {
     assert_eq!(String::from_utf8_lossy(&server.output), expected);
 }
 
-/// A request as programs send it.
+/// A request as a RESP array.
 pub fn array<A: AsRef<[u8]>>(arguments: &[A]) -> Vec<u8> {
     let mut bytes = format!("*{}\r\n", arguments.len()).into_bytes();
     for argument in arguments {
@@ -128,19 +134,19 @@ pub fn array<A: AsRef<[u8]>>(arguments: &[A]) -> Vec<u8> {
     bytes
 }
 
-/// The same, from words between blanks.
+/// A RESP array of the space-separated words in `text`.
 pub fn words(text: &str) -> Vec<u8> {
     array(&text.split(' ').collect::<Vec<_>>())
 }
 
-/// All inputs that a conversation finds in these bytes, and at their end.
-pub fn inputs(input: impl AsRef<[u8]>) -> Vec<Input> {
-    let mut conversation = Conversation::new(7, String::new(), Limits::default(), scripts());
-    conversation.push(input.as_ref());
+/// The steps that a session yields for this input followed by end-of-file.
+pub fn steps(input: impl AsRef<[u8]>) -> Vec<Step> {
+    let mut session = Session::new(7, String::new(), Limits::default(), scripts());
+    session.push(input.as_ref());
     let mut found = Vec::new();
-    while let Some(parsed) = conversation.next() {
-        found.push(parsed.input);
+    while let Some(incoming) = session.next() {
+        found.push(incoming.step);
     }
-    found.extend(conversation.finish().map(|parsed| parsed.input));
+    found.extend(session.finish().map(|incoming| incoming.step));
     found
 }
