@@ -307,11 +307,7 @@ fn every_outcome_has_its_reply() {
         (Outcome::Overflow, "-NOTINT the result", "-ERR increment or decrement would overflow"),
         (Outcome::NoSuchKey, "-ERR no such key", "-ERR no such key"),
         (Outcome::NotInteger, "-NOTINT value is not", "-ERR value is not an integer"),
-        (
-            Outcome::BadDeadline,
-            "-ERR expiry: the expiry time",
-            "-ERR invalid expire time in 'expire'",
-        ),
+        (Outcome::BadDeadline, "-ERR the expiry time", "-ERR invalid expire time in 'expire'"),
         (Outcome::TooBig { bytes: 9, bytes_max: 8 }, "-TOOBIG bytes", "-TOOBIG bytes"),
         (Outcome::ReplyTooBig { bytes_max: 7 }, "-TOOBIG the reply", "-TOOBIG the reply"),
         (Outcome::TooMany { keys_max: 5 }, "-TOOBIG more than 5 keys", "-TOOBIG more than 5 keys"),

@@ -332,7 +332,7 @@ fn every_byte_round_trips_through_a_line() {
 proptest! {
     /// S95, for any bytes.
     #[test]
-    fn any_value_round_trips_through_a_line(value in proptest::collection::vec(any::<u8>(), 0..40)) {
+    fn any_value_round_trips_through_a_line(value in prop::collection::vec(any::<u8>(), 0..40)) {
         check_round_trip(&value);
     }
 

@@ -4,8 +4,9 @@
 //! converted to milliseconds here. Relative times stay relative: the timestamp of the log entry
 //! determines what `EX 10` means, not this server's clock.
 
-use crate::kv::command::SetAnswer;
-use crate::kv::command::{Bytes, Command, Condition, Deadline, ExpireCondition, Expiry, Query};
+use crate::kv::command::{
+    Bytes, Command, Condition, Deadline, ExpireCondition, Expiry, Query, SetReply,
+};
 use crate::protocol::types::{ClientRequest, InvalidRequest, excerpt};
 
 use super::Invocation;
@@ -20,10 +21,10 @@ const RELATIVE_MS_MAX: i64 = i64::MAX - (1 << 43);
 pub fn set(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let (key, value) = (arguments.key()?, arguments.value()?);
     let (mut condition, mut expiry) = (None, None);
-    let mut answer = SetAnswer::Done;
+    let mut answer = SetReply::Done;
     while let Some(option) = arguments.next() {
         if is(&option, "GET") {
-            answer = SetAnswer::Old;
+            answer = SetReply::Old;
         } else if let Some(found) = condition_option(&option, &mut arguments)? {
             set_once(
                 &mut condition,
@@ -136,14 +137,14 @@ fn require_argument(arguments: &Arguments<'_>, text: &str) -> Result<(), Invalid
 pub fn set_if_absent(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let (key, value) = (arguments.key()?, arguments.value()?);
     let (condition, expiry) = (Condition::IfAbsent, Expiry::Never);
-    write(Command::Set { key, value, condition, expiry, answer: SetAnswer::Flag })
+    write(Command::Set { key, value, condition, expiry, answer: SetReply::Flag })
 }
 
 /// SETEX key seconds value, PSETEX key milliseconds value
 pub fn set_for(mut arguments: Arguments<'_>, unit_ms: i64) -> Result<Invocation, InvalidRequest> {
     let (key, number) = (arguments.key()?, arguments.number()?);
     let expiry = positive_expiry(arguments.command, number, unit_ms, false)?;
-    let (condition, answer) = (Condition::Always, SetAnswer::Done);
+    let (condition, answer) = (Condition::Always, SetReply::Done);
     write(Command::Set { key, value: arguments.value()?, condition, expiry, answer })
 }
 
@@ -151,7 +152,7 @@ pub fn set_for(mut arguments: Arguments<'_>, unit_ms: i64) -> Result<Invocation,
 pub fn get_and_set(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let (key, value) = (arguments.key()?, arguments.value()?);
     let (condition, expiry) = (Condition::Always, Expiry::Never);
-    write(Command::Set { key, value, condition, expiry, answer: SetAnswer::Old })
+    write(Command::Set { key, value, condition, expiry, answer: SetReply::Old })
 }
 
 /// GETEX key [PERSIST|EX s|PX ms|EXAT s|PXAT ms]

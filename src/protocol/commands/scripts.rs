@@ -19,7 +19,7 @@ use std::sync::LazyLock;
 
 use sha1_smol::Sha1;
 
-use crate::kv::command::{Bytes, Command, Condition, SetAnswer};
+use crate::kv::command::{Bytes, Command, Condition, SetReply};
 use crate::protocol::types::{Arity, InvalidRequest, Reply, excerpt};
 
 use super::arguments::{Arguments, is};
@@ -252,10 +252,10 @@ fn translate(kind: ScriptKind, mut arguments: Arguments<'_>) -> Result<Invocatio
     let (condition, unit_ms, answer) = match kind {
         ScriptKind::Release => return data::write(Command::DeleteIfEqual { key, old: value }),
         ScriptKind::Prolong { unit_ms } => {
-            (Condition::IfEqual(value.clone()), unit_ms, SetAnswer::Flag)
+            (Condition::IfEqual(value.clone()), unit_ms, SetReply::Flag)
         }
-        ScriptKind::Add => (Condition::IfAbsent, 1000, SetAnswer::Done),
-        ScriptKind::Take => (Condition::IfAbsent, 1, SetAnswer::Flag),
+        ScriptKind::Add => (Condition::IfAbsent, 1000, SetReply::Done),
+        ScriptKind::Take => (Condition::IfAbsent, 1, SetReply::Flag),
     };
     let expiry = positive_expiry(arguments.command, arguments.number()?, unit_ms, false)?;
     data::write(Command::Set { key, value, condition, expiry, answer })

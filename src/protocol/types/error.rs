@@ -288,11 +288,12 @@ impl fmt::Display for InvalidRequest {
             InvalidRequest::Pairs { command, got } => {
                 write!(formatter, "{command} takes pairs of key and value, got {got} arguments")
             }
-            InvalidRequest::ExpireTime { command } => write!(
-                formatter,
-                "{}: the expiry time must be positive and below 2^63 milliseconds",
-                command.unwrap_or("expiry")
-            ),
+            InvalidRequest::ExpireTime { command } => {
+                if let Some(command) = command {
+                    write!(formatter, "{command}: ")?;
+                }
+                formatter.write_str("the expiry time must be positive and below 2^63 milliseconds")
+            }
             InvalidRequest::DatabaseIndex => formatter.write_str("there is only database 0"),
             InvalidRequest::Cursor => {
                 formatter.write_str("SCAN: the cursor must be 0 or a cursor returned by SCAN")

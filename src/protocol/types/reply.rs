@@ -152,7 +152,7 @@ impl From<Outcome> for Reply {
             Outcome::Text(text) => Reply::Text(text),
             Outcome::List(items) => Reply::List(items.into_iter().map(Reply::from).collect()),
             Outcome::Aborted => Reply::NoList,
-            Outcome::Frozen(query) => Reply::from(query.answer()),
+            Outcome::Frozen(query) => Reply::from(query.run()),
             Outcome::NoSuchKey => Reply::err("no such key"),
             Outcome::NotInteger => Reply::not_integer(),
             Outcome::Overflow => InvalidRequest::Overflow.into(),
