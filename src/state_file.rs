@@ -1,5 +1,7 @@
-//! Keeps state machines in snapshot files: connects `kv`, which encodes and checks a state, with
-//! `storage`, which writes and checks a file.
+//! Saves and loads state machines as snapshot files (§7).
+//!
+//! `kv` encodes and validates a state, and `storage` writes and verifies a file. Neither depends on
+//! the other, and this module joins them.
 
 use thiserror::Error;
 
@@ -11,33 +13,34 @@ use crate::storage::snapshot::{
     Header, Options, Reader, Receiver, SnapshotError, SnapshotFile, Snapshots,
 };
 
-/// Why a state cannot be written to a file, or built from one.
+/// Why a state cannot be saved to a file or loaded from one.
 #[derive(Debug, Error)]
 pub enum StateFileError {
     /// The file cannot be written or read.
     #[error(transparent)]
     File(#[from] SnapshotError),
-    /// The file is intact, but it holds no state that this program can use.
+    /// The file is intact, but this binary cannot decode the state in it.
     #[error("snapshot {id} cannot be used: {source}")]
     State {
-        /// Which snapshot.
+        /// The snapshot.
         id: SnapshotId,
-        /// What is wrong with it.
+        /// The decoding error.
         source: RestoreError,
     },
-    /// Header and state contradict each other.
-    #[error("snapshot {id} holds another state than it says: {what} differs")]
+    /// The state does not match the header.
+    #[error("snapshot {id} does not match its header: {what} differs")]
     Differs {
-        /// Which snapshot.
+        /// The snapshot.
         id: SnapshotId,
-        /// What differs.
+        /// The field that differs.
         what: &'static str,
     },
 }
 
-/// Writes a state to a new snapshot. When this returns `Ok`, the file is durable under its name and
-/// was read back; after an error nothing is left of it. Panics if the state is damaged (see
-/// [`snapshot::write`]).
+/// Writes a state to a new snapshot file. On success the file is durable under its final name and
+/// has been read back. On error nothing is left of it.
+///
+/// Panics if the state is corrupt in memory (see [`snapshot::write`]).
 pub fn save<D: Disk>(
     snapshots: &Snapshots<D>,
     cluster_id: &str,
@@ -45,7 +48,7 @@ pub fn save<D: Disk>(
     id: SnapshotId,
     state: &StateMachine,
 ) -> Result<SnapshotFile<D>, StateFileError> {
-    assert_eq!(state.applied_index(), id.last.index.0, "a snapshot stands where its state does");
+    assert_eq!(state.applied_index(), id.last.index.0, "a snapshot ends at the applied index");
     let header = Header {
         cluster_id: cluster_id.to_owned(),
         membership,
@@ -60,20 +63,20 @@ pub fn save<D: Disk>(
     }
 }
 
-/// Builds the state from a received file, and gives the file its name. When this returns `Ok`, the
-/// file is durable; after an error nothing is left of it.
+/// Loads the state from a received file, then gives the file its final name. On success the file is
+/// durable. On error nothing is left of it.
 pub fn install<D: Disk>(
     receiver: Receiver<D>,
 ) -> Result<(SnapshotFile<D>, StateMachine), StateFileError> {
     receiver.finish_if(load)
 }
 
-/// Builds the state that a file holds.
+/// Loads the state from a snapshot file.
 pub fn load<D: Disk>(file: &SnapshotFile<D>) -> Result<StateMachine, StateFileError> {
     build(file.read()?)
 }
 
-/// Reads a backup: its header and its state.
+/// Reads the header and the state of a backup.
 pub fn read_backup<R: DiskReader>(
     reader: Reader<R>,
 ) -> Result<(Header, StateMachine), StateFileError> {
@@ -81,8 +84,8 @@ pub fn read_backup<R: DiskReader>(
     Ok((header, build(reader)?))
 }
 
-/// Makes the snapshot that a restored server begins with, in a directory without other snapshots.
-/// All servers of the new cluster make the same file.
+/// Writes the initial snapshot of a server that is restored from a backup, into a directory without
+/// snapshots. All servers of the new cluster write the same file.
 pub fn save_restored<D: Disk>(
     disk: D,
     cluster_id: &str,
@@ -94,22 +97,22 @@ pub fn save_restored<D: Disk>(
     save(&snapshots, cluster_id, membership, id, state)
 }
 
-/// Builds the state from the items of a reader.
+/// Builds the state from a snapshot's items, and checks it against the header.
 pub fn build<R: DiskReader>(mut reader: Reader<R>) -> Result<StateMachine, StateFileError> {
     let id = reader.header().id;
     let state_hash = reader.header().state_hash;
-    let wrong = |source| StateFileError::State { id, source };
+    let invalid = |source| StateFileError::State { id, source };
     let mut restore = Restore::default();
     while let Some(item) = reader.next_item()? {
-        restore.item(item).map_err(wrong)?;
+        restore.item(item).map_err(invalid)?;
     }
-    let state = restore.finish().map_err(wrong)?;
-    let facts = [
+    let state = restore.finish().map_err(invalid)?;
+    let checks = [
         ("the index", state.applied_index() == id.last.index.0),
         ("the log time", state.clock_ms() == id.stamp.0),
         ("the hash", state.state_hash() == state_hash),
     ];
-    match facts.into_iter().find(|(_, agree)| !agree) {
+    match checks.into_iter().find(|(_, agree)| !agree) {
         Some((what, _)) => Err(StateFileError::Differs { id, what }),
         None => Ok(state),
     }
@@ -119,17 +122,17 @@ pub fn build<R: DiskReader>(mut reader: Reader<R>) -> Result<StateMachine, State
 mod tests {
     use super::*;
     use crate::raft::types::{EntryId, Index, Stamp, Term};
-    use crate::storage::memory_disk::MemoryDisk;
+    use crate::storage::disk::MemoryDisk;
 
-    /// S31, in memory: a damaged state never replaces an intact snapshot.
+    /// S31: a state that is corrupt in memory never replaces an intact snapshot.
     #[test]
-    fn a_state_that_is_damaged_in_memory_is_not_saved() {
+    fn a_state_that_is_corrupt_in_memory_is_not_saved() {
         let disk = MemoryDisk::new();
         let options = Options::new("c".to_owned());
         let (snapshots, _) = Snapshots::open(disk.clone(), options).expect("memory");
         let mut state = StateMachine::default();
         let save_at = |state: &mut StateMachine, index: u64| {
-            state.apply_nothing(index, index, &mut Vec::new());
+            state.apply_noop(index, index, &mut Vec::new());
             let last = EntryId::new(Term(1), Index(index));
             let id = SnapshotId { last, stamp: Stamp(index) };
             save(&snapshots, "c", vec![ServerId(1)], id, state).expect("memory").length_bytes()
@@ -137,10 +140,10 @@ mod tests {
         save_at(&mut state, 1);
         state.damage();
         let unwind = std::panic::AssertUnwindSafe(|| save_at(&mut state, 2));
-        assert!(std::panic::catch_unwind(unwind).is_err(), "the process ends");
-        // The unfinished file has no snapshot's name: the next start removes it.
-        let (begun, saved): (Vec<_>, Vec<_>) =
+        assert!(std::panic::catch_unwind(unwind).is_err(), "saving must panic");
+        // The unfinished file keeps its temporary name, so the next start removes it.
+        let (temporary, saved): (Vec<_>, Vec<_>) =
             disk.list().expect("memory").into_iter().partition(|name| name.starts_with("written"));
-        assert_eq!((begun.len(), saved.len()), (1, 1));
+        assert_eq!((temporary.len(), saved.len()), (1, 1));
     }
 }

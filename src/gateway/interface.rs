@@ -1,14 +1,14 @@
-//! What a gateway is asked and answers: clients' requests, their answers, and the bounds.
+//! The gateway's inputs and outputs: requests, answers and options.
 
 use super::Space;
 use crate::kv::command::{Outcome, Query};
 use crate::raft::types::{Command, Index, ServerId};
 
-/// Names a client connection for the life of this server.
+/// Identifies a client connection. Unique until the server restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientId(pub u64);
 
-/// Numbers the requests of one connection, rising: their replies are sent in this order.
+/// A request's position in its connection's pipeline. Replies are sent in slot order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Slot(pub u64);
 
@@ -18,28 +18,28 @@ impl From<Slot> for u64 {
     }
 }
 
-/// What a client asks of the store.
+/// A client request to the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// A change, encoded by `kv::encoding::encode`; its header is still blank.
+    /// A write, encoded by `kv::encoding::encode`. The gateway fills in its request ID.
     Write(Command),
-    /// A query.
+    /// A linearizable read.
     Read(Query),
-    /// A query that is answered from the state that this server has now, however old: the one
-    /// weaker read. It still sees the earlier writes of its connection.
+    /// A read of the local state, however old. It is the only read that is not linearizable, but it
+    /// still sees the earlier writes of its connection.
     StaleRead(Query),
-    /// Asks for the index that this server has applied. It is answered as soon as that reaches
-    /// `index`, or else after so many ticks, at most half a deadline.
+    /// WAITINDEX: returns this server's applied index once that reaches `index`, or after a timeout
+    /// of at most half the deadline.
     Wait {
         /// The index to wait for.
         index: Index,
-        /// For how long, in ticks.
+        /// The timeout.
         ticks: u64,
     },
 }
 
 impl Request {
-    /// The weight of this request against the byte bound: its bytes and what is kept about it.
+    /// The size that counts toward `Options::pending_bytes_max`.
     pub(super) fn bytes(&self) -> usize {
         const BOOKKEEPING_BYTES: usize = 128;
         BOOKKEEPING_BYTES
@@ -51,81 +51,91 @@ impl Request {
     }
 }
 
-/// A client's answer. Its kind is a promise; see the module's description.
+/// A query and the request it belongs to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PendingRead {
+    /// The client to reply to.
+    pub client: ClientId,
+    /// The request's position in the client's pipeline.
+    pub slot: Slot,
+    /// The query.
+    pub query: Query,
+}
+
+/// The result of a request. See the [module documentation](super) for what each kind guarantees.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// The state machine has answered; the outcome may be an error.
+    /// The state machine executed the request. The outcome may be an error.
     Done(Outcome),
-    /// Certainly not executed, and never will be.
+    /// The request was not executed and never will be.
     Refused(Refusal),
-    /// Executed, or not, or not yet.
+    /// The write may have been executed, and may still be executed later.
     Unknown,
 }
 
 /// Why a request was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// No leader is known, or none was for as long as the request waited.
+    /// No leader is known.
     NoLeader {
-        /// The last leader that was known.
+        /// The last known leader.
         last: Option<ServerId>,
     },
-    /// Too many bytes are pending here.
+    /// Too many requests are pending at this server.
     TooMuchPending {
         /// The limit, in bytes.
         limit_bytes: usize,
     },
-    /// There is a leader, but the request could not be handed over, or the read not be confirmed
-    /// and executed, before the deadline: the leader's log is full, it does not answer, or this
-    /// server has not caught up.
+    /// A leader is known, but the write could not be sent, or the read could not be confirmed and
+    /// executed, before the deadline. The leader's backlog is full, the leader does not respond, or
+    /// this server has not caught up.
     NotInTime,
-    /// For a whole deadline this server has got none of the entries that are committed: its disk
-    /// hangs or is full, or it is sent a snapshot. It would answer nothing in time.
+    /// This server has received no committed entry for a full deadline, so it could not answer in
+    /// time. Its disk is stalled or full, or it is receiving a snapshot.
     Behind,
-    /// There is no room for the write on the leader's disk, or not on the disks of a majority.
+    /// The leader's disk is too full for this write, or no majority has space for it.
     NoSpace {
-        /// The leader, or one of the full ones.
+        /// The leader, or one of the full servers.
         server: ServerId,
-        /// What that server has told of its room.
+        /// That server's last reported disk usage.
         space: Space,
     },
-    /// Keys and values take all the memory that they may.
+    /// The store has reached its memory limit.
     StoreFull {
-        /// How much they take, in bytes.
+        /// The memory in use.
         used_bytes: u64,
-        /// How much they may take, in bytes.
+        /// The limit.
         limit_bytes: u64,
     },
-    /// This server is stopping.
+    /// This server is shutting down.
     Stopping,
 }
 
-/// An answer on its way to a client.
+/// An answer and the request it belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answered {
-    /// The client to be told.
+    /// The client to reply to.
     pub client: ClientId,
-    /// Which of its requests.
+    /// The request's position in the client's pipeline.
     pub slot: Slot,
     /// The answer.
     pub answer: Answer,
 }
 
-/// Bounds in bytes and ticks. All are at least 1; `node` fills them from cluster.toml and `limits`.
+/// The gateway's limits and timeouts. Each must be at least 1.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// Bytes of everything pending here; beyond it requests are refused before they are accepted.
+    /// The total size of pending requests above which new ones are refused.
     pub pending_bytes_max: usize,
-    /// Ticks until a request is answered at the latest.
+    /// Every request is answered within this time.
     pub deadline_ticks: u64,
-    /// Ticks without progress after which everything outstanding is handed over again. Below the
-    /// deadline, or nothing that was lost is ever sent again.
+    /// Pending requests are resent after this long without progress. Must be less than the
+    /// deadline, or a lost request is never resent.
     pub resend_ticks: u64,
-    /// Ticks to wait after the leader refused to take more.
+    /// The delay before a retry after the leader has refused a message.
     pub backoff_ticks: u64,
-    /// Bytes of commands in one forwarded message; a larger one goes alone.
+    /// The size limit for the commands in one forwarded message. A larger command is sent alone.
     pub forward_bytes_max: usize,
-    /// Memory that the store may take, in bytes, before writes that would make it larger are
-    /// refused.
+    /// The store's memory use above which writes that could grow it are refused.
     pub store_bytes_max: u64,
 }

@@ -1,103 +1,104 @@
-//! The messages between gateways: forwarded writes, questions for a read index, hashes of states,
-//! and how full disks are.
+//! Messages between gateways: forwarded writes, ReadIndex requests, state hashes and disk usage.
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::Space;
+#[doc(hidden)]
+pub use super::compat::message::*;
 use crate::kv::encoding::{self, DecodeError};
 use crate::raft::types::{Command, Index, NUMBER_MAX, ServerId};
 
-/// Names one question for a read index: rising within the asker's incarnation.
+/// Identifies a ReadIndex request among those of one server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct QuestionId {
-    /// The asking server's incarnation.
+pub struct ReadRequestId {
+    /// The requester's incarnation.
     pub incarnation: u64,
-    /// Rises by one with each question of the incarnation.
+    /// A sequence number that increases within the incarnation.
     pub serial: u64,
 }
 
-/// One message from one server's gateway to another's. It travels beside Raft's messages, after
-/// them.
+/// A message from one server's gateway to another's. It shares a frame with Raft's messages, and is
+/// processed after them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum GatewayMessage {
-    /// Writes for the leader's log, in order. The receiver takes part `n` of an attempt only after
-    /// part `n - 1`, and nothing of an attempt once it has refused a part of it: so the writes of
-    /// one gateway enter the log in the order it accepted them.
+    /// Writes for the leader to append. The leader accepts part `n` of an attempt only after part
+    /// `n - 1`, and no part after one that it has refused. So one gateway's writes enter the log in
+    /// order.
     Forward {
         /// The sender's incarnation.
         incarnation: u64,
-        /// Counts the times the sender has started again from its oldest outstanding write.
+        /// Increases each time the sender starts over from its oldest pending write.
         attempt: u64,
-        /// Counts the messages of this attempt, from 0.
+        /// The number of this message within the attempt, from 0.
         part: u64,
-        /// The commands, each tagged with its request id.
+        /// The commands, each tagged with its request ID.
         commands: Vec<Command>,
     },
-    /// The receiver of a `Forward` could not append all of it: send it again later. It does *not*
-    /// mean that none of the commands is in a log.
+    /// The receiver of a `Forward` could not append all of it, so the sender should retry later.
+    /// Some of the commands may still be in a log.
     ForwardRefused {
-        /// The incarnation that the `Forward` named.
+        /// The incarnation in the `Forward`.
         incarnation: u64,
-        /// The attempt of which nothing more is taken.
+        /// The attempt, of which no further part is accepted.
         attempt: u64,
     },
-    /// "Up to which index must I have applied, to answer reads that are with me now?" (diss. §6.4)
-    /// It goes to the leader of the sender's term, and so counts as an echo, too
-    /// (`raft::read_index`).
+    /// A ReadIndex request (diss. §6.4): which index must the sender apply before it serves the
+    /// reads that it holds now? It goes to the leader of the sender's term, and so also counts as a
+    /// heartbeat ack (`raft::read_index`).
     ReadQuestion {
-        /// Which question.
-        question: QuestionId,
+        /// The request's ID.
+        question: ReadRequestId,
     },
-    /// The answer to a `ReadQuestion`.
+    /// The reply to a ReadIndex request.
     ReadAnswer {
-        /// Which question.
-        question: QuestionId,
-        /// Reads may be answered from a store that has applied this index.
+        /// The request's ID.
+        question: ReadRequestId,
+        /// The reads may execute on a store that has applied this index.
         read_index: Index,
     },
-    /// The receiver of a `ReadQuestion` is not, or is no longer, leader: ask again.
+    /// The receiver of a ReadIndex request is not the leader, so the sender should retry.
     ReadRefused {
-        /// Which question.
-        question: QuestionId,
+        /// The request's ID.
+        question: ReadRequestId,
     },
-    /// The hash of the sender's state at this index, for the receiver to compare with its own.
+    /// The hash of the sender's state machine, for the receiver to compare with its own.
     StateHash {
         /// The index of the last entry applied.
         index: Index,
-        /// The state's hash.
+        /// The hash of the state at that index.
         hash: u64,
     },
-    /// How much room the sender has on its disk.
+    /// The sender's disk usage.
     Space(Space),
 }
 
-/// Why a gateway message that came off the wire cannot be right.
+/// Why a gateway message from the network is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum MalformedForGateway {
-    /// The state machine could not read a forwarded command.
-    #[error("a forwarded command cannot be read: {0}")]
+pub enum MalformedGatewayMessage {
+    /// A forwarded command cannot be decoded.
+    #[error("a forwarded command cannot be decoded: {0}")]
     Command(#[from] DecodeError),
-    /// A server forwards only requests that it has accepted itself, in its present life.
-    #[error("{from} forwards a request that n{server} accepted in its life {incarnation}")]
+    /// A forwarded command was not accepted by the sender's current incarnation.
+    #[error("{from} forwarded a request of n{server}, incarnation {incarnation}, as its own")]
     NotItsOwn {
         /// The server that sent the message.
         from: ServerId,
-        /// The server that accepted the request.
+        /// The server in the command's request ID.
         server: u32,
-        /// The life in which it did.
+        /// The incarnation in the command's request ID.
         incarnation: u64,
     },
-    /// An index that no log reaches.
-    #[error("index {0} is beyond any a log can reach")]
+    /// An index is larger than any log can reach.
+    #[error("index {0} exceeds the largest possible log index")]
     IndexTooLarge(Index),
 }
 
 impl GatewayMessage {
-    /// Checks everything that can be checked without knowing the receiver's state, so that no other
-    /// server's bytes reach the state machine unread. Required before the message is given to
+    /// Validates everything that does not depend on the receiver's state, so that a peer's bytes
+    /// never reach the state machine unchecked. Must succeed before the message is passed to
     /// `Server::step`.
-    pub fn check_shape(&self, from: ServerId) -> Result<(), MalformedForGateway> {
+    pub fn check_shape(&self, from: ServerId) -> Result<(), MalformedGatewayMessage> {
         match self {
             GatewayMessage::Forward { incarnation, commands, .. } => {
                 commands.iter().try_for_each(|command| check_command(from, *incarnation, command))
@@ -106,7 +107,7 @@ impl GatewayMessage {
             | GatewayMessage::StateHash { index, .. }
                 if index.0 > NUMBER_MAX =>
             {
-                Err(MalformedForGateway::IndexTooLarge(*index))
+                Err(MalformedGatewayMessage::IndexTooLarge(*index))
             }
             _ => Ok(()),
         }
@@ -117,11 +118,11 @@ fn check_command(
     from: ServerId,
     incarnation: u64,
     command: &Command,
-) -> Result<(), MalformedForGateway> {
+) -> Result<(), MalformedGatewayMessage> {
     let request = encoding::check(&command.0)?;
     if (request.server, request.incarnation) != (from.0, incarnation) {
         let (server, incarnation) = (request.server, request.incarnation);
-        return Err(MalformedForGateway::NotItsOwn { from, server, incarnation });
+        return Err(MalformedGatewayMessage::NotItsOwn { from, server, incarnation });
     }
     Ok(())
 }

@@ -1,245 +1,229 @@
-//! Reads: questions for a read index, and when a read may be executed (diss. §6.4).
+//! Linearizable reads without log entries: the gateway's half of ReadIndex (diss. §6.4).
 //!
-//! Reads that arrive together share one question. A read joins only a question that has not been
-//! taken: a question under way was perhaps answered before the read arrived, and its index would be
-//! too old. So an answer is good for the reads of its question and of those before it, and for no
-//! later ones (S23). When answers are late, another question follows, and the first answer counts.
+//! The gateway requests a read index from the leader, and executes the read once the local state
+//! machine has applied that index. A read moves through `unsent`, `in_flight`, `confirmed` and
+//! `ready`.
+//!
+//! Reads that arrive together share one ReadIndex request. A read joins only a request that has not
+//! been sent: one in flight may have been answered before the read arrived, with an index that is
+//! too old. A reply therefore confirms the reads of its own request and of earlier ones, but never
+//! of later ones (S23).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::message::{GatewayMessage, QuestionId};
-use super::{Answer, ClientId, Gateway, Slot};
+use super::message::{GatewayMessage, ReadRequestId};
+use super::{Answer, ClientId, Gateway, PendingRead, Slot};
 use crate::kv::command::{Outcome, Query};
-use crate::lab::{Rule, removed};
 use crate::raft::types::{Index, ServerId};
 
-/// The reads that a gateway has started and not answered, and the questions it was asked.
+/// The reads that have started and not been handed to the state machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Reads {
-    /// Waiting for a question to be taken.
-    open: Vec<PendingRead>,
-    /// Waiting for the answer to the question with this serial.
-    asked: BTreeMap<u64, Vec<PendingRead>>,
-    /// Waiting for the state machine to reach this index.
+pub(super) struct Reads {
+    /// Waiting for the next ReadIndex request.
+    unsent: Vec<PendingRead>,
+    /// Waiting for the reply to the ReadIndex request with this number.
+    in_flight: BTreeMap<u64, Vec<PendingRead>>,
+    /// Waiting for the state machine to apply this index.
     confirmed: BTreeMap<Index, Vec<PendingRead>>,
-    /// Reads that are confirmed but wait only so long for their index, by the tick at which they
-    /// give up.
+    /// The WAITINDEX requests in `confirmed`, by the tick at which they stop waiting.
     waits: BTreeSet<(u64, Index, ClientId, Slot)>,
-    /// May be executed.
+    /// May execute now.
     ready: Vec<PendingRead>,
-    /// The serial of the last question asked.
-    last_question: u64,
-    /// Another question is to be asked for the reads that wait already.
-    repeats: bool,
-    /// Other gateways' questions to us as leader, by the number under which our core knows them.
-    askers: BTreeMap<u64, (ServerId, QuestionId)>,
-    /// The server that we asked was not the leader; ask again at this tick.
-    paused_until: Option<u64>,
-    /// The last tick at which a question was answered, all were asked again, or none was under way.
+    /// The number of the last ReadIndex request, whether our own or a peer's.
+    last_number: u64,
+    /// Another request is due for the reads in flight. See [`Reads::hedge`].
+    hedging: bool,
+    /// While we lead: peers' ReadIndex requests, by the number that the local core knows them by.
+    requesters: BTreeMap<u64, (ServerId, ReadRequestId)>,
+    /// After a refusal by a server that was not the leader: the tick at which to retry.
+    backoff_until: Option<u64>,
+    /// The last tick at which a request was confirmed or retried, or none was in flight.
     pub(super) progress_at: u64,
-}
-
-/// A query, and the client's request that it belongs to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PendingRead {
-    /// The client that asks.
-    pub client: ClientId,
-    /// Which of its requests.
-    pub slot: Slot,
-    /// The query.
-    pub query: Query,
 }
 
 impl Reads {
     pub(super) fn start(&mut self, client: ClientId, slot: Slot, query: Query) {
         let read = PendingRead { client, slot, query };
-        match self.asked.last_entry() {
-            Some(mut asked) if removed(Rule::ReadJoinsOpenQuestion) => asked.get_mut().push(read),
-            _ => self.open.push(read),
-        }
+        self.unsent.push(read);
     }
 
-    /// A read that needs no confirmation: the state as it is will do.
+    /// A stale read needs no read index. It still goes through `confirmed`, so that it waits for
+    /// the earlier writes of its connection.
     pub(super) fn start_stale(&mut self, client: ClientId, slot: Slot, query: Query) {
         let read = PendingRead { client, slot, query };
-        if removed(Rule::StaleReadWaitsForWrites) {
-            self.ready.push(read);
-        } else {
-            self.confirmed.entry(Index::ZERO).or_default().push(read);
-        }
+        self.confirmed.entry(Index::ZERO).or_default().push(read);
     }
 
-    /// A read of the applied index that waits for `index`, until the tick `until`.
+    /// Starts a WAITINDEX: a read of the applied index that waits for `index` until tick `until`.
     pub(super) fn start_wait(&mut self, client: ClientId, slot: Slot, index: Index, until: u64) {
         let read = PendingRead { client, slot, query: Query::AppliedIndex };
         self.confirmed.entry(index).or_default().push(read);
         self.waits.insert((until, index, client, slot));
     }
 
-    /// Waits that have lasted long enough are over, whatever has been applied. Thousands may wait
-    /// for one index and end together, so they are looked up together.
-    pub(super) fn end_waits(&mut self, now: u64) {
+    /// Releases the WAITINDEX requests that have timed out. Thousands can wait for the same index
+    /// and time out together, so each index is scanned only once.
+    pub(super) fn expire_waits(&mut self, now: u64) {
         let later = self.waits.split_off(&(now + 1, Index::ZERO, ClientId(0), Slot(0)));
-        let ended = std::mem::replace(&mut self.waits, later);
         let mut by_index: BTreeMap<Index, BTreeSet<(ClientId, Slot)>> = BTreeMap::new();
-        for (_, index, client, slot) in ended {
+        for (_, index, client, slot) in std::mem::replace(&mut self.waits, later) {
             by_index.entry(index).or_default().insert((client, slot));
         }
-        for (index, ended) in by_index {
+        for (index, due) in by_index {
             let Some(reads) = self.confirmed.remove(&index) else { continue };
-            let is_over = |read: &PendingRead| ended.contains(&(read.client, read.slot));
-            let (over, waiting): (Vec<_>, Vec<_>) = reads.into_iter().partition(is_over);
+            let is_due = |read: &PendingRead| due.contains(&(read.client, read.slot));
+            let (expired, waiting): (Vec<_>, Vec<_>) = reads.into_iter().partition(is_due);
             if !waiting.is_empty() {
                 self.confirmed.insert(index, waiting);
             }
-            if !over.is_empty() {
-                self.confirmed.entry(Index::ZERO).or_default().extend(over);
+            if !expired.is_empty() {
+                self.confirmed.entry(Index::ZERO).or_default().extend(expired);
             }
         }
     }
 
-    pub(super) fn has_open(&self) -> bool {
-        let repeats = self.repeats && !self.asked.is_empty();
-        self.paused_until.is_none() && (!self.open.is_empty() || repeats)
+    /// Whether a ReadIndex request is due.
+    pub(super) fn has_unsent(&self) -> bool {
+        let hedging = self.hedging && !self.in_flight.is_empty();
+        self.backoff_until.is_none() && (!self.unsent.is_empty() || hedging)
     }
 
-    /// Whether questions are under way and no answer has come for `ticks`.
-    pub(super) fn are_in_doubt(&mut self, now: u64, ticks: u64) -> bool {
-        if self.asked.is_empty() {
+    /// Whether requests are in flight and none has been confirmed for `ticks`.
+    pub(super) fn are_stalled(&mut self, now: u64, ticks: u64) -> bool {
+        if self.in_flight.is_empty() {
             self.progress_at = now;
         }
         now - self.progress_at >= ticks
     }
 
-    /// An answer may be lost, or only slow: asks once more, and goes on waiting for both answers.
+    /// Schedules another request, and accepts whichever reply arrives first.
     ///
-    /// The failing schedule for `ask_again` here: the link is busy with long frames, and each
-    /// answer takes longer than `resend_ticks`. When it comes, its reads wait for the next one.
-    pub(super) fn ask_once_more(&mut self, now: u64) {
+    /// A late reply may be slow and not lost. If `resend` were used here, a link on which every
+    /// reply takes longer than `resend_ticks` would never confirm a read.
+    pub(super) fn hedge(&mut self, now: u64) {
         self.progress_at = now;
-        self.repeats = true;
+        self.hedging = true;
     }
 
-    /// What was asked is lost. Its reads join the next question, ahead of those that arrived later.
-    pub(super) fn ask_again(&mut self, now: u64) {
+    /// Treats the requests in flight as lost. Their reads join the next one, ahead of newer reads.
+    pub(super) fn resend(&mut self, now: u64) {
         self.progress_at = now;
-        let mut again: Vec<PendingRead> =
-            std::mem::take(&mut self.asked).into_values().flatten().collect();
-        again.append(&mut self.open);
-        self.open = again;
-        self.paused_until = None;
+        let mut reads: Vec<PendingRead> =
+            std::mem::take(&mut self.in_flight).into_values().flatten().collect();
+        reads.append(&mut self.unsent);
+        self.unsent = reads;
+        self.backoff_until = None;
     }
 
-    pub(super) fn end_pause(&mut self, now: u64) {
-        if self.paused_until.is_some_and(|until| now >= until) {
-            self.paused_until = None;
+    pub(super) fn end_backoff(&mut self, now: u64) {
+        if self.backoff_until.is_some_and(|until| now >= until) {
+            self.backoff_until = None;
         }
     }
 
-    /// Drops the reads that nobody waits for any more.
-    pub(super) fn retain(&mut self, wanted: impl Fn(&PendingRead) -> bool) {
-        self.open.retain(&wanted);
-        self.ready.retain(&wanted);
-        for reads in self.asked.values_mut().chain(self.confirmed.values_mut()) {
-            reads.retain(&wanted);
+    pub(super) fn retain(&mut self, keep: impl Fn(&PendingRead) -> bool) {
+        self.unsent.retain(&keep);
+        self.ready.retain(&keep);
+        for reads in self.in_flight.values_mut().chain(self.confirmed.values_mut()) {
+            reads.retain(&keep);
         }
-        self.asked.retain(|_, reads| !reads.is_empty());
+        self.in_flight.retain(|_, reads| !reads.is_empty());
         self.confirmed.retain(|_, reads| !reads.is_empty());
     }
 
-    /// The connection's earlier writes are done, so these may be executed.
-    pub(super) fn release(&mut self, client: ClientId, reads: Vec<(Slot, Query)>) {
+    /// Releases reads whose connection has no more writes pending.
+    pub(super) fn unblock(&mut self, client: ClientId, reads: Vec<(Slot, Query)>) {
         let pending = |(slot, query)| PendingRead { client, slot, query };
         self.ready.extend(reads.into_iter().map(pending));
     }
 
-    /// Closes the open question: no read joins it from now on.
-    fn take_open(&mut self) -> Option<u64> {
-        if !self.has_open() {
+    /// Starts a ReadIndex request for all unsent reads, and returns its number.
+    fn start_request(&mut self) -> Option<u64> {
+        if !self.has_unsent() {
             return None;
         }
-        self.last_question += 1;
-        self.repeats = false;
-        if !self.open.is_empty() {
-            self.asked.insert(self.last_question, std::mem::take(&mut self.open));
+        self.last_number += 1;
+        self.hedging = false;
+        if !self.unsent.is_empty() {
+            self.in_flight.insert(self.last_number, std::mem::take(&mut self.unsent));
         }
-        Some(self.last_question)
+        Some(self.last_number)
     }
 }
 
 impl Gateway {
-    /// The question that all our waiting reads share, to be put to our own core, if it leads. The
-    /// answer is told to `read_confirmed` or `read_failed` under this number.
-    pub fn next_question(&mut self) -> Option<u64> {
-        if self.leads() { self.reads.take_open() } else { None }
+    /// If this server leads: the number of a ReadIndex request to pass to the local core. Report
+    /// the result to `read_confirmed` or `read_failed` under this number.
+    pub fn next_read_request(&mut self) -> Option<u64> {
+        if self.is_leader() { self.reads.start_request() } else { None }
     }
 
-    /// Another gateway asks us as leader. Returns the number under which to put it to our core.
-    pub fn adopt_question(&mut self, from: ServerId, question: QuestionId) -> u64 {
-        self.reads.last_question += 1;
-        let number = self.reads.last_question;
-        self.reads.askers.insert(number, (from, question));
-        number
+    /// Registers a peer's ReadIndex request. Returns the number to pass to the local core.
+    pub fn register_peer_read(&mut self, from: ServerId, request: ReadRequestId) -> u64 {
+        self.reads.last_number += 1;
+        self.reads.requesters.insert(self.reads.last_number, (from, request));
+        self.reads.last_number
     }
 
-    /// Our core has confirmed a question: ours, or one we adopted.
+    /// The local core has confirmed a ReadIndex request, our own or a peer's.
     pub fn read_confirmed(&mut self, number: u64, read_index: Index) {
-        match self.reads.askers.remove(&number) {
-            // It may have been on its way for long: the answer does not cover our own reads.
-            Some((asker, question)) => {
-                self.reply(asker, GatewayMessage::ReadAnswer { question, read_index });
+        match self.reads.requesters.remove(&number) {
+            // A peer's request may have been sent long ago, so it does not confirm our own reads.
+            Some((requester, question)) => {
+                self.send(requester, GatewayMessage::ReadAnswer { question, read_index });
             }
             None => self.confirm(number, read_index),
         }
     }
 
-    /// Our core could not confirm a question: it does not lead, or no longer.
+    /// The local core could not confirm a ReadIndex request, because it is not the leader.
     pub fn read_failed(&mut self, number: u64) {
-        if let Some((asker, question)) = self.reads.askers.remove(&number) {
-            self.reply(asker, GatewayMessage::ReadRefused { question });
+        if let Some((requester, question)) = self.reads.requesters.remove(&number) {
+            self.send(requester, GatewayMessage::ReadRefused { question });
         }
-        if let Some(reads) = self.reads.asked.remove(&number) {
-            self.reads.open.extend(reads);
-        }
-    }
-
-    /// The leader has answered a question of ours, perhaps of an earlier life.
-    pub fn handle_read_answer(&mut self, question: QuestionId, read_index: Index) {
-        if question.incarnation == self.incarnation || removed(Rule::AnswerNamesItsLife) {
-            self.confirm(question.serial, read_index);
+        if let Some(reads) = self.reads.in_flight.remove(&number) {
+            self.reads.unsent.extend(reads);
         }
     }
 
-    /// The server that we asked is not the leader. The reads wait for one, and ask again soon.
-    pub fn handle_read_refused(&mut self, question: QuestionId) {
-        if question.incarnation != self.incarnation {
-            return;
-        }
-        if self.reads.asked.range(..=question.serial).next().is_some() {
-            self.reads.ask_again(self.now);
-            self.reads.paused_until = Some(self.now + self.options.backoff_ticks);
-        }
-    }
-
-    pub(super) fn take_question(&mut self) -> Option<GatewayMessage> {
-        let serial = self.reads.take_open()?;
-        let question = QuestionId { incarnation: self.incarnation, serial };
+    pub(super) fn take_read_request(&mut self) -> Option<GatewayMessage> {
+        let serial = self.reads.start_request()?;
+        let question = ReadRequestId { incarnation: self.incarnation, serial };
         Some(GatewayMessage::ReadQuestion { question })
     }
 
-    /// Whether there are reads that may be executed by a state machine that has applied `applied`.
-    pub fn has_queries(&self, applied: Index) -> bool {
-        let confirmed = self.reads.confirmed.first_key_value();
-        !self.reads.ready.is_empty() || confirmed.is_some_and(|(&index, _)| reached(index, applied))
+    /// Handles the leader's reply to a ReadIndex request. Every incarnation reuses the same
+    /// numbers, so a reply to an earlier one is ignored.
+    pub fn handle_read_answer(&mut self, request: ReadRequestId, read_index: Index) {
+        if request.incarnation == self.incarnation {
+            self.confirm(request.serial, read_index);
+        }
     }
 
-    /// The reads that may be executed by a state machine that has applied `applied`.
+    /// The receiver of a ReadIndex request was not the leader. Retries after a backoff.
+    pub fn handle_read_refused(&mut self, request: ReadRequestId) {
+        if request.incarnation != self.incarnation {
+            return;
+        }
+        if self.reads.in_flight.range(..=request.serial).next().is_some() {
+            self.reads.resend(self.now);
+            self.reads.backoff_until = Some(self.now + self.options.backoff_ticks);
+        }
+    }
+
+    /// Whether `take_queries(applied)` has reads to release.
+    pub fn has_queries(&self, applied: Index) -> bool {
+        let confirmed = self.reads.confirmed.first_key_value();
+        !self.reads.ready.is_empty() || confirmed.is_some_and(|(&index, _)| index <= applied)
+    }
+
+    /// Takes the reads that may execute on a state machine that has applied index `applied`.
     pub fn take_queries(&mut self, applied: Index) -> Vec<PendingRead> {
         while let Some(entry) = self.reads.confirmed.first_entry()
-            && reached(*entry.key(), applied)
+            && *entry.key() <= applied
         {
             for read in entry.remove() {
-                self.execute_or_block(read);
+                self.release_or_block(read);
             }
         }
         std::mem::take(&mut self.reads.ready)
@@ -250,11 +234,11 @@ impl Gateway {
         self.answer(client, slot, Answer::Done(outcome));
     }
 
-    /// A question of ours is answered. So are those before it, whose answers may be lost: their
-    /// reads had all arrived when this one was asked.
+    /// Confirms one of our requests and all earlier ones, whose replies may have been lost. That is
+    /// safe because their reads had all arrived before this request was sent.
     fn confirm(&mut self, number: u64, read_index: Index) {
-        while let Some(entry) = self.reads.asked.first_entry()
-            && (*entry.key() <= number || removed(Rule::AnswerNamesItsQuestion))
+        while let Some(entry) = self.reads.in_flight.first_entry()
+            && *entry.key() <= number
         {
             let reads = entry.remove();
             self.reads.confirmed.entry(read_index).or_default().extend(reads);
@@ -262,21 +246,16 @@ impl Gateway {
         }
     }
 
-    /// On one connection a read is answered after the writes before it.
-    fn execute_or_block(&mut self, read: PendingRead) {
+    /// A read executes only after the earlier writes of its connection.
+    fn release_or_block(&mut self, read: PendingRead) {
         let Some(connection) = self.connections.get_mut(&read.client) else { return };
-        if connection.outstanding.get(read.slot).is_none() {
-            return; // its deadline has passed
+        if connection.pending.get(read.slot).is_none() {
+            return; // it has timed out
         }
-        if connection.writes_started > 0 && !removed(Rule::ReadFollowsWrites) {
+        if connection.writes_started > 0 {
             connection.blocked_reads.push((read.slot, read.query));
         } else {
             self.reads.ready.push(read);
         }
     }
-}
-
-/// A read may be executed by a state machine that has applied its read index (diss. §6.4).
-fn reached(read_index: Index, applied: Index) -> bool {
-    read_index <= applied || removed(Rule::ReadWaitsForApply)
 }

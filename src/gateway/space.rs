@@ -1,19 +1,17 @@
-//! Which servers have room: a server tells the others when its disk fills up, and each gateway
-//! refuses writes that could not be appended, before they leave.
+//! Refuses writes when the cluster is out of disk space or memory.
 //!
-//! Only such writes are refused. A write that was handed over to a leader without room waits there,
-//! or comes back to be handed over again. It may still be appended, so at its deadline its outcome
-//! is unknown.
+//! A server server disk is filling up notifies its peers, and every gateway then refuses new writes
+//! that could not be committed. A write that has already been sent to a full leader is not refused.
+//! It waits or is retried, and since it may still be appended, its outcome at the deadline is
+//! unknown.
 //!
-//! Example: n1 leads and is full. It says so to n2 and n3; a client of n2 is refused with NOSPACE
-//! although n2 itself has room. When n3 leads, n2 takes writes again. When n3 fills up, too, no
-//! majority is left to acknowledge writes, and every server refuses them.
+//! For example, n1 is the leader and its disk is full. A client of n2 gets NOSPACE, although n2 has
+//! space. Once n3 becomes leader, n2 accepts writes again. If n3 fills up too, no majority can
+//! acknowledge a write, and every server refuses them.
 //!
-//! Memory is another matter: all servers hold the same store, so each knows by itself when the
-//! store has become as large as it may be. The failing schedule: it grows until the operating
-//! system ends a server for it. The same happens to all servers, and again at each start, so nobody
-//! can delete anything. (Requests under way are not counted: there is memory beside the store for
-//! them.)
+//! Memory needs no messages, because all servers hold the same store. Without a limit, the store
+//! would grow until the operating system killed every server, and again after every restart, so no
+//! client could delete anything. Pending requests have their own budget and do not count.
 
 use std::collections::BTreeMap;
 
@@ -24,151 +22,152 @@ use super::{Gateway, Refusal, Request};
 use crate::kv::encoding;
 use crate::raft::types::ServerId;
 
-/// How much room a server has, the least first.
+/// How much disk space a server has left, in increasing order.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub enum Level {
-    /// Nothing can be written but terms and votes.
+    /// Only terms and votes can be written.
     None,
-    /// The rest is kept for a snapshot, and for writes that need no room or make some.
+    /// The remaining space is kept for a snapshot, and for writes that do not grow the store.
     Low,
-    /// There is room.
+    /// All writes are accepted.
     #[default]
     Ample,
 }
 
 impl Level {
-    /// The level of a server. `is_low`: it has little room left. `room_bytes`: what its journal has
-    /// reserved. `deletion_bytes`: what a deletion takes. Less room than for a deletion is none:
-    /// reserved room is never used up to the last byte, and a deletion that does not fit would wait
-    /// for its deadline.
-    pub fn of(is_low: bool, room_bytes: u64, deletion_bytes: u64) -> Level {
+    /// Classifies a server. `available_bytes` is the unused space that its journal has reserved,
+    /// and `deletion_bytes` is the size of a deletion in the journal.
+    ///
+    /// Too little space for a deletion counts as none. The reservation never drops to exactly zero,
+    /// and a deletion that does not fit would wait until its deadline.
+    pub fn of(is_low: bool, available_bytes: u64, deletion_bytes: u64) -> Level {
         match is_low {
             false => Level::Ample,
-            true if room_bytes < deletion_bytes => Level::None,
+            true if available_bytes < deletion_bytes => Level::None,
             true => Level::Low,
         }
     }
 }
 
-/// What a server tells the others about its room.
+/// A server's disk usage, as reported to its peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Space {
-    /// How much there is.
+    /// How much space is left.
     pub level: Level,
-    /// Bytes that its data directory takes.
+    /// The size of its data directory.
     pub used_bytes: u64,
-    /// Bytes that it may take.
+    /// The largest size that its data directory may reach.
     pub limit_bytes: u64,
 }
 
-/// What a gateway knows about room in its cluster.
+/// What a gateway knows about disk space and memory in its cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Spaces {
+pub(super) struct ClusterSpace {
     own: Space,
-    /// The servers that are to be told.
+    /// The servers to notify of this server's level.
     listeners: Vec<ServerId>,
-    /// When the listeners were last told.
-    told_at: u64,
-    /// The peers that have told that they have little room or none, and when.
+    /// The tick of the last notification.
+    reported_at: u64,
+    /// The peers that are low on space or full, with the tick of their last report.
     peers: BTreeMap<ServerId, (Space, u64)>,
-    /// The server whose lack of room is the reason to refuse writes now.
-    refuses: Option<(ServerId, Space)>,
-    /// Memory that our store takes, in bytes.
+    /// The server server lack of space causes writes to be refused.
+    full_server: Option<(ServerId, Space)>,
+    /// The memory that the local store uses.
     store_bytes: u64,
 }
 
-/// A full server says so again and again. After so many missed messages it is believed to have
-/// room: the message that it has room again may have been lost.
-const MISSED_MAX: u64 = 4;
+/// A server that is low on space repeats its report. After this many missed reports it is assumed
+/// to have space again, because the message that said so may have been lost.
+const MISSED_REPORTS_MAX: u64 = 4;
 
 impl Gateway {
-    /// How much room this server has. The others are told when its level changes.
+    /// Updates this server's disk usage, and notifies `listeners` if its level has changed.
     pub fn set_space(&mut self, space: Space, listeners: Vec<ServerId>) {
-        let changed = space.level != self.spaces.own.level;
-        self.spaces.own = space;
-        self.spaces.listeners = listeners;
+        let changed = space.level != self.space.own.level;
+        self.space.own = space;
+        self.space.listeners = listeners;
         if changed {
-            self.tell_space();
+            self.report_space();
         }
     }
 
-    /// How much room a server has, as far as we know.
+    /// A server's last known disk usage.
     pub fn space_of(&self, server: ServerId) -> Space {
         if server == self.id {
-            return self.spaces.own;
+            return self.space.own;
         }
-        self.spaces.peers.get(&server).map_or(Space::default(), |(space, _)| *space)
+        self.space.peers.get(&server).map_or(Space::default(), |(space, _)| *space)
     }
 
-    /// Whether all servers have room, as far as we know.
-    pub fn all_have_room(&self) -> bool {
-        self.spaces.own.level == Level::Ample
-            && self.spaces.peers.is_empty()
-            && self.spaces.refuses.is_none()
+    /// Whether no server is known to be low on disk space.
+    pub fn all_have_space(&self) -> bool {
+        self.space.own.level == Level::Ample
+            && self.space.peers.is_empty()
+            && self.space.full_server.is_none()
     }
 
-    /// Sets the server whose lack of room is the reason to refuse writes, if there is one.
-    pub fn refuse_for_space(&mut self, whose: Option<ServerId>) {
-        self.spaces.refuses = whose.map(|server| (server, self.space_of(server)));
+    /// Sets the server server lack of space causes writes to be refused, if any.
+    pub fn set_full_server(&mut self, server: Option<ServerId>) {
+        self.space.full_server = server.map(|server| (server, self.space_of(server)));
     }
 
-    /// The server whose lack of room is the reason to refuse writes now.
-    pub fn refuses_for(&self) -> Option<ServerId> {
-        self.spaces.refuses.map(|(server, _)| server)
+    /// The server server lack of space causes writes to be refused, if any.
+    pub fn full_server(&self) -> Option<ServerId> {
+        self.space.full_server.map(|(server, _)| server)
     }
 
-    /// How much memory our store takes by now.
+    /// Updates the memory that the local store uses.
     pub fn set_store_bytes(&mut self, bytes: u64) {
-        self.spaces.store_bytes = bytes;
+        self.space.store_bytes = bytes;
     }
 
-    /// Whether our store takes all the memory that it may.
+    /// Whether the store has reached its memory limit.
     pub fn store_is_full(&self) -> bool {
-        self.spaces.store_bytes >= self.options.store_bytes_max
+        self.space.store_bytes >= self.options.store_bytes_max
     }
 
-    /// What a peer tells about its own room.
+    /// Records a peer's report of its disk usage.
     pub fn handle_space(&mut self, from: ServerId, space: Space) {
         match space.level {
-            Level::Ample => self.spaces.peers.remove(&from),
-            Level::None | Level::Low => self.spaces.peers.insert(from, (space, self.now)),
+            Level::Ample => self.space.peers.remove(&from),
+            Level::None | Level::Low => self.space.peers.insert(from, (space, self.now)),
         };
     }
 
-    /// Repeats that we have little room or none, and forgets what peers said long ago.
-    pub(super) fn tick_spaces(&mut self) {
+    /// Expires peers' old reports, and repeats our own while we are low on space.
+    pub(super) fn tick_space(&mut self) {
         let (now, resend_ticks) = (self.now, self.options.resend_ticks);
-        let is_fresh = |heard_at: u64| now - heard_at <= MISSED_MAX * resend_ticks;
-        self.spaces.peers.retain(|_, (_, heard_at)| is_fresh(*heard_at));
-        if self.spaces.own.level < Level::Ample && now - self.spaces.told_at >= resend_ticks {
-            self.tell_space();
+        let is_fresh = |received_at: u64| now - received_at <= MISSED_REPORTS_MAX * resend_ticks;
+        self.space.peers.retain(|_, (_, received_at)| is_fresh(*received_at));
+        if self.space.own.level < Level::Ample && now - self.space.reported_at >= resend_ticks {
+            self.report_space();
         }
     }
 
-    fn tell_space(&mut self) {
-        self.spaces.told_at = self.now;
-        for &peer in &self.spaces.listeners {
-            let replies = self.replies.entry(peer).or_default();
-            replies.retain(|message| !matches!(message, GatewayMessage::Space(_)));
-            replies.push(GatewayMessage::Space(self.spaces.own));
+    fn report_space(&mut self) {
+        self.space.reported_at = self.now;
+        for &peer in &self.space.listeners {
+            let queued = self.outbox.entry(peer).or_default();
+            queued.retain(|message| !matches!(message, GatewayMessage::Space(_)));
+            queued.push(GatewayMessage::Space(self.space.own));
         }
     }
 
-    /// Why this request is refused for want of room, if it is.
-    pub(super) fn no_space(&self, request: &Request) -> Option<Refusal> {
-        if self.spaces.refuses.is_none() && !self.store_is_full() {
+    /// The reason to refuse this request for lack of disk space or memory, if there is one.
+    pub(super) fn space_refusal(&self, request: &Request) -> Option<Refusal> {
+        if self.space.full_server.is_none() && !self.store_is_full() {
             return None;
         }
         let Request::Write(command) = request else { return None };
-        let needs_room = encoding::needs_room(&command.0);
-        if self.store_is_full() && needs_room {
-            let (used_bytes, limit_bytes) = (self.spaces.store_bytes, self.options.store_bytes_max);
+        let grows_store = encoding::needs_space(&command.0);
+        if self.store_is_full() && grows_store {
+            let (used_bytes, limit_bytes) = (self.space.store_bytes, self.options.store_bytes_max);
             return Some(Refusal::StoreFull { used_bytes, limit_bytes });
         }
-        let (server, space) = self.spaces.refuses?;
-        let refuses = space.level == Level::None || needs_room;
-        refuses.then_some(Refusal::NoSpace { server, space })
+        let (server, space) = self.space.full_server?;
+        let is_refused = space.level == Level::None || grows_store;
+        is_refused.then_some(Refusal::NoSpace { server, space })
     }
 }

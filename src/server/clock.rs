@@ -1,59 +1,56 @@
-//! Log time: the clock that decides what has expired.
+//! Log time: the clock that decides when keys expire.
 //!
-//! Servers' clocks disagree, jump and are set by people, so none of them may decide whether a key
-//! still exists: two servers, or one server before and after a restart, would disagree. Instead
-//! time travels in the log. The leader puts a *stamp* on each entry that it appends, and every
-//! state machine goes by the highest stamp that it has applied.
+//! State machines must be deterministic (§2), but wall clocks disagree and jump. If they decided
+//! expiry, two servers, or one server before and after a restart, could disagree on whether a key
+//! exists. So time is replicated through the log. The leader puts a timestamp on every entry, and a
+//! state machine's time is the highest timestamp that it has applied.
 //!
-//! Between two stamps the leader's own monotonic clock measures the time: stamp = last stamp + the
-//! time since this server stored that entry. So log time
-//! - never goes back, whoever leads, as each leader goes on from the last stamp in its log;
-//! - is the same for all: three servers whose clocks are an hour apart agree on what has expired;
-//! - goes on while there is no leader, except for the time in which the next leader was not
-//!   running: keys live longer by that time, never shorter.
+//! A new timestamp is the last one in the log, plus the time on the leader's monotonic clock since
+//! it stored that entry. Log time therefore:
 //!
-//! A quiet leader appends an entry for its stamp alone, each minute. The failing schedule: a key is
-//! to live for an hour, and nothing else is written. After fifty minutes another server is
-//! restarted and knows only the stamp of that write; then the leader is stopped. The restarted
-//! server, as the next leader, would give the key an hour more, and EXAT, which names a time of
-//! day, would be late for ever.
+//! - never decreases, whichever server leads;
+//! - is the same on all servers, however far apart their wall clocks are;
+//! - continues while there is no leader, except while the next leader was not running. That makes
+//!   keys expire late, never early.
 //!
-//! For the same reason it appends one for each server that is back after a restart or a pause. A
-//! server that has just read an old entry takes it for new: there, a lock with ten seconds left
-//! would have thirty. And each time that all servers are restarted, one after the other, log time
-//! would be set back by the time since the last write.
+//! A restarted server knows only the last timestamp in its log, and takes it for the present. To
+//! limit that error, the leader appends an entry with only a timestamp:
 //!
-//! Only the very first entry of a cluster is stamped with a time of day, the leader's, so that EXAT
-//! and PXAT, which name a time since the Unix epoch, mean something.
+//! - once a minute while idle. Otherwise, a server that restarts after fifty idle minutes and then
+//!   becomes leader would extend every TTL by fifty minutes, and EXAT would stay that late.
+//! - whenever a server rejoins after a restart or a pause. Otherwise that server would report TTLs
+//!   that are too long, and every rolling restart would set log time back.
+//!
+//! Only a cluster's first entry is stamped from a wall clock. This aligns log time with the Unix
+//! epoch, which EXAT and PXAT refer to.
 
-use crate::lab::{Rule, removed};
 use crate::raft::types::Stamp;
 
-/// An estimate of the log time at one server.
+/// One server's estimate of the log time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogClock {
-    /// The stamp of the last entry in our log that we know of.
+    /// The timestamp of the last entry in the log.
     last_stamp: Stamp,
-    /// The stamp that time is counted from: `last_stamp`, or that of an entry which we have lost.
+    /// The timestamp to count from: `last_stamp`, or that of a later entry that was discarded.
     counted_from: Stamp,
-    /// What our monotonic clock said when that entry was stored, in milliseconds.
+    /// The monotonic time at which that entry was stored.
     stored_at_ms: u64,
-    /// What our monotonic clock said last, in milliseconds. It counts from any time.
+    /// The latest monotonic time.
     now_ms: u64,
 }
 
 impl LogClock {
-    /// A clock that goes on from the last stamp in the log. Its own time begins at 0.
+    /// Creates a clock that continues from the last timestamp in the log, at monotonic time 0.
     pub fn new(last_stamp: Stamp) -> LogClock {
         LogClock { last_stamp, counted_from: last_stamp, stored_at_ms: 0, now_ms: 0 }
     }
 
-    /// Our monotonic clock says `now_ms`. A time before the last one is ignored.
+    /// Reports the monotonic time. An earlier time than before is ignored.
     pub fn advance(&mut self, now_ms: u64) {
         self.now_ms = self.now_ms.max(now_ms);
     }
 
-    /// The last entry in our log has this stamp.
+    /// Reports the timestamp of the last entry in the log.
     pub fn observe(&mut self, last_stamp: Stamp) {
         if last_stamp != self.last_stamp {
             (self.last_stamp, self.counted_from) = (last_stamp, last_stamp);
@@ -61,26 +58,22 @@ impl LogClock {
         }
     }
 
-    /// The end of our log was forgotten, and nothing has taken its place: time goes on all the
-    /// same.
+    /// Reports that the end of the log was discarded without being replaced. Log time is
+    /// unaffected.
     ///
-    /// The failing schedule: disks were full for a night, and nothing could be written, not even
-    /// the time. Then servers forget the last entry, which they could not store. If they counted
-    /// from the one before it, the night would be missing for ever.
-    pub fn forget(&mut self, last_stamp: Stamp) {
+    /// A full server discards entries that it cannot store. If the disks have been full for hours,
+    /// counting from an earlier entry as if it had just been stored would lose those hours.
+    pub fn observe_discard(&mut self, last_stamp: Stamp) {
         self.last_stamp = last_stamp;
     }
 
-    /// The stamp that an entry would get now.
+    /// The timestamp for an entry appended now.
     pub fn now(&self) -> Stamp {
-        if removed(Rule::StampsNeverFall) {
-            return Stamp(self.now_ms);
-        }
         Stamp(self.counted_from.0.saturating_add(self.now_ms - self.stored_at_ms))
     }
 
-    /// How long ago the last entry in our log was stored, in milliseconds.
-    pub fn quiet_ms(&self) -> u64 {
+    /// The time since the last entry was stored.
+    pub fn idle_ms(&self) -> u64 {
         self.now_ms - self.stored_at_ms
     }
 }
@@ -89,9 +82,9 @@ impl LogClock {
 mod tests {
     use super::*;
 
-    /// S63: a leader goes on from the stamp of its predecessor, however far its own clock is.
+    /// S63: a leader continues from its predecessor's timestamp, whatever its own clock reads.
     #[test]
-    fn time_goes_on_from_the_last_stamp() {
+    fn time_continues_from_the_last_timestamp() {
         let mut clock = LogClock::new(Stamp(1000));
         clock.advance(50);
         assert_eq!(clock.now(), Stamp(1050));
@@ -99,13 +92,13 @@ mod tests {
         assert_eq!(clock.now(), Stamp(5000));
         clock.advance(70);
         clock.advance(60);
-        assert_eq!((clock.now(), clock.quiet_ms()), (Stamp(5020), 20));
+        assert_eq!((clock.now(), clock.idle_ms()), (Stamp(5020), 20));
         clock.observe(Stamp(5000)); // nothing new
         assert_eq!(clock.now(), Stamp(5020));
-        clock.forget(Stamp(1000));
+        clock.observe_discard(Stamp(1000));
         clock.observe(Stamp(1000));
         assert_eq!(clock.now(), Stamp(5020));
-        clock.observe(Stamp(1010)); // another leader's time is the one that counts
+        clock.observe(Stamp(1010)); // a new entry takes precedence
         assert_eq!(clock.now(), Stamp(1010));
     }
 }

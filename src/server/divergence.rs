@@ -1,105 +1,109 @@
-//! Notices when a server's state differs from the others'.
+//! Detects a state machine that has diverged from the others.
 //!
-//! Equal logs make equal states: everything else rests on that. A bit that flips in memory, or a
-//! command that one version executes otherwise than another, breaks it silently and for ever: the
-//! server goes on and answers from a state that no other server has. So every server remembers the
-//! hash of its state after the first entry of each tenth of a second, tells it to the others, and
-//! compares.
+//! Raft assumes that equal logs produce equal states. A flipped bit in memory, or a command that
+//! two versions execute differently, breaks that silently and permanently. So every server hashes
+//! its state after the first entry of each tenth of a second of log time, sends the hash to its
+//! peers, and compares theirs with its own.
 //!
-//! A server that differs from a *majority* stops. One against one proves nothing, so then both go
-//! on and say so. Of three servers the wrong one is always found, even if it leads.
+//! A server that disagrees with a *majority* stops, even if it is the leader. A disagreement
+//! without a majority does not show which server is wrong, so both only report it.
 //!
-//! It is a check, no part of the protocol: a hash that is lost is simply not compared.
+//! This is a check and not part of the protocol: a lost hash is simply not compared.
 
 use std::collections::BTreeMap;
 
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Index, ServerId};
 
-/// Indexes for which hashes are remembered: more than servers are usually apart.
-const REMEMBERED_MAX: usize = 64;
+/// The number of indexes for which hashes are kept. Servers are normally closer together than this.
+const INDEXES_MAX: usize = 64;
 
 /// The hash of the state machine's state at an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StateHash {
-    /// The index of the last entry that it has applied.
+    /// The index of the last entry applied.
     pub index: Index,
-    /// Its hash.
+    /// The hash of the state.
     pub hash: u64,
 }
 
-/// What a comparison has shown.
+/// A mismatch between state hashes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Difference {
-    /// A majority agrees on another state than ours: ours is wrong.
+    /// A majority agrees on a different state, so ours is wrong.
     Ours {
         /// The index, and our hash.
         at: StateHash,
-        /// The others' hash.
+        /// The majority's hash.
         theirs: u64,
     },
-    /// Another server's state differs from ours, and no majority tells which is right.
+    /// A peer's state differs from ours, and neither has a majority.
     Theirs {
-        /// The other server.
+        /// The peer.
         server: ServerId,
         /// The index, and our hash.
         at: StateHash,
-        /// Its hash.
+        /// The peer's hash.
         theirs: u64,
     },
 }
 
-/// The hashes that are known, and our own to be told.
+/// The recent state hashes of all servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Divergence {
-    /// By index and server; our own among them.
+    /// By index and server, including our own.
     known: BTreeMap<Index, BTreeMap<ServerId, u64>>,
-    /// Our newest hash, which the servers in `untold` have not been told.
+    /// Our latest hash, which is still to be sent to the peers in `unsent`.
     newest: Option<StateHash>,
-    untold: Vec<ServerId>,
-    /// Found and not yet taken.
+    unsent: Vec<ServerId>,
     found: Option<Difference>,
 }
 
 impl Divergence {
-    /// Our state has this hash.
-    pub fn ours(&mut self, id: ServerId, state: StateHash, membership: &Membership) {
+    /// Records the hash of our own state. `id` is this server.
+    pub fn record_own(&mut self, id: ServerId, state: StateHash, membership: &Membership) {
         self.newest = Some(state);
-        self.untold = membership.peers_of(id).collect();
-        self.learn(id, id, state, membership);
+        self.unsent = membership.peers_of(id).collect();
+        self.record(id, id, state, membership);
     }
 
-    /// Another server's state has this hash.
-    pub fn theirs(&mut self, id: ServerId, from: ServerId, state: StateHash, all: &Membership) {
-        self.learn(id, from, state, all);
+    /// Records the hash of the state of peer `from`. `id` is this server.
+    pub fn record_peer(
+        &mut self,
+        id: ServerId,
+        from: ServerId,
+        state: StateHash,
+        all: &Membership,
+    ) {
+        self.record(id, from, state, all);
     }
 
-    /// Whether `take_for` has something.
+    /// Whether `take_for(peer)` would return anything.
     pub fn has_for(&self, peer: ServerId) -> bool {
-        self.untold.contains(&peer)
+        self.unsent.contains(&peer)
     }
 
-    /// Our newest hash, if this server has not been told it.
+    /// Our latest hash, unless it has already been sent to this peer.
     pub fn take_for(&mut self, peer: ServerId) -> Option<StateHash> {
-        let at = self.untold.iter().position(|untold| *untold == peer)?;
-        self.untold.swap_remove(at);
+        let at = self.unsent.iter().position(|unsent| *unsent == peer)?;
+        self.unsent.swap_remove(at);
         self.newest
     }
 
-    /// A difference that was found since the last call.
+    /// The mismatch found since the last call, if any.
     pub fn take_found(&mut self) -> Option<Difference> {
         self.found.take()
     }
 
-    /// Whether a difference was found and not taken.
+    /// Whether `take_found` would return anything.
     pub fn has_found(&self) -> bool {
         self.found.is_some()
     }
 
-    fn learn(&mut self, id: ServerId, from: ServerId, state: StateHash, membership: &Membership) {
+    fn record(&mut self, id: ServerId, from: ServerId, state: StateHash, membership: &Membership) {
         let StateHash { index, hash } = state;
         self.known.entry(index).or_default().insert(from, hash);
-        while self.known.len() > REMEMBERED_MAX {
+        while self.known.len() > INDEXES_MAX {
             self.known.pop_first();
         }
         let Some(at_index) = self.known.get(&index) else { return };
@@ -129,46 +133,43 @@ mod tests {
         StateHash { index: Index(index), hash }
     }
 
-    /// The wrong server finds out, whichever server leads, and the others go on.
     #[test]
-    fn who_differs_from_a_majority_finds_out() {
+    fn only_the_server_that_differs_from_a_majority_is_wrong() {
         let all = Membership::new(ALL);
         let (mut right, mut wrong) = (Divergence::default(), Divergence::default());
-        right.ours(ALL[0], state(256, 7), &all);
-        right.theirs(ALL[0], ALL[1], state(256, 7), &all);
-        right.theirs(ALL[0], ALL[2], state(256, 9), &all);
+        right.record_own(ALL[0], state(256, 7), &all);
+        right.record_peer(ALL[0], ALL[1], state(256, 7), &all);
+        right.record_peer(ALL[0], ALL[2], state(256, 9), &all);
         assert_eq!(right.take_found(), None, "a majority agrees with us");
-        wrong.theirs(ALL[2], ALL[0], state(256, 7), &all);
-        wrong.theirs(ALL[2], ALL[1], state(256, 7), &all);
-        assert_eq!(wrong.take_found(), None, "we have not come so far");
-        wrong.ours(ALL[2], state(256, 9), &all);
+        wrong.record_peer(ALL[2], ALL[0], state(256, 7), &all);
+        wrong.record_peer(ALL[2], ALL[1], state(256, 7), &all);
+        assert_eq!(wrong.take_found(), None, "we have not reached that index");
+        wrong.record_own(ALL[2], state(256, 9), &all);
         let found = wrong.take_found();
         assert_eq!(found, Some(Difference::Ours { at: state(256, 9), theirs: 7 }));
     }
 
-    /// One against one: nobody knows which is right, and both say so.
     #[test]
-    fn without_a_majority_nobody_is_wrong() {
+    fn a_mismatch_without_a_majority_blames_no_server() {
         let all = Membership::new(ALL);
         let mut one = Divergence::default();
-        one.ours(ALL[0], state(256, 7), &all);
-        one.theirs(ALL[0], ALL[1], state(256, 9), &all);
+        one.record_own(ALL[0], state(256, 7), &all);
+        one.record_peer(ALL[0], ALL[1], state(256, 9), &all);
         let found = one.take_found();
         let expected = Difference::Theirs { server: ALL[1], at: state(256, 7), theirs: 9 };
         assert_eq!(found, Some(expected));
-        one.theirs(ALL[0], ALL[2], state(256, 9), &all);
+        one.record_peer(ALL[0], ALL[2], state(256, 9), &all);
         assert_eq!(one.take_found(), Some(Difference::Ours { at: state(256, 7), theirs: 9 }));
     }
 
-    /// Every server is told the newest hash once, and old hashes take no memory.
     #[test]
-    fn the_newest_is_told_once() {
+    fn the_latest_hash_is_sent_once_and_old_ones_are_dropped() {
         let all = Membership::new(ALL);
         let mut one = Divergence::default();
         for number in 1..=1000 {
-            one.ours(ALL[0], state(number, number), &all);
+            one.record_own(ALL[0], state(number, number), &all);
         }
-        assert_eq!(one.known.len(), REMEMBERED_MAX);
+        assert_eq!(one.known.len(), INDEXES_MAX);
         assert!(one.has_for(ALL[1]) && !one.has_for(ALL[0]));
         assert_eq!(one.take_for(ALL[1]), Some(state(1000, 1000)));
         assert_eq!(one.take_for(ALL[1]), None);

@@ -1,83 +1,96 @@
-//! What a server does when room on its own disk, or on others', runs out.
+//! What a server does when its own disk, or a peer's, fills up.
 //!
-//! The server is told how much room its disk has ([`Server::set_room`], [`Server::set_space`]). The
-//! core then appends and writes only what fits. The gateway refuses writes when the leader has no
-//! room, or when so many servers have none that no majority could acknowledge the writes. And a
-//! leader without room hands over to a server that has some, if a majority has.
+//! The driver reports disk usage through [`Server::set_available_bytes`] and [`Server::set_space`].
+//! The core then appends and writes only what fits. The gateway refuses writes when the leader is
+//! full, or when no majority has space to acknowledge them. If a majority does have space, a full
+//! leader transfers leadership to one of those servers.
 //!
-//! **A server that is not connected counts as having no room** for clients' writes. The failing
-//! schedule: of three servers one is down and one is full. If the missing one counted as having
-//! room, the third would lead and take writes that only the full one can help to commit. They would
-//! use up the room that the full one keeps for deletions, and every deletion would wait behind
-//! them.
+//! **A disconnected server counts as full** when writes are admitted. Suppose that of three
+//! servers, one is down and one is low on space. If the first counted as having space, the third
+//! would accept writes that can commit only with the second. They would use up the space kept for
+//! deletions, and every deletion would wait behind them.
 //!
-//! But a leader that hands over needs a connection only to its successor. The successor may reach
-//! servers that the leader cannot reach; if not, it refuses the same writes.
+//! A leadership transfer, however, needs a connection only to the successor. The successor may
+//! reach servers that the leader cannot. If it does not, it refuses the same writes.
 
 use super::Server;
 use crate::gateway::{Level, Space};
 use crate::raft::types::ServerId;
 
-/// A leader that has tried to hand over tries again after so many election timeouts: meanwhile it
-/// takes writes that need no room.
-const HAND_OVER_PAUSE: u32 = 4;
+/// The number of election timeouts between attempts to transfer leadership. In between, the leader
+/// accepts writes that do not grow the store.
+const TRANSFER_BACKOFF_TIMEOUTS: u32 = 4;
 
 impl Server {
     /// See [`crate::raft::Raft::set_room`].
-    pub fn set_room(&mut self, bytes: u64) {
+    pub fn set_available_bytes(&mut self, bytes: u64) {
         self.raft.set_room(bytes);
         self.relay();
     }
 
-    /// How much room there is on this server's disk. A change of the level is told to the others.
+    /// Reports this server's disk usage. Peers are notified when its level changes.
     pub fn set_space(&mut self, space: Space) {
         let peers: Vec<ServerId> = self.raft.peers().collect();
         self.gateway.set_space(space, peers);
         self.relay();
     }
 
-    /// How much room there is on this server's disk.
+    /// This server's disk usage.
     pub fn space(&self) -> Space {
         self.gateway.space_of(self.raft.id())
     }
 
-    /// Tells the gateway which server's lack of room is the reason to refuse writes, if there is
-    /// one.
+    /// Decides which server, if any, the gateway names when it refuses writes for lack of space.
     pub(super) fn observe_space(&mut self) {
-        if self.gateway.all_have_room() || self.raft.membership().is_unknown() {
+        if self.gateway.all_have_space() || self.raft.membership().is_unknown() {
             return;
         }
         let of_majority = self.raft.membership().majority_value(|server| self.level(server));
-        // Only a server that has itself told of its lack of room is named.
-        let said = |server| self.gateway.space_of(server).level;
-        let leader = self.raft.leader().filter(|&leader| said(leader) <= of_majority);
+        // Name only a server that has reported a lack of space, not one that is just disconnected.
+        let reported = |server| self.gateway.space_of(server).level;
+        let leader = self.raft.leader().filter(|&leader| reported(leader) <= of_majority);
         let servers = self.raft.membership().servers();
-        let shortest = || servers.filter(|&it| said(it) >= of_majority).min_by_key(|&it| said(it));
-        let whose = leader.or_else(shortest).filter(|&server| said(server) < Level::Ample);
-        self.gateway.refuse_for_space(whose);
+        let fullest =
+            || servers.filter(|&it| reported(it) >= of_majority).min_by_key(|&it| reported(it));
+        let full = leader.or_else(fullest).filter(|&server| reported(server) < Level::Ample);
+        self.gateway.set_full_server(full);
     }
 
-    /// Whether a majority has room for more than terms and votes, as far as we know.
+    /// Whether a majority has space for more than terms and votes.
     pub(super) fn majority_can_write(&self) -> bool {
         let can_write = |server| self.level(server) > Level::None;
-        self.gateway.all_have_room() || self.raft.membership().has_majority(can_write)
+        self.gateway.all_have_space() || self.raft.membership().has_majority(can_write)
     }
 
-    /// How much room a server has for clients' writes: none if it is not connected.
+    /// A server's level for admitting writes. A disconnected server counts as full.
     fn level(&self, server: ServerId) -> Level {
-        let is_there = server == self.raft.id() || self.raft.is_connected(server);
-        if is_there { self.gateway.space_of(server).level } else { Level::None }
+        let is_reachable = server == self.raft.id() || self.raft.is_connected(server);
+        if is_reachable { self.gateway.space_of(server).level } else { Level::None }
     }
 
-    /// A leader without room hands over to a server that has some.
-    pub(super) fn hand_over_when_full(&mut self) {
-        self.hand_over_pause = self.hand_over_pause.saturating_sub(1);
+    /// Whether a follower that reports this level cannot store the next entry. At `Level::Low` that
+    /// is assumed only if it has acknowledged nothing since its previous report.
+    pub(super) fn is_stuck(&mut self, follower: ServerId, level: Level) -> bool {
+        let status = self.raft.status();
+        let match_index = status.peers.iter().find(|it| it.id == follower).map(|it| it.match_index);
+        let is_stalled =
+            self.match_at_space_report.insert(follower, match_index) == Some(match_index);
+        match level {
+            Level::None => true,
+            Level::Low => is_stalled,
+            Level::Ample => false,
+        }
+    }
+
+    /// Transfers leadership from a full leader to an up-to-date voter that has space.
+    pub(super) fn transfer_leadership_if_full(&mut self) {
+        self.transfer_backoff_ticks = self.transfer_backoff_ticks.saturating_sub(1);
         let is_full = self.space().level < Level::Ample && self.raft.is_leader();
-        if !is_full || self.hand_over_pause > 0 {
+        if !is_full || self.transfer_backoff_ticks > 0 {
             return;
         }
-        let had_room = |server| self.gateway.space_of(server).level == Level::Ample;
-        if self.raft.is_handing_over() || !self.raft.membership().has_majority(had_room) {
+        let has_space = |server| self.gateway.space_of(server).level == Level::Ample;
+        if self.raft.is_handing_over() || !self.raft.membership().has_majority(has_space) {
             return;
         }
         let status = self.raft.status();
@@ -89,8 +102,9 @@ impl Server {
         let Some(successor) = ready.max_by_key(|peer| peer.match_index).map(|peer| peer.id) else {
             return;
         };
-        self.hand_over_pause = HAND_OVER_PAUSE * self.raft.options().election_max_ticks;
-        // If refused, the successor was not heard for a while: another time.
-        let _begun = self.raft.transfer_leadership(Some(successor));
+        self.transfer_backoff_ticks =
+            TRANSFER_BACKOFF_TIMEOUTS * self.raft.options().election_max_ticks;
+        // Fails if the successor has not responded recently. The next attempt follows the backoff.
+        let _ = self.raft.transfer_leadership(Some(successor));
     }
 }

@@ -1,52 +1,52 @@
-//! A map whose keys rise.
+//! An ordered map for keys that are inserted in increasing order.
 //!
-//! The slots of a connection and the serials of a gateway are given out in order, and their
-//! requests mostly end in that order. So a queue holds them, which is quicker than a tree. If no
-//! key was left out, a key's place is its distance from the first key; else it is found by binary
-//! search. A value that is taken out of the middle leaves a gap, as closing it would move
-//! everything behind it: a client that hangs up behind ten thousand requests must not cost the
-//! square of that. Gaps at the ends vanish at once, others when they outnumber the values.
+//! Slots and sequence numbers are assigned in order and mostly complete in order, so a deque is
+//! faster than a tree. When the keys are consecutive, a key's position is its distance from the
+//! first key. Otherwise it is found by binary search.
+//!
+//! Removing from the middle leaves a gap instead of shifting the later values, which would make it
+//! quadratic to drop a long pipeline. Gaps at either end are removed at once, and the others when
+//! they outnumber the values.
 
 use std::collections::VecDeque;
 
-/// How many gaps are not worth closing.
+/// Up to this number of gaps is never worth compacting.
 const GAPS_MIN: usize = 32;
 
-/// For how many values an empty map, or queue, keeps room: each idle connection has one of each.
-pub(super) const ROOM_KEPT: usize = 64;
+/// The capacity that an empty map or queue keeps. Every idle connection has one of each.
+pub(super) const IDLE_CAPACITY: usize = 64;
 
-/// Beyond that, a map keeps room for at most so many times its entries.
-const FREE_PER_ENTRY_MAX: usize = 8;
+/// Above `IDLE_CAPACITY`, a map shrinks when its capacity exceeds its length by this factor.
+const SHRINK_FACTOR: usize = 8;
 
-/// Values in the order of their keys.
 #[derive(Clone, Debug)]
-pub(super) struct Rising<K, V> {
-    /// The value with the lowest key. Most clients wait for one answer at a time: what the gateway
-    /// knows of it lies right here, and needs no memory elsewhere.
+pub(super) struct SequenceMap<K, V> {
+    /// The entry with the lowest key. It is stored inline, so that the common client with one
+    /// request at a time needs no allocation.
     first: Option<(K, V)>,
-    /// The values after it. `None` is a gap. Neither the first of these nor the last is one.
+    /// The remaining entries. `None` is a gap, and is never at either end.
     others: VecDeque<(K, Option<V>)>,
     gaps: usize,
 }
 
-impl<K, V> Default for Rising<K, V> {
-    fn default() -> Rising<K, V> {
-        Rising { first: None, others: VecDeque::new(), gaps: 0 }
+impl<K, V> Default for SequenceMap<K, V> {
+    fn default() -> SequenceMap<K, V> {
+        SequenceMap { first: None, others: VecDeque::new(), gaps: 0 }
     }
 }
 
-impl<K: Copy + Ord + Into<u64>, V: PartialEq> PartialEq for Rising<K, V> {
-    fn eq(&self, other: &Rising<K, V>) -> bool {
+impl<K: Copy + Ord + Into<u64>, V: PartialEq> PartialEq for SequenceMap<K, V> {
+    fn eq(&self, other: &SequenceMap<K, V>) -> bool {
         self.iter().eq(other.iter())
     }
 }
 
-impl<K: Copy + Ord + Into<u64>, V: Eq> Eq for Rising<K, V> {}
+impl<K: Copy + Ord + Into<u64>, V: Eq> Eq for SequenceMap<K, V> {}
 
-impl<K: Copy + Ord + Into<u64>, V> Rising<K, V> {
-    /// Adds a value under a key above all others.
+impl<K: Copy + Ord + Into<u64>, V> SequenceMap<K, V> {
+    /// Inserts a value. The key must be greater than all keys in the map.
     pub(super) fn push(&mut self, key: K, value: V) {
-        assert!(self.last_key().is_none_or(|last| last < key), "keys rise");
+        assert!(self.last_key().is_none_or(|last| last < key), "keys must increase");
         match self.first {
             None => self.first = Some((key, value)),
             Some(_) => self.others.push_back((key, Some(value))),
@@ -68,7 +68,6 @@ impl<K: Copy + Ord + Into<u64>, V> Rising<K, V> {
         self.others[at].1.as_mut()
     }
 
-    /// Takes a value out.
     pub(super) fn remove(&mut self, key: K) -> Option<V> {
         let value = if self.first_key()? == key {
             let next = self.others.pop_front();
@@ -84,7 +83,7 @@ impl<K: Copy + Ord + Into<u64>, V> Rising<K, V> {
         Some(value)
     }
 
-    /// Removes the gaps at both ends, and the others if they are many.
+    /// Removes the gaps at both ends, and all gaps if they are numerous.
     fn close_gaps(&mut self) {
         let is_gap = |(_, value): &mut (K, Option<V>)| value.is_none();
         while self.others.pop_front_if(is_gap).or_else(|| self.others.pop_back_if(is_gap)).is_some()
@@ -96,8 +95,8 @@ impl<K: Copy + Ord + Into<u64>, V> Rising<K, V> {
             self.gaps = 0;
         }
         let wanted = self.others.len();
-        if self.others.capacity() > ROOM_KEPT.max(FREE_PER_ENTRY_MAX * wanted) {
-            self.others.shrink_to(ROOM_KEPT.max(2 * wanted));
+        if self.others.capacity() > IDLE_CAPACITY.max(SHRINK_FACTOR * wanted) {
+            self.others.shrink_to(IDLE_CAPACITY.max(2 * wanted));
         }
     }
 
@@ -109,7 +108,7 @@ impl<K: Copy + Ord + Into<u64>, V> Rising<K, V> {
         self.others.back().map(|(key, _)| *key).or_else(|| self.first_key())
     }
 
-    /// The first value whose key is not below this one.
+    /// The first entry whose key is at least `key`.
     pub(super) fn first_from(&self, key: K) -> Option<(K, &V)> {
         match &self.first {
             Some((first, value)) if *first >= key => Some((*first, value)),
@@ -133,7 +132,7 @@ impl<K: Copy + Ord + Into<u64>, V> Rising<K, V> {
         self.first.is_none()
     }
 
-    /// Where a key is among the others, or else where it would be.
+    /// The position of `key` in `others`, or the position at which it would be inserted.
     fn position(&self, key: K) -> Result<usize, usize> {
         let first = self.others.front().map(|(key, _)| *key).ok_or(0_usize)?;
         let distance = key.into().saturating_sub(first.into());
@@ -155,51 +154,50 @@ mod tests {
     use super::*;
 
     proptest! {
-        /// Whatever values are taken out, and wherever, the map holds what a tree would hold.
         #[test]
-        fn it_is_a_map(steps in proptest::collection::vec((0..4_u8, 0..300_u64), 0..400)) {
-            let (mut rising, mut tree, mut last) = (Rising::default(), BTreeMap::new(), 0);
+        fn behaves_like_a_btree_map(steps in proptest::collection::vec((0..4_u8, 0..300_u64), 0..400)) {
+            let (mut map, mut tree, mut last) = (SequenceMap::default(), BTreeMap::new(), 0);
             for (kind, number) in steps {
                 if kind == 0 {
-                    // Several at once: gaps are closed only when there are many.
+                    // Push several, because gaps are compacted only when they are numerous.
                     for _ in 0..number % 50 {
                         last += 1 + number % 2;
-                        rising.push(last, number);
+                        map.push(last, number);
                         tree.insert(last, number);
                     }
                 } else {
-                    prop_assert_eq!(rising.remove(number), tree.remove(&number));
+                    prop_assert_eq!(map.remove(number), tree.remove(&number));
                 }
-                prop_assert_eq!(rising.get(number), tree.get(&number));
-                prop_assert_eq!(rising.get_mut(number), tree.get_mut(&number));
+                prop_assert_eq!(map.get(number), tree.get(&number));
+                prop_assert_eq!(map.get_mut(number), tree.get_mut(&number));
                 let from = tree.range(number..).next().map(|(key, value)| (*key, value));
-                prop_assert_eq!(rising.first_from(number), from);
-                prop_assert_eq!(rising.first_key(), tree.keys().next().copied());
-                prop_assert_eq!(rising.last_key(), tree.keys().last().copied());
-                prop_assert_eq!((rising.len(), rising.is_empty()), (tree.len(), tree.is_empty()));
-                prop_assert!(rising.others.len() <= 2 * tree.len() + GAPS_MIN);
-                let room_max = ROOM_KEPT.max(FREE_PER_ENTRY_MAX * rising.others.len());
-                prop_assert!(kind == 0 || rising.others.capacity() <= room_max);
+                prop_assert_eq!(map.first_from(number), from);
+                prop_assert_eq!(map.first_key(), tree.keys().next().copied());
+                prop_assert_eq!(map.last_key(), tree.keys().last().copied());
+                prop_assert_eq!((map.len(), map.is_empty()), (tree.len(), tree.is_empty()));
+                prop_assert!(map.others.len() <= 2 * tree.len() + GAPS_MIN);
+                let capacity_max = IDLE_CAPACITY.max(SHRINK_FACTOR * map.others.len());
+                prop_assert!(kind == 0 || map.others.capacity() <= capacity_max);
             }
-            prop_assert!(rising.iter().eq(tree.iter().map(|(key, value)| (*key, value))));
-            let mut without_gaps = Rising::default();
+            prop_assert!(map.iter().eq(tree.iter().map(|(key, value)| (*key, value))));
+            let mut without_gaps = SequenceMap::default();
             tree.into_iter().for_each(|(key, value)| without_gaps.push(key, value));
-            prop_assert_eq!(rising, without_gaps);
+            prop_assert_eq!(map, without_gaps);
         }
     }
 
-    /// From the middle to the ends: closing each gap would take half a minute.
+    /// Removes from the middle outward, the worst case for shifting values.
     #[test]
-    fn taking_all_out_takes_no_square_of_the_time() {
+    fn removing_all_entries_is_not_quadratic() {
         let count = 200_000_u64;
-        let mut rising = Rising::default();
-        (0..count).for_each(|key| rising.push(key, [key; 4]));
+        let mut map = SequenceMap::default();
+        (0..count).for_each(|key| map.push(key, [key; 4]));
         let since = Instant::now();
         for step in 0..count / 2 {
-            assert!(rising.remove(count / 2 + step).is_some());
-            assert!(rising.remove(count / 2 - 1 - step).is_some());
+            assert!(map.remove(count / 2 + step).is_some());
+            assert!(map.remove(count / 2 - 1 - step).is_some());
         }
-        assert!(rising.is_empty());
+        assert!(map.is_empty());
         assert!(since.elapsed() < Duration::from_secs(10), "{:?}", since.elapsed());
     }
 }

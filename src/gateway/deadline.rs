@@ -1,0 +1,61 @@
+//! Deadlines: every request is answered within `Options::deadline_ticks`, even without a leader.
+
+use super::connection::Stage;
+use super::{Answer, ClientId, Gateway, Refusal, Slot};
+
+impl Gateway {
+    /// Answers every request whose deadline has passed.
+    pub(super) fn expire_requests(&mut self) {
+        if self.now < self.next_deadline {
+            return;
+        }
+        // No request that arrives from now on times out earlier than this.
+        self.next_deadline = self.now + self.options.deadline_ticks;
+        let mut expired: Vec<(ClientId, Slot, u64)> = Vec::new();
+        for (&client, connection) in &self.connections {
+            for (slot, request) in connection.pending.iter() {
+                let deadline = request.accepted_at + self.options.deadline_ticks;
+                if deadline > self.now {
+                    self.next_deadline = self.next_deadline.min(deadline);
+                    break; // deadlines increase with slots
+                }
+                expired.push((client, slot, request.accepted_at));
+            }
+        }
+        self.has_abandoned_reads |= !expired.is_empty();
+        for (client, slot, accepted_at) in expired {
+            let answer = self.time_out(client, slot, accepted_at);
+            self.answer(client, slot, answer);
+        }
+    }
+
+    /// Decides the answer to an expired request. A write that has been sent to a leader may still
+    /// be executed, so it must not be reported as refused.
+    fn time_out(&mut self, client: ClientId, slot: Slot, accepted_at: u64) -> Answer {
+        let stage = self.connections[&client].pending.get(slot).map(|request| request.stage);
+        let no_leader = self.leader.is_none();
+        if no_leader && self.leaderless_since <= accepted_at {
+            self.leader_wait_expired = true;
+        }
+        match stage {
+            Some(Stage::Write(sequence)) if self.writes.was_sent(sequence) => {
+                self.writes.abandon(sequence);
+                Answer::Unknown
+            }
+            _ if no_leader => Answer::Refused(Refusal::NoLeader { last: self.previous_leader }),
+            _ => Answer::Refused(Refusal::NotInTime),
+        }
+    }
+
+    /// Removes the reads that have timed out or whose client has hung up.
+    pub(super) fn drop_abandoned_reads(&mut self) {
+        if !std::mem::take(&mut self.has_abandoned_reads) {
+            return;
+        }
+        let connections = &self.connections;
+        self.reads.retain(|read| {
+            let connection = connections.get(&read.client);
+            connection.is_some_and(|connection| connection.pending.get(read.slot).is_some())
+        });
+    }
+}

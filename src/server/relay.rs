@@ -1,0 +1,98 @@
+//! Connects the core and the gateway, neither of which knows about the other.
+
+use super::Server;
+use super::divergence::StateHash;
+use crate::gateway::message::GatewayMessage;
+use crate::kv::encoding;
+use crate::raft::types::{Command, ServerId};
+use crate::raft::{DoneRead, ReadId};
+
+impl Server {
+    /// Passes the leader and the commit index to the gateway. On the leader, also passes the
+    /// gateway's writes and ReadIndex requests to the core, and the core's replies for peers back
+    /// to the gateway.
+    ///
+    /// Runs after every input that can change any of these, so none of them needs its own wake-up.
+    pub(super) fn relay(&mut self) {
+        self.observe_stamps();
+        self.gateway.observe_leader(self.raft.leader(), self.raft.current_term());
+        self.gateway.observe_commit(self.raft.commit_index(), self.raft.leader_commit());
+        self.observe_space();
+        while let Some((sequence, command)) = self.gateway.next_proposal() {
+            if self.raft.propose(command).is_err() {
+                break; // the backlog or the disk is full: the write stays at the head of the queue
+            }
+            self.gateway.proposed(sequence);
+        }
+        while let Some(number) = self.gateway.next_read_request() {
+            if self.raft.request_read(ReadId(number)).is_err() {
+                self.gateway.read_failed(number);
+                break;
+            }
+        }
+        while let Some(done) = self.raft.next_read_of_others() {
+            self.read_done(&done);
+        }
+        self.observe_stamps();
+    }
+
+    pub(super) fn read_done(&mut self, done: &DoneRead) {
+        match *done {
+            DoneRead::Ready { read, index } => self.gateway.read_confirmed(read.0, index),
+            DoneRead::Failed { read } => self.gateway.read_failed(read.0),
+        }
+    }
+
+    pub(super) fn step_gateway(&mut self, from: ServerId, message: GatewayMessage) {
+        match message {
+            GatewayMessage::Forward { incarnation, attempt, part, commands } => {
+                if self.gateway.accepts_forward(from, incarnation, attempt, part)
+                    && !self.propose_all(from, commands)
+                {
+                    self.gateway.refuse_forward(from, incarnation, attempt);
+                }
+            }
+            GatewayMessage::ForwardRefused { incarnation, attempt } => {
+                self.gateway.handle_forward_refused(from, incarnation, attempt);
+            }
+            GatewayMessage::ReadQuestion { question } => {
+                let number = self.gateway.register_peer_read(from, question);
+                if self.raft.request_read_for(from, ReadId(number)).is_err() {
+                    self.gateway.read_failed(number);
+                }
+            }
+            GatewayMessage::ReadAnswer { question, read_index } => {
+                self.gateway.handle_read_answer(question, read_index);
+            }
+            GatewayMessage::ReadRefused { question } => self.gateway.handle_read_refused(question),
+            GatewayMessage::StateHash { index, hash } => {
+                let (id, state) = (self.raft.id(), StateHash { index, hash });
+                self.divergence.record_peer(id, from, state, self.raft.membership());
+            }
+            GatewayMessage::Space(space) => {
+                self.gateway.handle_space(from, space);
+                if self.is_stuck(from, space.level) {
+                    self.raft.ran_out_of_room(from, self.store.snapshot_bytes());
+                }
+            }
+        }
+    }
+
+    /// Proposes forwarded commands, except those already appended in this term. Returns whether all
+    /// are now in the log. A server that is not the leader refuses them and never forwards them
+    /// again.
+    fn propose_all(&mut self, from: ServerId, commands: Vec<Command>) -> bool {
+        for command in commands {
+            let request = encoding::request_id(&command.0).expect("check_shape has decoded it");
+            if self.gateway.has_appended(from, request) {
+                continue;
+            }
+            if self.raft.propose(command).is_err() {
+                return false;
+            }
+            self.gateway.appended(from, request);
+            self.raft.await_commit(from, self.raft.log().last_index());
+        }
+        true
+    }
+}

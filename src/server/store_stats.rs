@@ -1,0 +1,81 @@
+//! What the applier reports about the store, so that the server never has to access it.
+
+use crate::kv::StateMachine;
+use crate::raft::types::Stamp;
+
+/// An upper bound on the per-key overhead in a snapshot.
+const SNAPSHOT_KEY_BYTES: u64 = 40;
+
+/// The approximate per-key overhead in memory: the key's row, its entries in the hash table and in
+/// two ordered indexes, and allocator rounding.
+const MEMORY_KEY_BYTES: u64 = 300;
+
+/// Statistics of the store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StoreStats {
+    /// When the next key expires.
+    pub next_deadline: Option<Stamp>,
+    /// The number of live keys.
+    pub keys: u64,
+    /// The number of keys in memory, including expired ones that have not been removed yet.
+    pub held: u64,
+    /// The number of keys with an expiry time.
+    pub expiring: u64,
+    /// The total size of the keys and values.
+    pub bytes: u64,
+}
+
+impl StoreStats {
+    /// The statistics of this state machine's store.
+    pub fn of(machine: &StateMachine) -> StoreStats {
+        let next_deadline = machine.next_deadline_ms().map(Stamp);
+        let store = machine.store();
+        let [keys, held, expiring] =
+            [store.len(), store.len_with_expired(), store.expiring()].map(|it| it as u64);
+        StoreStats { next_deadline, keys, held, expiring, bytes: store.bytes() }
+    }
+
+    /// The approximate size of a snapshot of the store.
+    pub fn snapshot_bytes(&self) -> u64 {
+        self.bytes + self.held * SNAPSHOT_KEY_BYTES
+    }
+
+    /// The approximate memory use of the store.
+    pub fn memory_bytes(&self) -> u64 {
+        self.bytes + self.held * MEMORY_KEY_BYTES
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kv::command::{Bytes, Command, Condition, Deadline, Expiry, RequestId, SetReply};
+    use crate::kv::encoding;
+
+    /// Otherwise clients could refill a store whose keys have just expired, and double its memory.
+    #[test]
+    fn expired_keys_take_memory_until_they_are_removed() {
+        let mut machine = StateMachine::default();
+        let set = |serial: u64| {
+            let set = Command::Set {
+                key: Bytes::from(serial.to_string()),
+                value: Bytes::default(),
+                condition: Condition::Always,
+                expiry: Expiry::Set(Deadline::In(10)),
+                answer: SetReply::Done,
+            };
+            let mut command = encoding::encode(&set.into());
+            let request = RequestId { server: 1, incarnation: 1, serial };
+            encoding::tag(&mut command, request, 1);
+            command
+        };
+        for index in 1..=1000 {
+            machine.apply(index, 1, &set(index), &mut Vec::new());
+        }
+        let full = StoreStats::of(&machine).memory_bytes();
+        machine.apply(1001, 100, &set(1001), &mut Vec::new());
+        let stats = StoreStats::of(&machine);
+        assert_eq!(stats.keys, 1);
+        assert!(stats.held > 500 && stats.memory_bytes() > full / 2, "{stats:?}");
+    }
+}

@@ -1,0 +1,107 @@
+//! The tasks that a server gives to the applier, and their results.
+
+use crate::gateway::{ClientId, PendingRead, Slot};
+use crate::kv::command::{Outcome, Query, RequestId};
+use crate::kv::dedup::Sessions;
+use crate::kv::encoding;
+use crate::raft::types::{Entry, Payload, SnapshotId};
+
+/// The size of the largest command for which [`Task::is_short`] can hold.
+const SHORT_ENTRY_BYTES_MAX: usize = 4096;
+
+/// A task for the state machine. Tasks must run in the order in which they were taken.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Task {
+    /// Replace the state with that of this installed snapshot.
+    Restore(SnapshotId),
+    /// Take a copy-on-write view of the current state, to be written as this snapshot.
+    Freeze(SnapshotId),
+    /// Apply this committed entry [ALL1].
+    Apply(Entry),
+    /// Execute this query on the current state.
+    Query(PendingRead),
+}
+
+impl Task {
+    /// The client, if the task is a query.
+    pub(super) fn reader(&self) -> Option<ClientId> {
+        match self {
+            Task::Query(read) => Some(read.client),
+            _ => None,
+        }
+    }
+
+    /// The key, if the task is a GET.
+    pub fn key_to_get(&self) -> Option<&[u8]> {
+        match self {
+            Task::Query(PendingRead { query: Query::Get { key }, .. }) => Some(key),
+            _ => None,
+        }
+    }
+
+    /// The command, if the task applies one.
+    pub(super) fn command(&self) -> Option<&[u8]> {
+        match self {
+            Task::Apply(Entry { payload: Payload::Command(command), .. }) => Some(&command.0),
+            _ => None,
+        }
+    }
+
+    /// Whether the task is sure to cost about as little as a key lookup.
+    pub fn is_short(&self) -> bool {
+        match self {
+            Task::Restore(_) | Task::Freeze(_) => false,
+            Task::Apply(Entry { payload: Payload::Command(command), .. }) => {
+                command.len() <= SHORT_ENTRY_BYTES_MAX
+                    && encoding::touches_only_named_keys(&command.0)
+            }
+            Task::Apply(_) => true,
+            Task::Query(read) => {
+                matches!(
+                    read.query,
+                    Query::Get { .. }
+                        | Query::GetEach { .. }
+                        | Query::Type { .. }
+                        | Query::AppliedIndex
+                )
+            }
+        }
+    }
+}
+
+/// The result of a task.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Finished {
+    /// The state was replaced by a snapshot's, which includes entries that were never applied here.
+    Restored {
+        /// The requests that the snapshot covers.
+        sessions: Sessions,
+    },
+    /// A command was applied.
+    Applied {
+        /// Its request ID.
+        request: RequestId,
+        /// Its outcome, or `None` if it was ignored as a duplicate.
+        outcome: Option<Outcome>,
+    },
+    /// A query was executed.
+    Answered {
+        /// The client to reply to.
+        client: ClientId,
+        /// The request's position in the client's pipeline.
+        slot: Slot,
+        /// The query's result.
+        outcome: Outcome,
+    },
+}
+
+impl Finished {
+    /// The size of the keys and values in the outcome.
+    pub(super) fn bytes(&self) -> usize {
+        match self {
+            Finished::Applied { outcome, .. } => outcome.as_ref().map_or(0, Outcome::bytes),
+            Finished::Answered { outcome, .. } => outcome.bytes(),
+            Finished::Restored { .. } => 0,
+        }
+    }
+}
