@@ -2,21 +2,83 @@
 
 #![allow(missing_docs)]
 
-use super::disk::Throttle;
+use std::time::Duration;
 
-#[deprecated(note = "use `storage::disk`")]
+use super::directory::{
+    DataDirectory, DirectoryError, Identity, KnownPeers, PeerIdentityError, PeerIncarnation,
+};
+use super::disk::{Disk, Throttle};
+use super::journal::maintenance::SegmentTask;
+use super::journal::reserve::{Reservation, Spare};
+use super::journal::{Journal, JournalError};
+use crate::raft::types::ServerId;
+
+pub use super::journal::{batch, reserve, scan};
+
+pub mod chores {
+    pub use crate::storage::journal::is_spare;
+    pub use crate::storage::journal::maintenance::{SegmentTask as Chore, perform};
+}
+
+pub mod dump {
+    pub use crate::storage::journal::dump::{Format as Form, Verdict, dump};
+}
+
+pub mod error {
+    pub use crate::storage::journal::{Damage, JournalError, REPLACEMENT_ADVICE as WITHOUT_IT};
+}
+
+pub mod identity {
+    pub use crate::storage::directory::{
+        DIRECTORY_FORMAT, DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS, DataDirectory, DirectoryError,
+        ExpectedIdentity as Expected, Identity, JOURNAL, Origin, SNAPSHOTS,
+        check_layout as check_parts, lock_holder as in_use_by, random_id as random_number,
+        read_identity,
+    };
+}
+
+pub mod init {
+    pub use crate::storage::directory::{
+        init, restore, write_files as fill, write_snapshot_and_files as fill_behind,
+    };
+}
+
 pub mod memory_disk {
     pub use crate::storage::disk::{MemoryDisk, MemoryFile};
 }
 
-#[deprecated(note = "use `storage::disk`")]
+pub mod pace {
+    pub use crate::storage::disk::{Throttle as Pace, Urgency as Hurry};
+}
+
+pub mod peers_met {
+    pub use crate::storage::directory::{
+        KNOWN_PEERS as FILE_NAME, KnownPeers as PeersMet, PeerIdentityError,
+        PeerIncarnation as Life,
+    };
+}
+
+pub mod record {
+    pub use crate::storage::journal::RecoveredState as Image;
+    pub use crate::storage::journal::record::{
+        Record, check_base, check_entry, check_hard_state as check_succession, encode, records,
+    };
+}
+
 pub mod recording_disk {
     pub use crate::storage::disk::{Cuts, Files, RecordingDisk, RecordingFile};
 }
 
-#[deprecated(note = "use `storage::disk::{Throttle, Urgency}`")]
-pub mod pace {
-    pub use crate::storage::disk::{Throttle as Pace, Urgency as Hurry};
+pub mod recovery {
+    pub use super::walk::{Found, Report, Walked, walk};
+    pub use crate::storage::journal::recovery::{Recovered, apply, create, inspect as look, open};
+}
+
+pub mod walk {
+    pub use crate::storage::journal::reader::{
+        BatchRef as Found, ReadOutcome as Walked, Report, SEGMENT_FILE_BYTES_MAX,
+        read_batches as walk,
+    };
 }
 
 #[doc(hidden)]
@@ -34,5 +96,85 @@ impl Throttle {
     #[deprecated(note = "use `is_urgent`")]
     pub fn is_hurried(&self) -> bool {
         self.is_urgent()
+    }
+}
+
+#[doc(hidden)]
+impl<D: Disk> Journal<D> {
+    #[deprecated(note = "use `take_task`")]
+    pub fn take_chore(&mut self) -> Option<SegmentTask> {
+        self.take_task()
+    }
+
+    #[deprecated(note = "use `finish_task`")]
+    pub fn finish_chore(
+        &mut self,
+        result: Result<Option<Spare<D::File>>, JournalError>,
+    ) -> Result<(), JournalError> {
+        self.finish_task(result)
+    }
+
+    #[deprecated(note = "use `run_next_task`")]
+    pub fn do_chore(&mut self) -> Result<bool, JournalError> {
+        self.run_next_task()
+    }
+
+    #[deprecated(note = "use `available_bytes`")]
+    pub fn room_bytes(&self) -> u64 {
+        self.available_bytes()
+    }
+
+    #[deprecated(note = "use `enable_reservation`")]
+    pub fn keep_reserved(&mut self, options: Reservation) {
+        self.enable_reservation(options);
+    }
+}
+
+#[doc(hidden)]
+impl Identity {
+    #[deprecated(note = "use `peer_cluster_name`")]
+    pub fn name_among_peers(&self) -> String {
+        self.peer_cluster_name()
+    }
+}
+
+#[doc(hidden)]
+impl DataDirectory {
+    #[deprecated(note = "use `known_peers`")]
+    pub fn peers_met(&self) -> Result<KnownPeers, DirectoryError> {
+        self.known_peers()
+    }
+
+    #[deprecated(note = "use `measure_sync_latency`")]
+    pub fn time_a_sync(&self) -> Result<Duration, DirectoryError> {
+        self.measure_sync_latency()
+    }
+}
+
+#[doc(hidden)]
+impl<D: Disk> KnownPeers<D> {
+    #[deprecated(note = "use `last_seen`")]
+    pub fn last_met(&self, peer: ServerId) -> Option<&PeerIncarnation> {
+        self.last_seen(peer)
+    }
+
+    #[deprecated(note = "use `check_and_record`")]
+    pub fn check_and_remember(
+        &mut self,
+        peer: ServerId,
+        current: PeerIncarnation,
+    ) -> Result<(), PeerIdentityError> {
+        self.check_and_record(peer, current)
+    }
+
+    #[deprecated(note = "use `check_own_history`")]
+    pub fn recognise_ourselves(
+        &mut self,
+        ours: ServerId,
+        current: (u64, u64),
+        peer: ServerId,
+        seen_by_peer: Option<(u64, u64)>,
+    ) -> Result<(), PeerIdentityError> {
+        self.check_own_history(ours, current, peer, seen_by_peer)
     }
 }

@@ -1,36 +1,23 @@
-//! What a server keeps on disk, and how it finds out after a crash what it really kept.
+//! What a server keeps on disk, and how it recovers that after a crash.
 //!
-//! Raft's promises (Figure 2, "persistent state") hold as far as the disk remembers them. This room
-//! has one idea, the *batch*: all that the core wants durable goes into one write and one sync,
-//! framed so that a later start can tell an interrupted write from damage. Reading order:
+//! Raft is safe only if a server remembers its term, its vote and every entry that it has
+//! acknowledged (Figure 2, "persistent state"). This module makes them durable before the
+//! acknowledgement is sent. After a crash it either recovers all of them or refuses to start; it
+//! never guesses.
 //!
-//! - [`disk`]: the few things we ask of a file system; [`memory_disk`] is a disk that fails on
-//!   request, [`recording_disk`] one that tries every crash.
-//! - [`batch`]: the bytes of a batch; [`record`]: the records inside it.
-//! - [`scan`]: finding the batches in a segment, and evidence behind the last one.
-//! - [`journal`]: writing batches; [`reserve`]: reserving space for them; [`chores`]: work on other
-//!   files meanwhile; [`walk`]: reading, and telling a torn write from damage; [`recovery`]: the
-//!   state that a start finds, and making it durable.
-//! - [`snapshot`]: the whole state machine at one index, in a file of its own; [`pace`]: writing it
-//!   so that entries do not wait.
-//! - [`identity`]: which server owns a data directory; [`init`]: making one; [`peers_met`]: the
-//!   peers that this server has met; [`dump`]: the journal for people.
+//! | module | contents | depends on |
+//! |---|---|---|
+//! | [`disk`] | the file system interface: real, and in memory for crash tests | |
+//! | [`journal`] | the write-ahead log: term, vote, entries | `disk` |
+//! | [`snapshot`] | files that hold the state machine at one index (§7) | `disk` |
+//! | [`directory`] | the data directory: identity, lock, known peers | all of the above |
+//!
+//! The manual's `storage` page describes the file formats.
 
-pub mod batch;
-pub mod chores;
+pub mod directory;
 pub mod disk;
-pub mod dump;
-pub mod error;
-pub mod identity;
-pub mod init;
 pub mod journal;
-pub mod peers_met;
-pub mod record;
-pub mod recovery;
-pub mod reserve;
-pub mod scan;
 pub mod snapshot;
-pub mod walk;
 
 mod compat;
 #[doc(hidden)]

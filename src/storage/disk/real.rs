@@ -10,7 +10,7 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use super::{Disk, DiskFile, DiskReader, Throttle};
-use crate::limits::FREED_STEP_BYTES;
+use crate::limits::TRUNCATE_STEP_BYTES;
 
 /// A directory of the operating system.
 #[derive(Debug)]
@@ -95,7 +95,7 @@ impl Disk for RealDisk {
 fn free_in_steps(file: &File, throttle: &Throttle) -> io::Result<()> {
     let mut length_bytes = file.metadata()?.len();
     while length_bytes > 0 {
-        length_bytes = length_bytes.saturating_sub(FREED_STEP_BYTES);
+        length_bytes = length_bytes.saturating_sub(TRUNCATE_STEP_BYTES);
         throttle.run(|| {
             file.set_len(length_bytes)?;
             file.sync_all()

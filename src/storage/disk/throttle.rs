@@ -9,7 +9,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::limits::{DISK_PIECE_BYTES, DISK_PIECE_BYTES_MAX, DISK_REST_MS_MAX, DISK_REST_PER_WORK};
+use crate::limits::{
+    THROTTLE_CHUNK_BYTES, THROTTLE_CHUNK_BYTES_MAX, THROTTLE_PAUSE_FACTOR, THROTTLE_PAUSE_MS_MAX,
+};
 
 /// How fast a long job may use the disk.
 #[derive(Clone, Debug)]
@@ -55,8 +57,8 @@ impl Throttle {
     /// How much to write between two syncs.
     pub fn sync_interval_bytes(&self) -> u64 {
         match self {
-            Throttle::Full => DISK_PIECE_BYTES_MAX,
-            Throttle::Considerate(_) => DISK_PIECE_BYTES,
+            Throttle::Full => THROTTLE_CHUNK_BYTES_MAX,
+            Throttle::Considerate(_) => THROTTLE_CHUNK_BYTES,
         }
     }
 
@@ -69,7 +71,7 @@ impl Throttle {
     fn pause_after(&self, step: Duration) -> Duration {
         match self {
             Throttle::Considerate(urgency) if !urgency.is_on() => {
-                (step * DISK_REST_PER_WORK).min(Duration::from_millis(DISK_REST_MS_MAX))
+                (step * THROTTLE_PAUSE_FACTOR).min(Duration::from_millis(THROTTLE_PAUSE_MS_MAX))
             }
             Throttle::Considerate(_) | Throttle::Full => Duration::ZERO,
         }
@@ -87,8 +89,8 @@ mod tests {
     #[test]
     fn the_pause_is_proportional_to_the_step_and_bounded() {
         let throttle = Throttle::Considerate(Urgency::default());
-        assert_eq!(throttle.pause_after(ms(2)), ms(2 * u64::from(DISK_REST_PER_WORK)));
-        assert_eq!(throttle.pause_after(ms(10_000)), ms(DISK_REST_MS_MAX));
+        assert_eq!(throttle.pause_after(ms(2)), ms(2 * u64::from(THROTTLE_PAUSE_FACTOR)));
+        assert_eq!(throttle.pause_after(ms(10_000)), ms(THROTTLE_PAUSE_MS_MAX));
     }
 
     #[test]
@@ -110,6 +112,6 @@ mod tests {
             7
         });
         assert_eq!(result, 7);
-        assert!(started.elapsed() >= ms(3) * (1 + DISK_REST_PER_WORK));
+        assert!(started.elapsed() >= ms(3) * (1 + THROTTLE_PAUSE_FACTOR));
     }
 }

@@ -1,65 +1,65 @@
-//! The bytes of a snapshot file.
+//! The format of a snapshot file.
 //!
-//! A file is a sequence of frames and nothing else: one header, any number of blocks, one end. All
-//! numbers are little-endian.
+//! A file is a sequence of frames: one header, any number of blocks, and one end frame. All numbers
+//! are little-endian.
 //!
 //! | offset | bytes | field |
 //! |---|---|---|
-//! | 0  | 4 | kind: `RSH1` the header, `RSB1` a block, `RSE1` the end |
+//! | 0  | 4 | kind: `RSH1` header, `RSB1` block, `RSE1` end |
 //! | 4  | 4 | length of the payload |
-//! | 8  | 4 | CRC-32 of: the CRC of the frame before (0 for the header), bytes 0–7, the payload |
+//! | 8  | 4 | CRC-32 of: the previous frame's CRC (0 for the header), bytes 0–7, the payload |
 //! | 12 | … | payload |
 //!
 //! - The header's payload: format version (2 bytes, 1), then a [`Header`] in postcard.
-//! - A block's payload: one or more items, each with its length (4 bytes) before it.
-//! - The end's payload: the number of items (8 bytes).
+//! - A block's payload: one or more items, each prefixed with its length (4 bytes).
+//! - The end frame's payload: the number of items (8 bytes).
 //!
-//! Each CRC covers the one before, so the last one vouches for the whole file: a frame that is
-//! lost, doubled or from another file breaks the chain. A file that was cut has no end, and one
-//! that has grown goes on after it. Equal headers and items give equal bytes, on every server.
+//! Each CRC covers the previous one, so a missing, duplicated or foreign frame breaks the chain. A
+//! truncated file has no end frame, and an extended one has bytes after it. The encoding is
+//! deterministic: the same header and items give the same bytes on every server.
 //!
-//! Kind, length and CRC of the header and the two bytes of its version keep their meaning in all
-//! later formats, so that a program can name a format that it cannot read.
+//! The first frame's kind, length, CRC and version keep their meaning in all future formats, so
+//! that a binary can report a format that it cannot read.
 
 use crc32fast::Hasher;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::limits::SNAPSHOT_ITEM_BYTES_MAX;
-use crate::raft::types::{NUMBER_MAX, ServerId, SnapshotId};
+use crate::raft::types::{Index, NUMBER_MAX, ServerId, SnapshotId, Term};
 
-/// The format this program writes and reads.
+/// The format that is written and read.
 pub const FORMAT_VERSION: u16 = 1;
-/// The length of the head before a frame's payload, in bytes.
+/// The length of a frame's prefix: kind, length and CRC.
 pub const FRAME_HEAD_BYTES: usize = 12;
-/// The length of the head before an item, in bytes.
+/// The length of an item's prefix.
 pub const ITEM_HEAD_BYTES: usize = 4;
-/// Longest payload of a frame, in bytes: a block with one item of full size.
+/// The largest payload: a block with one item of the maximum size.
 pub const PAYLOAD_BYTES_MAX: usize = ITEM_HEAD_BYTES + SNAPSHOT_ITEM_BYTES_MAX;
 
-/// Not 0: zeros must not pass as valid.
+/// Non-zero, so that zeros never pass as valid.
 const SEED: u32 = 0x53_4E_41_50;
-/// Limits for a membership's servers and a cluster id's bytes: what exceeds them was crafted.
+/// Only a crafted header exceeds these limits.
 const MEMBERS_MAX: usize = 255;
 const CLUSTER_ID_BYTES_MAX: usize = 255;
 
-/// What a snapshot says about itself.
+/// A snapshot's metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     /// The cluster's unique id.
     pub cluster_id: String,
     /// The cluster's servers at this index.
     pub membership: Vec<ServerId>,
-    /// What it stands for: all entries up to and including this one.
+    /// The last entry that the snapshot covers.
     pub id: SnapshotId,
     /// The state machine's hash of its state at this index.
     #[serde(serialize_with = "write_hash")]
     pub state_hash: u64,
-    /// The number of keys, for people.
+    /// The number of keys, for display.
     pub keys: u64,
 }
 
-/// In JSON a hash has sixteen digits, as people and the log write it: as a number it would be too
-/// large for most that read JSON.
+/// Writes the hash to JSON as sixteen hex digits, as in the log. Most JSON parsers would round a
+/// 64-bit number.
 fn write_hash<S: Serializer>(hash: &u64, serializer: S) -> Result<S::Ok, S::Error> {
     match serializer.is_human_readable() {
         true => serializer.collect_str(&format_args!("{hash:016x}")),
@@ -68,21 +68,20 @@ fn write_hash<S: Serializer>(hash: &u64, serializer: S) -> Result<S::Ok, S::Erro
 }
 
 impl Header {
-    /// Whether a snapshot can have this header. A file may be crafted, and must not break the core
-    /// later (S98).
+    /// Validates the fields, so that a crafted file cannot break the core later (S98).
     pub fn check(&self) -> Result<(), &'static str> {
         let last = self.id.last;
-        if !super::is_some(self.id) {
-            return Err("it stands for no entry");
+        if last.index == Index::ZERO || last.term == Term::ZERO {
+            return Err("it covers no entry");
         }
         if last.index.0 > NUMBER_MAX || last.term.0 > NUMBER_MAX {
-            return Err("its index or term is beyond all numbers");
+            return Err("its index or term is out of range");
         }
         if self.membership.is_empty() || self.membership.len() > MEMBERS_MAX {
-            return Err("its membership cannot be one");
+            return Err("its membership is empty or too large");
         }
         if self.cluster_id.len() > CLUSTER_ID_BYTES_MAX {
-            return Err("its cluster's id is too long");
+            return Err("its cluster id is too long");
         }
         Ok(())
     }
@@ -91,11 +90,11 @@ impl Header {
 /// The kind of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// The first.
+    /// The first frame.
     Header,
-    /// Items.
+    /// A frame of items.
     Block,
-    /// The last.
+    /// The last frame.
     End,
 }
 
@@ -111,19 +110,19 @@ impl Kind {
     }
 }
 
-/// The head before a frame's payload. None of it has been checked.
+/// A frame's prefix, not yet verified.
 #[derive(Clone, Copy, Debug)]
 pub struct FrameHead {
-    /// What the frame is.
+    /// The frame's kind.
     pub kind: Kind,
-    /// How long it says its payload is, in bytes.
+    /// The claimed length of the payload.
     pub payload_bytes: u32,
-    /// The CRC it says it has.
+    /// The claimed CRC.
     pub crc: u32,
 }
 
 impl FrameHead {
-    /// The head at the start of a frame; `None` if there is no frame of ours here.
+    /// Decodes a prefix; `None` if the kind is unknown.
     pub fn decode(bytes: &[u8; FRAME_HEAD_BYTES]) -> Option<FrameHead> {
         let kind = Kind::ALL.into_iter().find(|kind| kind.magic() == bytes[..4])?;
         Some(FrameHead { kind, payload_bytes: u32_at(bytes, 4), crc: u32_at(bytes, 8) })
@@ -141,7 +140,7 @@ pub fn crc(previous_crc: u32, kind: Kind, payload: &[u8]) -> u32 {
     hasher.finalize()
 }
 
-/// Fills in the head of a frame, before its payload, and returns the frame's CRC.
+/// Writes the prefix of a frame that already holds its payload, and returns the frame's CRC.
 pub fn finish(previous_crc: u32, kind: Kind, frame: &mut [u8]) -> u32 {
     let (head, payload) = frame.split_at_mut(FRAME_HEAD_BYTES);
     let crc = crc(previous_crc, kind, payload);
@@ -152,30 +151,31 @@ pub fn finish(previous_crc: u32, kind: Kind, frame: &mut [u8]) -> u32 {
     crc
 }
 
-/// The frame of a header, with room for the frame's own head.
+/// Encodes a header frame, leaving its prefix for [`finish`].
 pub fn header_frame(header: &Header) -> Vec<u8> {
     let mut frame = vec![0; FRAME_HEAD_BYTES];
     frame.extend(FORMAT_VERSION.to_le_bytes());
-    postcard::to_extend(header, frame).expect("a Vec takes whatever it is given")
+    postcard::to_extend(header, frame).expect("writing to memory cannot fail")
 }
 
-/// The version in a header's payload, and what follows it; `None` if there is none.
+/// Splits a header frame's payload into the version and the rest; `None` if it is too short.
 pub fn split_version(payload: &[u8]) -> Option<(u16, &[u8])> {
     let (version, rest) = payload.split_first_chunk()?;
     Some((u16::from_le_bytes(*version), rest))
 }
 
-/// The header in what follows the version.
+/// Decodes and validates the header that follows the version.
 pub fn decode_header(bytes: &[u8]) -> Result<Header, &'static str> {
-    let (header, rest) = postcard::take_from_bytes::<Header>(bytes).map_err(|_| "no header")?;
+    let (header, rest) =
+        postcard::take_from_bytes::<Header>(bytes).map_err(|_| "its header cannot be decoded")?;
     if !rest.is_empty() {
-        return Err("something follows its header");
+        return Err("its header has trailing bytes");
     }
     header.check()?;
     Ok(header)
 }
 
-/// The number in the four bytes at an offset.
+/// The little-endian `u32` at an offset.
 pub fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes were cut out"))
+    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("the slice has four bytes"))
 }

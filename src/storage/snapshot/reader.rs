@@ -1,51 +1,49 @@
-//! Reading a snapshot file from its beginning to its end, in little memory, trusting nothing.
+//! Streams a snapshot file, one frame in memory at a time.
 //!
-//! A frame is read whole and checked before its content is used. Before memory is reserved for a
-//! frame, the length that it claims is compared with what is left of the file and with the longest
-//! frame allowed (S98).
+//! Each frame is verified before its content is used. Its claimed length is checked against the
+//! rest of the file and the size limit before any memory is allocated for it (S98).
 
 use std::path::{Path, PathBuf};
 
-use super::SnapshotError;
+use super::error::SnapshotError;
 use super::format::{
     self, FORMAT_VERSION, FRAME_HEAD_BYTES, FrameHead, Header, ITEM_HEAD_BYTES, Kind,
     PAYLOAD_BYTES_MAX,
 };
 use crate::storage::disk::DiskReader;
 
-/// An open snapshot, read in order.
+/// Reads the items of a snapshot in order.
 #[derive(Debug)]
 pub struct Reader<R> {
     source: R,
     /// The file's path, for error messages.
     file: PathBuf,
-    /// The length of the file, in bytes.
     length_bytes: u64,
     /// Where the next frame begins.
     offset_bytes: u64,
-    /// The CRC of the frame before it.
+    /// The CRC of the previous frame.
     crc: u32,
     header: Header,
-    /// The payload of the current frame; it has been checked.
+    /// The verified payload of the current frame.
     block: Vec<u8>,
-    /// Where in it the next item begins.
+    /// The offset of the next item in `block`.
     at: usize,
     items: u64,
     ended: bool,
 }
 
-/// What is known of an intact snapshot after reading all of it.
+/// Statistics of a fully verified snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Summary {
     /// Its header.
     pub header: Header,
-    /// The length of the file, in bytes.
+    /// The length of the file.
     pub file_bytes: u64,
-    /// How many items it holds.
+    /// The number of items.
     pub items: u64,
-    /// How long they are together, in bytes.
+    /// Their total length.
     pub item_bytes: u64,
-    /// How long the longest is, in bytes.
+    /// The length of the longest item.
     pub longest_item_bytes: u64,
 }
 
@@ -74,21 +72,21 @@ impl<R: DiskReader> Reader<R> {
         &self.header
     }
 
-    /// The next item. `None` means that there are no more, and that the whole file is as it was
-    /// written. After an error no more items can be read.
+    /// The next item. `None` means that the end was reached and the whole file is intact. After an
+    /// error, all later calls fail too.
     pub fn next_item(&mut self) -> Result<Option<&[u8]>, SnapshotError> {
         while self.at == self.block.len() {
             if self.ended {
                 return Ok(None);
             }
             let begin = self.offset_bytes;
-            let sound = match self.read_frame()? {
+            let checked = match self.read_frame()? {
                 Kind::Block => Ok(()),
-                Kind::End => self.take_end(),
-                Kind::Header => Err("a second header"),
+                Kind::End => self.check_end(),
+                Kind::Header => Err("it has a second header"),
             };
-            if let Err(reason) = sound {
-                // The frame is not a block. The wrong CRC makes every later call fail here, too.
+            if let Err(reason) = checked {
+                // Rewind and spoil the CRC, so that every later call fails at this frame too.
                 self.block.clear();
                 (self.offset_bytes, self.crc) = (begin, !self.crc);
                 return Err(self.damaged(reason));
@@ -98,14 +96,14 @@ impl<R: DiskReader> Reader<R> {
         let length = (begin <= self.block.len()).then(|| format::u32_at(&self.block, self.at));
         let end = length.and_then(|length| begin.checked_add(length as usize));
         let Some(end) = end.filter(|&end| end <= self.block.len()) else {
-            return Err(self.damaged("a block checks, but does not consist of items"));
+            return Err(self.damaged("a block has a valid checksum but malformed items"));
         };
         self.at = end;
         self.items += 1;
         Ok(Some(&self.block[begin..end]))
     }
 
-    /// Reads on to the end.
+    /// Reads and verifies the rest of the file.
     pub fn verify(mut self) -> Result<Summary, SnapshotError> {
         let (mut item_bytes, mut longest_item_bytes) = (0, 0);
         while let Some(item) = self.next_item()? {
@@ -136,7 +134,7 @@ impl<R: DiskReader> Reader<R> {
         Ok(())
     }
 
-    /// Reads the next frame, and moves on only if its CRC is right.
+    /// Reads the next frame, and advances only if its CRC is valid.
     fn read_frame(&mut self) -> Result<Kind, SnapshotError> {
         let mut block = std::mem::take(&mut self.block);
         self.at = 0;
@@ -147,7 +145,7 @@ impl<R: DiskReader> Reader<R> {
         let mut head = [0; FRAME_HEAD_BYTES];
         self.read_at(self.offset_bytes, &mut head)?;
         let Some(head) = FrameHead::decode(&head) else {
-            return Err(self.damaged("there is no part of a snapshot here"));
+            return Err(self.damaged("no snapshot frame begins here"));
         };
         let length = head.payload_bytes;
         if u64::from(length) > left || length as usize > PAYLOAD_BYTES_MAX {
@@ -165,12 +163,12 @@ impl<R: DiskReader> Reader<R> {
         Ok(head.kind)
     }
 
-    fn take_end(&mut self) -> Result<(), &'static str> {
+    fn check_end(&mut self) -> Result<(), &'static str> {
         if self.block != self.items.to_le_bytes() {
-            return Err("it does not hold as many items as it says");
+            return Err("its item count is wrong");
         }
         if self.offset_bytes != self.length_bytes {
-            return Err("something follows its end");
+            return Err("it has bytes after its end frame");
         }
         self.block.clear();
         self.ended = true;

@@ -1,5 +1,5 @@
-//! The journal for people and their scripts: every record, and what a start would do. Reads only,
-//! and needs no lock.
+//! Prints the journal for `log dump` and `log verify`: every record, and whether the server would
+//! start. Read-only, so it needs no lock.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -7,27 +7,30 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use super::disk::Disk;
 use super::error::JournalError;
-use super::journal::{Options, segment_name};
-use super::record::{self, Image, Record};
-use super::recovery::{self, Found, Report};
+use super::reader::{BatchRef, Report};
+use super::record::{self, Record};
+use super::recovery;
+use super::replay::RecoveredState;
+use super::segment::segment_name;
+use super::writer::Options;
 use crate::raft::types::{Command, EntryId, HardState, Payload, SnapshotId};
+use crate::storage::disk::Disk;
 
-/// How records are printed, one on each line.
+/// The output format. Each record takes one line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Form {
-    /// For people.
+pub enum Format {
+    /// Human-readable text.
     Text,
     /// A JSON object.
     Json,
 }
 
-/// What a start would do with a journal.
+/// Whether a server would start from a journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "verdict", rename_all = "snake_case")]
 pub enum Verdict {
-    /// It would start.
+    /// The server would start.
     Starts {
         /// The newest snapshot, after which the log begins.
         snapshot: SnapshotId,
@@ -35,12 +38,12 @@ pub enum Verdict {
         last: EntryId,
         /// Term and vote.
         hard_state: HardState,
-        /// What was seen, and how many bytes would be cut.
+        /// Statistics, including the size of a torn tail.
         report: Report,
     },
-    /// It would refuse.
+    /// The server would refuse to start.
     Refuses {
-        /// Why, and what to do.
+        /// The error message.
         reason: String,
         /// The file concerned, if there is one.
         file: Option<PathBuf>,
@@ -49,7 +52,7 @@ pub enum Verdict {
     },
 }
 
-/// One line: a record and where it stands.
+/// One line: a record and its location.
 #[derive(Serialize)]
 struct Line {
     file: String,
@@ -57,12 +60,12 @@ struct Line {
     batch: u64,
     crc: String,
     #[serde(flatten)]
-    shown: Shown,
+    view: RecordView,
 }
 
 #[derive(Serialize)]
 #[serde(tag = "record", rename_all = "snake_case")]
-enum Shown {
+enum RecordView {
     Start {
         incarnation: u64,
         run_id: String,
@@ -71,13 +74,12 @@ enum Shown {
         term: u64,
         vote: Option<u32>,
     },
-    /// Without a command, it is a no-op.
+    /// A no-op has no command.
     Entry {
         index: u64,
         term: u64,
         command: Option<String>,
     },
-    /// The state that all segments before this one amount to.
     Head {
         incarnation: u64,
         run_id: String,
@@ -86,7 +88,6 @@ enum Shown {
         last_index: u64,
         last_term: u64,
     },
-    /// The log begins anew after a snapshot.
     Base {
         index: u64,
         term: u64,
@@ -98,70 +99,69 @@ enum Shown {
     },
 }
 
-/// Prints each record of a journal on a line of its own, and returns the verdict on a start with
-/// this snapshot.
+/// Prints every record, and returns whether a server would start from the journal and `snapshot`.
 pub fn dump<D: Disk>(
     disk: &D,
     options: &Options,
     snapshot: SnapshotId,
     render: &dyn Fn(&Command) -> String,
-    form: Form,
+    format: Format,
     output: &mut dyn Write,
 ) -> io::Result<Verdict> {
     let mut printed = Ok(());
-    let (image, settled) = recovery::look(disk, options, snapshot, &mut |found| {
+    let (state, report) = recovery::inspect(disk, options, snapshot, &mut |batch| {
         if printed.is_ok() {
-            printed = print_batch(found, render, form, output);
+            printed = print_batch(batch, render, format, output);
         }
     });
     printed?;
-    Ok(verdict(&image, snapshot, settled))
+    Ok(verdict(&state, snapshot, report))
 }
 
 fn print_batch(
-    found: &Found,
+    batch: &BatchRef,
     render: &dyn Fn(&Command) -> String,
-    form: Form,
+    format: Format,
     output: &mut dyn Write,
 ) -> io::Result<()> {
-    let mut print = |shown| {
+    let mut print = |view| {
         let line = Line {
-            file: segment_name(found.segment),
-            offset_bytes: found.offset_bytes,
-            batch: found.header.batch,
-            crc: format!("{:08x}", found.header.crc),
-            shown,
+            file: segment_name(batch.segment),
+            offset_bytes: batch.offset_bytes,
+            batch: batch.header.batch,
+            crc: format!("{:08x}", batch.header.crc),
+            view,
         };
-        match form {
-            Form::Text => writeln!(output, "{line}"),
-            Form::Json => {
-                let text = serde_json::to_string(&line).expect("a line can be written as JSON");
+        match format {
+            Format::Text => writeln!(output, "{line}"),
+            Format::Json => {
+                let text = serde_json::to_string(&line).expect("a line serializes to JSON");
                 writeln!(output, "{text}")
             }
         }
     };
-    if found.payload.is_empty() {
-        return print(Shown::Seal);
+    if batch.payload.is_empty() {
+        return print(RecordView::Seal);
     }
-    for record in record::records(found.payload) {
+    for record in record::records(batch.payload) {
         print(match record {
-            Ok(record) => show(&record, render),
-            Err(reason) => Shown::Unreadable { reason },
+            Ok(record) => view_of(&record, render),
+            Err(reason) => RecordView::Unreadable { reason },
         })?;
     }
     Ok(())
 }
 
-fn show(record: &Record, render: &dyn Fn(&Command) -> String) -> Shown {
+fn view_of(record: &Record, render: &dyn Fn(&Command) -> String) -> RecordView {
     match record {
         Record::Start { incarnation, run_id } => {
-            Shown::Start { incarnation: *incarnation, run_id: format!("{run_id:016x}") }
+            RecordView::Start { incarnation: *incarnation, run_id: format!("{run_id:016x}") }
         }
-        Record::HardState(state) => Shown::State {
+        Record::HardState(state) => RecordView::State {
             term: state.current_term.0,
             vote: state.voted_for.map(|server| server.0),
         },
-        Record::Head { incarnation, run_id, hard_state, last } => Shown::Head {
+        Record::Head { incarnation, run_id, hard_state, last } => RecordView::Head {
             incarnation: *incarnation,
             run_id: format!("{run_id:016x}"),
             term: hard_state.current_term.0,
@@ -170,9 +170,9 @@ fn show(record: &Record, render: &dyn Fn(&Command) -> String) -> Shown {
             last_term: last.term.0,
         },
         Record::Base(SnapshotId { last, stamp }) => {
-            Shown::Base { index: last.index.0, term: last.term.0, stamp: stamp.0 }
+            RecordView::Base { index: last.index.0, term: last.term.0, stamp: stamp.0 }
         }
-        Record::Entry(entry) => Shown::Entry {
+        Record::Entry(entry) => RecordView::Entry {
             index: entry.id.index.0,
             term: entry.id.term.0,
             command: match &entry.payload {
@@ -186,37 +186,37 @@ fn show(record: &Record, render: &dyn Fn(&Command) -> String) -> Shown {
 
 impl fmt::Display for Line {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Line { file, offset_bytes, batch, crc, shown } = self;
-        write!(formatter, "{file} {offset_bytes:>10} batch={batch} crc={crc} {shown}")
+        let Line { file, offset_bytes, batch, crc, view } = self;
+        write!(formatter, "{file} {offset_bytes:>10} batch={batch} crc={crc} {view}")
     }
 }
 
-impl fmt::Display for Shown {
+impl fmt::Display for RecordView {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Shown::Start { incarnation, run_id } => {
+            RecordView::Start { incarnation, run_id } => {
                 write!(formatter, "start incarnation={incarnation} run={run_id}")
             }
-            Shown::State { term, vote } => {
+            RecordView::State { term, vote } => {
                 write!(formatter, "state term=T{term} vote={}", vote_text(*vote))
             }
-            Shown::Head { incarnation, run_id, term, vote, last_index, last_term } => write!(
+            RecordView::Head { incarnation, run_id, term, vote, last_index, last_term } => write!(
                 formatter,
                 "head incarnation={incarnation} run={run_id} term=T{term} vote={} \
                  last={last_index}@T{last_term}",
                 vote_text(*vote)
             ),
-            Shown::Base { index, term, .. } => {
-                write!(formatter, "base {index}@T{term}: the log begins anew")
+            RecordView::Base { index, term, .. } => {
+                write!(formatter, "base {index}@T{term}: earlier entries are discarded")
             }
-            Shown::Entry { index, term, command: Some(command) } => {
+            RecordView::Entry { index, term, command: Some(command) } => {
                 write!(formatter, "entry {index}@T{term} {command}")
             }
-            Shown::Entry { index, term, command: None } => {
+            RecordView::Entry { index, term, command: None } => {
                 write!(formatter, "entry {index}@T{term} noop")
             }
-            Shown::Seal => write!(formatter, "seal"),
-            Shown::Unreadable { reason } => write!(formatter, "cannot be read: {reason}"),
+            RecordView::Seal => write!(formatter, "seal"),
+            RecordView::Unreadable { reason } => write!(formatter, "cannot be read: {reason}"),
         }
     }
 }
@@ -225,10 +225,14 @@ fn vote_text(vote: Option<u32>) -> String {
     vote.map_or("none".to_owned(), |server| format!("n{server}"))
 }
 
-fn verdict(image: &Image, snapshot: SnapshotId, walked: Result<Report, JournalError>) -> Verdict {
-    match walked {
+fn verdict(
+    state: &RecoveredState,
+    snapshot: SnapshotId,
+    report: Result<Report, JournalError>,
+) -> Verdict {
+    match report {
         Ok(report) => {
-            Verdict::Starts { snapshot, last: image.last(), hard_state: image.hard_state, report }
+            Verdict::Starts { snapshot, last: state.last(), hard_state: state.hard_state, report }
         }
         Err(error) => {
             let reason = error.to_string();

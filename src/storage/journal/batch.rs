@@ -1,59 +1,56 @@
-//! The bytes of a batch: the unit of writing, syncing and checking.
+//! The format of a batch, the unit of writing, syncing and checksumming.
 //!
-//! A segment file is a sequence of batches; zeros or old batches may follow. All numbers are
+//! A segment file is a sequence of batches; zeros or stale batches may follow. All numbers are
 //! little-endian.
 //!
 //! | offset | bytes | field |
 //! |---|---|---|
 //! | 0  | 4 | magic `RJB1` |
-//! | 4  | 2 | format version, 3; batches of version 2 are read, too |
+//! | 4  | 2 | format version: 3 is written, 2 and 3 are read |
 //! | 6  | 2 | zero |
-//! | 8  | 8 | journal id: random, drawn by `init` |
-//! | 16 | 8 | segment number, the one in the file's name |
-//! | 24 | 8 | batch number: from 1, rising by one for ever, across segments and starts |
+//! | 8  | 8 | journal id: chosen at random by `init` |
+//! | 16 | 8 | segment number, as in the file's name |
+//! | 24 | 8 | batch number: consecutive from 1, across segments and restarts |
 //! | 32 | 4 | length of the payload |
 //! | 36 | 4 | CRC of the previous batch (0 before the first) |
 //! | 40 | 4 | CRC-32 of bytes 0–39, seed `HEADER_SEED` |
 //! | 44 | 4 | CRC-32 of bytes 0–39 and the payload, seed `BATCH_SEED` |
-//! | 48 | … | payload: records in postcard, one after the other; none in a seal |
+//! | 48 | … | payload: a sequence of postcard records; empty in a seal |
 //!
-//! Why a CRC of the header alone: after damage, a valid header is evidence by itself. Batch n+1 is
-//! written only after n was synced, so the header of n+1, even if its own payload is torn, proves
-//! that n was whole once. Why the seeds are not zero: zeros must not pass as valid. Why the batch's
-//! CRC leaves the header's CRC out: a CRC over bytes followed by their CRC is the same for all
-//! bytes, and the chain through empty batches would prove nothing. Why a journal id: a client that
-//! chooses a value cannot make it look like one of our headers.
+//! - The header has its own CRC so that it is evidence by itself: the header of batch n+1 proves
+//!   that batch n was synced, even if the payload of n+1 is torn.
+//! - The seeds are non-zero so that zeros never pass as valid.
+//! - The batch CRC skips the header CRC. The CRC of any bytes followed by their own CRC is a
+//!   constant, so the chain would prove nothing across empty batches.
+//! - The journal id keeps a client from storing a value that looks like a header.
 //!
-//! Bytes 0–43 keep their meaning in all later formats, so that a program can name a format that it
-//! cannot read.
+//! Bytes 0–43 keep their meaning in all future formats, so that a binary can report a format that
+//! it cannot read.
 
 use crc32fast::Hasher;
 
-use crate::lab::{Rule, removed};
-
-/// The format this program writes. Version 3 has the records that let the log begin after a
-/// snapshot; all others are as in version 2.
+/// The format that is written. Version 3 adds the `Head` and `Base` records to version 2.
 pub const FORMAT_VERSION: u16 = 3;
-/// The oldest format this program reads.
+/// The oldest format that can be read.
 pub const FORMAT_VERSION_OLDEST: u16 = 2;
 /// The first format in which each segment but the first begins with a `Head`.
 pub const FORMAT_VERSION_WITH_HEADS: u16 = 3;
-/// Length of a batch's header, in bytes.
+/// The length of a batch's header.
 pub const HEADER_BYTES: usize = 48;
 /// The first bytes of each batch.
 pub const MAGIC: [u8; 4] = *b"RJB1";
 
-/// The header's own CRC begins here; what precedes it is covered by both CRCs.
+/// The length of the part of the header that both CRCs cover.
 const CHECKED_BYTES: usize = 40;
 const HEADER_SEED: u32 = 0x52_41_46_54;
 const BATCH_SEED: u32 = 0x4A_4F_55_52;
 
-/// The header of a batch, before its payload.
+/// The header of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
     /// The format of the batch.
     pub version: u16,
-    /// Which journal the batch belongs to.
+    /// The id of the journal that it belongs to.
     pub journal_id: u64,
     /// The number of the segment it was written to.
     pub segment: u64,
@@ -61,15 +58,15 @@ pub struct Header {
     pub batch: u64,
     /// The length of the payload.
     pub payload_bytes: u32,
-    /// The CRC of the batch before this one.
+    /// The CRC of the previous batch.
     pub previous_crc: u32,
     /// The CRC of this batch.
     pub crc: u32,
 }
 
 impl Header {
-    /// The header at the start of `bytes`, if there is one and its own CRC is valid. [`payload_of`]
-    /// checks the payload.
+    /// Decodes the header at the start of `bytes`, if its CRC is valid. [`payload_of`] checks the
+    /// payload.
     pub fn decode(bytes: &[u8]) -> Option<Header> {
         let bytes = bytes.first_chunk::<HEADER_BYTES>()?;
         if bytes[..4] != MAGIC
@@ -88,12 +85,12 @@ impl Header {
         })
     }
 
-    /// Whether this program can read the batch.
+    /// Whether this binary can read the batch's format.
     pub fn is_known(&self) -> bool {
         (FORMAT_VERSION_OLDEST..=FORMAT_VERSION).contains(&self.version)
     }
 
-    /// The length of the whole batch, in bytes.
+    /// The length of the whole batch.
     pub fn batch_bytes(&self) -> usize {
         HEADER_BYTES + self.payload_bytes as usize
     }
@@ -102,15 +99,15 @@ impl Header {
 /// The payload of the batch at the start of `bytes`, if it is complete and its CRC is valid.
 pub fn payload_of<'a>(header: &Header, bytes: &'a [u8]) -> Option<&'a [u8]> {
     let payload = bytes.get(HEADER_BYTES..header.batch_bytes())?;
-    let checks = crc(BATCH_SEED, &bytes[..CHECKED_BYTES], payload) == header.crc;
-    (checks || removed(Rule::PayloadIsChecked)).then_some(payload)
+    let is_intact = crc(BATCH_SEED, &bytes[..CHECKED_BYTES], payload) == header.crc;
+    is_intact.then_some(payload)
 }
 
-/// Fills in the header of a batch whose payload already stands behind `HEADER_BYTES` bytes of room,
-/// and returns the batch's CRC. `payload_bytes` and `crc` of the given header are ignored.
+/// Writes the header into the first `HEADER_BYTES` of `batch`, which already holds the payload, and
+/// returns the batch's CRC. The `payload_bytes` and `crc` of `header` are ignored.
 pub fn finish(header: &Header, batch: &mut [u8]) -> u32 {
     let payload_bytes =
-        u32::try_from(batch.len() - HEADER_BYTES).expect("take_write bounds what one write holds");
+        u32::try_from(batch.len() - HEADER_BYTES).expect("take_write bounds the size of a write");
     batch[..4].copy_from_slice(&MAGIC);
     batch[4..6].copy_from_slice(&header.version.to_le_bytes());
     batch[6..8].fill(0);
@@ -134,9 +131,9 @@ fn crc(seed: u32, header: &[u8], payload: &[u8]) -> u32 {
 }
 
 fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes were cut out"))
+    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("the slice has four bytes"))
 }
 
 fn u64_at(bytes: &[u8], at: usize) -> u64 {
-    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes were cut out"))
+    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("the slice has eight bytes"))
 }

@@ -1,0 +1,34 @@
+//! The names in a data directory, and the version of its layout.
+
+/// The format of new data directories.
+pub const DIRECTORY_FORMAT: u32 = 2;
+/// The earlier format, without `snapshots/`. Startup adds that directory.
+pub const DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS: u32 = 1;
+
+/// The subdirectory of the journal.
+pub const JOURNAL: &str = "journal";
+/// The subdirectory of the snapshots.
+pub const SNAPSHOTS: &str = "snapshots";
+/// The file of the known peers.
+pub const KNOWN_PEERS: &str = "met.json";
+
+pub(super) const KNOWN_PEERS_NEW: &str = "met.json.new";
+pub(super) const IDENTITY: &str = "identity.json";
+pub(super) const IDENTITY_NEW: &str = "identity.json.new";
+pub(super) const README: &str = "README";
+pub(super) const README_NEW: &str = "README.new";
+pub(super) const LOCK: &str = "LOCK";
+pub(super) const TMP: &str = "tmp";
+
+pub(super) const README_TEXT: &str = "\
+The data directory of one server of a Raft cluster. Never copy it to another
+server, restore an old copy of it, or edit its files: the cluster could lose
+acknowledged writes.
+
+LOCK           held by the running server
+identity.json  the cluster and server that own this directory
+met.json       the latest incarnation seen of each peer (met.json.new: a copy)
+journal/       term, vote and log; see `raft-server log dump`
+snapshots/     the state at some log index; see `raft-server snapshot dump`
+tmp/           cleared at each start
+";

@@ -1,0 +1,37 @@
+//! The data directory: everything that one server keeps on disk.
+//!
+//! ```text
+//! LOCK            advisory lock of the running server; holds its process id
+//! README          a description of these files
+//! identity.json   format, cluster id, server id, initial membership, journal id
+//! met.json        the latest incarnation seen of each peer
+//! met.json.new    a copy, which reserves space for the next version
+//! journal/        term, vote and log
+//! snapshots/      the state machine at some index
+//! tmp/            cleared at each start
+//! ```
+//!
+//! Raft tolerates servers that crash, but not servers that forget. A server that lost its disk and
+//! came back empty could vote twice in one term. So only [`init`] and [`restore`] create a
+//! directory, never the server itself. [`DataDirectory::open`] checks that the directory belongs to
+//! the configured server, and [`KnownPeers`] detects peers that run on a recreated, stale or cloned
+//! one.
+
+mod create;
+mod error;
+mod fs;
+mod identity;
+mod known_peers;
+mod layout;
+mod lock;
+mod open;
+
+pub use create::{init, restore, write_files, write_snapshot_and_files};
+pub use error::{DirectoryError, PeerIdentityError};
+pub use identity::{ExpectedIdentity, Identity, Origin, random_id, read_identity};
+pub use known_peers::{KnownPeers, PeerIncarnation};
+pub use layout::{
+    DIRECTORY_FORMAT, DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS, JOURNAL, KNOWN_PEERS, SNAPSHOTS,
+};
+pub use lock::lock_holder;
+pub use open::{DataDirectory, check_layout};

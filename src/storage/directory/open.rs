@@ -1,0 +1,146 @@
+//! Opens an existing data directory.
+//!
+//! What is visible at startup may not be durable: nothing has synced the files of a killed `init`,
+//! or of a directory that was copied here with `cp`. A power loss could remove them, along with the
+//! writes acknowledged since. So `open` first syncs every file, the directories, and their parents.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use super::error::{DirectoryError, PeerIdentityError, io_error};
+use super::fs::{
+    check_file_permissions, check_permissions, create_directory, open_disk, sync_files,
+    sync_with_ancestors,
+};
+use super::identity::{
+    ExpectedIdentity, Identity, check_identity, check_membership, not_initialized,
+    read_identity_file, to_json,
+};
+use super::known_peers::KnownPeers;
+use super::layout::{
+    DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS, IDENTITY, IDENTITY_NEW, JOURNAL, SNAPSHOTS, TMP,
+};
+use super::lock::lock;
+use crate::storage::disk::RealDisk;
+use crate::storage::disk::replace::replace;
+
+/// An open data directory. Dropping it releases the lock.
+#[derive(Debug)]
+pub struct DataDirectory {
+    path: PathBuf,
+    identity: Identity,
+    _lock: File,
+}
+
+impl DataDirectory {
+    /// Opens and locks the directory, and checks that it belongs to the configured server.
+    pub fn open(path: &Path, expected: &ExpectedIdentity) -> Result<DataDirectory, DirectoryError> {
+        let file = path.join(IDENTITY);
+        let found = file.try_exists();
+        if found.is_err() {
+            check_permissions(path)?; // probably another user owns it, which is a clearer error
+        }
+        if !found.map_err(io_error("checking for", &file))? {
+            return Err(not_initialized(path));
+        }
+        check_permissions(path)?;
+        let lock = lock(path)?;
+        let (identity, has_checksum) = read_identity_file(path)?;
+        check_identity(path, &identity, expected)?;
+        if !has_checksum {
+            check_membership(path, &identity, expected)?;
+        }
+        check_layout(path, &identity)?;
+        create_directory(&path.join(TMP))?; // a copy of the directory may omit it
+        if identity.format == DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS {
+            create_directory(&path.join(SNAPSHOTS))?;
+        }
+        for part in ["", JOURNAL, SNAPSHOTS] {
+            sync_files(&path.join(part))?;
+        }
+        sync_with_ancestors(path)?;
+        clear_temporary(&path.join(TMP))?;
+        if !has_checksum {
+            let root = open_disk(path)?;
+            let replaced = replace(&root, IDENTITY_NEW, IDENTITY, &to_json(&identity));
+            if let Err(error) = replaced {
+                log::warn!(
+                    "cannot add a checksum to {IDENTITY}, retrying at the next start: {error}"
+                );
+            }
+        }
+        Ok(DataDirectory { path: path.to_path_buf(), identity, _lock: lock })
+    }
+
+    /// The owner of the directory.
+    pub fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    /// The directory of the journal.
+    pub fn journal_disk(&self) -> Result<RealDisk, DirectoryError> {
+        open_disk(&self.path.join(JOURNAL))
+    }
+
+    /// The directory of the snapshots.
+    pub fn snapshots_disk(&self) -> Result<RealDisk, DirectoryError> {
+        open_disk(&self.path.join(SNAPSHOTS))
+    }
+
+    /// Times one sync of 4 KiB, a lower bound on the latency of every write.
+    pub fn measure_sync_latency(&self) -> Result<Duration, DirectoryError> {
+        let path = self.path.join(TMP).join("sync-probe");
+        let mut file = File::create(&path).map_err(io_error("creating", &path))?;
+        let started = Instant::now();
+        let synced = file.write_all(&[0; 4096]).and_then(|()| file.sync_data());
+        let latency = started.elapsed();
+        synced.and_then(|()| fs::remove_file(&path)).map_err(io_error("writing", &path))?;
+        Ok(latency)
+    }
+
+    /// Loads the peers that this server has seen.
+    pub fn known_peers(&self) -> Result<KnownPeers, DirectoryError> {
+        read_known_peers(&self.path)
+    }
+}
+
+/// Checks that all parts of the directory exist and that only its owner can write to them. Does not
+/// read the journal or the snapshots. Changes nothing and needs no lock.
+pub fn check_layout(path: &Path, identity: &Identity) -> Result<(), DirectoryError> {
+    let owner = fs::metadata(path).map_err(io_error("inspecting", path))?.uid();
+    check_file_permissions(path, owner)?;
+    for name in [JOURNAL, SNAPSHOTS] {
+        let part = path.join(name);
+        match fs::metadata(&part) {
+            Ok(_) => check_file_permissions(&part, owner)?,
+            Err(_)
+                if name == SNAPSHOTS && identity.format == DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS => {}
+            Err(source) => return Err(DirectoryError::Damaged { file: part, source }),
+        }
+    }
+    read_known_peers(path).map(drop)
+}
+
+fn read_known_peers(path: &Path) -> Result<KnownPeers, DirectoryError> {
+    let disk = open_disk(path)?;
+    KnownPeers::open(disk).map_err(|error| match error {
+        PeerIdentityError::Damaged { file, source } => DirectoryError::Damaged { file, source },
+        other => DirectoryError::Peers(other),
+    })
+}
+
+/// Empties `tmp/`, and checks that it is writable (S47).
+fn clear_temporary(path: &Path) -> Result<(), DirectoryError> {
+    let probe = path.join("probe");
+    fs::write(&probe, b"").map_err(io_error("writing", &probe))?;
+    for entry in fs::read_dir(path).map_err(io_error("listing", path))? {
+        let file = entry.map_err(io_error("listing", path))?.path();
+        if !file.is_dir() {
+            fs::remove_file(&file).map_err(io_error("removing", &file))?;
+        }
+    }
+    Ok(())
+}
