@@ -1,31 +1,28 @@
-//! Frames: how messages between servers look on a connection.
+//! The framing of messages between servers.
 //!
-//! A frame is `length u32 | CRC of the payload u32 | CRC of these eight bytes u32 | payload`,
-//! numbers little-endian, the payload postcard. The header has a CRC of its own, because a damaged
-//! length would otherwise be noticed only after up to 16 MiB of further traffic (S57).
+//! A frame is `length u32 | payload CRC u32 | CRC of these eight bytes u32 | payload`. Numbers are
+//! little-endian and the payload is postcard. The header has its own CRC because a corrupt length
+//! would otherwise be noticed only after up to 16 MiB of further traffic (S57).
 //!
-//! The boundaries of frames have no meaning: the messages of one frame may arrive in two, or those
-//! of two in one. Only the order of the messages of each kind counts.
+//! Frame boundaries carry no meaning: one frame's messages may be delivered in two, or two frames'
+//! in one. Only the order among Raft messages, and among gateway messages, is preserved.
 
 use std::io::{self, Read};
 
-use byteview::ByteView;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::gateway::message::GatewayMessage;
 use crate::limits::{FRAME_BYTES_MAX, LINK_IDLE_BYTES_MAX};
 use crate::raft::message::{Malformed, Message};
-use crate::raft::types::sharing::sharing;
 
-/// Length of the header, in bytes.
 const HEADER_BYTES: usize = 12;
 
-/// Bytes that one read may bring at first; the buffer grows only with bytes that have arrived,
-/// never because a header claims many.
+/// The initial size of the read buffer. It grows with the bytes that arrive, never with the length
+/// that a header claims.
 const READ_BYTES: usize = 64 * 1024;
 
-/// Messages that one server sends to another together: Raft's first.
+/// A batch of messages from one server to another. The Raft messages are processed first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Frame {
     /// Messages for the receiver's core.
@@ -40,9 +37,9 @@ impl Frame {
         self.raft.is_empty() && self.gateway.is_empty()
     }
 
-    /// Appends the encoded frame to `buffer`; an empty frame appends nothing, and a frame that is
-    /// too long becomes several. A single message always fits: the commands in a log or a forward
-    /// are bounded far below a frame (S56).
+    /// Appends the encoded frame to `buffer`; an empty frame appends nothing, and an oversized one
+    /// is split. A single message always fits, because the limits on AppendEntries and forwarded
+    /// commands are far below the frame limit (S56).
     pub fn encode(&self, buffer: &mut Vec<u8>) {
         if self.is_empty() {
             return;
@@ -66,7 +63,7 @@ impl Frame {
         header[8..].copy_from_slice(&check.to_le_bytes());
     }
 
-    /// Two frames with the same messages. The first is empty only if there is a single message.
+    /// Splits the messages into two frames. The first is empty only if there is a single message.
     fn split(&self) -> (Frame, Frame) {
         if !self.raft.is_empty() && !self.gateway.is_empty() {
             let raft = Frame { raft: self.raft.clone(), gateway: Vec::new() };
@@ -79,19 +76,19 @@ impl Frame {
     }
 }
 
-/// Why a peer's bytes are no frame. The connection is dropped: the next frame cannot be found.
+/// Why a frame is invalid. The connection is then dropped, since the next frame cannot be located.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum FrameError {
     /// The header's CRC does not match.
     #[error("a frame header is damaged")]
     Header,
-    /// The length is 0 or beyond the bound.
-    #[error("a frame claims {0} bytes; 1 to {FRAME_BYTES_MAX} are possible")]
+    /// The length is 0 or above the limit.
+    #[error("a frame claims {0} bytes; the valid range is 1 to {FRAME_BYTES_MAX}")]
     Length(usize),
     /// The payload's CRC does not match.
     #[error("a frame of {0} bytes is damaged")]
     Payload(usize),
-    /// The payload is no frame, or has bytes behind the frame.
+    /// The payload cannot be decoded or has trailing bytes.
     #[error("a frame of {0} bytes cannot be decoded")]
     Undecodable(usize),
     /// A message that no correct server sends.
@@ -102,17 +99,15 @@ pub enum FrameError {
 /// Splits the received bytes into frames.
 #[derive(Debug, Default)]
 pub struct FrameReader {
-    /// Received bytes are `buffer[start..end]`; behind them is room for the next read.
+    /// The unparsed bytes are `buffer[start..end]`. The next read goes after them.
     buffer: Vec<u8>,
-    /// Where the next frame begins.
     start: usize,
-    /// Where the received bytes end.
     end: usize,
 }
 
 impl FrameReader {
-    /// Reads once. `Ok(0)` is the end of the stream. Requires that `next_frame` has returned all
-    /// frames: this keeps the buffer within twice the largest frame.
+    /// Reads once. `Ok(0)` is the end of the stream. Call it only after `next_frame` has returned
+    /// `None`, which keeps the buffer below twice the largest frame.
     pub fn read_from(&mut self, source: &mut impl Read) -> io::Result<usize> {
         if self.start > 0 {
             self.buffer.copy_within(self.start..self.end, 0);
@@ -120,7 +115,7 @@ impl FrameReader {
             self.start = 0;
         }
         if self.end == 0 && self.buffer.len() > LINK_IDLE_BYTES_MAX {
-            self.buffer = Vec::new(); // one large frame must not hold its memory for ever
+            self.buffer = Vec::new(); // release the memory of a large frame
         }
         if self.buffer.len() - self.end < READ_BYTES / 2 {
             self.buffer.resize((self.end * 2).max(READ_BYTES), 0);
@@ -130,27 +125,24 @@ impl FrameReader {
         Ok(count)
     }
 
-    /// The next frame that has arrived completely.
+    /// Decodes the next frame, if all of it has arrived.
     pub fn next_frame(&mut self) -> Result<Option<Frame>, FrameError> {
         let received = &self.buffer[self.start..self.end];
         let Some((header, rest)) = received.split_at_checked(HEADER_BYTES) else { return Ok(None) };
-        if number(&header[8..]) != crc32fast::hash(&header[..8]) {
+        if read_u32(&header[8..]) != crc32fast::hash(&header[..8]) {
             return Err(FrameError::Header);
         }
-        let length = number(header) as usize;
+        let length = read_u32(header) as usize;
         if length == 0 || length > FRAME_BYTES_MAX {
             return Err(FrameError::Length(length));
         }
         let Some(payload) = rest.get(..length) else { return Ok(None) };
-        if crc32fast::hash(payload) != number(&header[4..]) {
+        if crc32fast::hash(payload) != read_u32(&header[4..]) {
             return Err(FrameError::Payload(length));
         }
-        // A copy, as the buffer is used again: the commands of the frame share its memory.
-        let payload = ByteView::new(payload);
-        // The decoder allocates no more memory than the received bytes can fill: a claimed count of
-        // 2^60 fails when the bytes end, not when the memory does.
-        let read = || postcard::take_from_bytes::<Frame>(&payload);
-        let Ok((frame, [])) = sharing(&payload, read) else {
+        // The decoder does not trust element counts: a claimed 2^60 fails at the end of the
+        // payload instead of exhausting memory.
+        let Ok((frame, [])) = postcard::take_from_bytes::<Frame>(payload) else {
             return Err(FrameError::Undecodable(length));
         };
         frame.raft.iter().try_for_each(Message::check_shape)?;
@@ -159,7 +151,6 @@ impl FrameReader {
     }
 }
 
-/// The first four bytes as a number.
-fn number(bytes: &[u8]) -> u32 {
+fn read_u32(bytes: &[u8]) -> u32 {
     u32::from_le_bytes([bytes[0], bytes[1], bytes[2], bytes[3]])
 }

@@ -1,9 +1,9 @@
-//! Accepting connections, and the incoming side of a peer.
+//! Accepts connections, and reads frames from a peer's incoming connection.
 //!
-//! `accept` must go on when file descriptors run out (S65). A plain accept loop then spins: the
-//! system call fails at once, for as long as the shortage lasts, and new connections hang. So a
-//! listener keeps one descriptor in reserve. In a shortage it frees this descriptor for the next
-//! connection. If the shortage is over by then, the connection stays open; if not, it is closed.
+//! When file descriptors run out (S65), a plain accept loop spins: the system call fails at once,
+//! and new connections hang in the backlog. So the listener keeps one descriptor in reserve and
+//! releases it to accept the next connection. If the shortage is over by then, that connection is
+//! served; otherwise it is closed.
 
 use std::fs::File;
 use std::io;
@@ -15,42 +15,43 @@ use std::time::{Duration, Instant};
 use thiserror::Error;
 
 use super::frame::{Frame, FrameError, FrameReader};
-use super::hello::{self, HANDSHAKE_MAX, HelloError, Identity, Memory};
+use super::handshake::{self, HANDSHAKE_TIMEOUT, HandshakeError, Identity, PeerHistory};
 use super::socket;
-use crate::limits::SHORTAGE_PAUSE_MS;
+use crate::limits::ACCEPT_BACKOFF_MS;
 use crate::raft::types::ServerId;
 
-/// How long the accept loop rests when descriptors are short and not even the reserve is left.
-const SHORTAGE_PAUSE: Duration = Duration::from_millis(SHORTAGE_PAUSE_MS);
+#[doc(hidden)]
+pub use super::compat::listener_names::*;
 
-/// Connections that may wait to be accepted; the system may allow fewer. (The 128 of std are too
-/// few: after a pause of this server, or the end of another, a thousand clients come at once.)
+/// How long the accept loop sleeps after a failure that would otherwise repeat at once.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(ACCEPT_BACKOFF_MS);
+
+/// The listen backlog; the system may cap it. The standard library's 128 is too small when a
+/// thousand clients reconnect at once after a failover.
 const BACKLOG: i32 = 4096;
 
 /// Why a server cannot listen.
 #[derive(Debug, Error)]
 pub enum BindError {
-    /// Another process has the address.
-    #[error("{0} is in use: stop what listens there, or choose another address")]
+    /// Another process listens on the address.
+    #[error("{0} is in use: stop the process that listens there, or choose another address")]
     InUse(String),
-    /// Anything else.
+    /// Any other failure.
     #[error("cannot listen on {address}: {source}")]
     Io {
-        /// As configured.
+        /// The configured address.
         address: String,
-        /// The system's reason.
+        /// The operating system's error.
         source: io::Error,
     },
 }
 
-/// A listening socket whose accept loop can be ended from outside.
+/// A listening socket whose accept loop another thread can stop.
 #[derive(Debug)]
 pub struct Listener {
     socket: Arc<TcpListener>,
-    /// Set by a `ListenerCloser`, once.
     closed: Arc<AtomicBool>,
-    /// A descriptor that is freed when there are no others (S65). `None` in a shortage so bad that
-    /// it could not be opened again.
+    /// The reserve descriptor (S65); `None` while it cannot be reopened.
     reserve: Option<File>,
 }
 
@@ -59,14 +60,14 @@ pub struct Listener {
 pub enum Accepted {
     /// A connection.
     Connection(TcpStream, SocketAddr),
-    /// No connection, for a reason worth a warning; accept again.
+    /// A transient failure. Log it and call `accept` again.
     Trouble(io::Error),
     /// The listener was closed.
     Closed,
 }
 
 impl Listener {
-    /// Listens on `address`, `host:port`. std sets SO_REUSEADDR, so a restart finds its port free.
+    /// Listens on `host:port`. `SO_REUSEADDR` is set, so a restarted server can bind at once.
     pub fn bind(address: &str) -> Result<Listener, BindError> {
         let io_error = |source| BindError::Io { address: address.to_owned(), source };
         let mut last = io::Error::from(io::ErrorKind::NotFound);
@@ -75,7 +76,7 @@ impl Listener {
                 Ok(socket) => {
                     rustix::net::listen(&socket, BACKLOG).map_err(|it| io_error(it.into()))?;
                     let (socket, closed) = (Arc::new(socket), Arc::default());
-                    return Ok(Listener { socket, closed, reserve: reserve() });
+                    return Ok(Listener { socket, closed, reserve: open_reserve() });
                 }
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
                     return Err(BindError::InUse(address.to_owned()));
@@ -86,12 +87,12 @@ impl Listener {
         Err(io_error(last))
     }
 
-    /// Where it listens.
+    /// The bound address.
     pub fn local_address(&self) -> io::Result<SocketAddr> {
         self.socket.local_addr()
     }
 
-    /// A handle that ends the accept loop.
+    /// A handle that stops the accept loop.
     pub fn closer(&self) -> ListenerCloser {
         ListenerCloser { socket: self.socket.clone(), closed: self.closed.clone() }
     }
@@ -108,34 +109,34 @@ impl Listener {
         }
         match accepted {
             Ok((stream, address)) => Accepted::Connection(stream, address),
-            // The connection was gone before we took it: nothing is wrong here.
+            // The client gave up while in the backlog. No pause is needed.
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {
                 Accepted::Trouble(error)
             }
-            // No memory, for example: without a pause, the loop would fail at full speed.
+            // Out of memory, for example. Without a pause the loop would spin.
             Err(error) => {
-                std::thread::sleep(SHORTAGE_PAUSE);
+                std::thread::sleep(ACCEPT_BACKOFF);
                 Accepted::Trouble(error)
             }
         }
     }
 
-    /// Waits for a connection with the reserve's descriptor. Ensures that an accept loop does not
-    /// spin: before each return, a connection came or the thread slept.
+    /// Accepts with the reserve descriptor. Returns only after a connection has arrived or the
+    /// thread has slept, so the caller's loop cannot spin.
     fn accept_in_shortage(&mut self, shortage: io::Error) -> io::Result<(TcpStream, SocketAddr)> {
         self.reserve = None;
         let accepted = self.socket.accept();
-        self.reserve = reserve();
+        self.reserve = open_reserve();
         match accepted {
             Ok(connection) if self.reserve.is_some() => Ok(connection),
             Ok((refused, _)) => {
                 drop(refused);
-                self.reserve = reserve();
+                self.reserve = open_reserve();
                 Err(shortage)
             }
             // Another thread took the descriptor.
             Err(error) if is_shortage(&error) => {
-                std::thread::sleep(SHORTAGE_PAUSE);
+                std::thread::sleep(ACCEPT_BACKOFF);
                 Err(error)
             }
             Err(error) => Err(error),
@@ -143,8 +144,7 @@ impl Listener {
     }
 }
 
-/// A descriptor to keep in reserve.
-fn reserve() -> Option<File> {
+fn open_reserve() -> Option<File> {
     File::open("/dev/null").ok()
 }
 
@@ -155,7 +155,7 @@ fn is_shortage(error: &io::Error) -> bool {
         .any(|errno| code == Some(errno.raw_os_error()))
 }
 
-/// Ends a listener's accept loop from another thread.
+/// Stops a listener's accept loop from another thread.
 #[derive(Clone, Debug)]
 pub struct ListenerCloser {
     socket: Arc<TcpListener>,
@@ -163,18 +163,18 @@ pub struct ListenerCloser {
 }
 
 impl ListenerCloser {
-    /// Makes `accept` return `Closed`, now and from now on.
+    /// Makes the current and all later calls of `accept` return `Closed`.
     pub fn close(&self) {
         self.closed.store(true, Ordering::Release);
         let shut = socket2::SockRef::from(&*self.socket).shutdown(std::net::Shutdown::Both);
-        // Where a listening socket cannot be shut down, a connection of our own wakes `accept`.
+        // macOS cannot shut down a listening socket, so connect to it to wake `accept`.
         if let (Err(_), Ok(address)) = (shut, self.socket.local_addr()) {
-            drop(TcpStream::connect_timeout(&address, SHORTAGE_PAUSE));
+            drop(TcpStream::connect_timeout(&address, ACCEPT_BACKOFF));
         }
     }
 }
 
-/// The incoming side of one peer.
+/// A peer's incoming connection, after the handshake.
 #[derive(Debug)]
 pub struct Inbound {
     /// The peer's identity.
@@ -186,46 +186,46 @@ pub struct Inbound {
 /// Why an incoming connection ended.
 #[derive(Debug, Error)]
 pub enum ReceiveError {
-    /// The peer closed it between two frames or within one.
+    /// The peer closed it, possibly in the middle of a frame.
     #[error("closed by the peer")]
     Closed,
     /// The connection failed.
     #[error("the connection failed: {0}")]
     Io(#[from] io::Error),
-    /// The peer sent something that is no frame.
+    /// The peer sent an invalid frame.
     #[error("dropped: {0}")]
     Frame(#[from] FrameError),
 }
 
-/// Answers the hello of an accepted connection.
-pub fn accept_hello(
+/// Runs the handshake on an accepted connection.
+pub fn accept_peer(
     stream: impl Into<Arc<TcpStream>>,
     ours: &Identity,
     peers: &[ServerId],
-    memory: &dyn Memory,
-) -> Result<Inbound, HelloError> {
+    history: &dyn PeerHistory,
+) -> Result<Inbound, HandshakeError> {
     let stream = stream.into();
-    let peer = hello::answer(&stream, ours, peers, memory, Instant::now() + HANDSHAKE_MAX)?;
+    let peer =
+        handshake::accept(&stream, ours, peers, history, Instant::now() + HANDSHAKE_TIMEOUT)?;
     stream.set_read_timeout(None)?;
     socket::prepare_for_peer(&stream)?;
     Ok(Inbound { peer, stream, reader: FrameReader::default() })
 }
 
 impl Inbound {
-    /// Waits until bytes arrive and returns all complete frames, as one; `None` if no frame is
-    /// complete yet.
+    /// Blocks until bytes arrive, and returns all complete frames merged into one; `None` if no
+    /// frame is complete yet.
     pub fn receive(&mut self) -> Result<Option<Frame>, ReceiveError> {
         let read = self.reader.read_from(&mut &*self.stream);
         self.take_frames(read)
     }
 
-    /// The same without waiting: `None` if no frame is complete.
+    /// Like `receive`, but never blocks.
     pub fn receive_nonblocking(&mut self) -> Result<Option<Frame>, ReceiveError> {
         let read = self.reader.read_from(&mut socket::Nonblocking(&self.stream));
         self.take_frames(read)
     }
 
-    /// All complete frames after this read, as one.
     fn take_frames(&mut self, read: io::Result<usize>) -> Result<Option<Frame>, ReceiveError> {
         match read {
             Ok(0) => return Err(ReceiveError::Closed),
@@ -235,11 +235,11 @@ impl Inbound {
                 _ => return Err(error.into()),
             },
         }
-        let mut all = Frame::default();
+        let mut merged = Frame::default();
         while let Some(frame) = self.reader.next_frame()? {
-            all.raft.extend(frame.raft);
-            all.gateway.extend(frame.gateway);
+            merged.raft.extend(frame.raft);
+            merged.gateway.extend(frame.gateway);
         }
-        Ok((!all.is_empty()).then_some(all))
+        Ok((!merged.is_empty()).then_some(merged))
     }
 }

@@ -1,20 +1,23 @@
-//! Connections between servers, on blocking sockets.
+//! Connections between servers, on blocking TCP sockets.
 //!
-//! For each ordered pair of servers there is one TCP connection, dialled by the sender: A sends
-//! messages to B over A's connection, and only B's answer to A's hello comes back on it. So each
-//! direction fails and recovers by itself.
+//! Each ordered pair of servers has one connection, dialled by the sender. A sends its messages to
+//! B on A's connection, and only B's handshake reply travels the other way. So each direction fails
+//! and recovers independently.
 //!
-//! A connection's life: `dial` connects, both servers identify themselves (`hello`), and `link`
-//! sends `frame`s until the connection breaks. On the other side, `listener` accepts, answers the
-//! hello, and reads frames.
+//! The sender uses [`dial`] to connect and complete the [`handshake`], then writes [`frame`]s to a
+//! [`link`] until the connection breaks. The receiver's [`listener`] accepts the connection,
+//! answers the handshake and reads the frames.
 //!
-//! This module starts no threads. `node` runs its parts: `dial` in `peer-send-N`, `link` in any
-//! thread with messages, `listener` in `peer-accept`, its `Inbound` in `peer-recv-…`. Nothing about
-//! Raft is decided here, and no lost message is repeated: Raft and the gateway ask again.
+//! This module starts no threads; `node` runs it. It makes no Raft decisions and never retransmits
+//! a lost message, because Raft and the gateway retry on their own (§5.5).
 
 pub mod dial;
 pub mod frame;
-pub mod hello;
+pub mod handshake;
 pub mod link;
 pub mod listener;
 pub mod socket;
+
+mod compat;
+#[doc(hidden)]
+pub use compat::*;

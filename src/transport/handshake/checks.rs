@@ -1,0 +1,94 @@
+//! Decides whether to accept a peer.
+
+use super::error::Refusal;
+use super::identity::{Identity, PeerHistory};
+use super::message::{OLDEST_PEER_PROTOCOL_VERSION, PEER_PROTOCOL_VERSION, PeerReport};
+use crate::raft::types::ServerId;
+
+pub(super) fn check_version(theirs: u32) -> Result<(), Refusal> {
+    let ours = PEER_PROTOCOL_VERSION;
+    let supported = OLDEST_PEER_PROTOCOL_VERSION..=ours;
+    if supported.contains(&theirs) { Ok(()) } else { Err(Refusal::Version { theirs, ours }) }
+}
+
+/// The acceptor's checks. `receiver` is the server that the dialler meant to reach.
+pub(super) fn check_hello(
+    peer: &PeerReport,
+    receiver: ServerId,
+    ours: &Identity,
+    peers: &[ServerId],
+    history: &dyn PeerHistory,
+) -> Result<(), Refusal> {
+    check_identity(&peer.identity, ours)?;
+    if receiver != ours.server {
+        return Err(Refusal::Server { expected: receiver, found: ours.server });
+    }
+    let server = peer.identity.server;
+    if !peers.contains(&server) && !history.has_become_a_peer(server) {
+        return Err(Refusal::Unknown { server, peers: peers.to_vec() });
+    }
+    history.recognise(&peer.identity, peer.last_seen).map_err(Refusal::History)
+}
+
+/// The dialler's checks. `receiver` is the server that it meant to reach.
+pub(super) fn check_welcome(
+    peer: &PeerReport,
+    receiver: ServerId,
+    ours: &Identity,
+    history: &dyn PeerHistory,
+) -> Result<(), Refusal> {
+    check_identity(&peer.identity, ours)?;
+    if peer.identity.server != receiver {
+        return Err(Refusal::Server { expected: receiver, found: peer.identity.server });
+    }
+    history.recognise(&peer.identity, peer.last_seen).map_err(Refusal::History)
+}
+
+fn check_identity(theirs: &Identity, ours: &Identity) -> Result<(), Refusal> {
+    check_cluster(theirs, ours)?;
+    if theirs.run_id == ours.run_id {
+        return Err(Refusal::Itself(ours.server));
+    }
+    if theirs.server == ours.server {
+        return Err(Refusal::Twice {
+            server: ours.server,
+            theirs: theirs.run_id,
+            ours: ours.run_id,
+        });
+    }
+    check_membership(theirs, ours)
+}
+
+fn check_cluster(theirs: &Identity, ours: &Identity) -> Result<(), Refusal> {
+    let name = |it: &Identity| it.cluster_id.clone();
+    if without_origin(&theirs.cluster_id) != without_origin(&ours.cluster_id) {
+        return Err(Refusal::Cluster { theirs: name(theirs), ours: name(ours) });
+    }
+    // A server that joins later starts empty, whatever the others were restored from.
+    if theirs.cluster_id != ours.cluster_id && !theirs.has_joined && !ours.has_joined {
+        let origin = |it: &Identity| (it.server, name(it));
+        return Err(Refusal::Origin { theirs: origin(theirs), ours: origin(ours) });
+    }
+    Ok(())
+}
+
+/// The cluster's id without the backup that follows a `+`.
+fn without_origin(cluster_name: &str) -> &str {
+    cluster_name.split('+').next().unwrap_or_default()
+}
+
+fn check_membership(theirs: &Identity, ours: &Identity) -> Result<(), Refusal> {
+    // An initial member that claims to have joined was recreated, or initialized with `--join` by
+    // mistake. It would not know that it is a voter.
+    for (one, other) in [(theirs, ours), (ours, theirs)] {
+        if one.has_joined && other.membership.contains(&one.server) {
+            return Err(Refusal::Founder(one.server));
+        }
+    }
+    let both_known = !theirs.membership.is_empty() && !ours.membership.is_empty();
+    if both_known && theirs.membership != ours.membership {
+        let members = |it: &Identity| (it.server, it.membership.clone());
+        return Err(Refusal::Membership { theirs: members(theirs), ours: members(ours) });
+    }
+    Ok(())
+}

@@ -1,0 +1,104 @@
+//! The handshake, in which two servers identify themselves before any frame is sent.
+//!
+//! The dialler sends a *hello*. The acceptor replies with a *welcome* or a *refusal*. Each side
+//! checks the other, because:
+//!
+//! - an address in `cluster.toml` may now belong to another cluster (S92), to another server, or to
+//!   something that is not a Raft server (S94);
+//! - servers initialized with different member lists would count different majorities;
+//! - a server running on an old copy of its data directory has lost votes and entries. Each side
+//!   checks the other's report against its [`PeerHistory`] (S20, S45).
+//!
+//! The handshake catches mistakes. It is not authentication, and a peer that lies passes it (S91).
+//!
+//! Two servers use the older one's protocol version, if it is at most one behind, so a cluster can
+//! be upgraded one server at a time. The dialler starts with its own version. If an older server
+//! refuses it, `dial` retries in that server's version. A welcome has the version of its hello.
+
+mod checks;
+mod error;
+mod identity;
+mod message;
+mod wire;
+
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+use crate::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX, HANDSHAKE_MS_MAX};
+use crate::raft::types::ServerId;
+use checks::{check_hello, check_version, check_welcome};
+use wire::{HELLO, Packet, REFUSAL, WELCOME};
+
+pub use error::{HandshakeError, Refusal};
+pub use identity::{Identity, PeerHistory, Run};
+pub use message::{OLDEST_PEER_PROTOCOL_VERSION, PEER_PROTOCOL_VERSION};
+
+/// The time allowed for a whole handshake, during which the acceptor may sync a file.
+pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(HANDSHAKE_MS_MAX);
+
+/// Runs the dialler's side in the given protocol version, and returns the peer's identity. Changes
+/// the stream's timeouts.
+pub fn initiate(
+    stream: &TcpStream,
+    version: u32,
+    ours: &Identity,
+    receiver: ServerId,
+    history: &dyn PeerHistory,
+    deadline: Instant,
+) -> Result<Identity, HandshakeError> {
+    assert!(ours.cluster_id.len() <= CLUSTER_NAME_BYTES_MAX, "the configuration bounds its length");
+    let body = message::encode_hello(version, ours, receiver, history.last_met(receiver));
+    wire::send(stream, &Packet { version, kind: HELLO, body }, deadline)?;
+    let reply = wire::receive(stream, deadline)?;
+    if reply.kind == REFUSAL {
+        if reply.version < version && check_version(reply.version).is_ok() {
+            return Err(HandshakeError::Older(reply.version));
+        }
+        return Err(HandshakeError::RefusedByPeer(escape(&String::from_utf8_lossy(&reply.body))));
+    }
+    check_version(reply.version).map_err(HandshakeError::Refused)?;
+    if reply.kind != WELCOME {
+        return Err(HandshakeError::Malformed("neither a welcome nor a refusal"));
+    }
+    let peer = message::decode_welcome(version, &reply.body)?;
+    check_welcome(&peer, receiver, ours, history).map_err(HandshakeError::Refused)?;
+    Ok(peer.identity)
+}
+
+/// Runs the acceptor's side, and returns the peer's identity. Only the dialler's first frame shows
+/// that it has accepted this server too.
+pub fn accept(
+    stream: &TcpStream,
+    ours: &Identity,
+    peers: &[ServerId],
+    history: &dyn PeerHistory,
+    deadline: Instant,
+) -> Result<Identity, HandshakeError> {
+    let refuse = |refusal: Refusal| {
+        let mut body = refusal.to_string().into_bytes();
+        body.truncate(HANDSHAKE_BYTES_MAX);
+        let packet = Packet { version: PEER_PROTOCOL_VERSION, kind: REFUSAL, body };
+        // Best effort: the caller logs the reason whether or not the dialler receives it.
+        drop(wire::send(stream, &packet, deadline));
+        HandshakeError::Refused(refusal)
+    };
+    let Packet { version, kind, body } = wire::receive(stream, deadline)?;
+    check_version(version).map_err(refuse)?;
+    if kind != HELLO {
+        return Err(HandshakeError::Malformed("not a hello"));
+    }
+    let (peer, receiver) = message::decode_hello(version, &body)?;
+    check_hello(&peer, receiver, ours, peers, history).map_err(refuse)?;
+    let body = message::encode_welcome(version, ours, history.last_met(peer.identity.server));
+    wire::send(stream, &Packet { version, kind: WELCOME, body }, deadline)?;
+    Ok(peer.identity)
+}
+
+/// Escapes characters that could forge a log line (S95). Quotes and backslashes stay readable.
+fn escape(text: &str) -> String {
+    let escape = |character: char| match character {
+        '"' | '\'' | '\\' => character.to_string(),
+        _ => character.escape_debug().to_string(),
+    };
+    text.chars().map(escape).collect()
+}
