@@ -1,8 +1,8 @@
 //! The replies to STATUS, WHY and EXPLAIN.
 //!
-//! The server fills in a [`StatusReport`]. STATUS prints it, and [`why`] and [`explain`] are pure
-//! functions of it. In their output, `§` refers to the Raft paper (extended version) and `diss.` to
-//! Ongaro's dissertation.
+//! The server fills in a [`StatusReport`]. STATUS prints it, and [`why()`] and [`explain()`] are
+//! pure functions of it. In their output, `§` refers to the Raft paper (extended version) and
+//! `diss.` to Ongaro's dissertation.
 
 mod explain;
 mod status;
