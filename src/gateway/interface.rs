@@ -2,6 +2,7 @@
 
 use super::Space;
 use crate::kv::command::{Outcome, Query};
+use crate::limits;
 use crate::raft::types::{Command, Index, ServerId};
 
 /// Identifies a client connection. Unique until the server restarts.
@@ -138,4 +139,18 @@ pub struct Options {
     pub forward_bytes_max: usize,
     /// The store's memory use above which writes that could grow it are refused.
     pub store_bytes_max: u64,
+}
+
+impl Default for Options {
+    /// Suits a tick of 10 ms. The store's memory is not limited.
+    fn default() -> Options {
+        Options {
+            pending_bytes_max: 64 * 1024 * 1024,
+            deadline_ticks: 500,
+            resend_ticks: 50,
+            backoff_ticks: 2,
+            forward_bytes_max: limits::FORWARD_BYTES_MAX,
+            store_bytes_max: u64::MAX,
+        }
+    }
 }

@@ -149,13 +149,14 @@ mod tests {
     use std::collections::BTreeMap;
     use std::time::{Duration, Instant};
 
+    use proptest::collection::vec;
     use proptest::prelude::*;
 
     use super::*;
 
     proptest! {
         #[test]
-        fn behaves_like_a_btree_map(steps in proptest::collection::vec((0..4_u8, 0..300_u64), 0..400)) {
+        fn behaves_like_a_btree_map(steps in vec((0..4_u8, 0..300_u64), 0..400)) {
             let (mut map, mut tree, mut last) = (SequenceMap::default(), BTreeMap::new(), 0);
             for (kind, number) in steps {
                 if kind == 0 {

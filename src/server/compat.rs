@@ -18,14 +18,14 @@ impl Server {
         self.init_log_time(unix_ms)
     }
 
-    #[deprecated(note = "use `step_down`")]
+    #[deprecated(note = "use `request_step_down`")]
     pub fn resign(&mut self) -> Result<(), Refused> {
-        self.step_down()
+        self.request_step_down()
     }
 
-    #[deprecated(note = "use `set_available_bytes`")]
+    #[deprecated(note = "use `set_free_space`")]
     pub fn set_room(&mut self, bytes: u64) {
-        self.set_available_bytes(bytes)
+        self.set_free_space(bytes)
     }
 }
 

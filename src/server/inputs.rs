@@ -190,7 +190,7 @@ impl Server {
     }
 
     /// See [`crate::raft::Raft::resign`].
-    pub fn step_down(&mut self) -> Result<(), Refused> {
+    pub fn request_step_down(&mut self) -> Result<(), Refused> {
         let done = self.raft.resign();
         self.relay();
         done

@@ -32,14 +32,14 @@
 //! 7. `finished` passes the outcome to the gateway. The gateway that issued the request ID returns
 //!    it from `take_answers`.
 //!
-//! # A read
+//! # A read (diss. §6.4)
 //!
 //! 1. `submit` passes the query to the gateway. All waiting reads share one ReadIndex request.
 //! 2. The request reaches the leader's core, through `relay` or in a message. The core records its
 //!    commit index, or the index of its no-op if that has not committed yet. It confirms the
-//! request    once a majority has acknowledged a later heartbeat, which needs no disk write (diss.
-//! §6.4). 3. On the server that accepted the read, `take_tasks` returns the query after the entries
-//! up to    that index. It is executed and answered like a write in steps 6 and 7.
+//!    request once a majority has acknowledged a later heartbeat, which needs no disk write.
+//! 3. On the server that accepted the read, `take_tasks` returns the query after the entries up to
+//!    that index. It is executed and answered like a write in steps 6 and 7.
 //!
 //! # A key that expires
 //!

@@ -1,6 +1,6 @@
 //! What a server does when its own disk, or a peer's, fills up.
 //!
-//! The driver reports disk usage through [`Server::set_available_bytes`] and [`Server::set_space`].
+//! The driver reports disk usage through [`Server::set_free_space`] and [`Server::set_space`].
 //! The core then appends and writes only what fits. The gateway refuses writes when the leader is
 //! full, or when no majority has space to acknowledge them. If a majority does have space, a full
 //! leader transfers leadership to one of those servers.
@@ -23,7 +23,7 @@ const TRANSFER_BACKOFF_TIMEOUTS: u32 = 4;
 
 impl Server {
     /// See [`crate::raft::Raft::set_room`].
-    pub fn set_available_bytes(&mut self, bytes: u64) {
+    pub fn set_free_space(&mut self, bytes: u64) {
         self.raft.set_room(bytes);
         self.relay();
     }

@@ -1,9 +1,8 @@
-//! The bug zoo: each rule of `raft_server::lab` is switched off, and a seed that is known to need
-//! it breaks a property that the rule protects. With the rule in place, the same seed breaks
-//! nothing.
+//! Runs every mutant on a pinned seed, and checks that it violates a property that its record
+//! names. Without the mutant, the same seed must pass.
 //!
-//! The seeds stand in `tests/lab_seeds.txt`. After a change to the simulator other seeds may be
-//! needed: `UPDATE_LAB=1 cargo test --release --features lab --test lab` looks for them.
+//! The seeds are in `tests/lab_seeds.txt`. If a change to the simulator invalidates them, find new
+//! ones with `UPDATE_LAB=1 cargo test --release --features lab --test lab`.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -14,7 +13,7 @@ use raft_server::lab::Rule;
 use raft_server::sim::lab::{Hit, find};
 use raft_server::sim::{Options, run_seed};
 
-/// Each missing rule must be noticed within so many seeds.
+/// Every mutant must be detected within this many seeds.
 const SEEDS_MAX: u64 = 20_000;
 
 /// As in `lab run` and `lab measure`.
@@ -28,7 +27,7 @@ fn options(first_seed: u64, seeds: u64) -> Options {
     Options { first_seed, seeds, steps: STEPS, ..Options::default() }
 }
 
-/// Does `work` for every rule, on two threads, and returns the results in the order of the rules.
+/// Runs `work` for every rule on two threads. Returns the results in the order of the rules.
 fn for_each_rule<T: Send>(work: impl Fn(Rule) -> T + Sync) -> Vec<(Rule, T)> {
     let next = AtomicUsize::new(0);
     let one_thread = || {
@@ -41,23 +40,23 @@ fn for_each_rule<T: Send>(work: impl Fn(Rule) -> T + Sync) -> Vec<(Rule, T)> {
     let mut all: Vec<(Rule, T)> = thread::scope(|scope| {
         let other = scope.spawn(one_thread);
         let mut all = one_thread();
-        all.extend(other.join().expect("a rule's work does not panic"));
+        all.extend(other.join().expect("the worker does not panic"));
         all
     });
     all.sort_by_key(|(rule, _)| *rule);
     all
 }
 
-/// Whether what broke is one of the properties that the rule's lesson names.
+/// Whether the violated property is one that the mutant's record names.
 fn is_expected(rule: Rule, hit: &Hit) -> bool {
     rule.lesson().properties.contains(&hit.property())
 }
 
-/// Looks for the first seed of each rule at which its absence breaks an expected property.
+/// Rewrites the seed file with a seed for each mutant that violates an expected property.
 fn update() {
     let pinned = pinned();
     let found = for_each_rule(|rule| {
-        // If the pinned seed still does that, it is kept.
+        // Keep the pinned seed if it still works.
         let kept = pinned.get(rule.lesson().name).copied();
         let still = |seed: u64| find(rule, &options(seed, 1)).filter(|hit| is_expected(rule, hit));
         if let Some(hit) = kept.and_then(still) {
@@ -90,9 +89,9 @@ fn pinned() -> BTreeMap<String, u64> {
     text.lines().map(pin).collect()
 }
 
-/// A check that has never failed has not been tested: so here all fail, in every test run.
+/// This also proves that each of the simulator's checkers can fail.
 #[test]
-fn every_missing_rule_is_noticed() {
+fn every_mutant_is_detected() {
     if std::env::var_os("UPDATE_LAB").is_some() {
         update();
     }
@@ -100,30 +99,29 @@ fn every_missing_rule_is_noticed() {
     assert_eq!(pinned.len(), Rule::ALL.len(), "each rule has one seed");
     let replayed = for_each_rule(|rule| {
         let seed = pinned[rule.lesson().name];
-        let (_, well) = run_seed(&options(seed, 1), seed);
+        let (_, unmutated) = run_seed(&options(seed, 1), seed);
         let hit =
             |from, seeds| find(rule, &options(from, seeds)).filter(|hit| is_expected(rule, hit));
-        // After a change to the simulator, another seed may have to do.
+        // Fall back to a short search, in case the simulator has changed.
         let others = || (0..400).find_map(|from| hit(from * 5, 5));
-        (seed, hit(seed, 1).or_else(others), well)
+        (seed, hit(seed, 1).or_else(others), unmutated)
     });
-    let mut wrong = Vec::new();
-    for (rule, (seed, hit, well)) in replayed {
+    let mut errors = Vec::new();
+    for (rule, (seed, hit, unmutated)) in replayed {
         let name = rule.lesson().name;
         if hit.is_none() {
-            wrong.push(format!("{name}: seed {seed} and others break nothing any more"));
+            errors.push(format!("{name}: not detected by seed {seed} or by a short search"));
         }
-        if let Err(violation) = well {
-            wrong.push(format!("seed {seed} with all rules in place: {violation:?}"));
+        if let Err(violation) = unmutated {
+            errors.push(format!("seed {seed} fails without a mutant: {violation:?}"));
         }
     }
     let how = "if the simulator has changed: UPDATE_LAB=1";
-    assert!(wrong.is_empty(), "{}\n{how}", wrong.join("\n"));
+    assert!(errors.is_empty(), "{}\n{how}", errors.join("\n"));
 }
 
-/// Names are what people type.
 #[test]
-fn names_are_unique_and_typed_easily() {
+fn names_are_unique_and_in_kebab_case() {
     let names: std::collections::BTreeSet<&str> =
         Rule::ALL.iter().map(|rule| rule.lesson().name).collect();
     assert_eq!(names.len(), Rule::ALL.len());

@@ -1,0 +1,186 @@
+//! Log time: timestamps, and entries that carry only a timestamp.
+
+use raft_server::gateway::{Level, Slot};
+use raft_server::kv::StateMachine;
+use raft_server::raft::types::{self, Index, ServerId, SnapshotId, Stamp, Term};
+use raft_server::raft::{self, ConnectionId, Recovered};
+use raft_server::server::{self, StoreStats};
+
+use crate::cluster::*;
+use crate::support::*;
+
+/// S63: timestamps in the log decide expiry. An idle leader appends one when a key is due, at most
+/// every 100 ms.
+#[test]
+fn a_leader_appends_a_timestamp_when_a_key_is_due() {
+    let (mut leader, mut machine) = single_leader();
+    leader.init_log_time(5_000_000); // too late: the log is not empty
+    let start = leader.raft().log().last_index();
+    leader.tick(1000);
+    let next_deadline = Some(Stamp(1_150));
+    leader.finished(Vec::new(), StoreStats { next_deadline, ..StoreStats::default() }, None);
+    leader.tick(1140);
+    assert_eq!(leader.raft().log().last_index(), start, "nothing is due");
+    leader.tick(1150);
+    assert_eq!(leader.raft().log().last_index(), start.next());
+    assert_eq!(leader.raft().last_stamp(), Stamp(1150));
+    let tasks = leader.take_tasks(usize::MAX);
+    assert_eq!(tasks, [], "it is not durable yet");
+    leader.tick(1240);
+    assert_eq!(leader.raft().log().last_index(), start.next(), "the last one is 90 ms old");
+    leader.tick(1250);
+    assert_eq!(leader.raft().log().last_index(), Index(start.0 + 2));
+    drain(&mut leader, &mut machine);
+    assert_eq!(machine.clock_ms(), 1250);
+    leader.finished(Vec::new(), StoreStats::default(), None);
+    leader.tick(9000);
+    assert_eq!(leader.raft().log().last_index(), Index(start.0 + 2), "no key is due");
+    assert_eq!(leader.log_time(), Stamp(9000));
+}
+
+/// Otherwise a server that restarts during an idle hour and then leads would be an hour behind.
+#[test]
+fn an_idle_leader_appends_a_timestamp_every_minute() {
+    let (mut leader, mut machine) = single_leader();
+    let hour_ms = 3_600_000;
+    for now_ms in (0..=hour_ms).step_by(10_000) {
+        assert!(leader.ticks_until_due(10) >= 1);
+        leader.tick(now_ms);
+        drain(&mut leader, &mut machine);
+    }
+    assert!(leader.raft().last_stamp() > Stamp(hour_ms - 60_000));
+    let count = leader.raft().log().last_index().0;
+    assert!((59..=62).contains(&count), "{count} entries");
+}
+
+/// EXAT refers to the Unix epoch.
+#[test]
+fn log_time_starts_at_the_wall_clock_time() {
+    let mut leader = new_server(US, 1);
+    leader.init_log_time(5_000_000);
+    let mut now_ms = 0;
+    while !leader.raft().is_leader() {
+        now_ms += 10;
+        leader.tick(now_ms);
+        drain(&mut leader, &mut StateMachine::default());
+    }
+    assert_eq!(leader.raft().last_stamp(), Stamp(5_000_000 + now_ms));
+}
+
+/// A SET that waited in a socket during a process pause can be handled before the first tick. With
+/// an old timestamp, its key would expire at that tick.
+#[test]
+fn a_timestamp_is_not_older_than_its_request() {
+    let (mut leader, _) = single_leader();
+    leader.tick(1000);
+    leader.set_time(9000); // the process was paused
+    leader.submit([(ALICE, Slot(0), increment())]);
+    assert_eq!(leader.raft().last_stamp(), Stamp(9000));
+}
+
+/// The new leader's own clock does not matter.
+#[test]
+fn log_time_continues_from_the_last_timestamp_in_the_log() {
+    let entry = |index, stamp| types::Entry {
+        id: types::EntryId::new(Term(1), Index(index)),
+        stamp: Stamp(stamp),
+        payload: types::Payload::Noop,
+    };
+    let hard_state = types::HardState { current_term: Term(1), voted_for: None };
+    let recovered = Recovered {
+        hard_state,
+        snapshot: SnapshotId::NONE,
+        snapshot_bytes: 0,
+        entries: vec![entry(1, 70_000), entry(2, 90_000)],
+    };
+    let mut server = server_with(US, 1, recovered);
+    server.init_log_time(1); // ignored, because the log is not empty
+    let mut now_ms = 0;
+    while !server.raft().is_leader() {
+        now_ms += 10;
+        server.tick(now_ms);
+        drain(&mut server, &mut StateMachine::default());
+    }
+    assert_eq!(server.raft().last_stamp(), Stamp(90_000 + now_ms));
+}
+
+/// The entry would block the next leader's no-op, and all reads would wait for that no-op.
+#[test]
+fn no_timestamp_is_appended_while_a_majority_is_full() {
+    let mut leader = leader_of_three();
+    let start = leader.raft().log().last_index();
+    for full in [LEADER, NEXT_LEADER] {
+        report_space(full, Level::None, &mut leader);
+    }
+    leader.tick(70_000);
+    assert_eq!(leader.raft().log().last_index(), start);
+    report_space(NEXT_LEADER, Level::Ample, &mut leader);
+    leader.disconnected(NEXT_LEADER, ConnectionId(2));
+    leader.tick(70_010);
+    assert_eq!(leader.raft().log().last_index(), start, "one is full, and one is down");
+    report_space(LEADER, Level::Low, &mut leader);
+    leader.tick(70_020);
+    assert_eq!(leader.raft().log().last_index(), start.next(), "a majority has space");
+}
+
+/// The disks are full for a night, so not even a timestamp is written. A follower that then
+/// discards its last entry for lack of space still counts from that entry's timestamp.
+#[test]
+fn log_time_continues_when_the_last_entry_is_discarded() {
+    const NIGHT_MS: u64 = 8 * 3600 * 1000;
+    let mut server = follower_of_three();
+    let mut append = |index: u64, stamp| {
+        let prev = types::EntryId::new(Term(index - 1), Index(index - 1));
+        let id = types::EntryId::new(Term(1), Index(index));
+        let append = raft::message::AppendEntries {
+            term: Term(1),
+            prev,
+            leader_commit: Index::ZERO,
+            round: raft::message::Round(0),
+            entries: vec![types::Entry { id, stamp, payload: types::Payload::Noop }],
+        };
+        let raft = vec![raft::message::Message::AppendEntries(append)];
+        server.step(LEADER, server::Messages { raft, gateway: Vec::new() });
+        while let Some(write) = server.take_write(usize::MAX) {
+            server.set_free_space(0);
+            server.persisted(write.ticket);
+        }
+    };
+    append(1, Stamp(1000));
+    append(2, Stamp(5_000_000));
+    assert_eq!(server.log_time(), Stamp(5_000_000));
+    for tick in 0..20 {
+        server.tick(NIGHT_MS + tick * 10);
+    }
+    assert_eq!(server.raft().log().last_index(), Index(1), "it has discarded the second entry");
+    assert!(server.log_time() >= Stamp(5_000_000 + NIGHT_MS), "{:?}", server.log_time());
+}
+
+/// The peer can send but not receive, or is rejected and keeps reconnecting. Neither counts as
+/// rejoining.
+#[test]
+fn an_unreachable_or_rejected_peer_causes_no_timestamp_entries() {
+    for is_refused in [false, true] {
+        let mut cluster = Cluster::losing(usize::MAX);
+        let leader =
+            cluster.servers.iter().position(|(it, _)| it.raft().is_leader()).expect("a leader");
+        let alone = (leader + 1) % 3;
+        let alone_id = ServerId(alone as u32 + 1);
+        let mut lengths = Vec::new();
+        for _ in 0..5 {
+            for _ in 0..1000 {
+                cluster.ticks += 1;
+                for (server, _) in &mut cluster.servers {
+                    server.tick(10 * cluster.ticks);
+                }
+                if is_refused && cluster.ticks.is_multiple_of(50) {
+                    cluster.servers[leader].0.connected(alone_id, ConnectionId(cluster.ticks));
+                }
+                let is_lost = |from, to| to == alone || (is_refused && from == alone);
+                while exchange(&mut cluster, &is_lost) {}
+            }
+            lengths.push(cluster.servers[leader].0.raft().log().last_index().0);
+        }
+        assert!(lengths[4] - lengths[1] <= 3, "{is_refused}: {lengths:?}");
+    }
+}

@@ -1,0 +1,198 @@
+//! Helpers that drive one gateway or one server.
+
+use raft_server::gateway::message::{GatewayMessage, ReadRequestId};
+use raft_server::gateway::{
+    Answer, Answered, ClientId, Gateway, Level, Options, Request, Slot, Space,
+};
+use raft_server::kv::command::{Bytes, Command, Outcome, Query, RequestId};
+use raft_server::kv::{StateMachine, encoding};
+use raft_server::raft::message::{Message, PreVoteReply, RequestVoteReply};
+use raft_server::raft::quorum::Membership;
+use raft_server::raft::types::{self, Index, ServerId, Term};
+use raft_server::raft::{self, ConnectionId, Recovered, SnapshotOptions};
+use raft_server::server::{self, LocalHandoff, Server};
+
+pub const US: ServerId = ServerId(1);
+pub const LEADER: ServerId = ServerId(2);
+pub const NEXT_LEADER: ServerId = ServerId(3);
+pub const ALICE: ClientId = ClientId(1);
+pub const BOB: ClientId = ClientId(2);
+pub const INCARNATION: u64 = 4;
+
+pub fn options() -> Options {
+    Options {
+        pending_bytes_max: 2000,
+        deadline_ticks: 50,
+        resend_ticks: 10,
+        backoff_ticks: 2,
+        forward_bytes_max: 10_000,
+        store_bytes_max: 1000,
+    }
+}
+
+pub fn leaderless() -> Gateway {
+    Gateway::new(US, INCARNATION, options())
+}
+
+/// The gateway of a follower.
+pub fn follower() -> Gateway {
+    let mut gateway = leaderless();
+    gateway.observe_leader(Some(LEADER), Term(1));
+    gateway
+}
+
+pub fn increment() -> Request {
+    let command = Command::Increment { key: Bytes::from(b"n".to_vec()), delta: 1 };
+    Request::Write(types::Command(encoding::encode(&command.into())))
+}
+
+pub fn count() -> Request {
+    Request::Read(Query::Count)
+}
+
+pub fn submit(gateway: &mut Gateway, client: ClientId, first: u64, requests: Vec<Request>) {
+    for (slot, request) in (first..).map(Slot).zip(requests) {
+        gateway.submit(client, slot, request);
+    }
+}
+
+pub fn ticks(gateway: &mut Gateway, count: u64) {
+    (0..count).for_each(|_| gateway.tick());
+}
+
+pub fn sequences(commands: &[types::Command]) -> Vec<u64> {
+    let id = |command: &types::Command| encoding::check(&command.0).expect("it was tagged");
+    commands.iter().map(|command| id(command).serial).collect()
+}
+
+/// The attempt, part and sequence numbers of the writes that are sent to `to` now.
+pub fn forwarded(gateway: &mut Gateway, to: ServerId) -> Option<(u64, u64, Vec<u64>)> {
+    gateway.take_messages(to).into_iter().find_map(|message| match message {
+        GatewayMessage::Forward { attempt, part, commands, .. } => {
+            Some((attempt, part, sequences(&commands)))
+        }
+        _ => None,
+    })
+}
+
+pub fn forwarded_sequences(gateway: &mut Gateway, to: ServerId) -> Vec<u64> {
+    forwarded(gateway, to).map_or(Vec::new(), |(_, _, sequences)| sequences)
+}
+
+/// The ReadIndex request that is sent to the leader now.
+pub fn read_request(gateway: &mut Gateway) -> ReadRequestId {
+    let messages = gateway.take_messages(LEADER);
+    let submitted = messages.into_iter().find_map(|message| match message {
+        GatewayMessage::ReadQuestion { question } => Some(question),
+        _ => None,
+    });
+    submitted.expect("a ReadIndex request is sent")
+}
+
+pub fn ours(serial: u64) -> RequestId {
+    RequestId { server: US.0, incarnation: INCARNATION, serial }
+}
+
+pub fn answers(gateway: &mut Gateway) -> Vec<(u64, Answer)> {
+    let answers = gateway.take_answers().into_iter();
+    answers.map(|Answered { slot, answer, .. }| (slot.0, answer)).collect()
+}
+
+pub fn done(number: i64) -> Answer {
+    Answer::Done(Outcome::Integer(number))
+}
+
+pub fn applied(gateway: &mut Gateway, serial: u64) {
+    gateway.applied(ours(serial), Some(Outcome::Integer(serial as i64)));
+}
+
+pub fn new_server(id: ServerId, servers: u32) -> Server {
+    server_with(id, servers, Recovered::default())
+}
+
+pub fn server_with(id: ServerId, servers: u32, recovered: Recovered) -> Server {
+    let raft_options = raft::Options {
+        heartbeat_ticks: 2,
+        election_min_ticks: 10,
+        election_max_ticks: 20,
+        append_bytes_max: 1000,
+        window_bytes_max: 1000,
+        quick_commits: u32::MAX,
+        backlog_bytes_max: 700,
+        snapshots: SnapshotOptions::NEVER,
+    };
+    let membership = Membership::new((1..=servers).map(ServerId));
+    Server::new(id, membership, raft_options, options(), recovered, INCARNATION, u64::from(id.0))
+}
+
+/// Syncs and applies everything that is ready.
+pub fn drain(server: &mut Server, machine: &mut StateMachine) {
+    loop {
+        let write = server.take_write(usize::MAX);
+        let tasks = server.take_tasks(usize::MAX);
+        if write.is_none() && tasks.is_empty() {
+            return;
+        }
+        if let Some(write) = write {
+            server.persisted(write.ticket);
+        }
+        let executed =
+            server::execute(machine, tasks, server.log_time(), &mut LocalHandoff::default());
+        server.finished(executed.finished, executed.store, executed.hash);
+    }
+}
+
+pub fn single_leader() -> (Server, StateMachine) {
+    let (mut leader, mut machine) = (new_server(US, 1), StateMachine::default());
+    while !leader.raft().is_leader() {
+        leader.tick(0);
+        drain(&mut leader, &mut machine);
+    }
+    (leader, machine)
+}
+
+pub fn report_space(from: ServerId, level: Level, to: &mut Server) {
+    let space = GatewayMessage::Space(Space { level, used_bytes: 9, limit_bytes: 10 });
+    to.step(from, server::Messages { raft: Vec::new(), gateway: vec![space] });
+}
+
+/// A follower in a cluster of three that knows its leader and is connected to both peers.
+pub fn follower_of_three() -> Server {
+    let mut server = new_server(US, 3);
+    server.connected(LEADER, ConnectionId(1));
+    server.connected(NEXT_LEADER, ConnectionId(2));
+    let heartbeat = raft::message::AppendEntries {
+        term: Term(1),
+        prev: types::EntryId::ZERO,
+        leader_commit: Index::ZERO,
+        round: raft::message::Round(0),
+        entries: Vec::new(),
+    };
+    let raft = vec![raft::message::Message::AppendEntries(heartbeat)];
+    server.step(LEADER, server::Messages { raft, gateway: Vec::new() });
+    server
+}
+
+/// The leader of a cluster of three, elected with the vote of `LEADER`.
+pub fn leader_of_three() -> Server {
+    let mut leader = follower_of_three();
+    while !leader.raft().is_leader() {
+        leader.tick(0);
+        if let Some(write) = leader.take_write(usize::MAX) {
+            leader.persisted(write.ticket);
+        }
+        let term = leader.raft().current_term();
+        for message in leader.take_messages(LEADER).raft {
+            let granted = match message {
+                Message::PreVote(request) => Message::PreVoteReply(PreVoteReply {
+                    term: request.term,
+                    granted: true,
+                    leader_heard: false,
+                }),
+                _ => Message::RequestVoteReply(RequestVoteReply { term, granted: true }),
+            };
+            leader.step(LEADER, server::Messages { raft: vec![granted], gateway: Vec::new() });
+        }
+    }
+    leader
+}
