@@ -1,28 +1,28 @@
-//! Finds what breaks when a rule is missing (see [`crate::lab`]).
+//! Searches for a seed that exposes a mutant (see [`crate::lab`]).
 
-use super::checks::Violation;
+use super::base::{ASSERTION, Violation};
 use super::run::{self, Failure, Options, run_seed};
 use crate::lab::{Rule, without};
 
-/// A seed that breaks something.
+/// A seed that exposes a mutant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hit {
-    /// How many seeds it took.
+    /// The number of seeds tried, including this one.
     pub seeds: u64,
     /// The seed.
     pub seed: u64,
-    /// What broke.
+    /// The violation.
     pub violation: Violation,
 }
 
 impl Hit {
-    /// The property that broke, or the words of a broken assertion.
+    /// The violated property, or the message of the failed assertion.
     pub fn property(&self) -> &str {
         property_of(&self.violation)
     }
 }
 
-/// Runs seeds without a rule until something breaks.
+/// Runs seeds with `rule` removed until one fails.
 pub fn find(rule: Rule, options: &Options) -> Option<Hit> {
     without(rule, || {
         (0..options.seeds).find_map(|count| {
@@ -33,17 +33,17 @@ pub fn find(rule: Rule, options: &Options) -> Option<Hit> {
     })
 }
 
-/// As `find`, with a full report of the failure.
+/// Like [`find`], and also minimizes and traces the failure.
 pub fn explain(rule: Rule, options: &Options) -> Option<(Hit, Failure)> {
     let hit = find(rule, options)?;
     let failure = without(rule, || run::explain(options, hit.seed, hit.violation.clone()));
     Some((hit, failure))
 }
 
-/// The name of what broke. The core's assertions begin with the name of a property of the paper, or
-/// are a sentence.
+/// The name of the violated property. For a failed assertion it is taken from the message, which
+/// either starts with a property of the paper or is a sentence.
 pub fn property_of(violation: &Violation) -> &str {
-    if violation.property != "An assertion of the server" {
+    if violation.property != ASSERTION {
         return violation.property;
     }
     let text = violation.detail.lines().next().unwrap_or_default();

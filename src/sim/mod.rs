@@ -1,97 +1,67 @@
-//! A deterministic simulator: whole clusters in one thread, everything decided by one seed.
+//! A deterministic simulator: a whole cluster in one thread, with every decision drawn from a seed.
 //!
-//! A cluster of real processes fails once a month, at night, and never again while you look. Here
-//! the same code (`Server`: core and gateway; the journal; the state machine) runs under a clock
-//! that jumps, on a network and disks that are plain data, and hours of trouble pass in a second. A
-//! run that fails once fails each time its seed is run.
+//! A real cluster fails rarely, and never the same way twice. Here the real server, journal and
+//! state machine run on a virtual clock, with a network and disks that are plain data. Idle time
+//! costs nothing, and a seed that fails once fails every time. This is possible because
+//! [`crate::server::Server`] has no clock, thread, socket or random source of its own: its caller
+//! supplies the inputs and takes the outputs.
 //!
-//! # How to write one
+//! ```
+//! use raft_server::sim::{Options, run};
 //!
-//! 1. **Make the code a value.** It has no clock, thread, socket or dice inside: its caller gives
-//!    it inputs and asks it what it wants done. That is most of the effort; the rest is a loop.
-//!    ([`crate::server::Server`])
-//! 2. **One queue.** It holds all future events, ordered by time. Take the first, give it to its
-//!    server, let that server's workers take what they can, and put the events that follow into the
-//!    queue. ([`queue`], [`world`], `workers`)
-//! 3. **One seed.** All decisions come from generators made from it ([`random`]), one for each part
-//!    of the world: a fault taken out of one part leaves the others as they were. No decision
-//!    depends on the order of a hash map or on real time.
-//! 4. **Fail as the world does, and no worse.** [`network`] loses and reorders messages; [`files`]
-//!    loses unsynced bytes, or keeps them torn, zeroed or stale; [`clients`] lose patience and ask
-//!    another server, and some reach a server together (`crowd`). Synced bytes stay: no protocol is
-//!    safe on a disk that lies about a sync.
-//! 5. **Swarm.** Each seed draws which kinds of trouble its world has at all, and how much.
-//!    ([`plan`], `schedule`) In some worlds servers join and leave all the time. (`members`)
-//! 6. **Lie in ambush.** A crash at a random time rarely hits a server between two steps of its
-//!    work. So name the moments that matter (a leader has just been elected, has synced, has sent,
-//!    has committed) and strike there. ([`faults::Moment`]) This is not cheating: the moments are
-//!    few and general, and the rare schedules of the paper (Figure 8) are made of nothing else. Old
-//!    messages lie in ambush, too: they do most harm to a server that has just been elected or has
-//!    just started. (`stragglers`)
-//! 7. **Check after every step,** but only what the step changed. [`checks`] compares each log with
-//!    all others; `bounds` checks that queues stay bounded. Mistakes that cost time instead of data
-//!    show in no log. So a `witness` beside each server sees its messages and judges its elections;
-//!    `leaders`, `connections` and `gateways` check what servers owe each other, `stamps` how they
-//!    tell the time.
-//! 8. **Believe the clients.** They know nothing of terms, only their answers, and one register per
-//!    key must explain these. ([`linearizability`], `judge`) Time, transactions and repeated
-//!    requests are too much for a register: there an independent implementation of the
-//!    specification reads the log again. ([`chronicle`], `replay`)
-//! 9. **End in peace.** Even a cluster that does nothing is safe. So when the faults stop, it must
-//!    elect a leader, serve its clients and agree within a stated time, in many runs first without
-//!    a minority. (`liveness`, [`absence`])
-//! 10. **Doubt it.** Put each bug that you fear into the code, and see whether a check finds it. A
-//!     check that has never failed has not been tested.
+//! let report = run(&Options { seeds: 2, steps: 500, ..Options::default() });
+//! assert!(report.failure.is_none(), "{report}");
+//! ```
 //!
-//! A failing run is repeated with ever fewer faults, and then once more for its transcript: while
-//! all is well no text is formatted or kept, which is why runs are fast. (`run`, [`report`],
-//! `panics`)
+//! # A run
 //!
-//! # What it leaves out
+//! 1. **Plan.** The seed determines the cluster size, the servers' options, the workload and the
+//!    fault schedule.
+//! 2. **Faults.** The world takes events from one queue, ordered by virtual time, and gives each to
+//!    a server. Safety is checked after every step.
+//! 3. **Recovery.** The faults stop. Within a computed time, the cluster must elect a leader, serve
+//!    every client and converge, often while a minority is still down.
+//! 4. **History.** The clients' replies must be linearizable, and must match a reference model that
+//!    replays the committed log.
 //!
-//! Threads and sockets (tests with real processes cover them), servers that start from rotten disks
-//! (runs only try recovery on a copy; the journal's own tests do the rest), and events that need
-//! more time than a run has: forgotten tombstones, clients of ONCE that are idle for a day.
+//! A failing seed is run again with fewer and fewer faults, and once more to print its last steps.
+//! To test the checkers themselves, the lab runs the simulator against mutants of the server.
+//!
+//! # Parts
+//!
+//! Each part depends only on parts above it.
+//!
+//! | module | job |
+//! |---|---|
+//! | `base` | virtual time, host ids, the random number generator, statistics, the trace |
+//! | [`linearizability`] | the checker for register histories, also used on real clusters |
+//! | `nemesis` | the fault injector: what goes wrong, and when |
+//! | `workload` | clients, their requests, and the history that they record |
+//! | [`plan`] | everything that is drawn before a run starts |
+//! | `check` | the properties, checked against a read-only view of the cluster |
+//! | [`world`] | the event loop, with hosts, disks, network and worker threads |
+//! | `run` | running many seeds, and minimizing and reporting a failure |
+//!
+//! # Limits
+//!
+//! Threads and sockets are not simulated; the tests with real processes cover them. No server
+//! starts from a corrupted disk: runs only try recovery on a corrupted copy, and the journal's own
+//! tests do the rest. A run is too short for tombstones to be pruned or ONCE clients to expire.
 
-pub mod absence;
-pub mod checks;
-pub mod chronicle;
-pub mod clients;
-pub mod disk;
-pub mod faults;
-pub mod files;
+mod base;
+mod check;
+mod compat;
 #[cfg(feature = "lab")]
 pub mod lab;
 pub mod linearizability;
-pub mod network;
+mod nemesis;
 pub mod plan;
-pub mod queue;
-pub mod random;
-pub mod report;
-mod rest;
+mod run;
+mod workload;
 pub mod world;
 
-mod bounds;
-mod connections;
-mod crowd;
-mod expiry;
-mod gateways;
-mod judge;
-mod leaders;
-mod liveness;
-mod members;
-mod misfortunes;
-mod panics;
-mod replay;
-mod requests;
-mod run;
-mod schedule;
-mod snapshots;
-mod space;
-mod stamps;
-mod stragglers;
-mod witness;
-mod workers;
-
-pub use faults::Kinds;
-pub use run::{Failure, Options, Report, run, run_seed, run_telling};
+pub use base::{CheckResult, Random, Stats, Trace, Violation};
+#[doc(hidden)]
+pub use compat::*;
+pub use nemesis::{Fault, FaultKind, Kinds};
+pub use run::{Failure, Options, Report, run, run_seed, run_with_progress};

@@ -1,12 +1,10 @@
-//! One key's register, written from the specification alone and not from `kv::store`, so that the
-//! two can disagree: a mistake in the store then shows as an answer that no order explains.
-
-use std::fmt;
+//! The sequential specification of one key. It shares no code with `kv`, so a bug in the store
+//! shows up as a result that no order explains.
 
 use crate::kv::command::{Bytes, Command, Condition, Outcome};
 use crate::limits::VALUE_BYTES_MAX;
 
-/// What an operation asks of one key.
+/// An operation on one key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Action {
     /// GET → the value, or nothing.
@@ -24,8 +22,8 @@ pub enum Action {
     },
     /// DEL → 1 or 0: how many existed.
     Delete,
-    /// DELEX IFEQ old → 1 or 0: whether it had this value, and is deleted. A key that expires does
-    /// the same, with the value that was given the deadline.
+    /// DELEX IFEQ old → 1 if the key had this value and was deleted, else 0. This also models the
+    /// expiry of a key, with the value that was given the deadline.
     DeleteIfEqual {
         /// The value it must have.
         old: Bytes,
@@ -42,7 +40,7 @@ pub enum Action {
         /// The value it gets.
         new: Bytes,
     },
-    /// INCR and its kin → the new value.
+    /// INCR, DECR, INCRBY or DECRBY → the new value.
     Increment {
         /// What is added.
         delta: i64,
@@ -50,7 +48,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// What a command asks of each of its keys, in its order.
+    /// Splits a command into one action per key, in the command's order.
     pub fn of_command(command: &Command) -> Vec<(Bytes, Action)> {
         let set =
             |value: &Bytes| Action::Set { value: value.clone(), condition: Condition::Always };
@@ -85,12 +83,12 @@ impl Action {
         !matches!(self, Action::Get | Action::Exists | Action::Length)
     }
 
-    /// Whether its answer and the value it leaves are the same for every value it meets.
+    /// Whether its result and the value that it leaves are independent of the previous value.
     pub(super) fn is_blind(&self) -> bool {
         matches!(self, Action::Set { condition: Condition::Always, .. })
     }
 
-    /// Whether this answer tells that the key was left as it was, whatever its value was.
+    /// Whether `outcome` implies that the key was not changed, whatever its value was.
     pub(super) fn left_unchanged(&self, outcome: &Outcome) -> bool {
         match self {
             Action::Get | Action::Exists | Action::Length => true,
@@ -102,8 +100,7 @@ impl Action {
         }
     }
 
-    /// Executes it. Returns the value afterwards (inner `None`: the key is absent; outer `None`:
-    /// unchanged) and the answer.
+    /// Returns the new value (outer `None`: unchanged; inner `None`: deleted) and the result.
     pub(super) fn execute(&self, value: Option<&[u8]>) -> (Option<Option<Vec<u8>>>, Outcome) {
         match self {
             Action::Get => (None, value.map_or(Outcome::Nothing, text)),
@@ -134,8 +131,8 @@ impl Action {
                 let whole = [value.unwrap_or_default(), more.as_ref()].concat();
                 match whole.len() <= VALUE_BYTES_MAX {
                     true => {
-                        let answer = Outcome::Integer(length(&whole));
-                        (Some(Some(whole)), answer)
+                        let result = Outcome::Integer(length(&whole));
+                        (Some(Some(whole)), result)
                     }
                     false => {
                         (None, Outcome::TooBig { bytes: whole.len(), bytes_max: VALUE_BYTES_MAX })
@@ -165,66 +162,9 @@ fn length(value: &[u8]) -> i64 {
     i64::try_from(value.len()).expect("values are far shorter than 2^63 bytes")
 }
 
-/// The number that a value stands for: only the one spelling that INCR itself would write counts.
+/// Parses a value as an integer. Only the canonical decimal form is accepted.
 fn integer(value: Option<&[u8]>) -> Option<i64> {
     let Some(value) = value else { return Some(0) };
     let number: i64 = str::from_utf8(value).ok()?.parse().ok()?;
     (number.to_string().as_bytes() == value).then_some(number)
-}
-
-/// Bytes as a person reads them, cut where they get long.
-pub(super) struct Text<'a>(pub &'a [u8]);
-
-/// Bytes of a value that a transcript shows.
-const TEXT_BYTES_SHOWN: usize = 60;
-
-impl fmt::Display for Text<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = &self.0[..self.0.len().min(TEXT_BYTES_SHOWN)];
-        write!(f, "\"{}\"", shown.escape_ascii())?;
-        match self.0.len() > TEXT_BYTES_SHOWN {
-            true => write!(f, "… ({} bytes)", self.0.len()),
-            false => Ok(()),
-        }
-    }
-}
-
-/// An outcome as a person reads it.
-pub(super) struct Shown<'a>(pub &'a Outcome);
-
-impl fmt::Display for Shown<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0 {
-            Outcome::Done => write!(f, "OK"),
-            Outcome::Nothing => write!(f, "nothing"),
-            Outcome::Integer(number) => write!(f, "{number}"),
-            Outcome::Value(value) => write!(f, "{}", Text(value)),
-            other => write!(f, "{other:?}"),
-        }
-    }
-}
-
-impl fmt::Display for Action {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Action::Get => write!(f, "GET"),
-            Action::Exists => write!(f, "EXISTS"),
-            Action::Length => write!(f, "STRLEN"),
-            Action::Set { value, condition } => {
-                write!(f, "SET {}", Text(value))?;
-                match condition {
-                    Condition::Always => Ok(()),
-                    Condition::IfAbsent => write!(f, " NX"),
-                    Condition::IfPresent => write!(f, " XX"),
-                    Condition::IfEqual(old) => write!(f, " IFEQ {}", Text(old)),
-                    Condition::IfVersion(version) => write!(f, " IFVER {version}"),
-                }
-            }
-            Action::Delete => write!(f, "DEL"),
-            Action::DeleteIfEqual { old } => write!(f, "DELEX IFEQ {}", Text(old)),
-            Action::Append { value } => write!(f, "APPEND {}", Text(value)),
-            Action::CompareAndSet { old, new } => write!(f, "CAS {} {}", Text(old), Text(new)),
-            Action::Increment { delta } => write!(f, "INCRBY {delta}"),
-        }
-    }
 }

@@ -1,41 +1,39 @@
-//! The search for an order of one key's operations; the ideas are in the module above.
+//! The search for a linearization of one key's operations. The parent module explains the ideas.
 //!
-//! It walks a tree whose nodes are *configurations*: the set of operations that have their place,
-//! and the register's value. Going down places one more operation, going up takes the last one
-//! back. The operations that still wait are in linked lists. Placing one unlinks it, taking one
-//! back links it in again, in the opposite order; both take constant time.
+//! It is a depth-first search over *configurations*: the set of placed operations and the
+//! register's value. Unplaced operations are kept in doubly linked lists. Placing one unlinks it,
+//! and backtracking relinks it, both in constant time (Knuth's "dancing links").
 
 use std::collections::{HashMap, HashSet};
 
 use super::Operation;
 use crate::kv::command::{Bytes, Outcome};
 
-/// How a search ended.
-pub(super) enum Found {
-    /// With an order of all operations that returned.
-    Order,
-    /// With the certainty that there is none; see `Violation` for the fields.
-    Nothing { explained: Vec<usize>, value: Option<Bytes>, stuck: Vec<(usize, Outcome)> },
-    /// With more configurations than allowed.
-    TooMuch,
+pub(super) enum SearchResult {
+    /// All operations that returned can be ordered.
+    Linearizable,
+    /// No order exists. See `Violation` for the fields.
+    NoOrder { explained: Vec<usize>, value: Option<Bytes>, stuck: Vec<(usize, Outcome)> },
+    /// The search needed more configurations than allowed.
+    BoundExceeded,
 }
 
-/// The numbers `0..count`, some of them taken out: a ring of links closed by the number `count`.
-struct Ring {
+/// A circular doubly linked list of some of the numbers `0..count`, with `count` as its sentinel.
+struct LinkedList {
     next: Vec<usize>,
     previous: Vec<usize>,
 }
 
-impl Ring {
-    /// A ring of these members, in this order, out of the numbers `0..count`.
-    fn new(count: usize, members: impl Iterator<Item = usize>) -> Ring {
-        let mut ring = Ring { next: vec![count; count + 1], previous: vec![count; count + 1] };
+impl LinkedList {
+    fn new(count: usize, members: impl Iterator<Item = usize>) -> LinkedList {
+        let mut list =
+            LinkedList { next: vec![count; count + 1], previous: vec![count; count + 1] };
         for member in members {
-            let last = ring.previous[count];
-            (ring.next[last], ring.previous[member]) = (member, last);
-            (ring.next[member], ring.previous[count]) = (count, member);
+            let last = list.previous[count];
+            (list.next[last], list.previous[member]) = (member, last);
+            (list.next[member], list.previous[count]) = (count, member);
         }
-        ring
+        list
     }
 
     fn remove(&mut self, member: usize) {
@@ -43,20 +41,20 @@ impl Ring {
         (self.next[previous], self.previous[next]) = (next, previous);
     }
 
-    /// Undoes the latest `remove` that is not yet undone: the member still knows its neighbours.
+    /// Undoes the most recent `remove`. A removed member keeps its links, so no search is needed.
     fn restore(&mut self, member: usize) {
         let (previous, next) = (self.previous[member], self.next[member]);
         (self.next[previous], self.previous[next]) = (member, member);
     }
 }
 
-/// Every value that the register had, numbered, so that configurations compare them as numbers.
+/// Interns the register's values, so that configurations can compare them as numbers.
 struct Values {
     numbers: HashMap<Option<Vec<u8>>, usize>,
     all: Vec<Option<Vec<u8>>>,
 }
 
-/// The number of the value of a key that does not exist, which is where every key begins.
+/// The interned value of a missing key, which is every key's initial state.
 const ABSENT: usize = 0;
 
 impl Values {
@@ -72,17 +70,17 @@ impl Values {
     }
 }
 
-/// Where the search stands.
+/// A node of the search tree.
 #[derive(Clone, Copy)]
 struct Configuration {
-    /// Names the set of placed operations: the exclusive or of their 128-bit names. Two sets share
-    /// a name as rarely as a key is guessed; that would raise a false alarm, never hide a fault.
+    /// The set of placed operations, as the XOR of their 128-bit hashes. A collision is negligibly
+    /// likely, and could only raise a false alarm, never hide a violation.
     placed: u128,
-    /// The register's value, as a number of `Values`.
+    /// The register's value, interned in `Values`.
     value: usize,
-    /// Whether the last placed operation had an unknown outcome. Then a blind write need not come
-    /// next: the same order without the unknown operation explains as much.
-    unseen: bool,
+    /// The last placed operation had an unknown outcome. A blind write need not be tried next,
+    /// since the same order without the unknown operation explains just as much.
+    after_unknown: bool,
 }
 
 /// An operation that could come next.
@@ -90,7 +88,7 @@ struct Candidate {
     operation: usize,
     /// The value it leaves.
     value: usize,
-    /// Whether no other needs to be tried in its place.
+    /// No alternative needs to be tried at this position.
     forced: bool,
 }
 
@@ -102,33 +100,31 @@ struct Step {
     forced: bool,
 }
 
-/// One key's operations, and how far they are ordered.
+/// The state of the search over one key's operations.
 pub(super) struct Search<'a> {
-    /// By call.
+    /// Sorted by call time.
     operations: &'a [&'a Operation],
-    /// Operations that returned and wait for their place, by call.
-    by_call: Ring,
-    /// The same, by return: the first of them must be placed before anything called after its
-    /// return.
-    by_return: Ring,
-    /// Operations with an unknown outcome that may have changed something and are not placed, by
-    /// call.
-    open: Ring,
-    /// For each operation with an unknown outcome, the last one before it with the same action.
-    twin: Vec<Option<usize>>,
+    /// The unplaced operations that returned, by call time.
+    by_call: LinkedList,
+    /// The same, by return time. The first must be placed before anything called after it returned.
+    by_return: LinkedList,
+    /// The unplaced writes with an unknown outcome, by call time.
+    open: LinkedList,
+    /// For each write with an unknown outcome, the previous such write with the same action.
+    same_action: Vec<Option<usize>>,
     is_placed: Vec<bool>,
-    /// How many operations that returned wait for their place.
+    /// The number of unplaced operations that returned.
     waiting: usize,
-    now: Configuration,
+    current: Configuration,
     values: Values,
     order: Vec<Step>,
     seen: HashSet<(u128, usize, bool)>,
-    /// The longest order so far, in returned operations: how many wait, the order, the value.
+    /// The best attempt so far: its `waiting` count, its order, and the value that it leaves.
     best: (usize, Vec<usize>, usize),
 }
 
 impl<'a> Search<'a> {
-    /// Prepares the search; `operations` are of one key and sorted by call.
+    /// `operations` must be on one key and sorted by call time.
     pub(super) fn new(operations: &'a [&'a Operation]) -> Search<'a> {
         assert!(operations.is_sorted_by_key(|operation| operation.call), "sorted by call");
         let count = operations.len();
@@ -138,20 +134,20 @@ impl<'a> Search<'a> {
         by_return.sort_by_key(|&i| operations[i].ret);
         let waiting = by_return.len();
 
-        let mut twin = vec![None; count];
+        let mut same_action = vec![None; count];
         let mut latest = HashMap::new();
         for i in (0..count).filter(open) {
-            twin[i] = latest.insert(&operations[i].action, i);
+            same_action[i] = latest.insert(&operations[i].action, i);
         }
         Search {
             operations,
-            by_call: Ring::new(count, (0..count).filter(known)),
-            by_return: Ring::new(count, by_return.into_iter()),
-            open: Ring::new(count, (0..count).filter(open)),
-            twin,
+            by_call: LinkedList::new(count, (0..count).filter(known)),
+            by_return: LinkedList::new(count, by_return.into_iter()),
+            open: LinkedList::new(count, (0..count).filter(open)),
+            same_action,
             is_placed: vec![false; count],
             waiting,
-            now: Configuration { placed: 0, value: ABSENT, unseen: false },
+            current: Configuration { placed: 0, value: ABSENT, after_unknown: false },
             values: Values::new(),
             order: Vec::new(),
             seen: HashSet::new(),
@@ -159,45 +155,46 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Searches depth first, remembering at most so many configurations.
-    pub(super) fn run(mut self, configurations_max: usize) -> Found {
-        let mut tried = None; // the last operation that was tried in the present configuration
+    /// Searches depth first, memoizing at most `configurations_max` configurations.
+    pub(super) fn run(mut self, configurations_max: usize) -> SearchResult {
+        let mut tried = None; // the last operation tried in the current configuration
         while self.waiting > 0 {
             if self.seen.len() > configurations_max {
-                return Found::TooMuch;
+                return SearchResult::BoundExceeded;
             }
             tried = match self.candidate(tried) {
                 Some(candidate) if self.place(&candidate) => None,
                 Some(candidate) if !candidate.forced => Some(candidate.operation),
-                _ => match self.take_back() {
+                _ => match self.backtrack() {
                     Some(operation) => Some(operation),
-                    None => return self.nothing(),
+                    None => return self.counterexample(),
                 },
             };
         }
-        Found::Order
+        SearchResult::Linearizable
     }
 
-    /// The next operation after `tried` that could stand here.
+    /// The next operation after `tried` that can be placed here.
     fn candidate(&mut self, mut tried: Option<usize>) -> Option<Candidate> {
         let first = self.by_return.next[self.operations.len()];
-        let deadline = self.operations[first].ret.expect("that ring is of those that returned");
+        let deadline =
+            self.operations[first].ret.expect("`by_return` holds only returned operations");
         if tried.is_none()
-            && let Some(operation) = self.harmless(deadline)
+            && let Some(operation) = self.read_only_candidate(deadline)
         {
-            return Some(Candidate { operation, value: self.now.value, forced: true });
+            return Some(Candidate { operation, value: self.current.value, forced: true });
         }
         loop {
             let operation = self.next_waiting(tried, deadline)?;
-            if let Some(value) = self.fits(operation) {
+            if let Some(value) = self.try_execute(operation) {
                 return Some(Candidate { operation, value, forced: false });
             }
             tried = Some(operation);
         }
     }
 
-    /// The next operation that was called by the deadline and waits: first those that returned;
-    /// then, as a last resort, those with an unknown outcome.
+    /// The next unplaced operation that was called by `deadline`. Those that returned come first;
+    /// those with an unknown outcome are a last resort.
     fn next_waiting(&self, tried: Option<usize>, deadline: u64) -> Option<usize> {
         let end = self.operations.len();
         let in_time = |i: &usize| *i != end && self.operations[*i].call <= deadline;
@@ -215,16 +212,18 @@ impl<'a> Search<'a> {
         Some(self.open.next[in_open]).filter(in_time)
     }
 
-    /// An operation that may come next, and whose right answer tells that it changed nothing. Any
-    /// order from here on stays right if it is moved to the front: no other needs to be tried.
-    fn harmless(&mut self, deadline: u64) -> Option<usize> {
+    /// An operation that can come next and whose result shows that it changed nothing. Moving it to
+    /// the front keeps any valid order valid, so no alternative needs to be tried.
+    fn read_only_candidate(&mut self, deadline: u64) -> Option<usize> {
         let mut operation = self.by_call.next[self.operations.len()];
         while let Some(&candidate) = self.operations.get(operation) {
             if candidate.call > deadline {
                 return None;
             }
             let unchanged = |outcome: &Outcome| candidate.action.left_unchanged(outcome);
-            if candidate.outcome.as_ref().is_some_and(unchanged) && self.fits(operation).is_some() {
+            if candidate.outcome.as_ref().is_some_and(unchanged)
+                && self.try_execute(operation).is_some()
+            {
                 return Some(operation);
             }
             operation = self.by_call.next[operation];
@@ -232,30 +231,30 @@ impl<'a> Search<'a> {
         None
     }
 
-    /// The value that an operation leaves, if it is worth placing here and its answer is right.
-    fn fits(&mut self, operation: usize) -> Option<usize> {
+    /// The value that an operation leaves, unless it is pruned here or its result does not match.
+    fn try_execute(&mut self, operation: usize) -> Option<usize> {
         let Operation { action, ret, outcome, .. } = self.operations[operation];
-        if self.now.unseen && action.is_blind() {
+        if self.current.after_unknown && action.is_blind() {
             return None;
         }
-        if self.twin[operation].is_some_and(|twin| !self.is_placed[twin]) {
+        if self.same_action[operation].is_some_and(|same_action| !self.is_placed[same_action]) {
             return None;
         }
-        let (new, answer) = action.execute(self.values.all[self.now.value].as_deref());
-        if ret.is_some() && outcome.as_ref().is_some_and(|outcome| *outcome != answer) {
+        let (new, result) = action.execute(self.values.all[self.current.value].as_deref());
+        if ret.is_some() && outcome.as_ref().is_some_and(|outcome| *outcome != result) {
             return None;
         }
-        let value = new.map_or(self.now.value, |new| self.values.number(new));
-        (ret.is_some() || value != self.now.value).then_some(value)
+        let value = new.map_or(self.current.value, |new| self.values.number(new));
+        (ret.is_some() || value != self.current.value).then_some(value)
     }
 
-    /// Gives an operation the next place, unless that leads to a configuration seen before.
+    /// Appends an operation to the order, unless that leads to a configuration seen before.
     fn place(&mut self, candidate: &Candidate) -> bool {
         let &Candidate { operation, value, forced } = candidate;
         let known = self.operations[operation].ret.is_some();
-        let placed = self.now.placed ^ name(operation);
-        let next = Configuration { placed, value, unseen: !known };
-        if !self.seen.insert((next.placed, next.value, next.unseen)) {
+        let placed = self.current.placed ^ operation_hash(operation);
+        let next = Configuration { placed, value, after_unknown: !known };
+        if !self.seen.insert((next.placed, next.value, next.after_unknown)) {
             return false;
         }
         if known {
@@ -266,16 +265,16 @@ impl<'a> Search<'a> {
             self.open.remove(operation);
         }
         self.is_placed[operation] = true;
-        self.order.push(Step { operation, before: self.now, forced });
-        self.now = next;
+        self.order.push(Step { operation, before: self.current, forced });
+        self.current = next;
         true
     }
 
-    /// At a dead end: takes back operations until there is one with an alternative, and returns it.
-    fn take_back(&mut self) -> Option<usize> {
+    /// Undoes operations until it reaches one that has alternatives, and returns that one.
+    fn backtrack(&mut self) -> Option<usize> {
         if self.waiting < self.best.0 {
             let order = self.order.iter().map(|step| step.operation).collect();
-            self.best = (self.waiting, order, self.now.value);
+            self.best = (self.waiting, order, self.current.value);
         }
         while let Some(Step { operation, before, forced }) = self.order.pop() {
             if self.operations[operation].ret.is_some() {
@@ -286,7 +285,7 @@ impl<'a> Search<'a> {
                 self.open.restore(operation);
             }
             self.is_placed[operation] = false;
-            self.now = before;
+            self.current = before;
             if !forced {
                 return Some(operation);
             }
@@ -294,8 +293,8 @@ impl<'a> Search<'a> {
         None
     }
 
-    /// Every order was tried. Says how far the best one came and what could not follow it.
-    fn nothing(self) -> Found {
+    /// Describes the best attempt, and the operations that could not follow it.
+    fn counterexample(self) -> SearchResult {
         let (_, explained, value) = self.best;
         let value = &self.values.all[value];
         let placed: HashSet<usize> = explained.iter().copied().collect();
@@ -303,15 +302,14 @@ impl<'a> Search<'a> {
         let waiting: Vec<usize> = (0..self.operations.len()).filter(waits).collect();
         let deadline = waiting.iter().filter_map(|&i| self.operations[i].ret).min();
         let may_be_next = |i: &usize| Some(self.operations[*i].call) <= deadline;
-        let answer = |i: usize| (i, self.operations[i].action.execute(value.as_deref()).1);
-        let stuck = waiting.into_iter().filter(may_be_next).map(answer).collect();
-        Found::Nothing { explained, value: value.clone().map(Bytes::from), stuck }
+        let result = |i: usize| (i, self.operations[i].action.execute(value.as_deref()).1);
+        let stuck = waiting.into_iter().filter(may_be_next).map(result).collect();
+        SearchResult::NoOrder { explained, value: value.clone().map(Bytes::from), stuck }
     }
 }
 
-/// A 128-bit name for an operation: two rounds of a well-mixing function of its number
-/// (SplitMix64).
-fn name(operation: usize) -> u128 {
+/// A 128-bit hash of an operation's position, from two SplitMix64 outputs.
+fn operation_hash(operation: usize) -> u128 {
     let mix = |seed: u64| {
         let seed = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15);
         let seed = (seed ^ (seed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);

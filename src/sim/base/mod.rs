@@ -1,0 +1,18 @@
+//! Plain data that every part of the simulator shares. Depends on no other part.
+
+mod hosts;
+mod random;
+mod stats;
+mod time;
+mod trace;
+mod violation;
+
+pub use hosts::HostId;
+pub(super) use hosts::{HOSTS_MAX, HostSet, all_hosts, host_of, hosts_in, id_of};
+pub(super) use random::stream;
+pub use random::{PerTenThousand, Random};
+pub use stats::Stats;
+pub use time::{Micros, TICK};
+pub use trace::Trace;
+pub(super) use violation::ASSERTION;
+pub use violation::{CheckResult, Violation, ensure};

@@ -1,0 +1,127 @@
+//! Translates the plain requests of a history for the linearizability checker.
+
+use super::HistoryChecker;
+use crate::kv::command::{Command, Query, Write};
+use crate::sim::base::Violation;
+use crate::sim::linearizability::{self, Action, Operation, Verdict};
+use crate::sim::workload::{ClientRequest, HistoryEntry, is_stateful_key, op_id_of};
+
+/// The search's bound for one key, small enough to keep a run fast.
+const CONFIGURATIONS_MAX: usize = 50_000;
+
+/// The subdivisions of a step under [`Timing::Commit`]. No step commits more entries than this.
+const INSTANTS_PER_STEP: u64 = 1 << 24;
+
+/// When a write may have taken effect. A correct history is linearizable under both.
+#[derive(Clone, Copy)]
+enum Timing {
+    /// At any time between its call and its return. This is the guarantee that clients have, and it
+    /// assumes nothing about the server. But many concurrent writes can allow too many orders.
+    Client,
+    /// At the instant it was committed. This is stricter and leaves only one order of the writes.
+    Commit,
+}
+
+impl Timing {
+    fn instant(self, step: u64) -> u64 {
+        match self {
+            Timing::Client => step,
+            Timing::Commit => step * INSTANTS_PER_STEP,
+        }
+    }
+}
+
+impl HistoryChecker<'_> {
+    /// Checks linearizability. `Ok(false)` means that the search exceeded its bound undecided.
+    pub(crate) fn check_linearizable(&self) -> Result<bool, Violation> {
+        for timing in [Timing::Client, Timing::Commit] {
+            match linearizability::check_within(&self.operations(timing), CONFIGURATIONS_MAX) {
+                Verdict::Linearizable => return Ok(true),
+                Verdict::Undecided { .. } => {}
+                Verdict::Violation(found) => {
+                    return Err(Violation {
+                        property: "Linearizability",
+                        detail: found.to_string(),
+                    });
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    fn operations(&self, timing: Timing) -> Vec<Operation> {
+        let mut operations = Vec::with_capacity(self.history.len());
+        for entry in self.history.iter().filter(|entry| !entry.refused) {
+            match &entry.asked {
+                ClientRequest::Write(write @ Write::Command(command)) => {
+                    let Some(interval) = self.interval(entry, write, timing) else { continue };
+                    // The second key of a DEL only carries the operation id.
+                    let command = match command {
+                        Command::Delete { keys } => &Command::Delete { keys: keys[..1].to_vec() },
+                        other => other,
+                    };
+                    let outcome = entry.outcome.as_ref();
+                    operations.extend(Operation::of_command(
+                        entry.client,
+                        command,
+                        interval,
+                        outcome,
+                    ));
+                }
+                ClientRequest::Read(query) => operations.extend(read(entry, query, timing)),
+                ClientRequest::Write(_) | ClientRequest::Stale(_) | ClientRequest::Wait { .. } => {}
+            }
+        }
+        operations.retain(|operation| !is_stateful_key(&operation.key));
+        operations
+    }
+
+    /// The interval in which a write took effect, or `None` if it never did.
+    ///
+    /// For the client, a write with an unknown outcome may take effect at any time or never, which
+    /// doubles the search. The simulator knows more: a write that is not in the log never happened,
+    /// and one that is had happened once it was committed. That leaves fewer explanations for the
+    /// other replies, so the check becomes both stricter and faster.
+    fn interval(
+        &self,
+        entry: &HistoryEntry,
+        write: &Write,
+        timing: Timing,
+    ) -> Option<(u64, Option<u64>)> {
+        let op_id = op_id_of(write);
+        let index = op_id.and_then(|op_id| self.executed.get(&op_id)).copied();
+        let committed = index.map(|index| self.log.committed_at(index));
+        match timing {
+            Timing::Client => {
+                let latest = entry.ret.into_iter().chain(committed).min();
+                // A write without an id cannot be looked up in the log, so it stays open.
+                let may_have_happened = latest.is_some() || op_id.is_none();
+                may_have_happened.then_some((entry.call, latest.map(|step| step.max(entry.call))))
+            }
+            Timing::Commit => {
+                // Entries committed in the same step are ordered by their index.
+                let instant = timing.instant(committed?) + index?.0 % INSTANTS_PER_STEP;
+                Some((instant, Some(instant)))
+            }
+        }
+    }
+}
+
+/// A read as a register operation. A read without a result constrains nothing and is left out.
+fn read(entry: &HistoryEntry, query: &Query, timing: Timing) -> Option<Operation> {
+    let ret = entry.ret?;
+    let (key, action) = match query {
+        Query::Get { key } => (key, Action::Get),
+        Query::Length { key } => (key, Action::Length),
+        Query::Exists { keys } => (keys.first()?, Action::Exists),
+        _ => return None,
+    };
+    Some(Operation {
+        client: entry.client,
+        key: key.clone(),
+        call: timing.instant(entry.call),
+        ret: Some(timing.instant(ret + 1) - 1),
+        action,
+        outcome: entry.outcome.clone(),
+    })
+}

@@ -1,0 +1,75 @@
+//! Checks the clients' history at the end of a run, in three independent ways.
+//!
+//! 1. Outcomes (this file): a refused write is not in the log, an acknowledged one is, and the
+//!    writes of one connection are in the order in which they were sent.
+//! 2. `linearizable`: one register per key explains the replies to plain requests.
+//! 3. `replay`: a reference model that executes the committed log produces the same replies.
+
+mod linearizable;
+mod model;
+mod replay;
+
+use std::collections::BTreeMap;
+
+pub use model::ReferenceModel;
+
+use super::SafetyChecker;
+use crate::kv::encoding;
+use crate::raft::types::{Index, Payload};
+use crate::sim::base::{CheckResult, ensure};
+use crate::sim::workload::{ClientRequest, HistoryEntry, op_id_of};
+
+/// Compares the clients' history with the committed log.
+#[derive(Debug)]
+pub(crate) struct HistoryChecker<'a> {
+    /// The source of the committed log and of the step at which each entry was committed.
+    log: &'a SafetyChecker,
+    history: &'a [HistoryEntry],
+    /// The log index at which each write was executed, by operation id.
+    executed: BTreeMap<usize, Index>,
+}
+
+impl<'a> HistoryChecker<'a> {
+    pub(crate) fn new(log: &'a SafetyChecker, history: &'a [HistoryEntry]) -> HistoryChecker<'a> {
+        let mut executed = BTreeMap::new();
+        for entry in log.committed() {
+            let Payload::Command(bytes) = &entry.payload else { continue };
+            let Ok((request, _, write)) = encoding::decode(&bytes.0) else { continue };
+            let executed_here = log.executed_at(&request) == Some(entry.id.index.0);
+            if executed_here && let Some(op_id) = op_id_of(&write) {
+                executed.insert(op_id, entry.id.index);
+            }
+        }
+        HistoryChecker { log, history, executed }
+    }
+
+    /// Checks what "refused" and "done" guarantee, and that retries do not reorder a pipeline.
+    pub(crate) fn check_outcomes(&self) -> CheckResult {
+        let mut last_index_by_connection: BTreeMap<u64, Index> = BTreeMap::new();
+        for (op_id, entry) in self.history.iter().enumerate() {
+            let ClientRequest::Write(write) = &entry.asked else { continue };
+            if op_id_of(write).is_none() {
+                continue;
+            }
+            let index = self.executed.get(&op_id);
+            ensure(!entry.refused || index.is_none(), "Refused never happens", || {
+                format!("{entry:?} was executed")
+            })?;
+            ensure(entry.ret.is_none() || index.is_some(), "Done has happened", || {
+                format!("{entry:?} is not in the committed log")
+            })?;
+            let Some(&index) = index else { continue };
+            let step = self.log.committed_at(index);
+            let during_call = entry.call <= step && entry.ret.is_none_or(|ret| step <= ret);
+            ensure(during_call, "Done has happened", || {
+                format!("{entry:?} was committed at step {step}")
+            })?;
+            let previous = last_index_by_connection.insert(entry.connection, index);
+            let in_order = previous.is_none_or(|previous| previous < index);
+            ensure(in_order, "A connection's requests are executed in order", || {
+                format!("{entry:?} is at index {index}, an earlier request at {previous:?}")
+            })?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,193 @@
+//! Checks expiry, transactions, ONCE and stale reads by replaying the log.
+//!
+//! The committed log and its timestamps determine everything: what was executed, when keys expired,
+//! and which EXEC was aborted. A [`ReferenceModel`] that shares no code with the state machine
+//! executes the log again, and every reply is compared with it:
+//!
+//! - A write returns the result of its log entry.
+//! - A read returns the state at *one* index, for all of its keys, between the commit index at its
+//!   call and the commit index at its return.
+//! - A stale read may return an older state, but not older than its connection's last write.
+//! - Log time never decreases.
+//!
+//! Unlike the linearizability check, this one trusts the log, which the safety checker has
+//! verified. In return it needs no search, and covers multi-key commands and time.
+
+use std::collections::BTreeMap;
+
+use super::{HistoryChecker, ReferenceModel};
+use crate::kv::command::{Bytes, DeadlineFormat, Outcome, Query, Write};
+use crate::kv::encoding;
+use crate::raft::types::{Index, Payload};
+use crate::sim::base::{CheckResult, Violation, ensure};
+use crate::sim::check::SafetyChecker;
+use crate::sim::workload::{ClientRequest, HistoryEntry, op_id_of};
+
+/// The results of executing the committed log on the model.
+struct Replay {
+    model: ReferenceModel,
+    /// The step at which each entry was committed.
+    committed_at: Vec<u64>,
+    /// The index and result of each write, by operation id.
+    writes: BTreeMap<usize, (u64, Outcome)>,
+    /// The index and result of every attempt of a ONCE, by client and sequence number.
+    once: BTreeMap<(Bytes, u64), Vec<(u64, Outcome)>>,
+}
+
+impl HistoryChecker<'_> {
+    /// Compares every reply with the model.
+    pub(crate) fn check_replay(&self) -> CheckResult {
+        let replay = Replay::of(self.log)?;
+        // The index of the last acknowledged write on each connection.
+        let mut own_write: BTreeMap<u64, u64> = BTreeMap::new();
+        for (op_id, entry) in self.history.iter().enumerate() {
+            let HistoryEntry { asked, ret: Some(ret), outcome: Some(outcome), .. } = entry else {
+                continue; // refused or unknown
+            };
+            let own = own_write.entry(entry.connection).or_default();
+            let until = replay.committed_by(*ret);
+            let since = (*own).max(replay.committed_by(entry.call.saturating_sub(1)));
+            let fail = |property, expected: String| {
+                ensure(false, property, || format!("{entry:?}\n    {expected}"))
+            };
+            match asked {
+                ClientRequest::Write(write) => {
+                    match replay.find_entry(op_id, write, outcome, (since, until)) {
+                        Ok(index) => *own = index,
+                        Err(expected) => fail(property_of(write), expected)?,
+                    }
+                }
+                ClientRequest::Read(query) => {
+                    let mut indexes = since..=until;
+                    if !indexes.any(|index| replay.allows(query, index, outcome)) {
+                        let expected = replay.expected_range(query, since, until);
+                        fail("A read shows a state of its time", expected)?;
+                    }
+                }
+                ClientRequest::Stale(query) => {
+                    let mut indexes = (*own..=until).rev();
+                    if !indexes.any(|index| replay.allows(query, index, outcome)) {
+                        let expected = replay.expected_range(query, *own, until);
+                        fail("A stale read shows its connection's writes", expected)?;
+                    }
+                }
+                ClientRequest::Wait { .. } => {
+                    let applied = match outcome {
+                        Outcome::Integer(index) => u64::try_from(*index).ok(),
+                        _ => None,
+                    };
+                    if applied.is_none_or(|index| index < *own || index > until) {
+                        let expected =
+                            format!("expected an applied index between {own} and {until}");
+                        fail("A stale read shows its connection's writes", expected)?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The property that a wrong reply to this write violates.
+fn property_of(write: &Write) -> &'static str {
+    match write {
+        Write::Command(_) => "A write is answered with what it did",
+        Write::Transaction { .. } => "EXEC does all or nothing, and nothing if a key has changed",
+        Write::Once { .. } => "ONCE is executed once",
+    }
+}
+
+impl Replay {
+    /// Executes the committed log.
+    fn of(log: &SafetyChecker) -> Result<Replay, Violation> {
+        let mut replay = Replay {
+            model: ReferenceModel::default(),
+            committed_at: Vec::with_capacity(log.committed_count()),
+            writes: BTreeMap::new(),
+            once: BTreeMap::new(),
+        };
+        let mut last_ms = 0;
+        for entry in log.committed() {
+            let (index, timestamp_ms) = (entry.id.index.0, entry.stamp.0);
+            ensure(timestamp_ms >= last_ms, "Log time never falls", || {
+                format!(
+                    "entry {index} has timestamp {timestamp_ms} ms, its predecessor {last_ms} ms"
+                )
+            })?;
+            last_ms = timestamp_ms;
+            replay.committed_at.push(log.committed_at(Index(index)));
+            replay.model.append(timestamp_ms);
+            if let Payload::Command(bytes) = &entry.payload {
+                replay.execute(index, &bytes.0);
+            }
+        }
+        Ok(replay)
+    }
+
+    fn execute(&mut self, index: u64, bytes: &[u8]) {
+        let (request, low_water_mark, write) =
+            encoding::decode(bytes).expect("the servers decoded it");
+        if !self.model.admit(request, low_water_mark) {
+            return;
+        }
+        let outcome = self.model.execute(&write);
+        if let Write::Once { client, sequence, .. } = &write {
+            let attempts = self.once.entry((client.clone(), *sequence)).or_default();
+            attempts.push((index, outcome));
+        } else if let Some(op_id) = op_id_of(&write) {
+            self.writes.insert(op_id, (index, outcome));
+        }
+    }
+
+    /// The number of entries committed by the end of `step`.
+    fn committed_by(&self, step: u64) -> u64 {
+        self.committed_at.partition_point(|at| *at <= step) as u64
+    }
+
+    /// The index of the entry that produced this reply, or a description of what was expected. Each
+    /// attempt of a ONCE is a separate entry, and any that was committed during the call will do.
+    fn find_entry(
+        &self,
+        op_id: usize,
+        write: &Write,
+        outcome: &Outcome,
+        (since, until): (u64, u64),
+    ) -> Result<u64, String> {
+        let attempts = match write {
+            Write::Once { client, sequence, .. } => {
+                self.once.get(&(client.clone(), *sequence)).map(Vec::as_slice)
+            }
+            _ => self.writes.get(&op_id).map(std::slice::from_ref),
+        };
+        let attempts = attempts.unwrap_or_default();
+        let explains = |(index, result): &&(u64, Outcome)| {
+            (since + 1..=until).contains(index) && result == outcome
+        };
+        attempts.iter().find(explains).map(|(index, _)| *index).ok_or_else(|| {
+            format!(
+                "expected an entry in {}..={until}; (index, result) in the log: {attempts:?}",
+                since + 1
+            )
+        })
+    }
+
+    /// Whether a state machine that has applied `index` may return `reply`.
+    fn allows(&self, query: &Query, index: u64, reply: &Outcome) -> bool {
+        let outcome = self.model.answer(query, index);
+        let counts_down =
+            matches!(query, Query::TimeToLive { format: DeadlineFormat::Milliseconds, .. });
+        match (&outcome, reply) {
+            // The server may estimate a later log time, but never one past the key's deadline.
+            (Outcome::Integer(most), Outcome::Integer(left)) if counts_down && *most >= 0 => {
+                (0..=*most).contains(left)
+            }
+            _ => outcome == *reply,
+        }
+    }
+
+    /// Describes the correct replies at both ends of the range.
+    fn expected_range(&self, query: &Query, since: u64, until: u64) -> String {
+        let at = |index| self.model.answer(query, index);
+        format!("the model returns {:?} at index {since} and {:?} at {until}", at(since), at(until))
+    }
+}

@@ -1,0 +1,33 @@
+//! The checkers: the properties that a run must satisfy.
+//!
+//! A checker observes the cluster and never changes it. It receives shared references to the
+//! servers, or a [`ClusterView`] of all of them, and keeps whatever record of the past it needs.
+//!
+//! - After every step, `safety` checks Figure 3 of the paper and durability, and `bounds` checks
+//!   that queues stay bounded.
+//! - Many bugs cost availability and not data, so no log reveals them. `server` watches the
+//!   messages of each server and checks its timers, votes, heartbeats and forwarding.
+//! - After the faults stop, `liveness` and `expiry` require progress within a computed time.
+//! - At the end, `history` checks every reply that a client received.
+//!
+//! Invariant: a checker draws no random numbers, so adding one changes no seed.
+
+pub(super) mod bounds;
+mod durable;
+mod expiry;
+mod history;
+pub(super) mod liveness;
+mod read_index;
+mod safety;
+mod server;
+mod view;
+
+pub use durable::DurableState;
+pub(super) use expiry::ExpiryChecker;
+pub(super) use history::HistoryChecker;
+pub use history::ReferenceModel;
+pub(super) use read_index::ReadIndexChecker;
+pub use safety::SafetyChecker;
+pub(super) use safety::check_no_divergence;
+pub(super) use server::{ServerChecker, check_forwarded, check_well_formed, forwarded_requests};
+pub(super) use view::{ClusterView, ServerView};

@@ -1,0 +1,152 @@
+//! Checks of one server's behaviour, based on the messages that it sends and receives.
+//!
+//! Most bugs in timers and vote counting lose no data. They cause a needless election now and then,
+//! or an outage that looks like bad luck, so no comparison of logs finds them. A [`ServerChecker`]
+//! sits beside each running server, sees all of its inputs, and compares its reactions with the
+//! rules of Figure 2. It counts ticks and votes itself, and does not trust the server's counters.
+
+mod connection;
+mod election;
+mod forwarding;
+mod idle_tick;
+mod leadership;
+mod replication;
+mod timestamps;
+
+pub(crate) use forwarding::{check_forwarded, forwarded_requests};
+
+use crate::raft::event::Event;
+use crate::raft::{Options, Raft};
+use crate::server::{Messages, Server};
+use crate::sim::base::{CheckResult, HostId, Violation, ensure, id_of};
+use connection::ConnectionChecker;
+use election::{ElectionChecker, ExpectedTerm};
+use forwarding::ForwardingChecker;
+use idle_tick::BeforeTick;
+use leadership::{QuorumChecker, StepDownChecker};
+use replication::{ExpectedReply, ReplicationChecker};
+use timestamps::TimestampChecker;
+
+/// All checkers of one incarnation of a server. The methods here are the events that concern
+/// several of them.
+#[derive(Debug)]
+pub(crate) struct ServerChecker {
+    election: ElectionChecker,
+    quorum: QuorumChecker,
+    pub(crate) step_down: StepDownChecker,
+    pub(crate) replication: ReplicationChecker,
+    pub(crate) forwarding: ForwardingChecker,
+    pub(crate) connections: ConnectionChecker,
+    pub(crate) timestamps: TimestampChecker,
+}
+
+/// How a server must react to a batch of messages.
+#[must_use]
+pub(crate) struct Expected {
+    from: HostId,
+    term: ExpectedTerm,
+    reply: ExpectedReply,
+}
+
+impl ServerChecker {
+    /// Checkers for a server that has just started.
+    pub(crate) fn new(raft: &Raft) -> ServerChecker {
+        ServerChecker {
+            election: ElectionChecker::default(),
+            quorum: QuorumChecker::default(),
+            step_down: StepDownChecker::default(),
+            replication: ReplicationChecker::default(),
+            forwarding: ForwardingChecker::default(),
+            connections: ConnectionChecker::default(),
+            timestamps: TimestampChecker::new(raft),
+        }
+    }
+
+    /// Call before a tick, and pass the result to [`ServerChecker::after_tick`].
+    pub(crate) fn before_tick(
+        &mut self,
+        server: &Server,
+        options: &Options,
+    ) -> Result<BeforeTick, Violation> {
+        self.step_down.before_tick(server.raft(), options);
+        self.replication.before_tick(server.raft());
+        self.election.before_tick(server.raft(), options)?;
+        Ok(BeforeTick::of(server))
+    }
+
+    pub(crate) fn after_tick(
+        &mut self,
+        before: BeforeTick,
+        server: &Server,
+        options: &Options,
+    ) -> CheckResult {
+        before.check(server)?;
+        self.replication.after_tick(server.raft(), options, self.step_down.ticks_since_reply())?;
+        self.quorum.after_tick(server.raft(), options)
+    }
+
+    /// Call before the server receives `batch`, and check the result afterwards.
+    pub(crate) fn before_receive(
+        &mut self,
+        raft: &Raft,
+        from: HostId,
+        batch: &Messages,
+        options: &Options,
+    ) -> Expected {
+        self.quorum.on_receive(from);
+        self.forwarding.on_receive(&batch.gateway);
+        let mut reply = ExpectedReply::default();
+        // A server ignores the Raft messages of a peer that it does not know.
+        if raft.knows(id_of(from)) {
+            for message in &batch.raft {
+                self.election.on_receive(raft, from, message);
+                self.step_down.on_receive(raft, from, message);
+                self.replication.on_receive(raft, from, message, &mut reply);
+            }
+        }
+        Expected { from, term: ExpectedTerm::new(raft, from, &batch.raft, options), reply }
+    }
+
+    /// Part of a long message has arrived, which shows that its sender is alive.
+    pub(crate) fn on_partial_message(&mut self, raft: &Raft, from: HostId) {
+        self.quorum.on_receive(from);
+        if raft.is_leader() {
+            self.step_down.on_reply(from);
+        } else if raft.leader() == Some(id_of(from)) {
+            self.election.reset_timer();
+        }
+    }
+
+    /// Checks an event that the core has emitted.
+    pub(crate) fn on_event(
+        &mut self,
+        event: &Event,
+        raft: &Raft,
+        options: &Options,
+    ) -> CheckResult {
+        self.election.on_event(event, raft, options)?;
+        self.step_down.on_event(event, raft, options)?;
+        self.replication.on_event(event, raft)
+    }
+}
+
+impl Expected {
+    /// Checks the server after it has processed the batch.
+    pub(crate) fn check(self, raft: &Raft) -> CheckResult {
+        self.term.check_adopted(raft, id_of(self.from))?;
+        self.reply.check(raft, id_of(self.from))?;
+        self.term.check_not_disrupted(raft)
+    }
+}
+
+/// Checks that a batch passes the validation that a real receiver applies.
+pub(crate) fn check_well_formed(from: HostId, batch: &Messages) -> CheckResult {
+    let property = "Servers send well-formed messages";
+    for message in &batch.raft {
+        ensure(message.check_shape().is_ok(), property, || format!("{message:?}"))?;
+    }
+    for message in &batch.gateway {
+        ensure(message.check_shape(id_of(from)).is_ok(), property, || format!("{message:?}"))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,96 @@
+//! A simulated operator, who issues admin commands at random while the faults are active.
+//!
+//! Some clusters start with a subset of their servers, and the operator adds and removes members.
+//! Every server that believes it is the leader gets such commands, so two leaders may pursue
+//! conflicting changes (S78, S79).
+
+use super::Kinds;
+use crate::raft::quorum::Membership;
+use crate::raft::types::ServerId;
+use crate::server::Server;
+use crate::sim::base::{HostId, PerTenThousand, Random, id_of};
+
+/// The initial membership of a run, and how often it changes.
+#[derive(Clone, Debug)]
+pub struct MembershipPlan {
+    initial: Membership,
+    /// The probability, per tick, that a leader is asked to add or remove a server.
+    change_rate: PerTenThousand,
+}
+
+impl MembershipPlan {
+    /// One seed in four has membership changes.
+    pub(crate) fn draw(random: &mut Random, servers: usize, kinds: Kinds) -> MembershipPlan {
+        let all = || (0..servers as HostId).map(id_of);
+        if servers < 2 || kinds == Kinds::NONE || !random.chance(2_500) {
+            return MembershipPlan { initial: Membership::new(all()), change_rate: 0 };
+        }
+        let chosen: Vec<_> = all().filter(|_| random.chance(6_000)).collect();
+        let initial = Membership::new(if chosen.is_empty() { vec![id_of(0)] } else { chosen });
+        MembershipPlan { initial, change_rate: random.pick(&[30, 200, 1_000]) }
+    }
+
+    /// How many servers may have to be added before all are voters.
+    pub(crate) fn joins_max(&self, servers: usize) -> u64 {
+        if self.may_change() { servers as u64 } else { 0 }
+    }
+
+    pub(crate) fn may_change(&self) -> bool {
+        self.change_rate > 0
+    }
+
+    /// The membership that a server without a snapshot starts from. Empty if it joins later.
+    pub(crate) fn initial_for(&self, host: HostId) -> Membership {
+        match self.initial.contains(id_of(host)) {
+            true => self.initial.clone(),
+            false => Membership::default(),
+        }
+    }
+
+    /// Occasionally asks `leader` to add or remove a random server. It may refuse.
+    pub(crate) fn change_at_random(
+        &self,
+        leader: &mut Server,
+        servers: usize,
+        random: &mut Random,
+    ) {
+        if random.chance(self.change_rate) {
+            let server = any_server(random, servers);
+            let add = random.chance(5_000);
+            let _refused =
+                if add { leader.add_server(server) } else { leader.remove_server(server) };
+        }
+    }
+
+    /// Asks `leader` to add a server that is not a member. Recovery needs every server to be one,
+    /// or it could not require all logs to converge. A refused request is repeated on a later tick.
+    pub(crate) fn add_missing(&self, leader: &mut Server, servers: usize) {
+        let members = leader.raft().membership();
+        if let Some(missing) = (0..servers as HostId).map(id_of).find(|id| !members.contains(*id)) {
+            let _refused = leader.add_server(missing);
+        }
+    }
+}
+
+/// An admin command: a leader steps down or transfers leadership; any other server takes a snapshot.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct AdminRequest {
+    pub(crate) step_down: bool,
+    /// `None` lets the leader choose its successor.
+    pub(crate) transfer_to: Option<ServerId>,
+}
+
+impl AdminRequest {
+    /// Draws a request with probability `rate`.
+    pub(crate) fn draw(random: &mut Random, rate: PerTenThousand, servers: usize) -> Option<Self> {
+        if !random.chance(rate) {
+            return None;
+        }
+        let transfer_to = Some(any_server(random, servers)).filter(|_| random.chance(5_000));
+        Some(AdminRequest { step_down: random.chance(1_000), transfer_to })
+    }
+}
+
+fn any_server(random: &mut Random, servers: usize) -> ServerId {
+    id_of(random.below(servers as u64) as HostId)
+}

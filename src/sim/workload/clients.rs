@@ -1,0 +1,298 @@
+//! The clients' connections, pipelines and timeouts.
+
+use std::collections::VecDeque;
+
+use super::stateful::ClientState;
+use super::{ClientProfile, ClientRequest, Counts, HistoryEntry, plain};
+use crate::gateway::{Answer, Answered, ClientId, Request, Slot};
+use crate::sim::base::{CheckResult, HostId, Micros, Random, Violation, ensure, stream};
+
+/// A reply may arrive this long after its deadline: only the next tick notices the deadline, and
+/// the worker that delivers the reply may wake up late.
+const GRACE_TICKS: u64 = 4;
+
+/// During recovery, a client stops after this many successful requests.
+const SERVED_MAX: u64 = 20;
+
+/// How long a client waits after a refusal.
+const BACKOFF: Micros = 100_000;
+
+/// All clients of a run.
+#[derive(Debug)]
+pub struct Clients {
+    random: Random,
+    clients: Vec<Client>,
+    connections: u64,
+    /// Every request sent so far, indexed by operation id.
+    pub history: Vec<HistoryEntry>,
+    /// Clients stop at `SERVED_MAX`. Under unlimited load, a lagging server whose disk is no faster
+    /// than the leader's would never catch up.
+    limited: bool,
+    /// Clients send no new requests.
+    pub quiet: bool,
+    /// How many requests were executed, refused, or ended as unknown.
+    pub counts: Counts,
+}
+
+#[derive(Debug)]
+struct Client {
+    connection: Option<Connection>,
+    backoff_until: Micros,
+    /// Requests executed since the last `expect_service`.
+    served: u64,
+    /// Whether those included a write, and a read.
+    wrote: bool,
+    read: bool,
+    state: ClientState,
+}
+
+#[derive(Debug)]
+struct Connection {
+    id: ClientId,
+    host: HostId,
+    incarnation: u32,
+    next_position: u64,
+    /// Requests without a reply, oldest first.
+    in_flight: VecDeque<InFlight>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct InFlight {
+    position: Slot,
+    op_id: usize,
+    sent: Micros,
+    /// The server's tick count when the request was sent.
+    sent_tick: u64,
+    is_write: bool,
+}
+
+/// What a client does next.
+#[derive(Debug)]
+pub enum ClientAction {
+    /// Nothing.
+    Wait,
+    /// Closes its connection to this incarnation of this host.
+    HangUp(HostId, u32, ClientId),
+    /// Sends requests on its connection to this incarnation of this host.
+    Submit(HostId, u32, ClientId, Vec<(Slot, Request)>),
+}
+
+impl Clients {
+    /// Creates `count` clients, none of them connected.
+    pub fn new(seed: u64, count: usize) -> Clients {
+        let client = |number| Client {
+            connection: None,
+            backoff_until: 0,
+            served: 0,
+            wrote: false,
+            read: false,
+            state: ClientState::new(number),
+        };
+        Clients {
+            random: Random::stream(seed, stream::CLIENTS),
+            clients: (0..count).map(client).collect(),
+            connections: 0,
+            history: Vec::new(),
+            limited: false,
+            quiet: false,
+            counts: Counts::default(),
+        }
+    }
+
+    /// Decides what a client does next. `servers` has, for each server that accepts connections,
+    /// its incarnation and tick count.
+    pub fn act(
+        &mut self,
+        client_index: u16,
+        (now, step): (Micros, u64),
+        profile: &ClientProfile,
+        servers: &[Option<(u32, u64)>],
+        deadline_ticks: u64,
+    ) -> Result<ClientAction, Violation> {
+        let client = &mut self.clients[usize::from(client_index)];
+        if let Some(connection) = &client.connection {
+            let server = servers[usize::from(connection.host)];
+            let server = server.filter(|(incarnation, _)| *incarnation == connection.incarnation);
+            if let (Some(oldest), Some((_, tick))) = (connection.in_flight.front(), server) {
+                let waited = tick - oldest.sent_tick;
+                ensure(
+                    waited <= deadline_ticks + GRACE_TICKS,
+                    "Every request is answered",
+                    || format!("{:?} has waited for {waited} ticks", self.history[oldest.op_id]),
+                )?;
+            }
+            let timed_out = connection.has_timed_out(now, profile);
+            let switches = connection.in_flight.is_empty() && self.random.chance(profile.hop);
+            if server.is_none() || timed_out || switches || self.random.chance(profile.hang_up) {
+                let close =
+                    ClientAction::HangUp(connection.host, connection.incarnation, connection.id);
+                self.counts.unknown += connection.in_flight.len() as u64;
+                client.connection = None;
+                client.state.on_disconnect();
+                return Ok(if server.is_some() { close } else { ClientAction::Wait });
+            }
+        }
+        let is_done = self.limited && client.served >= SERVED_MAX && client.wrote && client.read;
+        if self.quiet || is_done || now < client.backoff_until {
+            return Ok(ClientAction::Wait);
+        }
+        if client.connection.is_none() {
+            let host = self.random.position(servers.len());
+            let Some((incarnation, _)) = servers[host] else { return Ok(ClientAction::Wait) };
+            self.connections += 1;
+            client.connection = Some(Connection {
+                id: ClientId(self.connections),
+                host: host as HostId,
+                incarnation,
+                next_position: 0,
+                in_flight: VecDeque::new(),
+            });
+        }
+        Ok(self.send(client_index, (now, step), profile, servers))
+    }
+
+    /// Draws as many requests as fit into a connected client's pipeline, or fewer.
+    fn send(
+        &mut self,
+        client_index: u16,
+        (now, step): (Micros, u64),
+        profile: &ClientProfile,
+        servers: &[Option<(u32, u64)>],
+    ) -> ClientAction {
+        let client = &mut self.clients[usize::from(client_index)];
+        let connection = client.connection.as_mut().expect("the client is connected");
+        let capacity = profile.pipeline_max.saturating_sub(connection.in_flight.len());
+        if capacity == 0 {
+            return ClientAction::Wait;
+        }
+        let sent_tick = servers[usize::from(connection.host)].map_or(0, |(_, tick)| tick);
+        // Recovery waits for a write and a read of every client, so make both likely.
+        let reads = if self.limited { 5_000 } else { profile.reads };
+        let count = self.random.position(capacity) + 1;
+        let mut requests = Vec::with_capacity(count);
+        for _ in 0..count {
+            let op_id = self.history.len();
+            let request = if self.random.chance(profile.beyond_plain) {
+                client.state.draw(&mut self.random, op_id)
+            } else {
+                plain::draw(&mut self.random, profile, reads, op_id)
+            };
+            let position = Slot(connection.next_position);
+            connection.next_position += 1;
+            let is_write = matches!(request, ClientRequest::Write(_));
+            connection.in_flight.push_back(InFlight {
+                position,
+                op_id,
+                sent: now,
+                sent_tick,
+                is_write,
+            });
+            requests.push((position, request.to_gateway()));
+            self.history.push(HistoryEntry {
+                client: u64::from(client_index),
+                connection: connection.id.0,
+                asked: request,
+                call: step,
+                ret: None,
+                outcome: None,
+                refused: false,
+            });
+        }
+        ClientAction::Submit(connection.host, connection.incarnation, connection.id, requests)
+    }
+
+    /// The number of clients. They are indexed from 0.
+    pub fn count(&self) -> u16 {
+        self.clients.len() as u16
+    }
+
+    /// The host that a client is connected to, unless the client has timed out.
+    pub fn host_of(
+        &self,
+        client_index: u16,
+        now: Micros,
+        profile: &ClientProfile,
+    ) -> Option<HostId> {
+        let connection = self.clients[usize::from(client_index)].connection.as_ref()?;
+        (!connection.has_timed_out(now, profile)).then_some(connection.host)
+    }
+
+    /// Delivers a reply from `host` and records it in the history.
+    pub fn on_reply(
+        &mut self,
+        (now, step): (Micros, u64),
+        host: HostId,
+        reply: Answered,
+    ) -> CheckResult {
+        let owner = self.clients.iter_mut().find(|client| {
+            let connection = client.connection.as_ref();
+            connection.is_some_and(|it| it.id == reply.client && it.host == host)
+        });
+        let Some(client) = owner else { return Ok(()) }; // it has disconnected
+        let connection =
+            client.connection.as_mut().expect("the client was found by its connection");
+        let position = connection.in_flight.iter().position(|it| it.position == reply.slot);
+        ensure(position.is_some(), "A request is answered once", || format!("{reply:?}"))?;
+        let found = position.and_then(|at| connection.in_flight.remove(at));
+        let Some(InFlight { op_id, is_write, .. }) = found else { return Ok(()) };
+        // Only reads may overtake each other.
+        let is_done = matches!(reply.answer, Answer::Done(_));
+        let mut before = connection.in_flight.iter().take(position.unwrap_or(0));
+        let overtakes = is_done && before.any(|earlier| earlier.is_write || is_write);
+        ensure(!overtakes, "A connection's requests are executed in order", || {
+            format!("{reply:?} overtook the reply to an earlier request")
+        })?;
+        let entry = &mut self.history[op_id];
+        client.state.on_reply(op_id, &entry.asked, &reply.answer);
+        match reply.answer {
+            Answer::Done(outcome) => {
+                entry.ret = Some(step);
+                entry.outcome = Some(outcome);
+                client.served += 1;
+                client.wrote |= is_write;
+                client.read |= !is_write;
+                self.counts.done += 1;
+            }
+            Answer::Refused(_) => {
+                entry.refused = true;
+                client.backoff_until = now + BACKOFF;
+                self.counts.refused += 1;
+            }
+            Answer::Unknown => self.counts.unknown += 1,
+        }
+        Ok(())
+    }
+
+    /// Starts a recovery phase, in which every client must complete a write and a read.
+    pub fn expect_service(&mut self) {
+        self.limited = true;
+        self.quiet = false;
+        for client in &mut self.clients {
+            (client.served, client.wrote, client.read) = (0, false, false);
+        }
+    }
+
+    /// An upper bound on the requests that clients send in a recovery phase.
+    pub fn remaining_requests_max(&self, profile: &ClientProfile) -> u64 {
+        self.clients.len() as u64 * (SERVED_MAX + profile.pipeline_max as u64)
+    }
+
+    /// Whether every client has completed a write and a read in this recovery phase.
+    pub fn all_served(&self) -> bool {
+        self.clients.iter().all(|client| client.wrote && client.read)
+    }
+
+    /// Whether no request is in flight.
+    pub fn is_idle(&self) -> bool {
+        let waits = |client: &Client| {
+            client.connection.as_ref().is_some_and(|connection| !connection.in_flight.is_empty())
+        };
+        !self.clients.iter().any(waits)
+    }
+}
+
+impl Connection {
+    fn has_timed_out(&self, now: Micros, profile: &ClientProfile) -> bool {
+        self.in_flight.front().is_some_and(|oldest| now - oldest.sent > profile.timeout())
+    }
+}

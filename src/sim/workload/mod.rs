@@ -1,0 +1,23 @@
+//! Simulated clients: what they send, to which server, and the history that they record.
+//!
+//! A client knows nothing about terms or leaders. It connects to a random server, pipelines
+//! requests, and reconnects elsewhere after a timeout. Every request is appended to the history
+//! with its call time, return time and outcome, which `check` examines at the end of the run.
+//!
+//! There are two kinds of request. `plain` ones are single commands that a register can model.
+//! `stateful` ones involve expiry, transactions, ONCE and stale reads.
+//!
+//! Invariant: a request's position in the history is its *operation id*. Every write except ONCE
+//! embeds that id in its command, so that a checker can find the write in the log.
+
+mod clients;
+mod history;
+mod plain;
+mod profile;
+mod stateful;
+
+pub use clients::{ClientAction, Clients};
+pub(super) use history::op_id_of;
+pub use history::{ClientRequest, Counts, HistoryEntry};
+pub use profile::ClientProfile;
+pub(super) use stateful::is_stateful_key;

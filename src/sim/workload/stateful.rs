@@ -1,0 +1,287 @@
+//! Stateful requests: expiring keys, transactions, ONCE and stale reads.
+//!
+//! They use their own keys, `t0`, `t1` …, for the whole run. A register has no notion of time or of
+//! several keys, so these are checked by replaying the log and not by the linearizability search.
+//!
+//! Some take several requests. A client sends the result of WATCH along with EXEC, and retries a
+//! ONCE sequence number, possibly on another server, until it learns the outcome.
+
+use super::ClientRequest;
+use crate::gateway::Answer;
+use crate::kv::command::{
+    Bytes, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Operation,
+    Outcome, Query, SetAnswer, Watch, Write,
+};
+use crate::sim::base::Random;
+
+/// What a client remembers between requests.
+#[derive(Debug)]
+pub(super) struct ClientState {
+    once: OnceClient,
+    watch: WatchState,
+    /// The last value, version, deadline and log index that it read. Reusing them gives conditional
+    /// commands a chance to succeed.
+    value: Bytes,
+    version: u64,
+    deadline_ms: i64,
+    index: u64,
+}
+
+#[derive(Debug)]
+struct OnceClient {
+    client_id: Bytes,
+    /// Commands by sequence number, starting at 1.
+    commands: Vec<Command>,
+    /// The outcome of the last command is known.
+    completed: bool,
+    /// The operation id and sequence number of the request in flight.
+    in_flight: Option<(usize, u64)>,
+}
+
+#[derive(Debug)]
+enum WatchState {
+    Idle,
+    /// The WATCH with this operation id is in flight.
+    Pending(usize),
+    /// The result of WATCH, to be sent with the next EXEC.
+    Active(Vec<Watch>),
+}
+
+impl ClientState {
+    pub(super) fn new(client: usize) -> ClientState {
+        let client_id = Bytes::from(format!("c{client}"));
+        ClientState {
+            once: OnceClient { client_id, commands: Vec::new(), completed: true, in_flight: None },
+            watch: WatchState::Idle,
+            value: Bytes::default(),
+            version: 0,
+            deadline_ms: 0,
+            index: 0,
+        }
+    }
+
+    /// Draws the client's next request.
+    pub(super) fn draw(&mut self, random: &mut Random, op_id: usize) -> ClientRequest {
+        if matches!(self.watch, WatchState::Active(_)) && random.chance(3_000) {
+            let seen = std::mem::replace(&mut self.watch, WatchState::Idle);
+            let WatchState::Active(watches) = seen else { unreachable!("matched above") };
+            return ClientRequest::Write(self.transaction(random, op_id, watches));
+        }
+        match random.below(20) {
+            0..5 => ClientRequest::Read(self.query(random)),
+            5..7 => ClientRequest::Stale(self.query(random)),
+            7 => ClientRequest::Wait {
+                index: self.index + random.below(20),
+                ticks: random.between(1, 20),
+            },
+            8..12 => ClientRequest::Write(Write::Command(self.command_with_id(random, op_id))),
+            12..14 => ClientRequest::Write(self.transaction(random, op_id, Vec::new())),
+            14..17 if matches!(self.watch, WatchState::Idle) => {
+                self.watch = WatchState::Pending(op_id);
+                let count = random.position(2) + 1;
+                ClientRequest::Read(Query::Watch {
+                    keys: (0..count).map(|_| key(random)).collect(),
+                })
+            }
+            17..20 if self.once.in_flight.is_none() => {
+                ClientRequest::Write(self.once(random, op_id))
+            }
+            _ => ClientRequest::Read(self.query(random)),
+        }
+    }
+
+    pub(super) fn on_reply(&mut self, op_id: usize, request: &ClientRequest, answer: &Answer) {
+        let outcome = match answer {
+            Answer::Done(outcome) => Some(outcome),
+            Answer::Refused(_) | Answer::Unknown => None,
+        };
+        if let Some((_, sequence)) =
+            self.once.in_flight.take_if(|(in_flight, _)| *in_flight == op_id)
+        {
+            self.once.completed |= outcome.is_some() && sequence == self.once.last();
+        }
+        if matches!(self.watch, WatchState::Pending(in_flight) if in_flight == op_id) {
+            self.watch = WatchState::Idle;
+        }
+        let (ClientRequest::Read(query), Some(outcome)) = (request, outcome) else { return };
+        match (query, outcome) {
+            (Query::Watch { keys }, Outcome::Watched { seen_at, existed }) => {
+                let both = keys.iter().zip(existed);
+                let watch = |(key, existed): (&Bytes, &bool)| Watch {
+                    key: key.clone(),
+                    seen_at: *seen_at,
+                    existed: *existed,
+                };
+                self.watch = WatchState::Active(both.map(watch).collect());
+                self.index = *seen_at;
+            }
+            (Query::Get { .. }, Outcome::Value(value)) => self.value = value.clone(),
+            (Query::GetVersioned { .. }, Outcome::List(both)) => {
+                if let [_, Outcome::Integer(version)] = both[..] {
+                    self.version = version.unsigned_abs();
+                }
+            }
+            (
+                Query::TimeToLive { format: DeadlineFormat::UnixMilliseconds, .. },
+                Outcome::Integer(at_ms),
+            ) => self.deadline_ms = *at_ms,
+            _ => {}
+        }
+    }
+
+    pub(super) fn on_disconnect(&mut self) {
+        self.once.in_flight = None;
+        self.watch = WatchState::Idle; // WATCH is per connection
+    }
+
+    fn query(&self, random: &mut Random) -> Query {
+        let key = key(random);
+        match random.below(10) {
+            0..3 => Query::Get { key },
+            3 | 4 => Query::GetVersioned { key },
+            5 => Query::TimeToLive { key, format: DeadlineFormat::Milliseconds },
+            6 => Query::TimeToLive { key, format: DeadlineFormat::UnixMilliseconds },
+            7 => Query::Exists { keys: vec![key.clone(), key_number(0), key] },
+            8 => {
+                let keys = (0..KEYS).map(key_number).collect();
+                if random.chance(5_000) { Query::GetMany { keys } } else { Query::GetEach { keys } }
+            }
+            _ => Query::Range { from: Bytes::from("t"), to: Some(Bytes::from("u")), pairs_max: 4 },
+        }
+    }
+
+    /// A command that embeds `op_id` in its value, or in a key that never exists.
+    fn command_with_id(&self, random: &mut Random, op_id: usize) -> Command {
+        let (key, value) = (key(random), Bytes::from(format!("{op_id}.")));
+        match random.below(12) {
+            0..7 => self.set(random, key, value),
+            7 => Command::Append { key, value, value_bytes_max: 1_000 },
+            8 => Command::Increment { key, delta: op_id as i64 },
+            9 => Command::CompareAndSet { key, old: self.value.clone(), new: value },
+            10 => Command::Delete { keys: vec![key, value] },
+            _ => Command::SetMany {
+                pairs: vec![(key, value.clone()), (key_number(0), value)],
+                if_absent: random.chance(5_000),
+            },
+        }
+    }
+
+    /// Any command, for use inside a transaction or ONCE, where it needs no id of its own.
+    fn command(&self, random: &mut Random, op_id: usize) -> Command {
+        let key = key(random);
+        match random.below(13) {
+            0 => Command::GetAndDelete { key },
+            1 | 2 => Command::DeleteIfEqual { key, old: self.value.clone() },
+            3 => Command::GetAndExpire { key, expiry: self.expiry(random) },
+            4 | 5 => {
+                let condition = random.pick(&[
+                    ExpireCondition::Always,
+                    ExpireCondition::Always,
+                    ExpireCondition::IfNone,
+                    ExpireCondition::IfSome,
+                    ExpireCondition::IfLater,
+                    ExpireCondition::IfSooner,
+                    ExpireCondition::IfSomeAndSooner,
+                ]);
+                Command::Expire { key, deadline: self.deadline(random), condition }
+            }
+            6 => Command::Persist { key },
+            // A numeric value, so that INCR can succeed.
+            7 => self.set(random, key, Bytes::from(op_id.to_string())),
+            8 | 9 => Command::Increment { key, delta: 1 },
+            _ => self.command_with_id(random, op_id),
+        }
+    }
+
+    fn set(&self, random: &mut Random, key: Bytes, value: Bytes) -> Command {
+        let condition = match random.below(8) {
+            0 => Condition::IfAbsent,
+            1 => Condition::IfPresent,
+            2 => Condition::IfEqual(self.value.clone()),
+            3 => Condition::IfVersion(random.pick(&[0, self.version])),
+            _ => Condition::Always,
+        };
+        let answer = random.pick(&[SetAnswer::Done, SetAnswer::Old, SetAnswer::Flag]);
+        Command::Set { key, value, condition, expiry: self.expiry(random), answer }
+    }
+
+    fn expiry(&self, random: &mut Random) -> Expiry {
+        match random.below(5) {
+            0 => Expiry::Never,
+            1 => Expiry::Keep,
+            _ => Expiry::Set(self.deadline(random)),
+        }
+    }
+
+    /// Mostly a near deadline, so that keys expire while clients are reading them.
+    fn deadline(&self, random: &mut Random) -> Deadline {
+        match random.below(5) {
+            0 => Deadline::At(self.deadline_ms + random.below(400) as i64 - 200),
+            1 => Deadline::In(random.pick(&[-1, 0, 1])),
+            _ => Deadline::In(random.pick(&[10, 50, 200, 500, 1_000])),
+        }
+    }
+
+    /// MULTI … EXEC. The first operation embeds `op_id` in a key that never exists.
+    fn transaction(&self, random: &mut Random, op_id: usize, watches: Vec<Watch>) -> Write {
+        let marker = Query::Exists { keys: vec![Bytes::from(format!("{op_id}."))] };
+        let mut operations = vec![Operation::Query(marker)];
+        for _ in 0..=random.below(4) {
+            operations.push(match random.below(8) {
+                0 => Operation::Query(Query::Count),
+                1 | 2 => Operation::Query(self.query(random)),
+                _ => Operation::Command(self.command(random, op_id)),
+            });
+        }
+        Write::Transaction { watches, operations }
+    }
+
+    /// ONCE, with a new sequence number or as a retry.
+    fn once(&mut self, random: &mut Random, op_id: usize) -> Write {
+        if random.chance(300) {
+            // A client unknown to the server starts at sequence number 2.
+            let (client, command) = (format!("nobody{op_id}"), self.command(random, op_id));
+            return Write::once(client.into(), 2, command);
+        }
+        if self.once.completed && (self.once.commands.is_empty() || random.chance(7_000)) {
+            let command = self.command(random, op_id);
+            self.once.commands.push(command);
+            self.once.completed = false;
+        } else if self.once.completed && random.chance(2_000) {
+            return self.resend(random.between(1, self.once.last() + 2), op_id);
+        }
+        self.resend(self.once.last(), op_id)
+    }
+
+    /// ONCE with the command first sent under `sequence`, or a dummy if there was none.
+    fn resend(&mut self, sequence: u64, op_id: usize) -> Write {
+        let at = usize::try_from(sequence - 1).expect("it indexes a Vec");
+        let command = self.once.commands.get(at).cloned();
+        let command = command.unwrap_or(Command::Delete { keys: vec![key_number(0)] });
+        // The next number would execute without being recorded in `commands`, so skip it.
+        let sequence = if at == self.once.commands.len() { sequence + 1 } else { sequence };
+        self.once.in_flight = Some((op_id, sequence));
+        Write::once(self.once.client_id.clone(), sequence, command)
+    }
+}
+
+impl OnceClient {
+    fn last(&self) -> u64 {
+        self.commands.len() as u64
+    }
+}
+
+const KEYS: u64 = 5;
+
+/// Whether `key` belongs to the stateful requests.
+pub(crate) fn is_stateful_key(key: &Bytes) -> bool {
+    key.starts_with(b"t")
+}
+
+fn key_number(number: u64) -> Bytes {
+    Bytes::from(format!("t{number}"))
+}
+
+fn key(random: &mut Random) -> Bytes {
+    key_number(random.below(KEYS))
+}

@@ -1,0 +1,88 @@
+//! Shows the world to the checkers: after each step, and at the end of the run.
+
+use super::World;
+use crate::raft::event::Event;
+use crate::sim::base::{CheckResult, HostId, host_of, id_of};
+use crate::sim::check::{ClusterView, HistoryChecker, ServerView, bounds, check_no_divergence};
+use crate::sim::nemesis::Trigger;
+
+impl World {
+    /// Checks the clients' history against the committed log. Call at the end of a run.
+    pub fn check_history(&mut self) -> CheckResult {
+        self.stats.simulated = self.now;
+        self.stats.committed = self.safety.committed_count() as u64;
+        self.stats.operations = self.clients.history.len() as u64;
+        self.stats.done = self.clients.counts.done;
+        self.stats.refused = self.clients.counts.refused;
+        let checker = HistoryChecker::new(&self.safety, &self.clients.history);
+        checker.check_outcomes()?;
+        let is_decided = checker.check_linearizable()?;
+        self.stats.undecided += u64::from(!is_decided);
+        checker.check_replay()
+    }
+
+    pub(super) fn view(&self) -> ClusterView<'_> {
+        let servers = std::array::from_fn(|host| {
+            let process = self.hosts.get(host)?.process.as_ref()?;
+            Some(ServerView { server: &process.server, state: &process.state })
+        });
+        ClusterView {
+            plan: &self.plan,
+            servers,
+            clients: &self.clients,
+            outage: self.nemesis.outage,
+        }
+    }
+
+    /// Ends a step of `host`: its workers run, and then the checkers.
+    pub(super) fn finish_step(&mut self, host: HostId) -> CheckResult {
+        self.stats.steps += 1;
+        self.run_workers(host)?;
+        self.check_server(host)
+    }
+
+    pub(super) fn check_server(&mut self, host: HostId) -> CheckResult {
+        let Some(process) = &mut self.host_mut(host).process else { return Ok(()) };
+        process.checker.timestamps.check(process.server.raft(), process.clock / 1000)?;
+        if process.server.raft().has_events() {
+            for event in process.server.take_events() {
+                self.observe(host, &event)?;
+            }
+        }
+        let machine = &self.hosts[usize::from(host)];
+        let Some(process) = &machine.process else { return Ok(()) };
+        let raft = process.server.raft();
+        check_no_divergence(&process.server)?;
+        self.safety.after_step(host, machine.incarnation, raft)?;
+        if self.safety.has_committed(host, raft) {
+            let is_on_disk =
+                |server, id| self.hosts[usize::from(host_of(server))].disk.durable().contains(id);
+            self.safety.after_commit((host, self.stats.steps), raft, is_on_disk)?;
+        }
+        self.stats.mix(raft.commit_index().0 ^ raft.current_term().0 << 32);
+        bounds::check_uncommitted(raft, self.plan.raft.backlog_bytes_max)?;
+        bounds::check_pending(&process.server, self.plan.gateway.pending_bytes_max)
+    }
+
+    /// Counts, checks and traces an event of the Raft core.
+    fn observe(&mut self, host: HostId, event: &Event) -> CheckResult {
+        let process = self.hosts[usize::from(host)].running();
+        let raft = process.server.raft();
+        match event {
+            Event::BecameCandidate { .. } => self.stats.elections += 1,
+            Event::BecameLeader { .. } => {
+                self.stats.leaders += 1;
+                self.trigger = Some((host, Trigger::Elected));
+            }
+            Event::Committed { .. } if raft.is_leader() => {
+                self.trigger = Some((host, Trigger::Committed));
+            }
+            Event::Truncated { .. } => self.stats.truncations += 1,
+            Event::MembersAre { .. } => self.stats.memberships += 1,
+            _ => {}
+        }
+        process.checker.on_event(event, raft, &self.plan.raft)?;
+        self.trace(|| format!("        {} {event}", id_of(host)));
+        Ok(())
+    }
+}

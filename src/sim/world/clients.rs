@@ -1,0 +1,108 @@
+//! Carries the clients' requests to the servers.
+
+use super::queue::Event;
+use super::{World, describe};
+use crate::gateway::{ClientId, Request, Slot};
+use crate::sim::base::{
+    CheckResult, HOSTS_MAX, HostId, HostSet, Micros, PerTenThousand, Violation, id_of,
+};
+use crate::sim::workload::ClientAction;
+
+/// The probability that another client of the same server adds its requests to a batch.
+const JOINS_BATCH: PerTenThousand = 2_000;
+
+type Batch = Vec<(ClientId, Slot, Request)>;
+
+impl World {
+    /// Lets a client act, and schedules its next turn.
+    pub(super) fn run_client(&mut self, client: u16) -> CheckResult {
+        if let Some(until) = self.blocked_until(client) {
+            self.queue.push(until, Event::Client(client)); // its bytes wait in the socket
+            return Ok(());
+        }
+        let think_time = self.random.between(100, self.plan.clients.think_max);
+        self.queue.push(self.now + think_time, Event::Client(client));
+        match self.next_action(client)? {
+            ClientAction::Wait => Ok(()),
+            ClientAction::HangUp(host, _, connection) => {
+                self.disconnect_client(client, host, connection);
+                self.finish_step(host)
+            }
+            ClientAction::Submit(host, _, connection, requests) => {
+                self.trace(|| {
+                    format!(
+                        "client {client} sends to {}: {}",
+                        id_of(host),
+                        describe::requests(&requests)
+                    )
+                });
+                let mut batch = Batch::new();
+                add_to_batch(&mut batch, connection, requests);
+                self.add_other_clients(client, host, &mut batch)?;
+                self.advance_clock(host);
+                self.server(host).submit(batch);
+                self.finish_step(host)
+            }
+        }
+    }
+
+    /// Lets other clients of `host` act at the same instant, as when an event loop reads several
+    /// sockets and submits their requests together.
+    fn add_other_clients(&mut self, first: u16, host: HostId, batch: &mut Batch) -> CheckResult {
+        for client in 0..self.clients.count() {
+            let same_host =
+                self.clients.host_of(client, self.now, &self.plan.clients) == Some(host);
+            if client == first || !same_host || !self.random.chance(JOINS_BATCH) {
+                continue;
+            }
+            match self.next_action(client)? {
+                ClientAction::Wait => {}
+                ClientAction::HangUp(host, _, connection) => {
+                    self.disconnect_client(client, host, connection)
+                }
+                ClientAction::Submit(_, _, connection, requests) => {
+                    self.trace(|| {
+                        format!("client {client} also sends: {}", describe::requests(&requests))
+                    });
+                    add_to_batch(batch, connection, requests);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn next_action(&mut self, client: u16) -> Result<ClientAction, Violation> {
+        let avoided = self.avoided_hosts();
+        let mut servers = [None; HOSTS_MAX];
+        for (id, host) in self.hosts.iter().enumerate().filter(|(id, _)| avoided & (1 << id) == 0) {
+            servers[id] = host.process.as_ref().map(|process| (host.incarnation, process.ticks));
+        }
+        self.clients.act(
+            client,
+            (self.now, self.stats.steps),
+            &self.plan.clients,
+            &servers[..self.plan.servers],
+            self.plan.gateway.deadline_ticks,
+        )
+    }
+
+    fn disconnect_client(&mut self, client: u16, host: HostId, connection: ClientId) {
+        self.trace(|| format!("client {client} disconnects from {}", id_of(host)));
+        self.server(host).hang_up(connection);
+    }
+
+    /// When the client's server resumes, if it is frozen and the client is still waiting for it.
+    fn blocked_until(&self, client: u16) -> Option<Micros> {
+        let host = self.clients.host_of(client, self.now, &self.plan.clients)?;
+        self.frozen_until(host).filter(|_| self.avoided_hosts() & (1 << host) == 0)
+    }
+
+    /// The hosts that clients treat as down, because an outage keeps them from serving.
+    fn avoided_hosts(&self) -> HostSet {
+        if self.nemesis.outage.is_some() { self.view().unavailable() } else { 0 }
+    }
+}
+
+fn add_to_batch(batch: &mut Batch, client: ClientId, requests: Vec<(Slot, Request)>) {
+    batch.extend(requests.into_iter().map(|(position, request)| (client, position, request)));
+}

@@ -1,0 +1,94 @@
+//! One-line descriptions of disk writes, client requests and peer messages, for the trace.
+
+use byteview::ByteView;
+
+use crate::gateway::message::GatewayMessage;
+use crate::gateway::{Request, Slot};
+use crate::kv::command::RequestId;
+use crate::kv::encoding;
+use crate::raft::durability::Write;
+use crate::raft::message::Message;
+use crate::raft::types::HardState;
+use crate::server::Messages;
+
+pub(super) fn write(write: &Write) -> String {
+    let mut parts = Vec::new();
+    if let Some(HardState { current_term, voted_for }) = write.hard_state {
+        parts.push(current_term.to_string());
+        parts.extend(voted_for.map(|candidate| format!("vote for {candidate}")));
+    }
+    parts.extend(write.base.map(|snapshot| format!("a new log after {snapshot}")));
+    if let (Some(first), Some(last)) = (write.entries.first(), write.entries.last()) {
+        parts.push(format!("entries {}..{}", first.id, last.id));
+    }
+    parts.join(", ")
+}
+
+pub(super) fn requests(requests: &[(Slot, Request)]) -> String {
+    let text = |(_, request): &(Slot, Request)| match request {
+        Request::Write(command) => {
+            // A command can be decoded only once it has a request id, so give it a dummy.
+            let mut tagged = ByteView::new(&command.0);
+            encoding::tag(&mut tagged, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
+            encoding::decode(&tagged).expect("the workload encoded it").2.to_string()
+        }
+        Request::Read(query) => query.to_string(),
+        Request::StaleRead(query) => format!("STALE {query}"),
+        Request::Wait { index, ticks } => format!("WAITINDEX {index} ticks={ticks}"),
+    };
+    requests.iter().map(text).collect::<Vec<String>>().join(" · ")
+}
+
+pub(super) fn messages(batch: &Messages) -> String {
+    let raft = batch.raft.iter().map(raft_message);
+    let gateway = batch.gateway.iter().map(gateway_message);
+    raft.chain(gateway).collect::<Vec<String>>().join(" · ")
+}
+
+fn raft_message(message: &Message) -> String {
+    let term = message.term();
+    match message {
+        Message::PreVote(request) => format!("PreVote {term} last={}", request.last),
+        Message::PreVoteReply(reply) => {
+            format!("PreVoteReply {term} granted={} heard={}", reply.granted, reply.leader_heard)
+        }
+        Message::RequestVote(request) => format!("RequestVote {term} last={}", request.last),
+        Message::RequestVoteReply(reply) => {
+            format!("RequestVoteReply {term} granted={}", reply.granted)
+        }
+        Message::AppendEntries(append) => {
+            let (count, commit, round) =
+                (append.entries.len(), append.leader_commit, append.round.0);
+            let prev = append.prev;
+            format!("AppendEntries {term} prev={prev} +{count} commit={commit} round={round}")
+        }
+        Message::AppendEntriesReply(reply) => {
+            let missing =
+                reply.mismatch.map(|it| format!(" mismatch={} hint={}", it.prev_index, it.hint));
+            let (matched, round) = (reply.match_index, reply.round.0);
+            let missing = missing.unwrap_or_default();
+            format!("AppendEntriesReply {term} match={matched} round={round}{missing}")
+        }
+        Message::InstallSnapshot(part) => {
+            let (snapshot, offset, length, total) =
+                (part.snapshot, part.offset_bytes, part.length_bytes, part.total_bytes);
+            format!("InstallSnapshot {term} snapshot={snapshot} at={offset} +{length} of {total}")
+        }
+        Message::InstallSnapshotReply(reply) => {
+            let (last, stored_bytes, gap) = (reply.last_index, reply.stored_bytes, reply.gap);
+            format!("InstallSnapshotReply {term} snapshot={last} stored={stored_bytes} gap={gap}")
+        }
+        Message::TimeoutNow(_) => format!("TimeoutNow {term}"),
+        Message::TransferVote(request) => format!("TransferVote {term} last={}", request.last),
+        Message::Settled(it) => format!("Settled {term} index={}", it.index),
+    }
+}
+
+fn gateway_message(message: &GatewayMessage) -> String {
+    match message {
+        GatewayMessage::Forward { attempt, part, commands, .. } => {
+            format!("Forward attempt={attempt} part={part} +{}", commands.len())
+        }
+        other => format!("{other:?}"),
+    }
+}

@@ -1,0 +1,168 @@
+//! A host and the server process on it: starting, crashing, and the process's own clock.
+
+use super::World;
+use super::disk::{Disk, Startup};
+use super::queue::Event;
+use super::snapshotter::Snapshotter;
+use crate::kv::StateMachine;
+use crate::server::{Server, Shelf, Task};
+use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, TICK, Violation, id_of};
+use crate::sim::check::ServerChecker;
+use crate::sim::nemesis::CrashKind;
+use crate::sim::plan::Plan;
+
+const HOUR_MS: u64 = 3_600_000;
+
+/// A simulated machine. It survives the crashes of its process.
+#[derive(Debug)]
+pub(super) struct Host {
+    pub(super) disk: Disk,
+    pub(super) process: Option<Process>,
+    /// The number of crashes so far. Events carry it, so that those of a dead process are dropped.
+    pub(super) incarnation: u32,
+    /// The number of active crash faults. The server restarts when the last one ends.
+    pub(super) crash_faults: u32,
+    pub(super) frozen_until: Micros,
+    /// The tick interval as a percentage of the nominal one.
+    pub(super) tick_percent: u64,
+}
+
+/// A running server: everything that a crash destroys.
+#[derive(Debug)]
+pub(super) struct Process {
+    pub(super) server: Server,
+    pub(super) state: StateMachine,
+    pub(super) handoff: Shelf,
+    pub(super) snapshotter: Snapshotter,
+    pub(super) checker: ServerChecker,
+    /// The batch that the applier is executing.
+    pub(super) tasks: Vec<Task>,
+    /// The workers that have a wake-up scheduled, one bit each.
+    pub(super) notified: u32,
+    /// The process's own clock, which starts at 0 and may drift.
+    pub(super) clock: Micros,
+    /// The virtual time at which `clock` was last advanced.
+    clock_synced_at: Micros,
+    pub(super) ticks: u64,
+    /// When the socket to each peer accepts the next batch.
+    pub(super) socket_free_at: [Micros; HOSTS_MAX],
+}
+
+impl Host {
+    pub(super) fn new(plan: &Plan, host: HostId) -> Host {
+        Host {
+            disk: Disk::new(plan.seed, host.into(), &plan.disk),
+            process: None,
+            incarnation: 0,
+            crash_faults: 0,
+            frozen_until: 0,
+            tick_percent: plan.tick_percent[usize::from(host)],
+        }
+    }
+
+    /// Panics if the server is down.
+    pub(super) fn running(&mut self) -> &mut Process {
+        self.process.as_mut().expect("the server is running")
+    }
+}
+
+impl World {
+    /// Starts a server from its disk, unless it is running or a fault keeps it down.
+    pub(super) fn start(&mut self, host: HostId) -> CheckResult {
+        let in_outage = self.nemesis.outage.is_some_and(|outage| outage.keeps_down(host));
+        if self.is_up(host) || self.host(host).crash_faults > 0 || in_outage {
+            return Ok(());
+        }
+        let Some(startup) = self.recover_disk(host)? else { return Ok(()) };
+        let Startup { recovered, incarnation, state, membership, snapshotter } = startup;
+        let mut server = Server::new(
+            id_of(host),
+            membership.unwrap_or_else(|| self.plan.members.initial_for(host)),
+            self.plan.raft.clone(),
+            self.plan.gateway.clone(),
+            recovered,
+            incarnation,
+            self.random.bits(),
+        );
+        // Wall clocks differ between hosts. Only the cluster's first entry may depend on one.
+        server.begin_log_time(HOUR_MS * (u64::from(host) + 1));
+        self.host_mut(host).process = Some(Process {
+            checker: ServerChecker::new(server.raft()),
+            server,
+            state,
+            handoff: Shelf::default(),
+            snapshotter,
+            tasks: Vec::new(),
+            notified: 0,
+            clock: 0,
+            clock_synced_at: self.now,
+            ticks: 0,
+            socket_free_at: [0; HOSTS_MAX],
+        });
+        self.report_free_space(host);
+        self.trace(|| format!("{} starts, incarnation {incarnation}", id_of(host)));
+        let first_tick = self.now + self.random.between(1, TICK);
+        self.queue.push(first_tick, Event::Tick(host, self.host(host).incarnation));
+        for peer in self.host_ids().filter(|&peer| peer != host) {
+            self.schedule_dial(host, peer);
+        }
+        self.finish_step(host)
+    }
+
+    /// Runs crash recovery and checks its result. Returns `None` if the disk is too full to start;
+    /// the end of that fault starts the server again.
+    fn recover_disk(&mut self, host: HostId) -> Result<Option<Startup>, Violation> {
+        let journal_id = u64::from(host) + 1;
+        let disk = &mut self.hosts[usize::from(host)].disk;
+        disk.check_corruption_is_detected(journal_id)?;
+        match disk.recover(journal_id) {
+            Ok(startup) => {
+                self.safety.after_recovery(host, disk.durable(), &startup.recovered)?;
+                disk.reset_durable(&startup.recovered);
+                Ok(Some(startup))
+            }
+            Err(_) if disk.is_full() => {
+                self.trace(|| format!("{} cannot start: its disk is full", id_of(host)));
+                Ok(None)
+            }
+            Err(error) => Err(Violation {
+                property: "A server that crashed starts again",
+                detail: format!("{}: {error}", id_of(host)),
+            }),
+        }
+    }
+
+    /// Ends a server's process and breaks its connections. Synced data survives.
+    pub(super) fn crash(&mut self, host: HostId, kind: CrashKind) {
+        let machine = &mut self.hosts[usize::from(host)];
+        let Some(process) = machine.process.take() else {
+            if kind == CrashKind::PowerLost {
+                // The unsynced writes of a process that was killed earlier can still be lost.
+                machine.disk.crash(kind, || ());
+            }
+            return;
+        };
+        self.stats.crashes += 1;
+        machine.incarnation += 1;
+        machine.frozen_until = 0;
+        self.network.on_crash(host);
+        let members = process.server.raft().snapshots().members_frozen();
+        machine.disk.crash(kind, || process.snapshotter.interrupt(members));
+        for peer in self.host_ids().filter(|&peer| peer != host) {
+            self.break_connection(host, peer);
+            self.break_connection(peer, host);
+        }
+    }
+
+    /// Advances a server's own clock to the current virtual time, and returns its reading in
+    /// milliseconds. The clock may drift, and keeps running while the process is frozen.
+    pub(super) fn advance_clock(&mut self, host: HostId) -> u64 {
+        let (now, percent) = (self.now, self.host(host).tick_percent);
+        let process = self.process(host);
+        process.clock += (now - process.clock_synced_at) * 100 / percent;
+        process.clock_synced_at = now;
+        let now_ms = process.clock / 1000;
+        process.server.set_time(now_ms);
+        now_ms
+    }
+}

@@ -1,0 +1,91 @@
+//! The steps that a real server's ticker, peer receivers and applier would perform.
+
+use super::queue::Event;
+use super::{World, describe};
+use crate::raft::types::Payload;
+use crate::server::{Finished, Task, execute};
+use crate::sim::base::{CheckResult, HostId, TICK, id_of};
+use crate::sim::check::{check_forwarded, check_well_formed, forwarded_requests};
+
+/// State machines are compared at indexes that are multiples of this, and after recovery. Hashing a
+/// state takes longer than most steps.
+const STATE_CHECK_INTERVAL: u64 = 4;
+
+impl World {
+    pub(super) fn tick(&mut self, host: HostId) -> CheckResult {
+        let interval = TICK * self.host(host).tick_percent / 100 + self.random.below(200);
+        self.queue.push(self.now + interval, Event::Tick(host, self.host(host).incarnation));
+        if !self.maintain_journal(host)? {
+            return Ok(());
+        }
+        let now_ms = self.advance_clock(host);
+        let process = self.hosts[usize::from(host)].running();
+        process.ticks += 1;
+        let before = process.checker.before_tick(&process.server, &self.plan.raft)?;
+        process.server.tick(now_ms);
+        process.checker.after_tick(before, &process.server, &self.plan.raft)?;
+        self.run_operator(host);
+        self.finish_step(host)
+    }
+
+    pub(super) fn deliver(&mut self, number: u32) -> CheckResult {
+        let packet = self.network.take(number);
+        let (from, to, batch) = (packet.from, packet.to, packet.content);
+        let is_stale = self.network.connection(from, to) != Some(packet.connection);
+        if !self.is_up(to) || (self.plan.network.ordered && is_stale) {
+            return Ok(());
+        }
+        self.stats.messages += 1;
+        self.trace(|| format!("{} → {}  {}", id_of(from), id_of(to), describe::messages(&batch)));
+        check_well_formed(from, &batch)?;
+        self.advance_clock(to);
+        let forwarded = forwarded_requests(&batch.gateway);
+        let process = self.hosts[usize::from(to)].running();
+        let expected =
+            process.checker.before_receive(process.server.raft(), from, &batch, &self.plan.raft);
+        process.server.step(id_of(from), batch);
+        expected.check(process.server.raft())?;
+        self.finish_step(to)?;
+        let (Some(sender), Some(receiver)) = (&self.host(from).process, &self.host(to).process)
+        else {
+            return Ok(());
+        };
+        check_forwarded(&sender.server, &receiver.server, &forwarded, &self.safety)
+    }
+
+    /// Executes the batch that the applier took earlier, and reports the results to the server.
+    pub(super) fn execute_tasks(&mut self, host: HostId) -> CheckResult {
+        self.advance_clock(host);
+        let process = self.hosts[usize::from(host)].running();
+        let tasks = std::mem::take(&mut process.tasks);
+        let mut indexes = tasks.iter().filter_map(command_index).collect::<Vec<_>>().into_iter();
+        let applied_before = process.state.applied_index();
+        let now = process.server.log_time();
+        let executed = execute(&mut process.state, tasks, now, &mut process.handoff);
+        for finished in &executed.finished {
+            if let Finished::Applied { request, outcome } = finished {
+                let index = indexes.next().expect("each command has one result");
+                self.safety.after_apply(host, index, *request, outcome.is_some())?;
+            }
+        }
+        let applied = process.state.applied_index();
+        if applied > applied_before && applied.is_multiple_of(STATE_CHECK_INTERVAL) {
+            self.safety.check_state(host, &process.state)?;
+        }
+        process.server.finished(executed.finished, executed.store, executed.hash);
+        if executed.restored_at.is_some() {
+            self.safety.after_restore(host, process.server.gateway(), applied)?;
+        }
+        self.finish_step(host)
+    }
+}
+
+/// The log index of the client command that `task` applies, if it applies one.
+fn command_index(task: &Task) -> Option<u64> {
+    match task {
+        Task::Apply(entry) => {
+            matches!(entry.payload, Payload::Command(_)).then_some(entry.id.index.0)
+        }
+        Task::Query(_) | Task::Restore(_) | Task::Freeze(_) => None,
+    }
+}

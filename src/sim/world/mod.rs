@@ -1,0 +1,216 @@
+//! The simulated cluster: one thread, a virtual clock, and a queue of future events.
+//!
+//! A *step* gives one input to one server: a tick, a message, a completed sync, executed tasks, or
+//! client requests. After each step, the server's workers take the work that `Server::work`
+//! reports, as the threads of `node` do, and schedule the resulting events. Then the checkers
+//! examine what changed. The clock jumps from event to event, so idle time costs nothing.
+//!
+//! The servers, journals, snapshots and state machines are the real code. Only the network, the
+//! file system, the clocks and the threads are simulated.
+//!
+//! Invariant: the next step depends only on the [`Plan`] and the previous steps, never on real time
+//! or on the order of a hash map.
+
+mod checking;
+mod clients;
+mod connections;
+mod describe;
+mod disk;
+mod faults;
+mod files;
+mod host;
+mod inputs;
+mod log_writer;
+mod network;
+mod queue;
+mod recovery;
+mod snapshotter;
+mod workers;
+
+#[doc(hidden)]
+pub use {
+    disk::{Disk, Startup, WriteOutcome},
+    files::{Directory, OpenFile},
+    network::{Network, Packet, Sent},
+    queue::{Event, Queue, Worker},
+};
+
+use super::base::{CheckResult, HostId, Micros, Random, Stats, Trace, stream};
+use super::check::{ReadIndexChecker, SafetyChecker};
+use super::nemesis::{Nemesis, Trigger};
+use super::plan::Plan;
+use super::workload::Clients;
+use crate::server::Server;
+use host::{Host, Process};
+
+/// The id of every simulated cluster.
+const CLUSTER: &str = "simulated";
+
+/// A simulated cluster with its clients, its network and its faults.
+#[derive(Debug)]
+pub struct World {
+    plan: Plan,
+    now: Micros,
+    queue: Queue,
+    random: Random,
+    hosts: Vec<Host>,
+    network: Network,
+    clients: Clients,
+    nemesis: Nemesis,
+    /// The trigger that a leader has reached in the current step.
+    trigger: Option<(HostId, Trigger)>,
+    safety: SafetyChecker,
+    read_indexes: ReadIndexChecker,
+    stats: Stats,
+    trace: Trace,
+}
+
+impl World {
+    /// A cluster at time 0, with the start of every server, client and fault scheduled.
+    pub fn new(plan: Plan, trace: Trace) -> World {
+        let servers = plan.servers;
+        let mut queue = Queue::default();
+        for host in 0..servers as HostId {
+            queue.push(0, Event::Restart(host));
+        }
+        for client in 0..plan.clients.count as u16 {
+            queue.push(u64::from(client) * 1_000, Event::Client(client));
+        }
+        for (number, fault) in plan.faults.iter().enumerate() {
+            queue.push(fault.at, Event::Fault(number as u16));
+        }
+        World {
+            now: 0,
+            queue,
+            random: Random::stream(plan.seed, stream::WORLD),
+            hosts: (0..servers as HostId).map(|host| Host::new(&plan, host)).collect(),
+            network: Network::new(servers, plan.seed),
+            clients: Clients::new(plan.seed, plan.clients.count),
+            nemesis: Nemesis::default(),
+            trigger: None,
+            safety: SafetyChecker::new(servers),
+            read_indexes: ReadIndexChecker::default(),
+            stats: Stats::default(),
+            trace,
+            plan,
+        }
+    }
+
+    /// Advances the clock to the next event and handles it.
+    pub fn step(&mut self) -> CheckResult {
+        let (at, event) = self.queue.pop();
+        self.now = at;
+        if let Some(until) = self.target_of(event).and_then(|host| self.frozen_until(host)) {
+            self.queue.push(until, event);
+            return Ok(());
+        }
+        self.stats.mix(at);
+        self.dispatch(event)?;
+        if let Some((leader, trigger)) = self.trigger.take() {
+            self.on_trigger(leader, trigger);
+        }
+        Ok(())
+    }
+
+    pub(super) fn stats(&self) -> &Stats {
+        &self.stats
+    }
+
+    pub(super) fn trace_lines(&self) -> &[String] {
+        self.trace.lines()
+    }
+
+    fn dispatch(&mut self, event: Event) -> CheckResult {
+        match event {
+            Event::Tick(host, incarnation) if self.runs(host, incarnation) => self.tick(host),
+            Event::Deliver(packet) => self.deliver(packet),
+            Event::Synced(host, incarnation) if self.runs(host, incarnation) => {
+                self.finish_write(host)
+            }
+            Event::Executed(host, incarnation) if self.runs(host, incarnation) => {
+                self.execute_tasks(host)
+            }
+            Event::Snapshot(host, incarnation) if self.runs(host, incarnation) => {
+                self.finish_snapshot_job(host)
+            }
+            Event::Wake(host, incarnation, worker) if self.runs(host, incarnation) => {
+                self.wake(host, worker)
+            }
+            Event::Client(client) => self.run_client(client),
+            Event::Fault(number) if !self.nemesis.stopped => {
+                self.start_fault(number);
+                Ok(())
+            }
+            Event::FaultEnds(number) => self.end_fault(number),
+            Event::Restart(host) => self.start(host),
+            Event::Dial(from, to) => self.dial(from, to),
+            Event::HungUp { at, life, from, connection } if self.runs(at, life) => {
+                self.notice_close(at, from, connection)
+            }
+            Event::Part { at, life, from, connection }
+                if self.runs(at, life) && self.network.connection(from, at) == Some(connection) =>
+            {
+                self.deliver_part(at, from)
+            }
+            _ => Ok(()), // the event's process or connection is gone, or the faults have stopped
+        }
+    }
+
+    /// The host whose process handles `event`, for events that wait while that process is frozen.
+    fn target_of(&self, event: Event) -> Option<HostId> {
+        match event {
+            Event::Tick(host, _)
+            | Event::Synced(host, _)
+            | Event::Executed(host, _)
+            | Event::Snapshot(host, _)
+            | Event::Wake(host, ..)
+            | Event::HungUp { at: host, .. }
+            | Event::Part { at: host, .. } => Some(host),
+            Event::Deliver(number) => Some(self.network.peek(number).to),
+            _ => None,
+        }
+    }
+
+    /// When the host resumes, if it is frozen now.
+    fn frozen_until(&self, host: HostId) -> Option<Micros> {
+        Some(self.host(host).frozen_until).filter(|until| *until > self.now)
+    }
+
+    /// Whether this incarnation is the one running on `host`.
+    fn runs(&self, host: HostId, incarnation: u32) -> bool {
+        self.is_up(host) && self.host(host).incarnation == incarnation
+    }
+
+    fn is_up(&self, host: HostId) -> bool {
+        self.host(host).process.is_some()
+    }
+
+    fn host_ids(&self) -> std::ops::Range<HostId> {
+        0..self.plan.servers as HostId
+    }
+
+    fn host(&self, host: HostId) -> &Host {
+        &self.hosts[usize::from(host)]
+    }
+
+    fn host_mut(&mut self, host: HostId) -> &mut Host {
+        &mut self.hosts[usize::from(host)]
+    }
+
+    /// Panics if the server is down.
+    fn process(&mut self, host: HostId) -> &mut Process {
+        self.host_mut(host).running()
+    }
+
+    /// Panics if the server is down.
+    fn server(&mut self, host: HostId) -> &mut Server {
+        &mut self.process(host).server
+    }
+
+    /// Adds a line to the trace, if it is on.
+    fn trace(&mut self, line: impl FnOnce() -> String) {
+        if self.trace.is_on(self.stats.steps) {
+            self.trace.record(self.now, self.stats.steps, line());
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! The event queue.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use crate::sim::base::{HostId, Micros};
+
+/// A future event. A run has millions, so it is small and `Copy`: a message stays in the network's
+/// table and is referred to by number.
+///
+/// The `u32` beside a host is its incarnation. The event is dropped if that process has crashed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Event {
+    /// A server's clock ticks.
+    Tick(HostId, u32),
+    /// A message arrives.
+    Deliver(u32),
+    /// A disk completes its write.
+    Synced(HostId, u32),
+    /// An applier completes its batch of tasks.
+    Executed(HostId, u32),
+    /// A snapshotter completes its job.
+    Snapshot(HostId, u32),
+    /// A worker thread wakes up.
+    Wake(HostId, u32, Worker),
+    /// A client takes its turn.
+    Client(u16),
+    /// The fault at this position in the schedule starts.
+    Fault(u16),
+    /// The fault at this position in the schedule ends.
+    FaultEnds(u16),
+    /// A server starts or restarts.
+    Restart(HostId),
+    /// A server dials another.
+    Dial(HostId, HostId),
+    /// A server notices that an inbound connection has closed.
+    HungUp {
+        /// The server that notices.
+        at: HostId,
+        /// Its incarnation.
+        life: u32,
+        /// The peer that opened the connection.
+        from: HostId,
+        /// The connection.
+        connection: u32,
+    },
+    /// Part of a long message has arrived.
+    Part {
+        /// The receiver.
+        at: HostId,
+        /// Its incarnation.
+        life: u32,
+        /// The sender.
+        from: HostId,
+        /// The connection.
+        connection: u32,
+    },
+    /// Never scheduled; the recovery phase polls between steps.
+    Poll,
+}
+
+/// The worker threads of a server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Worker {
+    /// The log writer.
+    Write,
+    /// The applier.
+    Apply,
+    /// The thread that writes replies to clients.
+    Answer,
+    /// The sender to this peer.
+    Send(HostId),
+}
+
+/// Future events, earliest first. Ties are broken by insertion order, which keeps runs
+/// deterministic.
+#[derive(Debug, Default)]
+pub struct Queue {
+    heap: BinaryHeap<Reverse<Scheduled>>,
+    pushed: u64,
+}
+
+#[derive(Debug)]
+struct Scheduled {
+    at: Micros,
+    sequence: u64,
+    event: Event,
+}
+
+impl Queue {
+    /// Schedules `event` for the time `at`.
+    pub fn push(&mut self, at: Micros, event: Event) {
+        self.pushed += 1;
+        self.heap.push(Reverse(Scheduled { at, sequence: self.pushed, event }));
+    }
+
+    /// Removes and returns the next event. Panics if there is none.
+    pub fn pop(&mut self) -> (Micros, Event) {
+        let Reverse(next) = self.heap.pop().expect("a tick or a restart is always scheduled");
+        (next.at, next.event)
+    }
+}
+
+impl PartialEq for Scheduled {
+    fn eq(&self, other: &Scheduled) -> bool {
+        self.sequence == other.sequence
+    }
+}
+
+impl Eq for Scheduled {}
+
+impl PartialOrd for Scheduled {
+    fn partial_cmp(&self, other: &Scheduled) -> Option<std::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Scheduled {
+    fn cmp(&self, other: &Scheduled) -> std::cmp::Ordering {
+        (self.at, self.sequence).cmp(&(other.at, other.sequence))
+    }
+}

@@ -1,0 +1,227 @@
+//! A server's snapshotter, as events. It takes a job, and after a random delay performs it with
+//! the real snapshot code.
+//!
+//! If the server crashes in between, the job runs up to a random disk operation, and `Disk::crash`
+//! decides how much of that survives.
+
+use super::files::Directory;
+use super::host::Process;
+use super::queue::Event;
+use super::{CLUSTER, World};
+use crate::kv::StateMachine;
+use crate::raft::message::Message;
+use crate::raft::quorum::Membership;
+use crate::raft::types::{Bytes, SnapshotId};
+use crate::raft::{SnapshotTransferId, SnapshotWork};
+use crate::server::Messages;
+use crate::sim::base::{CheckResult, HostId, ensure, id_of};
+use crate::state_file::{self, StateFileError};
+use crate::storage::snapshot::{Receiver, SnapshotError, SnapshotFile, Snapshots};
+
+/// One server's snapshotter.
+#[derive(Debug)]
+pub struct Snapshotter {
+    snapshots: Snapshots<Directory>,
+    /// Open snapshots that the core may still send.
+    files: Vec<SnapshotFile<Directory>>,
+    receiving: Option<(SnapshotTransferId, Receiver<Directory>)>,
+    job: Option<Job>,
+}
+
+#[derive(Debug)]
+enum Job {
+    Save(SnapshotId, Box<StateMachine>),
+    Work(SnapshotWork),
+}
+
+impl Snapshotter {
+    pub(super) fn new(
+        snapshots: Snapshots<Directory>,
+        newest: Option<SnapshotFile<Directory>>,
+    ) -> Snapshotter {
+        let files = newest.into_iter().collect();
+        Snapshotter { snapshots, files, receiving: None, job: None }
+    }
+
+    /// Reads the data of every InstallSnapshot in `outgoing` from its file.
+    pub(super) fn read_chunks(&self, outgoing: &mut Messages) {
+        for message in &mut outgoing.raft {
+            let Message::InstallSnapshot(chunk) = message else { continue };
+            let mut files = self.files.iter();
+            let file = files.find(|file| file.id() == chunk.snapshot);
+            let file = file.expect("a snapshot that is being sent is kept open");
+            let length = chunk.length_bytes as usize;
+            let bytes = file.chunk(chunk.offset_bytes, length).expect("a sent file can be read");
+            assert_eq!(bytes.len(), length, "a chunk is within its file");
+            chunk.data = Bytes(bytes.into());
+        }
+    }
+
+    /// Runs the current job during a crash, on a disk that is set to fail partway.
+    pub(super) fn interrupt(mut self, members: &Membership) {
+        match self.job.take() {
+            Some(Job::Save(id, state)) => drop(save(&self.snapshots, members, id, &state)),
+            Some(Job::Work(SnapshotWork::Store { offset_bytes, parts, .. })) => {
+                if let Some((_, receiver)) = &mut self.receiving {
+                    let _may_fail = append(receiver, offset_bytes, &parts);
+                }
+            }
+            Some(Job::Work(SnapshotWork::Install { .. })) => {
+                if let Some((_, receiver)) = self.receiving.take() {
+                    drop(state_file::install(receiver));
+                }
+            }
+            None => {}
+        }
+    }
+}
+
+impl World {
+    /// Gives an idle snapshotter its next job. Returns whether there was one.
+    pub(super) fn start_snapshot_job(&mut self, host: HostId) -> bool {
+        let duration_max = self.plan.snapshot_max;
+        let process = self.process(host);
+        if process.snapshotter.job.is_some() {
+            return false;
+        }
+        let frozen =
+            process.handoff.frozen.take().map(|(id, state)| Job::Save(id, Box::new(state)));
+        let job = frozen.or_else(|| process.server.take_snapshot_work().map(Job::Work));
+        let Some(job) = job else { return false };
+        process.snapshotter.job = Some(job);
+        let at = self.now + self.random.between(1, duration_max);
+        self.queue.push(at, Event::Snapshot(host, self.host(host).incarnation));
+        true
+    }
+
+    /// The current job is due: performs it and reports the result to the server.
+    pub(super) fn finish_snapshot_job(&mut self, host: HostId) -> CheckResult {
+        self.advance_clock(host);
+        let job = self.process(host).snapshotter.job.take().expect("a job was started");
+        match job {
+            Job::Save(id, state) => self.save_snapshot(host, id, &state)?,
+            Job::Work(SnapshotWork::Store {
+                transfer,
+                snapshot,
+                total_bytes,
+                offset_bytes,
+                parts,
+            }) => {
+                self.store_chunks(host, transfer, (snapshot, total_bytes), offset_bytes, &parts);
+            }
+            Job::Work(SnapshotWork::Install { transfer, snapshot }) => {
+                self.install_snapshot(host, transfer, snapshot)?;
+            }
+        }
+        self.finish_step(host)
+    }
+
+    fn save_snapshot(&mut self, host: HostId, id: SnapshotId, state: &StateMachine) -> CheckResult {
+        self.safety.check_state(host, state)?;
+        let Process { server, snapshotter, .. } = self.process(host);
+        let members = server.raft().snapshots().members_frozen();
+        match save(&snapshotter.snapshots, members, id, state) {
+            Ok(file) => {
+                self.trace(|| format!("{} saves snapshot {id}", id_of(host)));
+                self.stats.snapshots += 1;
+                let bytes = file.length_bytes();
+                self.server(host).snapshot_saved(id, bytes);
+                self.publish_snapshot(host, file);
+            }
+            Err(_) => self.server(host).snapshot_failed(id),
+        }
+        Ok(())
+    }
+
+    fn store_chunks(
+        &mut self,
+        host: HostId,
+        transfer: SnapshotTransferId,
+        (snapshot, total_bytes): (SnapshotId, u64),
+        offset_bytes: u64,
+        parts: &[Bytes],
+    ) {
+        let Process { server, snapshotter, .. } = self.process(host);
+        if offset_bytes == 0 {
+            let receiver = snapshotter.snapshots.receive(snapshot, total_bytes).ok();
+            snapshotter.receiving = receiver.map(|receiver| (transfer, receiver));
+        }
+        let receiver = snapshotter.receiving.as_mut().filter(|(current, _)| *current == transfer);
+        match receiver.map(|(_, receiver)| append(receiver, offset_bytes, parts)) {
+            Some(Ok(stored)) => server.snapshot_stored(transfer, stored),
+            Some(Err(_)) | None => {
+                snapshotter.receiving = None;
+                server.snapshot_refused(transfer);
+            }
+        }
+    }
+
+    fn install_snapshot(
+        &mut self,
+        host: HostId,
+        transfer: SnapshotTransferId,
+        id: SnapshotId,
+    ) -> CheckResult {
+        let receiving = self.process(host).snapshotter.receiving.take();
+        let Some((_, receiver)) = receiving.filter(|(current, _)| *current == transfer) else {
+            self.server(host).snapshot_refused(transfer);
+            return Ok(());
+        };
+        let (file, state) = match state_file::install(receiver) {
+            Ok(installed) => installed,
+            Err(StateFileError::File(SnapshotError::Io { .. })) => {
+                self.server(host).snapshot_refused(transfer);
+                return Ok(());
+            }
+            Err(error) => {
+                return ensure(false, "A snapshot that was received is whole", || {
+                    format!("{}: {error}", id_of(host))
+                });
+            }
+        };
+        self.safety.check_state(host, &state)?;
+        self.trace(|| format!("{} installs snapshot {id}", id_of(host)));
+        self.stats.installs += 1;
+        let bytes = file.length_bytes();
+        let process = self.process(host);
+        process.handoff.restored.push((id, state));
+        let members = Membership::new(file.header().membership.iter().copied());
+        if !process.server.snapshot_installed(transfer, id, members, bytes) {
+            process.handoff.take_back(id);
+        }
+        self.publish_snapshot(host, file);
+        Ok(())
+    }
+
+    /// A new snapshot is durable, so older snapshots and the log before it can be removed.
+    fn publish_snapshot(&mut self, host: HostId, file: SnapshotFile<Directory>) {
+        let machine = &mut self.hosts[usize::from(host)];
+        let process = machine.process.as_mut().expect("the server is running");
+        let in_use = process.server.raft().snapshots_in_use();
+        machine.disk.published(file.id());
+        let _may_fail = process.snapshotter.snapshots.keep_only(&file);
+        process.snapshotter.files.push(file);
+        process.snapshotter.files.retain(|file| in_use.contains(&file.id()));
+    }
+}
+
+fn save(
+    snapshots: &Snapshots<Directory>,
+    members: &Membership,
+    id: SnapshotId,
+    state: &StateMachine,
+) -> Result<SnapshotFile<Directory>, state_file::StateFileError> {
+    state_file::save(snapshots, CLUSTER, members.servers().collect(), id, state)
+}
+
+fn append(
+    receiver: &mut Receiver<Directory>,
+    mut offset_bytes: u64,
+    parts: &[Bytes],
+) -> Result<u64, SnapshotError> {
+    for chunk in parts {
+        receiver.store(offset_bytes, &chunk.0)?;
+        offset_bytes += chunk.0.len() as u64;
+    }
+    Ok(offset_bytes)
+}

@@ -1,0 +1,214 @@
+//! A server's worker threads, as events: which are notified after a step, and what each one takes.
+//!
+//! A worker is notified exactly when `Server::work` reports work for it, and must then find that
+//! work. A missing notification would leave a real server asleep with work to do, and a spurious
+//! one would make it spin. So every take is compared with the report.
+//!
+//! A worker may wake up late (`Plan::wake_max`) and find its work gone, for example because the
+//! term has changed. A socket may be busy, and the messages that queue behind it leave as a batch.
+
+use super::World;
+use super::network::Sent;
+use super::queue::{Event, Worker};
+use crate::limits::APPLY_BYTES_MAX;
+use crate::raft::message::Message;
+use crate::server::Messages;
+use crate::sim::base::{CheckResult, HostId, Violation, ensure, host_of, id_of};
+use crate::sim::check::bounds;
+use crate::sim::nemesis::Trigger;
+
+/// Passes over the workers that one step may cause: far more than there is work to take.
+const PASSES_MAX: u32 = 10_000;
+
+const WORK_IS_ACCURATE: &str = "Work is what there is to take";
+
+impl World {
+    /// Notifies workers until none can take anything immediately.
+    pub(super) fn run_workers(&mut self, host: HostId) -> CheckResult {
+        let mut passes = 0;
+        while self.notify_workers(host)? {
+            passes += 1;
+            ensure(passes < PASSES_MAX, "Work comes to an end", || {
+                let work = self.server(host).work();
+                format!("{} still reports {work:?} after {passes} passes", id_of(host))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// A worker wakes up some time after it was notified.
+    pub(super) fn wake(&mut self, host: HostId, worker: Worker) -> CheckResult {
+        self.process(host).notified &= !bit(worker);
+        let work = self.server(host).work();
+        let reported = match worker {
+            Worker::Write => work.write,
+            Worker::Apply => work.apply,
+            Worker::Answer => work.answers,
+            Worker::Send(to) => work.send.contains(&id_of(to)),
+        };
+        self.take_work(host, worker, reported)?;
+        self.run_workers(host)?;
+        self.check_server(host)
+    }
+
+    /// Notifies each idle worker that has work. Returns whether one took its work immediately,
+    /// which may have created more.
+    fn notify_workers(&mut self, host: HostId) -> Result<bool, Violation> {
+        let Some(process) = &self.host(host).process else { return Ok(false) };
+        let work = process.server.work();
+        let mut took = false;
+        if work.write && !self.host(host).disk.is_busy() {
+            took |= self.notify(host, Worker::Write)?;
+        }
+        if work.apply && self.process(host).tasks.is_empty() {
+            took |= self.notify(host, Worker::Apply)?;
+        }
+        if work.answers {
+            took |= self.notify(host, Worker::Answer)?;
+        }
+        took |= self.start_snapshot_job(host);
+        for to in work.send.into_iter().map(host_of) {
+            if self.network.connection(host, to).is_some() {
+                took |= self.notify(host, Worker::Send(to))?;
+            }
+        }
+        Ok(took)
+    }
+
+    /// Runs a worker now, or schedules its wake-up. Returns whether it ran.
+    fn notify(&mut self, host: HostId, worker: Worker) -> Result<bool, Violation> {
+        if self.process(host).notified & bit(worker) != 0 {
+            return Ok(false);
+        }
+        let mut at = self.now;
+        if let Worker::Send(to) = worker {
+            at = at.max(self.process(host).socket_free_at[usize::from(to)]);
+        }
+        if self.plan.wake_max > 0 {
+            at += self.random.between(0, self.plan.wake_max);
+        }
+        if at > self.now {
+            self.process(host).notified |= bit(worker);
+            self.queue.push(at, Event::Wake(host, self.host(host).incarnation, worker));
+            return Ok(false);
+        }
+        self.take_work(host, worker, true)?;
+        Ok(true)
+    }
+
+    /// Lets a worker take its work, and checks that there was some exactly if it was `reported`.
+    fn take_work(&mut self, host: HostId, worker: Worker, reported: bool) -> CheckResult {
+        let took = match worker {
+            Worker::Write => self.take_write(host)?,
+            Worker::Apply => self.take_tasks(host, reported)?,
+            Worker::Answer => self.take_replies(host)?,
+            Worker::Send(to) if self.network.connection(host, to).is_none() => return Ok(()),
+            Worker::Send(to) => self.take_messages(host, to)?,
+        };
+        ensure(took == reported, WORK_IS_ACCURATE, || {
+            format!("{}: {worker:?} reported={reported} but took={took}", id_of(host))
+        })
+    }
+
+    fn take_write(&mut self, host: HostId) -> Result<bool, Violation> {
+        let bytes_max = self.plan.disk.write_bytes_max;
+        let server = self.server(host);
+        let free_bytes = server.raft().room_bytes();
+        let Some(write) = server.take_write(bytes_max) else { return Ok(false) };
+        bounds::check_batch(&write.entries, bytes_max)?;
+        bounds::check_write_fits(&write, free_bytes, server.raft().log())?;
+        self.stats.writes += 1;
+        let machine = &mut self.hosts[usize::from(host)];
+        let synced_at = machine.disk.begin(self.now, &self.plan.disk, write);
+        self.queue.push(synced_at, Event::Synced(host, machine.incarnation));
+        Ok(true)
+    }
+
+    fn take_tasks(&mut self, host: HostId, reported: bool) -> Result<bool, Violation> {
+        let tasks = self.server(host).take_tasks(APPLY_BYTES_MAX);
+        if tasks.is_empty() {
+            // The reported work may have been confirmed reads, which the take passed to the
+            // gateway. Then it must not be reported again.
+            let still_reported = reported && self.server(host).work().apply;
+            ensure(!still_reported, WORK_IS_ACCURATE, || {
+                format!("{} reports tasks, but none can be taken", id_of(host))
+            })?;
+            return Ok(reported);
+        }
+        self.process(host).tasks = tasks;
+        let duration_max = self.plan.wake_max.max(self.plan.apply_max[usize::from(host)]);
+        let at = self.now + self.random.between(0, duration_max);
+        self.queue.push(at, Event::Executed(host, self.host(host).incarnation));
+        Ok(true)
+    }
+
+    fn take_replies(&mut self, host: HostId) -> Result<bool, Violation> {
+        let replies = self.server(host).take_answers();
+        let took = !replies.is_empty();
+        for reply in replies {
+            self.trace(|| format!("{} replies {reply:?}", id_of(host)));
+            self.clients.on_reply((self.now, self.stats.steps), host, reply)?;
+        }
+        Ok(took)
+    }
+
+    fn take_messages(&mut self, host: HostId, to: HostId) -> Result<bool, Violation> {
+        let socket_free_at = self.now + self.random.between(0, self.plan.socket_max);
+        let process = self.process(host);
+        process.socket_free_at[usize::from(to)] = socket_free_at;
+        let mut batch = process.server.take_messages(id_of(to));
+        if batch.is_empty() {
+            return Ok(false);
+        }
+        process.snapshotter.read_chunks(&mut batch);
+        self.check_outgoing(host, to, &batch)?;
+        let mut arrival = self.now;
+        let deliver = |at, packet| {
+            arrival = at;
+            self.queue.push(at, Event::Deliver(packet));
+        };
+        let sent = self.network.send(self.now, &self.plan.network, (host, to), batch, deliver);
+        if sent == Sent::ConnectionBreaks {
+            self.break_connection(host, to);
+        } else if self.plan.network.ordered {
+            self.schedule_parts(host, to, arrival);
+        }
+        Ok(true)
+    }
+
+    /// Shows a batch to the checkers, and to the fault injector, just before it is sent.
+    fn check_outgoing(&mut self, host: HostId, to: HostId, batch: &Messages) -> CheckResult {
+        let machine = &mut self.hosts[usize::from(host)];
+        let process = machine.process.as_mut().expect("the server is running");
+        let (raft, checker) = (process.server.raft(), &mut process.checker);
+        let has_entries =
+            |it: &Message| matches!(it, Message::AppendEntries(it) if !it.entries.is_empty());
+        if batch.raft.iter().any(has_entries) {
+            self.trigger = Some((host, Trigger::Sent));
+            bounds::check_window(raft, id_of(to), self.plan.raft.window_bytes_max)?;
+        }
+        for message in &batch.raft {
+            self.safety.before_send(raft, to, message, machine.disk.durable())?;
+            checker.replication.on_send(to, message, raft)?;
+            if let Message::AppendEntries(append) = message {
+                bounds::check_batch(&append.entries, self.plan.raft.append_bytes_max)?;
+            }
+        }
+        for message in &batch.gateway {
+            checker.forwarding.on_send(to, message, raft.current_term())?;
+            self.read_indexes.on_send((host, to), message, self.safety.committed_count())?;
+            checker.replication.on_gateway_send(to, message, raft)?;
+        }
+        Ok(())
+    }
+}
+
+/// A worker's bit in `Process::notified`. The senders have bits 0 to 7.
+fn bit(worker: Worker) -> u32 {
+    match worker {
+        Worker::Send(to) => 1 << to,
+        Worker::Write => 1 << 8,
+        Worker::Apply => 1 << 9,
+        Worker::Answer => 1 << 10,
+    }
+}
