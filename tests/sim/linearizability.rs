@@ -1,5 +1,5 @@
-//! Our linearizability checker, tested against brute force, and against histories that we break on
-//! purpose. (S27, S70, S71 are such breaks.)
+//! Tests the linearizability checker against brute force, and on histories with deliberate
+//! anomalies (S27, S70, S71).
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use raft_server::kv::command::{Bytes, Command, Condition, Outcome};
+use raft_server::sim::Random;
 use raft_server::sim::linearizability::{Action, Operation, Verdict, check, check_within};
 
 fn bytes(text: &str) -> Bytes {
@@ -26,12 +27,12 @@ fn done(client: u64, (call, ret): (u64, u64), action: Action, outcome: Outcome) 
     Operation { client, key: bytes("k"), call, ret: Some(ret), action, outcome: Some(outcome) }
 }
 
-/// An operation on the key `k` of unknown end.
+/// An operation on the key `k` with an unknown outcome.
 fn open(client: u64, call: u64, action: Action) -> Operation {
     Operation { client, key: bytes("k"), call, ret: None, action, outcome: None }
 }
 
-/// A third version of the register, as short as possible.
+/// A minimal register, independent of both the store and the checker.
 fn execute(action: &Action, register: &mut Option<Vec<u8>>) -> Outcome {
     let before = register.clone();
     match (action, before) {
@@ -67,9 +68,9 @@ fn execute(action: &Action, register: &mut Option<Vec<u8>>) -> Outcome {
         (Action::Append { value }, before) => {
             let mut whole = before.unwrap_or_default();
             whole.extend_from_slice(value);
-            let answer = Outcome::Integer(whole.len() as i64);
+            let result = Outcome::Integer(whole.len() as i64);
             *register = Some(whole);
-            answer
+            result
         }
         (Action::CompareAndSet { .. }, None) => Outcome::Nothing,
         (Action::CompareAndSet { old, new }, Some(before)) => {
@@ -92,7 +93,7 @@ fn execute(action: &Action, register: &mut Option<Vec<u8>>) -> Outcome {
     }
 }
 
-/// The definition itself: tries every order, and every choice of open operations that took place.
+/// Linearizability by definition: tries every order and every subset of the open operations.
 fn brute_force(waiting: &[Operation], register: &Option<Vec<u8>>) -> bool {
     if waiting.iter().all(|operation| operation.ret.is_none()) {
         return true;
@@ -104,9 +105,9 @@ fn brute_force(waiting: &[Operation], register: &Option<Vec<u8>>) -> bool {
             return false;
         }
         let mut register = register.clone();
-        let answer = execute(&operation.action, &mut register);
+        let result = execute(&operation.action, &mut register);
         let checked = operation.ret.is_some() && operation.outcome.is_some();
-        if checked && operation.outcome.as_ref() != Some(&answer) {
+        if checked && operation.outcome.as_ref() != Some(&result) {
             return false;
         }
         let mut rest = waiting.to_vec();
@@ -141,45 +142,45 @@ fn any_action() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// One operation before its answer: the action, the call, the time until it takes place, the time
-/// from then to its return, whether the answer arrives, and a foreign answer to mix in.
-type Draft = (Action, u64, u64, u64, u8, Option<Outcome>);
+/// The inputs for one operation: its action, call time, delay until it takes effect, delay from
+/// then to its return, how it ends (see `history_of`), and an arbitrary result to substitute.
+type OperationSpec = (Action, u64, u64, u64, u8, Option<Outcome>);
 
-fn any_draft() -> impl Strategy<Value = Draft> {
-    let foreign = prop_oneof![
+fn any_spec() -> impl Strategy<Value = OperationSpec> {
+    let substitute = prop_oneof![
         Just(Outcome::Nothing),
         Just(Outcome::Done),
         (0i64..4).prop_map(Outcome::Integer),
         any_text().prop_map(Outcome::Value),
     ];
-    let foreign = prop_oneof![4 => Just(None), 1 => foreign.prop_map(Some)];
-    (any_action(), 0u64..12, 0u64..5, 0u64..5, 0u8..10, foreign)
+    let substitute = prop_oneof![4 => Just(None), 1 => substitute.prop_map(Some)];
+    (any_action(), 0u64..12, 0u64..5, 0u64..5, 0u8..10, substitute)
 }
 
-/// Executes drafts one after the other in the order of the instants at which they take place.
-/// Without foreign answers, the result is linearizable.
-fn history_of(drafts: &[Draft], with_foreign: bool) -> Vec<Operation> {
+/// Executes the operations in the order in which they take effect. Without substituted results, the
+/// history is linearizable.
+fn history_of(specs: &[OperationSpec], substitute_results: bool) -> Vec<Operation> {
     let mut order: Vec<(u64, usize)> = Vec::new();
-    order.extend(drafts.iter().enumerate().map(|(i, draft)| (draft.1 + draft.2, i)));
+    order.extend(specs.iter().enumerate().map(|(i, spec)| (spec.1 + spec.2, i)));
     order.sort_unstable();
     let mut register = None;
     let mut history = Vec::new();
     for (instant, i) in order {
-        let (action, call, _, until_return, luck, foreign) = &drafts[i];
+        let (action, call, _, until_return, ending, substitute) = &specs[i];
         let client = i as u64;
-        if *luck == 0 {
-            history.push(open(client, *call, action.clone())); // it never took place
+        if *ending == 0 {
+            history.push(open(client, *call, action.clone())); // unknown, and not executed
             continue;
         }
         let outcome = execute(action, &mut register);
-        if *luck <= 2 {
-            history.push(open(client, *call, action.clone())); // it did, but nobody heard
+        if *ending <= 2 {
+            history.push(open(client, *call, action.clone())); // unknown, but executed
             continue;
         }
-        let outcome = foreign.clone().filter(|_| with_foreign).unwrap_or(outcome);
+        let outcome = substitute.clone().filter(|_| substitute_results).unwrap_or(outcome);
         let span = (*call, instant + until_return);
         history.push(done(client, span, action.clone(), outcome));
-        if *luck == 3 {
+        if *ending == 3 {
             history.last_mut().expect("just pushed").outcome = None;
         }
     }
@@ -195,17 +196,17 @@ fn fixed_runner(cases: u32) -> TestRunner {
 #[test]
 fn the_checker_agrees_with_brute_force() {
     let mut verdicts = BTreeMap::new();
-    let drafts = prop::collection::vec(any_draft(), 1..=6);
+    let specs = prop::collection::vec(any_spec(), 1..=6);
     let seen = std::cell::RefCell::new(&mut verdicts);
-    let agree = |drafts: Vec<Draft>| {
-        let history = history_of(&drafts, true);
+    let agree = |specs: Vec<OperationSpec>| {
+        let history = history_of(&specs, true);
         let expected = brute_force(&history, &None);
         let verdict = check(&history);
         *seen.borrow_mut().entry(expected).or_insert(0) += 1;
         prop_assert_eq!(matches!(verdict, Verdict::Linearizable), expected, "{}", verdict);
         Ok(())
     };
-    fixed_runner(20_000).run(&drafts, agree).expect("the checker and brute force agree");
+    fixed_runner(20_000).run(&specs, agree).expect("the checker and brute force agree");
     let [accepted, rejected] = [verdicts[&true], verdicts[&false]];
     println!("{accepted} histories accepted, {rejected} rejected");
     assert!(accepted > 2000 && rejected > 2000, "both verdicts are exercised");
@@ -214,27 +215,27 @@ fn the_checker_agrees_with_brute_force() {
 /// The history of a real register is always accepted, however long and concurrent.
 #[test]
 fn histories_of_a_real_register_are_accepted() {
-    let drafts = prop::collection::vec(any_draft(), 1..40);
-    let accepted = |drafts: Vec<Draft>| {
-        let spread = |(i, draft): (usize, &Draft)| {
-            let mut draft = draft.clone();
-            draft.1 = draft.1 / 3 + 2 * i as u64; // a handful at a time
-            draft
+    let specs = prop::collection::vec(any_spec(), 1..40);
+    let accepted = |specs: Vec<OperationSpec>| {
+        let spread = |(i, spec): (usize, &OperationSpec)| {
+            let mut spec = spec.clone();
+            spec.1 = spec.1 / 3 + 2 * i as u64; // a handful at a time
+            spec
         };
-        let drafts: Vec<Draft> = drafts.iter().enumerate().map(spread).collect();
-        let verdict = check(&history_of(&drafts, false));
+        let specs: Vec<OperationSpec> = specs.iter().enumerate().map(spread).collect();
+        let verdict = check(&history_of(&specs, false));
         prop_assert_eq!(&verdict, &Verdict::Linearizable, "{}", verdict);
         Ok(())
     };
-    fixed_runner(500).run(&drafts, accepted).expect("a real register's histories are accepted");
+    fixed_runner(500).run(&specs, accepted).expect("a real register's histories are accepted");
 }
 
-/// A violation's prefix is the shortest: without its last answer there is an order.
+/// Without its last return, the reported prefix is linearizable.
 #[test]
-fn the_transcript_shows_the_shortest_beginning() {
-    let drafts = prop::collection::vec(any_draft(), 1..=6);
-    let shortest = |drafts: Vec<Draft>| {
-        if let Verdict::Violation(violation) = check(&history_of(&drafts, true)) {
+fn a_counterexample_is_the_shortest_prefix() {
+    let specs = prop::collection::vec(any_spec(), 1..=6);
+    let shortest = |specs: Vec<OperationSpec>| {
+        if let Verdict::Violation(violation) = check(&history_of(&specs, true)) {
             prop_assert!(!brute_force(&violation.prefix, &None));
             let last = violation.prefix.iter().filter_map(|operation| operation.ret).max();
             let mut shorter = violation.prefix.clone();
@@ -247,11 +248,11 @@ fn the_transcript_shows_the_shortest_beginning() {
         }
         Ok(())
     };
-    fixed_runner(5000).run(&drafts, shortest).expect("prefixes are shortest");
+    fixed_runner(5000).run(&specs, shortest).expect("prefixes are shortest");
 }
 
-/// The history of a register whose clients take turns. The tests below break it.
-fn counted(operations: u64, clients: u64) -> Vec<Operation> {
+/// A linearizable history of a counter whose clients take turns, for the tests below to corrupt.
+fn counter_history(operations: u64, clients: u64) -> Vec<Operation> {
     let mut register = None;
     let mut history = Vec::new();
     for i in 0..operations {
@@ -270,18 +271,18 @@ fn counted(operations: u64, clients: u64) -> Vec<Operation> {
 /// S21, S22: a read that returns a value from before an acknowledged write.
 #[test]
 fn a_stale_read_is_rejected() {
-    let mut history = counted(400, 3);
+    let mut history = counter_history(400, 3);
     check(&history).expect_linearizable();
     let stale = value("20"); // at operation 201 the counter stands at 51
     assert_eq!(history[201].outcome, Some(value("51")));
     history[201].outcome = Some(stale.clone());
     let Verdict::Violation(violation) = check(&history) else { panic!("a stale read passed") };
     let text = violation.to_string();
-    assert!(text.contains("GET -> \"20\", but it would answer"), "{text}");
+    assert!(text.contains("GET -> \"20\", but the register would return"), "{text}");
     assert!(violation.prefix.len() < 210, "the rest of the history is left out:\n{text}");
 }
 
-/// An acknowledged write that nobody ever sees again.
+/// An acknowledged write that no later read observes.
 #[test]
 fn a_lost_write_is_rejected() {
     let history = [
@@ -290,8 +291,8 @@ fn a_lost_write_is_rejected() {
         done(2, (4, 5), Action::Get, value("x")),
     ];
     assert!(matches!(check(&history), Verdict::Violation(_)));
-    let mut later = counted(400, 3);
-    later.retain(|operation| operation.call != 2000); // now nobody asked for this increment
+    let mut later = counter_history(400, 3);
+    later.retain(|operation| operation.call != 2000); // an increment is now unexplained
     assert!(matches!(check(&later), Verdict::Violation(_)));
 }
 
@@ -304,15 +305,15 @@ fn a_doubled_increment_is_rejected() {
         done(1, (2, 3), increment(), Outcome::Integer(3)),
     ];
     assert!(matches!(check(&history), Verdict::Violation(_)));
-    // With another client's increment of unknown end, 3 is right; a doubled unknown one is not.
+    // Another client's unknown increment explains 3, but cannot be counted twice to explain 4.
     history.push(open(2, 0, increment()));
     check(&history).expect_linearizable();
     history.push(done(3, (4, 5), Action::Get, value("4")));
     assert!(matches!(check(&history), Verdict::Violation(_)));
 }
 
-/// S70: an operation of unknown end may take place at any later time, or never, but not twice and
-/// not before it was called.
+/// S70: an operation with an unknown outcome may take effect at any time after its call, or never,
+/// but not twice.
 #[test]
 fn an_unknown_outcome_stays_open() {
     let late = [
@@ -322,9 +323,9 @@ fn an_unknown_outcome_stays_open() {
         done(2, (1000, 1001), Action::Get, value("x")),
     ];
     check(&late).expect_linearizable();
-    let mut hearsay = late.clone();
-    hearsay[0].outcome = Some(Outcome::Nothing); // without a return it means nothing
-    check(&hearsay).expect_linearizable();
+    let mut with_outcome = late.clone();
+    with_outcome[0].outcome = Some(Outcome::Nothing); // ignored without a return
+    check(&with_outcome).expect_linearizable();
     let mut twice = late.to_vec();
     twice.push(done(2, (1002, 1003), set("y"), Outcome::Done));
     check(&twice).expect_linearizable();
@@ -334,9 +335,8 @@ fn an_unknown_outcome_stays_open() {
     assert!(matches!(check(&early), Verdict::Violation(_)));
 }
 
-/// Keys are checked apart, and a command on several keys by its parts.
 #[test]
-fn commands_are_taken_apart_by_key() {
+fn multi_key_commands_are_checked_per_key() {
     let pairs = vec![(bytes("a"), bytes("1")), (bytes("b"), bytes("2")), (bytes("a"), bytes("3"))];
     let command = Command::SetMany { pairs, if_absent: false };
     let mut history = Operation::of_command(1, &command, (0, Some(1)), Some(&Outcome::Done));
@@ -352,53 +352,41 @@ fn commands_are_taken_apart_by_key() {
     assert!(matches!(check(&history), Verdict::Violation(v) if v.key == bytes("b")));
 }
 
-/// A search that runs out of its bound says so.
 #[test]
-fn a_bound_ends_a_search_without_a_verdict() {
+fn a_search_that_exceeds_its_bound_is_undecided() {
     let undecided = Verdict::Undecided { key: bytes("k") };
-    assert_eq!(check_within(&counted(400, 3), 10), undecided);
+    assert_eq!(check_within(&counter_history(400, 3), 10), undecided);
 }
 
-/// Pseudo-random numbers for the long histories: a linear congruence is random enough here.
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 =
-            self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % bound
-    }
-}
-
-/// Thirty clients, a hundred thousand operations, some of unknown end: like the history of a test
-/// with a whole cluster. Each operation takes place at a random instant of its span.
-fn long_history(keys: u64, dice: &mut Dice) -> Vec<Operation> {
+/// A history like that of a real cluster test: 30 clients and 100,000 operations, some with an
+/// unknown outcome. Each takes effect at a random instant of its interval.
+fn long_history(keys: u64, random: &mut Random) -> Vec<Operation> {
     const CLIENTS: usize = 30;
     let mut registers: BTreeMap<u64, Option<Vec<u8>>> = BTreeMap::new();
-    // Each client: its operation and its three instants, call, effect, return.
+    // The operations in flight: client, call time, effect time, return time, action.
     let mut running: Vec<(u64, u64, u64, u64, Action)> = Vec::new();
     let mut history = Vec::new();
     let mut free: Vec<(u64, u64)> = (0..CLIENTS as u64).map(|client| (client, client)).collect();
     while history.len() < 100_000 {
         for (client, now) in free.drain(..) {
-            let action = match dice.below(10) {
+            let action = match random.below(10) {
                 0..4 => Action::Get,
-                4..6 => set(&format!("{}", dice.below(1000))),
+                4..6 => set(&format!("{}", random.below(1000))),
                 6..8 => Action::Increment { delta: 1 },
                 8 => Action::Delete,
                 _ => {
-                    let old = bytes(&dice.below(1000).to_string());
+                    let old = bytes(&random.below(1000).to_string());
                     Action::CompareAndSet { old, new: bytes("7") }
                 }
             };
-            let effect = now + 1 + dice.below(100);
-            running.push((client, now, effect, effect + dice.below(100), action));
+            let effect = now + 1 + random.below(100);
+            running.push((client, now, effect, effect + random.below(100), action));
         }
         running.sort_by_key(|r| std::cmp::Reverse(r.2));
         let (client, call, _, ret, action) = running.pop().expect("there are clients");
-        let key = dice.below(keys);
+        let key = random.below(keys);
         let outcome = execute(&action, registers.entry(key).or_default());
-        let known = dice.below(500) > 0;
+        let known = random.below(500) > 0;
         history.push(Operation {
             client,
             key: bytes(&key.to_string()),
@@ -407,17 +395,17 @@ fn long_history(keys: u64, dice: &mut Dice) -> Vec<Operation> {
             action,
             outcome: known.then_some(outcome),
         });
-        free.push((client, ret + 1 + dice.below(5)));
+        free.push((client, ret + 1 + random.below(5)));
     }
     history
 }
 
-/// A hundred thousand operations are checked in the time that a test can spare, right or wrong.
+/// Both accepting and rejecting 100,000 operations must be fast enough for use in tests.
 #[test]
-fn long_histories_are_judged_quickly() {
-    let mut dice = Dice(1);
+fn long_histories_are_checked_quickly() {
+    let mut random = Random::new(1);
     for keys in [100, 20] {
-        let mut history = long_history(keys, &mut dice);
+        let mut history = long_history(keys, &mut random);
         let start = Instant::now();
         check(&history).expect_linearizable();
         let accepted = start.elapsed();
