@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::gateway::message::{GatewayMessage, QuestionId};
+use crate::gateway::message::{GatewayMessage, ReadRequestId};
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
 
 /// Matches ReadIndex replies with their requests.
 #[derive(Debug, Default)]
 pub(crate) struct ReadIndexChecker {
     /// For each unanswered request, the number of committed entries when it was sent.
-    committed_at_request: BTreeMap<(HostId, QuestionId), usize>,
+    committed_at_request: BTreeMap<(HostId, ReadRequestId), usize>,
 }
 
 impl ReadIndexChecker {

@@ -402,7 +402,7 @@ impl SafetyChecker {
     /// snapshot will never be applied on this server, so the gateway must stop waiting for them.
     pub fn after_restore(&self, host: HostId, gateway: &Gateway, index: u64) -> CheckResult {
         let mut executed = self.executed.iter().filter(|(_, at)| **at <= index);
-        let waits = executed.find(|(request, _)| gateway.waits_for(**request));
+        let waits = executed.find(|(request, _)| gateway.is_pending(**request));
         ensure(waits.is_none(), "A write that came with a snapshot is answered", || {
             format!("n{} restored a snapshot at {index} but still waits for {waits:?}", host + 1)
         })

@@ -6,7 +6,7 @@
 use crate::raft::SnapshotOptions;
 use crate::sim::base::{Micros, PerTenThousand, Random, stream};
 use crate::sim::nemesis::Kinds;
-use crate::storage::reserve::Reservation;
+use crate::storage::journal::reserve::Reservation;
 use crate::{gateway, raft};
 
 /// How the network behaves.

@@ -10,7 +10,7 @@ use super::ClientRequest;
 use crate::gateway::Answer;
 use crate::kv::command::{
     Bytes, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Operation,
-    Outcome, Query, SetAnswer, Watch, Write,
+    Outcome, Query, SetReply, Watch, Write,
 };
 use crate::sim::base::Random;
 
@@ -201,7 +201,7 @@ impl ClientState {
             3 => Condition::IfVersion(random.pick(&[0, self.version])),
             _ => Condition::Always,
         };
-        let answer = random.pick(&[SetAnswer::Done, SetAnswer::Old, SetAnswer::Flag]);
+        let answer = random.pick(&[SetReply::Done, SetReply::Old, SetReply::Flag]);
         Command::Set { key, value, condition, expiry: self.expiry(random), answer }
     }
 

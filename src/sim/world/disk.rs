@@ -101,15 +101,6 @@ pub enum WriteOutcome {
     Failed(JournalError),
 }
 
-/// How a server ends.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CrashKind {
-    /// The process is killed; the operating system lives on, with all that was written.
-    Killed,
-    /// Power fails: what was not synced may be lost.
-    PowerLost,
-}
-
 impl Disk {
     /// An empty disk with a new journal.
     pub fn new(seed: u64, host: u64, profile: &DiskProfile) -> Disk {

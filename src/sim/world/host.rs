@@ -5,7 +5,7 @@ use super::disk::{Disk, Startup};
 use super::queue::Event;
 use super::snapshotter::Snapshotter;
 use crate::kv::StateMachine;
-use crate::server::{Server, Shelf, Task};
+use crate::server::{LocalHandoff, Server, Task};
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, TICK, Violation, id_of};
 use crate::sim::check::ServerChecker;
 use crate::sim::nemesis::CrashKind;
@@ -32,7 +32,7 @@ pub(super) struct Host {
 pub(super) struct Process {
     pub(super) server: Server,
     pub(super) state: StateMachine,
-    pub(super) handoff: Shelf,
+    pub(super) handoff: LocalHandoff,
     pub(super) snapshotter: Snapshotter,
     pub(super) checker: ServerChecker,
     /// The batch that the applier is executing.
@@ -85,12 +85,12 @@ impl World {
             self.random.bits(),
         );
         // Wall clocks differ between hosts. Only the cluster's first entry may depend on one.
-        server.begin_log_time(HOUR_MS * (u64::from(host) + 1));
+        server.init_log_time(HOUR_MS * (u64::from(host) + 1));
         self.host_mut(host).process = Some(Process {
             checker: ServerChecker::new(server.raft()),
             server,
             state,
-            handoff: Shelf::default(),
+            handoff: LocalHandoff::default(),
             snapshotter,
             tasks: Vec::new(),
             notified: 0,

@@ -7,8 +7,8 @@ use crate::gateway::{Level, Space};
 use crate::sim::base::{CheckResult, HostId, TICK, Violation, ensure, id_of};
 use crate::sim::check::bounds;
 use crate::sim::nemesis::{CrashKind, Trigger};
-use crate::storage::error::JournalError;
-use crate::storage::reserve;
+use crate::storage::journal::JournalError;
+use crate::storage::journal::reserve;
 
 /// The journal space that one simulated DEL needs.
 const DELETION_BYTES: u64 = 200;
@@ -62,7 +62,7 @@ impl World {
         let level = Level::of(disk.is_full() && disk.reserves(), free_bytes, DELETION_BYTES);
         let server = self.server(host);
         let has_changed = server.space().level != level;
-        server.set_room(free_bytes);
+        server.set_available_bytes(free_bytes);
         if has_changed {
             server.set_space(Space { level, used_bytes: 0, limit_bytes: 0 });
             self.trace(|| format!("{} reports disk space: {level:?}", id_of(host)));

@@ -187,7 +187,7 @@ impl World {
         process.handoff.restored.push((id, state));
         let members = Membership::new(file.header().membership.iter().copied());
         if !process.server.snapshot_installed(transfer, id, members, bytes) {
-            process.handoff.take_back(id);
+            process.handoff.discard_unused(id);
         }
         self.publish_snapshot(host, file);
         Ok(())

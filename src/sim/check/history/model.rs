@@ -17,9 +17,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::kv::command::{
     Bytes, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Operation,
-    Outcome, Query, RequestId, SetAnswer, Watch, Write,
+    Outcome, Query, RequestId, SetReply, Watch, Write,
 };
-use crate::limits::ONCE_ANSWERS_MAX;
+use crate::limits::ONCE_REPLIES_MAX;
 
 /// Every state that the store has had, up to some log index.
 #[derive(Clone, Debug, Default)]
@@ -169,7 +169,7 @@ impl ReferenceModel {
             Outcome::OnceUnknownClient
         } else if sequence > last {
             Outcome::OnceGap { expected: last + 1 }
-        } else if last - sequence >= ONCE_ANSWERS_MAX as u64 {
+        } else if last - sequence >= ONCE_REPLIES_MAX as u64 {
             Outcome::OnceForgotten { last }
         } else {
             results[usize::try_from(sequence - 1).expect("it indexes a Vec")].clone()
@@ -234,7 +234,7 @@ impl ReferenceModel {
         value: &Bytes,
         condition: &Condition,
         expiry: &Expiry,
-        answer: &SetAnswer,
+        answer: &SetReply,
     ) -> Outcome {
         let old = self.get(key);
         let holds = match condition {
@@ -249,10 +249,10 @@ impl ReferenceModel {
             self.touch(key, Some((value.clone(), deadline_ms)));
         }
         match answer {
-            SetAnswer::Done if holds => Outcome::Done,
-            SetAnswer::Done => Outcome::Nothing,
-            SetAnswer::Old => value_of(old.as_ref()),
-            SetAnswer::Flag => flag(holds),
+            SetReply::Done if holds => Outcome::Done,
+            SetReply::Done => Outcome::Nothing,
+            SetReply::Old => value_of(old.as_ref()),
+            SetReply::Flag => flag(holds),
         }
     }
 

@@ -80,7 +80,7 @@ pub(crate) fn check_forwarded(
     }
     let appended = requests.iter().filter(|&&request| {
         receiver.gateway().has_appended(sender.raft().id(), request)
-            && sender.gateway().waits_for(request)
+            && sender.gateway().is_pending(request)
     });
     for request in appended {
         ensure(safety.is_in_log(raft, request), "What a leader has taken is in its log", || {
