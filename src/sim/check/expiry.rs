@@ -37,7 +37,7 @@ impl ExpiryChecker {
 
     /// Checks that every watched key is gone.
     pub(crate) fn finish(self, view: &ClusterView) -> CheckResult {
-        // A slow network can cost the leader its office even without faults.
+        // A slow network can cause a leader change even without faults.
         let same_leader = leader_time(view).filter(|(term, _)| *term == self.leader_term);
         let Some((_, now_ms)) = same_leader else { return Ok(()) };
         let Some((host, deadline_ms)) = self.due_key(view) else { return Ok(()) };

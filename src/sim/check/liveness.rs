@@ -31,7 +31,7 @@ use crate::sim::nemesis::Outage;
 /// few for split votes. The bound also applies to a server whose timeout has backed off.
 const ELECTION_TIMEOUTS_MAX: u64 = 10;
 
-/// Maximum election timeouts for which the leader must stay in office during an outage: enough for
+/// Maximum election timeouts for which the leader must stay unchanged during an outage: enough for
 /// every server of the minority to time out more than once.
 const ELECTION_TIMEOUTS_WATCHED: u64 = 3;
 
@@ -83,7 +83,7 @@ pub(crate) fn not_recovered(view: &ClusterView) -> Violation {
     Violation { property: "Liveness", detail }
 }
 
-/// Checks that `leader` is still in office, in the same term.
+/// Checks that `leader` is still the leader, in the same term.
 pub(crate) fn check_leader_unchanged(
     view: &ClusterView,
     leader: Option<(HostId, Term)>,

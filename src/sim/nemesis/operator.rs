@@ -72,7 +72,7 @@ impl MembershipPlan {
     }
 }
 
-/// An admin command: a leader steps down or transfers leadership; any other server takes a snapshot.
+/// An admin command. A leader steps down or transfers leadership; others take a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AdminRequest {
     pub(crate) step_down: bool,

@@ -1,11 +1,11 @@
 //! A minority outage that continues after all other faults have stopped.
 //!
 //! Raft promises availability whenever a majority can communicate, not only once every server is
-//! back. So many runs recover in two phases. In the first, a minority is still down, frozen or
-//! partitioned, or links stay cut so that some servers have no direct connection (S12, S14, S18).
-//! Every server connected to a leader with a quorum must serve its clients, and that leader must
-//! stay in office. In the second phase the minority rejoins, and must not depose the leader unless
-//! it brings a higher term.
+//! back. To test that, a run may recover in two phases. In the first, a minority is still down,
+//! frozen or partitioned, or links stay cut so that some servers have no direct connection (S12,
+//! S14, S18). Every server connected to a leader with a quorum must serve its clients, and that
+//! leader must not be deposed. In the second phase the minority rejoins, and must not depose the
+//! leader unless it brings a higher term.
 
 use std::fmt;
 

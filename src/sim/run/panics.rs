@@ -1,9 +1,9 @@
 //! Reports a failed assertion in the server like any other violation.
 //!
 //! Where panics unwind (`cargo test`), `run_plan` catches them, and this hook only silences the
-//! repeated runs of minimization. A release build aborts on panic, because a server must not outlive
-//! one of its threads. There the hook replays the seed on another thread, which prints the last
-//! steps before the process ends.
+//! repeated runs of minimization. A release build aborts on panic, because a server must not
+//! outlive one of its threads. There the hook replays the seed on another thread, which prints the
+//! last steps before the process ends.
 
 use std::cell::{Cell, RefCell};
 use std::panic::{self, PanicHookInfo};

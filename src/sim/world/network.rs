@@ -3,7 +3,8 @@
 //! A run has one of two networks. On an *ordered* one, connections behave like TCP: messages arrive
 //! in order, a loss breaks the connection along with everything in flight on it, and the sender
 //! redials. On an unordered one, each message is a datagram that may be lost, duplicated, delayed
-//! or reordered. Real servers use the first kind. Raft is safe on the second, which finds more bugs.
+//! or reordered. Real servers use the first kind. Raft is safe on the second, which finds more
+//! bugs.
 
 use crate::raft::message::Message;
 use crate::server::Messages;

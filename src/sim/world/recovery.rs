@@ -141,7 +141,7 @@ impl World {
         Ok(())
     }
 
-    /// Lets the minority rejoin. Returns whether the leader must stay in office.
+    /// Lets the minority rejoin. Returns whether the leader must stay unchanged.
     fn end_outage(&mut self, outage: Outage) -> Result<bool, Violation> {
         self.trace(|| "OUTAGE ENDS".to_owned());
         self.freeze_minority_until(self.now);

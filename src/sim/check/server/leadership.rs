@@ -10,7 +10,7 @@ use crate::raft::types::Term;
 use crate::raft::{DISK_PATIENCE, Options, Raft};
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, ensure, host_of};
 
-/// Checks that a leader does not stay in office for too long. Any message counts as contact.
+/// Checks that a leader does not step down too late. Any message counts as contact.
 #[derive(Clone, Debug, Default)]
 pub(super) struct QuorumChecker {
     ticks_since_message: [u32; HOSTS_MAX],
