@@ -1,84 +1,67 @@
-//! AppendEntries at the follower (Figure 2; §5.3).
+//! The AppendEntries RPC at the follower (Figure 2; §5.3).
 //!
-//! This file checks and changes the log, and notes which reply is owed. The reply itself is made
-//! when it is taken ([`super::replies`]).
+//! A follower accepts entries only if its log contains the entry that precedes them. By induction,
+//! two logs that have an entry in common are then identical up to that entry (Log Matching). Where
+//! the follower's log conflicts with the leader's, the leader's wins.
+//!
+//! The handler only changes the log in memory. `replies` acknowledges the entries later, when they
+//! are on disk.
 
 use super::Raft;
 use super::event::Event;
-use super::message::{AppendEntries, Mismatch, Round};
-use super::types::{Entry, Index, ServerId};
-use crate::lab::{Rule, removed};
+use super::message::{AppendEntries, Mismatch};
+use super::types::{Entry, EntryId, Index, ServerId};
 
 impl Raft {
-    /// AppendEntries at the receiver (Figure 2). `step` has applied the term rules [AE1] [ALL2].
+    /// Handles an AppendEntries of the current term. `step` has already applied [AE1].
     pub(super) fn handle_append_entries(&mut self, leader: ServerId, request: AppendEntries) {
-        assert_eq!(request.term, self.current_term, "step runs the term rules first");
-        let agree = self.log.contains(request.prev);
-        if removed(Rule::CandidateYields) && self.leader().is_none() && !agree {
-            return;
-        }
+        assert_eq!(request.term, self.current_term, "step applies the term rules first");
         self.follow(leader); // [C3]
         self.leader_commit = self.leader_commit.max(request.leader_commit);
+        self.ack_heartbeat(leader, request.round);
 
-        // The echo promises only that we are in this term, so it leaves at once, whether the logs
-        // match or not: a follower with a slow disk is still there.
-        if request.round > Round(0) {
-            let owed = self.owed.entry(leader).or_default().append.get_or_insert_default();
-            owed.round = owed.round.max(request.round);
+        // [AE2] The consistency check. It applies to heartbeats too, because they carry a commit
+        // index, which is only meaningful for a log that matches the leader's.
+        if !self.log.contains(request.prev) {
+            return self.reject_append(leader, request.prev);
         }
+        self.cancel_rejection(leader);
 
-        // [AE2] Agreeing on the entry before the new ones means agreeing on everything before it
-        // (Log Matching). A heartbeat is no exception.
-        let exempt = removed(Rule::HeartbeatIsChecked) && request.entries.is_empty();
-        if !agree && !exempt {
-            return self.owe_mismatch(leader, &request);
-        }
-        if let Some(owed) = self.owed.get_mut(&leader).and_then(|owed| owed.append.as_mut()) {
-            owed.mismatch = None;
-        }
+        let last_new_index = request.last_new_index();
+        self.merge_entries(request.entries); // [AE3] [AE4]
+        self.verified_index = self.verified_index.max(last_new_index);
 
-        let (last_new, members_since) = (request.last_new_index(), self.log.membership_index());
-        self.replace_suffix(request.entries);
-        if self.log.membership_index() != members_since {
-            self.record_membership();
-        }
-
-        // [AE5] Bounded by what this message vouched for, not by our own last index: our last
-        // entries may still be an earlier leader's.
-        let bound = if removed(Rule::CommitUpToLastNew) { self.log.last_index() } else { last_new };
-        self.commit_up_to(request.leader_commit.min(bound));
-
-        // From now on we can vouch for these entries, as far as our disk has them; the
-        // acknowledgement is made when it is taken.
-        self.verified = self.verified.max(last_new);
+        // [AE5] The bound is the last entry of this request, not of the log. Entries after it may
+        // be left over from an earlier leader and yet to be overwritten.
+        self.commit_to(request.leader_commit.min(last_new_index));
     }
 
-    /// Keeps the entries that agree with `entries`, and replaces all from the first difference on.
+    /// Skips the entries that the log already has, and overwrites it from the first difference on.
     ///
-    /// A late, shorter message changes nothing: it must not cut off newer entries that this
-    /// follower has acknowledged.
-    fn replace_suffix(&mut self, entries: Vec<Entry>) {
-        let is_new =
-            |entry: &Entry| !self.log.contains(entry.id) || removed(Rule::TruncateOnlyOnConflict);
+    /// Only a real conflict truncates the log. A delayed request that carries fewer entries must
+    /// not remove later ones, which the follower may already have acknowledged.
+    fn merge_entries(&mut self, entries: Vec<Entry>) {
+        let is_new = |entry: &Entry| !self.log.contains(entry.id);
         let Some(first_new) = entries.iter().position(is_new) else { return };
+        let old_membership_index = self.log.membership_index();
         let from = entries[first_new].id.index;
         if from <= self.log.last_index() {
-            self.truncate(from); // [AE3]
+            self.truncate_log(from); // [AE3]
         }
         for entry in entries.into_iter().skip(first_new) {
             self.log.append(entry); // [AE4]
         }
+        self.record_membership_if_changed(old_membership_index);
     }
 
-    /// Removes entries, as a rule because they conflict with the leader's [AE3]. None of them is
-    /// committed, or verified with this term's leader.
-    pub(super) fn truncate(&mut self, from: Index) {
+    /// [AE3] Deletes the entry at `from` and all that follow it.
+    pub(super) fn truncate_log(&mut self, from: Index) {
         assert!(
             from > self.commit_index,
             "Leader Completeness: a committed entry would be replaced at {from}"
         );
         assert!(
-            from > self.verified,
+            from > self.verified_index,
             "Leader Append-Only: this term's leader replaces its own entry at {from}"
         );
         self.record(Event::Truncated { from, last: self.log.last_index() });
@@ -86,18 +69,15 @@ impl Raft {
         self.log.truncate(from);
     }
 
-    /// [AE2] fails: tells the leader where to look further back. The hint is our last entry up to
-    /// `prev` whose term is not above that of `prev`. The leader has no higher term there, so the
-    /// logs cannot agree after the hint.
-    fn owe_mismatch(&mut self, leader: ServerId, request: &AppendEntries) {
-        let prev = request.prev;
+    /// [AE2] Rejects a request whose `prev` is not in the log. The hint is the last entry at which
+    /// the two logs could still match, so the leader need not back up one entry at a time.
+    fn reject_append(&mut self, leader: ServerId, prev: EntryId) {
         assert!(
             prev.index > self.commit_index,
-            "Leader Completeness: the leader lacks our committed entry at {}",
+            "Leader Completeness: the leader lacks the committed entry at {}",
             prev.index
         );
-        let hint = self.log.last_not_after(prev);
-        let owed = self.owed.entry(leader).or_default().append.get_or_insert_default();
-        owed.mismatch = Some(Mismatch { prev_index: prev.index, hint });
+        let mismatch = Mismatch { prev_index: prev.index, hint: self.log.last_not_after(prev) };
+        self.pending_append_reply(leader).mismatch = Some(mismatch);
     }
 }

@@ -1,78 +1,63 @@
-//! When an entry is committed (§5.3, §5.4.2), and when followers learn of it.
+//! Committing and applying entries (§5.3, §5.4.2).
 //!
-//! The leader decides it by counting disks, and its followers learn it from the next message. From
-//! then on the entry is in the log of every later leader, and may be applied.
+//! A committed entry is in the log of every future leader, so it is safe to apply. The leader
+//! decides what is committed by counting replicas. Followers learn the result from the next
+//! AppendEntries [AE5]. All servers apply the same entries in the same order (State Machine
+//! Safety).
 
 use super::event::Event;
-use super::progress::{Mode, Progress};
-use super::types::{Index, ServerId};
+use super::replication::Leader;
+use super::types::{Entry, Index};
 use super::{Raft, Role};
-use crate::lab::{Rule, removed};
 
 impl Raft {
-    /// [L4] The commit rule (§5.3, §5.4.2). An entry of *our* term that is on a majority of disks
-    /// is committed, and so is everything before it. An older entry is not, however many copies it
-    /// has: a server without it could still win an election and replace it (Figure 8).
+    /// [L4] Advances the leader's commit index (§5.3, §5.4.2).
     ///
-    /// It is enough to look at the highest index that is on a majority: terms never fall along the
-    /// log, so if the entry there is of an older term, all before it are too.
+    /// Only an entry of the current term commits by being on a majority. An older entry can be on a
+    /// majority and still be overwritten by a later leader (Figure 8), so it commits indirectly,
+    /// when a later entry of this term does. That is why a new leader appends a no-op.
+    ///
+    /// Checking one index is enough. Terms never decrease along the log, so if the highest entry on
+    /// a majority is from an older term, so are all before it.
     pub(super) fn advance_commit_index(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
-        let on_majority = self.log.membership().majority_value(|server| {
-            // A leader sends entries while it writes them (diss. §10.2.1), so it counts itself like
-            // any follower: by its disk.
-            if server == self.id && removed(Rule::LeaderCountsItsDisk) {
-                self.log.last_index()
-            } else if server == self.id {
+        let index = self.quorum_match_index(leader);
+        if index > self.commit_index && self.log.term_at(index) == Some(self.current_term) {
+            self.commit_to(index);
+        }
+    }
+
+    /// The highest index that is on the disks of a majority.
+    ///
+    /// The leader sends entries while it is still writing them (diss. §10.2.1), so its own copy
+    /// counts like a follower's: only as far as it is on disk.
+    fn quorum_match_index(&self, leader: &Leader) -> Index {
+        self.log.membership().majority_value(|server| {
+            if server == self.id {
                 self.durable.index()
             } else {
                 leader.progress[&server].match_index
             }
-        });
-        let is_ours = self.log.term_at(on_majority) == Some(self.current_term)
-            || removed(Rule::CommitOnlyOwnTerm);
-        if on_majority > self.commit_index && is_ours {
-            self.commit_up_to(on_majority);
-        }
+        })
     }
 
-    /// Entries up to `index` are committed. An old message may name a lower index than we know.
-    pub(super) fn commit_up_to(&mut self, index: Index) {
+    /// Raises the commit index. A lower `index`, as in a delayed message, changes nothing.
+    pub(super) fn commit_to(&mut self, index: Index) {
         assert!(index <= self.log.last_index(), "only entries in the log are committed");
         if index > self.commit_index {
             self.commit_index = index;
-            self.commit_rate.committed();
+            self.commit_rate.count();
             self.record(Event::Committed { index });
         }
     }
 
-    /// Clients of this follower wait for the entry at `index`. If we lead, we tell the follower
-    /// each new commit index at once until it knows that this entry is committed.
-    pub fn await_commit(&mut self, follower: ServerId, index: Index) {
-        let Role::Leader(leader) = &mut self.role else { return };
-        if let Some(progress) = leader.progress.get_mut(&follower) {
-            progress.commit_awaited = progress.commit_awaited.max(index);
+    /// [ALL1] Takes the next committed entries for the state machine, in log order.
+    pub(super) fn take_committed_entries(&mut self, bytes_max: usize) -> Vec<Entry> {
+        let entries = self.log.slice_up_to(self.last_applied.next(), self.commit_index, bytes_max);
+        if let Some(last) = entries.last() {
+            assert!(last.id.index <= self.commit_index, "only committed entries are applied");
+            self.last_applied = last.id.index;
         }
-    }
-
-    /// Whether to send the follower a message that only carries the commit index: at once if its
-    /// clients wait for an entry to commit, otherwise once in a tick. Other commits are told with
-    /// the next entries or the next tick: a message for each would cost a single writer a tenth of
-    /// its writes.
-    pub(super) fn owes_commit(&self, progress: &Progress) -> bool {
-        let is_awaited =
-            progress.commit_sent < progress.commit_awaited && !removed(Rule::WhoWaitsIsToldAtOnce);
-        self.commit_is_news(progress) && (is_awaited || progress.may_tell_commit)
-    }
-
-    fn commit_is_news(&self, progress: &Progress) -> bool {
-        let known_at_most = self.commit_index.min(progress.next_index.previous());
-        progress.commit_sent < known_at_most && progress.mode == Mode::Stream
-    }
-
-    /// Whether the next tick will tell some follower a new commit index.
-    pub(super) fn tick_tells_commit(&self) -> bool {
-        let Role::Leader(leader) = &self.role else { return false };
-        leader.progress.values().any(|it| self.commit_is_news(it) && !it.may_tell_commit)
+        entries
     }
 }

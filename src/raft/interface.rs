@@ -1,99 +1,111 @@
-//! The types of the core's interface: what it is given at the start, its refusals, and the work
-//! that it hands out.
+//! The core's interface: options, recovered state, refusals and work for the state machine.
 //!
-//! Each function is in the file of its subject:
+//! The methods of [`Raft`](super::Raft) are in the file of their subject:
 //!
-//! | what happens to a server | file |
+//! | input | file |
 //! |---|---|
 //! | `tick`, `step` | `mod` |
-//! | `propose`, `propose_time`, `set_log_time` | `replication` |
-//! | `await_commit` | `commit` |
+//! | `propose` | `replication` |
 //! | `persisted` | `durability` |
-//! | `set_room`, `retry_snapshot` | `disk_space` |
 //! | `request_read`, `request_read_for` | `read_index` |
-//! | `request_snapshot`, `snapshot_saved`, `snapshot_failed` | `snapshots` |
-//! | `snapshot_stored`, `snapshot_refused`, `snapshot_installed` | `install_snapshot` |
-//! | `ran_out_of_room` | `install_snapshot` |
-//! | `connected`, `disconnected`, `link_renewed`, `part_arrived` | `connections` |
-//! | `transfer_leadership`, `resign` | `transfer` |
 //! | `add_server`, `remove_server` | `membership` |
+//! | `request_snapshot`, `snapshot_saved`, `snapshot_failed` | `snapshot/create` |
+//! | `snapshot_stored`, `snapshot_refused`, `snapshot_installed` | `snapshot/install_snapshot` |
+//! | `transfer_leadership`, `request_step_down` | `ext/transfer` |
+//! | `connected`, `disconnected`, `link_renewed`, `part_arrived` | `ext/connections` |
+//! | `set_free_space`, `retry_snapshot`, `follower_out_of_space` | `ext/disk_full` |
+//! | `set_log_time`, `propose_time` | `ext/log_time` |
+//! | `await_commit` | `ext/commit_notice` |
 //!
-//! After an input, the caller takes the work that is due: `take_write` (`durability`),
-//! `take_messages`, `take_applies` and `take_events` (`mod`), `take_snapshot_work`
-//! (`install_snapshot`) and `next_read_of_others` (`read_index`).
+//! After any input, the caller takes the work that has become due:
+//!
+//! | output | for | file |
+//! |---|---|---|
+//! | `take_write` | the disk | `durability` |
+//! | `take_messages` | each peer | `mod` |
+//! | `take_applies` | the state machine | `mod` |
+//! | `take_remote_read` | the server that requested the read | `read_index` |
+//! | `take_snapshot_work` | the snapshot worker | `snapshot/install_snapshot` |
+//! | `take_events` | logs and traces | `mod` |
 
 use thiserror::Error;
 
-use super::read_index::DoneRead;
+use super::read_index::ReadOutcome;
 use super::types::{Entry, HardState, ServerId, SnapshotId};
 
-/// Timings in ticks and bounds in bytes. The caller decides how long a tick is.
+/// Timeouts and limits. The caller decides how long a tick is.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Options {
-    /// A leader sends a heartbeat this often, in ticks. At least 1. See
-    /// [`Options::heartbeat_at_rest_ticks`].
+    /// The heartbeat interval, at least 1. When idle it may double; see
+    /// [`Options::idle_heartbeat_ticks`].
     pub heartbeat_ticks: u32,
-    /// The shortest election timeout, in ticks; also how long a heard leader counts as heard.
-    /// Several heartbeats.
+    /// The minimum election timeout, several heartbeat intervals. A leader also counts as live for
+    /// this long after its last message.
     pub election_min_ticks: u32,
-    /// The longest election timeout, in ticks; also how long a leader goes on without a majority.
-    /// Above the shortest, so that the servers' timeouts differ (§5.2).
+    /// The maximum election timeout, above the minimum so that servers draw different ones (§5.2).
+    /// It is also the check-quorum timeout.
     pub election_max_ticks: u32,
-    /// Bytes of entries in one AppendEntries.
+    /// The most bytes of entries in one AppendEntries.
     pub append_bytes_max: usize,
-    /// Bytes of entries under way to one follower.
+    /// The most bytes of entries in flight to one follower.
     pub window_bytes_max: usize,
-    /// From so many commits in a tick on, the leader sends new entries at once only to as many
-    /// followers as a majority needs (`thrift`); `u32::MAX` if always to all.
+    /// The number of commits per tick at which replication becomes thrifty: new entries go at once
+    /// only to a bare majority. `u32::MAX` disables that.
     pub quick_commits: u32,
-    /// Bytes of entries that may wait to be applied, or to reach the leader's disk. Beyond it the
-    /// leader refuses proposals.
+    /// The most bytes of entries that the leader has not yet both synced and applied. Beyond that
+    /// it refuses proposals.
     pub backlog_bytes_max: usize,
-    /// When snapshots are taken, what is kept of the log, and how they are sent.
+    /// Snapshots and compaction.
     pub snapshots: SnapshotOptions,
 }
 
-impl Options {
-    /// The heartbeat interval, in ticks, while all followers have the leader's whole log. Then
-    /// heartbeats have nothing to repeat and only restart the followers' clocks. So the interval is
-    /// up to twice as long, as far as three fit into the shortest election timeout, so that two may
-    /// be lost. (An idle server does little else, and each time it is woken costs.)
-    pub fn heartbeat_at_rest_ticks(&self) -> u32 {
-        ((self.election_min_ticks - 1) / 3).clamp(self.heartbeat_ticks, 2 * self.heartbeat_ticks)
+/// Values for a tick of 10 ms, without thrifty replication or automatic snapshots.
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            heartbeat_ticks: 5,
+            election_min_ticks: 30,
+            election_max_ticks: 50,
+            append_bytes_max: 1 << 20,
+            window_bytes_max: 8 << 20,
+            quick_commits: u32::MAX,
+            backlog_bytes_max: 64 << 20,
+            snapshots: SnapshotOptions::NEVER,
+        }
     }
 }
 
-/// When a snapshot is due, how much of the log is kept beside it, and how it travels.
+/// When snapshots are taken, how much of the log is kept, and how snapshots are sent.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SnapshotOptions {
-    /// A snapshot is due when the log since the last one has this many bytes …
+    /// A snapshot is due after this many bytes of entries.
     pub log_bytes_max: u64,
-    /// … or this many entries …
+    /// A snapshot is due after this many entries.
     pub log_entries_max: u64,
-    /// … or any command, and the last one is this many ticks old.
+    /// A snapshot is due after this many ticks, if any command was applied.
     pub age_ticks_max: u64,
-    /// Ticks until the next attempt after one that failed.
+    /// The backoff after a snapshot could not be written or received.
     pub retry_ticks: u64,
-    /// Bytes of the log before the snapshot that memory keeps for followers that are a little
+    /// Bytes of entries before the snapshot that stay in memory for followers that are slightly
     /// behind.
     pub tail_bytes: u64,
-    /// Bytes of entries after the snapshot that stay in memory though they are applied, and on the
-    /// disks of all servers; `u64::MAX` if only snapshots make room.
+    /// Bytes of applied, fully replicated entries that stay in memory. With `u64::MAX`, only
+    /// snapshots compact the log.
     pub settled_tail_bytes: u64,
-    /// The most entries that are dropped from memory at once, unless a 64th of those to be dropped
-    /// is more; the others follow, tick by tick. At least 1.
+    /// The most entries compacted per tick, or a 64th of those remaining if that is more. At least
+    /// 1.
     pub forget_entries_max: u64,
-    /// Bytes of the log that memory keeps for a follower that is being sent a snapshot, so that the
-    /// log goes on where the snapshot ends; beyond that the follower needs another snapshot.
+    /// Bytes of entries that stay in memory for a follower that is being sent a snapshot. If it
+    /// falls further behind, it needs another snapshot.
     pub catch_up_bytes_max: u64,
-    /// Bytes of a snapshot in one InstallSnapshot. At least 1.
+    /// The most bytes of a snapshot in one InstallSnapshot. At least 1.
     pub chunk_bytes: u64,
-    /// Bytes of a snapshot under way to one follower and not yet stored. At least a chunk.
+    /// The most bytes of a snapshot in flight to one follower. At least one chunk.
     pub window_bytes_max: u64,
 }
 
 impl SnapshotOptions {
-    /// No snapshot is ever due by itself; a requested one is sent in chunks of 1000 bytes.
+    /// Snapshots are taken only on request, and sent in chunks of 1000 bytes.
     pub const NEVER: SnapshotOptions = SnapshotOptions {
         log_bytes_max: u64::MAX,
         log_entries_max: u64::MAX,
@@ -108,79 +120,78 @@ impl SnapshotOptions {
     };
 }
 
-/// What recovery found on the disk, all of it durable.
+/// The state that recovery read from disk. All of it must be durable.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovered {
-    /// Term and vote.
+    /// The term and vote.
     pub hard_state: HardState,
-    /// The snapshot that the state machine begins with; `NONE` if it begins empty.
+    /// The snapshot that the state machine starts from; `NONE` if it starts empty.
     pub snapshot: SnapshotId,
-    /// The length of that snapshot's file, in bytes.
+    /// The length of that snapshot's file.
     pub snapshot_bytes: u64,
     /// The log after the snapshot.
     pub entries: Vec<Entry>,
 }
 
-/// Numbers the inbound connections since this server's start: a newer one has a higher number.
+/// Identifies an inbound connection. A newer connection has a higher id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnectionId(pub u64);
 
-/// Why the core refused something that only a leader does: to append an entry, confirm a read, hand
-/// over or change the membership. Nothing was appended.
+/// Why a proposal, read, leadership transfer or membership change was refused. Nothing was appended
+/// to the log.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Refused {
-    /// Only the leader appends.
+    /// This server is not the leader.
     #[error("not the leader")]
     NotLeader {
-        /// The leader of our term, if we know one.
+        /// The leader of the current term, if known.
         hint: Option<ServerId>,
     },
-    /// Too much is waiting to be committed, applied and synced.
+    /// The backlog of entries to be synced, committed and applied is full.
     #[error("{bytes} bytes of log are not committed, applied and synced yet")]
     TooMuchUncommitted {
-        /// How much is waiting, in bytes.
+        /// The size of the backlog.
         bytes: u64,
     },
-    /// Too much that is committed has not been applied.
+    /// Too many committed entries are waiting to be applied.
     #[error("{entries} committed entries are not applied yet")]
     TooMuchUnapplied {
-        /// How many.
+        /// Their number.
         entries: u64,
     },
-    /// The leader's disk may have no room for it.
-    #[error("there is room for {room_bytes} bytes on the leader's disk")]
+    /// The entry might not fit on the leader's disk.
+    #[error("only {room_bytes} bytes are free on the leader's disk")]
     NoRoom {
-        /// How much there is room for, in bytes.
+        /// The free space.
         room_bytes: u64,
     },
-    /// The leader is handing over to another server, and takes nothing more meanwhile.
+    /// A leadership transfer is in progress.
     #[error("leadership is being transferred")]
     Transferring,
-    /// There is no follower that could take over now.
+    /// No eligible follower has replied recently.
     #[error("no follower is ready to take over")]
     NobodyIsReady,
-    /// The membership changes one server at a time.
-    #[error("the last change of the membership is not complete yet")]
+    /// The previous membership change is incomplete, or the leader's no-op is not committed yet.
+    #[error("the previous membership change is not complete yet")]
     ChangeUnderWay,
-    /// After the change nothing could be committed.
-    #[error("of the servers that would be left no majority answers and stores what is written")]
+    /// After the change, nothing could be committed.
+    #[error("no majority of the remaining servers is reachable and up to date")]
     NoMajorityLeft,
-    /// A leader without a vote would be no help to the voters.
-    #[error("a leader does not remove itself: it hands over first")]
+    /// The leader must remain a voter.
+    #[error("a leader cannot remove itself; transfer leadership first")]
     RemovesItself,
 }
 
-/// Work that is due, in the order in which it must be done: entries and snapshots for the state
-/// machine, and the fate of reads.
+/// Work for the state machine. It must be done in the order in which it is taken.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Apply {
-    /// Go on from this snapshot, which has been installed: it replaces the state machine's state.
+    /// Replace the state with this installed snapshot.
     Restore(SnapshotId),
-    /// The state machine stands at this index, and a snapshot of it is due: keep a frozen view to
-    /// be written to a file, and call `snapshot_saved` or `snapshot_failed` at the end.
+    /// Take a copy-on-write view of the current state and write it as this snapshot. Then call
+    /// `snapshot_saved` or `snapshot_failed`.
     Freeze(SnapshotId),
     /// Apply this committed entry [ALL1].
     Entry(Entry),
-    /// The fate of a read. If it is ready, everything that it must see has been handed out before.
-    Read(DoneRead),
+    /// The outcome of a read. If it is ready, all entries up to its read index precede it.
+    Read(ReadOutcome),
 }

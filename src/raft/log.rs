@@ -1,42 +1,40 @@
 //! The log in memory (§5.3).
 //!
-//! What is always true of it:
-//! - entries are consecutive: the entry after index i has index i + 1;
-//! - terms never fall from one entry to the next;
-//! - two logs that hold an entry with the same id agree on everything before it (Log Matching).
+//! The log starts after its *base*, the last entry that was compacted. Everything up to the base is
+//! committed, so it matches the log of every current and future leader. The base has the type of a
+//! snapshot id, but after early compaction there need not be such a snapshot.
 //!
-//! The log begins after `base`, the last entry that was forgotten (`SnapshotId::NONE` if there is
-//! none). `base` has the type of a snapshot's id, but there need not be such a snapshot:
-//! `snapshots` tells when entries are forgotten. Everything at or before `base` is committed, so it
-//! agrees with every leader's log.
+//! Invariants:
 //!
-//! The log also says who votes ([`super::membership`]).
+//! - Indexes are consecutive.
+//! - Terms never decrease from one entry to the next.
+//! - Two logs that contain the same entry id are identical up to that entry (Log Matching).
+//!
+//! The log also determines the membership ([`super::membership`]).
 
 use std::collections::VecDeque;
 
 use super::quorum::Membership;
-use super::types::{Entry, EntryId, Index, Payload, SnapshotId, Stamp, Term};
-use crate::lab::{Rule, removed};
+use super::types::{Entry, EntryId, Index, Payload, SnapshotId, Term, Timestamp};
 
-/// Memory for so many entries is never given back.
-const ROOM_KEPT: usize = 1000;
+/// Compaction never shrinks the buffers below this many entries.
+const CAPACITY_MIN: usize = 1000;
 
-/// The entries after `base`, with running sums of their sizes to check byte bounds quickly.
+/// The entries after the base, with prefix sums of their sizes for checking byte limits.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Log {
-    /// The last entry before the ones held here, and its stamp.
     base: SnapshotId,
     entries: VecDeque<Entry>,
-    /// `bytes_through[i]`: bytes of all entries ever appended up to and including `entries[i]`.
+    /// For each entry, the total size of all entries up to and including it.
     bytes_through: VecDeque<u64>,
-    /// The same up to and including `base`.
+    /// The same total at the base.
     bytes_through_base: u64,
-    /// Who votes, and from which entry on. The first is the membership at `base`.
+    /// Each membership with the index at which it takes effect. The first is the one at the base.
     memberships: VecDeque<(Index, Membership)>,
 }
 
 impl Log {
-    /// A log of these consecutive entries after `base`; `membership` is that at `base`.
+    /// A log of consecutive entries after `base`. `membership` is the one in effect at `base`.
     pub fn new(base: SnapshotId, membership: Membership, entries: Vec<Entry>) -> Log {
         let mut log = Log {
             base,
@@ -51,7 +49,7 @@ impl Log {
         log
     }
 
-    /// The last entry before those held here.
+    /// The last compacted entry; `EntryId::ZERO` if there is none.
     pub fn base(&self) -> EntryId {
         self.base.last
     }
@@ -61,8 +59,8 @@ impl Log {
         self.entries.back().map_or(self.base.last, |entry| entry.id)
     }
 
-    /// The stamp of the last entry, or of `base` if there is none.
-    pub fn last_stamp(&self) -> Stamp {
+    /// The timestamp of the last entry, or of `base` if there is none.
+    pub fn last_timestamp(&self) -> Timestamp {
         self.entries.back().map_or(self.base.stamp, |entry| entry.stamp)
     }
 
@@ -79,30 +77,31 @@ impl Log {
         self.entry_at(index).map(|entry| entry.id.term)
     }
 
-    /// Whether the log agrees with a leader's log on `id`, and therefore on all before it.
+    /// Whether the log matches a leader's log at `id`, and therefore at all earlier entries.
+    /// Compacted entries are committed, so they always match.
     pub fn contains(&self, id: EntryId) -> bool {
         id.index < self.base().index || self.term_at(id.index) == Some(id.term)
     }
 
-    /// Who votes, by the newest entry that says so, committed or not (§6).
+    /// The latest membership in the log, committed or not (§6).
     pub fn membership(&self) -> &Membership {
         &self.newest_membership().1
     }
 
-    /// From which entry on that membership votes; not known exactly if it is as old as `base`.
+    /// The index at which that membership took effect. It is inexact if that was before `base`.
     pub fn membership_index(&self) -> Index {
         self.newest_membership().0
     }
 
     fn newest_membership(&self) -> &(Index, Membership) {
-        self.memberships.back().expect("there is that at `base`")
+        self.memberships.back().expect("the membership at the base is always present")
     }
 
-    /// Who voted at `index`, which must be at or after `base`.
+    /// The membership in effect at `index`, which must be at or after `base`.
     pub fn membership_at(&self, index: Index) -> &Membership {
         let mut memberships = self.memberships.iter().rev();
         let found = memberships.find(|(from, _)| *from <= index);
-        &found.expect("there is that at `base`").1
+        &found.expect("the membership at the base is always present").1
     }
 
     /// The id of the entry at `index`, which must be at or after `base` and not beyond the end.
@@ -110,7 +109,7 @@ impl Log {
         EntryId::new(self.term_at(index).expect("the index is within the log"), index)
     }
 
-    /// Adds an entry that follows the last one.
+    /// Appends an entry, which must directly follow the last one.
     pub fn append(&mut self, entry: Entry) {
         let last = self.last();
         assert_eq!(entry.id.index, last.index.next(), "log entries are consecutive");
@@ -123,20 +122,18 @@ impl Log {
         self.bytes_through.push_back(bytes);
     }
 
-    /// Removes the entry at `from` and all after it. Requires that `from` is after `base`.
+    /// Removes the entry at `from` and all after it. `from` must be after `base`.
     pub fn truncate(&mut self, from: Index) {
-        assert!(from > self.base().index, "what was forgotten is committed");
+        assert!(from > self.base().index, "compacted entries are committed and never truncated");
         let keep = self.offset(from);
         self.entries.truncate(keep);
         self.bytes_through.truncate(keep);
-        if !removed(Rule::TruncationRestoresMembers) {
-            self.memberships.retain(|(at, _)| *at < from);
-        }
+        self.memberships.retain(|(at, _)| *at < from);
     }
 
-    /// Forgets the entries up to and including the one at `to`. Requires that it is in the log.
+    /// Drops the entries up to and including `to`, which must not be beyond the end.
     pub fn compact(&mut self, to: Index) {
-        assert!(to <= self.last_index(), "only what is there is forgotten");
+        assert!(to <= self.last_index(), "compaction ends within the log");
         if to <= self.base().index {
             return;
         }
@@ -145,19 +142,19 @@ impl Log {
         while self.memberships.get(1).is_some_and(|(at, _)| *at <= to) {
             self.memberships.pop_front();
         }
-        let forgotten = self.offset(to) + 1;
-        self.entries.drain(..forgotten);
-        self.bytes_through.drain(..forgotten);
+        let compacted = self.offset(to) + 1;
+        self.entries.drain(..compacted);
+        self.bytes_through.drain(..compacted);
         self.base = base;
-        if self.entries.capacity() / 8 > self.entries.len().max(ROOM_KEPT) {
-            let room = 2 * self.entries.len().max(ROOM_KEPT);
-            self.entries.shrink_to(room);
-            self.bytes_through.shrink_to(room);
+        if self.entries.capacity() / 8 > self.entries.len().max(CAPACITY_MIN) {
+            let capacity = 2 * self.entries.len().max(CAPACITY_MIN);
+            self.entries.shrink_to(capacity);
+            self.bytes_through.shrink_to(capacity);
         }
     }
 
-    /// Sets who votes at `base`. A server that has joined with the whole log may not know it yet:
-    /// no entry holds the cluster's first membership.
+    /// Sets the membership at `base`. A server that joined by receiving the whole log may not know
+    /// it, because no entry holds the cluster's initial membership.
     pub fn set_membership_at_base(&mut self, membership: Membership) {
         self.memberships[0].1 = membership;
     }
@@ -172,26 +169,26 @@ impl Log {
         SnapshotId { last: entry.id, stamp: entry.stamp }
     }
 
-    /// The last index, at most `end`, such that the entries after it and up to `end` have at least
-    /// `bytes` bytes; `base` if they have fewer.
+    /// The highest index that leaves at least `bytes` of entries between it and `end`; `base` if
+    /// there is none.
     pub fn index_before(&self, end: Index, bytes: u64) -> Index {
         let through_end = self.bytes_through(end);
         let within = self.offset(end.next()).min(self.bytes_through.len());
-        // Sums only rise, so those that are far enough come first.
+        // The prefix sums are ascending, so a binary search applies.
         let far_enough = |through: &u64| through_end.saturating_sub(*through) >= bytes;
         let count = self.bytes_through.partition_point(far_enough).min(within);
         self.base().index.plus(count as u64)
     }
 
-    /// Entries from `from` on, as many as fit into `bytes_max`; at least one if there is one, so
-    /// that an entry of any size can pass. Requires that `from` is after `base`.
+    /// The entries from `from` on that fit into `bytes_max`. The first is always included, so that
+    /// an entry of any size makes progress. `from` must be after `base`.
     pub fn slice(&self, from: Index, bytes_max: usize) -> Vec<Entry> {
         self.slice_up_to(from, self.last_index(), bytes_max)
     }
 
-    /// As `slice`, but with no entry after `to`.
+    /// Like `slice`, but ends at `to` at the latest.
     pub fn slice_up_to(&self, from: Index, to: Index, bytes_max: usize) -> Vec<Entry> {
-        assert!(from > self.base().index, "what was forgotten cannot be read from the log");
+        assert!(from > self.base().index, "the slice starts after the compacted entries");
         assert!(to <= self.last_index(), "the slice ends within the log");
         if from > to {
             return Vec::new();
@@ -203,33 +200,33 @@ impl Log {
         self.entries.range(first..first + count).cloned().collect()
     }
 
-    /// Bytes of the entries after `after` up to and including `to`.
+    /// The size of the entries in `(after, to]`.
     pub fn bytes_between(&self, after: Index, to: Index) -> u64 {
         self.bytes_through(to).saturating_sub(self.bytes_through(after))
     }
 
-    /// Bytes of the entry at `index`.
+    /// The size of the entry at `index`, which must be in the log.
     pub fn bytes_at(&self, index: Index) -> usize {
         self.entry_at(index).expect("the index is within the log").bytes()
     }
 
-    /// What the entry at `index` carries. Requires that it is in the log.
+    /// The payload of the entry at `index`, which must be in the log.
     pub fn payload_at(&self, index: Index) -> &Payload {
         &self.entry_at(index).expect("the index is within the log").payload
     }
 
     /// The last entry at or before `id.index` whose term is not above `id.term`.
     ///
-    /// Both sides use it for fast backing up (§5.3). Say that the follower's terms are 1 1 2 2, the
-    /// leader's 1 1 3 3, and `prev` is 4@T3. The follower's result is 4@T2, the leader's result for
-    /// that is 2@T1, and there they agree: each round trip skips a whole term on both sides.
+    /// Both sides use this to back up quickly (§5.3). Suppose the follower's terms are 1 1 2 2, the
+    /// leader's are 1 1 3 3, and `prev` is 4@T3. The follower's result is 4@T2. The leader's result
+    /// for that is 2@T1, where the logs match. Each round trip skips a whole term on both sides.
     pub fn last_not_after(&self, id: EntryId) -> EntryId {
         let within = if id.index <= self.base().index {
             0
         } else {
             (self.offset(id.index) + 1).min(self.entries.len())
         };
-        // Terms never fall, so those not above `id.term` come first.
+        // Terms never decrease, so a binary search applies.
         let count = self.entries.partition_point(|entry| entry.id.term <= id.term).min(within);
         if count == 0 { self.base() } else { self.entries[count - 1].id }
     }
@@ -238,8 +235,8 @@ impl Log {
         if index <= self.base().index { None } else { self.entries.get(self.offset(index)) }
     }
 
-    /// Bytes of all entries ever appended up to and including the one at `index`; for any index
-    /// before `base` that of `base`.
+    /// The total size of all entries up to and including `index`, counted since this `Log` was
+    /// created. An index before `base` counts as `base`.
     pub fn bytes_through(&self, index: Index) -> u64 {
         if index <= self.base().index {
             return self.bytes_through_base;
@@ -247,7 +244,7 @@ impl Log {
         self.bytes_through[self.offset(index)]
     }
 
-    /// Where the entry at `index` is or would be in `entries`. Requires that it is after `base`.
+    /// The position of `index` in `entries`. `index` must be after `base`.
     fn offset(&self, index: Index) -> usize {
         let offset = index.0 - self.base().index.0 - 1;
         usize::try_from(offset).expect("a log in memory is shorter than the address space")

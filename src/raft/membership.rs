@@ -1,91 +1,104 @@
-//! How the membership changes while the cluster works (§6; diss. §4). [`super::quorum`] says what a
-//! membership is, and counts majorities.
+//! Membership changes, one server at a time (§6; diss. §4).
 //!
-//! The log itself holds the membership. Each server goes by the newest entry with a membership,
-//! *committed or not*, and by the one before it if another leader replaces that entry (S79). A
-//! snapshot holds the membership at its end.
+//! The membership (the paper's *configuration*) is stored in the log and in snapshots. A server
+//! uses the latest membership in its log, *committed or not*, and falls back to the previous one if
+//! that entry is overwritten (S79).
 //!
-//! **One server at a time** joins or leaves (diss. §4.1). Then any majority before and any majority
-//! after the change share a server, so the two can never elect two leaders or commit two things.
-//! (Joint consensus, the way of §6, changes any number at once, but meanwhile needs both majorities
-//! for everything.) Four more rules, and the schedules that they prevent:
+//! Each change adds or removes a single server (diss. §4.1). Any majority of the old membership
+//! then overlaps any majority of the new one, so the two cannot elect different leaders or commit
+//! different entries. Joint consensus (§6) allows arbitrary changes, but needs both majorities for
+//! every decision during the transition. Four more rules apply:
 //!
-//! - **A joining server catches up first** (diss. §4.2.1; S84). If server 4 voted with its empty
-//!   disk as soon as it joined servers 1, 2 and 3, each entry would need three of four disks. Then,
-//!   if server 3 failed, nothing could be committed until server 4 had the whole log. So the leader
-//!   sends it the log like a follower, but counts it nowhere. This goes in rounds: a round ends
-//!   when the server has all entries that there were at its beginning. After a round shorter than
-//!   an election timeout little is missing, and the server gets its vote.
-//! - **One change after the other.** No server is removed, gets a vote or begins to join before the
-//!   last change is committed. Otherwise server 1 removes 2 from a cluster of two, sends it the
-//!   removal by letting it join again, and crashes before its own disk has it. Now server 2 has no
-//!   vote and never stands; server 1 still needs its vote, but has the shorter log.
-//! - **The leader has committed an entry of its own term** before it changes anything (S78).
-//!   Otherwise, of servers 1 to 4, server 1 adds server 5 and reaches only that one. Servers 3 and
-//!   4 elect server 2, which removes server 1 and commits that with server 3 alone: two of three
-//!   are a majority. Now server 1 asks for votes: 1, 4 and 5 are three of five, and none of them
-//!   has seen the removal. `tests/scripts/membership/` plays this schedule.
-//! - **A leader never removes itself**; it hands over first. So every leader has a vote.
+//! - **A new server catches up as a learner first** (diss. §4.2.1; S84). If server 4 joined servers
+//!   1 to 3 as a voter with an empty log, and server 3 then failed, nothing could commit until
+//!   server 4 had the whole log. A learner receives the log but counts towards no majority.
+//! - **A change starts only when the previous one is committed.** That includes adding a learner.
+//!   Otherwise server 1 could remove server 2 from a cluster of two, replicate the removal to it by
+//!   adding it as a learner, and crash before the removal is on its own disk. Server 2 is then no
+//!   voter and never campaigns, while server 1 needs its vote but has the shorter log.
+//! - **A leader first commits an entry of its own term** (S78). Otherwise, among servers 1 to 4,
+//!   leader 1 adds server 5 and replicates that only to 5. Servers 3 and 4 elect server 2, which
+//!   removes server 1 and commits that with server 3, two of three. Now server 1 can win with 4 and
+//!   5, three of five, and none of them has the committed removal. `tests/scripts/membership/`
+//!   runs this schedule.
+//! - **A leader never removes itself.** It transfers leadership first, so every leader is a voter.
 //!
-//! A removed server is told nothing. It hears no leader and asks for pre-votes, but no server that
-//! hears a leader grants one, so it disturbs nobody (S81). It should be stopped all the same.
+//! A removed server is not notified. It times out and requests pre-votes, but servers that have a
+//! live leader reject them, so it causes no disruption (S81). It should still be shut down.
 
+#[doc(hidden)]
+pub use super::compat::membership::*;
 use super::event::Event;
 use super::progress::Progress;
 use super::quorum::Membership;
+use super::replication::Leader;
 use super::types::{Index, Payload, ServerId};
 use super::{Raft, Refused, Role};
-use crate::lab::{Rule, removed};
 
-/// A server that is sent the log and has no vote yet.
+/// A non-voting server that is catching up (diss. §4.2.1).
+///
+/// It catches up in rounds. A round ends when the learner has all entries that existed at its
+/// start. If that took no longer than an election timeout, few are missing and it becomes a voter.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Joining {
-    /// Which server.
-    pub(super) server: ServerId,
-    /// The end of the log when this round began.
-    goal: Index,
-    /// Ticks since then.
+pub struct Learner {
+    server: ServerId,
+    /// The leader's last index at the start of this round.
+    target_index: Index,
     round_ticks: u32,
 }
 
+/// Samples of the commit index, taken once per election timeout, for `keeps_up`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct CommitHistory {
+    /// The commit index of one to two election timeouts ago.
+    older: Index,
+    newer: Index,
+    elapsed_ticks: u32,
+}
+
+impl CommitHistory {
+    pub(super) fn new(index: Index) -> CommitHistory {
+        CommitHistory { older: index, newer: index, elapsed_ticks: 0 }
+    }
+
+    fn tick(&mut self, commit_index: Index, interval_ticks: u32) {
+        self.elapsed_ticks += 1;
+        if self.elapsed_ticks > interval_ticks {
+            *self = CommitHistory { older: self.newer, newer: commit_index, elapsed_ticks: 0 };
+        }
+    }
+}
+
 impl Raft {
-    /// Lets a server join that is up and connected: it is sent the log, and gets a vote as soon as
-    /// it has caught up. If leadership changes before that, call this again. For a member nothing
-    /// changes.
+    /// Adds a running, connected server as a learner. It becomes a voter once it has caught up.
+    /// Call this again if the leader changes before that. For a member it does nothing.
     pub fn add_server(&mut self, server: ServerId) -> Result<(), Refused> {
-        let hint = self.leader();
-        let is_member = self.log.membership().contains(server);
-        let last_index = self.log.last_index();
-        let Role::Leader(leader) = &self.role else {
-            return Err(Refused::NotLeader { hint });
-        };
-        if is_member || self.joining() == Some(server) {
+        if !self.is_leader() {
+            return Err(self.not_leader());
+        }
+        if self.log.membership().contains(server) || self.learner() == Some(server) {
             return Ok(());
         }
-        if leader.joining.is_some() || !self.may_change_membership() {
+        if self.learner().is_some() || !self.can_change_membership() {
             return Err(Refused::ChangeUnderWay);
         }
-        let Role::Leader(leader) = &mut self.role else { unreachable!("asked above") };
+        let Role::Leader(leader) = &mut self.role else { unreachable!("checked above") };
+        let last_index = self.log.last_index();
         let mut progress = Progress::new(last_index.next());
-        // It may have forwarded its clients' writes to us, and they wait to hear of the commit.
+        // The server may already have forwarded writes, whose clients wait for the commit.
         progress.commit_awaited = last_index;
         leader.progress.insert(server, progress);
-        leader.joining = Some(Joining { server, goal: last_index, round_ticks: 0 });
-        // It may need log that is about to be forgotten: see `forgettable` in `snapshots`.
-        let own = &mut self.snapshots;
-        own.forget_to = own.forget_to.min(own.newest.last.index);
+        leader.learner = Some(Learner { server, target_index: last_index, round_ticks: 0 });
+        self.snapshots.cancel_early_compaction();
         self.record(Event::Joins { server });
         Ok(())
     }
 
-    /// Removes a server from the membership. It need not be up, but the servers that are left must
-    /// be able to go on without it. A server that is joining stops joining.
+    /// Removes a voter or the learner. The server need not be running, but the remaining voters
+    /// must be able to commit without it.
     pub fn remove_server(&mut self, server: ServerId) -> Result<(), Refused> {
-        let hint = self.leader();
-        let Role::Leader(leader) = &mut self.role else {
-            return Err(Refused::NotLeader { hint });
-        };
-        if leader.joining.take_if(|joining| joining.server == server).is_some() {
+        let Role::Leader(leader) = &mut self.role else { return Err(self.not_leader()) };
+        if leader.learner.take_if(|learner| learner.server == server).is_some() {
             leader.progress.remove(&server);
             return Ok(());
         }
@@ -103,80 +116,89 @@ impl Raft {
         Ok(())
     }
 
-    /// The server that is joining, if we lead and there is one.
-    pub fn joining(&self) -> Option<ServerId> {
+    /// On a leader, the server that is catching up to become a voter.
+    pub fn learner(&self) -> Option<ServerId> {
         let Role::Leader(leader) = &self.role else { return None };
-        leader.joining.as_ref().map(|joining| joining.server)
+        leader.learner.as_ref().map(|learner| learner.server)
     }
 
-    /// Whether a follower may lack what is settled, and needs the log after its snapshot: it
-    /// joins, or has lost its log.
-    pub(super) fn somebody_begins_anew(&self) -> bool {
-        let Role::Leader(leader) = &self.role else { return false };
-        leader.joining.is_some() || leader.progress.values().any(|it| it.snapshots_in_a_row > 0)
+    /// Whether this server is waiting to be added and has no entries yet. It must not vote: if it
+    /// replaces a lost server with the same id, that server may already have voted in this term.
+    pub(super) fn is_empty_learner(&self) -> bool {
+        self.log.membership().is_unknown() && self.log.last_index() == Index::ZERO
     }
 
-    /// Gives the joining server its vote when it has caught up.
-    pub(super) fn tick_joining(&mut self) {
-        let last_index = self.log.last_index();
+    pub(super) fn tick_membership(&mut self) {
         let Role::Leader(leader) = &mut self.role else { return };
-        let Some(joining) = &mut leader.joining else { return };
-        let Joining { server, goal, round_ticks } = joining;
-        *round_ticks += 1;
-        if leader.progress[server].match_index < *goal {
+        leader.commit_history.tick(self.commit_index, self.options.election_max_ticks);
+        self.tick_learner();
+    }
+
+    /// Promotes the learner after a short round. If the change is refused, the next round retries.
+    fn tick_learner(&mut self) {
+        let Role::Leader(leader) = &mut self.role else { return };
+        let Some(learner) = &mut leader.learner else { return };
+        let server = learner.server;
+        learner.round_ticks += 1;
+        if leader.progress[&server].match_index < learner.target_index {
             return;
         }
-        let was_short = *round_ticks <= self.options.election_min_ticks;
-        let server = *server;
-        (*goal, *round_ticks) = (last_index, 0);
-        // If it is refused now, another round will come.
-        if was_short
+        let is_caught_up = learner.round_ticks <= self.options.election_min_ticks;
+        *learner = Learner { server, target_index: self.log.last_index(), round_ticks: 0 };
+        if is_caught_up
             && self.change_membership(self.log.membership().with(server)).is_ok()
             && let Role::Leader(leader) = &mut self.role
         {
-            leader.joining = None;
+            leader.learner = None;
         }
     }
 
-    /// Whether the last change of the membership and this term's first entry are committed.
-    fn may_change_membership(&self) -> bool {
+    /// Whether the previous change and this term's no-op are both committed.
+    fn can_change_membership(&self) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
-        let is_committed = |index| index <= self.commit_index;
-        (is_committed(self.log.membership_index()) || removed(Rule::ChangesTakeTurns))
-            && is_committed(leader.noop)
+        self.log.membership_index() <= self.commit_index && leader.noop_index <= self.commit_index
     }
 
-    /// Appends the next membership, which counts from now on.
+    /// Appends a new membership, which takes effect immediately.
     fn change_membership(&mut self, next: Membership) -> Result<(), Refused> {
-        if !self.may_change_membership() {
+        if !self.can_change_membership() {
             return Err(Refused::ChangeUnderWay);
         }
-        let Role::Leader(leader) = &self.role else { return Ok(()) };
-        // To answer is not enough: a server does that with a full disk, too, or while it is sent a
-        // snapshot, but if it were needed, nothing would be committed any more. To have the whole
-        // log is too much: while clients write, a server that is further away never has it. So only
-        // servers count that have what was committed one to two election timeouts ago. (A joining
-        // server has just shown that its disk works.)
-        let patience_ticks = self.options.election_max_ticks;
-        let can_go_on = |server| match leader.progress.get(&server) {
-            None => self.durable.index() >= leader.long_committed, // we ourselves
-            Some(progress) => {
-                let joins = self.joining() == Some(server);
-                progress.heard_ago_ticks <= patience_ticks
-                    && (joins || progress.match_index >= leader.long_committed)
-            }
-        };
-        if !next.has_majority(can_go_on) {
+        let Role::Leader(leader) = &self.role else { unreachable!("checked above") };
+        if !next.has_majority(|server| self.keeps_up(leader, server)) {
             return Err(Refused::NoMajorityLeft);
         }
         self.propose_payload(Payload::Membership(next))?;
         self.record_membership();
-        self.advance_commit_index(); // fewer may be needed now
+        // The new majority may be smaller.
+        self.advance_commit_index();
         self.confirm_reads();
         Ok(())
     }
 
-    /// The membership in our log has changed.
+    /// Whether a server can be relied on to help commit entries after a change.
+    ///
+    /// Replying is not enough, because a server with a full disk or in a snapshot transfer replies
+    /// too. Having the whole log is too strict, because under load a distant server never does. So
+    /// the test is whether it has what was committed one to two election timeouts ago. The learner
+    /// is exempt, having just caught up.
+    fn keeps_up(&self, leader: &Leader, server: ServerId) -> bool {
+        let required_index = leader.commit_history.older;
+        match leader.progress.get(&server) {
+            None => self.durable.index() >= required_index, // the leader itself
+            Some(progress) => {
+                progress.heard_ago_ticks <= self.options.election_max_ticks
+                    && (self.learner() == Some(server) || progress.match_index >= required_index)
+            }
+        }
+    }
+
+    pub(super) fn record_membership_if_changed(&mut self, old_membership_index: Index) {
+        if self.log.membership_index() != old_membership_index {
+            self.record_membership();
+        }
+    }
+
     pub(super) fn record_membership(&mut self) {
         let (members, index) = (self.log.membership().clone(), self.log.membership_index());
         self.record(Event::MembersAre { members, index });

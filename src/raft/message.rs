@@ -1,64 +1,82 @@
-//! The RPCs of Figure 2 and their replies, as messages between servers.
+//! The RPCs of Figures 2 and 13 and their replies.
 //!
-//! Bytes from elsewhere must not reach an assertion of the core: every message that came off the
-//! wire has to pass `Message::check_shape` before it is given to `Raft::step`.
+//! Requests and replies are independent one-way messages. The network may lose, delay, duplicate or
+//! reorder them, so each carries all that its receiver needs. The sender's id (`candidateId`,
+//! `leaderId`) is passed to `Raft::step` separately.
+//!
+//! Bytes from a socket must not reach an assertion in the core, so every received message has to
+//! pass [`Message::check_shape`] first. The wire format depends on the order of fields and
+//! variants.
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+#[doc(hidden)]
+pub use super::compat::message::*;
 use super::types::{Bytes, Entry, EntryId, Index, NUMBER_MAX, Payload, SnapshotId, Term};
 
-/// Numbers a leader's questions "do you still follow me?" in its term. AppendEntries carry the
-/// number, and the receiver echoes it: so it still followed *after* the leader began to ask, and a
-/// read waits for this (diss. §6.4). `Round(0)` asks for no echo.
+/// The sequence number of a round of heartbeats within a term.
+///
+/// An AppendEntries carries it, and the follower returns it in a *heartbeat ack*. That proves that
+/// the follower was still in the leader's term after the round began, which is what a read needs
+/// (diss. §6.4).
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 #[serde(transparent)]
-pub struct Round(pub u64);
+pub struct HeartbeatSeq(pub u64);
 
-/// One message from one server's core to another's.
+impl HeartbeatSeq {
+    /// Requests no ack.
+    pub(super) const NONE: HeartbeatSeq = HeartbeatSeq(0);
+
+    pub(super) fn next(self) -> HeartbeatSeq {
+        HeartbeatSeq(self.0 + 1)
+    }
+}
+
+/// A message between two servers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// "Would you vote for me?", asked before a term is spent on an election (diss. §9.6). Its term
-    /// is the one that the sender would stand in.
+    /// Asks whether the receiver would grant its vote (diss. §9.6). The term is the one in which
+    /// the sender would campaign.
     PreVote(RequestVote),
-    /// The answer to `PreVote`. It promises nothing.
+    /// The reply to `PreVote`. It does not bind its sender.
     PreVoteReply(PreVoteReply),
     /// RequestVote (Figure 2; §5.2, §5.4.1).
     RequestVote(RequestVote),
-    /// The answer to `RequestVote`.
+    /// The reply to `RequestVote` or `TransferVote`.
     RequestVoteReply(RequestVoteReply),
-    /// AppendEntries (Figure 2; §5.3): entries, heartbeat, commit index.
+    /// AppendEntries (Figure 2; §5.3). Without entries, it is a heartbeat.
     AppendEntries(AppendEntries),
-    /// The answer to `AppendEntries`.
+    /// The reply to one or more `AppendEntries`.
     AppendEntriesReply(AppendEntriesReply),
-    /// A part of a snapshot (Figure 13; §7).
+    /// One chunk of a snapshot (Figure 13; §7).
     InstallSnapshot(InstallSnapshot),
-    /// How far the receiver of `InstallSnapshot` has come.
+    /// The follower's progress in receiving a snapshot.
     InstallSnapshotReply(InstallSnapshotReply),
-    /// "Stand for election now": leadership is handed over (diss. §3.10).
+    /// Makes the receiver campaign at once, to transfer leadership (diss. §3.10).
     TimeoutNow(TimeoutNow),
-    /// RequestVote of a candidate to which the leader itself hands over: no server withholds its
-    /// vote because it hears that leader.
+    /// A RequestVote that follows `TimeoutNow`. It is handled even by a server with a live leader.
     TransferVote(RequestVote),
-    /// How much of the log no server will need any more.
-    Settled(Settled),
+    /// How much of the log is fully replicated.
+    Settled(FullyReplicated),
 }
 
-/// Answers a `PreVote`.
+/// The reply to a `PreVote`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PreVoteReply {
-    /// When granted, the term that was asked about; when refused, the refuser's current term, which
-    /// the asker adopts if it is higher than its own.
+    /// If granted, the proposed term. Otherwise the voter's current term, for the pre-candidate to
+    /// update itself.
     pub term: Term,
     /// Whether a vote would be granted.
     pub granted: bool,
-    /// Refused only because the refuser still hears a leader: worth asking again in a moment.
+    /// The candidate's log is up-to-date, but the voter has a live leader. A retry may succeed
+    /// soon.
     pub leader_heard: bool,
 }
 
-/// RequestVote (Figure 2). The candidate is the sender.
+/// The arguments of RequestVote (Figure 2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RequestVote {
     /// The candidate's term.
@@ -67,16 +85,16 @@ pub struct RequestVote {
     pub last: EntryId,
 }
 
-/// Answers a `RequestVote`.
+/// The results of RequestVote (Figure 2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RequestVoteReply {
     /// The voter's current term, for the candidate to update itself.
     pub term: Term,
-    /// Whether the candidate received the vote. Sent only once the vote is durable.
+    /// Whether the candidate received the vote, which is then on the voter's disk.
     pub granted: bool,
 }
 
-/// AppendEntries (Figure 2). The leader is the sender.
+/// The arguments of AppendEntries (Figure 2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AppendEntries {
     /// The leader's term.
@@ -87,109 +105,104 @@ pub struct AppendEntries {
     pub entries: Vec<Entry>,
     /// The leader's commit index.
     pub leader_commit: Index,
-    /// To be echoed at once; `Round(0)` if no echo is wanted. Entries are acknowledged in any case,
-    /// when they are on disk.
-    pub round: Round,
+    /// The heartbeat sequence number to acknowledge at once, or 0 for none. Entries are
+    /// acknowledged in either case, when they are on disk.
+    pub round: HeartbeatSeq,
 }
 
 impl AppendEntries {
-    /// The index of the last entry this message vouches for: of `entries`, or `prev` if there are
-    /// none.
+    /// The "index of last new entry" of Figure 2, or that of `prev` if there are no entries.
     pub fn last_new_index(&self) -> Index {
         self.entries.last().map_or(self.prev.index, |entry| entry.id.index)
     }
 }
 
-/// Answers `AppendEntries`. The reply is made when it leaves, not when the request arrived: it
-/// describes the follower as it is *then*. (Figure 2's `success` is true if `term` is the leader's
-/// own and `mismatch` is `None`.)
+/// The results of AppendEntries (Figure 2). It describes the follower at the time it is sent, not
+/// at the time of a request. The paper's `success` is true if `term` is the leader's and `mismatch`
+/// is `None`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AppendEntriesReply {
-    /// The follower's current term.
+    /// The follower's current term, for the leader to update itself.
     pub term: Term,
-    /// The highest round received from the leader of `term`, if one is to be echoed, else
-    /// `Round(0)`. It promises only that the sender was in that term after the round had begun.
-    pub round: Round,
-    /// Everything up to here agrees with the leader's log *and is on the follower's disk*.
+    /// The heartbeat ack: the highest sequence number received since the last reply, or 0.
+    pub round: HeartbeatSeq,
+    /// The follower's log matches the leader's up to here *and is on disk*.
     pub match_index: Index,
-    /// Set when the consistency check failed: where to look further back.
+    /// Set if the consistency check failed.
     pub mismatch: Option<Mismatch>,
 }
 
-/// What a follower tells about an AppendEntries whose `prev` it does not have (§5.3, fast backing
-/// up).
+/// A failed consistency check, with a hint for backing up quickly (end of §5.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Mismatch {
-    /// The `prev.index` that did not match, so that the leader can tell a stale refusal from a new
-    /// one.
+    /// The rejected `prev.index`, by which the leader recognizes a stale rejection.
     pub prev_index: Index,
-    /// The follower's last entry at or before `prev` whose term is not above `prev`'s: the logs
-    /// cannot agree on anything later (conflict term and conflict index in one).
+    /// The follower's last entry at or before `prev` whose term is not above that of `prev`. The
+    /// logs cannot match at any later entry.
     pub hint: EntryId,
 }
 
-/// InstallSnapshot (Figure 13). The leader is the sender. The figure's `done` is true if the part
-/// ends where the snapshot ends.
+/// The arguments of InstallSnapshot (Figure 13). The paper's `done` is true if the chunk ends at
+/// `total_bytes`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct InstallSnapshot {
     /// The leader's term.
     pub term: Term,
     /// What the snapshot covers: lastIncludedIndex and lastIncludedTerm.
     pub snapshot: SnapshotId,
-    /// The length of the whole snapshot, in bytes.
+    /// The length of the whole snapshot.
     pub total_bytes: u64,
-    /// Where this part begins.
+    /// The offset of this chunk.
     pub offset_bytes: u64,
-    /// The length of this part; 0 asks only how far the follower has come.
+    /// The length of this chunk. An empty chunk only queries the follower's progress.
     pub length_bytes: u64,
-    /// The part. The core leaves it empty: the sending thread reads it from the file.
+    /// The chunk. The core leaves it empty, and the sending thread fills it from the file.
     pub data: Bytes,
 }
 
-/// Answers `InstallSnapshot`. When the whole snapshot is installed, the match index of an
-/// `AppendEntriesReply` says so instead.
+/// The results of InstallSnapshot. Once the snapshot is installed, the match index of an
+/// `AppendEntriesReply` reports that instead.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct InstallSnapshotReply {
     /// The follower's current term.
     pub term: Term,
-    /// Which snapshot.
+    /// The snapshot's last included index.
     pub last_index: Index,
-    /// How much of it the follower has stored, from its beginning.
+    /// The length of the prefix that the follower has stored.
     pub stored_bytes: u64,
-    /// A part has come that does not follow those before it: something was lost.
+    /// A chunk arrived out of order, so an earlier one was probably lost.
     pub gap: bool,
 }
 
-/// Tells a follower that has the leader's whole log to stand for election at once.
+/// Makes a follower that has the leader's whole log start an election at once.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TimeoutNow {
     /// The leader's term.
     pub term: Term,
 }
 
-/// Tells a follower how much of the log is committed and on the disks of all servers. This stays
-/// true for ever.
+/// Announces how much of the log is committed and on the disks of all servers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Settled {
+pub struct FullyReplicated {
     /// The leader's term.
     pub term: Term,
-    /// The last such entry.
+    /// The last fully replicated entry.
     pub index: Index,
 }
 
-/// Why a message that came off the wire cannot be right, whatever the state of the two servers.
+/// Why a received message is invalid, whatever the state of its sender and receiver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Malformed {
-    /// Terms and indexes near the end of their range would leave no room to go on.
-    #[error("a term or index of {0} is beyond any a cluster can reach")]
+    /// A term or index is so large that incrementing it could overflow.
+    #[error("term or index {0} is too large")]
     NumberTooLarge(u64),
-    /// A request in term 0 cannot exist: elections begin with term 1.
+    /// A request has term 0, but the first election is in term 1.
     #[error("a request carries term 0")]
     TermZero,
-    /// The entries do not follow `prev` one by one.
+    /// The entries are not consecutive after `prev`.
     #[error("entry {found} follows {before}")]
     NotConsecutive {
-        /// The entry before the one that is wrong.
+        /// The preceding entry.
         before: EntryId,
         /// The entry that does not follow.
         found: EntryId,
@@ -202,29 +215,29 @@ pub enum Malformed {
         /// The message's term.
         term: Term,
     },
-    /// An entry leaves nobody to vote.
+    /// A membership entry has no voters.
     #[error("entry {0} is a membership without members")]
     NobodyVotes(EntryId),
-    /// A follower hints at a place after the one that did not match.
+    /// A rejection's hint is after the rejected index.
     #[error("hint {} is after the mismatch at {}", .0.hint, .0.prev_index)]
     HintAhead(Mismatch),
-    /// A part of a snapshot reaches beyond its end, or is not as long as it says.
-    #[error("{length} bytes at {offset} are no part of a snapshot of {total}")]
+    /// A chunk extends beyond the end of its snapshot, or its data has the wrong length.
+    #[error("invalid chunk of {length} bytes at offset {offset} in a snapshot of {total} bytes")]
     NoSuchPart {
-        /// Where it begins.
+        /// The chunk's offset.
         offset: u64,
-        /// How long it says it is.
+        /// The chunk's declared length.
         length: u64,
-        /// How long the snapshot is.
+        /// The snapshot's length.
         total: u64,
     },
-    /// An id that is zero in only one of its halves.
-    #[error("{0} is no position in a log")]
+    /// Exactly one of an id's term and index is zero.
+    #[error("{0} is not a valid log position")]
     NoSuchPosition(EntryId),
 }
 
 impl Message {
-    /// The term the message was sent in (for a `PreVote` the term it asks about).
+    /// The sender's term, or the proposed term of a `PreVote` or a granted `PreVoteReply`.
     pub fn term(&self) -> Term {
         match self {
             Message::PreVote(message) => message.term,
@@ -241,8 +254,7 @@ impl Message {
         }
     }
 
-    /// Checks everything about a message that can be checked without knowing the receiver's state.
-    /// Required before `Raft::step`.
+    /// Validates all that does not depend on the receiver's state. Required before `Raft::step`.
     pub fn check_shape(&self) -> Result<(), Malformed> {
         check_number(self.term().0)?;
         match self {

@@ -1,105 +1,55 @@
-//! PURE. The Raft protocol: Figure 2 of the paper as a plain value.
+//! The Raft consensus protocol, as a pure state machine.
 //!
-//! [`Raft`] is one server's part in the protocol. It has no clock, socket, disk, thread or lock:
-//! the caller reports what happens (`tick`, `step`, `propose`, `persisted` …) and then takes the
-//! work that is due (`take_write`, `take_messages`, `take_applies`). So it can be compared, cloned,
-//! replayed, simulated and searched exhaustively, and the very same code serves traffic.
+//! Raft keeps the same log of commands on every server of a cluster. The servers elect a *leader*
+//! for a numbered *term*. The leader appends commands to its log and replicates them to the
+//! *followers*. Once a majority has stored an entry of the leader's term, the entry is *committed*:
+//! every later leader will have it, so every server can apply it to its state machine. The cluster
+//! makes progress as long as a majority of its servers are up and can communicate.
 //!
-//! | file | what it teaches |
-//! |---|---|
-//! | `types`, `message` | servers, terms, indexes, entries; the RPCs and their replies |
-//! | `interface` | options, reasons to refuse a request, kinds of work |
-//! | `log` | the log and its invariants; where two logs can agree |
-//! | `quorum` | all counting of majorities |
-//! | `election`, `timer`, `canvass` | §5.2, §5.4.1: timeouts, pre-votes, votes, becoming leader |
-//! | `append_entries` | §5.3, the follower: consistency check, repair |
-//! | `replies` | which replies a server owes, and when each may leave |
-//! | `replication` | §5.3, the leader: what to send, what the replies mean |
-//! | `thrift` | which followers get new entries at once |
-//! | `commit` | §5.4.2: the commit rule |
-//! | `progress` | what a leader knows about one follower |
-//! | `snapshots` | §7: taking snapshots, and dropping old entries from the log |
-//! | `install_snapshot` | §7, Figure 13: sending and receiving snapshots |
-//! | `connections` | what a server learns when connections end or bytes arrive |
-//! | `transfer` | diss. §3.10: handing leadership over |
-//! | `membership` | §6, diss. §4: who votes, and how that changes |
-//! | `read_index` | diss. §6.4: linearizable reads without log entries |
-//! | `durability`, `disk_space` | what the disk holds and which promises may leave; a full disk |
-//! | `event`, `status` | events for the log lines; the state as observers see it |
-//! | `invariants`, `next_tick`, `random` | what is always true; which tick matters; randomness |
+//! [`Raft`] is one server's share of this. It has no clock, socket, disk, thread or lock. The
+//! caller reports what happened (`tick`, `step`, `propose`, `persisted`) and then takes the work
+//! that results (`take_write`, `take_messages`, `take_applies`). The code that serves traffic can
+//! therefore also be cloned, hashed, replayed, simulated and model-checked.
 //!
-//! # One entry's life
+//! # Reading order
 //!
-//! `propose` appends the entry to the leader's log [L2]. `take_write` hands it to the leader's disk
-//! and `take_messages` to the followers [L3], both at once. A follower's `step` checks and stores
-//! it [AE2]–[AE4]; when it is on the follower's disk (`persisted`), `take_messages` acknowledges it
-//! there. When a majority of disks hold the entry, the leader commits it [L4] and `take_applies`
-//! hands it to the state machine [ALL1]. The next message tells the followers to do the same [AE5].
+//! | file | paper | subject |
+//! |---|---|---|
+//! | `mod` | Figure 2, §5.1 | a server's state; the rules for terms |
+//! | `types`, `message` | Figure 2 | terms, indexes and entries; the RPCs |
+//! | `election`, `timer`, `quorum` | §5.2 | role changes; randomized timeouts; majorities |
+//! | `request_vote` | §5.2, §5.4.1 | RequestVote and the election restriction |
+//! | `log` | §5.3 | the log in memory |
+//! | `replication`, `progress` | §5.3 | AppendEntries at the leader |
+//! | `append_entries` | §5.3 | AppendEntries at the follower |
+//! | `commit` | §5.4.2 | the commit rule |
+//! | `durability`, `replies` | Figure 2 | what must be on disk before a reply is sent |
+//! | `membership` | §6 | adding and removing servers |
+//! | `snapshot/` | §7 | log compaction and InstallSnapshot |
+//! | `read_index` | §8 | linearizable reads |
+//! | `ext/` | | extensions and optimizations, one per file; skip them on a first reading |
+//! | `interface`, `inspect/` | | options and outputs; events, status and invariant checks |
 //!
-//! Signs such as [AE3] and `removed(Rule::…)` are explained in `src/lib.rs` (Signs in the code).
+//! `src/docs/raft-notes.md` lists every departure from the paper with its reason.
 //!
-//! # Departures from the paper
+//! # The path of one entry
 //!
-//! **Who leads**
-//! - **Pre-vote** (diss. §9.6): before an election a server asks whether it could win. So a server
-//!   that was cut off does not depose a healthy leader when it returns (unless a voter has just
-//!   restarted and not heard that leader yet). A refusal carries the refuser's term: otherwise a
-//!   short log in a high term and a long one in a low term would refuse each other for ever.
-//! - **Votes are withheld** while a server hears a leader (§6, not in Figure 2). This ends when the
-//!   leader's connection does, so a killed leader is replaced in some 20 ms. Safety does not need
-//!   it. While part of a long message arrives, its sender counts as heard, leader or follower.
-//! - **A leader steps down** when no majority answers it any more (check-quorum, diss. §6.2), or
-//!   when its disk hangs and those of a majority do not.
-//! - **Leadership can be handed over** (diss. §3.10), to a server that has the whole log.
-//! - **A server alone in its cluster** stands for election at once: it has no leader to hear. After
-//!   **a lost election** a server stands again soon, a few times in a row, before a whole timeout.
-//! - **Patience grows** with each term that ends without a leader: with slow disks votes come late.
-//! - **A server that follows a leader** votes for nobody in that term, even if its vote is free.
-//! - **The membership changes by one server at a time** (diss. §4.1), not by joint consensus (§6).
+//! 1. `propose` appends the entry to the leader's log [L2].
+//! 2. `take_write` passes it to the leader's disk while `take_messages` sends it out [L3].
+//! 3. A follower's `step` checks and appends it [AE2]–[AE4]. Once it is on that follower's disk
+//!    (`persisted`), the follower's `take_messages` returns the acknowledgement.
+//! 4. When the entry is on a majority of disks, the leader commits it [L4] and `take_applies`
+//!    passes it to the state machine [ALL1].
+//! 5. The next AppendEntries carries the new commit index, and the followers apply it too [AE5].
 //!
-//! **What is sent and answered**
-//! - **Durability is a guard, not a step**: in Figure 2 a server stores all that is new, then
-//!   answers. Here only promises wait for the disk: votes and acknowledgements. A leader sends
-//!   entries while it writes them (diss. §10.2.1) and counts itself only when its disk has them.
-//! - **Not every AppendEntries is answered at once.** A follower acknowledges entries when its disk
-//!   has them, many in one reply, and no new ones if it applies far too slowly. A leader that only
-//!   asks whether it still leads sends a number, the *round*, which comes back as an *echo*.
-//! - **A full disk** holds up entries, but not terms, votes or reads. The leader sends that server
-//!   a snapshot instead if it is smaller than the entries that the server lacks. Before the server
-//!   stands for election, it forgets the entries that it cannot store.
-//! - **A match index can fall** (in Figure 2 it only rises): to 0, when a follower seems to have
-//!   lost what it acknowledged, as no disk should.
-//! - **Probes carry no entries**: an empty AppendEntries asks where the logs agree, until that is
-//!   known. **Backing up** skips whole terms on both sides (the end of §5.3).
-//! - **Thrift**: where commits are quick, new entries go at once only to as many followers as a
-//!   majority needs. The others get them with each tick.
-//! - **A new commit index** is sent at once to a follower whose clients wait for it. Other
-//!   followers learn it with the next entries, or with a tick.
-//! - **A leader at rest**, whose followers have all of its log, sends heartbeats at up to twice the
-//!   usual interval, and asks for an echo only every other time.
+//! # Citations
 //!
-//! **Snapshots**
-//! - **Servers take turns**: each still decides alone (§7), but takes its first snapshot of a log
-//!   at another time than the others, so that not all disks are busy with it at once.
-//! - **Entries on all disks** leave memory without waiting for a snapshot (in §7 they wait). On
-//!   disk they stay until a snapshot covers them.
-//! - **InstallSnapshot is resumed and flow-controlled**: the follower says how much it has stored,
-//!   and lost parts are sent again. When all is installed, the match index of an AppendEntriesReply
-//!   says so, as it does for entries. An old snapshot changes nothing.
-//!
-//! **Reads and time**
-//! - **Any server answers reads** (ReadIndex, diss. §6.4). They are not log entries: as in §8, a
-//!   majority shows that the leader still leads, with its echoes. Reads in quick succession ask
-//!   only as many followers as a majority needs. A follower's request for a read counts as its
-//!   echo: of three servers no other is asked.
-//! - **Entries carry a stamp**: the time at which the leader says it appended them. The core only
-//!   keeps stamps from falling along a leader's log. The state machine decides what expires.
-//! - **Clients talk to any server** (in §8 only to the leader). It forwards their writes, numbers
-//!   them (in §8 clients do), and answers. That is in `gateway` and `kv`, and for a client that
-//!   retries by itself there is `ONCE`.
+//! `§5.4.2` and `Figure 8` refer to the extended Raft paper, `diss. §6.4` to Ongaro's dissertation.
+//! `[AE3]` is the third rule for the receiver of AppendEntries in Figure 2. Likewise `RV` stands
+//! for RequestVote, `IS` for InstallSnapshot (Figure 13), and `ALL`, `F`, `C` and `L` for the rules
+//! for all servers, followers, candidates and leaders. `(S23)` is a row of `tests/scenarios.md`.
 
 pub mod durability;
-pub mod event;
 pub mod interface;
 pub mod log;
 pub mod membership;
@@ -110,122 +60,118 @@ pub mod read_index;
 pub mod types;
 
 mod append_entries;
-mod canvass;
 mod commit;
-mod connections;
-mod disk_space;
+mod compat;
 mod election;
-mod install_snapshot;
-mod invariants;
-mod next_tick;
-mod random;
+mod ext;
+mod inspect;
 mod replication;
 mod replies;
-mod snapshots;
-mod status;
-mod thrift;
+mod request_vote;
+mod snapshot;
 mod timer;
-mod transfer;
 
 use std::collections::{BTreeMap, VecDeque};
 
-pub use self::election::{Candidate, Follower, PreCandidate};
-pub use self::install_snapshot::{SnapshotTransferId, SnapshotWork};
+#[doc(hidden)]
+pub use self::compat::root::*;
+pub use self::election::{Candidate, Follower};
+pub use self::ext::pre_vote::PreCandidate;
+pub use self::ext::stalled_disk::DISK_STALL_TIMEOUTS;
+pub use self::inspect::event;
+pub use self::inspect::status::{PeerStatus, RoleName, Status};
 pub use self::interface::{Apply, ConnectionId, Options, Recovered, Refused, SnapshotOptions};
-pub use self::read_index::{DoneRead, ReadId};
-pub use self::replication::{DISK_PATIENCE, Leader};
-pub use self::replies::{Owed, OwedInstall};
-pub use self::snapshots::Snapshots;
-pub use self::status::{PeerStatus, RoleName, Status};
+pub use self::read_index::{ReadId, ReadOutcome};
+pub use self::replication::Leader;
+pub use self::replies::{PendingReplies, PendingSnapshotReply};
+pub use self::snapshot::{SnapshotTransferId, SnapshotWork, Snapshots};
 pub use self::timer::ElectionTimer;
 
 use self::durability::Durable;
 use self::event::Event;
-use self::invariants::Invariants;
+use self::ext::disk_full::DiskSpace;
+use self::ext::thrifty::CommitRate;
+use self::inspect::invariants::LastChecked;
 use self::log::Log;
-use self::message::{Message, PreVoteReply};
+use self::message::Message;
 use self::quorum::Membership;
-use self::random::Random;
-use self::snapshots::Turn;
-use self::thrift::CommitRate;
-use self::types::{HardState, Index, ServerId, SnapshotId, Stamp, Term};
-use crate::lab::{Rule, removed};
+use self::timer::Rng;
+use self::types::{HardState, Index, ServerId, Term, Timestamp};
 
-/// One server's Raft state: Figure 2's "State" box, and what our departures add to it.
+/// One server's Raft state: the "State" box of Figure 2, followed by what the paper leaves out.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Raft {
-    /// This server's id.
     id: ServerId,
     options: Options,
 
-    // Persistent state on all servers (Figure 2). `durable` knows how much of it the disk really
-    // holds.
-    /// Latest term this server has seen; increases only.
+    // Persistent state on all servers (Figure 2). `durable` tracks how much of it is on disk.
+    /// The latest term this server has seen. Never decreases.
     current_term: Term,
-    /// Candidate that received our vote in `current_term`, if any.
+    /// The candidate that received this server's vote in `current_term`, if any.
     voted_for: Option<ServerId>,
-    /// The log entries.
     log: Log,
 
     // Volatile state on all servers (Figure 2).
-    /// Index of the highest entry known to be committed; increases only.
+    /// The highest entry known to be committed. Never decreases.
     commit_index: Index,
-    /// Index of the highest entry handed to the state machine (it may not be done); increases only.
+    /// The highest entry passed to the state machine, which may still be working on it.
     last_applied: Index,
-    commit_rate: CommitRate,
-    /// Not in Figure 2: the highest commit index heard from a leader. Our log may end before it.
-    leader_commit: Index,
-
-    /// Follower, candidate or leader, with the state that only that role has.
+    /// Includes the volatile state on leaders (Figure 2).
     role: Role,
-    /// What the disk holds, and the write in flight.
-    durable: Durable,
-    /// The snapshots that are taken and received.
-    snapshots: Snapshots,
-
-    // The next three fields belong to `current_term` and are dropped with it. Say that this term's
-    // leader has sent entries 1 to 9, our disk holds 1 to 7, and we have acknowledged 1 to 5. Then
-    // `verified` is 9, `durable.index()` 7, `acknowledged` 5, and the next acknowledgement says 7.
-    /// Up to here our log agrees with that of this term's leader. The leader never replaces its own
-    /// entries, so truncation removes only entries after this index.
-    verified: Index,
-    /// The highest match index sent to this term's leader; zero again when our connection to it is
-    /// renewed, so that it is sent again.
-    acknowledged: Index,
-    /// Replies that are due, by server.
-    owed: BTreeMap<ServerId, Owed>,
-
-    /// The stamp for the next entry that we append as leader: an input.
-    log_time: Stamp,
-    /// When to start an election.
     timer: ElectionTimer,
-    /// The newest inbound connection of each peer; `None` if it has ended.
+    rng: Rng,
+
+    // Replies wait for the disk, so a server has to remember what it still has to answer. The three
+    // fields after `durable` are reset in every term. If the leader has sent entries 1 to 9, the
+    // disk holds 1 to 7, and 1 to 5 are acknowledged, then `verified_index` is 9, `acked_index` is
+    // 5, and the next acknowledgement says 7.
+    durable: Durable,
+    /// The log is known to match that of this term's leader up to here.
+    verified_index: Index,
+    /// The highest match index sent to this term's leader. A reconnect resets it to force a resend.
+    acked_index: Index,
+    pending_replies: BTreeMap<ServerId, PendingReplies>,
+
+    // Snapshots (§7) and reads (§8).
+    snapshots: Snapshots,
+    /// Finished reads of this server, waiting for `take_applies`.
+    local_reads: VecDeque<ReadOutcome>,
+    /// Finished reads of other servers, waiting for `take_remote_read`.
+    remote_reads: VecDeque<ReadOutcome>,
+
+    // Extensions (`ext`).
+    /// The newest inbound connection of each peer; `None` once it has closed.
     connections: BTreeMap<ServerId, Option<ConnectionId>>,
-    /// Reads that are confirmed or failed and not yet taken.
-    reads_done: VecDeque<DoneRead>,
-    /// The same, asked for by other servers.
-    others_reads_done: VecDeque<DoneRead>,
-    random: Random,
+    disk_space: DiskSpace,
+    commit_rate: CommitRate,
+    /// The timestamp for the next entry that this server appends as leader.
+    log_time: Timestamp,
+
+    // For observers (`inspect`).
+    /// The highest commit index received from a leader. It can be beyond the end of the log.
+    leader_commit: Index,
     events: Vec<Event>,
-    invariants: Invariants,
+    last_checked: LastChecked,
 }
 
 /// A server's role in its term (Figure 4), with the state that only this role has.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Role {
-    /// Answers candidates and leaders.
+    /// Responds to candidates and leaders.
     Follower(Follower),
-    /// Asks whether it could win an election (diss. §9.6). It may vote, and follows nobody.
+    /// Checks whether it could win an election (diss. §9.6). It has no leader and may still vote.
     PreCandidate(PreCandidate),
-    /// Asks for votes.
+    /// Requests votes.
     Candidate(Candidate),
-    /// Has won its term's election.
+    /// Won the election of its term.
     Leader(Leader),
 }
 
 impl Raft {
-    /// A server that has just started: a follower with the state that its disk holds. `membership`
-    /// is that of its snapshot, or the cluster's first. `seed` determines all its random numbers.
+    /// Starts a server as a follower, with the state recovered from its disk.
+    ///
+    /// `membership` is the one in the recovered snapshot, or else the cluster's initial one. `seed`
+    /// determines all election timeouts.
     pub fn new(
         id: ServerId,
         membership: Membership,
@@ -233,52 +179,50 @@ impl Raft {
         recovered: Recovered,
         seed: u64,
     ) -> Raft {
-        assert!(options.heartbeat_ticks >= 1, "a heartbeat takes time");
-        assert!(options.heartbeat_ticks < options.election_min_ticks, "§5.6: heartbeats first");
-        assert!(options.election_min_ticks < options.election_max_ticks, "timeouts must differ");
+        assert!(options.heartbeat_ticks >= 1, "the heartbeat interval is at least one tick");
+        assert!(
+            options.heartbeat_ticks < options.election_min_ticks,
+            "§5.6: the heartbeat interval is shorter than the election timeout"
+        );
+        assert!(
+            options.election_min_ticks < options.election_max_ticks,
+            "§5.2: election timeouts are drawn from a range"
+        );
         let log = Log::new(recovered.snapshot, membership, recovered.entries);
         let HardState { current_term, voted_for } = recovered.hard_state;
         assert!(log.last().term <= current_term, "no entry is newer than the recovered term");
-        let mut random = Random::new(seed);
-        let timer = ElectionTimer::at_start(log.membership(), &options, &mut random);
-        let mut snapshots = Snapshots::new(recovered.snapshot, recovered.snapshot_bytes);
-        let is_first = recovered.snapshot == SnapshotId::NONE;
-        if is_first || log.last_index() == log.base().index {
-            snapshots.turn = Turn::after(None, id, log.membership());
-        }
+        let mut rng = Rng::new(seed);
         Raft {
             id,
             current_term,
             voted_for,
             commit_index: log.base().index,
-            leader_commit: Index::ZERO,
             last_applied: log.base().index,
-            commit_rate: CommitRate::default(),
             role: Role::Follower(Follower::default()),
+            timer: ElectionTimer::at_start(log.membership(), &options, &mut rng),
+            rng,
             durable: Durable::recovered(recovered.hard_state, log.last_index()),
-            snapshots,
-            log,
-            verified: Index::ZERO,
-            acknowledged: Index::ZERO,
-            owed: BTreeMap::new(),
-            log_time: Stamp::default(),
-            timer,
+            verified_index: Index::ZERO,
+            acked_index: Index::ZERO,
+            pending_replies: BTreeMap::new(),
+            snapshots: Snapshots::recovered(id, &log, recovered.snapshot, recovered.snapshot_bytes),
+            local_reads: VecDeque::new(),
+            remote_reads: VecDeque::new(),
             connections: BTreeMap::new(),
-            reads_done: VecDeque::new(),
-            others_reads_done: VecDeque::new(),
-            random,
+            disk_space: DiskSpace::UNLIMITED,
+            commit_rate: CommitRate::default(),
+            log_time: Timestamp::default(),
+            leader_commit: Index::ZERO,
             events: Vec::new(),
-            invariants: Invariants::default(),
+            last_checked: LastChecked::default(),
+            log,
             options,
         }
     }
 
-    // ---- Inputs: what happens to a server. (`interface` lists them all.) ----
-
-    /// Time passes.
+    /// Advances time by one tick.
     pub fn tick(&mut self) {
-        self.commit_rate.tick();
-        self.tick_disk();
+        self.tick_extensions();
         self.tick_snapshots();
         match self.role {
             Role::Leader(_) => self.tick_leader(), // [L1]
@@ -287,45 +231,33 @@ impl Raft {
         self.check_invariants();
     }
 
-    /// A message from another server. Requires `message.check_shape()` to have succeeded.
+    /// Handles a message from another server. It must have passed `Message::check_shape`.
     ///
-    /// The term rules stand here, in one place, and handlers only assert them:
+    /// The rules for terms (§5.1) are all applied here, so the handlers only assert them:
     ///
-    /// - A higher term makes us a follower in it [ALL2].
-    /// - A vote request, an AppendEntries or an InstallSnapshot of a lower term is answered with
-    ///   our term [AE1] [RV1] [IS1].
-    /// - Anything else of a lower term is dropped.
+    /// - A higher term makes this server a follower in that term [ALL2].
+    /// - A request from a lower term is rejected, so that its sender learns the current term.
+    /// - Any other message from a lower term is dropped.
     ///
-    /// There are two exceptions:
-    ///
-    /// - While we hear a leader, a candidate of a higher term is ignored (§6), unless
-    ///   that leader has told it to stand (`TransferVote`).
-    /// - Pre-votes and their replies reach their handlers whatever their term. Only a refusal of a
-    ///   higher term makes us a follower.
+    /// Pre-votes (`ext::pre_vote`) and disruptive candidates (`ext::sticky_leader`) are exceptions.
     pub fn step(&mut self, from: ServerId, message: Message) {
-        debug_assert_eq!(message.check_shape(), Ok(()), "malformed messages stop at the door");
+        debug_assert_eq!(message.check_shape(), Ok(()), "the caller rejects malformed messages");
         if from == self.id || !self.knows(from) {
-            self.record(Event::IgnoredStranger { from });
-            return;
+            return self.record(Event::IgnoredStranger { from });
         }
         let term = message.term();
         if term > self.current_term {
             match &message {
-                // A pre-vote, and a reply that grants it, name the term of an election that may
-                // never be held. Only a refusal names a term that its sender is in.
-                Message::PreVote(_) if !removed(Rule::PreVoteMovesNoTerm) => {}
-                Message::PreVoteReply(PreVoteReply { granted: true, .. }) => {}
-                Message::PreVoteReply(_) if removed(Rule::RefusalTellsTheTerm) => {}
-                // No candidate disturbs a server that hears its leader (§6).
-                Message::RequestVote(_)
-                    if self.hears_a_leader() && !removed(Rule::VotesAreWithheld) =>
-                {
-                    return self.withhold_vote(from, term);
+                // These two carry the term of an election that may never be held.
+                Message::PreVote(_) => {}
+                Message::PreVoteReply(reply) if reply.granted => {}
+                Message::RequestVote(_) if self.has_live_leader() => {
+                    return self.ignore_candidate(from, term); // §6
                 }
-                _ if removed(Rule::HigherTermIsAdopted) => return,
                 _ => self.become_follower(term), // [ALL2]
             }
         }
+        let is_stale = term < self.current_term;
         match message {
             Message::PreVote(request) => self.handle_pre_vote(from, &request),
             Message::PreVoteReply(reply) => self.handle_pre_vote_reply(from, &reply),
@@ -333,12 +265,11 @@ impl Raft {
             | Message::TransferVote(_)
             | Message::AppendEntries(_)
             | Message::InstallSnapshot(_)
-                if term < self.current_term =>
+                if is_stale =>
             {
-                self.owe_our_term(from, &message); // [AE1] [RV1] [IS1]
+                self.reject_stale_request(from, &message); // [AE1] [RV1] [IS1]
             }
-            Message::TimeoutNow(_) | Message::Settled(_) if term < self.current_term => {}
-            _ if term < self.current_term && !removed(Rule::StaleRepliesAreDropped) => {}
+            _ if is_stale => {}
             Message::RequestVote(request) | Message::TransferVote(request) => {
                 self.handle_request_vote(from, &request);
             }
@@ -350,98 +281,80 @@ impl Raft {
                 self.handle_install_snapshot_reply(from, &reply);
             }
             Message::TimeoutNow(request) => self.handle_timeout_now(from, &request),
-            Message::Settled(request) => self.handle_settled(&request),
+            Message::Settled(notice) => self.handle_fully_replicated(&notice),
         }
         self.check_invariants();
     }
 
-    // ---- Outputs: work to be done, one worker each. (`take_write` is in `durability`.) ----
-
     /// Whether `take_messages(to)` would return anything.
     pub fn has_messages(&self, to: ServerId) -> bool {
-        self.has_requests(to) || self.has_replies(to)
+        let has_requests = match self.role {
+            Role::Follower(_) => false,
+            Role::PreCandidate(_) => self.has_pre_vote_request(to),
+            Role::Candidate(_) => self.has_vote_request(to),
+            Role::Leader(_) => {
+                self.has_append_entries(to)
+                    || self.has_timeout_now(to)
+                    || self.has_snapshot_chunk(to)
+            }
+        };
+        has_requests || self.has_replies(to)
     }
 
-    /// The messages that are due to this peer now. Call again until there are none: one
-    /// AppendEntries carries a bounded number of bytes.
+    /// Builds the messages that are due to a peer. Call it until it returns none, because the size
+    /// of one AppendEntries is bounded.
     pub fn take_messages(&mut self, to: ServerId) -> Vec<Message> {
-        let mut messages = Vec::new();
-        self.take_replies(to, &mut messages);
-        self.take_requests(to, &mut messages);
+        let mut messages = self.take_replies(to);
+        match self.role {
+            Role::Follower(_) => {}
+            Role::PreCandidate(_) => messages.extend(self.take_pre_vote_request(to)),
+            Role::Candidate(_) => messages.extend(self.take_vote_request(to)),
+            Role::Leader(_) => {
+                // This notice accompanies a heartbeat, so it is taken while that is still due.
+                messages.extend(self.take_fully_replicated(to).map(Message::Settled));
+                messages.extend(self.take_append_entries(to).map(Message::AppendEntries));
+                messages.extend(self.take_timeout_now(to).map(Message::TimeoutNow));
+                messages.extend(self.take_snapshot_chunk(to).map(Message::InstallSnapshot));
+            }
+        }
         messages
     }
 
     /// Whether `take_applies` would return anything.
     pub fn has_applies(&self) -> bool {
         self.last_applied < self.commit_index
-            || self.has_done_reads()
-            || self.snapshots.restore.is_some()
+            || self.has_local_read()
+            || self.snapshots.to_restore.is_some()
             || self.snapshot_is_due()
     }
 
-    /// Work for the state machine, in order: a snapshot to restore, committed entries [ALL1], up to
-    /// `bytes_max` bytes (at least one entry if there is one), the reads that may be answered after
-    /// them, and the snapshot to take then.
+    /// Takes work for the state machine, in the order in which it must be done: a snapshot to
+    /// restore, committed entries, the reads that waited for them, and a snapshot to create.
+    ///
+    /// The entries total at most `bytes_max`, except that a single entry can be of any size.
     pub fn take_applies(&mut self, bytes_max: usize) -> Vec<Apply> {
-        let mut applies = Vec::from_iter(self.snapshots.restore.take().map(Apply::Restore));
-        let from = self.last_applied.next();
-        let mut end = self.commit_index;
-        if removed(Rule::ApplyOnlyCommitted) {
-            end = self.log.last_index();
-        }
-        let entries = self.log.slice_up_to(from, end, bytes_max);
-        if let Some(last) = entries.last() {
-            assert!(last.id.index <= self.commit_index, "only committed entries are applied");
-            self.last_applied = last.id.index;
-        }
-        self.snapshots.handed_out(&entries);
+        let mut applies = Vec::from_iter(self.snapshots.to_restore.take().map(Apply::Restore));
+        let entries = self.take_committed_entries(bytes_max); // [ALL1]
+        self.snapshots.note_applied(&entries);
         applies.extend(entries.into_iter().map(Apply::Entry));
-        self.take_done_reads(&mut applies);
+        while let Some(read) = self.take_local_read() {
+            applies.push(Apply::Read(read));
+        }
         if self.snapshot_is_due() {
-            applies.push(Apply::Freeze(self.freeze()));
+            applies.push(Apply::Freeze(self.start_snapshot()));
         }
         self.check_invariants();
         applies
     }
 
-    /// What happened since the last call.
-    pub fn take_events(&mut self) -> Vec<Event> {
-        std::mem::take(&mut self.events)
-    }
-
-    /// Whether anything happened since the last `take_events`.
+    /// Whether `take_events` would return anything.
     pub fn has_events(&self) -> bool {
         !self.events.is_empty()
     }
 
-    // ---- Private steps. ----
-
-    fn take_requests(&mut self, to: ServerId, messages: &mut Vec<Message>) {
-        match self.role {
-            Role::Follower(_) => {}
-            Role::PreCandidate(_) | Role::Candidate(_) => {
-                messages.extend(self.take_vote_request(to));
-            }
-            Role::Leader(_) => {
-                // First, as it goes with a heartbeat: taking AppendEntries ends `beat_due`.
-                messages.extend(self.take_settled(to).map(Message::Settled));
-                messages.extend(self.take_append_entries(to).map(Message::AppendEntries));
-                messages.extend(self.take_timeout_now(to).map(Message::TimeoutNow));
-                messages.extend(self.take_snapshot_part(to).map(Message::InstallSnapshot));
-            }
-        }
-    }
-
-    fn has_requests(&self, to: ServerId) -> bool {
-        match &self.role {
-            Role::Follower(_) => false,
-            Role::PreCandidate(_) | Role::Candidate(_) => self.has_vote_request(to),
-            Role::Leader(_) => {
-                self.has_append_entries(to)
-                    || self.has_timeout_now(to)
-                    || self.has_snapshot_part(to)
-            }
-        }
+    /// Takes the events recorded since the last call, for logs and traces.
+    pub fn take_events(&mut self) -> Vec<Event> {
+        std::mem::take(&mut self.events)
     }
 
     fn record(&mut self, event: Event) {

@@ -1,135 +1,81 @@
-//! What a leader knows about one follower (Figure 2: `nextIndex[]`, `matchIndex[]`), and the window
-//! that bounds the entries under way to it.
+//! The leader's view of one follower (Figure 2: `nextIndex[]`, `matchIndex[]`), and flow control.
 //!
-//! A leader first *probes*: it asks with one empty message at a time until the follower confirms
-//! where the two logs agree. From then on it *streams*: it sends entries as they come, without
-//! waiting for the last acknowledgement, as long as those under way fit into the window. After a
-//! mismatch it probes again, further back. And a follower that needs an entry which the log no
-//! longer holds is sent a snapshot (§7), in parts, within a window of its own.
+//! ```text
+//!          logs match                 next entry is compacted
+//! Probe ───────────────▶ Stream ───────────────────────────▶ Snapshot
+//!       ◀───────────────        ◀───────────────────────────
+//!    rejection, reconnect             snapshot is installed
+//! ```
+//!
+//! The leader first *probes* with one empty AppendEntries at a time, to find where the logs match.
+//! Then it *streams*: it pipelines entries without waiting for acknowledgements, as long as those
+//! in flight fit into a window. A follower in either mode that needs a compacted entry is sent a
+//! *snapshot* (§7).
+//!
+//! Invariant: `match_index < next_index`. Only `match_index` matters for safety. `next_index` is a
+//! guess, and a wrong guess costs a round trip.
 
 use std::collections::VecDeque;
 
-use super::message::Round;
-use super::types::{Index, SnapshotId};
-use crate::lab::{Rule, removed};
+use super::message::{AppendEntries, HeartbeatSeq};
+pub use super::snapshot::SnapshotTransfer;
+use super::types::{Entry, Index, SnapshotId};
 
 /// The leader's view of one follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Progress {
-    /// Index of the next entry to send (Figure 2). Always above `match_index`.
+    /// The next entry to send (Figure 2).
     pub next_index: Index,
-    /// The follower's disk agrees with our log up to here (Figure 2): the follower *said* so after
-    /// its sync; what we sent does not count. It only rises, unless the follower seems to have lost
-    /// such entries: then it is 0 again (see `back_up`), but what is committed stays so.
+    /// The highest entry that the follower has acknowledged as matching and on disk (Figure 2). It
+    /// decreases only if the follower loses data (`ext::lost_log`).
     pub match_index: Index,
-    /// How entries are sent.
+    /// How the follower is being replicated to.
     pub mode: Mode,
-    /// Snapshots sent since the follower last had all committed entries: it is catching up.
+    /// Snapshots sent since the follower last had all committed entries.
     pub snapshots_in_a_row: u32,
-    /// Ticks since the follower last answered in this term, or since the term began: a new leader
-    /// assumes that all followers are alive.
+    /// Ticks since the follower's last reply. A new leader assumes that all followers are alive.
     pub heard_ago_ticks: u32,
-    /// A heartbeat is to be sent, if there is nothing else to say.
+    /// A heartbeat is due. Any AppendEntries serves as one.
     pub beat_due: bool,
-    /// The next message is to ask for an echo: a heartbeat, or a read that has waited too long.
+    /// The next AppendEntries must request a heartbeat ack.
     pub echo_due: bool,
-    /// The last round stamped on a message to this follower; or, when messages may have been lost,
-    /// the last one that it echoed.
-    pub round_sent: Round,
-    /// The last round that the follower echoed.
-    pub round_echoed: Round,
-    /// How many other followers had echoed that round before.
+    /// The last heartbeat sequence number sent. A probe resets it to the last one acknowledged.
+    pub round_sent: HeartbeatSeq,
+    /// The last heartbeat sequence number that the follower acknowledged.
+    pub round_echoed: HeartbeatSeq,
+    /// How many other followers acknowledged that number first (`ext::read_fanout`).
     pub echoed_after: usize,
-    /// The commit index that the follower knows if it has got the last message: it commits nothing
-    /// beyond the entries it has been sent.
+    /// The commit index that the follower has if the last message arrived.
     pub commit_sent: Index,
-    /// Up to which index the follower was told that the log is settled.
+    /// The last fully replicated index sent (`snapshot::early_compaction`).
     pub settled_sent: Index,
-    /// The follower's clients wait for the entries up to here.
+    /// The follower's clients wait for the entries up to here to commit (`ext::commit_notice`).
     pub commit_awaited: Index,
-    /// A message that only carries the commit index may be sent, though no client there waits for
-    /// it: one in a tick. So a write now and then is visible there at once, too, and busy clients
-    /// do not pay for a message with each commit.
+    /// This tick's one unrequested commit notice has not been sent yet (`ext::commit_notice`).
     pub may_tell_commit: bool,
-    /// Entries may be sent though a majority can do without this follower: once in a tick (see
-    /// `thrift`).
+    /// No entries have been sent in this tick, so the next are not deferred (`ext::thrifty`).
     pub may_get_entries: bool,
-    /// Entries under way: the last index of each message and its bytes.
+    /// The last index and the size of each unacknowledged message with entries.
     in_flight: VecDeque<(Index, usize)>,
     in_flight_bytes: usize,
 }
 
-/// How entries are sent to a follower.
+/// How a follower is being replicated to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mode {
-    /// Looking for the last entry on which the logs agree, one empty message at a time.
+    /// Searching for the last entry that both logs share, one empty message at a time.
     Probe {
-        /// A probe is under way; the next heartbeat allows another.
+        /// A probe is in flight. The next heartbeat repeats it.
         sent: bool,
     },
-    /// The logs agree before `next_index`: entries are sent as they come, within the window.
+    /// Pipelining entries within the window.
     Stream,
-    /// The follower needs a snapshot; `next_index` is that of the first entry after it.
+    /// Sending a snapshot. `next_index` is the first entry after it.
     Snapshot(SnapshotTransfer),
 }
 
-/// A snapshot on its way to a follower.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct SnapshotTransfer {
-    /// Which snapshot.
-    pub snapshot: SnapshotId,
-    /// Its length in bytes.
-    pub total_bytes: u64,
-    /// How much of it has been handed to the transport.
-    pub sent_bytes: u64,
-    /// How much of it the follower has stored, as far as it has said.
-    pub stored_bytes: u64,
-    /// Ask how much the follower has stored, unless a part can be sent.
-    pub ask: bool,
-}
-
-impl SnapshotTransfer {
-    /// Offset and length of the next part; an empty part only asks how much is stored. `None` if
-    /// nothing is to be sent now.
-    pub fn next_part(&self, chunk_bytes: u64, window_bytes_max: u64) -> Option<(u64, u64)> {
-        let left = self.total_bytes - self.sent_bytes;
-        let under_way = self.sent_bytes.saturating_sub(self.stored_bytes);
-        let length = left.min(chunk_bytes);
-        // An empty window admits a part of any length.
-        let fits = under_way == 0 || under_way + length <= window_bytes_max;
-        if length > 0 && fits {
-            return Some((self.sent_bytes, length));
-        }
-        self.ask.then_some((self.sent_bytes, 0))
-    }
-
-    /// A part of this length has been handed to the transport.
-    pub fn sent(&mut self, length_bytes: u64) {
-        self.sent_bytes += length_bytes;
-        self.ask = false;
-    }
-
-    /// The follower has stored this much. If that is less than before, it has started again; a gap
-    /// means that parts were lost. Then we go on from there. If the reply was an old one, parts are
-    /// sent twice, and the follower skips them.
-    pub fn stored(&mut self, stored_bytes: u64, gap: bool) {
-        let stored_bytes = stored_bytes.min(self.total_bytes);
-        if gap || stored_bytes < self.stored_bytes || stored_bytes > self.sent_bytes {
-            self.sent_bytes = stored_bytes;
-        }
-        self.stored_bytes = stored_bytes;
-    }
-
-    /// Parts under way may be lost: go on from where the follower last said it was, and ask it.
-    pub fn begin_again(&mut self) {
-        self.sent_bytes = self.stored_bytes;
-        self.ask = true;
-    }
-}
-
 impl Progress {
-    /// At the start of a term: nothing is known, so the first probe is at the last entry before the
-    /// no-op (Figure 2 initialises `nextIndex` to the leader's last log index + 1).
+    /// A follower about which nothing is known yet. The first probe is due at once.
     pub fn new(next_index: Index) -> Progress {
         Progress {
             next_index,
@@ -139,8 +85,8 @@ impl Progress {
             heard_ago_ticks: 0,
             beat_due: true,
             echo_due: true,
-            round_sent: Round(0),
-            round_echoed: Round(0),
+            round_sent: HeartbeatSeq::NONE,
+            round_echoed: HeartbeatSeq::NONE,
             echoed_after: 0,
             commit_sent: Index::ZERO,
             settled_sent: Index::ZERO,
@@ -152,99 +98,36 @@ impl Progress {
         }
     }
 
-    /// How many bytes of entries may be sent now; `None` if the next one, of `entry_bytes`, does
-    /// not fit. The window bounds entries only, and an empty window admits one of any size.
-    pub fn room_bytes(&self, entry_bytes: usize, window_bytes_max: usize) -> Option<usize> {
-        let room = window_bytes_max.saturating_sub(self.in_flight_bytes);
-        let admits = self.in_flight.is_empty() || entry_bytes <= room;
-        (self.mode == Mode::Stream && admits).then_some(room)
+    pub(super) fn is_probing(&self) -> bool {
+        matches!(self.mode, Mode::Probe { .. })
     }
 
-    /// The follower is to get this snapshot, and then the entries after it.
-    pub fn send_snapshot(&mut self, snapshot: SnapshotId, total_bytes: u64) {
-        assert!(snapshot.last.index > self.match_index, "what matches needs no snapshot");
-        self.next_index = snapshot.last.index.next();
-        let (sent_bytes, stored_bytes, ask) = (0, 0, false);
-        let transfer = SnapshotTransfer { snapshot, total_bytes, sent_bytes, stored_bytes, ask };
-        self.mode = Mode::Snapshot(transfer);
-        self.snapshots_in_a_row = self.snapshots_in_a_row.saturating_add(1);
-        self.in_flight.clear();
-        self.in_flight_bytes = 0;
+    pub(super) fn is_sending_snapshot(&self) -> bool {
+        matches!(self.mode, Mode::Snapshot(_))
     }
 
-    /// Entries from `next_index` up to `last` have been handed to the transport.
-    pub fn sent(&mut self, last: Index, bytes: usize) {
-        assert!(self.mode == Mode::Stream, "only a follower that agrees is sent entries");
-        assert!(last >= self.next_index, "what is sent is new");
-        self.next_index = last.next();
-        self.may_get_entries = false;
-        self.in_flight.push_back((last, bytes));
-        self.in_flight_bytes += bytes;
+    pub(super) fn has_unsent_entries(&self, last_index: Index) -> bool {
+        self.mode == Mode::Stream && self.next_index <= last_index
     }
 
-    /// The follower's disk agrees with our log up to `match_index`. If that covers all we have sent
-    /// or probed, we stream from now on. If its disk is behind the probe, we go on probing until it
-    /// catches up. Old replies may arrive late, so a lower number says nothing.
-    pub fn matched(&mut self, match_index: Index) {
-        if match_index.next() >= self.next_index {
-            self.mode = Mode::Stream; // the probe is answered: the logs agree before `next_index`
-        }
-        self.match_index = self.match_index.max(match_index);
-        self.next_index = self.next_index.max(self.match_index.next());
-        let frees = |last| last <= match_index || removed(Rule::OnlyMatchFreesTheWindow);
-        while self.in_flight.front().is_some_and(|&(last, _)| frees(last)) {
-            let (_, bytes) = self.in_flight.pop_front().expect("there is a front");
-            self.in_flight_bytes -= bytes;
-        }
+    /// Bytes of entries that were sent and are not yet acknowledged.
+    pub fn in_flight_bytes(&self) -> usize {
+        self.in_flight_bytes
     }
 
-    /// A message was taken. It tells the follower that entries up to `commit_index` are committed,
-    /// and asks for an echo of `round` unless that is 0.
-    pub fn told(&mut self, commit_index: Index, round: Round) {
-        self.commit_sent = commit_index;
-        self.beat_due = false;
-        if round > Round(0) {
-            self.round_sent = round;
-            self.echo_due = false;
-            if let Mode::Probe { sent } = &mut self.mode {
-                *sent = true;
-            }
-        }
+    /// The free part of the window; `None` if the next entry, of `entry_bytes`, does not fit. An
+    /// empty window admits an entry of any size, or a large one could never be sent.
+    pub fn window_bytes_left(&self, entry_bytes: usize, window_bytes_max: usize) -> Option<usize> {
+        let bytes_left = window_bytes_max.saturating_sub(self.in_flight_bytes);
+        let fits = self.in_flight.is_empty() || entry_bytes <= bytes_left;
+        (self.mode == Mode::Stream && fits).then_some(bytes_left)
     }
 
-    /// The log has dropped what we would send next. The follower may have more than we know: ask it
-    /// about the first place that is left.
-    pub fn probe_forward(&mut self, next_index: Index) {
-        assert!(next_index > self.next_index, "a probe goes forward only past what is gone");
-        self.next_index = next_index;
-        self.mode = Mode::Probe { sent: false };
-        self.in_flight.clear();
-        self.in_flight_bytes = 0;
-    }
-
-    /// Probes again, at `next_index` first. Entries under way are forgotten: they are acknowledged
-    /// later (see `matched`) or lost. The commit index, the settled index and the round are sent
-    /// again, too: a late answer can end the probe before its message is sent.
-    pub fn probe(&mut self, next_index: Index) {
-        assert!(next_index > self.match_index, "what matches needs no probe");
-        assert!(next_index <= self.next_index, "a probe goes back, never forward");
-        self.next_index = next_index;
-        self.mode = Mode::Probe { sent: false };
-        if !removed(Rule::LostNewsIsToldAgain) {
-            self.commit_sent = Index::ZERO;
-            self.settled_sent = Index::ZERO;
-            self.round_sent = self.round_echoed;
-        }
-        self.in_flight.clear();
-        self.in_flight_bytes = 0;
-    }
-
-    /// A heartbeat is due, and `asks` for an echo or not. It also repeats a probe, or asks how much
-    /// of a snapshot is stored, because messages may have been lost. The follower takes nothing
-    /// twice.
-    pub fn heartbeat(&mut self, asks: bool) {
+    /// Schedules a heartbeat. It also repeats a probe or a query for a snapshot's progress, in case
+    /// that was lost.
+    pub fn heartbeat(&mut self, needs_ack: bool) {
         self.beat_due = true;
-        self.echo_due |= asks;
+        self.echo_due |= needs_ack;
         match &mut self.mode {
             Mode::Probe { sent } => *sent = false,
             Mode::Snapshot(transfer) => transfer.ask = true,
@@ -252,8 +135,96 @@ impl Progress {
         }
     }
 
-    /// Bytes of entries under way.
-    pub fn in_flight_bytes(&self) -> usize {
-        self.in_flight_bytes
+    /// Records everything that an outgoing AppendEntries carries.
+    pub(super) fn request_sent(&mut self, request: &AppendEntries) {
+        let last_new_index = request.last_new_index();
+        if !request.entries.is_empty() {
+            self.sent(last_new_index, request.entries.iter().map(Entry::bytes).sum());
+        } else if request.round == HeartbeatSeq::NONE {
+            self.may_tell_commit = false;
+        }
+        // The follower commits nothing beyond the last entry of the request [AE5].
+        self.message_sent(request.leader_commit.min(last_new_index), request.round);
+    }
+
+    /// Records that the entries from `next_index` to `last` were sent.
+    pub fn sent(&mut self, last: Index, bytes: usize) {
+        assert!(self.mode == Mode::Stream, "entries are sent only after a successful probe");
+        assert!(last >= self.next_index, "sent entries start at next_index");
+        self.next_index = last.next();
+        self.may_get_entries = false;
+        self.in_flight.push_back((last, bytes));
+        self.in_flight_bytes += bytes;
+    }
+
+    /// Records that a message with this commit index and heartbeat sequence number was sent.
+    pub fn message_sent(&mut self, commit_index: Index, seq: HeartbeatSeq) {
+        self.commit_sent = commit_index;
+        self.beat_due = false;
+        if seq != HeartbeatSeq::NONE {
+            self.round_sent = seq;
+            self.echo_due = false;
+            if let Mode::Probe { sent } = &mut self.mode {
+                *sent = true;
+            }
+        }
+    }
+
+    /// Records an acknowledgement. Replies can be reordered, so a lower index changes nothing.
+    ///
+    /// A probe succeeds only when the acknowledgement reaches the probed entry. If the follower has
+    /// that entry in memory but not yet on disk, probing continues.
+    pub fn matched(&mut self, match_index: Index) {
+        if match_index.next() >= self.next_index {
+            self.mode = Mode::Stream;
+        }
+        self.match_index = self.match_index.max(match_index);
+        self.next_index = self.next_index.max(self.match_index.next());
+        while let Some(&(last, bytes)) = self.in_flight.front()
+            && last <= match_index
+        {
+            self.in_flight.pop_front();
+            self.in_flight_bytes -= bytes;
+        }
+    }
+
+    /// Goes back to probing at `next_index`.
+    pub fn probe(&mut self, next_index: Index) {
+        assert!(next_index > self.match_index, "a probe stays above match_index");
+        assert!(next_index <= self.next_index, "a probe goes back, never forward");
+        self.reset(next_index, Mode::Probe { sent: false });
+        self.assume_notices_lost();
+    }
+
+    /// Probes at a later `next_index`, because the entries before it were compacted. The follower
+    /// may have more than the leader knows, in which case it needs no snapshot.
+    pub fn probe_forward(&mut self, next_index: Index) {
+        assert!(next_index > self.next_index, "a probe moves forward only past compacted entries");
+        self.reset(next_index, Mode::Probe { sent: false });
+    }
+
+    /// Starts sending a snapshot, to be followed by the entries after it.
+    pub fn send_snapshot(&mut self, snapshot: SnapshotId, total_bytes: u64) {
+        assert!(snapshot.last.index > self.match_index, "a snapshot sent is beyond match_index");
+        let transfer = SnapshotTransfer::new(snapshot, total_bytes);
+        self.reset(snapshot.last.index.next(), Mode::Snapshot(transfer));
+        self.snapshots_in_a_row = self.snapshots_in_a_row.saturating_add(1);
+    }
+
+    /// Changes the mode and empties the window. Entries in flight are either lost or acknowledged
+    /// later, and `matched` copes with both.
+    fn reset(&mut self, next_index: Index, mode: Mode) {
+        self.next_index = next_index;
+        self.mode = mode;
+        self.in_flight.clear();
+        self.in_flight_bytes = 0;
+    }
+
+    /// Marks the commit index and the other notices as unsent. The probe cannot be relied on to
+    /// repeat them, because a delayed acknowledgement can end probing before the probe is sent.
+    fn assume_notices_lost(&mut self) {
+        self.commit_sent = Index::ZERO;
+        self.settled_sent = Index::ZERO;
+        self.round_sent = self.round_echoed;
     }
 }

@@ -1,7 +1,8 @@
-//! The voters, and all counting. Nothing else in the core knows what a majority is.
+//! Majorities. No other file of the core counts servers.
 //!
-//! Two majorities of one membership share a server: every safety argument of the paper rests on
-//! that. [`super::membership`] tells how the membership changes.
+//! Any two majorities of the same voters have a server in common. Every safety argument of the
+//! paper rests on that: the common server cannot vote for two leaders, and it carries a committed
+//! entry into the next election. [`super::membership`] explains how the voters change.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::types::ServerId;
 
-/// The voting members of the cluster. By default there are none: a server that is to join a cluster
-/// does not know yet who votes there.
+/// The voting members of the cluster. The default is empty, for a server that is waiting to be
+/// added and does not know the voters yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Membership {
@@ -19,7 +20,7 @@ pub struct Membership {
 }
 
 impl Membership {
-    /// The membership of these voters. Requires at least one.
+    /// A membership of these voters. Panics if there are none.
     pub fn new(voters: impl IntoIterator<Item = ServerId>) -> Membership {
         let voters: BTreeSet<ServerId> = voters.into_iter().collect();
         assert!(!voters.is_empty(), "a cluster has at least one voter");
@@ -31,12 +32,12 @@ impl Membership {
         Membership::new(self.servers().chain([server]))
     }
 
-    /// This membership without `server`. Requires that a member is left.
+    /// This membership without `server`. Panics if no voter remains.
     pub fn without(&self, server: ServerId) -> Membership {
         Membership::new(self.peers_of(server))
     }
 
-    /// Whether it is not known who votes.
+    /// Whether this is the empty default.
     pub fn is_unknown(&self) -> bool {
         self.voters.is_empty()
     }
@@ -46,12 +47,12 @@ impl Membership {
         self.voters.contains(&server)
     }
 
-    /// All members, in the order of their ids.
+    /// All members, in ascending order.
     pub fn servers(&self) -> impl Iterator<Item = ServerId> + '_ {
         self.voters.iter().copied()
     }
 
-    /// All members but `server`.
+    /// All members except `server`.
     pub fn peers_of(&self, server: ServerId) -> impl Iterator<Item = ServerId> + '_ {
         self.servers().filter(move |&other| other != server)
     }
@@ -62,10 +63,9 @@ impl Membership {
         count >= self.majority()
     }
 
-    /// The highest value that a majority of the voters have or exceed; `value` returns that of each
-    /// voter. Requires that it is known who votes.
+    /// The highest value that a majority of the voters have reached. Panics if there are no voters.
     ///
-    /// With three servers at 7, 5 and 3 it is 5: two of them, a majority, have 5 or more.
+    /// For three servers at 7, 5 and 3 it is 5, because two of them have at least 5.
     pub fn majority_value<T: Ord + Copy>(&self, value: impl Fn(ServerId) -> T) -> T {
         let mut values: Vec<T> = self.servers().map(value).collect();
         values.sort_unstable();

@@ -1,167 +1,172 @@
-//! The replies that a server owes, each made when it is taken.
+//! Replies to RPCs [F1], and the rule that they wait for the disk.
 //!
-//! A handler only notes *that* a server is owed a reply. Its content is decided when it is taken,
-//! from the state at that moment. A stored acknowledgement that leaves after a change of term could
-//! commit an entry that has been replaced meanwhile; and one that waits for the newest entry to be
-//! synced would never leave under steady load.
+//! Figure 2 requires persistent state to be "updated on stable storage before responding to RPCs".
+//! The core cannot block on a disk, so a handler only notes *that* a reply is pending. The reply is
+//! built when the caller takes it, from the state at that moment:
 //!
-//! **Owed replies belong to one term.** A change of term drops all of them. The failing schedule:
-//! server 1 leads term 5 and asks for an echo of round 9; before we answer, it loses that term and
-//! wins term 6, where rounds begin again at 1. "Term 6, round 9" would then confirm reads that
-//! reach server 1 after our answer has left, when another server may lead.
+//! - A granted vote is held back until it is on disk.
+//! - An acknowledgement covers as much of the log as is on disk. Waiting for the newest entry
+//!   instead would delay it forever under steady load.
+//! - Rejections, pre-vote replies and heartbeat acks claim nothing that a crash could undo, so they
+//!   never wait.
 //!
-//! **The guards of these promises** stand here, too: a vote leaves when it is on disk, and an
-//! acknowledgement vouches for no more than the disk holds ([`super::durability`]).
-//!
-//! **A server that applies slowly acknowledges slowly.** The failing schedule: of three servers one
-//! has a slow processor. The other two commit faster than it applies, day and night. If it
-//! acknowledged everything, its memory would fill with entries that it has not applied. (The price:
-//! while it is so far behind, it forms no majority with a single other server.)
+//! Pending replies are dropped when the term changes. An acknowledgement from an old term could
+//! commit an entry that has since been replaced. A heartbeat ack is no safer: suppose server 1
+//! sends sequence number 9 in term 5, then loses that term and wins term 6, where the numbers
+//! restart at 1. A reply "term 6, number 9" would confirm reads that reach server 1 much later,
+//! when another server may be the leader.
 
 use super::message::{
-    AppendEntriesReply, InstallSnapshotReply, Message, Mismatch, PreVoteReply, RequestVoteReply,
-    Round,
+    AppendEntriesReply, HeartbeatSeq, InstallSnapshotReply, Message, Mismatch, PreVoteReply,
+    RequestVoteReply,
 };
 use super::types::{Index, ServerId};
 use super::{Raft, Role};
-use crate::lab::{Rule, removed};
 
-/// Replies that are due to one server. What they promise is decided when they are taken. What
-/// promises nothing is stored: answers to pre-votes, rounds, mismatches and gaps.
+/// The replies that are pending for one peer. Whatever depends on the disk is filled in later.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Owed {
-    /// The answer to its pre-vote.
+pub struct PendingReplies {
+    /// The reply to its pre-vote request.
     pub pre_vote: Option<PreVoteReply>,
-    /// It asked for our vote. `voted_for` says whether it got it.
+    /// It requested a vote. `voted_for` determines the reply.
     pub vote: bool,
-    /// It believes that it leads, in a term that is over.
+    /// It acted as the leader of an earlier term and must be sent the current one.
     pub our_term: bool,
-    /// It is this term's leader and wants an answer.
-    pub append: Option<OwedAppend>,
-    /// It is this term's leader and sends a snapshot.
-    pub install: Option<OwedInstall>,
+    /// It is the current leader and expects an `AppendEntriesReply`.
+    pub append: Option<PendingAppendReply>,
+    /// It is the current leader and expects an `InstallSnapshotReply`.
+    pub install: Option<PendingSnapshotReply>,
 }
 
-/// What this term's leader wants to hear about the snapshot that it sends.
+/// An `AppendEntriesReply` without its term and match index.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct OwedInstall {
-    /// Which snapshot: the index of its last entry.
-    pub last_index: Index,
-    /// A part has come that does not follow those before it.
-    pub gap: bool,
-}
-
-/// What this term's leader wants to hear beside our match index.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct OwedAppend {
-    /// The highest round to be echoed.
-    pub round: Round,
-    /// The last consistency check that failed, unless one has succeeded since.
+pub struct PendingAppendReply {
+    /// The highest heartbeat sequence number to acknowledge.
+    pub round: HeartbeatSeq,
+    /// The last failed consistency check, unless one has succeeded since.
     pub mismatch: Option<Mismatch>,
 }
 
+/// An `InstallSnapshotReply` without its term and byte count.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct PendingSnapshotReply {
+    /// The snapshot's last included index.
+    pub last_index: Index,
+    /// A chunk arrived out of order.
+    pub gap: bool,
+}
+
+/// Noting that a reply is pending.
 impl Raft {
-    /// [AE1] [RV1] The request is of a term that is over: its sender must learn our term.
-    pub(super) fn owe_our_term(&mut self, from: ServerId, request: &Message) {
-        assert!(request.term() < self.current_term, "only a stale request is told our term");
-        if removed(Rule::StaleRequestIsAnswered) {
-            return;
-        }
-        if removed(Rule::StaleLeadersResetNoClock) {
-            self.timer.restart(&self.options, &mut self.random);
-        }
-        let owed = self.owed.entry(from).or_default();
+    pub(super) fn pending_replies_to(&mut self, peer: ServerId) -> &mut PendingReplies {
+        self.pending_replies.entry(peer).or_default()
+    }
+
+    /// Schedules an `AppendEntriesReply`, unless one is pending already, and returns it.
+    pub(super) fn pending_append_reply(&mut self, leader: ServerId) -> &mut PendingAppendReply {
+        self.pending_replies_to(leader).append.get_or_insert_default()
+    }
+
+    /// [AE1] [RV1] [IS1] Rejects a request from an earlier term. The reply carries the current
+    /// term, which makes the sender a follower.
+    pub(super) fn reject_stale_request(&mut self, from: ServerId, request: &Message) {
+        assert!(request.term() < self.current_term, "the request is stale");
+        let pending = self.pending_replies_to(from);
         match request {
-            Message::RequestVote(_) | Message::TransferVote(_) => owed.vote = true,
-            _ => owed.our_term = true,
+            Message::RequestVote(_) | Message::TransferVote(_) => pending.vote = true,
+            _ => pending.our_term = true,
         }
     }
 
-    /// Whether a reply to `to` may leave now.
+    /// Schedules a heartbeat ack, if the leader requested one. The ack only says that this server
+    /// is in the leader's term, so it depends neither on the log nor on the disk.
+    pub(super) fn ack_heartbeat(&mut self, leader: ServerId, seq: HeartbeatSeq) {
+        if seq != HeartbeatSeq::NONE {
+            let reply = self.pending_append_reply(leader);
+            reply.round = reply.round.max(seq);
+        }
+    }
+
+    /// Drops an unsent rejection that a successful consistency check has made obsolete.
+    pub(super) fn cancel_rejection(&mut self, leader: ServerId) {
+        if let Some(pending) = self.pending_replies.get_mut(&leader)
+            && let Some(reply) = &mut pending.append
+        {
+            reply.mismatch = None;
+        }
+    }
+}
+
+/// Sending replies.
+impl Raft {
     pub(super) fn has_replies(&self, to: ServerId) -> bool {
-        let owed = self.owed.get(&to).is_some_and(|owed| {
-            owed.pre_vote.is_some()
-                || owed.our_term
-                || owed.install.is_some()
-                || (owed.append.is_some()
-                    && !(removed(Rule::EchoWaitsForNothing) && self.has_write()))
-                || (owed.vote && self.vote_reply_may_leave(to))
+        let has_pending = self.pending_replies.get(&to).is_some_and(|pending| {
+            pending.pre_vote.is_some()
+                || pending.our_term
+                || pending.install.is_some()
+                || pending.append.is_some()
+                || (pending.vote && self.can_send_vote_reply(to))
         });
-        owed || self.has_acknowledgement(to)
+        has_pending || self.has_entries_to_ack(to)
     }
 
-    /// [F1] Makes the replies that may leave now, from the current state.
-    pub(super) fn take_replies(&mut self, to: ServerId, messages: &mut Vec<Message>) {
-        let acknowledges = self.has_acknowledgement(to);
-        let mut owed = self.owed.remove(&to).unwrap_or_default();
+    /// [F1] Builds the replies that can be sent now.
+    pub(super) fn take_replies(&mut self, to: ServerId) -> Vec<Message> {
+        let mut pending = self.pending_replies.remove(&to).unwrap_or_default();
         let term = self.current_term;
-        if let Some(reply) = owed.pre_vote.take() {
-            messages.push(Message::PreVoteReply(reply));
-        }
-        if owed.vote && self.vote_reply_may_leave(to) {
-            owed.vote = false;
+        let mut replies = Vec::from_iter(pending.pre_vote.take().map(Message::PreVoteReply));
+        if pending.vote && self.can_send_vote_reply(to) {
+            pending.vote = false;
             let granted = self.voted_for == Some(to);
-            messages.push(Message::RequestVoteReply(RequestVoteReply { term, granted }));
+            replies.push(Message::RequestVoteReply(RequestVoteReply { term, granted }));
         }
-        if std::mem::take(&mut owed.our_term) {
-            messages.push(Message::AppendEntriesReply(AppendEntriesReply {
+        if std::mem::take(&mut pending.our_term) {
+            replies.push(Message::AppendEntriesReply(AppendEntriesReply {
                 term,
-                round: Round(0),
+                round: HeartbeatSeq::NONE,
                 match_index: Index::ZERO,
                 mismatch: None,
             }));
         }
-        if let Some(OwedInstall { last_index, gap }) = owed.install.take() {
-            let stored_bytes = self.stored_bytes_of(last_index);
+        if let Some(PendingSnapshotReply { last_index, gap }) = pending.install.take() {
+            let stored_bytes = self.snapshots.stored_bytes_of(last_index);
             let reply = InstallSnapshotReply { term, last_index, stored_bytes, gap };
-            messages.push(Message::InstallSnapshotReply(reply));
+            replies.push(Message::InstallSnapshotReply(reply));
         }
-        let append = owed.append.take();
-        if acknowledges || append.is_some() {
-            let OwedAppend { round, mismatch } = append.unwrap_or_default();
-            let match_index = self.durable_match();
-            self.acknowledged = self.acknowledged.max(match_index);
+        if pending.append.is_some() || self.has_entries_to_ack(to) {
+            let PendingAppendReply { round, mismatch } = pending.append.take().unwrap_or_default();
+            let match_index = self.durable_match_index();
+            self.acked_index = self.acked_index.max(match_index);
             let reply = AppendEntriesReply { term, round, match_index, mismatch };
-            messages.push(Message::AppendEntriesReply(reply));
+            replies.push(Message::AppendEntriesReply(reply));
         }
-        if owed != Owed::default() {
-            self.owed.insert(to, owed);
+        if pending != PendingReplies::default() {
+            self.pending_replies.insert(to, pending);
         }
+        replies
     }
 
-    /// The guard: a vote leaves when it is on disk. A refusal promises nothing.
-    fn vote_reply_may_leave(&self, to: ServerId) -> bool {
-        self.voted_for != Some(to)
-            || self.hard_state_is_durable()
-            || removed(Rule::VoteWaitsForDisk)
+    /// A granted vote must be on disk first, or the server could crash, restart and vote again in
+    /// the same term. A rejection can be sent at once.
+    fn can_send_vote_reply(&self, to: ServerId) -> bool {
+        self.voted_for != Some(to) || self.hard_state_is_durable()
     }
 
-    /// Whether our disk holds more of this term's leader's log than we have acknowledged. (A
-    /// pre-candidate acknowledges nothing; the leader's next message makes it a follower again.)
-    fn has_acknowledgement(&self, to: ServerId) -> bool {
+    /// Whether `to` is the leader and more of its entries have reached the disk since the last
+    /// acknowledgement. A pre-candidate acknowledges nothing until it is a follower again.
+    fn has_entries_to_ack(&self, to: ServerId) -> bool {
         matches!(&self.role, Role::Follower(follower) if follower.leader == Some(to))
-            && self.durable_match() > self.acknowledged
+            && self.durable_match_index() > self.acked_index
     }
 
-    /// The guard: how far we may vouch for our log to this term's leader. It must agree with the
-    /// leader's (`verified`) and be on our disk, and so must the term: a server that forgets the
-    /// term could follow an earlier term's leader again, which would replace these very entries.
-    fn durable_match(&self) -> Index {
-        if !self.hard_state_is_durable() && !removed(Rule::AckWaitsForTerm) {
+    /// The highest index that may be acknowledged: it matches the leader's log and is on disk.
+    ///
+    /// The term must be on disk too. A server that restarted in an earlier term could follow that
+    /// term's leader again, which would overwrite the acknowledged entries.
+    fn durable_match_index(&self) -> Index {
+        if !self.hard_state_is_durable() {
             return Index::ZERO;
         }
-        if removed(Rule::AckWaitsForDisk) {
-            return self.verified;
-        }
-        let matched = self.verified.min(self.durable.index());
-        if self.applies_too_slowly() { matched.min(self.acknowledged) } else { matched }
-    }
-
-    /// Whether more committed entries wait for our state machine than a start may have to replay.
-    /// It applies them whether we acknowledge more or not, so they become fewer.
-    fn applies_too_slowly(&self) -> bool {
-        let waiting = self.log.bytes_between(self.last_applied, self.commit_index);
-        let replayed = self.options.snapshots.log_bytes_max.saturating_mul(2);
-        waiting > replayed.max(self.options.backlog_bytes_max as u64)
+        self.throttle_ack(self.verified_index.min(self.durable.index()))
     }
 }

@@ -1,108 +1,107 @@
-//! The election timeout (§5.2).
+//! The randomized election timeout (§5.2).
+//!
+//! Each server draws its own timeout, so one of them usually times out first and wins before the
+//! others start. After a split vote, they all draw again.
+//!
+//! Unlike in the paper, the timeout backs off exponentially while terms pass without a leader.
+//! Suppose an fsync takes longer than the timeout on every server. A vote is sent only when it is
+//! on disk, and by then its candidate has moved to the next term. With a fixed timeout, no leader
+//! would ever be elected although all servers are up.
 
 use super::Options;
+use super::ext::fast_retry::FAST_RETRIES_MAX;
 use super::quorum::Membership;
-use super::random::Random;
 
-/// "Soon", in ticks: long enough that two servers rarely choose the same moment, short enough that
-/// a killed leader is replaced within tens of milliseconds.
-const HURRY_TICKS_MAX: u32 = 4;
+/// Consecutive terms without a leader that are tolerated before the timeout backs off.
+const TERMS_BEFORE_BACKOFF: u32 = 2;
 
-/// How often in a row a server may try again soon. Without a bound, two halves of a cluster that
-/// cannot elect anybody would ask each other for ever at full speed.
-const HURRIES_MAX: u8 = 8;
+const BACKOFF_DOUBLINGS_MAX: u32 = 3;
 
-/// How many terms in a row may pass without a leader before patience grows.
-const TERMS_AS_USUAL: u32 = 2;
-
-/// How many times patience doubles at most.
-const PATIENCE_DOUBLINGS_MAX: u32 = 3;
-
-/// Counts towards the next election. Each server draws a different timeout, so that usually one
-/// server times out first and wins before the others do (§5.2).
-///
-/// **Patience grows** with each term that ends without a leader. The failing schedule: all servers
-/// share a disk that is so busy that a sync takes 600 ms. A vote leaves when it is on disk. By then
-/// its candidate has given up and stands again, in the next term: no leader is ever elected, though
-/// all servers are up.
+/// Counts the ticks until the next election.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ElectionTimer {
-    elapsed_ticks: u32,
-    timeout_ticks: u32,
-    /// How often in a row we may try again soon instead of waiting a whole election timeout.
-    hurries_left: u8,
-    /// Terms that have begun since a leader was known, except those that ended early.
-    leaderless_terms: u32,
+    pub(super) elapsed_ticks: u32,
+    pub(super) timeout_ticks: u32,
+    /// Terms started since a leader was last known, less those cut short by a fast retry.
+    pub(super) leaderless_terms: u32,
+    /// See `ext::fast_retry`.
+    pub(super) fast_retries_left: u8,
 }
 
 impl ElectionTimer {
-    /// At the start. A server alone in its cluster has nobody to wait for.
-    pub fn at_start(
-        membership: &Membership,
-        options: &Options,
-        random: &mut Random,
-    ) -> ElectionTimer {
-        let hurries_left = HURRIES_MAX;
-        let (elapsed_ticks, timeout_ticks, leaderless_terms) = (0, 0, 0);
-        let mut timer =
-            ElectionTimer { elapsed_ticks, timeout_ticks, hurries_left, leaderless_terms };
+    /// The timer of a server that has just started. A sole voter has no leader to wait for.
+    pub fn at_start(membership: &Membership, options: &Options, rng: &mut Rng) -> ElectionTimer {
+        let mut timer = ElectionTimer {
+            elapsed_ticks: 0,
+            timeout_ticks: 0,
+            leaderless_terms: 0,
+            fast_retries_left: FAST_RETRIES_MAX,
+        };
         match membership.servers().count() {
-            1 => timer.hurry(random),
-            _ => timer.restart(options, random),
+            1 => timer.fast_retry(rng),
+            _ => timer.restart(options, rng),
         }
         timer
     }
 
-    /// Starts afresh with a new random timeout.
-    pub fn restart(&mut self, options: &Options, random: &mut Random) {
+    /// Restarts the timer with a new random timeout.
+    pub fn restart(&mut self, options: &Options, rng: &mut Rng) {
+        let timeout_ticks = rng.between(options.election_min_ticks, options.election_max_ticks);
+        let doublings = self.leaderless_terms.saturating_sub(TERMS_BEFORE_BACKOFF);
+        let backoff = 1 << doublings.min(BACKOFF_DOUBLINGS_MAX);
         self.elapsed_ticks = 0;
-        let timeout_ticks = random.between(options.election_min_ticks, options.election_max_ticks);
-        self.timeout_ticks = timeout_ticks.saturating_mul(patience(self.leaderless_terms));
+        self.timeout_ticks = timeout_ticks.saturating_mul(backoff);
     }
 
-    /// Starts afresh with a timeout of a few ticks, a few times in a row. A server that hurries has
-    /// not waited in vain for slow votes, so this term is no reason for more patience.
-    pub fn hurry(&mut self, random: &mut Random) {
-        if self.hurries_left > 0 {
-            self.hurries_left -= 1;
-            self.leaderless_terms = self.leaderless_terms.saturating_sub(1);
-            (self.elapsed_ticks, self.timeout_ticks) = (0, random.between(1, HURRY_TICKS_MAX));
-        }
-    }
-
-    /// Whether "soon" would be earlier than the timeout.
-    pub fn is_far(&self) -> bool {
-        self.ticks_left() > HURRY_TICKS_MAX
-    }
-
-    /// Whether `hurry` would do anything.
-    pub fn may_hurry(&self) -> bool {
-        self.hurries_left > 0
-    }
-
-    /// A term begins, and nobody leads it yet.
-    pub fn term_begins(&mut self) {
-        self.leaderless_terms = self.leaderless_terms.saturating_add(1);
-    }
-
-    /// This term has a leader.
-    pub fn leader_is_known(&mut self) {
-        (self.hurries_left, self.leaderless_terms) = (HURRIES_MAX, 0);
-    }
-
-    /// Ticks left until the timeout.
-    pub fn ticks_left(&self) -> u32 {
-        self.timeout_ticks.saturating_sub(self.elapsed_ticks)
-    }
-
-    /// A tick passes. Returns whether the timeout has passed.
+    /// Advances by one tick and returns whether the timeout has elapsed.
     pub fn tick(&mut self) -> bool {
         self.elapsed_ticks += 1;
         self.elapsed_ticks >= self.timeout_ticks
     }
+
+    /// Ticks until the timeout elapses.
+    pub fn ticks_left(&self) -> u32 {
+        self.timeout_ticks.saturating_sub(self.elapsed_ticks)
+    }
+
+    /// Counts a new term, which has no leader yet, towards the backoff.
+    pub fn term_begins(&mut self) {
+        self.leaderless_terms = self.leaderless_terms.saturating_add(1);
+    }
+
+    /// Resets the backoff and the budget of fast retries.
+    pub fn leader_is_known(&mut self) {
+        self.leaderless_terms = 0;
+        self.fast_retries_left = FAST_RETRIES_MAX;
+    }
 }
 
-/// The factor by which election timeouts grow after so many terms without a leader.
-pub fn patience(leaderless_terms: u32) -> u32 {
-    1 << leaderless_terms.saturating_sub(TERMS_AS_USUAL).min(PATIENCE_DOUBLINGS_MAX)
+/// The core's only source of randomness: SplitMix64 (Steele, Lea and Flood, 2014). It is seeded by
+/// the caller and is part of the hashed state, so that a run can be replayed.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Rng {
+    state: u64,
+}
+
+impl Rng {
+    pub(super) fn new(seed: u64) -> Rng {
+        Rng { state: seed }
+    }
+
+    /// A number in `low..=high`.
+    pub(super) fn between(&mut self, low: u32, high: u32) -> u32 {
+        assert!(low <= high, "the range is not empty");
+        let span = u64::from(high - low) + 1;
+        // Multiply and shift. The bias is negligible for spans of a few hundred.
+        let offset = ((self.next() >> 32) * span) >> 32;
+        low + u32::try_from(offset).expect("the offset is below a 33-bit span")
+    }
+
+    fn next(&mut self) -> u64 {
+        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut z = self.state;
+        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        z ^ (z >> 31)
+    }
 }

@@ -1,45 +1,45 @@
-//! The nouns of Raft: servers, terms, indexes, entries, and what must survive a crash.
+//! The basic types: server ids, terms, indexes, log entries and the persistent state.
 //!
-//! Each is a type of its own, so that a term can never be passed where an index is meant.
+//! Each number has its own type, so that a term cannot be passed where an index is expected.
 
 use std::fmt;
 
 use byteview::ByteView;
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use super::compat::types::*;
 use super::quorum::Membership;
 
-pub mod sharing;
-
-/// The name of a server, unique in its cluster for ever: a server that lost its disk must not come
-/// back under its old name, because its promises are gone.
+/// Identifies a server. A server that has lost its disk must not simply restart under its old id,
+/// because it has forgotten its votes and acknowledgements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ServerId(pub u32);
 
-/// Raft's logical clock (§5.1): terms number elections, and at most one leader exists in each.
+/// Raft's logical clock (§5.1). Each term starts with an election and has at most one leader.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 #[serde(transparent)]
 pub struct Term(pub u64);
 
-/// A position in the log. The first entry has index 1; 0 means "before everything".
+/// A position in the log. The first entry has index 1.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 #[serde(transparent)]
 pub struct Index(pub u64);
 
-/// The highest term or index that is accepted (2^62): one per nanosecond for a century is below it.
+/// The highest term or index accepted from a peer. One per nanosecond takes over a century to reach
+/// it.
 pub const NUMBER_MAX: u64 = 1 << 62;
 
 impl Term {
     /// The term before the first election.
     pub const ZERO: Term = Term(0);
 
-    /// The next term. `Message::check_shape` refuses peers' terms that are near the end of the
-    /// numbers.
+    /// The next term. It cannot overflow, because `Message::check_shape` enforces `NUMBER_MAX`.
     pub fn next(self) -> Term {
         Term(self.0.checked_add(1).expect("terms are bounded by Message::check_shape"))
     }
@@ -49,26 +49,26 @@ impl Index {
     /// The position before the first entry.
     pub const ZERO: Index = Index(0);
 
-    /// The position after this one.
+    /// The next position.
     pub fn next(self) -> Index {
         self.plus(1)
     }
 
-    /// The position `count` entries further on.
+    /// The position `count` entries later.
     pub fn plus(self, count: u64) -> Index {
         Index(self.0.checked_add(count).expect("indexes are bounded by Message::check_shape"))
     }
 
-    /// The position before this one; the caller knows that there is one.
+    /// The previous position. Panics at index 0.
     pub fn previous(self) -> Index {
         Index(self.0.checked_sub(1).expect("no position precedes index 0"))
     }
 }
 
-/// Which entry: its term and index. Two entries with equal ids are equal (Log Matching, §5.3).
+/// Identifies an entry. Two entries with the same term and index are equal (Log Matching, §5.3).
 ///
-/// The order is term first, then index. Comparing the last ids of two logs with `>=` is exactly the
-/// "at least as up-to-date" of §5.4.1.
+/// Ids are ordered by term first, then by index. Comparing the last ids of two logs with `>=` is
+/// therefore exactly the "at least as up-to-date" of §5.4.1.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -80,7 +80,7 @@ pub struct EntryId {
 }
 
 impl EntryId {
-    /// The id before the first entry: every log agrees on it.
+    /// The position before the first entry, at which all logs match.
     pub const ZERO: EntryId = EntryId { term: Term::ZERO, index: Index::ZERO };
 
     /// The id of the entry at `index` created in `term`.
@@ -89,11 +89,11 @@ impl EntryId {
     }
 }
 
-/// A command for the state machine: opaque bytes to `raft`, shared without copies between the log,
-/// the peers and the disk.
+/// A command for the state machine, opaque to Raft. Clones share the bytes, so the log, the
+/// messages and the disk writes need no copies.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Command(#[serde(deserialize_with = "sharing::deserialize")] pub ByteView);
+pub struct Command(pub ByteView);
 
 impl Command {
     /// The command's length in bytes.
@@ -113,51 +113,50 @@ impl From<&[u8]> for Command {
     }
 }
 
-/// Opaque bytes, shared without copies.
+/// Opaque bytes. Clones share them.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Bytes(#[serde(deserialize_with = "sharing::deserialize")] pub ByteView);
+pub struct Bytes(pub ByteView);
 
-/// Log time in milliseconds: when the leader says it appended an entry. The core only ensures that
-/// a leader stamps no entry lower than the one before it; `server::clock` says what stamps mean.
+/// Log time in milliseconds: when an entry was appended, according to its leader. The core only
+/// keeps timestamps from decreasing. The `server` module chooses them.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
-pub struct Stamp(pub u64);
+pub struct Timestamp(pub u64);
 
-/// What a snapshot stands for: all entries up to and including `last` (Figure 13:
-/// lastIncludedIndex, lastIncludedTerm). Everything in it is committed, so two snapshots of one
-/// index hold the same state.
+/// Identifies a snapshot by the last entry that it covers. All those entries are committed, so two
+/// snapshots with the same id hold the same state.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct SnapshotId {
-    /// The last entry that it covers.
+    /// lastIncludedTerm and lastIncludedIndex (Figure 13).
     pub last: EntryId,
-    /// That entry's stamp: the log time at which the snapshot stands.
-    pub stamp: Stamp,
+    /// The timestamp of that entry.
+    pub stamp: Timestamp,
 }
 
 impl SnapshotId {
-    /// Before the first entry: what a server without a snapshot begins with.
-    pub const NONE: SnapshotId = SnapshotId { last: EntryId::ZERO, stamp: Stamp(0) };
+    /// The empty state before the first entry.
+    pub const NONE: SnapshotId = SnapshotId { last: EntryId::ZERO, stamp: Timestamp(0) };
 }
 
-/// What an entry carries.
+/// The content of an entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Payload {
-    /// Nothing but its stamp: a new leader's first entry, through which earlier terms' entries
-    /// commit (§5.4.2, §8), or one that only tells the time.
+    /// No command. It is a new leader's first entry, which commits the entries of earlier terms
+    /// (§5.4.2, §8), or an entry that only advances log time.
     Noop,
     /// A command for the state machine.
     Command(Command),
-    /// Who votes from this entry on (§6).
+    /// The voters from this entry on (§6).
     Membership(Membership),
 }
 
 impl Payload {
-    /// Its length in bytes.
-    // Nothing asks whether a payload is empty.
+    /// The length in bytes.
+    // `is_empty` would have no caller.
     #[allow(clippy::len_without_is_empty)]
     pub fn len(&self) -> usize {
         match self {
@@ -168,24 +167,23 @@ impl Payload {
     }
 }
 
-/// One entry of the log (Figure 2: "log entries").
+/// A log entry (Figure 2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Entry {
     /// The entry's term and index.
     pub id: EntryId,
-    /// When its leader appended it, in log time.
-    pub stamp: Stamp,
-    /// What it carries. A command takes effect when the entry is applied, a membership as soon as
-    /// the entry is in a server's log (§6).
+    /// When the leader appended it.
+    pub stamp: Timestamp,
+    /// A command takes effect when the entry is applied. A membership takes effect as soon as the
+    /// entry is in a server's log (§6).
     pub payload: Payload,
 }
 
 impl Entry {
-    /// The bytes that an entry counts beside its payload: its headers in memory, on the wire and on
-    /// disk.
+    /// The allowance for an entry's headers in memory, on the wire and on disk.
     pub const OVERHEAD_BYTES: usize = 40;
 
-    /// The weight of this entry against the byte bounds, in bytes.
+    /// The size that counts towards byte limits.
     pub fn bytes(&self) -> usize {
         Entry::OVERHEAD_BYTES + self.payload.len()
     }
@@ -196,9 +194,9 @@ impl Entry {
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct HardState {
-    /// Latest term this server has seen; increases only.
+    /// The latest term this server has seen. Never decreases.
     pub current_term: Term,
-    /// Candidate that received this server's vote in `current_term`, if any.
+    /// The candidate that received this server's vote in `current_term`, if any.
     pub voted_for: Option<ServerId>,
 }
 
@@ -220,7 +218,7 @@ impl fmt::Display for Index {
     }
 }
 
-/// `index@term`, as in the plays of `tests/scripts/`: `7@T3`.
+/// `index@term`, for example `7@T3`.
 impl fmt::Display for EntryId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{}@{}", self.index, self.term)

@@ -1,105 +1,116 @@
-//! What the core tells observers about itself.
+//! Read-only access to the core's state.
 
 use std::hash::{Hash, Hasher};
 
-use super::durability::Durable;
-use super::log::Log;
-use super::progress::Mode;
-use super::quorum::Membership;
-use super::types::{HardState, Index, ServerId, SnapshotId, Stamp, Term};
-use super::{Options, Raft, Role, Snapshots};
+use crate::raft::durability::Durable;
+use crate::raft::log::Log;
+use crate::raft::progress::{Mode, Progress};
+use crate::raft::quorum::Membership;
+use crate::raft::types::{HardState, Index, ServerId, SnapshotId, Term};
+use crate::raft::{Options, Raft, Role, Snapshots};
 
-/// A server's state at one moment.
+/// A summary of a server's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// Which server.
+    /// The server.
     pub id: ServerId,
-    /// Its term.
+    /// Its current term.
     pub term: Term,
     /// Its role.
     pub role: RoleName,
-    /// The leader it knows.
+    /// The leader of that term, if known.
     pub leader: Option<ServerId>,
     /// Its vote in this term.
     pub voted_for: Option<ServerId>,
-    /// Highest entry known to be committed.
+    /// The highest entry known to be committed.
     pub commit_index: Index,
-    /// Highest entry handed to the state machine.
+    /// The highest entry passed to the state machine.
     pub last_applied: Index,
-    /// End of its log.
+    /// The last entry in its log.
     pub last_index: Index,
-    /// How far its disk holds the log.
+    /// The last entry on its disk.
     pub durable_index: Index,
-    /// The first entry that is still in its log, or the next one if there is none.
+    /// The first index that has not been compacted.
     pub first_index: Index,
     /// Its newest snapshot.
     pub snapshot: SnapshotId,
-    /// The length of that snapshot's file, in bytes.
+    /// The length of that snapshot's file.
     pub snapshot_bytes: u64,
-    /// The snapshot that it is receiving: how much of it is stored, and how long it is, in bytes.
+    /// The stored and total bytes of a snapshot that it is receiving.
     pub receiving: Option<(u64, u64)>,
-    /// Whether the last entry that it knows to be committed is of its term: then a leader knows of
-    /// all committed entries.
+    /// Whether the entry at its commit index is from the current term. Only then does a leader know
+    /// of all committed entries.
     pub committed_in_term: bool,
-    /// On a follower, ticks since its leader was heard; `None` if it was not, or is not any more.
+    /// On a follower, ticks since the leader's last message; `None` if there was none or its
+    /// connection closed.
     pub leader_heard_ago_ticks: Option<u32>,
-    /// On a leader, its view of the others.
+    /// On a leader, its view of the followers.
     pub peers: Vec<PeerStatus>,
 }
 
 /// A role without its state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RoleName {
-    /// Follows.
+    /// See [`Role::Follower`].
     Follower,
-    /// Asks for pre-votes.
+    /// See [`Role::PreCandidate`].
     PreCandidate,
-    /// Asks for votes.
+    /// See [`Role::Candidate`].
     Candidate,
-    /// Leads.
+    /// See [`Role::Leader`].
     Leader,
 }
 
 /// A leader's view of one follower.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerStatus {
-    /// Which follower.
+    /// The follower.
     pub id: ServerId,
-    /// The follower's disk agrees with the leader's log up to here.
+    /// The highest entry known to match and to be on the follower's disk.
     pub match_index: Index,
     /// The next entry to send.
     pub next_index: Index,
-    /// Ticks since it last answered.
+    /// Ticks since its last reply.
     pub heard_ago_ticks: u32,
-    /// Whether it is sent entries as they come; otherwise it is being probed.
+    /// Whether it is being sent entries, as opposed to probes or a snapshot.
     pub streaming: bool,
-    /// The snapshot that it is being sent: how much of it is stored, and how long it is, in bytes.
+    /// The stored and total bytes of a snapshot that it is being sent.
     pub snapshot: Option<(u64, u64)>,
 }
 
-/// Read access.
+impl PeerStatus {
+    fn new(id: ServerId, progress: &Progress) -> PeerStatus {
+        PeerStatus {
+            id,
+            match_index: progress.match_index,
+            next_index: progress.next_index,
+            heard_ago_ticks: progress.heard_ago_ticks,
+            streaming: progress.mode == Mode::Stream,
+            snapshot: match progress.mode {
+                Mode::Snapshot(transfer) => Some((transfer.stored_bytes, transfer.total_bytes)),
+                _ => None,
+            },
+        }
+    }
+}
+
 impl Raft {
     /// This server's id.
     pub fn id(&self) -> ServerId {
         self.id
     }
 
-    /// The term we are in.
+    /// The latest term this server has seen.
     pub fn current_term(&self) -> Term {
         self.current_term
     }
 
-    /// Term and vote, as the disk should hold them.
+    /// The term and vote in memory, which may not be on disk yet.
     pub fn hard_state(&self) -> HardState {
         HardState { current_term: self.current_term, voted_for: self.voted_for }
     }
 
-    /// The stamp of the last entry in our log; zero if it is empty.
-    pub fn last_stamp(&self) -> Stamp {
-        self.log.last_stamp()
-    }
-
-    /// The leader of our term, if we know one: the hint for clients that ask us instead.
+    /// The leader of the current term, if known.
     pub fn leader(&self) -> Option<ServerId> {
         match &self.role {
             Role::Leader(_) => Some(self.id),
@@ -108,64 +119,60 @@ impl Raft {
         }
     }
 
-    /// Whether we lead our term.
+    /// Whether this server is the leader of its term.
     pub fn is_leader(&self) -> bool {
         matches!(self.role, Role::Leader(_))
     }
 
-    /// Who votes.
+    /// The current voters.
     pub fn membership(&self) -> &Membership {
         self.log.membership()
     }
 
-    /// Its timings and bounds.
+    /// The timeouts and limits.
     pub fn options(&self) -> &Options {
         &self.options
     }
 
-    /// Whether `peer` has a connection open to us.
-    pub fn is_connected(&self, peer: ServerId) -> bool {
-        self.connections.get(&peer).is_some_and(Option::is_some)
-    }
-
-    /// Our role and its state.
+    /// The role and its state.
     pub fn role(&self) -> &Role {
         &self.role
     }
 
-    /// The log.
+    /// The log in memory.
     pub fn log(&self) -> &Log {
         &self.log
     }
 
-    /// The snapshots that are taken and received.
+    /// The state of this server's snapshots.
     pub fn snapshots(&self) -> &Snapshots {
         &self.snapshots
     }
 
-    /// What the disk holds.
+    /// How much of the state is on disk.
     pub fn durable(&self) -> &Durable {
         &self.durable
     }
 
-    /// The highest commit index that we have heard of, whether we have these entries or not.
+    /// The highest commit index that this server has learned of. It can be beyond the end of the
+    /// log.
     pub fn leader_commit(&self) -> Index {
         self.leader_commit.max(self.commit_index)
     }
 
-    /// Index of the highest entry known to be committed.
+    /// The highest entry known to be committed.
     pub fn commit_index(&self) -> Index {
         self.commit_index
     }
 
-    /// Index of the highest entry handed to the state machine.
+    /// The highest entry passed to the state machine.
     pub fn last_applied(&self) -> Index {
         self.last_applied
     }
 
     /// A summary of this server's state.
     pub fn status(&self) -> Status {
-        let mut status = Status {
+        Status {
             id: self.id,
             term: self.current_term,
             role: self.role.name(),
@@ -184,47 +191,30 @@ impl Raft {
                 Role::Follower(follower) => follower.heard_ago_ticks,
                 _ => None,
             },
-            peers: Vec::new(),
-        };
-        if let Role::Leader(leader) = &self.role {
-            status.peers = leader
-                .progress
-                .iter()
-                .map(|(&id, progress)| PeerStatus {
-                    id,
-                    match_index: progress.match_index,
-                    next_index: progress.next_index,
-                    heard_ago_ticks: progress.heard_ago_ticks,
-                    streaming: progress.mode == Mode::Stream,
-                    snapshot: match progress.mode {
-                        Mode::Snapshot(transfer) => {
-                            Some((transfer.stored_bytes, transfer.total_bytes))
-                        }
-                        _ => None,
-                    },
-                })
-                .collect();
+            peers: match &self.role {
+                Role::Leader(leader) => {
+                    leader.progress.iter().map(|(&id, it)| PeerStatus::new(id, it)).collect()
+                }
+                _ => Vec::new(),
+            },
         }
-        status
     }
 
-    /// Hashes the state that decides how this server answers, and nothing else: for searches that
-    /// must recognise a state which they have seen.
-    ///
-    /// It leaves out what only decides *when* it stops waiting (clock, random numbers, hurries),
-    /// what only watches (events, the invariants' memory), and the names of writes and connections.
-    pub fn hash_essence(&self, hasher: &mut impl Hasher) {
+    /// Hashes only the state that determines this server's messages, so that a model checker can
+    /// recognize equivalent states. Timers, the RNG, observers' state, and the ids of writes and
+    /// connections are left out.
+    pub fn hash_protocol_state(&self, hasher: &mut impl Hasher) {
         (self.id, self.hard_state(), &self.log).hash(hasher);
         (self.commit_index, self.last_applied, &self.role).hash(hasher);
-        self.durable.essence().hash(hasher);
+        self.durable.protocol_state().hash(hasher);
         self.snapshots.hash(hasher);
-        (self.verified, self.acknowledged, &self.owed, &self.reads_done, &self.others_reads_done)
-            .hash(hasher);
+        (self.verified_index, self.acked_index, &self.pending_replies).hash(hasher);
+        (&self.local_reads, &self.remote_reads).hash(hasher);
     }
 }
 
 impl Role {
-    /// Which role it is.
+    /// The role without its state.
     pub fn name(&self) -> RoleName {
         match self {
             Role::Follower(_) => RoleName::Follower,

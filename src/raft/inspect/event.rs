@@ -1,34 +1,33 @@
-//! Events of the core, in Raft's words. Log lines, transcripts and traces render them; the core
-//! itself never logs.
+//! Events for observers. The core never logs; log lines, golden scripts and traces render these.
 
 use std::fmt;
 
-use super::quorum::Membership;
-use super::types::{EntryId, Index, ServerId, SnapshotId, Term};
+use crate::raft::quorum::Membership;
+use crate::raft::types::{EntryId, Index, ServerId, SnapshotId, Term};
 
-/// Something that happened inside the core, worth telling.
+/// A notable state change in the core.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Event {
-    /// Became follower in a new term; its leader is not known yet.
+    /// Became a follower in a new term whose leader is not known yet.
     BecameFollower {
         /// The new term.
         term: Term,
     },
-    /// Began to follow this term's leader.
+    /// Learned who leads the current term.
     FollowsLeader {
         /// The leader's term.
         term: Term,
         /// The leader.
         leader: ServerId,
     },
-    /// The leader's newest connection has ended.
+    /// The newest connection from the leader has closed.
     LostLeader {
-        /// The leader that is no longer heard.
+        /// The leader.
         leader: ServerId,
     },
-    /// Asks whether an election could be won (diss. §9.6).
+    /// Started a pre-vote (diss. §9.6).
     BecamePreCandidate {
-        /// The term an election would be held in.
+        /// The proposed term.
         term: Term,
     },
     /// Started an election [C1].
@@ -42,30 +41,30 @@ pub enum Event {
     BecameLeader {
         /// The term it leads.
         term: Term,
-        /// Its no-op.
+        /// The no-op that it appended.
         noop: EntryId,
     },
     /// Gave up leadership without having seen a higher term.
     SteppedDown {
         /// The term it led.
         term: Term,
-        /// Why.
+        /// The cause.
         reason: StepDownReason,
     },
-    /// Gave its vote; the reply leaves once the vote is durable.
+    /// Granted its vote. The reply is sent once the vote is durable.
     Voted {
         /// The election's term.
         term: Term,
-        /// The candidate that gets it.
+        /// The candidate that received it.
         candidate: ServerId,
     },
-    /// Refused a vote.
+    /// Rejected a vote request.
     RefusedVote {
         /// The election's term.
         term: Term,
-        /// The candidate that asked.
+        /// The rejected candidate.
         candidate: ServerId,
-        /// Why.
+        /// The cause.
         reason: VoteRefusal,
     },
     /// Removed entries that conflict with the leader's [AE3], or that a full disk cannot store.
@@ -75,85 +74,87 @@ pub enum Event {
         /// The last index removed.
         last: Index,
     },
-    /// A follower's log does not match at `prev`: the leader looks further back [L3].
+    /// A follower rejected an AppendEntries, and the leader backs up [L3].
     Mismatched {
         /// The follower.
         follower: ServerId,
-        /// Where its log does not match.
+        /// The index at which the logs do not match.
         prev: Index,
-        /// The next index to be sent.
+        /// The new `next_index`.
         next: Index,
     },
-    /// A follower lacks entries that it had acknowledged, as no disk should. (A refusal that was
-    /// under way for long can look like that.)
+    /// A follower has lost entries that it acknowledged. A long-delayed rejection can look the
+    /// same.
     LacksVouched {
         /// The follower.
         follower: ServerId,
-        /// The last entry that it had acknowledged.
+        /// The last entry that it acknowledged.
         last: Index,
     },
-    /// A follower lacks entries that all servers had on disk: it is asked how much it has lost.
+    /// A follower appears to lack entries that were fully replicated. The leader probes it.
     LacksSettled {
         /// The follower.
         follower: ServerId,
-        /// The last entry that our log has forgotten.
+        /// The last entry that the leader has compacted.
         last: Index,
     },
-    /// The commit index moved.
+    /// The commit index advanced.
     Committed {
-        /// To here.
+        /// The new commit index.
         index: Index,
     },
-    /// A snapshot of our own is on disk; the log before it may be forgotten.
+    /// A snapshot taken by this server is durable, so the log can be compacted.
     SnapshotSaved {
-        /// Which.
+        /// The snapshot.
         snapshot: SnapshotId,
         /// The length of its file.
         bytes: u64,
     },
-    /// A follower is sent a snapshot (§7): our log lacks its next entry, or its disk lacks room.
+    /// Started sending a snapshot (§7), because the follower's next entry is compacted or its disk
+    /// is full.
     SendsSnapshot {
         /// The follower.
         follower: ServerId,
-        /// Which snapshot.
-        snapshot: SnapshotId,
-        /// Its length.
-        bytes: u64,
-    },
-    /// A leader's snapshot is on disk and takes the place of our state.
-    SnapshotInstalled {
-        /// Which.
+        /// The snapshot.
         snapshot: SnapshotId,
         /// The length of its file.
         bytes: u64,
-        /// Our log agrees with it, and goes on after it [IS6]; otherwise it was discarded [IS7].
+    },
+    /// A snapshot from the leader is durable and replaces the state.
+    SnapshotInstalled {
+        /// The snapshot.
+        snapshot: SnapshotId,
+        /// The length of its file.
+        bytes: u64,
+        /// The log matched and continues after the snapshot [IS6]. Otherwise it was discarded
+        /// [IS7].
         suffix_kept: bool,
     },
-    /// A leader has begun to hand over to this server.
+    /// Started a leadership transfer.
     HandsOver {
-        /// The server that is to lead.
+        /// The intended leader.
         successor: ServerId,
     },
-    /// The successor did not take over in time: the leader goes on.
+    /// A leadership transfer timed out, and the leader stays.
     HandoverFailed {
-        /// The server that was to lead.
+        /// The intended leader.
         successor: ServerId,
     },
-    /// A server begins to join: it is sent the log.
+    /// Added a learner.
     Joins {
-        /// Which server.
+        /// The learner.
         server: ServerId,
     },
-    /// The membership in our log has changed.
+    /// The membership in the log has changed.
     MembersAre {
         /// The voters from now on.
         members: Membership,
-        /// The index from which on they vote.
+        /// The index at which it takes effect.
         index: Index,
     },
-    /// A message was ignored from a server that is neither a member nor connected.
+    /// Ignored a message from a server that is neither a member nor connected.
     IgnoredStranger {
-        /// The server that sent it.
+        /// The sender.
         from: ServerId,
     },
 }
@@ -161,26 +162,26 @@ pub enum Event {
 /// Why a leader steps down in its own term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum StepDownReason {
-    /// No majority has answered for an election timeout (diss. §6.2).
+    /// No majority has replied for an election timeout (check-quorum, diss. §6.2).
     NoMajority,
-    /// Its disk hangs while a majority's disks do not.
+    /// Its disk has stalled while those of a majority have not.
     HungDisk,
-    /// Its operator asked it to.
+    /// An operator requested it.
     Asked,
 }
 
-/// Why a vote is refused.
+/// Why a vote request is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum VoteRefusal {
-    /// A leader is still heard (§6; diss. §4.2.3).
+    /// The voter has a live leader (§6; diss. §4.2.3).
     LeaderHeard,
     /// The candidate's log is behind (§5.4.1).
     LogBehind,
-    /// This term's vote has gone to another candidate.
+    /// The voter has voted for another candidate in this term.
     VotedForAnother,
-    /// The term has a leader, whom this server follows.
+    /// The voter already follows a leader in this term.
     TermHasLeader,
-    /// This server is to join, and has been sent nothing yet.
+    /// The voter is waiting to be added to the cluster and has no entries yet.
     NotJoined,
 }
 
@@ -213,10 +214,13 @@ impl fmt::Display for Event {
             Event::LacksVouched { follower, last } => write!(
                 out,
                 "follower={follower} lacks entries up to index={last} that it had acknowledged: if \
-                 it runs an old copy of its data, stop it and give it up"
+                 it runs an old copy of its data, stop it and replace it"
             ),
             Event::LacksSettled { follower, last } => {
-                write!(out, "follower={follower} has lost entries up to index={last} that all had")
+                write!(
+                    out,
+                    "follower={follower} has lost fully replicated entries up to index={last}"
+                )
             }
             Event::Committed { index } => write!(out, "commits index={index}"),
             Event::SnapshotSaved { snapshot, bytes } => {
@@ -228,11 +232,11 @@ impl fmt::Display for Event {
             Event::SnapshotInstalled { snapshot, bytes, suffix_kept } => {
                 write!(out, "installed snapshot={snapshot} bytes={bytes} suffix_kept={suffix_kept}")
             }
-            Event::HandsOver { successor } => write!(out, "hands over to={successor}"),
+            Event::HandsOver { successor } => write!(out, "transfers leadership to={successor}"),
             Event::HandoverFailed { successor } => {
-                write!(out, "still leads: no hand-over to={successor} in time")
+                write!(out, "still leads: transfer to={successor} timed out")
             }
-            Event::Joins { server } => write!(out, "lets join server={server}"),
+            Event::Joins { server } => write!(out, "adds learner server={server}"),
             Event::MembersAre { members, index } => {
                 write!(out, "the members are {members} index={index}")
             }
@@ -256,7 +260,7 @@ impl fmt::Display for StepDownReason {
 impl fmt::Display for VoteRefusal {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(match self {
-            VoteRefusal::LeaderHeard => "a leader is heard",
+            VoteRefusal::LeaderHeard => "the leader is live",
             VoteRefusal::LogBehind => "its log is behind",
             VoteRefusal::VotedForAnother => "voted for another",
             VoteRefusal::TermHasLeader => "this term has a leader",

@@ -1,0 +1,86 @@
+//! Dropping fully replicated entries from memory before the next snapshot. Not in the paper.
+//!
+//! An entry is *fully replicated* when it is committed and on the disks of all servers. No server
+//! will need it again, whoever leads, so memory only has to hold a tail and the entries that some
+//! server lacks. On disk the entry stays until a snapshot covers it.
+//!
+//! Only the leader knows what is fully replicated, and it sends that index with its heartbeats. A
+//! follower that guessed could later lead a cluster with one server down and another in need of
+//! dropped entries. Nothing would commit until it had written and sent a new snapshot.
+
+use super::Snapshots;
+use crate::raft::message::FullyReplicated;
+use crate::raft::types::{Index, ServerId};
+use crate::raft::{Raft, Role};
+
+impl Snapshots {
+    /// Keeps the entries after the newest snapshot, because a new learner needs them.
+    pub(in crate::raft) fn cancel_early_compaction(&mut self) {
+        self.compact_to = self.compact_to.min(self.newest.last.index);
+    }
+}
+
+impl Raft {
+    /// Extends `compact_to` over the entries that are fully replicated and applied, except a tail.
+    pub(super) fn plan_early_compaction(&mut self) {
+        self.snapshots.fully_replicated = self.fully_replicated_index();
+        if self.has_follower_catching_up() {
+            return;
+        }
+        let done = self.last_applied.min(self.durable.index());
+        let before_tail = self.log.index_before(done, self.options.snapshots.settled_tail_bytes);
+        let target = before_tail.min(self.snapshots.fully_replicated);
+        self.snapshots.compact_to = self.snapshots.compact_to.max(target);
+    }
+
+    /// Whether `plan_early_compaction` would reach the first entry. This avoids its binary search.
+    pub(super) fn can_compact_early(&self) -> bool {
+        let done = self.last_applied.min(self.durable.index());
+        let first = self.log.base().index.next();
+        !self.has_follower_catching_up()
+            && first <= done
+            && self.log.bytes_between(first, done) >= self.options.snapshots.settled_tail_bytes
+            && self.fully_replicated_index() >= first
+    }
+
+    /// Whether a learner, or a follower that was sent a snapshot, may lack fully replicated entries
+    /// and need the log after a snapshot.
+    fn has_follower_catching_up(&self) -> bool {
+        let Role::Leader(leader) = &self.role else { return false };
+        leader.learner.is_some() || leader.progress.values().any(|it| it.snapshots_in_a_row > 0)
+    }
+
+    fn fully_replicated_index(&self) -> Index {
+        let known = self.snapshots.fully_replicated;
+        let Role::Leader(leader) = &self.role else { return known };
+        // "All servers" must be certain. An uncommitted removal can be undone, and until its no-op
+        // commits, a new leader may be unaware of a member.
+        if self.log.membership_index().max(leader.noop_index) > self.commit_index {
+            return known;
+        }
+        // The leader's own disk counts too: after a crash it would need whatever is missing there.
+        let on_leader = self.durable.index().min(self.commit_index);
+        let on_followers = leader.progress.values().map(|progress| progress.match_index);
+        known.max(on_followers.fold(on_leader, Index::min))
+    }
+
+    /// The notice that accompanies a heartbeat, if the index has advanced since the last one.
+    pub(in crate::raft) fn take_fully_replicated(
+        &mut self,
+        to: ServerId,
+    ) -> Option<FullyReplicated> {
+        let (term, index) = (self.current_term, self.snapshots.fully_replicated);
+        let is_enabled = self.options.snapshots.settled_tail_bytes < u64::MAX;
+        let progress = self.progress_mut(to)?;
+        let is_due = is_enabled && progress.beat_due && index > progress.settled_sent;
+        is_due.then(|| {
+            progress.settled_sent = index;
+            FullyReplicated { term, index }
+        })
+    }
+
+    /// An entry stays fully replicated, so a delayed notice is harmless.
+    pub(in crate::raft) fn handle_fully_replicated(&mut self, notice: &FullyReplicated) {
+        self.snapshots.fully_replicated = self.snapshots.fully_replicated.max(notice.index);
+    }
+}
