@@ -139,7 +139,7 @@ impl World {
         else {
             return;
         };
-        if request.step_down && server.step_down().is_ok() {
+        if request.step_down && server.request_step_down().is_ok() {
             process.checker.step_down.on_admin_request();
         } else if server.raft().is_leader() {
             let has_started = server.transfer_leadership(request.transfer_to).is_ok();

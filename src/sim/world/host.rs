@@ -146,7 +146,7 @@ impl World {
         machine.incarnation += 1;
         machine.frozen_until = 0;
         self.network.on_crash(host);
-        let members = process.server.raft().snapshots().members_frozen();
+        let members = process.server.raft().snapshots().membership_being_written();
         machine.disk.crash(kind, || process.snapshotter.interrupt(members));
         for peer in self.host_ids().filter(|&peer| peer != host) {
             self.break_connection(host, peer);

@@ -62,7 +62,7 @@ impl World {
         let level = Level::of(disk.is_full() && disk.reserves(), free_bytes, DELETION_BYTES);
         let server = self.server(host);
         let has_changed = server.space().level != level;
-        server.set_available_bytes(free_bytes);
+        server.set_free_space(free_bytes);
         if has_changed {
             server.set_space(Space { level, used_bytes: 0, limit_bytes: 0 });
             self.trace(|| format!("{} reports disk space: {level:?}", id_of(host)));

@@ -119,7 +119,7 @@ impl World {
     fn save_snapshot(&mut self, host: HostId, id: SnapshotId, state: &StateMachine) -> CheckResult {
         self.safety.check_state(host, state)?;
         let Process { server, snapshotter, .. } = self.process(host);
-        let members = server.raft().snapshots().members_frozen();
+        let members = server.raft().snapshots().membership_being_written();
         match save(&snapshotter.snapshots, members, id, state) {
             Ok(file) => {
                 self.trace(|| format!("{} saves snapshot {id}", id_of(host)));

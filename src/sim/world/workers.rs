@@ -113,7 +113,7 @@ impl World {
     fn take_write(&mut self, host: HostId) -> Result<bool, Violation> {
         let bytes_max = self.plan.disk.write_bytes_max;
         let server = self.server(host);
-        let free_bytes = server.raft().room_bytes();
+        let free_bytes = server.raft().free_bytes();
         let Some(write) = server.take_write(bytes_max) else { return Ok(false) };
         bounds::check_batch(&write.entries, bytes_max)?;
         bounds::check_write_fits(&write, free_bytes, server.raft().log())?;

@@ -52,6 +52,6 @@ fn visible(server: &Server) -> Visible {
         term: raft.current_term(),
         log_range: (raft.log().base().index, raft.log().last_index()),
         is_leader: raft.is_leader(),
-        is_transferring: raft.is_handing_over(),
+        is_transferring: raft.is_transferring_leadership(),
     }
 }

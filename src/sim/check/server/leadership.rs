@@ -7,7 +7,7 @@
 use crate::raft::event::{Event, StepDownReason};
 use crate::raft::message::Message;
 use crate::raft::types::Term;
-use crate::raft::{DISK_PATIENCE, Options, Raft};
+use crate::raft::{DISK_STALL_TIMEOUTS, Options, Raft};
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, ensure, host_of};
 
 /// Checks that a leader does not step down too late. Any message counts as contact.
@@ -139,7 +139,7 @@ impl DiskStall {
 }
 
 fn stall_ticks_max(options: &Options) -> u32 {
-    DISK_PATIENCE * options.election_max_ticks
+    DISK_STALL_TIMEOUTS * options.election_max_ticks
 }
 
 /// Whether the server and the peers that were active within an election timeout form a majority.

@@ -13,7 +13,7 @@
 use crate::gateway::message::GatewayMessage;
 use crate::kv::encoding;
 use crate::raft::event::Event;
-use crate::raft::message::{Message, Round};
+use crate::raft::message::{HeartbeatSeq, Message};
 use crate::raft::types::{Index, Payload, ServerId, Term};
 use crate::raft::{Options, Raft};
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, ensure, host_of, id_of};
@@ -23,17 +23,17 @@ use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, ensure, host_of, id_of};
 pub(crate) struct ReplicationChecker {
     peers: [Peer; HOSTS_MAX],
     /// The heartbeat sequence number that the oldest read was waiting for at the last tick.
-    read_awaits: Option<(Term, Round)>,
+    read_awaits: Option<(Term, HeartbeatSeq)>,
     /// The same, if the read was already waiting for it one tick earlier.
-    slow_read: Option<(Term, Round)>,
+    slow_read: Option<(Term, HeartbeatSeq)>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Peer {
     /// The highest heartbeat sequence number received from the peer.
-    received_sequence: (Term, Round),
+    received_sequence: (Term, HeartbeatSeq),
     /// The highest one sent to it on the current connection.
-    sent_sequence: (Term, Round),
+    sent_sequence: (Term, HeartbeatSeq),
     /// The last commit index sent to it on the current connection.
     sent_commit: (Term, Index),
     ticks_since_append: u32,
@@ -43,7 +43,7 @@ struct Peer {
 
 impl ReplicationChecker {
     pub(super) fn before_tick(&mut self, raft: &Raft) {
-        let awaits = raft.round_awaited().map(|sequence| (raft.current_term(), sequence));
+        let awaits = raft.awaited_heartbeat_seq().map(|sequence| (raft.current_term(), sequence));
         self.slow_read = awaits.filter(|_| awaits == self.read_awaits);
         self.read_awaits = awaits;
     }
@@ -89,7 +89,7 @@ impl ReplicationChecker {
         match message {
             Message::AppendEntries(append) => {
                 peer.ticks_since_append = 0;
-                if append.round > Round(0) {
+                if append.round > HeartbeatSeq(0) {
                     peer.ticks_since_ack_request = 0;
                 }
                 let last = append.prev.index.plus(append.entries.len() as u64);
@@ -99,7 +99,7 @@ impl ReplicationChecker {
             }
             Message::AppendEntriesReply(reply) => {
                 let (term, sequence) = peer.received_sequence;
-                let received = if term == reply.term { sequence } else { Round(0) };
+                let received = if term == reply.term { sequence } else { HeartbeatSeq(0) };
                 ensure(reply.round <= received, "An echo answers its own term's round", || {
                     let (id, to) = (raft.id(), id_of(to));
                     format!("{id} has received only {received:?} from {to}, but sends {reply:?}")
@@ -162,7 +162,7 @@ impl ReplicationChecker {
         options: &Options,
         ticks_since_reply: &[u32; HOSTS_MAX],
     ) -> CheckResult {
-        let interval_max = options.heartbeat_at_rest_ticks();
+        let interval_max = options.idle_heartbeat_ticks();
         for id in raft.membership().peers_of(raft.id()) {
             let host = usize::from(host_of(id));
             let peer = &mut self.peers[host];
@@ -249,7 +249,7 @@ fn check_entries_sent(raft: &Raft) -> CheckResult {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ExpectedReply {
     /// The term and heartbeat sequence number of the batch's last AppendEntries.
-    last_append: Option<(Term, Round)>,
+    last_append: Option<(Term, HeartbeatSeq)>,
 }
 
 impl ExpectedReply {
@@ -257,8 +257,9 @@ impl ExpectedReply {
     /// the disk.
     pub(super) fn check(self, raft: &Raft, from: ServerId) -> CheckResult {
         let current = raft.current_term();
-        let is_due =
-            self.last_append.is_some_and(|(term, sequence)| sequence > Round(0) || term < current);
+        let is_due = self
+            .last_append
+            .is_some_and(|(term, sequence)| sequence > HeartbeatSeq(0) || term < current);
         ensure(!is_due || raft.has_messages(from), "An echo waits for nothing", || {
             format!("{} in {current} has no reply for {from}: {:?}", raft.id(), self.last_append)
         })

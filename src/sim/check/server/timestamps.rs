@@ -5,14 +5,14 @@
 //! the last tick. A TTL counted from an older timestamp would expire early.
 
 use crate::raft::Raft;
-use crate::raft::types::{Index, Stamp};
+use crate::raft::types::{Index, Timestamp};
 use crate::sim::base::{CheckResult, ensure};
 
 /// Tracks the last entry in a server's log, and when the server stored it.
 #[derive(Debug, Default)]
 pub(crate) struct TimestampChecker {
     last: Index,
-    stamp: Stamp,
+    timestamp: Timestamp,
     /// On the server's own clock.
     stored_at_ms: u64,
 }
@@ -22,27 +22,27 @@ impl TimestampChecker {
     pub(crate) fn new(raft: &Raft) -> TimestampChecker {
         TimestampChecker {
             last: raft.log().last_index(),
-            stamp: raft.last_stamp(),
+            timestamp: raft.last_timestamp(),
             stored_at_ms: 0,
         }
     }
 
     /// Call after every step, with the reading of the server's clock.
     pub(crate) fn check(&mut self, raft: &Raft, now_ms: u64) -> CheckResult {
-        let (last, stamp) = (raft.log().last_index(), raft.last_stamp());
+        let (last, timestamp) = (raft.log().last_index(), raft.last_timestamp());
         // The cluster's first entry takes the wall-clock time instead.
         let is_own = raft.is_leader() && last > self.last && self.last > Index::ZERO;
-        let now = Stamp(self.stamp.0 + now_ms - self.stored_at_ms);
-        ensure(!is_own || stamp >= now, "A stamp is no older than its entry", || {
+        let now = Timestamp(self.timestamp.0 + now_ms - self.stored_at_ms);
+        ensure(!is_own || timestamp >= now, "A stamp is no older than its entry", || {
             format!(
                 "{} gave entry {last} the timestamp {} ms at log time {} ms",
                 raft.id(),
-                stamp.0,
+                timestamp.0,
                 now.0
             )
         })?;
-        if stamp != self.stamp {
-            (self.stamp, self.stored_at_ms) = (stamp, now_ms);
+        if timestamp != self.timestamp {
+            (self.timestamp, self.stored_at_ms) = (timestamp, now_ms);
         }
         self.last = last;
         Ok(())
