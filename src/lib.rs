@@ -1,119 +1,138 @@
-//! Raft Server: a fault-tolerant, linearizable key-value server on the Raft consensus algorithm,
-//! written to be read with the paper beside it.
+//! A fault-tolerant, linearizable key-value server built on the Raft consensus algorithm, written
+//! to be read with the paper beside it.
 //!
 //! A few servers keep copies of one log. A majority elects a leader, which appends clients'
-//! commands to the log. An entry that is on the disks of a majority is committed, and every server
-//! applies the committed entries, in the same order, to its own store. So all stores go through the
-//! same states. As long as a majority of the servers lives, no acknowledged write is lost.
+//! commands to the log. An entry is committed once it is on the disks of a majority, and every
+//! server applies the committed entries, in the same order, to its own state machine. No
+//! acknowledged write is lost as long as a majority survives.
 //!
-//! "The paper" is Ongaro and Ousterhout, *In Search of an Understandable Consensus Algorithm
-//! (Extended Version)*; "diss." is Ongaro's dissertation.
+//! New here? Read the [tour](docs::tour), which is the first chapter of the [manual](docs).
 //!
-//! # Six ideas
-//!
-//! 1. **The core is a plain value.** [`raft::Raft`] has no clock, socket, disk, thread or lock, so
-//!    it can be cloned, compared, replayed and searched exhaustively.
-//! 2. **Durability is decided inside the core.** The core knows what the disk holds, and hands out
-//!    a vote or an acknowledgement only when what it promises is on disk ([`raft::durability`]).
-//! 3. **Workers pull; doorbells ring.** A worker thread takes all work that has gathered, releases
-//!    the lock, and does the slow part once for all of it. Group commit, replication batching and
-//!    apply batching are this one idea.
-//! 4. **Every server is a gateway** ([`gateway`]). Clients may talk to any server. The server that
-//!    accepts a request answers it when its own store has applied the entry. It may send the
-//!    request to the leader again, and the request still takes effect only once.
-//! 5. **Figure 2 is the table of contents** of [`raft`]: each rule of the figure has a tag in the
-//!    code that obeys it and on the test that proves it.
-//! 6. **One vocabulary of events** ([`raft::event`]): the core records events and never logs; log
-//!    lines and transcripts are made from them.
-//!
-//! # Signs in the code
-//!
-//! - `§5.4.2` and `Figure 8` are places in the paper, `(diss. §6.4)` is one in the dissertation.
-//! - `[AE3]` is the third rule for the receiver of AppendEntries in Figure 2. `RV` is the receiver
-//!   of RequestVote there, `IS` that of InstallSnapshot in Figure 13. `ALL`, `F`, `C` and `L` are
-//!   Figure 2's rules for all servers, followers, candidates and leaders. The tag stands at the
-//!   code that obeys the rule and on the test that proves it: `grep -rn '\[AE3\]' src tests`.
-//! - `(S23)` or `(L3)`, in round brackets, is a row of `tests/scenarios.md`: something that can go
-//!   wrong, and the tests that provoke it. (`[L3]` is another thing: a rule for leaders.)
-//! - `removed(Rule::…)` is a switch of [`lab`]: it takes a rule out of the code, to show what the
-//!   rule is for. In the real program it is always false, so read both `a || removed(…)` and
-//!   `a && !removed(…)` as `a`. Skip an `if removed(…)` and a `match` arm with that condition: they
-//!   are never taken. A condition that is only `!removed(…)` always holds.
-//! - A *room* is a module at the top of `src` with everything inside it, such as `raft` or `node`.
-//!   A PURE one has no clock, socket, disk, thread or lock: its outputs depend only on its inputs.
-//!   (In names such as `has_room`, room is free space.)
-//! - Some names mean different things in different rooms:
-//!   - `Command`: in `raft`, bytes; in `kv`, one change of the store.
-//!   - `Write`: in `raft`, one batch for the disk; in `kv`, what one entry does to the store.
-//!   - `Request`: in `protocol`, what a client has sent; in `gateway`, what is owed an answer.
-//!   - `Round`: in `raft`, the leader's question whether it still leads (a joining server also
-//!     catches up in rounds); in `node`, the requests that enter the server together.
-//!   - `Settled`: in `raft`, entries on the disks of all; in `gateway`, a request that is over.
-//!   - *Handing over*: in `raft`, leadership; in `gateway`, requests; in `node`, the state machine.
-//!
-//! # The rooms, and which may use which
+//! # Design
 //!
 //! ```text
-//! main, cli ──▶ everything
-//! node ───────▶ server, protocol, storage, transport, observe, config, state_file   all threads
-//! sim ────────▶ server, storage, state_file           the same server, in one thread
-//! state_file ─▶ kv, storage, raft::types              the store in a snapshot's file
-//! server ─────▶ raft, gateway, kv                     PURE: one server without threads
-//! transport ──▶ raft::{message, types}, gateway::message       peer bytes on sockets
-//! storage ────▶ raft::{types, durability}             the journal
-//! observe ────▶ raft::{event, types}                  log lines
-//! gateway ────▶ raft::types, kv::{command, encoding}  PURE: what clients are owed
-//! protocol ───▶ kv::command                           PURE: client bytes, in two dialects
-//! config ─────▶ nothing of ours                       cluster.toml
-//! bench ──────▶ nothing of ours                       load, on the same port as any client
-//! kv, raft ───▶ nothing of ours                       PURE: the store; the protocol
+//! client thread ── propose ──▶ ┌────────────────┐ ──▶ log writer ───▶ write, fsync
+//! ticker ───────── tick ─────▶ │ Mutex<Server>  │ ──▶ peer sender ──▶ socket   (one per peer)
+//! peer receiver ── step ─────▶ └────────────────┘ ──▶ applier ──────▶ replies
+//!                                           crossbeam channels
 //! ```
 //!
-//! `node` and `sim` may also use the rooms that `server` uses. Every room may use [`limits`], and
-//! rooms whose rules can be switched off use [`lab`]. `tests/tidy.rs` fails on any other edge.
+//! - **The core is a plain value.** [`Raft`] has no clock, socket, disk, thread or lock, so it can
+//!   be cloned, compared, replayed and searched exhaustively. It emits events instead of logging.
+//! - **Figure 2 is its table of contents.** Each rule has a [tag](docs::raft_notes), such as
+//!   `[AE3]`, on the code that implements it and on the test that checks it.
+//! - **The core decides durability.** It releases a vote or an acknowledgement only when the state
+//!   behind it is on disk ([`raft::durability`]).
+//! - **Every server is a [`gateway`].** It forwards writes to the leader, resends them if needed,
+//!   and replies once its own state machine has applied them. [`Server`] joins core and gateway.
+//! - **Workers pull.** Each takes all the work that has accumulated, and does the slow part outside
+//!   the lock. Group commit and the batching of replication and apply all follow from this.
 //!
-//! # A tour in ten stops
+//! | Module | Role | Uses |
+//! |---|---|---|
+//! | [`raft`] | the consensus core (pure) | |
+//! | [`kv`] | the state machine (pure) | |
+//! | [`gateway`] | clients' pending requests (pure) | types of `raft`, `kv` |
+//! | [`server`] | one server without I/O (pure) | `raft`, `gateway`, `kv` |
+//! | [`protocol`] | the line protocol and RESP (pure) | types of `kv` |
+//! | [`storage`] | the journal (write-ahead log) and snapshot files | types of `raft` |
+//! | [`transport`] | connections between servers | messages of `raft`, `gateway` |
+//! | [`config`], [`limits`] | `cluster.toml`; every bound, with its reason | |
+//! | [`node`] | the threads of the real server | all of the above |
+//! | [`sim`], [`lab`] | the deterministic simulator; its mutants | `server`, `storage` |
 //!
-//! 1. [`raft::types`] and [`raft::message`]: `Term`, `Index`, `EntryId` (its order *is* "more
-//!    up-to-date" of §5.4.1), `Entry`, and the RPCs.
-//! 2. [`raft`] itself: `struct Raft` is Figure 2's "State" box; `step` holds the term rules; read
-//!    the list of inputs and outputs ([`raft::interface`]). Read our departures from the paper
-//!    after stop 7: by then you have met them all.
-//! 3. [`raft::durability`]: its introduction. A promise, such as a vote, leaves only when it is on
-//!    disk. The files of the next stops ask this one whether it is.
-//! 4. `raft/election.rs`: §5.2. Follow a timeout to `become_leader`. Then `transfer.rs`: how a
-//!    leader hands leadership over.
-//! 5. `raft/append_entries.rs`: §5.3 at the follower, rule by rule; then `replies.rs`, the
-//!    follower's answers, and [`raft::log`].
-//! 6. `raft/replication.rs`: §5.3 at the leader; `raft/commit.rs`: the commit rule, §5.4.2; beside
-//!    them [`raft::progress`] and [`raft::quorum`]. Then [`raft::membership`], §6: how servers join
-//!    and leave while the cluster works.
-//! 7. [`raft::read_index`]: a linearizable read without a log entry. Then `raft/snapshots.rs` and
-//!    `install_snapshot.rs`, §7: how a snapshot replaces old entries, and how a follower that still
-//!    needs them gets it.
-//! 8. [`server`]: how core and gateway are joined; the path of one SET and one GET.
-//! 9. [`gateway`] and [`kv`]: answers, re-sending, and why no write takes effect twice.
-//! 10. [`node`]: the table of threads, `node/monitor.rs` (the one mutex) and `node/log_writer.rs`;
-//!     then [`storage`]: what a crash leaves on disk, and how the next start recovers.
+//! A *pure* module's outputs depend only on its inputs. `tests/tidy` enforces that, and the
+//! dependencies.
 //!
-//! Beside the tour: `tests/scripts/` are short scripts that a cluster plays. `tests/paper.rs` is
-//! Figure 2 as tests. `tests/scenarios.md` lists what can go wrong, and [`sim`] makes it go wrong.
-//! [`lab`] takes single rules out of the code, to show what each of them is for. [`protocol`] can
-//! be read by itself: how one port serves both people and Redis' clients.
+//! # Example: three servers in memory
+//!
+//! A [`Server`] does no I/O. Its caller supplies the inputs and carries out the outputs, so one
+//! loop can stand in for all the threads of the diagram.
+//!
+//! ```
+//! use raft_server::gateway::{Answer, ClientId, Request, Slot};
+//! use raft_server::kv::command::{Command, Condition, Outcome, Query, Write, encoding};
+//! use raft_server::server::{LocalHandoff, execute};
+//! use raft_server::{Membership, Recovered, Server, ServerId, StateMachine, raft};
+//!
+//! let ids = [1, 2, 3].map(ServerId);
+//! let mut machines = ids.map(|_| StateMachine::default());
+//! let mut servers = ids.map(|id| {
+//!     let (members, empty_disk) = (Membership::new(ids), Recovered::default());
+//!     let (incarnation, seed) = (1, u64::from(id.0));
+//!     let (raft_options, gateway_options) = Default::default();
+//!     Server::new(id, members, raft_options, gateway_options, empty_disk, incarnation, seed)
+//! });
+//!
+//! // Lets one second pass, in ticks of 10 ms.
+//! let mut now_ms = 0;
+//! let mut run = |servers: &mut [Server; 3]| {
+//!     for _ in 0..100 {
+//!         now_ms += 10;
+//!         for (i, machine) in machines.iter_mut().enumerate() {
+//!             let server = &mut servers[i];
+//!             // The ticker.
+//!             server.tick(now_ms);
+//!             // The log writer. A real one writes and syncs before it calls `persisted`.
+//!             if let Some(write) = server.take_write(usize::MAX) {
+//!                 server.persisted(write.ticket);
+//!             }
+//!             // The applier.
+//!             let tasks = server.take_tasks(usize::MAX);
+//!             let done = execute(machine, tasks, server.log_time(), &mut LocalHandoff::default());
+//!             server.finished(done.finished, done.store, done.hash);
+//!             // The network.
+//!             for peer in (0..3).filter(|&peer| peer != i) {
+//!                 let messages = servers[i].take_messages(ids[peer]);
+//!                 servers[peer].step(ids[i], messages);
+//!             }
+//!         }
+//!     }
+//! };
+//!
+//! // An election timeout passes, and one server becomes the leader.
+//! run(&mut servers);
+//! assert_eq!(servers.iter().filter(|server| server.raft().is_leader()).count(), 1);
+//!
+//! // Write through the first server, whether or not it is the leader.
+//! let set = Write::Command(Command::set("color".into(), "blue".into(), Condition::Always));
+//! let set = Request::Write(raft::types::Command(encoding::encode(&set)));
+//! servers[0].submit([(ClientId(1), Slot(0), set)]);
+//! run(&mut servers);
+//! assert_eq!(servers[0].take_answers()[0].answer, Answer::Done(Outcome::Done));
+//!
+//! // A linearizable read on another server sees the write.
+//! let get = Request::Read(Query::Get { key: "color".into() });
+//! servers[1].submit([(ClientId(2), Slot(0), get)]);
+//! run(&mut servers);
+//! assert_eq!(servers[1].take_answers()[0].answer, Answer::Done(Outcome::Value("blue".into())));
+//! ```
 
-// The tags of Figure 2, such as [AE3], look like links to rustdoc.
+// rustdoc would take the tags of Figure 2, such as [AE3], for links.
 #![allow(rustdoc::broken_intra_doc_links)]
 
-pub mod bench;
+pub use kv::StateMachine;
+pub use raft::quorum::Membership;
+pub use raft::types::ServerId;
+pub use raft::{Raft, Recovered};
+pub use server::Server;
+
 pub mod config;
+pub mod docs;
 pub mod lab;
 pub mod limits;
 pub mod node;
-pub mod observe;
 pub mod protocol;
 pub mod sim;
-pub mod state_file;
 pub mod transport;
+
+// Public for the binary and the tests.
+#[doc(hidden)]
+pub mod bench;
+#[doc(hidden)]
+pub mod observe;
+#[doc(hidden)]
+pub mod state_file;
 
 // The `lab` feature replaces these modules with copies that contain the mutants.
 #[cfg(not(feature = "lab"))]
