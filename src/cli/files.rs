@@ -3,8 +3,8 @@
 use std::io;
 use std::path::Path;
 
+use raft_server::storage::directory::{DirectoryError, SNAPSHOTS};
 use raft_server::storage::disk::RealDisk;
-use raft_server::storage::identity::{DirectoryError, SNAPSHOTS};
 
 use super::exit::{FAILED, Failure, failure};
 

@@ -4,12 +4,12 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use raft_server::kv::encoding;
+use raft_server::kv::command::encoding;
 use raft_server::raft::types::{Command, SnapshotId};
+use raft_server::storage::directory::{self, DirectoryError};
 use raft_server::storage::disk::RealDisk;
-use raft_server::storage::dump::{self, Form, Verdict};
-use raft_server::storage::identity::{self, DirectoryError};
-use raft_server::storage::snapshot::{SnapshotError, store};
+use raft_server::storage::journal::dump::{self, Format, Verdict};
+use raft_server::storage::snapshot::{self, SnapshotError};
 use serde::Serialize;
 
 use super::exit::{DAMAGED, Failure, OK, failure, serve_exit_code};
@@ -54,8 +54,8 @@ pub fn run(command: LogCommand) -> Result<i32, Failure> {
         LogCommand::Dump(arguments) => (arguments, stdout),
         LogCommand::Verify(arguments) => (arguments, &mut io::sink()),
     };
-    let form = if json { Form::Json } else { Form::Text };
-    let (summary, code) = inspect(&directory, form, records)?;
+    let format = if json { Format::Json } else { Format::Text };
+    let (summary, code) = inspect(&directory, format, records)?;
     if json {
         output::write_json(&summary, stdout)?;
     } else {
@@ -68,15 +68,15 @@ pub fn run(command: LogCommand) -> Result<i32, Failure> {
 /// Writes each record to `records`. Returns the summary and the exit code.
 fn inspect(
     directory: &Path,
-    form: Form,
+    format: Format,
     records: &mut dyn Write,
 ) -> Result<(Summary, i32), Failure> {
-    let owner = identity::read_identity(directory).map_err(failure)?;
-    let journal = directory.join(identity::JOURNAL);
-    let in_use_by = identity::in_use_by(directory).map_err(failure)?;
+    let owner = directory::read_identity(directory).map_err(failure)?;
+    let journal = directory.join(directory::JOURNAL);
+    let in_use_by = directory::lock_holder(directory).map_err(failure)?;
     // A running server creates and removes files, so this check would raise false alarms.
     let directory_error = match in_use_by {
-        None => identity::check_parts(directory, &owner).err(),
+        None => directory::check_layout(directory, &owner).err(),
         Some(_) => None,
     };
     let disk = match RealDisk::open(&journal) {
@@ -88,7 +88,7 @@ fn inspect(
     };
     let (snapshot, damaged_snapshots) = newest_snapshot(directory, &owner.cluster_id)?;
     let options = owner.journal_options(0);
-    let mut verdict = dump::dump(&disk, &options, snapshot, &render, form, records)?;
+    let mut verdict = dump::dump(&disk, &options, snapshot, &render, format, records)?;
     let mut code = if matches!(verdict, Verdict::Starts { .. }) { OK } else { DAMAGED };
     // Startup checks the directory before the journal, so that error takes precedence.
     if let Some(error) = directory_error {
@@ -106,7 +106,7 @@ fn newest_snapshot(
     let Some(disk) = files::open_snapshots(directory)? else {
         return Ok((SnapshotId::NONE, Vec::new()));
     };
-    let found = store::look(&disk, cluster_id).map_err(failure)?;
+    let found = snapshot::discover(&disk, cluster_id).map_err(failure)?;
     Ok((found.id(), found.damaged.iter().map(SnapshotError::to_string).collect()))
 }
 

@@ -21,8 +21,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use raft_server::storage::batch::FORMAT_VERSION;
-use raft_server::transport::hello::PEER_PROTOCOL_VERSION;
+use raft_server::storage::journal::batch::FORMAT_VERSION;
+use raft_server::transport::handshake::PEER_PROTOCOL_VERSION;
 
 use exit::Failure;
 use serve::ServerArguments;

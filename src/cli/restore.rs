@@ -9,12 +9,12 @@ use raft_server::kv::StateMachine;
 use raft_server::node::{self, ServeError};
 use raft_server::raft::types::{Entry, EntryId, Index, Payload, SnapshotId};
 use raft_server::state_file;
-use raft_server::storage::disk::RealDisk;
-use raft_server::storage::identity::{
+use raft_server::storage::directory::{
     self, DIRECTORY_FORMAT, DirectoryError, JOURNAL, Origin, SNAPSHOTS,
 };
-use raft_server::storage::snapshot::{Header, SnapshotError, SnapshotFile, store};
-use raft_server::storage::{init, recovery};
+use raft_server::storage::disk::RealDisk;
+use raft_server::storage::journal::recovery;
+use raft_server::storage::snapshot::{self, Header, SnapshotError, SnapshotFile};
 
 use super::exit::{CONFIG, DAMAGED, FAILED, Failure, OK, failure};
 use super::{files, output};
@@ -33,7 +33,7 @@ pub fn run(source: &Path, config: &Effective) -> Result<i32, Failure> {
     };
     let from = header.cluster_id.clone();
     let expected = node::expected(config);
-    state.begin_cluster();
+    state.reset_for_new_cluster();
     let last = EntryId::new(header.id.last.term, Index(state.applied_index()));
     let id = SnapshotId { last, ..header.id };
     let origin = Origin { cluster_id: from.clone(), snapshot: id, state_hash: header.state_hash };
@@ -43,7 +43,7 @@ pub fn run(source: &Path, config: &Effective) -> Result<i32, Failure> {
         state_file::save_restored(snapshots, cluster, members, id, &state)?;
         Ok(())
     };
-    init::restore(&config.data, &expected, origin, write).map_err(failure)?;
+    directory::restore(&config.data, &expected, origin, write).map_err(failure)?;
     output::confirm(&format!(
         "restored server {} of cluster {} from cluster {from} up to index {} in {}: keys={}; its \
          log continues after index {}; restore all other servers from the same {}",
@@ -70,7 +70,7 @@ fn read_backup(file: &Path, config: &Effective) -> Result<(Header, StateMachine)
         );
         return Err(Failure::usage(text));
     }
-    let reader = store::open(&disk, &name).map_err(|error| match error {
+    let reader = snapshot::open(&disk, &name).map_err(|error| match error {
         SnapshotError::Io { source, .. } if source.kind() == io::ErrorKind::NotFound => {
             Failure::new(FAILED, format!("there is no backup {}", file.display()))
         }
@@ -85,7 +85,7 @@ fn directory_of(file: &Path) -> Option<PathBuf> {
     let file = file.canonicalize().ok()?;
     let snapshots = file.parent().filter(|it| it.ends_with(SNAPSHOTS))?;
     let directory = snapshots.parent()?;
-    identity::read_identity(directory).is_ok().then(|| directory.to_owned())
+    directory::read_identity(directory).is_ok().then(|| directory.to_owned())
 }
 
 /// Reads the state of a stopped server: its newest snapshot plus its whole log.
@@ -94,9 +94,9 @@ fn directory_of(file: &Path) -> Option<PathBuf> {
 /// applied. The last acknowledged writes may still be missing: they are on some majority, which
 /// need not include this server.
 fn read_directory(directory: &Path, config: &Effective) -> Result<(Header, StateMachine), Failure> {
-    let owner = identity::read_identity(directory).map_err(failure)?;
+    let owner = directory::read_identity(directory).map_err(failure)?;
     check_is_new(&owner.cluster_id, directory, config)?;
-    if let Some(process) = identity::in_use_by(directory).map_err(failure)? {
+    if let Some(process) = directory::lock_holder(directory).map_err(failure)? {
         let directory = directory.to_owned();
         return Err(failure(DirectoryError::Locked { directory, process }));
     }
@@ -106,7 +106,7 @@ fn read_directory(directory: &Path, config: &Effective) -> Result<(Header, State
         return Err(Failure::new(DAMAGED, text));
     }
     let found = match files::open_snapshots(directory)? {
-        Some(disk) => Some(store::look(&disk, &owner.cluster_id).map_err(failure)?),
+        Some(disk) => Some(snapshot::discover(&disk, &owner.cluster_id).map_err(failure)?),
         None => None,
     };
     for error in found.iter().flat_map(|found| &found.damaged) {
@@ -121,7 +121,7 @@ fn read_directory(directory: &Path, config: &Effective) -> Result<(Header, State
     let journal = RealDisk::open(&path)
         .map_err(|source| failure(DirectoryError::Io { doing: "opening", path, source }))?;
     let options = owner.journal_options(0);
-    let (recovered, report) = recovery::look(&journal, &options, snapshot_id, &mut |_| {});
+    let (recovered, report) = recovery::inspect(&journal, &options, snapshot_id, &mut |_| {});
     report.map_err(failure)?;
     let id = replay(recovered.entries, &mut state).unwrap_or(snapshot_id);
     if id == SnapshotId::NONE {
@@ -145,7 +145,7 @@ fn replay(entries: Vec<Entry>, state: &mut StateMachine) -> Option<SnapshotId> {
         let mut changes = Vec::new(); // no FEED is listening
         match payload {
             Payload::Noop | Payload::Membership(_) => {
-                state.apply_nothing(last.index.0, stamp.0, &mut changes);
+                state.apply_noop(last.index.0, stamp.0, &mut changes);
             }
             Payload::Command(command) => {
                 state.apply(last.index.0, stamp.0, &command.0, &mut changes);

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use raft_server::config::{self, Effective, Overrides};
 use raft_server::node;
-use raft_server::storage::init;
+use raft_server::storage::directory;
 
 use super::exit::{Failure, OK, failure, serve_exit_code};
 use super::{files, output};
@@ -65,7 +65,7 @@ pub fn init(config: &Effective, join: bool) -> Result<i32, Failure> {
     if join {
         expected.membership.clear();
     }
-    init::init(&config.data, &expected).map_err(failure)?;
+    directory::init(&config.data, &expected).map_err(failure)?;
     output::confirm(&format!(
         "initialized server {} of cluster {} in {}",
         config.id,

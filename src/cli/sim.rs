@@ -57,7 +57,7 @@ pub fn run(arguments: &SimArguments) -> Result<i32, Failure> {
     };
     let start = Instant::now();
     let mut last_progress = start;
-    let report = sim::run_telling(&options, |so_far| {
+    let report = sim::run_with_progress(&options, |so_far| {
         if last_progress.elapsed().as_secs() >= 1 {
             last_progress = Instant::now();
             print_progress(so_far, options.seeds);

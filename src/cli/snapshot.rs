@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use raft_server::kv::snapshot::{Pair, RestoreError, pairs};
 use raft_server::state_file::{self, StateFileError};
+use raft_server::storage::directory;
 use raft_server::storage::disk::{Disk, RealDisk};
-use raft_server::storage::identity;
-use raft_server::storage::snapshot::{Reader, SnapshotError, Summary, file_name, store};
+use raft_server::storage::snapshot::{self, Reader, SnapshotError, Summary, file_name};
 use serde::Serialize;
 
 use super::exit::{DAMAGED, DIRECTORY, Failure, OK, failure};
@@ -120,17 +120,17 @@ fn print(path: &Path, format: Format, output: &mut impl Write) -> Result<i32, Fa
         let text = format!("there is no file or directory {}", path.display());
         return Err(Failure::new(DIRECTORY, text));
     }
-    let owner = identity::read_identity(path).map_err(failure)?;
+    let owner = directory::read_identity(path).map_err(failure)?;
     let Some(disk) = files::open_snapshots(path)? else {
         return print_none(format.json, output);
     };
-    let listing = store::list(&disk).map_err(failure)?;
+    let listing = snapshot::list(&disk).map_err(failure)?;
     if listing.snapshots.is_empty() {
         return print_none(format.json, output);
     }
     let mut code = OK;
     for last in listing.snapshots {
-        let verify = || Ok(store::verify(&disk, last, &owner.cluster_id)?);
+        let verify = || Ok(snapshot::verify(&disk, last, &owner.cluster_id)?);
         code = code.max(print_one(&disk, &file_name(last), format, verify, output)?);
     }
     output.flush()?;
@@ -145,7 +145,7 @@ fn print_one(
     output: &mut impl Write,
 ) -> Result<i32, Failure> {
     // If the file is damaged, `verify` reports it below.
-    let reader = store::open(disk, file).ok().filter(|_| detail != Detail::Nothing);
+    let reader = snapshot::open(disk, file).ok().filter(|_| detail != Detail::Nothing);
     let shown = match (reader, detail) {
         (Some(reader), Detail::Keys) => print_keys(reader, json, output),
         (Some(reader), _) => print_lengths(file, reader, json, output).map_err(PrintError::from),
@@ -178,8 +178,8 @@ fn print_one(
 /// Verifies a standalone file, whose name says nothing about its content: its checksums, and the
 /// hash of its state.
 fn verify_file(disk: &RealDisk, file: &str) -> Result<Summary, StateFileError> {
-    let summary = store::open(disk, file)?.verify()?;
-    state_file::build(store::open(disk, file)?)?;
+    let summary = snapshot::open(disk, file)?.verify()?;
+    state_file::build(snapshot::open(disk, file)?)?;
     Ok(summary)
 }
 

@@ -6,7 +6,7 @@ use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use raft_server::storage::disk::{Disk, RealDisk};
-use raft_server::storage::snapshot::{Reader, SnapshotError, store};
+use raft_server::storage::snapshot::{self, Reader, SnapshotError};
 
 use crate::cli::exit::{FAILED, Failure, failure};
 use crate::cli::files;
@@ -63,7 +63,7 @@ impl TempFile {
     }
 
     pub fn open_snapshot(&self) -> Result<Reader<<RealDisk as Disk>::Reader>, SnapshotError> {
-        store::open(&self.directory, &self.name)
+        snapshot::open(&self.directory, &self.name)
     }
 
     /// Durably renames the file to its final name, and returns its length in bytes.

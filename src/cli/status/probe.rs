@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use raft_server::protocol::status::{RoleName, StatusReport};
+use raft_server::protocol::introspect::{RoleName, StatusReport};
 use serde::Serialize;
 use thiserror::Error;
 

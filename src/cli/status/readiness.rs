@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use raft_server::protocol::status::{PeerReport, PeerState, RoleName, StatusReport};
+use raft_server::protocol::introspect::{PeerReport, PeerState, RoleName, StatusReport};
 
 use super::probe::Probe;
 

@@ -1,6 +1,6 @@
 //! Formats the results as a table or as JSON.
 
-use raft_server::protocol::status::{PeerReport, StatusReport};
+use raft_server::protocol::introspect::{PeerReport, StatusReport};
 
 use super::probe::Probe;
 

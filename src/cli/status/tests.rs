@@ -1,7 +1,7 @@
 use std::io::{Read, Write};
 use std::net::TcpListener;
 
-use raft_server::protocol::status::{PeerState, RoleName, StatusReport};
+use raft_server::protocol::introspect::{PeerState, RoleName, StatusReport};
 
 use super::*;
 
