@@ -121,7 +121,7 @@ pub fn build<R: DiskReader>(mut reader: Reader<R>) -> Result<StateMachine, State
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::types::{EntryId, Index, Stamp, Term};
+    use crate::raft::types::{EntryId, Index, Term, Timestamp};
     use crate::storage::disk::MemoryDisk;
 
     /// S31: a state that is corrupt in memory never replaces an intact snapshot.
@@ -134,7 +134,7 @@ mod tests {
         let save_at = |state: &mut StateMachine, index: u64| {
             state.apply_noop(index, index, &mut Vec::new());
             let last = EntryId::new(Term(1), Index(index));
-            let id = SnapshotId { last, stamp: Stamp(index) };
+            let id = SnapshotId { last, stamp: Timestamp(index) };
             save(&snapshots, "c", vec![ServerId(1)], id, state).expect("memory").length_bytes()
         };
         save_at(&mut state, 1);

@@ -72,7 +72,7 @@ pub(super) struct ClusterSpace {
     reported_at: u64,
     /// The peers that are low on space or full, with the tick of their last report.
     peers: BTreeMap<ServerId, (Space, u64)>,
-    /// The server server lack of space causes writes to be refused.
+    /// The server whose lack of space causes writes to be refused.
     full_server: Option<(ServerId, Space)>,
     /// The memory that the local store uses.
     store_bytes: u64,
@@ -108,12 +108,12 @@ impl Gateway {
             && self.space.full_server.is_none()
     }
 
-    /// Sets the server server lack of space causes writes to be refused, if any.
+    /// Sets the server whose lack of space causes writes to be refused, if any.
     pub fn set_full_server(&mut self, server: Option<ServerId>) {
         self.space.full_server = server.map(|server| (server, self.space_of(server)));
     }
 
-    /// The server server lack of space causes writes to be refused, if any.
+    /// The server whose lack of space causes writes to be refused, if any.
     pub fn full_server(&self) -> Option<ServerId> {
         self.space.full_server.map(|(server, _)| server)
     }

@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use super::weave::weave_all;
+use super::tokens::{Token, tokenize};
+use super::weave::{MODULES, weave_all};
 use super::{Rule, mutants, record};
 
 #[test]
@@ -13,6 +14,31 @@ fn every_rule_has_exactly_one_complete_record() {
         let lesson = rule.lesson();
         assert!(!lesson.rule.is_empty() && !lesson.source.is_empty(), "{rule:?}");
         assert!(!lesson.properties.is_empty(), "{rule:?}");
+    }
+}
+
+/// A mutant without an edit could only be "detected" through some other bug.
+#[test]
+fn every_mutant_has_an_edit() {
+    for mutant in mutants::all() {
+        assert!(!mutant.edits.is_empty(), "{} has no edit", mutant.name);
+    }
+}
+
+#[test]
+fn the_mutated_modules_do_not_refer_to_the_lab() {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let mut paths = MODULES.map(|module| source.join(module)).to_vec();
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            let entries = fs::read_dir(path).expect("the source can be listed");
+            paths.extend(entries.map(|entry| entry.expect("the source can be listed").path()));
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let text = fs::read_to_string(&path).expect("the source is UTF-8");
+            let is_lab = |pair: &[Token]| pair[0].text == "lab" && pair[1].text == ":";
+            let has_switch = tokenize(&text).windows(2).any(is_lab);
+            assert!(!has_switch, "{}: write the mutant as a record instead", path.display());
+        }
     }
 }
 

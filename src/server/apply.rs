@@ -9,7 +9,7 @@ use crate::gateway::PendingRead;
 use crate::kv::StateMachine;
 use crate::kv::command::Change;
 use crate::limits::{self, STATE_HASH_EVERY_MS};
-use crate::raft::types::{Entry, Index, Payload, Stamp};
+use crate::raft::types::{Entry, Index, Payload, Timestamp};
 
 /// The number of tasks whose keys are prefetched into the CPU cache together.
 const PREFETCH_TASKS: usize = 32;
@@ -60,7 +60,7 @@ impl Default for ApplyLimits {
 pub fn execute(
     machine: &mut StateMachine,
     tasks: Vec<Task>,
-    now: Stamp,
+    now: Timestamp,
     handoff: &mut impl SnapshotHandoff,
 ) -> Executed {
     let limits = ApplyLimits {
@@ -79,7 +79,7 @@ pub fn execute(
 pub fn execute_bounded(
     machine: &mut StateMachine,
     tasks: &mut VecDeque<Task>,
-    now: Stamp,
+    now: Timestamp,
     limits: ApplyLimits,
     handoff: &mut impl SnapshotHandoff,
 ) -> Executed {
@@ -173,7 +173,7 @@ mod tests {
     fn a_state_is_hashed_once_in_each_period_of_log_time() {
         let mut machine = StateMachine::default();
         let mut hashed_after = |index, stamp| {
-            let (id, stamp) = (EntryId::new(Term(1), Index(index)), Stamp(stamp));
+            let (id, stamp) = (EntryId::new(Term(1), Index(index)), Timestamp(stamp));
             let tasks = vec![Task::Apply(Entry { id, stamp, payload: Payload::Noop })];
             execute(&mut machine, tasks, stamp, &mut LocalHandoff::default())
                 .hash

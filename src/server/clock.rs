@@ -24,15 +24,15 @@
 //! Only a cluster's first entry is stamped from a wall clock. This aligns log time with the Unix
 //! epoch, which EXAT and PXAT refer to.
 
-use crate::raft::types::Stamp;
+use crate::raft::types::Timestamp;
 
 /// One server's estimate of the log time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogClock {
     /// The timestamp of the last entry in the log.
-    last_stamp: Stamp,
-    /// The timestamp to count from: `last_stamp`, or that of a later entry that was discarded.
-    counted_from: Stamp,
+    last_timestamp: Timestamp,
+    /// The timestamp to count from: `last_timestamp`, or that of a later entry that was discarded.
+    counted_from: Timestamp,
     /// The monotonic time at which that entry was stored.
     stored_at_ms: u64,
     /// The latest monotonic time.
@@ -41,8 +41,8 @@ pub struct LogClock {
 
 impl LogClock {
     /// Creates a clock that continues from the last timestamp in the log, at monotonic time 0.
-    pub fn new(last_stamp: Stamp) -> LogClock {
-        LogClock { last_stamp, counted_from: last_stamp, stored_at_ms: 0, now_ms: 0 }
+    pub fn new(last_timestamp: Timestamp) -> LogClock {
+        LogClock { last_timestamp, counted_from: last_timestamp, stored_at_ms: 0, now_ms: 0 }
     }
 
     /// Reports the monotonic time. An earlier time than before is ignored.
@@ -51,9 +51,9 @@ impl LogClock {
     }
 
     /// Reports the timestamp of the last entry in the log.
-    pub fn observe(&mut self, last_stamp: Stamp) {
-        if last_stamp != self.last_stamp {
-            (self.last_stamp, self.counted_from) = (last_stamp, last_stamp);
+    pub fn observe(&mut self, last_timestamp: Timestamp) {
+        if last_timestamp != self.last_timestamp {
+            (self.last_timestamp, self.counted_from) = (last_timestamp, last_timestamp);
             self.stored_at_ms = self.now_ms;
         }
     }
@@ -63,13 +63,13 @@ impl LogClock {
     ///
     /// A full server discards entries that it cannot store. If the disks have been full for hours,
     /// counting from an earlier entry as if it had just been stored would lose those hours.
-    pub fn observe_discard(&mut self, last_stamp: Stamp) {
-        self.last_stamp = last_stamp;
+    pub fn observe_discard(&mut self, last_timestamp: Timestamp) {
+        self.last_timestamp = last_timestamp;
     }
 
     /// The timestamp for an entry appended now.
-    pub fn now(&self) -> Stamp {
-        Stamp(self.counted_from.0.saturating_add(self.now_ms - self.stored_at_ms))
+    pub fn now(&self) -> Timestamp {
+        Timestamp(self.counted_from.0.saturating_add(self.now_ms - self.stored_at_ms))
     }
 
     /// The time since the last entry was stored.
@@ -85,20 +85,20 @@ mod tests {
     /// S63: a leader continues from its predecessor's timestamp, whatever its own clock reads.
     #[test]
     fn time_continues_from_the_last_timestamp() {
-        let mut clock = LogClock::new(Stamp(1000));
+        let mut clock = LogClock::new(Timestamp(1000));
         clock.advance(50);
-        assert_eq!(clock.now(), Stamp(1050));
-        clock.observe(Stamp(5000)); // an entry of another leader
-        assert_eq!(clock.now(), Stamp(5000));
+        assert_eq!(clock.now(), Timestamp(1050));
+        clock.observe(Timestamp(5000)); // an entry of another leader
+        assert_eq!(clock.now(), Timestamp(5000));
         clock.advance(70);
         clock.advance(60);
-        assert_eq!((clock.now(), clock.idle_ms()), (Stamp(5020), 20));
-        clock.observe(Stamp(5000)); // nothing new
-        assert_eq!(clock.now(), Stamp(5020));
-        clock.observe_discard(Stamp(1000));
-        clock.observe(Stamp(1000));
-        assert_eq!(clock.now(), Stamp(5020));
-        clock.observe(Stamp(1010)); // a new entry takes precedence
-        assert_eq!(clock.now(), Stamp(1010));
+        assert_eq!((clock.now(), clock.idle_ms()), (Timestamp(5020), 20));
+        clock.observe(Timestamp(5000)); // nothing new
+        assert_eq!(clock.now(), Timestamp(5020));
+        clock.observe_discard(Timestamp(1000));
+        clock.observe(Timestamp(1000));
+        assert_eq!(clock.now(), Timestamp(5020));
+        clock.observe(Timestamp(1010)); // a new entry takes precedence
+        assert_eq!(clock.now(), Timestamp(1010));
     }
 }

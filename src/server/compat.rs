@@ -9,7 +9,7 @@ pub use super::{
 };
 use crate::raft::Refused;
 use crate::raft::quorum::Membership;
-use crate::raft::types::{ServerId, SnapshotId, Stamp};
+use crate::raft::types::{ServerId, SnapshotId, Timestamp};
 
 #[doc(hidden)]
 impl Server {
@@ -40,8 +40,8 @@ impl Shelf {
 #[doc(hidden)]
 impl LogClock {
     #[deprecated(note = "use `observe_discard`")]
-    pub fn forget(&mut self, last_stamp: Stamp) {
-        self.observe_discard(last_stamp)
+    pub fn forget(&mut self, last_timestamp: Timestamp) {
+        self.observe_discard(last_timestamp)
     }
 
     #[deprecated(note = "use `idle_ms`")]

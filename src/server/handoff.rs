@@ -47,20 +47,20 @@ impl SnapshotHandoff for LocalHandoff {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::types::{EntryId, Index, Stamp, Term};
+    use crate::raft::types::{EntryId, Index, Term, Timestamp};
     use crate::server::{Task, execute};
 
     /// S82: a snapshot that arrives twice is installed once, and the applier finds its state.
     #[test]
     fn discarding_a_duplicate_state_keeps_the_first_copy() {
-        let snapshot = SnapshotId { last: EntryId::new(Term(1), Index(5)), stamp: Stamp(7) };
+        let snapshot = SnapshotId { last: EntryId::new(Term(1), Index(5)), stamp: Timestamp(7) };
         let mut handoff = LocalHandoff::default();
         handoff.restored.push((snapshot, StateMachine::default()));
         handoff.restored.push((snapshot, StateMachine::default()));
         handoff.discard_unused(snapshot);
         assert_eq!(handoff.restored.len(), 1);
         let mut machine = StateMachine::default();
-        let now = Stamp::default();
+        let now = Timestamp::default();
         let executed = execute(&mut machine, vec![Task::Restore(snapshot)], now, &mut handoff);
         assert!(executed.restored_at.is_some());
         // This time the applier has already taken the first copy.

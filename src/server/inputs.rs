@@ -21,10 +21,10 @@ impl Server {
     /// Advances time by one tick, the unit of all timeouts. `now_ms` is as for `set_time`.
     pub fn tick(&mut self, now_ms: u64) {
         self.advance_clock(now_ms);
-        let last_stamp = self.raft.last_stamp();
+        let last_timestamp = self.raft.last_timestamp();
         self.raft.tick();
-        if self.raft.last_stamp() < last_stamp {
-            self.clock.observe_discard(self.raft.last_stamp()); // the disk is full
+        if self.raft.last_timestamp() < last_timestamp {
+            self.clock.observe_discard(self.raft.last_timestamp()); // the disk is full
         }
         self.gateway.tick();
         self.relay();
@@ -189,9 +189,9 @@ impl Server {
         done
     }
 
-    /// See [`crate::raft::Raft::resign`].
+    /// See [`crate::raft::Raft::request_step_down`].
     pub fn request_step_down(&mut self) -> Result<(), Refused> {
-        let done = self.raft.resign();
+        let done = self.raft.request_step_down();
         self.relay();
         done
     }

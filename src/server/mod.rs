@@ -76,7 +76,7 @@ use crate::gateway::message::GatewayMessage;
 use crate::gateway::{self, Gateway};
 use crate::raft::message::Message;
 use crate::raft::quorum::Membership;
-use crate::raft::types::{Index, ServerId, Stamp};
+use crate::raft::types::{Index, ServerId, Timestamp};
 use crate::raft::{self, Raft, Recovered};
 
 /// A Raft core, its gateway and its log clock.
@@ -128,7 +128,7 @@ impl Server {
         seed: u64,
     ) -> Server {
         let raft = Raft::new(id, membership, raft_options, recovered, seed);
-        let clock = LogClock::new(raft.last_stamp());
+        let clock = LogClock::new(raft.last_timestamp());
         let gateway = Gateway::new(id, incarnation, gateway_options);
         let divergence = Divergence::default();
         Server {
@@ -163,7 +163,7 @@ impl Server {
     }
 
     /// This server's estimate of the current log time.
-    pub fn log_time(&self) -> Stamp {
+    pub fn log_time(&self) -> Timestamp {
         self.clock.now()
     }
 

@@ -5,7 +5,7 @@ use super::divergence::StateHash;
 use crate::gateway::message::GatewayMessage;
 use crate::kv::encoding;
 use crate::raft::types::{Command, ServerId};
-use crate::raft::{DoneRead, ReadId};
+use crate::raft::{ReadId, ReadOutcome};
 
 impl Server {
     /// Passes the leader and the commit index to the gateway. On the leader, also passes the
@@ -14,7 +14,7 @@ impl Server {
     ///
     /// Runs after every input that can change any of these, so none of them needs its own wake-up.
     pub(super) fn relay(&mut self) {
-        self.observe_stamps();
+        self.observe_timestamps();
         self.gateway.observe_leader(self.raft.leader(), self.raft.current_term());
         self.gateway.observe_commit(self.raft.commit_index(), self.raft.leader_commit());
         self.observe_space();
@@ -30,16 +30,16 @@ impl Server {
                 break;
             }
         }
-        while let Some(done) = self.raft.next_read_of_others() {
+        while let Some(done) = self.raft.take_remote_read() {
             self.read_done(&done);
         }
-        self.observe_stamps();
+        self.observe_timestamps();
     }
 
-    pub(super) fn read_done(&mut self, done: &DoneRead) {
+    pub(super) fn read_done(&mut self, done: &ReadOutcome) {
         match *done {
-            DoneRead::Ready { read, index } => self.gateway.read_confirmed(read.0, index),
-            DoneRead::Failed { read } => self.gateway.read_failed(read.0),
+            ReadOutcome::Ready { read, index } => self.gateway.read_confirmed(read.0, index),
+            ReadOutcome::Failed { read } => self.gateway.read_failed(read.0),
         }
     }
 
@@ -72,7 +72,7 @@ impl Server {
             GatewayMessage::Space(space) => {
                 self.gateway.handle_space(from, space);
                 if self.is_stuck(from, space.level) {
-                    self.raft.ran_out_of_room(from, self.store.snapshot_bytes());
+                    self.raft.follower_out_of_space(from, self.store.snapshot_bytes());
                 }
             }
         }

@@ -22,9 +22,9 @@ use crate::raft::types::ServerId;
 const TRANSFER_BACKOFF_TIMEOUTS: u32 = 4;
 
 impl Server {
-    /// See [`crate::raft::Raft::set_room`].
+    /// See [`crate::raft::Raft::set_free_space`].
     pub fn set_free_space(&mut self, bytes: u64) {
-        self.raft.set_room(bytes);
+        self.raft.set_free_space(bytes);
         self.relay();
     }
 
@@ -90,7 +90,8 @@ impl Server {
             return;
         }
         let has_space = |server| self.gateway.space_of(server).level == Level::Ample;
-        if self.raft.is_handing_over() || !self.raft.membership().has_majority(has_space) {
+        if self.raft.is_transferring_leadership() || !self.raft.membership().has_majority(has_space)
+        {
             return;
         }
         let status = self.raft.status();

@@ -1,7 +1,7 @@
 //! What the applier reports about the store, so that the server never has to access it.
 
 use crate::kv::StateMachine;
-use crate::raft::types::Stamp;
+use crate::raft::types::Timestamp;
 
 /// An upper bound on the per-key overhead in a snapshot.
 const SNAPSHOT_KEY_BYTES: u64 = 40;
@@ -14,7 +14,7 @@ const MEMORY_KEY_BYTES: u64 = 300;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StoreStats {
     /// When the next key expires.
-    pub next_deadline: Option<Stamp>,
+    pub next_deadline: Option<Timestamp>,
     /// The number of live keys.
     pub keys: u64,
     /// The number of keys in memory, including expired ones that have not been removed yet.
@@ -28,7 +28,7 @@ pub struct StoreStats {
 impl StoreStats {
     /// The statistics of this state machine's store.
     pub fn of(machine: &StateMachine) -> StoreStats {
-        let next_deadline = machine.next_deadline_ms().map(Stamp);
+        let next_deadline = machine.next_deadline_ms().map(Timestamp);
         let store = machine.store();
         let [keys, held, expiring] =
             [store.len(), store.len_with_expired(), store.expiring()].map(|it| it as u64);

@@ -4,22 +4,22 @@
 use super::Server;
 use super::clock::LogClock;
 use crate::limits::{CLOCK_ENTRY_MS_MAX, CLOCK_ENTRY_MS_MIN};
-use crate::raft::types::{Index, Stamp};
+use crate::raft::types::{Index, Timestamp};
 
 impl Server {
     /// Starts the log time of a new cluster at `unix_ms`, the wall-clock time. Has no effect unless
     /// the log is empty.
     pub fn init_log_time(&mut self, unix_ms: u64) {
         if self.raft.log().last_index() == Index::ZERO {
-            self.clock = LogClock::new(Stamp(unix_ms));
+            self.clock = LogClock::new(Timestamp(unix_ms));
         }
     }
 
     /// Must run as part of the input that changed the log. The clock counts from the moment it sees
     /// a timestamp, so any delay would be lost from log time.
-    pub(super) fn observe_stamps(&mut self) {
+    pub(super) fn observe_timestamps(&mut self) {
         if self.raft.log().last_index() > Index::ZERO {
-            self.clock.observe(self.raft.last_stamp());
+            self.clock.observe(self.raft.last_timestamp());
         }
         self.raft.set_log_time(self.clock.now());
     }

@@ -2,7 +2,7 @@
 
 use raft_server::gateway::{Level, Slot};
 use raft_server::kv::StateMachine;
-use raft_server::raft::types::{self, Index, ServerId, SnapshotId, Stamp, Term};
+use raft_server::raft::types::{self, Index, ServerId, SnapshotId, Term, Timestamp};
 use raft_server::raft::{self, ConnectionId, Recovered};
 use raft_server::server::{self, StoreStats};
 
@@ -17,13 +17,13 @@ fn a_leader_appends_a_timestamp_when_a_key_is_due() {
     leader.init_log_time(5_000_000); // too late: the log is not empty
     let start = leader.raft().log().last_index();
     leader.tick(1000);
-    let next_deadline = Some(Stamp(1_150));
+    let next_deadline = Some(Timestamp(1_150));
     leader.finished(Vec::new(), StoreStats { next_deadline, ..StoreStats::default() }, None);
     leader.tick(1140);
     assert_eq!(leader.raft().log().last_index(), start, "nothing is due");
     leader.tick(1150);
     assert_eq!(leader.raft().log().last_index(), start.next());
-    assert_eq!(leader.raft().last_stamp(), Stamp(1150));
+    assert_eq!(leader.raft().last_timestamp(), Timestamp(1150));
     let tasks = leader.take_tasks(usize::MAX);
     assert_eq!(tasks, [], "it is not durable yet");
     leader.tick(1240);
@@ -35,7 +35,7 @@ fn a_leader_appends_a_timestamp_when_a_key_is_due() {
     leader.finished(Vec::new(), StoreStats::default(), None);
     leader.tick(9000);
     assert_eq!(leader.raft().log().last_index(), Index(start.0 + 2), "no key is due");
-    assert_eq!(leader.log_time(), Stamp(9000));
+    assert_eq!(leader.log_time(), Timestamp(9000));
 }
 
 /// Otherwise a server that restarts during an idle hour and then leads would be an hour behind.
@@ -48,7 +48,7 @@ fn an_idle_leader_appends_a_timestamp_every_minute() {
         leader.tick(now_ms);
         drain(&mut leader, &mut machine);
     }
-    assert!(leader.raft().last_stamp() > Stamp(hour_ms - 60_000));
+    assert!(leader.raft().last_timestamp() > Timestamp(hour_ms - 60_000));
     let count = leader.raft().log().last_index().0;
     assert!((59..=62).contains(&count), "{count} entries");
 }
@@ -64,7 +64,7 @@ fn log_time_starts_at_the_wall_clock_time() {
         leader.tick(now_ms);
         drain(&mut leader, &mut StateMachine::default());
     }
-    assert_eq!(leader.raft().last_stamp(), Stamp(5_000_000 + now_ms));
+    assert_eq!(leader.raft().last_timestamp(), Timestamp(5_000_000 + now_ms));
 }
 
 /// A SET that waited in a socket during a process pause can be handled before the first tick. With
@@ -75,7 +75,7 @@ fn a_timestamp_is_not_older_than_its_request() {
     leader.tick(1000);
     leader.set_time(9000); // the process was paused
     leader.submit([(ALICE, Slot(0), increment())]);
-    assert_eq!(leader.raft().last_stamp(), Stamp(9000));
+    assert_eq!(leader.raft().last_timestamp(), Timestamp(9000));
 }
 
 /// The new leader's own clock does not matter.
@@ -83,7 +83,7 @@ fn a_timestamp_is_not_older_than_its_request() {
 fn log_time_continues_from_the_last_timestamp_in_the_log() {
     let entry = |index, stamp| types::Entry {
         id: types::EntryId::new(Term(1), Index(index)),
-        stamp: Stamp(stamp),
+        stamp: Timestamp(stamp),
         payload: types::Payload::Noop,
     };
     let hard_state = types::HardState { current_term: Term(1), voted_for: None };
@@ -101,7 +101,7 @@ fn log_time_continues_from_the_last_timestamp_in_the_log() {
         server.tick(now_ms);
         drain(&mut server, &mut StateMachine::default());
     }
-    assert_eq!(server.raft().last_stamp(), Stamp(90_000 + now_ms));
+    assert_eq!(server.raft().last_timestamp(), Timestamp(90_000 + now_ms));
 }
 
 /// The entry would block the next leader's no-op, and all reads would wait for that no-op.
@@ -136,7 +136,7 @@ fn log_time_continues_when_the_last_entry_is_discarded() {
             term: Term(1),
             prev,
             leader_commit: Index::ZERO,
-            round: raft::message::Round(0),
+            round: raft::message::HeartbeatSeq(0),
             entries: vec![types::Entry { id, stamp, payload: types::Payload::Noop }],
         };
         let raft = vec![raft::message::Message::AppendEntries(append)];
@@ -146,14 +146,14 @@ fn log_time_continues_when_the_last_entry_is_discarded() {
             server.persisted(write.ticket);
         }
     };
-    append(1, Stamp(1000));
-    append(2, Stamp(5_000_000));
-    assert_eq!(server.log_time(), Stamp(5_000_000));
+    append(1, Timestamp(1000));
+    append(2, Timestamp(5_000_000));
+    assert_eq!(server.log_time(), Timestamp(5_000_000));
     for tick in 0..20 {
         server.tick(NIGHT_MS + tick * 10);
     }
     assert_eq!(server.raft().log().last_index(), Index(1), "it has discarded the second entry");
-    assert!(server.log_time() >= Stamp(5_000_000 + NIGHT_MS), "{:?}", server.log_time());
+    assert!(server.log_time() >= Timestamp(5_000_000 + NIGHT_MS), "{:?}", server.log_time());
 }
 
 /// The peer can send but not receive, or is rejected and keeps reconnecting. Neither counts as

@@ -5,7 +5,7 @@ use raft_server::gateway::{Answer, PendingRead, Refusal, Request, Slot};
 use raft_server::kv::StateMachine;
 use raft_server::kv::command::{Bytes, Outcome, Query};
 use raft_server::raft::message::Message;
-use raft_server::raft::types::{self, Index, SnapshotId, Stamp, Term};
+use raft_server::raft::types::{self, Index, SnapshotId, Term, Timestamp};
 use raft_server::raft::{self};
 use raft_server::server::{self, LocalHandoff};
 
@@ -45,7 +45,7 @@ fn a_read_piggybacks_on_an_unsent_write() {
     assert_eq!(sequences(commands), [1, 2]);
     let entry = |index: u64| types::Entry {
         id: types::EntryId::new(Term(1), Index(index)),
-        stamp: Stamp(0),
+        stamp: Timestamp(0),
         payload: types::Payload::Command(commands[index as usize - 1].clone()),
     };
     let slots = |reads: Vec<PendingRead>| reads.iter().map(|it| it.slot.0).collect::<Vec<_>>();
@@ -137,7 +137,7 @@ fn a_read_does_not_piggyback_on_a_duplicate_entry() {
     assert_eq!(sequences(&commands), [1, 2]);
     let entry = |term, index, payload| types::Entry {
         id: types::EntryId::new(Term(term), Index(index)),
-        stamp: Stamp(5),
+        stamp: Timestamp(5),
         payload,
     };
     let command = |at: usize| types::Payload::Command(commands[at].clone());
@@ -147,16 +147,16 @@ fn a_read_does_not_piggyback_on_a_duplicate_entry() {
         server::Task::Apply(entry(1, 1, command(0))),
         server::Task::Apply(entry(1, 2, command(1))),
     ];
-    server::execute(&mut theirs, tasks, Stamp(5), &mut LocalHandoff::default());
+    server::execute(&mut theirs, tasks, Timestamp(5), &mut LocalHandoff::default());
     let last = types::EntryId::new(Term(1), Index(2));
-    let snapshot = SnapshotId { last, stamp: Stamp(5) };
+    let snapshot = SnapshotId { last, stamp: Timestamp(5) };
     // NEXT_LEADER takes over and appends both writes again. Its snapshot arrives first.
     let append = |prev, entries, commit| {
         let append = raft::message::AppendEntries {
             term: Term(2),
             prev,
             leader_commit: Index(commit),
-            round: raft::message::Round(0),
+            round: raft::message::HeartbeatSeq(0),
             entries,
         };
         server::Messages { raft: vec![Message::AppendEntries(append)], gateway: Vec::new() }

@@ -4,7 +4,7 @@ use raft_server::gateway::message::{GatewayMessage, ReadRequestId};
 use raft_server::gateway::{PendingRead, Request, Slot};
 use raft_server::kv::command::{Bytes, Command, Outcome, Query};
 use raft_server::kv::encoding;
-use raft_server::raft::types::{self, Index, Stamp, Term};
+use raft_server::raft::types::{self, Index, Term, Timestamp};
 use raft_server::server::{self, ApplyLimits, LocalHandoff};
 
 use crate::support::*;
@@ -193,7 +193,7 @@ fn large_results_are_built_in_bounded_batches() {
     let mut some = |outcomes_max, readers_max, outcome_bytes_max| {
         let reply_bytes_max = usize::MAX;
         let bounds = ApplyLimits { reply_bytes_max, outcomes_max, readers_max, outcome_bytes_max };
-        let now = Stamp::default();
+        let now = Timestamp::default();
         server::execute_bounded(&mut machine, &mut tasks, now, bounds, handoff).finished
     };
     assert_eq!(some(usize::MAX, 9, 500).len(), 3);

@@ -5,7 +5,7 @@ use raft_server::gateway::{Answer, Level, Refusal, Request, Slot, Space};
 use raft_server::kv::command::{Bytes, Command};
 use raft_server::kv::encoding;
 use raft_server::raft::message::{AppendEntriesReply, Message};
-use raft_server::raft::types::{self, Index, ServerId, Stamp, Term};
+use raft_server::raft::types::{self, Index, ServerId, Term, Timestamp};
 use raft_server::raft::{self, ConnectionId};
 use raft_server::server::{self, LocalHandoff, Server, Task};
 
@@ -95,7 +95,7 @@ fn a_full_leader_transfers_to_a_connected_server() {
     leader.set_space(Space { level: Level::Low, used_bytes: 1, limit_bytes: 2 });
     let agreed = AppendEntriesReply {
         term: leader.raft().current_term(),
-        round: raft::message::Round(0),
+        round: raft::message::HeartbeatSeq(0),
         match_index: leader.raft().log().last_index(),
         mismatch: None,
     };
@@ -104,10 +104,10 @@ fn a_full_leader_transfers_to_a_connected_server() {
     leader.disconnected(LEADER, ConnectionId(1));
     leader.disconnected(NEXT_LEADER, ConnectionId(2));
     leader.tick(10);
-    assert!(!leader.raft().is_handing_over(), "no peer is connected");
+    assert!(!leader.raft().is_transferring_leadership(), "no peer is connected");
     leader.connected(LEADER, ConnectionId(3));
     leader.tick(20);
-    assert!(leader.raft().is_handing_over(), "the successor may reach the third server");
+    assert!(leader.raft().is_transferring_leadership(), "the successor may reach the third server");
 }
 
 /// The message that a server has space again can be lost.
@@ -162,18 +162,18 @@ fn a_full_follower_acknowledges_nothing_and_still_votes() {
     let id = |term, index| types::EntryId::new(Term(term), Index(index));
     let Request::Write(command) = increment() else { panic!("it writes") };
     let payload = types::Payload::Command(command);
-    let entry = types::Entry { id: id(1, 1), stamp: Stamp(1), payload };
+    let entry = types::Entry { id: id(1, 1), stamp: Timestamp(1), payload };
     let append = raft::message::AppendEntries {
         term: Term(1),
         prev: types::EntryId::ZERO,
         leader_commit: Index::ZERO,
-        round: raft::message::Round(0),
+        round: raft::message::HeartbeatSeq(0),
         entries: vec![entry],
     };
     let raft = vec![raft::message::Message::AppendEntries(append)];
     server.step(LEADER, server::Messages { raft, gateway: Vec::new() });
     assert_eq!(server.take_write(usize::MAX), None);
-    assert!(server.raft().waits_for_room());
+    assert!(server.raft().is_blocked_on_space());
     assert_eq!(server.raft().durable().index(), Index::ZERO);
     while server.raft().current_term() == Term(1) {
         server.tick(0);

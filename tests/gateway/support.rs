@@ -165,7 +165,7 @@ pub fn follower_of_three() -> Server {
         term: Term(1),
         prev: types::EntryId::ZERO,
         leader_commit: Index::ZERO,
-        round: raft::message::Round(0),
+        round: raft::message::HeartbeatSeq(0),
         entries: Vec::new(),
     };
     let raft = vec![raft::message::Message::AppendEntries(heartbeat)];
