@@ -1,15 +1,11 @@
-//! The outgoing connection to one peer, shared by its worker and all threads with messages for it.
+//! The outgoing connection to one peer.
 //!
-//! A thread that sends its messages itself need not wake the worker. The worker does what may
-//! block: connecting, and sending what the socket did not take. **Who** may send is not decided
-//! here: one thread at a time takes the right to send, and *then* messages, under the one mutex
-//! (see `node::monitor`). Otherwise A could take messages first, but B come to the socket first,
-//! and the parts of a forward would arrive out of order. So senders never compete for the lock in
-//! this file, which is never held together with the one mutex.
+//! The peer's sender thread connects, and may block while it sends. Another thread may send too if
+//! the link is idle, but never blocks: what the socket does not accept stays behind as a
+//! *remainder* for the sender thread.
 //!
-//! **What** is sent follows one rule: nothing new is sent while an unsent remainder exists, and
-//! only the worker, which may block, sends the remainder. The rest of a frame is never dropped
-//! while its connection lives, and never sent on a new one.
+//! Invariant: no frame is started while there is a remainder. A remainder is never dropped while
+//! its connection lives, and never sent on a new connection.
 
 use std::io;
 use std::net::TcpStream;
@@ -22,111 +18,114 @@ use super::frame::Frame;
 use super::socket;
 use crate::limits::{LINK_IDLE_BYTES_MAX, LINK_SEND_MS_MAX};
 
-/// How long one blocking send may take before it returns to the worker.
-const SEND_MAX: Duration = Duration::from_millis(LINK_SEND_MS_MAX);
+const SEND_TIMEOUT: Duration = Duration::from_millis(LINK_SEND_MS_MAX);
 
 /// One peer's outgoing connection, up or down.
 #[derive(Debug, Default)]
 pub struct PeerLink {
-    wire: Mutex<Wire>,
+    state: Mutex<State>,
 }
 
 #[derive(Debug, Default)]
-struct Wire {
+struct State {
     /// `None` while the link is down.
     stream: Option<TcpStream>,
-    /// Encoded frames; the socket has taken the first `sent` bytes.
+    /// The current frame, of which the socket has accepted the first `sent` bytes.
     bytes: Vec<u8>,
-    /// See `bytes`; 0 when there are none.
     sent: usize,
 }
 
-/// What became of a frame.
-#[must_use = "unless all was sent, the worker's bell must ring"]
+/// The result of sending a frame.
+#[must_use = "unless all was sent, the sender thread must be woken"]
 #[derive(Debug)]
 pub enum Sent {
-    /// The socket took it.
+    /// The socket has accepted the whole frame.
     All,
-    /// A remainder waits for the worker: `finish_blocking`.
+    /// A remainder is left for `finish_blocking`.
     Rest,
-    /// The connection broke and the link is down: the worker reconnects.
+    /// The connection broke, and the link is down.
     Broken(io::Error),
 }
 
 impl PeerLink {
-    /// The connection, for the thread that has the right to send on it; `None` if the link is down.
-    /// A remainder must be finished before anything new is sent.
-    pub fn lock_if_up(&self) -> Option<OpenWire<'_>> {
-        let wire = self.wire.lock();
-        wire.stream.is_some().then_some(OpenWire { wire })
+    /// Locks the link; `None` if it is down.
+    pub fn lock_if_up(&self) -> Option<LinkGuard<'_>> {
+        let state = self.state.lock();
+        state.stream.is_some().then_some(LinkGuard { state })
     }
 
-    /// Makes the link usable.
+    /// Like `lock_if_up`, but also `None` if another thread holds the link.
+    pub(crate) fn try_lock_if_up(&self) -> Option<LinkGuard<'_>> {
+        let state = self.state.try_lock()?;
+        state.stream.is_some().then_some(LinkGuard { state })
+    }
+
+    /// Brings the link up on a new connection.
     pub fn install(&self, dialled: Dialled) {
-        let mut wire = self.wire.lock();
-        wire.close();
-        wire.stream = Some(dialled.stream);
+        self.install_stream(dialled.stream);
     }
 
-    /// Notices that the peer has closed the connection while nothing was sent, so that the first
-    /// message after its restart is not lost. False if the link is down.
+    pub(crate) fn install_stream(&self, stream: TcpStream) {
+        let mut state = self.state.lock();
+        state.close();
+        state.stream = Some(stream);
+    }
+
+    /// Whether the link is up. Detects a close by the peer while nothing was sent, so that the
+    /// first message after the peer's restart is not lost.
     pub fn check_open(&self) -> bool {
-        // The thread that is sending now notices it, too.
-        let Some(mut wire) = self.wire.try_lock() else { return true };
-        if wire.stream.as_ref().is_some_and(socket::is_open) {
+        // A thread that is sending will notice a close itself.
+        let Some(mut state) = self.state.try_lock() else { return true };
+        if state.stream.as_ref().is_some_and(socket::is_open) {
             return true;
         }
-        wire.close();
+        state.close();
         false
     }
 }
 
-/// A link that is up, locked by the thread that may send on it.
+/// A locked link that is up.
 #[derive(Debug)]
-pub struct OpenWire<'a> {
-    wire: MutexGuard<'a, Wire>,
+pub struct LinkGuard<'a> {
+    state: MutexGuard<'a, State>,
 }
 
-impl OpenWire<'_> {
-    /// Whether bytes of an earlier frame still wait.
+impl LinkGuard<'_> {
+    /// Whether part of an earlier frame is still unsent.
     pub fn has_remainder(&self) -> bool {
-        !self.wire.bytes.is_empty()
+        !self.state.bytes.is_empty()
     }
 
-    /// Sends what the socket takes without waiting. Requires that there is no remainder.
+    /// Sends what the socket accepts without waiting. Requires that there is no remainder.
     pub fn send(&mut self, frame: &Frame) -> Sent {
         self.encode(frame);
-        self.wire.push(socket::send_nonblocking)
+        self.state.write(socket::send_nonblocking)
     }
 
-    /// For the worker: sends, and waits a while for the socket; what is left then is for
-    /// `finish_blocking`. Requires that there is no remainder.
+    /// Sends, waiting for the socket up to a timeout. Requires that there is no remainder.
     pub fn send_blocking(&mut self, frame: &Frame) -> Sent {
-        // Usually the socket takes all at once, and no time-out need be set.
-        match self.send(frame) {
-            Sent::Rest => self.finish_blocking(),
-            sent => sent,
-        }
+        self.encode(frame);
+        self.finish_blocking()
     }
 
-    /// For the worker: goes on with the remainder, and waits a while for the socket. Call it again
-    /// while it returns `Rest`; it ends, because a peer that takes nothing for seconds is cut off.
+    /// Continues with the remainder, waiting for the socket up to a timeout. Calling this while it
+    /// returns `Rest` terminates, because TCP closes a connection whose peer accepts nothing.
     pub fn finish_blocking(&mut self) -> Sent {
-        self.wire.push(|stream, bytes| socket::send_blocking(stream, bytes, SEND_MAX))
+        self.state.write(|stream, bytes| socket::send_blocking(stream, bytes, SEND_TIMEOUT))
     }
 
     fn encode(&mut self, frame: &Frame) {
-        assert!(!self.has_remainder(), "a remainder goes before anything new");
-        frame.encode(&mut self.wire.bytes);
+        assert!(!self.has_remainder(), "a remainder is sent before the next frame");
+        frame.encode(&mut self.state.bytes);
     }
 }
 
-impl Wire {
-    /// Pushes bytes until all are gone or `send` takes none.
-    fn push(&mut self, send: impl Fn(&TcpStream, &[u8]) -> io::Result<usize>) -> Sent {
+impl State {
+    /// Writes until the frame is complete or `send` accepts nothing.
+    fn write(&mut self, send: impl Fn(&TcpStream, &[u8]) -> io::Result<usize>) -> Sent {
         while self.sent < self.bytes.len() {
             let Some(stream) = &self.stream else {
-                self.forget_bytes();
+                self.clear();
                 return Sent::Broken(io::Error::from(io::ErrorKind::NotConnected));
             };
             match send(stream, &self.bytes[self.sent..]) {
@@ -138,21 +137,23 @@ impl Wire {
                 }
             }
         }
-        self.forget_bytes();
+        self.clear();
         Sent::All
     }
 
-    /// A new connection begins with a new frame: half of an old one would be garbage there.
     fn close(&mut self) {
         if let Some(stream) = self.stream.take() {
             socket::close(&stream);
         }
-        self.forget_bytes();
+        self.clear(); // half of a frame would be garbage on the next connection
     }
 
-    fn forget_bytes(&mut self) {
+    fn clear(&mut self) {
         self.bytes.clear();
         self.bytes.shrink_to(LINK_IDLE_BYTES_MAX);
         self.sent = 0;
     }
 }
+
+#[doc(hidden)]
+pub use LinkGuard as OpenWire;

@@ -1,79 +1,92 @@
-//! Socket calls that std lacks: sending without waiting, and noticing that the peer is gone.
+//! Socket options and calls that `std` lacks.
 //!
-//! All sockets are in blocking mode, for the thread that may block. A thread that may not block
-//! says so at each call (`MSG_DONTWAIT`), which leaves the socket as it is for the others.
+//! Sockets are in blocking mode, for the threads that may block on them. The `nonblocking`
+//! functions let another thread use the same socket without waiting.
 
-use std::io;
+use std::io::{self, ErrorKind, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 use rustix::buffer::spare_capacity;
 use rustix::io::{Errno, retry_on_intr};
-use rustix::net::{RecvFlags, SendFlags, recv};
+use rustix::net::{RecvFlags, recv};
 use socket2::{SockRef, TcpKeepalive};
 
-use crate::limits::LINK_SILENCE_MS_MAX;
+/// TCP keepalive for clients: the idle time before the first probe, and the time between probes.
+const CLIENT_KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
+const CLIENT_KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// When a client has been silent for this long, its host is asked whether it is there …
-const CLIENT_SILENCE: Duration = Duration::from_secs(60);
-
-/// … and again at this interval, a few times (the system decides how often).
-const CLIENT_PROBES: Duration = Duration::from_secs(10);
-
-/// Prepares a connection between servers: a dead peer is noticed in seconds, also while nothing is
-/// sent, and small frames leave at once.
+/// Sets up a connection between servers: small frames leave at once, and a dead peer is noticed
+/// within seconds even while nothing is sent.
 pub fn prepare_for_peer(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let socket = SockRef::from(stream);
     let second = Duration::from_secs(1);
     socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(second).with_interval(second))?;
     #[cfg(target_os = "linux")]
-    socket.set_tcp_user_timeout(Some(Duration::from_millis(LINK_SILENCE_MS_MAX)))?;
+    socket.set_tcp_user_timeout(Some(Duration::from_millis(crate::limits::LINK_UNACKED_MS_MAX)))?;
     Ok(())
 }
 
-/// Makes small replies leave at once, and ends the connection when the client's host has vanished:
-/// a client may be silent as long as it likes, its host may not.
+/// Sets up a client connection: small replies leave at once, and the connection ends if the
+/// client's host disappears. The client itself may idle indefinitely.
 pub fn prepare_for_client(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let probes = TcpKeepalive::new().with_time(CLIENT_SILENCE).with_interval(CLIENT_PROBES);
-    SockRef::from(stream).set_tcp_keepalive(&probes)
+    let keepalive = TcpKeepalive::new().with_time(CLIENT_KEEPALIVE_IDLE);
+    SockRef::from(stream).set_tcp_keepalive(&keepalive.with_interval(CLIENT_KEEPALIVE_INTERVAL))
 }
 
-/// Sends what the socket takes without waiting, and says how many bytes that was.
+/// Sends what the socket accepts without waiting, and returns the number of bytes: 0 if it is full.
+/// No other thread may be sending on the socket.
 pub fn send_nonblocking(stream: &TcpStream, bytes: &[u8]) -> io::Result<usize> {
-    send(stream, bytes, SendFlags::DONTWAIT)
+    // Linux has a flag that saves the mode switches. macOS accepts that flag and blocks anyway.
+    #[cfg(target_os = "linux")]
+    return send_with(|| {
+        use rustix::net::{SendFlags, send};
+        Ok(send(stream, bytes, SendFlags::DONTWAIT | SendFlags::NOSIGNAL)?)
+    });
+    #[cfg(not(target_os = "linux"))]
+    send_in_nonblocking_mode(stream, bytes)
 }
 
-/// Sends what the socket takes within `patience`, and says how many bytes that was: 0 if it took
-/// none in this time.
-pub fn send_blocking(stream: &TcpStream, bytes: &[u8], patience: Duration) -> io::Result<usize> {
-    stream.set_write_timeout(Some(patience))?;
-    send(stream, bytes, SendFlags::empty())
+/// A thread that starts to read during the call may get a spurious `WouldBlock`.
+#[cfg(any(test, not(target_os = "linux")))]
+fn send_in_nonblocking_mode(mut stream: &TcpStream, bytes: &[u8]) -> io::Result<usize> {
+    use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
+    let flags = fcntl_getfl(stream)?;
+    fcntl_setfl(stream, flags | OFlags::NONBLOCK)?;
+    let sent = send_with(|| stream.write(bytes));
+    fcntl_setfl(stream, flags)?;
+    sent
 }
 
-fn send(stream: &TcpStream, bytes: &[u8], flags: SendFlags) -> io::Result<usize> {
+/// Sends what the socket accepts within `timeout`, and returns the number of bytes, possibly 0.
+pub fn send_blocking(mut stream: &TcpStream, bytes: &[u8], timeout: Duration) -> io::Result<usize> {
+    stream.set_write_timeout(Some(timeout))?;
+    send_with(|| stream.write(bytes))
+}
+
+fn send_with(mut send: impl FnMut() -> io::Result<usize>) -> io::Result<usize> {
     loop {
-        match rustix::net::send(stream, bytes, flags | SendFlags::NOSIGNAL) {
-            Ok(count) => return Ok(count),
-            Err(Errno::AGAIN) => return Ok(0),
-            Err(Errno::INTR) => {}
-            Err(error) => return Err(error.into()),
+        match send() {
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(0),
+            result => return result,
         }
     }
 }
 
-/// Receives what has arrived without waiting: 0 bytes at the end, `WouldBlock` if nothing has.
+/// Receives what has already arrived: 0 bytes at the end of the input, `WouldBlock` if nothing has.
 pub fn receive_nonblocking(stream: &TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
     Ok(retry_on_intr(|| recv(stream, &mut *buffer, RecvFlags::DONTWAIT))?.1)
 }
 
-/// The same, into the free room behind what `buffer` holds; there must be some.
+/// Like [`receive_nonblocking`], but appends to `buffer`, which must have spare capacity.
 pub fn receive_more_nonblocking(stream: &TcpStream, buffer: &mut Vec<u8>) -> io::Result<usize> {
     Ok(retry_on_intr(|| recv(stream, spare_capacity(buffer), RecvFlags::DONTWAIT))?.1)
 }
 
-/// Reads without waiting: `WouldBlock` if nothing has arrived.
+/// [`receive_nonblocking`] as an [`io::Read`].
 #[derive(Debug)]
 pub struct Nonblocking<'a>(pub &'a TcpStream);
 
@@ -83,15 +96,38 @@ impl io::Read for Nonblocking<'_> {
     }
 }
 
-/// Whether the peer still holds our outgoing connection. It never writes on it, so anything to read
-/// is an end or an error.
+/// Whether an outgoing peer connection is still open. The peer never writes on it, so anything
+/// readable is its end or an error.
 pub fn is_open(stream: &TcpStream) -> bool {
-    let mut byte = [0_u8; 1];
     let flags = RecvFlags::PEEK | RecvFlags::DONTWAIT;
-    matches!(rustix::net::recv(stream, &mut byte, flags), Err(Errno::AGAIN | Errno::INTR))
+    matches!(recv(stream, &mut [0_u8; 1], flags), Err(Errno::AGAIN | Errno::INTR))
 }
 
-/// Ends a connection in both directions; an error means that it had ended already.
+/// Shuts down both directions. An error only means that the connection had already ended.
 pub fn close(stream: &TcpStream) {
     drop(stream.shutdown(Shutdown::Both));
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use rustix::fs::{OFlags, fcntl_getfl};
+
+    use super::*;
+
+    #[test]
+    fn a_nonblocking_send_returns_when_the_socket_is_full_and_leaves_it_blocking() {
+        for send in [send_nonblocking, send_in_nonblocking_mode] {
+            let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+            let stream = TcpStream::connect(listener.local_addr().expect("it is bound"));
+            let stream = stream.expect("the listener is open");
+            // A send that blocks returns after this timeout, and fails the test.
+            let (timeout, start) = (Duration::from_secs(20), std::time::Instant::now());
+            stream.set_write_timeout(Some(timeout)).expect("it is open");
+            while send(&stream, &vec![0; 1 << 20]).expect("it is open") > 0 {}
+            assert!(start.elapsed() < timeout);
+            assert!(!fcntl_getfl(&stream).expect("it is open").contains(OFlags::NONBLOCK));
+        }
+    }
 }

@@ -1,0 +1,44 @@
+//! Executes one [`ApplyBatch`]: applies committed entries [ALL1], runs confirmed reads, and gives
+//! the answers to their connections.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::client::Client;
+use super::context::Node;
+use super::shared::ApplyBatch;
+use crate::server::{self, ApplyLimits};
+
+/// Executes `batch` outside the server mutex. `wake` is called with the clients that then have
+/// something to send.
+///
+/// A large batch is executed in parts. That bounds the memory of the answers, and lets the first
+/// clients continue while the rest is executed.
+pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
+    let ApplyBatch { tasks, answers, mut now, compacted_index } = batch;
+    let reply_bytes_max = node.config.limits.reply_bytes;
+    let bounds = ApplyLimits { reply_bytes_max, ..ApplyLimits::default() };
+    let mut tasks = VecDeque::from(tasks);
+    wake(&node.clients.complete(answers));
+    loop {
+        let mut executed = server::execute_bounded(
+            &mut node.state_machine.lock(),
+            &mut tasks,
+            now,
+            bounds,
+            &mut &node.snapshot_handoff,
+        );
+        let mut subscribers = executed.restored_at.map_or(Vec::new(), |at| node.changes.reset(at));
+        let changes = std::mem::take(&mut executed.changes);
+        subscribers.extend(node.changes.append(changes, compacted_index.0));
+
+        let answers;
+        (answers, now) = node.server.report_executed(executed, tasks.is_empty());
+        let mut clients = node.clients.complete(answers);
+        clients.extend(node.clients.announce_changes(subscribers));
+        wake(&clients);
+        if tasks.is_empty() {
+            return;
+        }
+    }
+}

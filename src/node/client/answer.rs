@@ -1,0 +1,43 @@
+//! Turns the gateway's answers (done, refused, unknown) into replies.
+
+use crate::gateway::{Answer, Refusal};
+use crate::protocol::Reply;
+
+/// The reply that a client gets for `answer`.
+pub fn to_reply(answer: Answer) -> Reply {
+    match answer {
+        Answer::Done(outcome) => Reply::from(outcome),
+        Answer::Refused(refusal) => refusal_to_reply(refusal),
+        Answer::Unknown => Reply::unknown(
+            "the request may have been executed, or may still be: check before you retry, or use \
+             ONCE",
+        ),
+    }
+}
+
+fn refusal_to_reply(refusal: Refusal) -> Reply {
+    match refusal {
+        Refusal::NoLeader { last } => {
+            let last = last.map_or(String::new(), |last| format!(" (the last one was {last})"));
+            Reply::no_leader(format!("no leader is known{last}; nothing was executed, try again"))
+        }
+        Refusal::TooMuchPending { limit_bytes } => {
+            Reply::try_again("bytes pending at this server (limits.gateway_bytes)", limit_bytes)
+        }
+        Refusal::NotInTime => Reply::busy(
+            "the leader was overloaded or did not answer before the deadline; nothing was \
+             executed, try again",
+        ),
+        Refusal::Behind => Reply::busy(
+            "this server lacks committed entries: its disk is stalled or full, or it is receiving \
+             a snapshot; nothing was executed, use another server",
+        ),
+        Refusal::NoSpace { server, space } => {
+            Reply::no_space(server.0, space.used_bytes, space.limit_bytes)
+        }
+        Refusal::StoreFull { used_bytes, limit_bytes } => {
+            Reply::store_full(used_bytes, limit_bytes)
+        }
+        Refusal::Stopping => Reply::shutdown(),
+    }
+}

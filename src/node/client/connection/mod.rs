@@ -1,0 +1,321 @@
+//! One client connection, as a state machine without I/O.
+//!
+//! ```text
+//!            advance                              complete
+//! bytes ──▶ [ parse ] ──▶ requests ··· answers ──▶ [ reply queue ] ──▶ output, consume
+//! ```
+//!
+//! The driver calls [`Connection::advance`] with whatever it has read, submits the requests that
+//! come out, and does what the returned [`Action`] says. A connection passes through these phases:
+//!
+//! ```text
+//! Open ──▶ Draining ──▶ Lingering ──▶ Closed        (an I/O error leads straight to Closed)
+//! ```
+
+mod feed;
+mod parse;
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use self::feed::Feed;
+use super::answer::to_reply;
+use super::reply_queue::{Place, ReplyQueue, Response};
+use crate::config::Limits;
+use crate::gateway::{self, Answer, ClientId, Slot};
+use crate::kv::DeferredQuery;
+use crate::kv::command::{Bytes, Outcome};
+use crate::protocol::{AdminCommand, Introspection, Protocol, Reply, Session};
+
+/// After its last reply the server reads and discards further input for a while. Closing a socket
+/// with unread input resets the connection, which can destroy that reply.
+const LINGER: Duration = Duration::from_secs(1);
+const LINGER_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// A request as [`Server::submit`](crate::server::Server::submit) takes it.
+pub type Submission = (ClientId, Slot, gateway::Request);
+
+/// What the driver must do next.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Read from the socket. If nothing arrives by the deadline, call `read_timed_out`.
+    Read { deadline: Option<Instant> },
+    /// Call `advance` again, after other connections have had their turn.
+    Continue,
+    /// Do not read until an answer has arrived or output has been sent.
+    Wait,
+    /// Execute this command and pass its reply to `complete_command`.
+    Execute(Box<Command>),
+    /// Shut down the sending side of the socket, then continue.
+    ShutDownOutput,
+    /// The connection is over.
+    Close,
+}
+
+/// A request that this server answers by itself, without the gateway.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Command {
+    /// STATUS, INFO and the like.
+    Introspect(Introspection),
+    /// RAFT, BACKUP or FAULT.
+    Admin(AdminCommand),
+    /// The start of a FEED.
+    Subscribe { prefix: Bytes, from: Option<u64> },
+}
+
+/// The state of one client connection.
+pub struct Connection {
+    id: ClientId,
+    session: Session,
+    replies: ReplyQueue,
+    phase: Phase,
+    blocked: Option<Blocked>,
+    feed: Option<Feed>,
+    /// Queries too slow for the applier, each with its own view of the store.
+    long_queries: VecDeque<(Slot, DeferredQuery)>,
+    /// A thread is working through `long_queries`.
+    is_running_queries: bool,
+    /// When the partly received request must be complete.
+    request_deadline: Option<Instant>,
+    request_timeout: Duration,
+    /// The last action was [`Action::Wait`].
+    is_waiting: bool,
+    requests_parsed: u64,
+    /// Why the server is closing the connection, until the driver has logged it.
+    protocol_error: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// Requests are parsed.
+    Open,
+    /// No more requests are parsed, and the remaining replies are sent.
+    Draining {
+        then_linger: bool,
+    },
+    /// See [`LINGER`].
+    Lingering {
+        deadline: Instant,
+        discarded_bytes: usize,
+    },
+    Closed,
+}
+
+/// Why the next request cannot be parsed yet.
+enum Blocked {
+    /// The transaction that follows a WATCH depends on what the WATCH has found.
+    Watch(Slot),
+    /// The command must see the effects of all earlier requests. A `Subscribe` does not wait, so
+    /// that the feed includes those effects.
+    EarlierReplies(Slot, Box<Command>),
+    /// The command is being executed.
+    Command(Slot),
+}
+
+impl Connection {
+    /// A connection on which nothing has been received yet.
+    pub fn new(id: ClientId, session: Session, limits: &Limits) -> Connection {
+        Connection {
+            id,
+            session,
+            replies: ReplyQueue::new(limits),
+            phase: Phase::Open,
+            blocked: None,
+            feed: None,
+            long_queries: VecDeque::new(),
+            is_running_queries: false,
+            request_deadline: None,
+            request_timeout: Duration::from_millis(limits.request_arrival_ms),
+            is_waiting: false,
+            requests_parsed: 0,
+            protocol_error: None,
+        }
+    }
+
+    // ---- Bytes in, requests out. ----
+
+    /// Takes all bytes out of `received`, which may be empty, and appends the requests that can be
+    /// parsed now to `requests`.
+    pub fn advance(
+        &mut self,
+        received: &mut Vec<u8>,
+        now: Instant,
+        requests: &mut Vec<Submission>,
+    ) -> Action {
+        let is_in_use = self.has_work_in_progress();
+        let action = match &mut self.phase {
+            Phase::Open => self.parse(received, now, requests),
+            Phase::Draining { .. } => self.drain(now),
+            Phase::Lingering { deadline, discarded_bytes } => {
+                *discarded_bytes += received.len();
+                let is_over = now >= *deadline || *discarded_bytes > LINGER_BYTES_MAX;
+                if is_over { Action::Close } else { Action::Read { deadline: Some(*deadline) } }
+            }
+            // A connection counts against the limit for as long as a thread works for it.
+            Phase::Closed if is_in_use => Action::Wait,
+            Phase::Closed => Action::Close,
+        };
+        received.clear();
+        self.is_waiting = action == Action::Wait;
+        action
+    }
+
+    /// The client has shut down its sending side. Its pending requests are still answered.
+    pub fn end_of_input(&mut self) {
+        if self.phase == Phase::Open {
+            self.parse_last();
+        }
+        self.phase = match self.phase {
+            Phase::Open | Phase::Draining { .. } => Phase::Draining { then_linger: false },
+            Phase::Lingering { .. } | Phase::Closed => Phase::Closed,
+        };
+    }
+
+    /// The deadline of [`Action::Read`] has passed.
+    pub fn read_timed_out(&mut self) {
+        if self.phase == Phase::Open {
+            let timeout_ms = self.request_timeout.as_millis();
+            let error = Reply::err(format!("the request did not arrive within {timeout_ms} ms"));
+            let response = Some(Response::Reply(error));
+            let protocol = Protocol::UNKNOWN;
+            self.replies.push(Place { protocol, bytes: 0, is_merged: false, response });
+            self.phase = Phase::Draining { then_linger: true };
+        }
+    }
+
+    /// The socket has failed. All replies are dropped.
+    pub fn abort(&mut self) {
+        self.phase = Phase::Closed;
+        self.replies.discard();
+        self.long_queries = VecDeque::new();
+    }
+
+    fn drain(&mut self, now: Instant) -> Action {
+        if !self.is_drained() {
+            return Action::Wait;
+        }
+        if self.phase == (Phase::Draining { then_linger: true }) {
+            self.phase = Phase::Lingering { deadline: now + LINGER, discarded_bytes: 0 };
+            return Action::ShutDownOutput;
+        }
+        self.phase = Phase::Closed;
+        Action::Continue
+    }
+
+    // ---- Answers in. ----
+
+    /// Takes the gateway's answer to the request in `slot`.
+    pub fn complete(&mut self, slot: Slot, answer: Answer) {
+        if self.is_closed() {
+            return;
+        }
+        let mut watched = None;
+        match answer {
+            Answer::Done(Outcome::Frozen(query)) => self.long_queries.push_back((slot, *query)),
+            Answer::Done(Outcome::Watched { seen_at, existed }) => {
+                watched = Some((seen_at, existed));
+                self.replies.complete(slot, Reply::Ok);
+            }
+            answer => self.replies.complete(slot, to_reply(answer)),
+        }
+        if matches!(self.blocked, Some(Blocked::Watch(watch)) if watch == slot) {
+            self.blocked = None;
+            self.session.complete_watch(watched);
+        }
+    }
+
+    /// Takes the reply to the command of the last [`Action::Execute`].
+    pub fn complete_command(&mut self, reply: Reply) {
+        let Some(Blocked::Command(slot)) = self.blocked.take() else {
+            unreachable!("a command is completed once, after it was handed out");
+        };
+        if self.is_closed() {
+            return;
+        }
+        // A feed that has started accepts no further commands, so this was its `Subscribe`.
+        if matches!(reply, Reply::Error(_)) && self.feed.take().is_some() {
+            self.session.cancel_feed();
+        }
+        self.replies.complete(slot, reply);
+    }
+
+    /// Whether the caller must start a thread that calls `next_long_query` until it returns `None`.
+    pub fn needs_query_thread(&mut self) -> bool {
+        let is_needed = !self.long_queries.is_empty() && !self.is_running_queries;
+        self.is_running_queries |= is_needed;
+        is_needed
+    }
+
+    /// The next query to be answered and passed to `complete`.
+    pub fn next_long_query(&mut self) -> Option<(Slot, DeferredQuery)> {
+        let next = self.long_queries.pop_front();
+        self.is_running_queries = next.is_some();
+        next
+    }
+
+    // ---- Bytes out. ----
+
+    /// The bytes that are ready to be sent.
+    pub fn output(&self) -> &[u8] {
+        self.replies.output()
+    }
+
+    /// Whether there are bytes to send, or changes to pull.
+    pub fn has_output(&self) -> bool {
+        !self.output().is_empty() || self.wants_changes()
+    }
+
+    /// The first `bytes` of [`output`](Self::output) have been sent.
+    pub fn consume(&mut self, bytes: usize) {
+        if self.is_closed() {
+            return;
+        }
+        self.replies.consume(bytes);
+        if self.phase == (Phase::Draining { then_linger: false }) && self.is_drained() {
+            self.phase = Phase::Closed;
+        }
+    }
+
+    // ---- Queries. ----
+
+    /// Whether the driver waits for an answer or for sent output before it calls `advance` again.
+    pub fn is_waiting(&self) -> bool {
+        self.is_waiting
+    }
+
+    /// Whether nothing more will be sent or received.
+    pub fn is_closed(&self) -> bool {
+        self.phase == Phase::Closed
+    }
+
+    /// Whether the server can stop without losing a reply. Unsent changes of a FEED do not count,
+    /// because its client resumes at another server.
+    pub fn is_idle(&self) -> bool {
+        self.is_drained() || (self.feed.is_some() && self.replies.is_answered())
+    }
+
+    /// The name from CLIENT SETNAME; empty if there is none.
+    pub fn name(&self) -> &[u8] {
+        self.session.name()
+    }
+
+    /// How many requests have been parsed since the last call.
+    pub fn take_request_count(&mut self) -> u64 {
+        std::mem::take(&mut self.requests_parsed)
+    }
+
+    /// The invalid input for which the connection is being closed; returned once.
+    pub fn take_protocol_error(&mut self) -> Option<String> {
+        self.protocol_error.take()
+    }
+
+    fn is_drained(&self) -> bool {
+        self.replies.is_answered() && self.output().is_empty()
+    }
+
+    fn has_work_in_progress(&self) -> bool {
+        self.is_running_queries || matches!(self.blocked, Some(Blocked::Command(_)))
+    }
+}

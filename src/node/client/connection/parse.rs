@@ -1,0 +1,176 @@
+//! The input half of a [`Connection`]: gives each parsed request a place in the reply queue, and
+//! routes it to the gateway or to the driver.
+
+use std::time::Instant;
+
+use super::feed::Feed;
+use super::{Action, Blocked, Command, Connection, Phase, Submission};
+use crate::gateway::{Request, Slot};
+use crate::kv::command::Query;
+use crate::limits::TICK_MS;
+use crate::node::client::coalesce::Unsubmitted;
+use crate::node::client::reply_queue::{Place, Response};
+use crate::protocol::{ClientRequest, Incoming, Reply, Step};
+use crate::raft::types::Index;
+
+/// Bytes of immediate replies (PING, HELP, errors) built in one `advance`. Bounds how long one
+/// connection can occupy a thread that serves many.
+const TURN_BYTES_MAX: usize = 256 * 1024;
+
+/// What even the shortest immediate reply counts against [`TURN_BYTES_MAX`].
+const REPLY_BYTES_MIN: usize = 256;
+
+/// The state of one call to `parse`.
+struct Turn<'a> {
+    requests: &'a mut Vec<Submission>,
+    /// The last request for the gateway, held back so that the next can be merged into it.
+    last: Option<(Slot, Unsubmitted)>,
+    reply_bytes: usize,
+}
+
+impl Connection {
+    pub(super) fn parse(
+        &mut self,
+        received: &mut Vec<u8>,
+        now: Instant,
+        requests: &mut Vec<Submission>,
+    ) -> Action {
+        let mut turn = Turn { requests, last: None, reply_bytes: 0 };
+        self.session.lend_buffer(received);
+        let action = loop {
+            if let Some(action) = self.obstacle(&turn) {
+                self.request_deadline = None; // the delay is ours, not the client's
+                break action;
+            }
+            let Some(incoming) = self.session.next() else { break self.read_more(now) };
+            self.request_deadline = None;
+            self.route(incoming, &mut turn);
+        };
+        self.session.reclaim_buffer(received);
+        self.submit_last(&mut turn);
+        action
+    }
+
+    /// Reports a request that the end of the input has cut off.
+    pub(super) fn parse_last(&mut self) {
+        if let Some(incoming) = self.session.finish() {
+            let mut turn = Turn { requests: &mut Vec::new(), last: None, reply_bytes: 0 };
+            self.route(incoming, &mut turn);
+            assert!(turn.last.is_none(), "an incomplete request is never executed");
+        }
+    }
+
+    /// What must happen before the next request is parsed, if anything.
+    fn obstacle(&mut self, turn: &Turn<'_>) -> Option<Action> {
+        let is_ready = |blocked: &mut Blocked| match blocked {
+            Blocked::EarlierReplies(slot, command) => {
+                self.replies.has_reached(*slot) || matches!(**command, Command::Subscribe { .. })
+            }
+            _ => false,
+        };
+        if let Some(Blocked::EarlierReplies(slot, command)) = self.blocked.take_if(is_ready) {
+            self.blocked = Some(Blocked::Command(slot));
+            Some(Action::Execute(command))
+        } else if self.blocked.is_some() || !self.replies.has_capacity() {
+            Some(Action::Wait)
+        } else {
+            (turn.reply_bytes > TURN_BYTES_MAX).then_some(Action::Continue)
+        }
+    }
+
+    /// All received bytes have been parsed. A client may idle between requests, but not within one.
+    fn read_more(&mut self, now: Instant) -> Action {
+        if self.session.is_closed() {
+            self.phase = Phase::Draining { then_linger: true };
+            return Action::Continue;
+        }
+        let deadline = self.request_deadline.unwrap_or(now + self.request_timeout);
+        self.request_deadline = self.session.has_partial_request().then_some(deadline);
+        Action::Read { deadline: self.request_deadline }
+    }
+
+    fn route(&mut self, incoming: Incoming, turn: &mut Turn<'_>) {
+        let Incoming { step, protocol, bytes } = incoming;
+        let place = Place { protocol, bytes, is_merged: false, response: None };
+        self.requests_parsed += 1;
+        match step {
+            Step::Execute(request) => self.route_request(request, place, turn),
+            Step::Reply(reply) => self.respond(Response::Reply(reply), place, turn),
+            Step::Close(reason) => {
+                self.protocol_error = Some(reason.to_string());
+                self.respond(Response::Close(reason), place, turn);
+            }
+        }
+    }
+
+    fn route_request(&mut self, request: ClientRequest, mut place: Place, turn: &mut Turn<'_>) {
+        use Unsubmitted::Other;
+        match request {
+            ClientRequest::Write(write) => {
+                place.bytes += write.allocation_bytes();
+                self.submit(Unsubmitted::Write(write), place, turn);
+            }
+            ClientRequest::Read(query) => {
+                place.bytes += query.reply_bytes_max();
+                self.submit(Other(Request::Read(query)), place, turn);
+            }
+            ClientRequest::StaleRead(query) => {
+                self.submit(Other(Request::StaleRead(query)), place, turn);
+            }
+            ClientRequest::Watch { keys } => {
+                let slot = self.submit(Other(Request::Read(Query::Watch { keys })), place, turn);
+                self.blocked = Some(Blocked::Watch(slot));
+            }
+            ClientRequest::WaitIndex { index, wait_ms } => {
+                let (index, ticks) = (Index(index), wait_ms.div_ceil(TICK_MS));
+                self.submit(Other(Request::Wait { index, ticks }), place, turn);
+            }
+            ClientRequest::Feed { prefix, from } => {
+                let protocol = place.protocol;
+                let slot = self.schedule(Command::Subscribe { prefix, from }, place);
+                self.feed = Some(Feed::new(protocol, slot));
+            }
+            ClientRequest::Introspect(query) => {
+                self.schedule(Command::Introspect(query), place);
+            }
+            ClientRequest::Admin(command) => {
+                self.schedule(Command::Admin(command), place);
+            }
+            ClientRequest::Quit => self.respond(Response::Reply(Reply::Ok), place, turn),
+        }
+    }
+
+    /// A request whose reply is known at once.
+    fn respond(&mut self, response: Response, mut place: Place, turn: &mut Turn<'_>) {
+        self.submit_last(turn); // only adjacent requests are merged
+        if let Response::Reply(reply) = &response {
+            place.bytes += reply.bytes();
+            turn.reply_bytes += reply.bytes().max(REPLY_BYTES_MIN);
+        }
+        self.replies.push(Place { response: Some(response), ..place });
+    }
+
+    /// A request for the gateway.
+    fn submit(&mut self, request: Unsubmitted, place: Place, turn: &mut Turn<'_>) -> Slot {
+        let is_merged = turn.last.as_mut().is_some_and(|(_, last)| last.merge(&request));
+        let slot = self.replies.push(Place { is_merged, ..place });
+        if !is_merged {
+            self.submit_last(turn);
+            turn.last = Some((slot, request));
+        }
+        slot
+    }
+
+    fn submit_last(&self, turn: &mut Turn<'_>) {
+        if let Some((slot, request)) = turn.last.take() {
+            turn.requests.push((self.id, slot, request.encode()));
+        }
+    }
+
+    /// A request for the driver.
+    fn schedule(&mut self, command: Command, place: Place) -> Slot {
+        let slot = self.replies.push(place);
+        self.blocked = Some(Blocked::EarlierReplies(slot, Box::new(command)));
+        slot
+    }
+}

@@ -1,0 +1,198 @@
+use std::sync::Arc;
+
+use super::*;
+use crate::gateway::Refusal;
+use crate::kv::StateMachine;
+use crate::kv::command::{Change, Query};
+use crate::node::client::Scripts;
+use crate::node::shared::change_buffer::{Gone, Page};
+use crate::protocol;
+
+const READ: Action = Action::Read { deadline: None };
+
+/// A connection, and what it has submitted.
+struct Driver {
+    connection: Connection,
+    requests: Vec<Submission>,
+    now: Instant,
+}
+
+impl Driver {
+    fn new(limits: &Limits) -> Driver {
+        let scripts = Arc::new(Scripts::default());
+        let session = Session::new(1, "test".to_owned(), protocol::Limits::default(), scripts);
+        let connection = Connection::new(ClientId(1), session, limits);
+        Driver { connection, requests: Vec::new(), now: Instant::now() }
+    }
+
+    fn receive(&mut self, text: &str) -> Action {
+        self.connection.advance(&mut text.as_bytes().to_vec(), self.now, &mut self.requests)
+    }
+
+    fn slots(&self) -> Vec<u64> {
+        self.requests.iter().map(|(_, slot, _)| slot.0).collect()
+    }
+
+    fn answer(&mut self, slot: u64, number: i64) {
+        self.connection.complete(Slot(slot), Answer::Done(Outcome::Integer(number)));
+    }
+
+    fn send(&mut self) -> String {
+        let output = String::from_utf8_lossy(self.connection.output()).into_owned();
+        self.connection.consume(output.len());
+        output
+    }
+}
+
+fn driver() -> Driver {
+    Driver::new(&Limits::default())
+}
+
+#[test]
+fn only_adjacent_sets_and_gets_are_merged() {
+    let mut driver = driver();
+    assert_eq!(driver.receive("SET a 1\nSET b 2\nGET a\nGET b\nPING\nGET a\n"), READ);
+    assert_eq!(driver.slots(), [0, 2, 5]);
+}
+
+#[test]
+fn a_full_pipeline_stops_the_parsing_until_a_reply_arrives() {
+    let mut driver = Driver::new(&Limits { pipeline_commands: 2, ..Limits::default() });
+    assert_eq!(driver.receive("INCR n\nINCR n\nINCR n\n"), Action::Wait);
+    assert_eq!(driver.slots(), [0, 1]);
+    driver.answer(0, 1);
+    driver.answer(1, 2);
+    assert_eq!(driver.receive(""), READ);
+    assert_eq!((driver.slots(), driver.send()), (vec![0, 1, 2], ":1\n:2\n".to_owned()));
+}
+
+#[test]
+fn nothing_is_parsed_until_a_watch_is_answered() {
+    let mut driver = driver();
+    assert_eq!(driver.receive("WATCH a\nINCR n\n"), Action::Wait);
+    assert_eq!(driver.slots(), [0]);
+    driver.connection.complete(Slot(0), Answer::Refused(Refusal::NoLeader { last: None }));
+    assert_eq!(driver.receive(""), READ);
+    assert_eq!(driver.slots(), [0, 1]);
+}
+
+#[test]
+fn a_command_waits_for_earlier_requests_and_blocks_later_ones() {
+    let mut driver = driver();
+    assert_eq!(driver.receive("INCR n\nSTATUS\nINCR n\n"), Action::Wait);
+    driver.answer(0, 1);
+    let status = Command::Introspect(Introspection::Status);
+    assert_eq!(driver.receive(""), Action::Execute(Box::new(status)));
+    assert_eq!((driver.receive(""), driver.slots()), (Action::Wait, vec![0]));
+    driver.connection.complete_command(Reply::Ok);
+    assert_eq!((driver.receive(""), driver.slots()), (READ, vec![0, 2]));
+    assert_eq!(driver.send(), ":1\n+OK\n");
+}
+
+#[test]
+fn a_flood_of_immediate_replies_gives_other_connections_a_turn() {
+    let mut driver = driver();
+    assert_eq!(driver.receive(&"PING\n".repeat(5000)), Action::Continue);
+    assert!(driver.send().lines().count() < 2000);
+}
+
+#[test]
+fn a_request_has_one_deadline_however_slowly_it_arrives() {
+    let mut driver = driver();
+    let deadline = Some(driver.now + driver.connection.request_timeout);
+    assert_eq!(driver.receive("PI"), Action::Read { deadline });
+    driver.now += Duration::from_secs(1);
+    assert_eq!(driver.receive("N"), Action::Read { deadline });
+    driver.connection.read_timed_out();
+    assert!(driver.send().starts_with("-ERR the request did not arrive"));
+    assert_eq!(driver.receive(""), Action::ShutDownOutput);
+}
+
+#[test]
+fn requests_before_the_end_of_input_are_answered() {
+    let mut driver = driver();
+    driver.receive("INCR n\n");
+    driver.connection.end_of_input();
+    assert_eq!(driver.receive(""), Action::Wait);
+    driver.answer(0, 1);
+    assert_eq!(driver.receive(""), Action::Wait, "the reply has not been sent");
+    assert_eq!(driver.send(), ":1\n");
+    assert_eq!(driver.receive(""), Action::Close);
+}
+
+#[test]
+fn input_after_quit_is_discarded_for_a_limited_time() {
+    let mut driver = driver();
+    assert_eq!(driver.receive("QUIT\nINCR n\n"), Action::Continue);
+    assert_eq!(driver.send(), "+OK\n");
+    assert_eq!(driver.receive(""), Action::ShutDownOutput);
+    assert_eq!(driver.receive("INCR n\n"), Action::Read { deadline: Some(driver.now + LINGER) });
+    driver.now += LINGER;
+    assert_eq!((driver.receive(""), driver.slots()), (Action::Close, vec![]));
+}
+
+/// Otherwise a BACKUP BEGIN could open a file for a connection that has already been cleaned up.
+#[test]
+fn a_connection_is_not_closed_while_its_command_runs() {
+    let mut driver = driver();
+    assert!(matches!(driver.receive("BACKUP BEGIN 1\n"), Action::Execute(_)));
+    driver.connection.abort();
+    assert_eq!(driver.receive(""), Action::Wait);
+    driver.connection.complete_command(Reply::Ok);
+    assert_eq!(driver.receive(""), Action::Close);
+}
+
+/// A long query holds an old version of the store, which a client must not be able to keep alive.
+#[test]
+fn a_long_query_does_not_wait_for_the_client_to_read() {
+    let mut driver = Driver::new(&Limits { unread_reply_bytes: 0, ..Limits::default() });
+    driver.receive("INCR n\nINCR n\nKEYS *\n");
+    driver.answer(0, 1);
+    driver.answer(1, 2);
+    let query = Query::Keys { pattern: Bytes::from("*") };
+    let outcome = StateMachine::default().query(&query, 0, 1000);
+    driver.connection.complete(Slot(2), Answer::Done(outcome));
+    assert!(driver.connection.needs_query_thread());
+    assert!(!driver.connection.needs_query_thread(), "one thread is enough");
+    assert_eq!(driver.connection.next_long_query().map(|(slot, _)| slot), Some(Slot(2)));
+}
+
+fn subscribed() -> Driver {
+    let mut driver = driver();
+    assert!(matches!(driver.receive("INCR n\nFEED a\n"), Action::Execute(_)));
+    driver.connection.complete_command(Reply::Integer(7));
+    assert!(!driver.connection.wants_changes(), "the replies come first");
+    driver.answer(0, 1);
+    assert_eq!(driver.send(), ":1\n:7\n");
+    driver
+}
+
+#[test]
+fn a_feed_pulls_changes_only_as_fast_as_they_are_sent() {
+    let mut driver = subscribed();
+    assert!(driver.connection.wants_changes());
+    let change =
+        Change { index: 7, key: Bytes::from("a"), value: Some(vec![b'x'; 1 << 20].into()) };
+    driver.connection.push_changes(Ok(Page { changes: vec![change], is_caught_up: false }));
+    assert!(!driver.connection.wants_changes());
+    assert!(driver.connection.is_idle(), "a stopping server does not wait for a feed");
+    assert!(driver.send().starts_with(">7 SET a x"));
+    assert!(driver.connection.wants_changes());
+}
+
+#[test]
+fn a_feed_that_has_fallen_behind_gets_an_error_and_is_closed() {
+    let mut driver = subscribed();
+    driver.connection.push_changes(Err(Gone { complete_from: 9 }));
+    assert!(driver.send().starts_with("-ERR this FEED has fallen too far behind"));
+    assert!(driver.connection.is_closed());
+}
+
+#[test]
+fn a_refused_feed_leaves_the_connection_usable() {
+    let mut driver = driver();
+    assert!(matches!(driver.receive("FEED a\nINCR n\n"), Action::Execute(_)));
+    driver.connection.complete_command(Reply::busy("not now"));
+    assert_eq!((driver.receive(""), driver.slots()), (READ, vec![1]));
+    assert!(!driver.connection.wants_changes());
+}

@@ -1,0 +1,240 @@
+//! A client as all threads see it: its [`Connection`], its socket, and how to wake its driver.
+
+use std::io::{self, ErrorKind};
+use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::sync::Arc;
+use std::thread;
+
+use parking_lot::Mutex;
+
+use super::{Connection, PollEvent, PollQueue};
+use crate::gateway::{Answer, ClientId, Slot};
+use crate::node::shared::change_buffer::ChangeBuffer;
+use crate::node::shared::notifier::Notifier;
+
+/// The most that is passed to one write call.
+const WRITE_BYTES_MAX: usize = 256 * 1024;
+
+/// An open client connection.
+pub struct Client {
+    /// Never reused while the process runs.
+    pub id: ClientId,
+    /// The client's address.
+    pub address: SocketAddr,
+    /// Whether the client is on this host.
+    pub is_local: bool,
+    /// In blocking mode, unless the polling thread serves the client.
+    pub socket: TcpStream,
+    state: Mutex<State>,
+}
+
+struct State {
+    connection: Connection,
+    driver: Driver,
+    /// A thread is writing output to the socket, outside the lock.
+    is_writing: bool,
+}
+
+/// The threads that serve the socket.
+enum Driver {
+    None,
+    Blocking { reader: Notifier, writer: Notifier },
+    Polling { queue: Arc<PollQueue>, is_scheduled: bool },
+}
+
+/// The result of [`Client::flush`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flushed {
+    /// There is nothing more to do.
+    Done,
+    /// There is more to send, or the connection can now continue or close.
+    More,
+    /// The socket took nothing: it is full, or a blocking write timed out.
+    Stalled,
+}
+
+impl Client {
+    /// A client without a driver.
+    pub fn new(
+        id: ClientId,
+        address: SocketAddr,
+        socket: TcpStream,
+        connection: Connection,
+    ) -> Client {
+        // A server may listen only on an external address, which its own host then connects from.
+        let ip = address.ip().to_canonical();
+        let is_local =
+            ip.is_loopback() || socket.local_addr().is_ok_and(|it| it.ip().to_canonical() == ip);
+        let state = Mutex::new(State { connection, driver: Driver::None, is_writing: false });
+        Client { id, address, is_local, socket, state }
+    }
+
+    /// Locks the connection. `access` must not lock the server or do I/O.
+    pub fn with_connection<R>(&self, access: impl FnOnce(&mut Connection) -> R) -> R {
+        access(&mut self.state.lock().connection)
+    }
+
+    /// Takes the gateway's answers. The caller then wakes the driver.
+    pub fn complete(self: &Arc<Self>, answers: impl IntoIterator<Item = (Slot, Answer)>) {
+        let needs_query_thread = self.with_connection(|connection| {
+            answers.into_iter().for_each(|(slot, answer)| connection.complete(slot, answer));
+            connection.needs_query_thread()
+        });
+        if needs_query_thread && !self.spawn("query", Client::answer_long_queries) {
+            self.with_connection(Connection::next_long_query); // records that none is running
+        }
+    }
+
+    /// Runs `work` on a temporary thread, so that it delays no other client. If there is no thread,
+    /// aborts the connection and returns `false`.
+    pub fn spawn(
+        self: &Arc<Self>,
+        purpose: &str,
+        work: impl FnOnce(&Arc<Client>) + Send + 'static,
+    ) -> bool {
+        let client = Arc::clone(self);
+        let thread = thread::Builder::new().name(format!("client-{purpose}-{}", self.id.0));
+        let spawned = thread.spawn(move || work(&client));
+        if let Err(error) = &spawned {
+            log::warn!("closing client {}: cannot start a thread: {error}", self.address);
+            self.abort();
+        }
+        spawned.is_ok()
+    }
+
+    fn answer_long_queries(self: &Arc<Self>) {
+        while let Some((slot, query)) = self.with_connection(Connection::next_long_query) {
+            self.complete([(slot, Answer::Done(query.run()))]);
+            self.wake();
+        }
+        self.wake(); // a closed connection waits for this thread
+    }
+
+    /// Passes the next chunk of output to `write`, which is called without the lock. `buffer` is
+    /// scratch space.
+    pub fn flush(
+        &self,
+        changes: &ChangeBuffer,
+        buffer: &mut Vec<u8>,
+        write: impl FnOnce(&TcpStream, &[u8]) -> io::Result<usize>,
+    ) -> Flushed {
+        let mut state = self.state.lock();
+        if state.is_writing {
+            return Flushed::Done; // that thread will see the new output
+        }
+        if state.connection.wants_changes() {
+            let page = changes.read(self.id);
+            if page.is_err() {
+                log::warn!("closing client {}: it has fallen behind its feed", self.address);
+            }
+            state.connection.push_changes(page);
+        }
+        let output = state.connection.output();
+        if output.is_empty() {
+            return if state.connection.wants_changes() { Flushed::More } else { Flushed::Done };
+        }
+        buffer.clear();
+        buffer.extend_from_slice(&output[..output.len().min(WRITE_BYTES_MAX)]);
+        state.is_writing = true;
+        drop(state);
+        self.finish_write(write(&self.socket, buffer))
+    }
+
+    fn finish_write(&self, written: io::Result<usize>) -> Flushed {
+        let mut state = self.state.lock();
+        state.is_writing = false;
+        let connection = &mut state.connection;
+        match written.map_err(|error| error.kind()) {
+            Ok(0) | Err(ErrorKind::WouldBlock | ErrorKind::TimedOut) => return Flushed::Stalled,
+            Ok(bytes) => connection.consume(bytes),
+            Err(ErrorKind::Interrupted) => {}
+            Err(_) => connection.abort(),
+        }
+        if connection.is_closed() {
+            self.shut_down_socket();
+            return Flushed::More;
+        }
+        if connection.has_output() || connection.is_waiting() {
+            Flushed::More
+        } else {
+            Flushed::Done
+        }
+    }
+
+    /// Closes the connection without sending the remaining replies.
+    pub fn abort(&self) {
+        self.with_connection(Connection::abort);
+        self.shut_down_socket();
+        self.wake();
+    }
+
+    /// Also ends a blocking read or write.
+    fn shut_down_socket(&self) {
+        let _already_closed = self.socket.shutdown(Shutdown::Both);
+    }
+
+    // ---- The driver. ----
+
+    /// From now on these two threads serve the client.
+    pub fn use_blocking_driver(&self, reader: Notifier, writer: Notifier) {
+        self.state.lock().driver = Driver::Blocking { reader, writer };
+    }
+
+    /// From now on the polling thread serves the client. A writer thread ends.
+    pub fn use_polling_driver(self: &Arc<Self>, queue: &Arc<PollQueue>) {
+        self.state.lock().driver = Driver::Polling { queue: Arc::clone(queue), is_scheduled: true };
+        if self.socket.set_nonblocking(true).is_err() {
+            self.abort();
+        }
+        queue.push(PollEvent::Register(Arc::clone(self)));
+        queue.wake();
+    }
+
+    /// The connection is over. A writer thread ends.
+    pub fn remove_driver(&self) {
+        self.state.lock().driver = Driver::None;
+    }
+
+    /// Whether the polling thread serves the client.
+    pub fn is_polled(&self) -> bool {
+        matches!(self.state.lock().driver, Driver::Polling { .. })
+    }
+
+    /// The polling thread has received this client's event, so the next wake-up needs a new one.
+    pub fn unschedule(&self) {
+        if let Driver::Polling { is_scheduled, .. } = &mut self.state.lock().driver {
+            *is_scheduled = false;
+        }
+    }
+
+    /// Wakes those of the driver's threads that have something to do.
+    pub fn wake(&self) {
+        wake_all([self]);
+    }
+}
+
+/// Like [`Client::wake`] for each client, but interrupts the polling thread only once.
+pub fn wake_all<'a>(clients: impl IntoIterator<Item = &'a Client>) {
+    let mut poller = None;
+    for client in clients {
+        let mut state = client.state.lock();
+        let State { connection, driver, is_writing } = &mut *state;
+        match driver {
+            Driver::Blocking { reader, writer } => {
+                let reader = connection.is_waiting().then(|| reader.clone());
+                let writer = (connection.has_output() && !*is_writing).then(|| writer.clone());
+                drop(state); // the woken threads need the lock
+                writer.iter().chain(&reader).for_each(Notifier::notify);
+            }
+            Driver::Polling { queue, is_scheduled: is_scheduled @ false } => {
+                *is_scheduled = true;
+                queue.push(PollEvent::Ready(client.id));
+                poller.get_or_insert_with(|| Arc::clone(queue));
+            }
+            Driver::Polling { .. } | Driver::None => {}
+        }
+    }
+    if let Some(poller) = poller {
+        poller.wake();
+    }
+}

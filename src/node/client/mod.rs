@@ -1,0 +1,23 @@
+//! Client connections, without the threads that drive them.
+//!
+//! A [`Connection`] is a state machine without I/O: bytes in, requests out, answers in, bytes out.
+//! Everything a client can wait for (a WATCH, a slow admin command, a FEED, its own unread replies)
+//! is a state of that machine, so waiting needs no thread.
+//!
+//! A [`Client`] joins a connection to its socket and to its driver, the threads that read and write
+//! that socket. [`Clients`] is the table in which an answer finds its client.
+
+mod answer;
+mod coalesce;
+mod connection;
+mod handle;
+mod poll_queue;
+mod registry;
+mod reply_queue;
+mod scripts;
+
+pub use self::connection::{Action, Command, Connection, Submission};
+pub use self::handle::{Client, Flushed, wake_all};
+pub use self::poll_queue::{PollEvent, PollQueue};
+pub use self::registry::Clients;
+pub use self::scripts::Scripts;

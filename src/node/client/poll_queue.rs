@@ -1,0 +1,40 @@
+//! The channel to the polling thread.
+//!
+//! That thread sleeps in the operating system's poll call, not on the channel, so a sender must
+//! also wake it. One wake-up can follow many events.
+
+use std::sync::Arc;
+
+use crossbeam_channel::Sender;
+use mio::Waker;
+
+use super::Client;
+use crate::gateway::ClientId;
+
+/// Work for the polling thread. Each client has at most one of each kind in the channel.
+pub enum PollEvent {
+    /// Serve this client from now on.
+    Register(Arc<Client>),
+    /// This client has replies to send, or can continue parsing.
+    Ready(ClientId),
+}
+
+/// The sending end.
+pub struct PollQueue {
+    /// The channel.
+    pub events: Sender<PollEvent>,
+    /// Interrupts the poll call.
+    pub waker: Waker,
+}
+
+impl PollQueue {
+    pub(super) fn push(&self, event: PollEvent) {
+        self.events.send(event).expect("the polling thread runs until the process exits");
+    }
+
+    pub(super) fn wake(&self) {
+        if let Err(error) = self.waker.wake() {
+            log::error!("cannot wake the polling thread: {error}");
+        }
+    }
+}

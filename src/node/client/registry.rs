@@ -1,0 +1,131 @@
+//! The table of open client connections.
+
+use std::collections::HashMap;
+use std::net::{SocketAddr, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::RwLock;
+
+use super::{Client, Connection, Scripts};
+use crate::config::Limits;
+use crate::gateway::{Answered, ClientId};
+use crate::limits::CONNECTIONS_FOR_OPERATORS;
+use crate::protocol::{self, Session};
+
+/// All open client connections.
+pub struct Clients {
+    open: RwLock<HashMap<ClientId, Arc<Client>>>,
+    connections_max: usize,
+    limits: Limits,
+    scripts: Arc<Scripts>,
+    connections_total: AtomicU64,
+    requests_total: AtomicU64,
+}
+
+impl Clients {
+    /// An empty table. `connections_max` may be lower than configured, for lack of descriptors.
+    pub fn new(limits: Limits, connections_max: usize) -> Clients {
+        Clients {
+            open: RwLock::default(),
+            connections_max,
+            limits,
+            scripts: Arc::default(),
+            connections_total: AtomicU64::new(0),
+            requests_total: AtomicU64::new(0),
+        }
+    }
+
+    /// Wraps an accepted socket.
+    pub fn create(&self, socket: TcpStream, address: SocketAddr) -> Arc<Client> {
+        let id = ClientId(self.connections_total.fetch_add(1, Ordering::Relaxed) + 1);
+        let (limits, scripts) = (protocol_limits(&self.limits), Arc::clone(&self.scripts));
+        let session = Session::new(id.0, address.to_string(), limits, scripts);
+        Arc::new(Client::new(id, address, socket, Connection::new(id, session, &self.limits)))
+    }
+
+    /// Adds a client unless the table is full. The last few places are reserved for this host, so
+    /// that an operator can still connect.
+    pub fn add(&self, client: &Arc<Client>) -> bool {
+        let reserved = if client.is_local { 0 } else { CONNECTIONS_FOR_OPERATORS };
+        let mut open = self.open.write();
+        let has_capacity = open.len() + reserved < self.connections_max;
+        if has_capacity {
+            open.insert(client.id, Arc::clone(client));
+        }
+        has_capacity
+    }
+
+    /// Removes a closed connection.
+    pub fn remove(&self, client: ClientId) {
+        self.open.write().remove(&client);
+    }
+
+    /// Gives each answer to its connection. Returns those clients, whose drivers must be woken.
+    pub fn complete(&self, answers: Vec<Answered>) -> Vec<Arc<Client>> {
+        let mut clients = Vec::with_capacity(answers.len());
+        let mut answers = answers.into_iter().peekable();
+        while let Some(id) = answers.peek().map(|answered| answered.client) {
+            let consecutive = std::iter::from_fn(|| answers.next_if(|next| next.client == id));
+            match self.get(id) {
+                Some(client) => {
+                    client.complete(consecutive.map(|it| (it.slot, it.answer)));
+                    clients.push(client);
+                }
+                None => consecutive.for_each(drop),
+            }
+        }
+        clients
+    }
+
+    /// Tells FEED subscribers of new changes. Returns those clients, whose drivers must be woken.
+    pub fn announce_changes(&self, subscribers: Vec<ClientId>) -> Vec<Arc<Client>> {
+        let clients: Vec<_> = subscribers.into_iter().filter_map(|id| self.get(id)).collect();
+        clients.iter().for_each(|client| client.with_connection(Connection::changes_available));
+        clients
+    }
+
+    fn get(&self, client: ClientId) -> Option<Arc<Client>> {
+        self.open.read().get(&client).cloned()
+    }
+
+    /// All clients, ordered by id.
+    pub fn all(&self) -> Vec<Arc<Client>> {
+        let mut clients: Vec<Arc<Client>> = self.open.read().values().cloned().collect();
+        clients.sort_by_key(|client| client.id);
+        clients
+    }
+
+    /// How many connections are open.
+    pub fn count(&self) -> usize {
+        self.open.read().len()
+    }
+
+    /// How many connections may be open.
+    pub fn connections_max(&self) -> usize {
+        self.connections_max
+    }
+
+    /// Adds to the total of requests.
+    pub fn count_requests(&self, requests: u64) {
+        self.requests_total.fetch_add(requests, Ordering::Relaxed);
+    }
+
+    /// The numbers of connections and of requests since the start.
+    pub fn totals(&self) -> (u64, u64) {
+        let [connections, requests] = [&self.connections_total, &self.requests_total];
+        (connections.load(Ordering::Relaxed), requests.load(Ordering::Relaxed))
+    }
+}
+
+fn protocol_limits(limits: &Limits) -> protocol::Limits {
+    protocol::Limits {
+        line_bytes: limits.line_bytes,
+        key_bytes: limits.key_bytes,
+        value_bytes: limits.value_bytes,
+        arguments: limits.arguments,
+        request_bytes: limits.request_bytes,
+        transaction_commands: limits.transaction_commands,
+        transaction_bytes: limits.transaction_bytes,
+    }
+}

@@ -1,0 +1,116 @@
+//! Admin commands: RAFT, BACKUP and FAULT.
+//!
+//! A RAFT command only starts an operation; STATUS shows its progress. There is no authentication,
+//! so all of these are accepted only from the server's own host.
+
+use super::fault;
+use crate::config::Member;
+use crate::node::client::Client;
+use crate::node::context::Node;
+use crate::protocol::{AdminCommand, InvalidRequest, Refused, Reply};
+use crate::raft;
+use crate::raft::types::ServerId;
+use crate::server::Server;
+
+/// Executes an admin command.
+pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
+    if !client.is_local {
+        return Reply::from(InvalidRequest::NotPermitted);
+    }
+    match *command {
+        AdminCommand::Transfer { to } => transfer(node, to.map(ServerId)),
+        AdminCommand::StepDown => {
+            let text = "this server has stepped down; an election will follow";
+            reply(node, node.server.update(Server::request_step_down).map(|()| text))
+        }
+        AdminCommand::Add { server } => add(node, ServerId(server)),
+        AdminCommand::Remove { server } => remove(node, ServerId(server)),
+        AdminCommand::Snapshot => {
+            node.server.update(Server::request_snapshot);
+            Reply::Text("a snapshot will be taken")
+        }
+        AdminCommand::BackupBegin { index } => {
+            node.backups.begin(client.id, index, &node.server, &node.snapshot_files)
+        }
+        AdminCommand::BackupRead { index, offset_bytes, count_bytes } => {
+            node.backups.read(client.id, index, offset_bytes, count_bytes)
+        }
+        AdminCommand::Fault { ref fault, local_only } => fault::execute(node, fault, local_only),
+    }
+}
+
+fn transfer(node: &Node, to: Option<ServerId>) -> Reply {
+    if let Some(id) = to.filter(|id| member(node, *id).is_none()) {
+        return Reply::err(format!("there is no server {}", id.0));
+    }
+    let result = node.server.update(|server| {
+        if to == Some(server.raft().id()) && server.raft().is_leader() {
+            return Ok("this server leads already");
+        }
+        server.transfer_leadership(to).map(|_| "leadership is being handed over")
+    });
+    reply(node, result)
+}
+
+fn add(node: &Node, id: ServerId) -> Reply {
+    if id.0 != node.config.id
+        && let Err(reason) = node.discovery.look_up(id)
+    {
+        return Reply::err(reason);
+    }
+    let text = "it is sent the log, and votes when it has caught up: see STATUS";
+    reply(node, node.server.update(|server| server.add_server(id)).map(|()| text))
+}
+
+fn remove(node: &Node, id: ServerId) -> Reply {
+    let is_unknown = node.server.read(|server| {
+        let raft = server.raft();
+        raft.is_leader() && !raft.membership().contains(id) && raft.learner() != Some(id)
+    });
+    if is_unknown {
+        return Reply::err(format!("server {} has no vote", id.0));
+    }
+    let text = "it loses its vote: stop it when STATUS of the others says so";
+    reply(node, node.server.update(|server| server.remove_server(id)).map(|()| text))
+}
+
+fn reply(node: &Node, result: Result<&'static str, raft::Refused>) -> Reply {
+    match result {
+        Ok(text) => Reply::Text(text),
+        Err(raft::Refused::NotLeader { hint: Some(leader) }) => redirect(node, leader),
+        Err(raft::Refused::NotLeader { hint: None }) => {
+            Reply::no_leader("no leader is known; nothing was done")
+        }
+        Err(raft::Refused::NobodyIsReady) => {
+            Reply::busy("no such follower is ready to take over; nothing was done")
+        }
+        Err(raft::Refused::ChangeUnderWay) => Reply::busy(
+            "the last membership change is not complete; nothing was done. STATUS shows the \
+             learner, and RAFT REMOVE cancels it",
+        ),
+        Err(raft::Refused::NoMajorityLeft) => Reply::busy(
+            "no majority of the remaining servers is reachable and storing entries; nothing was \
+             done",
+        ),
+        Err(raft::Refused::RemovesItself) => {
+            Reply::err("a leader does not remove itself: RAFT TRANSFER first")
+        }
+        Err(_) => Reply::busy("too many entries are waiting for the disks; nothing was done"),
+    }
+}
+
+fn redirect(node: &Node, leader: ServerId) -> Reply {
+    match member(node, leader) {
+        Some(Member { id, client, .. }) => {
+            Reply::from(Refused::NotLeader { server: id, address: client })
+        }
+        None => Reply::err(format!(
+            "server {} leads, but this server's cluster.toml has no address for it",
+            leader.0
+        )),
+    }
+}
+
+fn member(node: &Node, id: ServerId) -> Option<Member> {
+    if id.0 == node.config.id { Some(node.config.member().clone()) } else { node.peers.member(id) }
+}

@@ -1,0 +1,128 @@
+//! INFO, in the format that Redis clients parse: sections of `name:value` lines.
+
+use std::fs;
+
+use super::status::status;
+use crate::kv::command::Bytes;
+use crate::node::context::Node;
+use crate::protocol::REDIS_VERSION;
+use crate::protocol::introspect::{RoleName, StatusReport};
+use crate::server::Server;
+
+/// Names that select every section.
+const ALL_SECTIONS: [&str; 3] = ["all", "default", "everything"];
+
+/// The lines of the requested sections; of all, if none is named.
+pub fn info(node: &Node, requested: &[Bytes]) -> Vec<String> {
+    let names = |name: &str| requested.iter().any(|it| it.eq_ignore_ascii_case(name.as_bytes()));
+    let wants_all = requested.is_empty() || ALL_SECTIONS.into_iter().any(names);
+    let mut lines = Vec::new();
+    for (name, body) in sections(node).into_iter().filter(|(name, _)| wants_all || names(name)) {
+        if !lines.is_empty() {
+            lines.push(String::new());
+        }
+        lines.push(format!("# {name}"));
+        lines.extend(body);
+    }
+    lines
+}
+
+/// The memory limit for keys and values. As in Redis, 0 means none.
+pub fn store_bytes_max(node: &Node) -> u64 {
+    let bytes = node.server.read(|server| server.gateway().options().store_bytes_max);
+    if bytes == u64::MAX { 0 } else { bytes }
+}
+
+fn sections(node: &Node) -> [(&'static str, Vec<String>); 8] {
+    let status = status(node);
+    let store = node.server.read(Server::store);
+    let (connections, requests) = node.clients.totals();
+    let clients = vec![
+        format!("connected_clients:{}", status.connections),
+        format!("maxclients:{}", node.clients.connections_max()),
+        "blocked_clients:0".to_owned(),
+        format!("pending_requests:{}", status.pending),
+        format!("pending_bytes:{}", status.pending_bytes),
+    ];
+    let memory = vec![
+        format!("used_memory:{}", resident_bytes()),
+        format!("used_memory_dataset:{}", store.memory_bytes()),
+        format!("maxmemory:{}", store_bytes_max(node)),
+    ];
+    let stats = vec![
+        format!("total_connections_received:{connections}"),
+        format!("total_commands_processed:{requests}"),
+    ];
+    // Every server accepts writes, which is what clients mean by master.
+    let replication = vec![
+        "role:master".to_owned(),
+        "connected_slaves:0".to_owned(),
+        format!("master_repl_offset:{}", status.applied),
+    ];
+    [
+        ("Server", server_section(node)),
+        ("Clients", clients),
+        ("Memory", memory),
+        ("Persistence", vec!["loading:0".to_owned(), "aof_enabled:1".to_owned()]),
+        ("Stats", stats),
+        ("Replication", replication),
+        ("Raft", raft_section(&status)),
+        ("Keyspace", vec![format!("db0:keys={},expires={},avg_ttl=0", store.keys, store.expiring)]),
+    ]
+}
+
+fn server_section(node: &Node) -> Vec<String> {
+    let uptime_s = node.started.elapsed().as_secs();
+    let port = node.config.client_listen.rsplit(':').next().unwrap_or_default();
+    let log_time_ms = node.server.read(Server::log_time).0;
+    vec![
+        format!("redis_version:{REDIS_VERSION}"),
+        "redis_mode:standalone".to_owned(),
+        format!("raft_server_version:{}", env!("CARGO_PKG_VERSION")),
+        format!("process_id:{}", std::process::id()),
+        // A new run id tells clients that their cached scripts are gone.
+        format!("run_id:{:040x}", node.peers.identity().run_id),
+        format!("tcp_port:{port}"),
+        // Log time, because that decides what has expired.
+        format!("server_time_usec:{}", log_time_ms * 1000),
+        format!("uptime_in_seconds:{uptime_s}"),
+        format!("uptime_in_days:{}", uptime_s / (24 * 60 * 60)),
+    ]
+}
+
+fn raft_section(status: &StatusReport) -> Vec<String> {
+    let role = match status.role {
+        RoleName::Leader => "leader",
+        RoleName::Follower => "follower",
+        RoleName::Candidate => "candidate",
+        RoleName::PreCandidate => "pre-candidate",
+    };
+    let leader = status.leader.map_or("none".to_owned(), |leader| leader.to_string());
+    let mut lines = vec![
+        format!("raft_server:{}", status.server),
+        format!("raft_cluster:{}", status.cluster),
+        format!("raft_role:{role}"),
+        format!("raft_term:{}", status.term),
+        format!("raft_leader:{leader}"),
+        format!("raft_commit_index:{}", status.commit),
+        format!("raft_applied_index:{}", status.applied),
+        format!("raft_last_index:{}", status.last_index),
+        format!("raft_durable_index:{}", status.durable_index),
+        format!("raft_first_index:{}", status.first_index),
+        format!("raft_snapshot_index:{}", status.snapshot),
+        format!("raft_snapshot_bytes:{}", status.snapshot_bytes),
+        format!("raft_disk_full:{}", u8::from(status.disk_full)),
+    ];
+    for peer in &status.peers {
+        let matched = peer.match_index.map_or(String::new(), |index| format!(",match={index}"));
+        lines.push(format!("raft_peer{}:state={}{matched}", peer.id, peer.state));
+    }
+    lines
+}
+
+/// The process's resident memory; 0 on systems without `/proc`.
+fn resident_bytes() -> u64 {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
+    kib.and_then(|kib| kib.trim().parse::<u64>().ok()).unwrap_or(0) * 1024
+}

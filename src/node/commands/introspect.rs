@@ -1,0 +1,100 @@
+//! What a server reports about itself: STATUS, WHY, EXPLAIN, INFO, LOG, CONFIG GET, CLIENT LIST.
+
+use super::info::{info, store_bytes_max};
+use super::status::status;
+use crate::kv::command::Bytes;
+use crate::kv::encoding;
+use crate::kv::glob::Pattern;
+use crate::node::client::Client;
+use crate::node::context::Node;
+use crate::protocol::introspect::{explain, why};
+use crate::protocol::{Introspection, Reply};
+use crate::raft::types::{Entry, Index, Payload};
+
+/// Bytes of entries that one LOG command shows.
+const LOG_BYTES_MAX: usize = 1024 * 1024;
+
+/// Redis settings that clients query, with the values that describe this server: every write is
+/// synced, nothing is evicted, and there is one database.
+const REDIS_SETTINGS: [(&str, &str); 6] = [
+    ("appendfsync", "always"),
+    ("appendonly", "yes"),
+    ("databases", "1"),
+    ("maxmemory-policy", "noeviction"),
+    ("save", ""),
+    ("timeout", "0"),
+];
+
+/// Answers a query about this server.
+pub fn answer(node: &Node, query: &Introspection) -> Reply {
+    match query {
+        Introspection::Status => Reply::Lines(status(node).to_lines()),
+        Introspection::Why => Reply::Lines(why_lines(node)),
+        Introspection::Explain { command, route } => {
+            Reply::Lines(explain(command, *route, &status(node)))
+        }
+        Introspection::Info { sections } => Reply::Info(info(node, sections)),
+        Introspection::Log { from, count } => Reply::Lines(log_lines(node, *from, *count)),
+        Introspection::ConfigGet { patterns } => settings(node, patterns),
+        Introspection::ClientList => {
+            Reply::Lines(node.clients.all().iter().map(|client| client_line(client)).collect())
+        }
+    }
+}
+
+fn why_lines(node: &Node) -> Vec<String> {
+    let mut lines = why(&status(node), node.config.raft.election_ms[1]);
+    if let Some(full) = node.server.read(|server| server.gateway().full_server()) {
+        let id = full.0;
+        lines.push(format!("writes that need space are refused (NOSPACE): server {id} is full"));
+    }
+    lines.extend(node.faults.describe().map(|faults| format!("on purpose (FAULT), it {faults}")));
+    lines
+}
+
+/// One line per entry, committed or not: index, term, timestamp, command.
+fn log_lines(node: &Node, from: u64, count: usize) -> Vec<String> {
+    let (entries, commit_index) = node.server.read(|server| {
+        let log = server.raft().log();
+        let first = log.base().index.next().max(Index(from));
+        let last = log.last_index().min(Index(first.0.saturating_add(count as u64 - 1)));
+        let entries = (first <= last).then(|| log.slice_up_to(first, last, LOG_BYTES_MAX));
+        (entries.unwrap_or_default(), server.raft().commit_index())
+    });
+    entries.iter().map(|entry| log_line(entry, commit_index)).collect()
+}
+
+fn log_line(entry: &Entry, commit_index: Index) -> String {
+    let text = match &entry.payload {
+        Payload::Noop => "(no-op)".to_owned(),
+        Payload::Membership(members) => format!("(members {members})"),
+        Payload::Command(command) => match encoding::decode(&command.0) {
+            Ok((_, _, write)) => write.to_string(),
+            Err(error) => format!("({error})"),
+        },
+    };
+    let state = if entry.id.index <= commit_index { "" } else { " (not committed)" };
+    format!("{} {} {}ms {text}{state}", entry.id.index, entry.id.term, entry.stamp.0)
+}
+
+/// The settings whose names match one of the glob patterns.
+fn settings(node: &Node, patterns: &[Bytes]) -> Reply {
+    let redis = REDIS_SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let derived = [
+        ("maxclients".to_owned(), node.clients.connections_max().to_string()),
+        ("maxmemory".to_owned(), store_bytes_max(node).to_string()),
+    ];
+    let own = node.config.settings().into_iter();
+    let own = own.map(|(section, key, value)| (format!("{section}.{key}"), value));
+    let globs: Vec<Pattern> =
+        patterns.iter().map(|pattern| Pattern::new(&pattern.to_ascii_lowercase())).collect();
+    let text = |text: String| Reply::Value(Bytes::from(text.into_bytes()));
+    let matching = (redis.into_iter().chain(derived).chain(own))
+        .filter(|(name, _)| globs.iter().any(|glob| glob.matches(name.as_bytes())));
+    Reply::Map(matching.map(|(name, value)| (text(name), text(value))).collect())
+}
+
+fn client_line(client: &Client) -> String {
+    let name = client.with_connection(|connection| connection.name().escape_ascii().to_string());
+    format!("id={} addr={} name={name}", client.id.0, client.address)
+}

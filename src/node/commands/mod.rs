@@ -1,0 +1,55 @@
+//! Commands that a server answers by itself. None of them goes through the gateway or the log.
+
+mod admin;
+mod fault;
+mod info;
+mod introspect;
+mod status;
+
+use super::client::{Client, Command};
+use super::context::Node;
+use crate::protocol::{AdminCommand, Introspection, Reply};
+
+/// Whether the command can take long, and so must not run on a thread that serves other clients.
+pub fn may_block(command: &Command) -> bool {
+    use AdminCommand::{Add, BackupBegin, Fault};
+    matches!(
+        command,
+        Command::Introspect(Introspection::ClientList)
+            | Command::Admin(Add { .. } | BackupBegin { .. } | Fault { .. })
+    )
+}
+
+/// Executes a command for `client`.
+pub fn execute(node: &Node, client: &Client, command: &Command) -> Reply {
+    match command {
+        Command::Introspect(query) => {
+            let (reply, bytes_max) =
+                (introspect::answer(node, query), node.config.limits.reply_bytes);
+            if reply.bytes() > bytes_max { Reply::reply_too_big(bytes_max) } else { reply }
+        }
+        Command::Admin(command) => admin::execute(node, client, command),
+        Command::Subscribe { prefix, from } => subscribe(node, client, prefix, *from),
+    }
+}
+
+/// FEED: replies with the first index that the feed covers.
+fn subscribe(node: &Node, client: &Client, prefix: &[u8], from: Option<u64>) -> Reply {
+    let Some(from) = from.or_else(|| next_uncommitted_index(node)) else {
+        return Reply::busy("this server does not know yet what is committed; try again");
+    };
+    match node.changes.subscribe(client.id, prefix, from) {
+        Ok(()) => Reply::Integer(i64::try_from(from).unwrap_or(i64::MAX)),
+        Err(gone) => Reply::err(gone.to_string()),
+    }
+}
+
+/// `None` until this server knows the leader's commit index. A restarted server would otherwise
+/// report every change since its snapshot as new.
+fn next_uncommitted_index(node: &Node) -> Option<u64> {
+    node.server.read(|server| {
+        let raft = server.raft();
+        let is_known = raft.leader().is_some() && raft.status().committed_in_term;
+        is_known.then(|| raft.leader_commit().0 + 1)
+    })
+}

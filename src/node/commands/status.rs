@@ -1,0 +1,82 @@
+//! Collects the report behind STATUS, WHY, EXPLAIN and INFO.
+
+use crate::gateway::Level;
+use crate::limits::TICK_MS;
+use crate::node::context::Node;
+use crate::protocol::introspect::{PeerReport, PeerState, RoleName, StatusReport};
+use crate::raft::types::ServerId;
+use crate::raft::{self, Raft};
+use crate::server::Server;
+
+/// The server's state at one moment.
+pub fn status(node: &Node) -> StatusReport {
+    let (cluster, connections) = (node.config.cluster.clone(), node.clients.count() as u64);
+    node.server.read(|server| report(server, cluster, connections))
+}
+
+fn report(server: &Server, cluster: String, connections: u64) -> StatusReport {
+    let (raft, gateway) = (server.raft(), server.gateway());
+    let status = raft.status();
+    let is_listed = |peer: &ServerId| {
+        raft.membership().contains(*peer)
+            || raft.is_connected(*peer)
+            || raft.learner() == Some(*peer)
+    };
+    let mut peers: Vec<PeerReport> =
+        raft.peers().filter(is_listed).map(|peer| peer_report(peer, raft, &status)).collect();
+    peers.sort_unstable_by_key(|peer| peer.id);
+    StatusReport {
+        server: status.id.0,
+        cluster,
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        role: match status.role {
+            raft::RoleName::Follower => RoleName::Follower,
+            raft::RoleName::PreCandidate => RoleName::PreCandidate,
+            raft::RoleName::Candidate => RoleName::Candidate,
+            raft::RoleName::Leader => RoleName::Leader,
+        },
+        votes: raft.membership().contains(raft.id()),
+        term: status.term.0,
+        leader: status.leader.map(|leader| leader.0),
+        voted_for: status.voted_for.map(|candidate| candidate.0),
+        commit: status.commit_index.0,
+        applied: status.last_applied.0,
+        last_index: status.last_index.0,
+        durable_index: status.durable_index.0,
+        first_index: status.first_index.0,
+        snapshot: status.snapshot.last.index.0,
+        snapshot_bytes: status.snapshot_bytes,
+        disk_full: server.space().level < Level::Ample,
+        memory_full: gateway.store_is_full(),
+        committed_in_term: status.committed_in_term,
+        connections,
+        pending: gateway.pending_requests() as u64,
+        pending_bytes: gateway.pending_bytes() as u64,
+        peers,
+    }
+}
+
+/// Only a leader knows a peer's replication progress.
+fn peer_report(id: ServerId, raft: &Raft, status: &raft::Status) -> PeerReport {
+    let progress = status.peers.iter().find(|peer| peer.id == id);
+    let last_contact_ticks = match progress {
+        Some(peer) => Some(peer.heard_ago_ticks),
+        None if status.leader == Some(id) => status.leader_heard_ago_ticks,
+        None => None,
+    };
+    let state = match (raft.is_connected(id), progress) {
+        (false, _) => PeerState::Down,
+        (true, None) => PeerState::Connected,
+        (true, Some(peer)) if peer.streaming => PeerState::Stream,
+        (true, Some(peer)) if peer.snapshot.is_some() => PeerState::Snapshot,
+        (true, Some(_)) => PeerState::Probe,
+    };
+    PeerReport {
+        id: id.0,
+        votes: raft.membership().contains(id),
+        match_index: progress.map(|peer| peer.match_index.0),
+        next_index: progress.map(|peer| peer.next_index.0),
+        last_contact_ms: last_contact_ticks.map(|ticks| u64::from(ticks) * TICK_MS),
+        state,
+    }
+}

@@ -1,0 +1,60 @@
+//! What the threads of a running server share.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+
+use super::client::{Clients, PollQueue};
+use super::shared::SharedServer;
+use super::shared::backups::Backups;
+use super::shared::change_buffer::ChangeBuffer;
+use super::shared::discovery::Discovery;
+use super::shared::faults::Faults;
+use super::shared::links::Links;
+use super::shared::log_sampler::LogSampler;
+use super::shared::peers::Peers;
+use super::shared::snapshot_files::SnapshotFiles;
+use super::shared::snapshot_handoff::SharedHandoff;
+use crate::config::Effective;
+use crate::kv::StateMachine;
+
+/// One running server.
+pub struct Node {
+    /// The settings.
+    pub config: Effective,
+    /// When the server began to serve.
+    pub started: Instant,
+
+    /// The Raft state, behind the one mutex.
+    pub server: Arc<SharedServer>,
+    /// The key-value store. Only the holder of the current `ApplyBatch` locks it, so no thread ever
+    /// waits for this lock.
+    pub state_machine: Mutex<StateMachine>,
+    /// Recent changes to the store, for FEED.
+    pub changes: ChangeBuffer,
+
+    /// The open client connections.
+    pub clients: Clients,
+    /// The channel to the polling thread; `None` without fast paths.
+    pub poller: Option<Arc<PollQueue>>,
+
+    /// The other servers.
+    pub peers: Arc<Peers>,
+    /// The connections to them.
+    pub links: Arc<Links>,
+    /// Adds servers that appear in `cluster.toml`.
+    pub discovery: Discovery,
+
+    /// The snapshots that can be sent.
+    pub snapshot_files: Arc<SnapshotFiles>,
+    /// Passes state machines between the applier and the snapshotter.
+    pub snapshot_handoff: SharedHandoff,
+    /// The snapshots that clients are reading.
+    pub backups: Backups,
+
+    /// Faults injected with FAULT.
+    pub faults: Faults,
+    /// Limits the log lines about misbehaving clients.
+    pub client_warnings: LogSampler,
+}

@@ -1,0 +1,74 @@
+//! Why a server stops or cannot start.
+
+use std::io;
+
+use thiserror::Error;
+
+use crate::raft::types::Index;
+use crate::state_file::StateFileError;
+use crate::storage::directory::DirectoryError;
+use crate::storage::journal::JournalError;
+use crate::storage::snapshot::SnapshotError;
+use crate::transport::listener::BindError;
+
+/// Why a running server must stop. Any thread can send one to the main thread.
+#[derive(Debug)]
+pub enum ShutdownReason {
+    /// The process received this signal.
+    Signal(i32),
+    /// A write or sync failed, so the contents of the disk are no longer known.
+    Disk(JournalError),
+    /// The state machine differs from that of a majority.
+    Diverged(Diverged),
+}
+
+/// This server's state machine differs from that of a majority.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[error(
+    "the state of this server is not that of a majority of the others (at index {index} its hash \
+     is {ours:016x}, theirs {theirs:016x}), so it stops. Restart it to rebuild the state from its \
+     snapshot and log. If it stops again, the snapshot is wrong: keep the data directory for \
+     analysis and replace this server"
+)]
+pub struct Diverged {
+    /// The log index at which the hashes were compared.
+    pub index: Index,
+    /// This server's hash.
+    pub ours: u64,
+    /// The majority's hash.
+    pub theirs: u64,
+}
+
+/// Why a server could not start or cannot continue.
+#[derive(Debug, Error)]
+pub enum ServeError {
+    /// The data directory is missing, in use, or belongs to another server.
+    #[error(transparent)]
+    Directory(#[from] DirectoryError),
+    /// The journal is corrupt or cannot be written.
+    #[error(transparent)]
+    Journal(#[from] JournalError),
+    /// A snapshot cannot be loaded.
+    #[error(transparent)]
+    Snapshot(#[from] StateFileError),
+    /// The state machine differs from that of a majority.
+    #[error(transparent)]
+    Diverged(#[from] Diverged),
+    /// A listen address cannot be bound.
+    #[error(transparent)]
+    Bind(#[from] BindError),
+    /// The operating system refused a resource, such as a thread.
+    #[error("cannot start: {doing}: {source}")]
+    System {
+        /// The step that failed.
+        doing: &'static str,
+        /// The operating system's error.
+        source: io::Error,
+    },
+}
+
+impl From<SnapshotError> for ServeError {
+    fn from(error: SnapshotError) -> ServeError {
+        ServeError::Snapshot(error.into())
+    }
+}

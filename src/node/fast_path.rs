@@ -1,0 +1,85 @@
+//! Latency shortcuts. `[tuning] fast_paths = false` turns all of them off.
+//!
+//! Waking another thread costs more than most steps of a small request. So when a step is short and
+//! cannot block, the thread that has caused it does it itself:
+//!
+//! | step | its own thread | done by the caller if |
+//! |---|---|---|
+//! | send messages to a peer | peer sender | the link is up and idle |
+//! | apply entries and run reads | applier | the batch is small |
+//! | write replies to a client | client writer | the client is on the blocking driver |
+//!
+//! Whatever a shortcut cannot finish at once goes to the step's own thread. No shortcut changes
+//! what is sent, stored or applied, or in which order, and none delays a request.
+
+use std::sync::Arc;
+
+use super::apply;
+use super::client::{Client, wake_all};
+use super::context::Node;
+use super::shared::{ApplyBatch, SharedServer, links::Links};
+use crate::raft::types::ServerId;
+use crate::server::{Server, Task};
+use crate::transport::frame::Frame;
+use crate::transport::link::Sent;
+use crate::transport::socket::send_nonblocking;
+
+/// The largest batch that the calling thread executes. With more, that thread would be kept too
+/// long from the next commit.
+const INLINE_ENTRIES_MAX: usize = 4;
+const INLINE_TASKS_MAX: usize = 256;
+
+/// [`SharedServer::update`], with shortcuts for the work that results.
+pub fn update<R>(node: &Node, input: impl FnOnce(&mut Server) -> R) -> R {
+    if !node.config.tuning.fast_paths {
+        return node.server.update(input);
+    }
+    let (result, mut outputs) = node.server.update_and_collect(input);
+    let peers = std::mem::take(&mut outputs.send);
+    let small_batch = outputs.apply.take_if(|batch| is_small(batch));
+    node.server.dispatch(outputs); // first, so that the disk works while this thread sends
+    for peer in peers {
+        if !try_send(&node.server, &node.links, peer) {
+            node.links.to(peer).notify_sender();
+        }
+    }
+    if let Some(batch) = small_batch {
+        apply::execute(node, batch, |clients| send_replies(node, clients));
+    }
+    result
+}
+
+/// [`wake_all`], after writing what the clients' sockets accept without blocking.
+pub fn send_replies(node: &Node, clients: &[Arc<Client>]) {
+    if node.config.tuning.fast_paths {
+        let mut buffer = Vec::new();
+        for client in clients.iter().filter(|client| !client.is_polled()) {
+            client.flush(&node.changes, &mut buffer, send_nonblocking);
+        }
+    }
+    wake_all(clients.iter().map(Arc::as_ref));
+}
+
+/// Sends the peer's messages without blocking. Returns `false` if its sender still has work.
+fn try_send(server: &SharedServer, links: &Links, peer: ServerId) -> bool {
+    let link = links.to(peer).connection.try_lock_if_up();
+    let Some(mut link) = link.filter(|link| !link.has_remainder()) else { return false };
+    let taken = server.take(|server| {
+        // A snapshot chunk must be read from disk, which can block.
+        let needs_disk = server.raft().has_snapshot_chunk(peer);
+        (!needs_disk).then(|| (server.take_messages(peer), server.has_messages(peer)))
+    });
+    let Some((messages, has_more)) = taken else { return false };
+    let frame = Frame { raft: messages.raft, gateway: messages.gateway };
+    (frame.is_empty() || matches!(link.send(&frame), Sent::All)) && !has_more
+}
+
+fn is_small(batch: &ApplyBatch) -> bool {
+    let entries = batch.tasks.iter().filter(|task| matches!(task, Task::Apply(_)));
+    batch.tasks.len() <= INLINE_TASKS_MAX
+        && entries.count() <= INLINE_ENTRIES_MAX
+        && batch.tasks.iter().all(Task::is_short)
+}
+
+#[cfg(test)]
+mod tests;

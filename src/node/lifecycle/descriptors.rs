@@ -1,0 +1,83 @@
+//! Divides the process's file descriptors among their uses (S65).
+//!
+//! A server that cannot open its next segment must stop, and one that cannot accept its peers is
+//! useless. Clients therefore get only the descriptors that all other uses leave.
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use crate::limits::{BACKUPS_MAX, RECYCLED_SEGMENTS_MAX};
+
+/// The server's own needs. 19 are always open: the standard streams, the directory lock, four
+/// directories, two listeners with their spares, the newest segment and its successor, the newest
+/// snapshot, and two pairs for polling and for signals. The rest are temporary: snapshots in
+/// progress, replacement files, directory listings, connections about to be refused.
+const FOR_SERVER: usize = 28;
+
+/// Per peer: two connections, and two more while they are being replaced.
+const FOR_PEER: usize = 4;
+
+/// Descriptors are set aside for this many servers that join before the next restart.
+const NEW_PEERS_MAX: usize = 2;
+
+/// Connections to the peer port that have not finished their handshake.
+const HANDSHAKES_MAX: usize = 64;
+
+/// Under a low limit, each optional use gets at most one in this many descriptors.
+const OPTIONAL_SHARE: usize = 16;
+
+/// How many descriptors each use may hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Budget {
+    /// Client connections.
+    pub clients: usize,
+    /// Pending handshakes on the peer port.
+    pub handshakes: usize,
+    /// Obsolete segments kept for reuse.
+    pub recycled_segments: usize,
+}
+
+impl Budget {
+    /// Raises the soft limit to the hard limit, and divides it.
+    pub fn new(clients_wanted: usize, peers: usize) -> Budget {
+        let hard = getrlimit(Resource::Nofile).maximum;
+        let _may_stay_lower = setrlimit(Resource::Nofile, Rlimit { current: hard, maximum: hard });
+        let limit = getrlimit(Resource::Nofile).current;
+        let budget = Budget::divide(clients_wanted, peers + NEW_PEERS_MAX, limit);
+        if budget.clients < clients_wanted {
+            log::warn!(
+                "connections={} instead of {clients_wanted} (limits.connections): the system \
+                 allows {} open files; raise `ulimit -n`",
+                budget.clients,
+                limit.unwrap_or(u64::MAX)
+            );
+        }
+        budget
+    }
+
+    fn divide(clients_wanted: usize, peers: usize, limit: Option<u64>) -> Budget {
+        let limit = limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
+        let handshakes = HANDSHAKES_MAX.min(limit / OPTIONAL_SHARE);
+        let recycled_segments = RECYCLED_SEGMENTS_MAX.min(limit / OPTIONAL_SHARE);
+        let others = FOR_SERVER + peers * FOR_PEER + BACKUPS_MAX + handshakes + recycled_segments;
+        let clients = clients_wanted.min(limit.saturating_sub(others));
+        Budget { clients, handshakes, recycled_segments }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// S65
+    #[test]
+    fn clients_leave_the_journal_and_the_peers_their_descriptors() {
+        let plenty = Budget { clients: 4096, handshakes: 64, recycled_segments: 10 };
+        assert_eq!(Budget::divide(4096, 2, None), plenty);
+        assert_eq!(Budget::divide(4096, 2, Some(1 << 20)), plenty);
+        let some = Budget { clients: 1024 - 28 - 8 - 4 - 64 - 10, ..plenty };
+        assert_eq!(Budget::divide(4096, 2, Some(1024)), some);
+        let few = Budget { clients: 64 - 28 - 8 - 4 - 4 - 4, handshakes: 4, recycled_segments: 4 };
+        assert_eq!(Budget::divide(4096, 2, Some(64)), few);
+        assert_eq!(Budget::divide(4096, 8, Some(10)).clients, 0);
+    }
+}

@@ -1,0 +1,9 @@
+//! Starting and stopping a server: everything before and after its threads do their work.
+
+pub mod descriptors;
+pub mod listen;
+pub mod options;
+pub mod progress;
+pub mod recovery;
+pub mod shutdown;
+pub mod startup_gate;

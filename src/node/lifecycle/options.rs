@@ -1,0 +1,110 @@
+//! Turns the configuration, in milliseconds and bytes, into the options of the server's parts.
+
+use crate::config::{Effective, Member};
+use crate::limits::{self, TICK_MS};
+use crate::node::disk_monitor::DiskMonitor;
+use crate::raft::types::ServerId;
+use crate::storage::directory::ExpectedIdentity;
+use crate::storage::disk::Urgency;
+use crate::{gateway, raft};
+
+/// By default keys and values may take one part in this many of the memory. They exist twice while
+/// a snapshot is installed, or written under heavy overwriting, and the log needs memory too.
+const STORE_MEMORY_SHARE: u64 = 3;
+
+/// The identity that the data directory must have according to the configuration.
+pub fn expected(config: &Effective) -> ExpectedIdentity {
+    let mut membership: Vec<ServerId> = config.members.iter().map(|it| ServerId(it.id)).collect();
+    membership.sort_unstable();
+    ExpectedIdentity {
+        cluster_id: config.cluster.clone(),
+        server_id: ServerId(config.id),
+        membership,
+    }
+}
+
+/// The options of the Raft core and of the gateway.
+pub fn server_options(config: &Effective) -> (raft::Options, gateway::Options) {
+    let ticks = |ms: u64| u32::try_from(ms.div_ceil(TICK_MS)).expect("timeouts were validated");
+    let memory_bytes = memory_bytes(config);
+    let raft_options = raft::Options {
+        heartbeat_ticks: ticks(config.raft.heartbeat_ms),
+        election_min_ticks: ticks(config.raft.election_ms[0]),
+        election_max_ticks: ticks(config.raft.election_ms[1]),
+        append_bytes_max: limits::APPEND_BYTES_MAX,
+        window_bytes_max: limits::WINDOW_BYTES_MAX,
+        quick_commits: limits::THRIFTY_COMMITS_PER_TICK,
+        backlog_bytes_max: config.limits.uncommitted_bytes,
+        snapshots: snapshot_options(config, memory_bytes),
+    };
+    let gateway_options = gateway::Options {
+        pending_bytes_max: config.limits.gateway_bytes,
+        deadline_ticks: config.limits.request_deadline_ms.div_ceil(TICK_MS),
+        resend_ticks: config.raft.election_ms[1].div_ceil(TICK_MS),
+        backoff_ticks: 2,
+        forward_bytes_max: limits::FORWARD_BYTES_MAX,
+        store_bytes_max: store_bytes_max(config.limits.store_bytes, memory_bytes),
+    };
+    (raft_options, gateway_options)
+}
+
+/// The monitor for this server's data directory.
+pub fn disk_monitor(config: &Effective, recycled_max: usize, urgency: Urgency) -> DiskMonitor {
+    let (quota_bytes, segment_bytes) = (config.storage.quota_bytes, config.storage.segment_bytes);
+    let request_bytes = config.limits.request_bytes.max(config.limits.transaction_bytes) as u64;
+    let entry_bytes_max = request_bytes + request_bytes / 4; // encoding adds at most a quarter
+    DiskMonitor::new(
+        &config.data,
+        quota_bytes,
+        segment_bytes,
+        entry_bytes_max,
+        recycled_max,
+        urgency,
+    )
+}
+
+/// A restart reads the whole log after the snapshot into memory, so in a small container the log
+/// must stay shorter than configured.
+fn snapshot_options(config: &Effective, memory_bytes: u64) -> raft::SnapshotOptions {
+    let storage = &config.storage;
+    let tail_bytes = storage.log_tail_bytes.min(memory_bytes / 32);
+    raft::SnapshotOptions {
+        log_bytes_max: storage.log_bytes_max().min(memory_bytes / 16),
+        log_entries_max: storage.snapshot_entries,
+        age_ticks_max: storage.snapshot_age_s.saturating_mul(1000) / TICK_MS,
+        retry_ticks: limits::SNAPSHOT_RETRY_MS / TICK_MS,
+        tail_bytes,
+        // A FEED reads its changes a moment after they were applied.
+        settled_tail_bytes: tail_bytes.max(limits::REPLICATED_TAIL_BYTES_MIN),
+        forget_entries_max: limits::COMPACTION_STEP_ENTRIES,
+        catch_up_bytes_max: limits::LOG_CATCH_UP_BYTES_MAX.min(memory_bytes / 8),
+        chunk_bytes: limits::SNAPSHOT_CHUNK_BYTES,
+        window_bytes_max: limits::SNAPSHOT_WINDOW_BYTES_MAX,
+    }
+}
+
+fn store_bytes_max(configured: u64, memory_bytes: u64) -> u64 {
+    if configured > memory_bytes {
+        log::warn!("limits.store_bytes is {configured}, which is more than the available memory");
+    }
+    match (configured, memory_bytes) {
+        (0, u64::MAX) => u64::MAX,
+        (0, _) => memory_bytes / STORE_MEMORY_SHARE,
+        _ => configured,
+    }
+}
+
+/// This server's share of the machine's or container's memory; `u64::MAX` if that is unknown.
+/// Servers whose peer addresses have the same host share equally.
+fn memory_bytes(config: &Effective) -> u64 {
+    let host = |member: &Member| member.peer.rsplit_once(':').map(|(host, _)| host.to_owned());
+    let own_host = host(config.member());
+    let servers = config.members.iter().filter(|member| host(member) == own_host).count() as u64;
+    let mut system = sysinfo::System::new();
+    system.refresh_memory();
+    if system.total_memory() == 0 {
+        return u64::MAX; // `cgroup_limits` would panic
+    }
+    let container = system.cgroup_limits().map_or(u64::MAX, |limits| limits.total_memory);
+    system.total_memory().min(container) / servers
+}

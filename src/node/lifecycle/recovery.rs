@@ -1,0 +1,228 @@
+//! Rebuilds a server from its data directory: the newest snapshot, then the journal after it.
+
+use std::thread;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use super::options;
+use super::progress::Progress;
+use crate::config::Effective;
+use crate::kv::StateMachine;
+use crate::node::error::ServeError;
+use crate::node::shared::peers::Peers;
+use crate::observe::logger;
+use crate::raft::quorum::Membership;
+use crate::raft::types::{ServerId, SnapshotId};
+use crate::server::Server;
+use crate::storage::directory::{DataDirectory, DirectoryError, random_id};
+use crate::storage::disk::RealDisk;
+use crate::storage::disk::{Throttle, Urgency};
+use crate::storage::journal::Journal;
+use crate::storage::journal::recovery;
+use crate::storage::snapshot::{self, SnapshotFile, Snapshots};
+use crate::transport::handshake::Identity;
+use crate::{raft, state_file};
+
+/// How long to wait for a data directory that another process has locked. This is longer than a
+/// graceful shutdown takes, so a restart right after SIGTERM succeeds.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(5500);
+
+/// The state that the threads will share.
+pub struct RecoveredState {
+    /// The Raft state.
+    pub server: Server,
+    /// The store as of the newest snapshot. The log after it is applied once it is known to be
+    /// committed.
+    pub state_machine: StateMachine,
+    /// This server's identity, and the peers that it has seen.
+    pub peers: Peers,
+    /// The newest snapshot.
+    pub snapshot: Option<SnapshotFile<RealDisk>>,
+}
+
+/// The open files, which individual threads will own.
+pub struct Storage {
+    /// For the log writer.
+    pub journal: Journal<RealDisk>,
+    /// The journal's directory, for the segment worker.
+    pub journal_disk: RealDisk,
+    /// For the snapshotter.
+    pub snapshots: Snapshots<RealDisk>,
+    /// Lifts the throttle on writing and removing snapshots.
+    pub snapshot_urgency: Urgency,
+}
+
+/// Opens and locks the data directory.
+pub fn open_directory(config: &Effective) -> Result<DataDirectory, DirectoryError> {
+    let (start, expected) = (Instant::now(), options::expected(config));
+    let mut is_logged = false;
+    loop {
+        match DataDirectory::open(&config.data, &expected) {
+            Err(DirectoryError::Locked { process, .. }) if start.elapsed() < LOCK_TIMEOUT => {
+                if !std::mem::replace(&mut is_logged, true) {
+                    log::info!("waiting for process={process}, which has the data directory");
+                }
+                thread::sleep(Duration::from_millis(20));
+            }
+            result => return result,
+        }
+    }
+}
+
+/// Reads the data directory. This starts a new incarnation of the server.
+pub fn recover(
+    config: &Effective,
+    directory: &DataDirectory,
+    progress: &Progress,
+) -> Result<(RecoveredState, Storage), ServeError> {
+    let _logging = progress.log_periodically();
+    let identity = directory.identity();
+    if let Some(origin) = &identity.restored {
+        let (cluster, snapshot) = (&origin.cluster_id, origin.snapshot);
+        log::info!("restored from cluster={cluster}: the log continues after {snapshot}");
+    }
+    let snapshot_urgency = Urgency::default();
+    let (snapshots, snapshot) = open_snapshots(config, directory, snapshot_urgency.clone())?;
+    progress.set_stage("building the state from its snapshot");
+    let state_machine = load_state(&snapshots, snapshot.as_ref())?;
+    progress.set_stage("reading the journal");
+    let run_id = random_id()?;
+    let snapshot_id = snapshot.as_ref().map_or(SnapshotId::NONE, SnapshotFile::id);
+    let (journal, log) = open_journal(config, directory, run_id, snapshot_id)?;
+    match directory.measure_sync_latency() {
+        Ok(latency) => log::info!("disk probe sync_micros={}", latency.as_micros()),
+        Err(error) => log::warn!("cannot probe the disk: {error}"),
+    }
+
+    let handshake_identity = Identity {
+        cluster_id: identity.peer_cluster_name(),
+        server: ServerId(config.id),
+        incarnation: log.incarnation,
+        run_id,
+        directory: Some(identity.journal_id),
+        membership: identity.membership.clone(),
+        has_joined: identity.membership.is_empty(),
+    };
+    let peers = Peers::new(handshake_identity, directory.known_peers()?);
+    let members = snapshot.as_ref().map_or(&identity.membership, |it| &it.header().membership);
+    let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::length_bytes);
+    let server = build_server(config, members, log, snapshot_bytes, run_id);
+    log_membership(config, server.raft().membership());
+    let journal_disk = directory.journal_disk()?;
+    let storage = Storage { journal, journal_disk, snapshots, snapshot_urgency };
+    Ok((RecoveredState { server, state_machine, peers, snapshot }, storage))
+}
+
+fn open_snapshots(
+    config: &Effective,
+    directory: &DataDirectory,
+    urgency: Urgency,
+) -> Result<(Snapshots<RealDisk>, Option<SnapshotFile<RealDisk>>), ServeError> {
+    let mut options = snapshot::Options::new(config.cluster.clone());
+    options.pace = Throttle::Considerate(urgency);
+    let (snapshots, found) = Snapshots::open(directory.snapshots_disk()?, options)?;
+    for error in &found.damaged {
+        log::error!("{error}; trying to recover without it");
+    }
+    warn_of_unknown_files("snapshots", &found.unrecognised);
+    Ok((snapshots, found.newest))
+}
+
+fn load_state(
+    snapshots: &Snapshots<RealDisk>,
+    newest: Option<&SnapshotFile<RealDisk>>,
+) -> Result<StateMachine, ServeError> {
+    let Some(file) = newest else { return Ok(StateMachine::default()) };
+    let start = Instant::now();
+    let state = state_file::load(file)?;
+    let (id, keys, bytes) = (file.id(), file.header().keys, file.length_bytes());
+    log::info!("loaded snapshot={id} keys={keys} bytes={bytes} ms={}", start.elapsed().as_millis());
+    // A crash may have left older snapshots, and on a full disk the journal needs their space.
+    if let Err(error) = snapshots.keep_only(file) {
+        log::error!("cannot remove older snapshots: {error}");
+    }
+    Ok(state)
+}
+
+fn open_journal(
+    config: &Effective,
+    directory: &DataDirectory,
+    run_id: u64,
+    snapshot: SnapshotId,
+) -> Result<(Journal<RealDisk>, recovery::Recovered), ServeError> {
+    let start = Instant::now();
+    let mut options = directory.identity().journal_options(run_id);
+    options.segment_bytes = config.storage.segment_bytes;
+    let (journal, log) = recovery::open(directory.journal_disk()?, options, snapshot)?;
+    logger::set_context(config.id, log.hard_state.current_term.0, b'F');
+    if log.report.cut_bytes > 0 {
+        log::info!(
+            "ignored bytes={} after the last batch: a torn write, or old data in a recycled segment",
+            log.report.cut_bytes
+        );
+    }
+    warn_of_unknown_files("journal", &log.report.unrecognised);
+    log::info!(
+        "recovered term={} vote={:?} snapshot={} entries={} last={} segments={} incarnation={} \
+         ms={}",
+        log.hard_state.current_term,
+        log.hard_state.voted_for.map(|vote| vote.0),
+        log.snapshot,
+        log.entries.len(),
+        log.entries.last().map_or(log.snapshot.last, |entry| entry.id),
+        log.report.segments,
+        log.incarnation,
+        start.elapsed().as_millis(),
+    );
+    Ok((journal, log))
+}
+
+/// `members` is empty for a server that joins an existing cluster.
+fn build_server(
+    config: &Effective,
+    members: &[ServerId],
+    log: recovery::Recovered,
+    snapshot_bytes: u64,
+    seed: u64,
+) -> Server {
+    let membership = match members {
+        [] => Membership::default(),
+        members => Membership::new(members.iter().copied()),
+    };
+    let recovery::Recovered { hard_state, snapshot, entries, incarnation, .. } = log;
+    let recovered = raft::Recovered { hard_state, snapshot, snapshot_bytes, entries };
+    let (raft_options, gateway_options) = options::server_options(config);
+    let id = ServerId(config.id);
+    let mut server =
+        Server::new(id, membership, raft_options, gateway_options, recovered, incarnation, seed);
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    server.init_log_time(u64::try_from(since_epoch.as_millis()).unwrap_or_default());
+    server
+}
+
+fn warn_of_unknown_files(directory: &str, names: &[String]) {
+    for name in names {
+        log::warn!("the directory {directory:?} holds the unknown file {name:?}: ignoring it");
+    }
+}
+
+/// The log decides who votes. Differences in `cluster.toml` are only logged: following the file
+/// would change the meaning of a majority on one server at a time.
+fn log_membership(config: &Effective, members: &Membership) {
+    if !members.contains(ServerId(config.id)) {
+        log::warn!("this server has no vote: RAFT ADD {} at the leader lets it join", config.id);
+    }
+    if members.is_unknown() {
+        return;
+    }
+    log::info!("the members are {members}");
+    let (file, in_file) = (config.file.display(), options::expected(config).membership);
+    for member in members.servers().filter(|member| !in_file.contains(member)) {
+        log::warn!(
+            "{member} votes, but {file} has no address for it: add it, or RAFT REMOVE it if it is \
+             lost"
+        );
+    }
+    for other in in_file.iter().filter(|other| other.0 != config.id && !members.contains(**other)) {
+        log::info!("{file} names {other}, which has no vote: RAFT ADD lets it join");
+    }
+}

@@ -1,0 +1,179 @@
+//! Stopping: signals, panics, and the graceful shutdown after SIGTERM or SIGINT.
+
+use std::ops::ControlFlow;
+use std::process;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use crossbeam_channel::{Receiver, Sender};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGXFSZ};
+use signal_hook::iterator::Signals;
+
+use crate::node::client::Clients;
+use crate::node::error::{ServeError, ShutdownReason};
+use crate::node::shared::{SharedServer, spawn};
+use crate::observe::logger::Logger;
+use crate::raft::types::Term;
+use crate::raft::{Raft, RoleName};
+use crate::server::Server;
+
+/// How long the last log lines may take to be written.
+pub const LOG_FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The longest graceful shutdown.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(4500);
+
+/// How often a graceful shutdown checks its progress.
+const CHECK_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Starts the thread that turns signals into a [`ShutdownReason`]. While `is_starting` is set, no
+/// request has been accepted, and the process exits at once.
+pub fn forward_signals(
+    shutdown: Sender<ShutdownReason>,
+    logger: Logger,
+    is_starting: Arc<AtomicBool>,
+) -> Result<(), ServeError> {
+    let mut signals = Signals::new([SIGTERM, SIGINT, SIGHUP, SIGXFSZ])
+        .map_err(|source| ServeError::System { doing: "installing signal handlers", source })?;
+    spawn("signals", move || {
+        for signal in signals.forever() {
+            match signal {
+                SIGXFSZ => {} // the write that exceeds the file size limit also returns an error
+                SIGHUP => log::info!("signal={signal}: the server goes on, with its settings"),
+                _ if is_starting.load(Ordering::Acquire) => {
+                    log::info!("signal={signal}: stopped before it had started");
+                    logger.flush(LOG_FLUSH_TIMEOUT);
+                    process::exit(0);
+                }
+                _ => drop(shutdown.try_send(ShutdownReason::Signal(signal))),
+            }
+        }
+    })
+}
+
+/// Makes a panic in any thread end the process: a server that lacks one of its threads is worse
+/// than no server.
+pub fn exit_on_panic(logger: Logger) {
+    std::panic::set_hook(Box::new(move |panic| {
+        let thread = std::thread::current();
+        let name = thread.name().unwrap_or("without a name");
+        log::error!("thread {name} panicked, the process ends: {panic}");
+        logger.flush(LOG_FLUSH_TIMEOUT);
+        process::exit(1);
+    }));
+}
+
+/// Transfers leadership, then answers the requests that were accepted. Returns early at a second
+/// signal, and with an error if the disk fails in the meantime.
+pub fn stop_gracefully(
+    server: &SharedServer,
+    clients: &Clients,
+    reasons: &Receiver<ShutdownReason>,
+) -> Result<(), ServeError> {
+    let shutdown = Shutdown { server, reasons, deadline: Instant::now() + SHUTDOWN_TIMEOUT };
+    let run = || {
+        shutdown.transfer_leadership()?;
+        shutdown.drain(clients)
+    };
+    run().break_value().unwrap_or(Ok(()))
+}
+
+/// A shutdown step either continues, or ends the shutdown with this result.
+type Step<T = ()> = ControlFlow<Result<(), ServeError>, T>;
+
+struct Shutdown<'a> {
+    server: &'a SharedServer,
+    reasons: &'a Receiver<ShutdownReason>,
+    deadline: Instant,
+}
+
+impl Shutdown<'_> {
+    /// Spares the cluster an election timeout (diss. §3.10). The server keeps serving meanwhile.
+    fn transfer_leadership(&self) -> Step {
+        let (term, transfer) = self.server.update(|server| {
+            let term = server.raft().current_term();
+            (term, server.raft().is_leader().then(|| server.transfer_leadership(None)))
+        });
+        match transfer {
+            Some(Ok(successor)) => {
+                let start = Instant::now();
+                self.wait_until(|| !self.server.read(|it| is_undecided(it.raft(), term)))?;
+                // Having stepped down is not enough: a leader without a majority does that too.
+                let has_successor = |raft: &Raft| raft.leader().is_some_and(|it| it != raft.id());
+                let is_done = self.server.read(|server| has_successor(server.raft()));
+                let (outcome, ms) =
+                    (if is_done { "done" } else { "failed" }, start.elapsed().as_millis());
+                log::info!("leadership transfer to={successor} {outcome} ms={ms}");
+            }
+            Some(Err(reason)) => log::warn!("cannot transfer leadership: {reason}"),
+            None => {}
+        }
+        Step::Continue(())
+    }
+
+    fn drain(&self, clients: &Clients) -> Step {
+        self.server.update(Server::stop);
+        let pending = || self.server.read(|server| server.gateway().pending_requests());
+        let are_idle = || clients.all().iter().all(|it| it.with_connection(|it| it.is_idle()));
+        if !self.wait_until(|| pending() == 0 && are_idle())? {
+            match pending() {
+                0 => log::warn!("some clients have not read their last replies"),
+                requests => log::warn!("requests={requests} are left without an answer"),
+            }
+        }
+        Step::Continue(())
+    }
+
+    /// Continues with whether the condition held before the deadline.
+    fn wait_until(&self, condition: impl Fn() -> bool) -> Step<bool> {
+        while !condition() {
+            if Instant::now() > self.deadline {
+                return Step::Continue(false);
+            }
+            match self.reasons.recv_timeout(CHECK_INTERVAL) {
+                Ok(ShutdownReason::Signal(_)) => {
+                    log::warn!("a second signal: stopping at once");
+                    return Step::Break(Ok(()));
+                }
+                Ok(ShutdownReason::Disk(error)) => return Step::Break(Err(error.into())),
+                Ok(ShutdownReason::Diverged(error)) => return Step::Break(Err(error.into())),
+                Err(_timeout) => {}
+            }
+        }
+        Step::Continue(true)
+    }
+}
+
+/// Whether the transfer from `term` is still running, or its election has no winner yet.
+fn is_undecided(raft: &Raft, term: Term) -> bool {
+    let awaits_leader = raft.status().role == RoleName::Follower && raft.leader().is_none();
+    raft.is_transferring_leadership() || (raft.current_term() > term && awaits_leader)
+}
+
+#[cfg(test)]
+mod tests {
+    use crossbeam_channel::bounded;
+
+    use super::*;
+    use crate::config::Limits;
+    use crate::gateway::{ClientId, Request, Slot};
+    use crate::kv::command::Query;
+    use crate::node::shared::testing::Harness;
+    use crate::storage::journal::JournalError;
+
+    /// A requested shutdown must not hide the failure from the operator.
+    #[test]
+    fn a_disk_that_fails_while_the_server_stops_ends_it_at_once() {
+        let harness = Harness::follower_of_three();
+        let read = Request::Read(Query::Count);
+        harness.server.update(|server| server.submit([(ClientId(1), Slot(0), read)]));
+        let (shutdown, reasons) = bounded(1);
+        shutdown.send(ShutdownReason::Disk(JournalError::Poisoned)).expect("the channel is empty");
+        let start = Instant::now();
+        let result =
+            stop_gracefully(&harness.server, &Clients::new(Limits::default(), 1), &reasons);
+        assert!(matches!(result, Err(ServeError::Journal(JournalError::Poisoned))));
+        assert!(start.elapsed() < SHUTDOWN_TIMEOUT);
+    }
+}

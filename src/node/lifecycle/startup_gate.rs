@@ -1,0 +1,217 @@
+//! Holds the clients that connect while the server is still recovering.
+//!
+//! Most starts take less than a second, and such a client is admitted afterwards without noticing.
+//! During a longer start, a client that has sent a request gets `LOADING` and is disconnected, so
+//! that it can try another server. Nothing has been read from the others, so they can stay.
+
+use std::io::{ErrorKind, Write};
+use std::mem;
+use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex};
+
+use super::progress::Progress;
+use crate::protocol::{Protocol, Reply};
+use crate::transport::socket::receive_nonblocking;
+
+/// No client is refused during this first part of a start.
+const GRACE: Duration = Duration::from_secs(1);
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How long a refused client has to read its error.
+const LINGER: Duration = Duration::from_secs(1);
+
+/// Each waiting client takes a descriptor. Further ones wait in the listen backlog.
+const WAITING_MAX: usize = 512;
+
+/// Begins to serve a connection.
+pub type Admit = Box<dyn Fn(TcpStream, SocketAddr) + Send>;
+
+/// The clients that wait for the start to finish.
+pub struct StartupGate {
+    progress: Progress,
+    state: Mutex<State>,
+    /// Signalled when the gate opens or a waiting client leaves.
+    changed: Condvar,
+}
+
+#[derive(Default)]
+struct State {
+    waiting: Vec<Waiting>,
+    /// Set once the gate is open.
+    admit: Option<Admit>,
+}
+
+struct Waiting {
+    socket: TcpStream,
+    address: SocketAddr,
+    refused_at: Option<Instant>,
+}
+
+impl StartupGate {
+    /// A closed gate.
+    pub fn new(progress: Progress) -> StartupGate {
+        StartupGate { progress, state: Mutex::default(), changed: Condvar::new() }
+    }
+
+    /// Admits a new connection, or holds it while the gate is closed.
+    pub fn enter(&self, socket: TcpStream, address: SocketAddr) {
+        let mut state = self.state.lock();
+        while state.admit.is_none() && state.waiting.len() >= WAITING_MAX {
+            self.changed.wait(&mut state);
+        }
+        match &state.admit {
+            Some(admit) => admit(socket, address),
+            None => state.waiting.push(Waiting { socket, address, refused_at: None }),
+        }
+    }
+
+    /// Admits the waiting clients, and all later ones.
+    pub fn open(&self, admit: Admit) {
+        let mut state = self.state.lock();
+        for client in mem::take(&mut state.waiting) {
+            if client.refused_at.is_none() {
+                admit(client.socket, client.address);
+            }
+        }
+        state.admit = Some(admit);
+        self.changed.notify_all();
+    }
+
+    /// The body of a thread that answers `LOADING` until the gate opens.
+    pub fn refuse_requests(&self) {
+        let mut state = self.state.lock();
+        while state.admit.is_none() {
+            self.check(&mut state, Instant::now());
+            self.changed.wait_for(&mut state, CHECK_INTERVAL);
+        }
+    }
+
+    fn check(&self, state: &mut State, now: Instant) {
+        if now - self.progress.started >= GRACE {
+            state.waiting.retain_mut(|client| self.check_client(client, now));
+            self.changed.notify_all();
+        }
+    }
+
+    /// Refuses the client if it has sent a request. Returns whether to keep its socket.
+    fn check_client(&self, client: &mut Waiting, now: Instant) -> bool {
+        // Unread input would make the system reset the connection and destroy the error.
+        let mut has_request = false;
+        let is_open = loop {
+            match receive_nonblocking(&client.socket, &mut [0; 4096]) {
+                Ok(1..) => has_request = true,
+                Ok(0) => break false,
+                Err(error) => break error.kind() == ErrorKind::WouldBlock,
+            }
+        };
+        match client.refused_at {
+            Some(refused_at) => is_open && now - refused_at < LINGER,
+            None if has_request => self.refuse(client, now),
+            None => is_open,
+        }
+    }
+
+    /// Returns whether the error was sent. These are the first few bytes, so it does not block.
+    fn refuse(&self, client: &mut Waiting, now: Instant) -> bool {
+        let reply = Reply::loading(self.progress.stage(), (now - self.progress.started).as_secs());
+        let mut bytes = Vec::new();
+        Protocol::UNKNOWN.encode(&reply, &mut bytes);
+        client.refused_at = Some(now);
+        client.socket.write_all(&bytes).is_ok() && client.socket.shutdown(Shutdown::Write).is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead, BufReader, Read};
+    use std::net::TcpListener;
+    use std::thread;
+
+    use crossbeam_channel::{Receiver, unbounded};
+
+    use super::*;
+
+    /// A gate that has been closed for this many seconds.
+    fn gate(seconds: u64) -> (StartupGate, TcpListener) {
+        let mut progress = Progress::new("reading");
+        progress.started -= Duration::from_secs(seconds);
+        (StartupGate::new(progress), TcpListener::bind("127.0.0.1:0").expect("a free port"))
+    }
+
+    fn connect(gate: &StartupGate, listener: &TcpListener) -> TcpStream {
+        let client = TcpStream::connect(listener.local_addr().expect("it is bound"));
+        let (socket, address) = listener.accept().expect("a client has connected");
+        gate.enter(socket, address);
+        client.expect("the listener is open")
+    }
+
+    fn open(gate: &StartupGate) -> Receiver<TcpStream> {
+        let (sender, admitted) = unbounded();
+        gate.open(Box::new(move |socket, _| sender.send(socket).expect("the test is running")));
+        admitted
+    }
+
+    fn read_line(socket: &TcpStream) -> String {
+        let mut line = String::new();
+        BufReader::new(socket).read_line(&mut line).expect("the socket is open");
+        line
+    }
+
+    #[test]
+    fn a_slow_start_refuses_requests_and_keeps_silent_clients() {
+        let (gate, listener) = gate(7);
+        let (active, silent) = (connect(&gate, &listener), connect(&gate, &listener));
+        (&active).write_all(b"GET a\r\nGET b\r\n").expect("it is open");
+        let (line, admitted) = thread::scope(|scope| {
+            scope.spawn(|| gate.refuse_requests());
+            (read_line(&active), open(&gate))
+        });
+        assert!(line.starts_with("-LOADING this server is starting, reading, 7 s"), "{line}");
+        assert!(line.ends_with("\r\n"));
+        assert_eq!((&active).read(&mut [0; 1]).expect("it was not reset"), 0);
+        (&silent).write_all(b"PING\n").expect("it is open");
+        assert_eq!(read_line(&admitted.try_recv().expect("it was admitted")), "PING\n");
+        assert!(admitted.is_empty());
+    }
+
+    #[test]
+    fn a_quick_start_refuses_nothing() {
+        let (gate, listener) = gate(0);
+        let client = connect(&gate, &listener);
+        (&client).write_all(b"PING\n").expect("it is open");
+        {
+            let mut state = gate.state.lock();
+            state.waiting[0].socket.peek(&mut [0; 1]).expect("the request arrives");
+            gate.check(&mut state, gate.progress.started + GRACE - Duration::from_millis(1));
+            assert_eq!(state.waiting[0].refused_at, None);
+        }
+        let admitted = open(&gate);
+        assert_eq!(read_line(&admitted.try_recv().expect("it was admitted")), "PING\n");
+        let later = connect(&gate, &listener);
+        let socket = admitted.try_recv().expect("the gate is open");
+        assert_eq!(socket.peer_addr().ok(), later.local_addr().ok());
+    }
+
+    #[test]
+    fn disconnected_and_refused_clients_free_their_places() {
+        let (gate, listener) = gate(2);
+        drop(connect(&gate, &listener));
+        let client = connect(&gate, &listener);
+        (&client).write_all(b"PING\n").expect("it is open");
+        let remaining = |now| {
+            let mut state = gate.state.lock();
+            gate.check(&mut state, now);
+            state.waiting.len()
+        };
+        let now = Instant::now();
+        while remaining(now) > 1 || gate.state.lock().waiting[0].refused_at.is_none() {
+            assert!(now.elapsed() < Duration::from_secs(10), "one has left, one is refused");
+        }
+        (&client).write_all(b"PING\n").expect("the server still reads");
+        assert_eq!(remaining(now + LINGER / 2), 1);
+        assert_eq!(remaining(now + LINGER), 0);
+    }
+}

@@ -1,0 +1,58 @@
+//! The outgoing connection to each peer, and the channels to its sender thread.
+//!
+//! A thread locks a link *before* it takes that peer's messages from the server, and holds it until
+//! they are written. Messages therefore reach the socket in the order in which they were taken.
+
+use std::sync::OnceLock;
+
+use super::notifier::Notifier;
+use crate::raft::types::ServerId;
+use crate::transport::link::PeerLink;
+
+/// The highest server id that the configuration allows.
+const ID_MAX: usize = 255;
+
+/// All links, indexed by server id. A link is never removed.
+pub struct Links([OnceLock<Link>; ID_MAX + 1]);
+
+/// The link to one peer.
+pub struct Link {
+    /// The connection, which may be down.
+    pub connection: PeerLink,
+    /// Wakes the sender while the link is up.
+    send: Notifier,
+    /// Ends the sender's backoff while the link is down.
+    redial: Notifier,
+}
+
+impl Default for Links {
+    fn default() -> Links {
+        Links([const { OnceLock::new() }; ID_MAX + 1])
+    }
+}
+
+impl Links {
+    /// Adds a link, initially down, whose sender waits on these notifiers.
+    pub fn add(&self, peer: ServerId, send: Notifier, redial: Notifier) {
+        let link = Link { connection: PeerLink::default(), send, redial };
+        assert!(self.0[peer.0 as usize].set(link).is_ok(), "each peer has one link");
+    }
+
+    /// The link to `peer`.
+    pub fn to(&self, peer: ServerId) -> &Link {
+        self.0[peer.0 as usize].get().expect("a peer gets its link before the core hears of it")
+    }
+}
+
+impl Link {
+    /// The peer has messages waiting.
+    pub fn notify_sender(&self) {
+        self.send.notify();
+    }
+
+    /// The peer has connected, disconnected or moved, so the sender should check its connection.
+    pub fn check(&self) {
+        self.redial.notify();
+        self.send.notify();
+    }
+}

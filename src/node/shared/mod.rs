@@ -1,0 +1,33 @@
+//! State that several threads share.
+//!
+//! [`SharedServer`] is the one mutex around the Raft state. Everything else here is small and has
+//! a lock of its own, which is held briefly.
+//!
+//! Lock order: a peer's link may be held while the server mutex is taken (see [`links`]), and a
+//! client's connection while the change buffer's lock is taken. No other lock is held together with
+//! the server mutex.
+
+pub mod backups;
+pub mod change_buffer;
+pub mod discovery;
+pub mod faults;
+pub mod links;
+pub mod log_sampler;
+pub mod notifier;
+pub mod peers;
+mod server;
+pub mod snapshot_files;
+pub mod snapshot_handoff;
+#[cfg(test)]
+pub mod testing;
+
+use std::thread;
+
+pub use self::server::{ApplyBatch, Channels, SharedServer};
+use super::error::ServeError;
+
+/// Starts a named thread that the server cannot run without.
+pub fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> Result<(), ServeError> {
+    let started = thread::Builder::new().name(name.to_owned()).spawn(body);
+    started.map(drop).map_err(|source| ServeError::System { doing: "starting a thread", source })
+}

@@ -1,0 +1,108 @@
+//! The other servers: their addresses, and the incarnations of them that this server has seen.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+
+use parking_lot::{Mutex, RwLock};
+
+use crate::config::Member;
+use crate::raft::types::ServerId;
+use crate::storage::directory::{KnownPeers, PeerIncarnation};
+use crate::transport::handshake::{Identity, PeerHistory, Run};
+
+/// The other servers in `cluster.toml`.
+pub struct Peers {
+    identity: Identity,
+    members: RwLock<BTreeMap<ServerId, Member>>,
+    /// The address from which each peer last connected.
+    source_addresses: Mutex<BTreeMap<ServerId, IpAddr>>,
+    /// Backed by a file, and held while that file is written.
+    known: Mutex<KnownPeers>,
+}
+
+impl Peers {
+    /// No members yet. `identity` is this server's own.
+    pub fn new(identity: Identity, known: KnownPeers) -> Peers {
+        let (members, source_addresses) = (RwLock::default(), Mutex::default());
+        Peers { identity, members, source_addresses, known: Mutex::new(known) }
+    }
+
+    /// Adds a peer, or replaces its addresses.
+    pub fn add(&self, member: Member) {
+        self.members.write().insert(ServerId(member.id), member);
+    }
+
+    /// The addresses of one peer.
+    pub fn member(&self, peer: ServerId) -> Option<Member> {
+        self.members.read().get(&peer).cloned()
+    }
+
+    /// All peers, ordered by id.
+    pub fn members(&self) -> Vec<Member> {
+        self.members.read().values().cloned().collect()
+    }
+
+    /// What this server presents in a handshake.
+    pub fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    /// The ids of all peers.
+    pub fn ids(&self) -> Vec<ServerId> {
+        self.members.read().keys().copied().collect()
+    }
+
+    /// The peer's configured address, which is resolved again at every dial.
+    pub fn address(&self, peer: ServerId) -> String {
+        self.members.read()[&peer].peer.clone()
+    }
+
+    /// Records where a peer has connected from.
+    pub fn set_source_address(&self, peer: ServerId, address: IpAddr) {
+        self.source_addresses.lock().insert(peer, address);
+    }
+
+    /// An address for a peer whose name does not resolve: the host it last connected from, with its
+    /// configured port.
+    pub fn fallback_address(&self, peer: ServerId) -> Option<String> {
+        let address = self.address(peer);
+        let (_, port) = address.rsplit_once(':')?;
+        let host = *self.source_addresses.lock().get(&peer)?;
+        Some(SocketAddr::new(host, port.parse().ok()?).to_string())
+    }
+
+    /// Checks a peer's identity again and records it on disk. Called once the peer has accepted
+    /// this server too.
+    pub fn record(&self, theirs: &Identity) -> Result<(), String> {
+        let recorded = self.known.lock().check_and_record(theirs.server, incarnation_of(theirs));
+        recorded.map_err(|error| error.to_string())
+    }
+}
+
+impl PeerHistory for Peers {
+    fn last_met(&self, peer: ServerId) -> Option<Run> {
+        let known = self.known.lock();
+        known
+            .last_seen(peer)
+            .map(|&PeerIncarnation { incarnation, run_id, .. }| Run { incarnation, run_id })
+    }
+
+    /// Accepts a peer that has the same data directory as before, unless it is an older incarnation
+    /// or a second process in the same incarnation (S20, S44, S45).
+    fn recognise(&self, theirs: &Identity, our_run: Option<Run>) -> Result<(), String> {
+        let Identity { server, incarnation, run_id, .. } = self.identity;
+        let our_run = our_run.map(|run| (run.incarnation, run.run_id));
+        let mut known = self.known.lock();
+        known
+            .check(theirs.server, incarnation_of(theirs))
+            .and_then(|()| {
+                known.check_own_history(server, (incarnation, run_id), theirs.server, our_run)
+            })
+            .map_err(|error| error.to_string())
+    }
+}
+
+fn incarnation_of(identity: &Identity) -> PeerIncarnation {
+    let Identity { incarnation, run_id, directory, .. } = *identity;
+    PeerIncarnation { incarnation, run_id, directory }
+}

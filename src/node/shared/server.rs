@@ -1,0 +1,305 @@
+//! The one mutex, around the [`Server`].
+//!
+//! Every thread uses it in the same way: lock, give the server an input, collect the work that the
+//! input has created, unlock, and pass that work to other threads over channels. That is
+//! [`SharedServer::update`]. No I/O, logging or waiting happens under the mutex, so a slow disk,
+//! peer or client delays only the thread that deals with it.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use crossbeam_channel::Sender;
+use parking_lot::{Mutex, MutexGuard};
+
+use super::links::Links;
+use super::notifier::Notifier;
+use crate::gateway::Answered;
+use crate::limits::APPLY_BYTES_MAX;
+use crate::node::error::{Diverged, ShutdownReason};
+use crate::observe::events::log_event;
+use crate::raft::types::{Index, ServerId, Timestamp};
+use crate::server::divergence::{Difference, StateHash};
+use crate::server::{Executed, Server, Task};
+
+/// The server behind its mutex, and the channels to the threads that work for it.
+pub struct SharedServer {
+    id: ServerId,
+    state: Mutex<State>,
+    started: Instant,
+    channels: Channels,
+}
+
+/// How the worker threads are reached.
+#[derive(Clone)]
+pub struct Channels {
+    /// Wakes the log writer.
+    pub log_writer: Notifier,
+    /// Wakes each peer's sender.
+    pub links: Arc<Links>,
+    /// Carries work to the applier. Its capacity is one: only one batch is ever in flight.
+    pub applier: Sender<ApplyBatch>,
+    /// Wakes the snapshotter.
+    pub snapshotter: Notifier,
+    /// Tells the main thread to stop the server.
+    pub shutdown: Sender<ShutdownReason>,
+}
+
+/// The work that an update has created for other threads.
+#[must_use = "the work must be done or dispatched"]
+pub struct Outputs {
+    /// The log writer has something to write, or must reserve disk space.
+    pub write: bool,
+    /// These peers have messages waiting.
+    pub send: Vec<ServerId>,
+    /// Work for the applier.
+    pub apply: Option<ApplyBatch>,
+    /// The snapshotter has work.
+    pub snapshot: bool,
+}
+
+/// What the applier is given at once.
+#[derive(Debug, Default)]
+pub struct ApplyBatch {
+    /// Committed entries and confirmed reads, to be executed in this order.
+    pub tasks: Vec<Task>,
+    /// Answers that need no execution: refusals and timeouts.
+    pub answers: Vec<Answered>,
+    /// The current log time, from which TTL queries count.
+    pub now: Timestamp,
+    /// The log has been compacted up to this index.
+    pub compacted_index: Index,
+}
+
+struct State {
+    server: Server,
+    /// An [`ApplyBatch`] is in flight. Further entries wait in the log, so they are applied in
+    /// order, and a slow state machine shows up as apply lag in the core.
+    is_applying: bool,
+    /// The state machine is known to be wrong, and the process is about to exit.
+    has_diverged: bool,
+}
+
+impl SharedServer {
+    /// Puts `server` behind the mutex.
+    pub fn new(server: Server, channels: Channels) -> SharedServer {
+        let id = server.raft().id();
+        let state = Mutex::new(State { server, is_applying: false, has_diverged: false });
+        SharedServer { id, state, started: Instant::now(), channels }
+    }
+
+    /// Gives the server an input and passes the resulting work to the other threads.
+    pub fn update<R>(&self, input: impl FnOnce(&mut Server) -> R) -> R {
+        let (result, outputs) = self.update_and_collect(input);
+        self.dispatch(outputs);
+        result
+    }
+
+    /// Like [`update`](Self::update), but leaves the resulting work to the caller.
+    pub fn update_and_collect<R>(&self, input: impl FnOnce(&mut Server) -> R) -> (R, Outputs) {
+        let mut state = self.lock();
+        let result = input(&mut state.server);
+        (result, self.unlock(state))
+    }
+
+    /// Passes work to the threads that do it. Never blocks.
+    pub fn dispatch(&self, outputs: Outputs) {
+        if outputs.write {
+            self.channels.log_writer.notify();
+        }
+        for peer in outputs.send {
+            self.channels.links.to(peer).notify_sender();
+        }
+        if let Some(batch) = outputs.apply {
+            self.channels.applier.try_send(batch).expect("only one batch is in flight");
+        }
+        if outputs.snapshot {
+            self.channels.snapshotter.notify();
+        }
+    }
+
+    /// Reads the server's state.
+    pub fn read<R>(&self, query: impl FnOnce(&Server) -> R) -> R {
+        query(&self.state.lock().server)
+    }
+
+    /// Takes an output (`take_write`, `take_messages`). That creates no work for other threads, so
+    /// none is woken.
+    pub fn take<R>(&self, output: impl FnOnce(&mut Server) -> R) -> R {
+        output(&mut self.state.lock().server)
+    }
+
+    /// Advances the server's timers by one tick.
+    pub fn tick(&self) {
+        self.update(|server| server.tick(self.now_ms()));
+    }
+
+    /// Reports executed tasks of the current [`ApplyBatch`]; `is_last` completes the batch. Returns
+    /// the answers for clients and the current log time.
+    pub fn report_executed(&self, executed: Executed, is_last: bool) -> (Vec<Answered>, Timestamp) {
+        let mut state = self.lock();
+        state.server.finished(executed.finished, executed.store, executed.hash);
+        // A hash that was just reported may prove these very answers wrong.
+        let difference = state.take_difference();
+        let result = (state.take_answers(), state.server.log_time());
+        state.is_applying = !is_last;
+        self.dispatch(self.unlock(state));
+        difference.into_iter().for_each(|difference| self.report_difference(difference));
+        result
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock();
+        // The clock is read after locking: the process may be paused while it waits for the lock.
+        state.server.set_time(self.now_ms());
+        state
+    }
+
+    fn unlock(&self, mut state: MutexGuard<'_, State>) -> Outputs {
+        let difference = state.take_difference();
+        let apply = state.take_apply_batch(); // before `work`: it can create messages
+        let work = state.server.work();
+        let write = work.write || state.server.raft().wants_more_space();
+        let events = state.server.take_events();
+        drop(state);
+
+        events.iter().for_each(|event| log_event(self.id, event));
+        difference.into_iter().for_each(|difference| self.report_difference(difference));
+        Outputs { write, send: work.send, apply, snapshot: work.snapshot }
+    }
+
+    fn now_ms(&self) -> u64 {
+        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    fn report_difference(&self, difference: Difference) {
+        match difference {
+            Difference::Ours { at: StateHash { index, hash: ours }, theirs } => {
+                let diverged = Diverged { index, ours, theirs };
+                log::error!("{diverged}");
+                let reason = ShutdownReason::Diverged(diverged);
+                let _already_stopping = self.channels.shutdown.try_send(reason);
+            }
+            Difference::Theirs { server, at: StateHash { index, hash }, theirs } => log::error!(
+                "the state of {server} differs from ours: at index {index} its hash is \
+                 {theirs:016x}, ours {hash:016x}; it takes a third server to decide which is wrong"
+            ),
+        }
+    }
+}
+
+impl State {
+    fn take_apply_batch(&mut self) -> Option<ApplyBatch> {
+        if self.is_applying {
+            return None;
+        }
+        let has_tasks = self.server.has_tasks();
+        let tasks = if has_tasks { self.server.take_tasks(APPLY_BYTES_MAX) } else { Vec::new() };
+        let answers = self.take_answers();
+        self.is_applying = !tasks.is_empty() || !answers.is_empty();
+        self.is_applying.then(|| ApplyBatch {
+            tasks,
+            answers,
+            now: self.server.log_time(),
+            compacted_index: self.server.raft().log().base().index,
+        })
+    }
+
+    /// A server whose state is wrong answers no client.
+    fn take_answers(&mut self) -> Vec<Answered> {
+        let answers = self.server.take_answers();
+        if self.has_diverged { Vec::new() } else { answers }
+    }
+
+    fn take_difference(&mut self) -> Option<Difference> {
+        let difference = self.server.take_difference();
+        self.has_diverged |= matches!(difference, Some(Difference::Ours { .. }));
+        difference
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::gateway::message::GatewayMessage;
+    use crate::gateway::{ClientId, Request, Slot};
+    use crate::kv::command::{Command as Write, Query};
+    use crate::kv::encoding;
+    use crate::node::shared::testing::{Harness, leader_of_one};
+    use crate::raft::types::Command;
+    use crate::server::{Messages, StoreStats};
+
+    /// Submits a write that the gateway refuses at once.
+    fn submit_oversized_write(server: &mut Server) {
+        let write = Request::Write(Command::from(&[0; 20_000][..]));
+        server.submit([(ClientId(1), Slot(0), write)]);
+    }
+
+    /// L15: nothing is sent under the lock, or a slow client would stop the whole server.
+    #[test]
+    fn answers_are_handed_out_after_the_lock_is_released() {
+        let harness = Harness::follower_of_three();
+        let ((), outputs) = harness.server.update_and_collect(submit_oversized_write);
+        assert_eq!(outputs.apply.expect("the refusal").answers.len(), 1);
+        assert!(!harness.server.state.is_locked());
+    }
+
+    #[test]
+    fn only_one_apply_batch_is_in_flight() {
+        let harness = Harness::new(leader_of_one());
+        let read = |id| [(ClientId(id), Slot(0), Request::StaleRead(Query::Count))];
+        harness.server.update(|server| server.submit(read(1)));
+        harness.batches.try_recv().expect("the first batch");
+        harness.server.update(|server| server.submit(read(2)));
+        harness.server.report_executed(Executed::default(), false);
+        assert!(harness.batches.is_empty(), "the first batch is not complete");
+        harness.server.report_executed(Executed::default(), true);
+        assert_eq!(harness.batches.try_recv().expect("the second batch").tasks.len(), 1);
+    }
+
+    /// Our hash is 1 and the peers report theirs. Returns whether a client is still answered, and
+    /// whether the server is told to stop.
+    fn after_comparing_hashes(peer_hashes: [u64; 2]) -> (bool, bool) {
+        let harness = Harness::follower_of_three();
+        harness.server.update(|server| {
+            let index = Index(256);
+            server.finished(Vec::new(), StoreStats::default(), Some(StateHash { index, hash: 1 }));
+            submit_oversized_write(server);
+            for (peer, hash) in [2, 3].into_iter().zip(peer_hashes) {
+                let gateway = vec![GatewayMessage::StateHash { index, hash }];
+                server.step(ServerId(peer), Messages { gateway, ..Messages::default() });
+            }
+        });
+        harness.server.update(submit_oversized_write);
+        (!harness.batches.is_empty(), !harness.shutdown.is_empty())
+    }
+
+    #[test]
+    fn a_diverged_server_answers_no_client() {
+        assert_eq!(after_comparing_hashes([1, 1]), (true, false));
+        assert_eq!(after_comparing_hashes([2, 3]), (true, false), "no majority disagrees");
+        assert_eq!(after_comparing_hashes([2, 2]), (false, true));
+    }
+
+    /// A leader with a full disk retries a pending write at every input. That must not keep waking
+    /// the log writer.
+    #[test]
+    fn the_log_writer_sleeps_while_the_disk_is_full() {
+        let harness = Harness::new(leader_of_one());
+        let write = Write::Increment { key: b"n".to_vec().into(), delta: 1 };
+        let write = Request::Write(Command(encoding::encode(&write.into())));
+        harness.server.update(|server| server.set_free_space(0));
+        harness.server.update(|server| server.submit([(ClientId(1), Slot(0), write)]));
+        let mut wakeups = 0;
+        // What the log writer does when it cannot reserve any space.
+        while harness.log_writer.wait_timeout(Duration::ZERO) {
+            assert!(harness.server.take(|server| server.take_write(usize::MAX)).is_none());
+            if harness.server.read(|server| server.raft().wants_more_space()) {
+                harness.server.update(|server| server.set_free_space(0));
+            }
+            wakeups += 1;
+            assert!(wakeups < 5, "the log writer wakes itself");
+        }
+    }
+}

@@ -1,0 +1,18 @@
+//! The applier: applies committed entries to the state machine and runs confirmed reads.
+//!
+//! It works outside the server mutex, so a slow command delays no heartbeat. Entries that commit
+//! in the meantime arrive together as its next batch.
+
+use crossbeam_channel::Receiver;
+
+use crate::node::context::Node;
+use crate::node::shared::ApplyBatch;
+use crate::node::shared::notifier::receive;
+use crate::node::{apply, fast_path};
+
+/// The body of the thread.
+pub fn run(node: &Node, batches: &Receiver<ApplyBatch>) {
+    while let Some(batch) = receive(batches) {
+        apply::execute(node, batch, |clients| fast_path::send_replies(node, clients));
+    }
+}

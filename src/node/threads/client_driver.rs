@@ -1,0 +1,104 @@
+//! What the blocking driver (`client_reader`, `client_writer`) and the polling driver
+//! (`client_poller`) have in common.
+
+use std::net::Shutdown;
+use std::sync::Arc;
+use std::time::Instant;
+
+use crate::node::client::{Action, Client, Command, PollQueue, Submission};
+use crate::node::context::Node;
+use crate::node::{commands, fast_path};
+use crate::protocol::Reply;
+
+/// With more open connections than this, the polling thread serves them. It submits the requests of
+/// many clients together, which threads of their own cannot.
+const BLOCKING_CONNECTIONS_MAX: usize = 8;
+
+/// What a driver does next. The connection's other actions are handled by [`advance`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Next {
+    /// See [`Action::Read`].
+    Read { deadline: Option<Instant> },
+    /// See [`Action::Continue`].
+    Continue,
+    /// See [`Action::Wait`].
+    Wait,
+    /// Call [`close`].
+    Close,
+}
+
+/// The polling thread, if it should take over connections now.
+pub fn poller_if_busy(node: &Node) -> Option<&Arc<PollQueue>> {
+    node.poller.as_ref().filter(|_| node.clients.count() > BLOCKING_CONNECTIONS_MAX)
+}
+
+/// Advances the connection with the `received` bytes, and collects its requests for [`submit`].
+pub fn advance(
+    node: &Arc<Node>,
+    client: &Arc<Client>,
+    received: &mut Vec<u8>,
+    now: Instant,
+    requests: &mut Vec<Submission>,
+) -> Next {
+    let (action, parsed, error) = client.with_connection(|connection| {
+        let action = connection.advance(received, now, requests);
+        (action, connection.take_request_count(), connection.take_protocol_error())
+    });
+    node.clients.count_requests(parsed);
+    if let Some(error) = error
+        && let Some(times) = node.client_warnings.count(&error, now)
+    {
+        log::info!("closing the connection of client {} times={times}: {error}", client.address);
+    }
+    match action {
+        Action::Read { deadline } => return Next::Read { deadline },
+        Action::Wait => return Next::Wait,
+        Action::Close => return Next::Close,
+        Action::Continue => {}
+        Action::Execute(command) => execute(node, client, *command),
+        Action::ShutDownOutput => drop(client.socket.shutdown(Shutdown::Write)),
+    }
+    Next::Continue
+}
+
+fn execute(node: &Arc<Node>, client: &Arc<Client>, command: Command) {
+    let may_block = commands::may_block(&command);
+    let node = Arc::clone(node);
+    let run = move |client: &Arc<Client>| {
+        let reply = commands::execute(&node, client, &command);
+        client.with_connection(|connection| connection.complete_command(reply));
+    };
+    if !may_block {
+        return run(client);
+    }
+    let is_started = client.spawn("command", move |client| {
+        run(client);
+        client.wake();
+    });
+    if !is_started {
+        let reply = Reply::busy("the system allows no more threads");
+        client.with_connection(|connection| connection.complete_command(reply));
+    }
+}
+
+/// Submits requests to the server, with one lock for all of them.
+pub fn submit(node: &Node, requests: &mut Vec<Submission>) {
+    if !requests.is_empty() {
+        fast_path::update(node, |server| server.submit(requests.drain(..)));
+    }
+}
+
+/// Disconnects a client whose socket has accepted nothing for `limits.request_arrival_ms`.
+pub fn abort_stalled(client: &Client) {
+    log::warn!("client {} does not read its replies: closing its connection", client.address);
+    client.abort();
+}
+
+/// Releases everything that the server holds for a client.
+pub fn close(node: &Node, client: &Client) {
+    client.remove_driver();
+    node.server.update(|server| server.hang_up(client.id));
+    node.changes.unsubscribe(client.id);
+    node.backups.end(client.id);
+    node.clients.remove(client.id);
+}

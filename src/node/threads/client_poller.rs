@@ -1,0 +1,255 @@
+//! The polling thread: serves all clients while many connections are open.
+//!
+//! This is the one departure from blocking sockets. Each round reads from every socket that is
+//! ready and submits all requests together, so many clients share one lock, one frame to each peer
+//! and one ReadIndex request. An idle client costs no thread.
+//!
+//! Readiness is edge-triggered: the system reports a socket once, and the poller must remember that
+//! it may hold more.
+
+use std::collections::{BTreeSet, HashMap};
+use std::io::{self, ErrorKind, Write};
+use std::mem;
+use std::os::fd::AsRawFd;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crossbeam_channel::{Receiver, unbounded};
+use mio::unix::SourceFd;
+use mio::{Events, Interest, Poll, Token, Waker};
+
+use super::client_driver::{self, Next};
+use crate::gateway::ClientId;
+use crate::node::client::{Client, Connection, Flushed, PollEvent, PollQueue, Submission};
+use crate::node::context::Node;
+use crate::transport::socket::receive_more_nonblocking;
+
+/// Bytes read from one client per round.
+const READ_BYTES: usize = 64 * 1024;
+
+/// Sockets reported per round.
+const EVENTS_MAX: usize = 1024;
+
+/// A round submits early once it has this many requests, which bounds their memory.
+const REQUESTS_MAX: usize = 1024;
+
+/// Client ids start at 1.
+const WAKER: Token = Token(0);
+
+/// The state of the polling thread.
+pub struct Poller {
+    poll: Poll,
+    queue: Receiver<PollEvent>,
+    entries: HashMap<ClientId, Entry>,
+    /// Clients to be served in the next round without waiting for an event.
+    runnable: Vec<ClientId>,
+    /// Each entry's `deadline`, ordered.
+    deadlines: BTreeSet<(Instant, ClientId)>,
+    requests: Vec<Submission>,
+    received: Vec<u8>,
+    write_buffer: Vec<u8>,
+}
+
+struct Entry {
+    client: Arc<Client>,
+    next: Next,
+    /// The socket may hold unread bytes.
+    is_readable: bool,
+    /// The client has shut down its side, so reading must continue until that is seen.
+    is_read_closed: bool,
+    is_runnable: bool,
+    /// While the socket is full: when the client is disconnected for not reading.
+    write_deadline: Option<Instant>,
+}
+
+impl Entry {
+    fn read_deadline(&self) -> Option<Instant> {
+        if let Next::Read { deadline } = self.next { deadline } else { None }
+    }
+
+    fn deadline(&self) -> Option<Instant> {
+        self.read_deadline().into_iter().chain(self.write_deadline).min()
+    }
+
+    fn can_read(&self) -> bool {
+        self.is_readable && matches!(self.next, Next::Read { .. })
+    }
+
+    /// Reads once, or reports that the deadline has passed.
+    fn read(&mut self, received: &mut Vec<u8>, now: Instant) {
+        let is_late = self.read_deadline().is_some_and(|deadline| deadline <= now);
+        // Bytes that have already arrived are not late, even if this process was paused.
+        if !self.can_read() && !is_late {
+            return;
+        }
+        received.reserve(READ_BYTES);
+        let client = &self.client;
+        match receive_more_nonblocking(&client.socket, received).map_err(|error| error.kind()) {
+            Ok(0) => client.with_connection(Connection::end_of_input),
+            Ok(_) => {
+                self.is_readable = self.is_read_closed || received.len() == received.capacity()
+            }
+            Err(ErrorKind::WouldBlock) if is_late => {
+                client.with_connection(Connection::read_timed_out);
+            }
+            Err(ErrorKind::WouldBlock) => self.is_readable = false,
+            Err(_) => client.abort(),
+        }
+    }
+
+    /// Writes once. Returns whether that has left more to do.
+    fn write(&mut self, node: &Node, buffer: &mut Vec<u8>, now: Instant) -> bool {
+        let flushed =
+            self.client.flush(&node.changes, buffer, |mut socket, bytes| socket.write(bytes));
+        let timeout = Duration::from_millis(node.config.limits.request_arrival_ms);
+        let deadline = self.write_deadline.unwrap_or(now + timeout);
+        self.write_deadline = (flushed == Flushed::Stalled).then_some(deadline);
+        if self.write_deadline.take_if(|deadline| *deadline <= now).is_some() {
+            client_driver::abort_stalled(&self.client);
+        }
+        flushed == Flushed::More
+    }
+}
+
+impl Poller {
+    /// A poller without clients, and the channel to it.
+    pub fn new() -> io::Result<(Poller, PollQueue)> {
+        let poll = Poll::new()?;
+        let waker = Waker::new(poll.registry(), WAKER)?;
+        let (events, queue) = unbounded();
+        let poller = Poller {
+            poll,
+            queue,
+            entries: HashMap::new(),
+            runnable: Vec::new(),
+            deadlines: BTreeSet::new(),
+            requests: Vec::new(),
+            received: Vec::new(),
+            write_buffer: Vec::new(),
+        };
+        Ok((poller, PollQueue { events, waker }))
+    }
+
+    /// The body of the thread.
+    pub fn run(mut self, node: &Arc<Node>) {
+        let mut events = Events::with_capacity(EVENTS_MAX);
+        loop {
+            self.wait(&mut events);
+            let now = Instant::now();
+            self.take_socket_events(&events);
+            self.take_expired(now);
+            self.serve_runnable(node, now);
+            // Replies go out second, so that the new requests are replicated in the meantime.
+            self.take_queue_events();
+            self.serve_runnable(node, now);
+        }
+    }
+
+    fn wait(&mut self, events: &mut Events) {
+        let until = |(at, _): &(Instant, _)| at.saturating_duration_since(Instant::now());
+        let is_busy = !self.runnable.is_empty();
+        let timeout =
+            if is_busy { Some(Duration::ZERO) } else { self.deadlines.first().map(until) };
+        if let Err(error) = self.poll.poll(events, timeout) {
+            assert_eq!(error.kind(), ErrorKind::Interrupted, "cannot poll the clients: {error}");
+        }
+    }
+
+    fn take_socket_events(&mut self, events: &Events) {
+        for event in events {
+            let id = ClientId(event.token().0 as u64);
+            if let Some(entry) = self.entries.get_mut(&id) {
+                entry.is_read_closed |= event.is_read_closed() || event.is_error();
+                entry.is_readable |= event.is_readable() || entry.is_read_closed;
+                mark_runnable(entry, &mut self.runnable);
+            }
+        }
+    }
+
+    fn take_expired(&mut self, now: Instant) {
+        for (_, id) in self.deadlines.iter().take_while(|(deadline, _)| *deadline <= now) {
+            let entry = self.entries.get_mut(id).expect("only entries have deadlines");
+            mark_runnable(entry, &mut self.runnable);
+        }
+    }
+
+    fn take_queue_events(&mut self) {
+        // Only what is queued now: other threads may keep adding.
+        for _ in 0..self.queue.len() {
+            let id = match self.queue.try_recv() {
+                Ok(PollEvent::Register(client)) => self.register(client),
+                Ok(PollEvent::Ready(id)) => id,
+                Err(_) => return,
+            };
+            if let Some(entry) = self.entries.get_mut(&id) {
+                entry.client.unschedule();
+                mark_runnable(entry, &mut self.runnable);
+            }
+        }
+    }
+
+    fn register(&mut self, client: Arc<Client>) -> ClientId {
+        let (id, interest) = (client.id, Interest::READABLE | Interest::WRITABLE);
+        let registered = usize::try_from(id.0).map_err(io::Error::other).and_then(|token| {
+            let mut source = SourceFd(&client.socket.as_raw_fd());
+            self.poll.registry().register(&mut source, Token(token), interest)
+        });
+        if let Err(error) = registered {
+            log::warn!("closing client {}: cannot poll its socket: {error}", client.address);
+            client.abort();
+        }
+        let entry = Entry {
+            client,
+            next: Next::Continue,
+            is_readable: true,
+            is_read_closed: false,
+            is_runnable: false,
+            write_deadline: None,
+        };
+        self.entries.insert(id, entry);
+        id
+    }
+
+    fn serve_runnable(&mut self, node: &Arc<Node>, now: Instant) {
+        for id in mem::take(&mut self.runnable) {
+            self.serve(node, id, now);
+            if self.requests.len() >= REQUESTS_MAX {
+                client_driver::submit(node, &mut self.requests);
+            }
+        }
+        client_driver::submit(node, &mut self.requests);
+    }
+
+    /// One client's turn: at most one read and one write.
+    fn serve(&mut self, node: &Arc<Node>, id: ClientId, now: Instant) {
+        let entry = self.entries.get_mut(&id).expect("only entries are runnable");
+        entry.is_runnable = false;
+        if let Some(deadline) = entry.deadline() {
+            self.deadlines.remove(&(deadline, id));
+        }
+        let (received, requests) = (&mut self.received, &mut self.requests);
+        entry.read(received, now);
+        entry.next = client_driver::advance(node, &entry.client, received, now, requests);
+        if entry.next == Next::Close {
+            return self.close(node, id);
+        }
+        let has_more = entry.write(node, &mut self.write_buffer, now);
+        if has_more || entry.next == Next::Continue || entry.can_read() {
+            mark_runnable(entry, &mut self.runnable);
+        }
+        self.deadlines.extend(entry.deadline().map(|deadline| (deadline, id)));
+    }
+
+    fn close(&mut self, node: &Node, id: ClientId) {
+        let Some(Entry { client, .. }) = self.entries.remove(&id) else { return };
+        let _never_registered =
+            self.poll.registry().deregister(&mut SourceFd(&client.socket.as_raw_fd()));
+        client_driver::close(node, &client);
+    }
+}
+
+fn mark_runnable(entry: &mut Entry, runnable: &mut Vec<ClientId>) {
+    if !mem::replace(&mut entry.is_runnable, true) {
+        runnable.push(entry.client.id);
+    }
+}

@@ -1,0 +1,87 @@
+//! A client thread: reads one client's requests from a blocking socket and submits them.
+//!
+//! It does not wait for the replies, which [`client_writer`] sends. A client may therefore send a
+//! long pipeline before it reads anything.
+
+use std::io::{self, ErrorKind, Read};
+use std::slice;
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::client_driver::{self, Next};
+use super::client_writer;
+use crate::node::client::{Client, Connection};
+use crate::node::context::Node;
+use crate::node::fast_path;
+use crate::node::shared::notifier::{Wakeups, notifier};
+
+/// The stack is only reserved; an idle client uses a few pages of it.
+const STACK_BYTES: usize = 256 * 1024;
+
+const READ_BYTES: usize = 16 * 1024;
+
+/// Starts the blocking driver: this thread and the client's writer.
+pub fn start(node: &Arc<Node>, client: &Arc<Client>) -> io::Result<()> {
+    let ((reader, reader_wakeups), (writer, writer_wakeups)) = (notifier(), notifier());
+    client.use_blocking_driver(reader, writer);
+    let spawn = |name: &str, body: fn(&Arc<Node>, &Arc<Client>, &Wakeups), wakeups: Wakeups| {
+        let (node, client) = (Arc::clone(node), Arc::clone(client));
+        let thread = thread::Builder::new().name(format!("{name}-{}", client.id.0));
+        thread.stack_size(STACK_BYTES).spawn(move || body(&node, &client, &wakeups)).map(drop)
+    };
+    spawn("client-write", client_writer::run, writer_wakeups)?;
+    spawn("client", run, reader_wakeups)
+}
+
+/// The body of the thread.
+fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
+    let (mut received, mut requests) = (Vec::new(), Vec::new());
+    let mut input = Input { buffer: vec![0; READ_BYTES], timeout: None };
+    loop {
+        let now = Instant::now();
+        let next = client_driver::advance(node, client, &mut received, now, &mut requests);
+        client_driver::submit(node, &mut requests);
+        if client.with_connection(|connection| connection.has_output()) {
+            fast_path::send_replies(node, slice::from_ref(client)); // replies to PING and the like
+        }
+        match next {
+            Next::Read { deadline } => match client_driver::poller_if_busy(node) {
+                None => input.read(client, deadline, &mut received),
+                Some(poller) => return client.use_polling_driver(poller),
+            },
+            Next::Continue => {}
+            Next::Wait => drop(wakeups.wait()),
+            Next::Close => return client_driver::close(node, client),
+        }
+    }
+}
+
+struct Input {
+    buffer: Vec<u8>,
+    /// The socket's current read timeout.
+    timeout: Option<Duration>,
+}
+
+impl Input {
+    /// Blocks until bytes arrive, the input ends, or the deadline passes.
+    fn read(&mut self, client: &Client, deadline: Option<Instant>, received: &mut Vec<u8>) {
+        // A zero timeout is not allowed, and bytes that have already arrived are not late.
+        let until = |deadline: Instant| deadline.saturating_duration_since(Instant::now());
+        let timeout = deadline.map(|deadline| until(deadline).max(Duration::from_millis(1)));
+        if timeout != self.timeout && client.socket.set_read_timeout(timeout).is_ok() {
+            self.timeout = timeout;
+        }
+        match (&client.socket).read(&mut self.buffer).map_err(|error| error.kind()) {
+            Ok(0) => client.with_connection(Connection::end_of_input),
+            Ok(bytes) => received.extend_from_slice(&self.buffer[..bytes]),
+            Err(ErrorKind::Interrupted) => {}
+            Err(ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
+                if deadline.is_some_and(|deadline| until(deadline).is_zero()) {
+                    client.with_connection(Connection::read_timed_out);
+                }
+            }
+            Err(_) => client.abort(),
+        }
+    }
+}

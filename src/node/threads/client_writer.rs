@@ -1,0 +1,28 @@
+//! A client writer: writes one client's replies to a blocking socket.
+//!
+//! A client that does not read blocks only this thread, and is disconnected after a timeout.
+
+use std::io::Write;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::client_driver;
+use crate::node::client::{Client, Flushed};
+use crate::node::context::Node;
+use crate::node::shared::notifier::Wakeups;
+
+/// The body of the thread. It ends when the connection closes or moves to the polling thread.
+pub fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
+    let timeout = Duration::from_millis(node.config.limits.request_arrival_ms);
+    if client.socket.set_write_timeout(Some(timeout)).is_err() {
+        return client.abort();
+    }
+    while wakeups.wait() {
+        match client.flush(&node.changes, &mut Vec::new(), |mut socket, bytes| socket.write(bytes))
+        {
+            Flushed::Done => {}
+            Flushed::Stalled if !client.is_polled() => client_driver::abort_stalled(client),
+            Flushed::Stalled | Flushed::More => client.wake(),
+        }
+    }
+}

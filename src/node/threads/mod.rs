@@ -1,0 +1,16 @@
+//! The threads of a running server, one file each. [`node`](super) has the table.
+
+pub mod applier;
+pub mod client_acceptor;
+mod client_driver;
+pub mod client_poller;
+mod client_reader;
+mod client_writer;
+pub mod discovery;
+pub mod log_writer;
+pub mod peer_acceptor;
+mod peer_receiver;
+pub mod peer_sender;
+pub mod segment_worker;
+pub mod snapshotter;
+pub mod ticker;

@@ -1,0 +1,43 @@
+//! A peer receiver: reads one peer's frames and passes their messages to the server.
+
+use std::time::{Duration, Instant};
+
+use crate::node::context::Node;
+use crate::node::fast_path;
+use crate::server::Messages;
+use crate::transport::listener::Inbound;
+
+/// The body of the thread, after the handshake. Returns why the connection has ended.
+pub fn run(node: &Node, mut inbound: Inbound) -> String {
+    let peer = inbound.peer.server;
+    let heartbeat = Duration::from_millis(node.config.raft.heartbeat_ms);
+    let (mut is_recorded, mut progress_reported_at) = (false, Instant::now());
+    loop {
+        let frame = match inbound.receive() {
+            Ok(Some(frame)) => frame,
+            // Part of a large frame. It counts as a heartbeat, since real ones queue behind it.
+            Ok(None) => {
+                let is_due = progress_reported_at.elapsed() >= heartbeat;
+                if is_due && !node.faults.drops_message_from(peer) {
+                    progress_reported_at = Instant::now();
+                    node.server.update(|server| server.part_arrived(peer));
+                }
+                continue;
+            }
+            Err(error) => return error.to_string(),
+        };
+        // The first frame shows that the peer has accepted this server too.
+        if !is_recorded && let Err(error) = node.peers.record(&inbound.peer) {
+            return format!("refused: {error}");
+        }
+        is_recorded = true;
+        if node.faults.drops_message_from(peer) {
+            continue;
+        }
+        if let Some(error) = frame.gateway.iter().find_map(|it| it.check_shape(peer).err()) {
+            return format!("dropped: {error}");
+        }
+        let messages = Messages { raft: frame.raft, gateway: frame.gateway };
+        fast_path::update(node, |server| server.step(peer, messages));
+    }
+}

@@ -1,0 +1,165 @@
+//! A peer sender: keeps a connection to one peer, and writes that peer's messages to it.
+//!
+//! Messages are not queued. The sender takes them from the server only when it can send them, so
+//! they are up to date, and everything that has accumulated goes out in one frame.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crate::node::shared::SharedServer;
+use crate::node::shared::links::Links;
+use crate::node::shared::notifier::Wakeups;
+use crate::node::shared::peers::Peers;
+use crate::node::shared::snapshot_files::SnapshotFiles;
+use crate::raft::types::ServerId;
+use crate::transport::dial::{
+    Backoff, CONNECT_TIMEOUT, DialError, Dialled, LONG_TIMEOUT_EVERY, connect_timeout, dial,
+};
+use crate::transport::frame::Frame;
+use crate::transport::handshake::HandshakeError;
+use crate::transport::link::{LinkGuard, Sent};
+
+/// How often an idle sender checks that its connection is still open.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A connection that ends sooner counts as a failed attempt, so that a peer which accepts and then
+/// drops connections is not redialled at full speed.
+const STABLE_AFTER: Duration = Duration::from_secs(1);
+
+/// The sender to one peer.
+pub struct PeerSender {
+    /// The server.
+    pub server: Arc<SharedServer>,
+    /// All links, including the one to `peer`.
+    pub links: Arc<Links>,
+    /// The peers' addresses.
+    pub peers: Arc<Peers>,
+    /// The source of InstallSnapshot chunks.
+    pub snapshot_files: Arc<SnapshotFiles>,
+    /// The destination.
+    pub peer: ServerId,
+    /// Notified when the peer has messages waiting.
+    pub send: Wakeups,
+    /// Notified when the peer has connected to this server, and is therefore worth redialling.
+    pub redial: Wakeups,
+}
+
+/// What earlier connections have shown about the peer.
+struct DialHistory {
+    backoff: Backoff,
+    last_address: Option<SocketAddr>,
+    /// The last connection needed more than the short timeout.
+    is_slow: bool,
+}
+
+impl PeerSender {
+    /// The body of the thread.
+    pub fn run(self) {
+        self.redial.wait(); // the link and the peer's address exist from now on
+        let backoff = Backoff::new(u64::from(self.peer.0));
+        let mut history = DialHistory { backoff, last_address: None, is_slow: false };
+        loop {
+            let connection = self.connect(&mut history);
+            let connected_at = Instant::now();
+            // Messages may have been lost with the old connection.
+            self.server.update(|server| server.link_renewed(self.peer));
+            self.links.to(self.peer).connection.install(connection);
+            while self.send_pending() {
+                self.send.wait_timeout(CHECK_INTERVAL);
+            }
+            if connected_at.elapsed() < STABLE_AFTER {
+                self.redial.wait_timeout(history.backoff.next_delay());
+            } else {
+                history.backoff.reset();
+            }
+        }
+    }
+
+    /// Sends until nothing is pending. Returns `false` if the connection has ended.
+    fn send_pending(&self) -> bool {
+        let connection = &self.links.to(self.peer).connection;
+        if !connection.check_open() {
+            return false;
+        }
+        let Some(mut link) = connection.lock_if_up() else { return false };
+        // The fast path may have left the end of a frame.
+        let mut is_up = !link.has_remainder() || finish(&mut link, Sent::Rest);
+        while is_up && let Some(frame) = self.next_frame() {
+            let sent = link.send_blocking(&frame);
+            is_up = finish(&mut link, sent);
+        }
+        is_up
+    }
+
+    fn next_frame(&self) -> Option<Frame> {
+        let peer = self.peer;
+        let mut messages =
+            self.server.take(|it| it.has_messages(peer).then(|| it.take_messages(peer)))?;
+        self.snapshot_files.read_chunks(&mut messages.raft);
+        Some(Frame { raft: messages.raft, gateway: messages.gateway })
+    }
+
+    /// Dials with exponential backoff until the peer accepts.
+    fn connect(&self, history: &mut DialHistory) -> Dialled {
+        let mut attempt = if history.is_slow { LONG_TIMEOUT_EVERY } else { 1 };
+        loop {
+            let start = Instant::now();
+            match self.dial(history.last_address, connect_timeout(attempt)) {
+                Ok(connection) => {
+                    history.is_slow = start.elapsed() > CONNECT_TIMEOUT;
+                    history.last_address = connection.stream.peer_addr().ok();
+                    let (peer, version) = (self.peer, connection.version);
+                    let run = connection.peer.incarnation;
+                    log::info!("connected to peer={peer} incarnation={run} version={version}");
+                    return connection;
+                }
+                Err(error) => self.back_off(&mut history.backoff, &error),
+            }
+            attempt += 1;
+        }
+    }
+
+    /// Tries the last working address and the configured name. If the name does not resolve, tries
+    /// the host from which the peer has connected.
+    fn dial(&self, last: Option<SocketAddr>, timeout: Duration) -> Result<Dialled, DialError> {
+        let (peers, peer) = (&*self.peers, self.peer);
+        let dial = |name: &str, last| dial(name, last, timeout, peers.identity(), peer, peers);
+        let result = dial(&peers.address(peer), last);
+        match (&result, peers.fallback_address(peer)) {
+            (Err(DialError::Resolve { .. }), Some(fallback)) => dial(&fallback, None).or(result),
+            _ => result,
+        }
+    }
+
+    fn back_off(&self, backoff: &mut Backoff, error: &DialError) {
+        let failures = backoff.failures() + 1;
+        if failures.is_power_of_two() {
+            log::warn!("cannot reach peer={} failures={failures}: {error}", self.peer);
+        }
+        let delay = backoff.next_delay();
+        if is_refusal(error) {
+            thread::sleep(delay); // a peer that refuses us keeps connecting too
+        } else if self.redial.wait_timeout(delay) {
+            backoff.reset();
+        }
+    }
+}
+
+/// Whether one side has rejected the other's identity, which only an operator can fix.
+fn is_refusal(error: &DialError) -> bool {
+    let DialError::Hello { source, .. } = error else { return false };
+    matches!(source, HandshakeError::Refused(_) | HandshakeError::RefusedByPeer(_))
+}
+
+/// Blocks until the current frame has been written. Returns `false` if the connection broke.
+fn finish(link: &mut LinkGuard<'_>, mut sent: Sent) -> bool {
+    loop {
+        match sent {
+            Sent::All => return true,
+            Sent::Broken(_) => return false,
+            Sent::Rest => sent = link.finish_blocking(),
+        }
+    }
+}

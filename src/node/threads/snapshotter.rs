@@ -1,0 +1,218 @@
+//! The snapshotter: writes this server's snapshots, and stores those that a leader sends (§7).
+//!
+//! Both take seconds for a large store, while the applier only makes a copy-on-write view. A
+//! failure here is not fatal: without a new snapshot the log just stays longer.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::kv::StateMachine;
+use crate::node::context::Node;
+use crate::node::shared::notifier::{Notifier, Wakeups};
+use crate::node::shared::snapshot_files::SnapshotFiles;
+use crate::raft::quorum::Membership;
+use crate::raft::types::{Bytes, SnapshotId};
+use crate::raft::{SnapshotTransferId, SnapshotWork};
+use crate::server::Server;
+use crate::state_file;
+use crate::storage::disk::RealDisk;
+use crate::storage::snapshot::{Receiver, SnapshotError, Snapshots};
+
+/// How often to check, during a transfer, whether the leader has abandoned it.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The only owner of the snapshot directory.
+pub struct Snapshotter {
+    /// The running server.
+    pub node: Arc<Node>,
+    /// The snapshot directory.
+    pub snapshots: Snapshots<RealDisk>,
+    /// Notified when there is a state to write or a chunk to store.
+    pub wakeups: Wakeups,
+    /// Notified of each new snapshot, so that the journal can be compacted.
+    pub log_writer: Notifier,
+}
+
+/// A snapshot that is being received.
+type Incoming = Option<(SnapshotTransferId, Receiver<RealDisk>)>;
+
+impl Snapshotter {
+    /// The body of the thread.
+    pub fn run(self) {
+        let mut incoming: Incoming = None;
+        loop {
+            self.discard_if_abandoned(&mut incoming);
+            if let Some((id, state)) = self.node.snapshot_handoff.take_to_write() {
+                self.save(id, &state);
+            } else if let Some(work) = self.node.server.update(Server::take_snapshot_work) {
+                self.receive(work, &mut incoming);
+            } else if incoming.is_some() {
+                self.wakeups.wait_timeout(CHECK_INTERVAL);
+            } else {
+                self.wakeups.wait();
+            }
+        }
+    }
+
+    fn save(&self, id: SnapshotId, state: &StateMachine) {
+        let (node, start) = (&self.node, Instant::now());
+        let members = node.server.read(|server| {
+            server.raft().snapshots().membership_being_written().servers().collect::<Vec<_>>()
+        });
+        match state_file::save(&self.snapshots, &node.config.cluster, members, id, state) {
+            Ok(file) => {
+                let (keys, ms) = (file.header().keys, start.elapsed().as_millis());
+                log::debug!("wrote snapshot={id} keys={keys} ms={ms}");
+                node.snapshot_files.add(file.clone());
+                let in_use = node.server.update(|server| {
+                    server.snapshot_saved(id, file.length_bytes());
+                    server.raft().snapshots_in_use()
+                });
+                self.compact(&in_use);
+            }
+            Err(error) => {
+                log::error!("no snapshot={id}; the log is kept until one succeeds: {error}");
+                node.server.update(|server| server.snapshot_failed(id));
+                node.snapshot_files.record_failure();
+            }
+        }
+    }
+
+    fn receive(&self, work: SnapshotWork, incoming: &mut Incoming) {
+        match work {
+            SnapshotWork::Store { transfer, snapshot, total_bytes, offset_bytes, parts } => {
+                if offset_bytes == 0 {
+                    *incoming = self.begin(snapshot, total_bytes).map(|file| (transfer, file));
+                }
+                self.store(transfer, incoming, offset_bytes, &parts);
+            }
+            SnapshotWork::Install { transfer, .. } => match incoming.take() {
+                Some((current, file)) if current == transfer => self.install(transfer, file),
+                _ => self.refuse(transfer),
+            },
+        }
+    }
+
+    fn begin(&self, snapshot: SnapshotId, total_bytes: u64) -> Option<Receiver<RealDisk>> {
+        log::info!("receiving snapshot={snapshot} bytes={total_bytes}");
+        let file = self.snapshots.receive(snapshot, total_bytes);
+        file.inspect_err(|error| log::error!("cannot receive snapshot={snapshot}: {error}")).ok()
+    }
+
+    fn store(
+        &self,
+        transfer: SnapshotTransferId,
+        incoming: &mut Incoming,
+        offset_bytes: u64,
+        chunks: &[Bytes],
+    ) {
+        let Some((_, file)) = incoming.as_mut().filter(|(current, _)| *current == transfer) else {
+            return self.refuse(transfer);
+        };
+        match append(file, offset_bytes, chunks) {
+            Ok(bytes) => self.node.server.update(|server| server.snapshot_stored(transfer, bytes)),
+            Err(error) => {
+                log::error!("cannot store a chunk of snapshot={}: {error}", file.id());
+                *incoming = None;
+                self.refuse(transfer);
+            }
+        }
+    }
+
+    /// Verifies the complete file, makes it durable, and builds the state that replaces ours.
+    fn install(&self, transfer: SnapshotTransferId, file: Receiver<RealDisk>) {
+        let (node, id, start) = (&self.node, file.id(), Instant::now());
+        let (file, state) = match state_file::install(file) {
+            Ok(installed) => installed,
+            Err(error) => {
+                log::error!("cannot install the leader's snapshot={id}: {error}");
+                return self.refuse(transfer);
+            }
+        };
+        let (keys, ms) = (file.header().keys, start.elapsed().as_millis());
+        log::debug!("verified snapshot={id} keys={keys} ms={ms}");
+        node.snapshot_files.add(file.clone());
+        node.snapshot_handoff.put_restored(id, state);
+        let members = Membership::new(file.header().membership.iter().copied());
+        let (is_needed, in_use) = node.server.update(|server| {
+            let is_needed = server.snapshot_installed(transfer, id, members, file.length_bytes());
+            (is_needed, server.raft().snapshots_in_use())
+        });
+        if !is_needed {
+            node.snapshot_handoff.discard_restored(id);
+        }
+        self.compact(&in_use);
+    }
+
+    fn refuse(&self, transfer: SnapshotTransferId) {
+        self.node.server.update(|server| server.snapshot_refused(transfer));
+    }
+
+    /// Removes a partial file that no leader is sending any more: our own next snapshot may need
+    /// the space.
+    fn discard_if_abandoned(&self, incoming: &mut Incoming) {
+        let is_abandoned = |server: &Server| server.raft().snapshots().incoming().is_none();
+        if let Some((_, file)) = incoming.take_if(|_| self.node.server.read(is_abandoned)) {
+            log::info!("the transfer of snapshot={} was abandoned", file.id());
+            file.abandon();
+        }
+    }
+
+    /// Frees what a new snapshot has made obsolete: journal segments and older snapshots.
+    fn compact(&self, in_use: &[SnapshotId]) {
+        self.log_writer.notify(); // first, because removing snapshots is slow
+        remove_old_snapshots(&self.snapshots, &self.node.snapshot_files, in_use);
+    }
+}
+
+/// Returns the file's new length.
+fn append(
+    file: &mut Receiver<RealDisk>,
+    mut offset_bytes: u64,
+    chunks: &[Bytes],
+) -> Result<u64, SnapshotError> {
+    for chunk in chunks {
+        file.store(offset_bytes, &chunk.0)?;
+        offset_bytes += chunk.0.len() as u64;
+    }
+    Ok(offset_bytes)
+}
+
+fn remove_old_snapshots(
+    snapshots: &Snapshots<RealDisk>,
+    files: &SnapshotFiles,
+    in_use: &[SnapshotId],
+) {
+    let still_read = files.keep_only(in_use);
+    let Some(newest) = files.newest() else { return };
+    if let Err(error) = snapshots.remove_before(&newest, |last| still_read.contains(&last)) {
+        log::error!("cannot remove older snapshots: {error}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::types::{EntryId, Index, ServerId, Term};
+    use crate::storage::snapshot::{Options, file_name};
+
+    /// A leader's snapshot can be installed while an older state of ours still waits to be written.
+    #[test]
+    fn a_snapshot_that_is_obsolete_when_finished_is_removed() {
+        let data = tempfile::tempdir().expect("a temporary directory");
+        let disk = RealDisk::open(data.path()).expect("the directory exists");
+        let (snapshots, _) = Snapshots::open(disk, Options::new("c".to_owned())).expect("empty");
+        let files = SnapshotFiles::default();
+        let ids = [2, 1].map(|index| {
+            let last = EntryId { index: Index(index), term: Term(1) };
+            let id = SnapshotId { last, ..SnapshotId::NONE };
+            let mut state = StateMachine::default();
+            (1..=index).for_each(|index| state.apply_noop(index, 0, &mut Vec::new()));
+            let file = state_file::save(&snapshots, "c", vec![ServerId(1)], id, &state);
+            files.add(file.expect("the disk works"));
+            id
+        });
+        remove_old_snapshots(&snapshots, &files, &ids[..1]);
+        assert_eq!(ids.map(|id| data.path().join(file_name(id.last)).exists()), [true, false]);
+    }
+}

@@ -1,0 +1,16 @@
+//! The ticker: the core's only source of time for heartbeats and timeouts.
+//!
+//! Missed ticks are not made up. A process that was paused (SIGSTOP, a sleeping laptop) would
+//! otherwise start an election on waking, before it has read its leader's heartbeats.
+
+use std::time::Duration;
+
+use crate::limits::TICK_MS;
+use crate::node::context::Node;
+
+/// The body of the thread.
+pub fn run(node: &Node) {
+    for _ in crossbeam_channel::tick(Duration::from_millis(TICK_MS)) {
+        node.server.tick();
+    }
+}
