@@ -1,28 +1,27 @@
-//! A snapshot and the log behind it, after every crash: while a snapshot is taken or received,
-//! while the segments it covers are removed, and while the log begins anew behind it. A start finds
-//! no gap, and nothing that was acknowledged is missing. Rows of `scenarios.md`: S34–S38, S42.
+//! Snapshots and the journal together, after every crash: while a snapshot is written or received,
+//! while the segments it covers are removed, and while it replaces the log. Recovery must find no
+//! gap and lose nothing that was acknowledged. Rows of `scenarios.md`: S34–S38, S42.
 
 use raft_server::raft::durability::{Write, WriteTicket};
 use raft_server::raft::types::{
-    Command, Entry, EntryId, HardState, Index, Payload, ServerId, SnapshotId, Stamp, Term,
+    Command, Entry, EntryId, HardState, Index, Payload, ServerId, SnapshotId, Term, Timestamp,
 };
-use raft_server::storage::chores::{Chore, is_spare, perform};
-use raft_server::storage::disk::Disk;
-use raft_server::storage::error::{Damage, JournalError};
-use raft_server::storage::journal::{Journal, Options, segment_name, segment_number};
-use raft_server::storage::memory_disk::MemoryDisk;
-use raft_server::storage::pace::{Hurry, Pace};
-use raft_server::storage::recording_disk::{Cuts, Files, RecordingDisk};
-use raft_server::storage::recovery::{self, Recovered};
-use raft_server::storage::reserve::{Reservation, Reserved, Spare};
-use raft_server::storage::snapshot::{self, Found, Header, SnapshotError, SnapshotFile, Snapshots};
+use raft_server::storage::disk::{Cuts, Disk, Files, MemoryDisk, RecordingDisk, Throttle, Urgency};
+use raft_server::storage::journal::maintenance::{SegmentTask, perform};
+use raft_server::storage::journal::recovery::{self, Recovered};
+use raft_server::storage::journal::reserve::{Reservation, Reserved, Spare};
+use raft_server::storage::journal::{
+    Damage, Journal, JournalError, Options, is_spare, segment_name, segment_number,
+};
+use raft_server::storage::snapshot::{
+    self, Discovered, Header, SnapshotError, SnapshotFile, Snapshots,
+};
 
 /// Segments of two or three batches.
 const OPTIONS: Options =
     Options { journal_id: 0xFEED, run_id: 7, segment_bytes: 200, restored_at: Index::ZERO };
 
-/// A journal that reserves: the newest segment grows in small steps, a spare stands by, and
-/// obsolete segments are used again.
+/// Preallocation in small steps, with a spare and with recycling of obsolete segments.
 const RESERVATION: Reservation =
     Reservation { step_bytes: 150, ahead_bytes: 500, kept_bytes: 0, ready_max: 2, block_bytes: 1 };
 
@@ -36,7 +35,7 @@ fn open_journal(
     let options = Options { segment_bytes, ..OPTIONS };
     let (mut journal, recovered) = recovery::open(disk.clone(), options, snapshot)?;
     if reserves {
-        journal.keep_reserved(RESERVATION);
+        journal.enable_reservation(RESERVATION);
         while journal.reserve(0)? == Reserved::Some {}
     }
     Ok((journal, recovered))
@@ -45,7 +44,7 @@ fn open_journal(
 fn entry(index: u64, term: u64) -> Entry {
     let command = Command::from(format!("{index}@{term}").as_bytes());
     let id = EntryId::new(Term(term), Index(index));
-    Entry { id, stamp: Stamp(7 * index), payload: Payload::Command(command) }
+    Entry { id, stamp: Timestamp(7 * index), payload: Payload::Command(command) }
 }
 
 fn write(term: u64, indexes: std::ops::RangeInclusive<u64>) -> Write {
@@ -55,10 +54,10 @@ fn write(term: u64, indexes: std::ops::RangeInclusive<u64>) -> Write {
 }
 
 fn id(index: u64, term: u64) -> SnapshotId {
-    SnapshotId { last: EntryId::new(Term(term), Index(index)), stamp: Stamp(7 * index) }
+    SnapshotId { last: EntryId::new(Term(term), Index(index)), stamp: Timestamp(7 * index) }
 }
 
-fn open_snapshots<D: Disk>(disk: D) -> Result<(Snapshots<D>, Found<D>), SnapshotError> {
+fn open_snapshots<D: Disk>(disk: D) -> Result<(Snapshots<D>, Discovered<D>), SnapshotError> {
     Snapshots::open(disk, snapshot::Options::new("c".to_owned()))
 }
 
@@ -78,13 +77,13 @@ fn take<D: Disk>(
     writer.finish()
 }
 
-fn remove_all<D: Disk>(journal: &mut Journal<D>) -> Result<(), JournalError> {
-    while journal.do_chore()? {}
+fn run_all_tasks<D: Disk>(journal: &mut Journal<D>) -> Result<(), JournalError> {
+    while journal.run_next_task()? {}
     Ok(())
 }
 
-/// What the server has promised to remember: the log from index 1 on, as if nothing were ever
-/// removed. Entries that only a snapshot covers are made up: nobody sees them.
+/// What the server has acknowledged: the log from index 1, as if it were never compacted. Entries
+/// that only a snapshot covers are placeholders and are never compared.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Model {
     hard_state: HardState,
@@ -102,7 +101,7 @@ impl Model {
         next
     }
 
-    /// A start with this snapshot: [IS6] [IS7].
+    /// Recovery with this snapshot: [IS6] [IS7].
     fn with_snapshot(&self, snapshot: SnapshotId) -> Model {
         let mut next = self.clone();
         let (index, term) = (snapshot.last.index.0, snapshot.last.term.0);
@@ -138,32 +137,32 @@ enum Step {
     Append(Write),
     /// Publish a snapshot, our own or a leader's.
     Take(SnapshotId),
-    /// Do a chore, without telling the journal.
+    /// Perform a task without reporting the result yet.
     Perform,
-    /// Do all chores: remove the segments that the newest snapshot covers, or keep them as spares.
+    /// Run all tasks: remove or recycle the segments that the newest snapshot covers.
     Compact,
     KeepNewest,
 }
 
-/// The two directories, and what may be found in them after a crash at each moment.
+/// The two directories, and what recovery may return after a crash at each moment.
 struct Server {
     snapshots_disk: RecordingDisk,
     journal_disk: RecordingDisk,
     snapshots: Option<Snapshots<RecordingDisk>>,
     newest: Option<SnapshotFile<RecordingDisk>>,
     journal: Option<Journal<RecordingDisk>>,
-    /// The result of a chore, before the journal is told.
+    /// A task's result that has not been reported yet.
     done: Option<Result<Option<Spare<<RecordingDisk as Disk>::File>>, JournalError>>,
     /// Whether the journal reserves its space.
     reserves: bool,
-    /// How many operations each directory has seen, and what was promised then.
+    /// How many operations each directory has seen, and the states allowed then.
     moments: Vec<((usize, usize), Vec<Model>)>,
 }
 
 impl Server {
     fn new(reserves: bool) -> Server {
         let journal_disk = RecordingDisk::default();
-        recovery::create(&journal_disk, OPTIONS.journal_id).expect("the disk is well");
+        recovery::create(&journal_disk, OPTIONS.journal_id).expect("no fault is injected");
         let mut server = Server {
             snapshots_disk: RecordingDisk::default(),
             journal_disk,
@@ -183,14 +182,14 @@ impl Server {
     }
 
     fn models(&self) -> Vec<Model> {
-        self.moments.last().expect("it begins with one").1.clone()
+        self.moments.last().expect("the list is never empty").1.clone()
     }
 
     fn newest_id(&self) -> SnapshotId {
         self.newest.as_ref().map_or(SnapshotId::NONE, SnapshotFile::id)
     }
 
-    /// Does a step, and notes what was promised while it was done and after it.
+    /// Runs a step, and records the allowed states during and after it.
     fn step(&mut self, step: &Step) -> Result<(), String> {
         let before = self.models();
         let from = self.now();
@@ -246,8 +245,8 @@ impl Server {
                 let newest = self.newest_id();
                 let journal = self.journal.as_mut().expect("open comes first");
                 journal.snapshot_published(newest);
-                let chore = journal.take_chore();
-                let done = chore.map(|chore| perform(&self.journal_disk, &chore, &Pace::Full));
+                let task = journal.take_task();
+                let done = task.map(|task| perform(&self.journal_disk, &task, &Throttle::Full));
                 let result = match &done {
                     Some(Err(error)) => Err(error.to_string()),
                     _ => Ok(()),
@@ -259,8 +258,8 @@ impl Server {
                 let newest = self.newest_id();
                 let journal = self.journal.as_mut().expect("open comes first");
                 journal.snapshot_published(newest);
-                let told = self.done.take().map_or(Ok(()), |done| journal.finish_chore(done));
-                let compacted = told.and_then(|()| remove_all(journal));
+                let reported = self.done.take().map_or(Ok(()), |done| journal.finish_task(done));
+                let compacted = reported.and_then(|()| run_all_tasks(journal));
                 (compacted.map_err(|error| error.to_string()), same)
             }
             Step::KeepNewest => {
@@ -273,8 +272,8 @@ impl Server {
     }
 }
 
-/// Elections, truncations, our own snapshots, and a leader's: beyond our log, and at an index where
-/// our log has an entry of another term.
+/// Elections, truncations, local snapshots, and two from a leader: one beyond the log, and one at
+/// an index where the log has another term.
 fn workload() -> Vec<Step> {
     let based = |write: Write, base: SnapshotId| Step::Append(Write { base: Some(base), ..write });
     let mut steps = vec![
@@ -318,7 +317,7 @@ fn workload() -> Vec<Step> {
         Step::OpenJournal,
         Step::Append(write(4, 47..=47)),
     ];
-    // Enough writes for each reused segment to come to its turn.
+    // Enough writes that every recycled segment is used.
     for index in (48..=78).step_by(3) {
         steps.push(Step::Append(write(4, index..=index)));
         steps.push(Step::Append(write(4, index + 1..=index + 2)));
@@ -332,15 +331,16 @@ fn workload() -> Vec<Step> {
 fn run(reserves: bool) -> Server {
     let mut server = Server::new(reserves);
     for step in workload() {
-        server.step(&step).expect("the disks are well");
+        server.step(&step).expect("no fault is injected");
     }
     server
 }
 
-/// A start from what a crash has left; then the server works on, compacts, and starts again.
+/// Recovers from a crash state, then writes, compacts and restarts.
 fn check(snapshots: &Files, journal: &Files, allowed: &[Model]) {
     let context = || format!("allowed {allowed:#?}, from {snapshots:?} and {journal:?}");
-    let (opened, found) = open_snapshots(RecordingDisk::new(snapshots)).expect("the disk is well");
+    let (opened, found) =
+        open_snapshots(RecordingDisk::new(snapshots)).expect("no fault is injected");
     assert!(found.damaged.is_empty(), "{:?}, {}", found.damaged, context());
     let disk = RecordingDisk::new(journal);
     let start = |snapshot| {
@@ -351,12 +351,12 @@ fn check(snapshots: &Files, journal: &Files, allowed: &[Model]) {
     let model = allowed.iter().find(|model| model.is(&recovered));
     let model = model.unwrap_or_else(|| panic!("recovered {recovered:#?}, {}", context()));
     let next = model.log.len() as u64 + 1;
-    journal.append_and_sync(&write(9, next..=next)).expect("the disk is well");
-    remove_all(&mut journal).expect("the disk is well");
+    journal.append_and_sync(&write(9, next..=next)).expect("no fault is injected");
+    run_all_tasks(&mut journal).expect("no fault is injected");
     let model = model.with_write(&write(9, next..=next));
     assert!(model.is(&start(found.id()).1), "{}", context());
     let newest = id(next, 9);
-    take(&opened, newest).expect("the disk is well");
+    take(&opened, newest).expect("no fault is injected");
     assert!(model.is(&start(newest).1), "{}", context());
 }
 
@@ -378,12 +378,15 @@ fn check_moment(server: &Server, moment: &((usize, usize), Vec<Model>), cuts: Cu
 
 /// S36, S37, S38, S42: the power fails after any operation on either directory.
 #[test]
-fn every_crash_state_has_a_snapshot_and_the_log_behind_it() {
+fn every_crash_state_has_a_snapshot_and_the_log_after_it() {
     for (reserves, least) in [(false, 8), (true, 2)] {
         let server = run(reserves);
         assert!(server.journal.as_ref().is_some_and(|journal| journal.segment() > least));
-        assert!(server.journal_disk.list().expect("memory").len() < 5, "old segments are gone");
-        assert_eq!(server.snapshots_disk.list().expect("memory").len(), 1);
+        assert!(
+            server.journal_disk.list().expect("in-memory I/O").len() < 5,
+            "old segments are gone"
+        );
+        assert_eq!(server.snapshots_disk.list().expect("in-memory I/O").len(), 1);
         let mut recoveries = 0;
         for moment in &server.moments {
             recoveries += check_moment(&server, moment, Cuts::Every);
@@ -393,10 +396,10 @@ fn every_crash_state_has_a_snapshot_and_the_log_behind_it() {
     }
 }
 
-/// S34, S35: each operation of either directory fails once; the process ends, is started again,
-/// works on and compacts, and the power fails.
+/// S34, S35: each operation on either directory fails once. The process restarts, continues and
+/// compacts, and then the power fails.
 #[test]
-fn every_failed_operation_leaves_a_snapshot_and_the_log_behind_it() {
+fn every_failed_operation_leaves_a_snapshot_and_the_log_after_it() {
     for reserves in [false, true] {
         fail_each_operation(reserves);
     }
@@ -414,14 +417,16 @@ fn fail_each_operation(reserves: bool) {
                 break;
             }
         }
-        server.step(&Step::OpenSnapshots).expect("a disk fails once");
-        server.step(&Step::OpenJournal).expect("a disk fails once");
-        let [model] = &server.models()[..] else { panic!("a start decides") };
+        server.step(&Step::OpenSnapshots).expect("only one operation fails");
+        server.step(&Step::OpenJournal).expect("only one operation fails");
+        let [model] = &server.models()[..] else { panic!("recovery picks one state") };
         let last = model.log.len() as u64;
-        server.step(&Step::Append(write(5, last + 1..=last + 2))).expect("a disk fails once");
-        server.step(&Step::Take(id(last + 1, 5))).expect("a disk fails once");
-        server.step(&Step::KeepNewest).expect("a disk fails once");
-        server.step(&Step::Compact).expect("a disk fails once");
+        server
+            .step(&Step::Append(write(5, last + 1..=last + 2)))
+            .expect("only one operation fails");
+        server.step(&Step::Take(id(last + 1, 5))).expect("only one operation fails");
+        server.step(&Step::KeepNewest).expect("only one operation fails");
+        server.step(&Step::Compact).expect("only one operation fails");
         recoveries += check_moment(&server, server.moments.last().expect("many"), Cuts::Few);
     };
     for failing in 0..snapshots {
@@ -437,14 +442,15 @@ fn fail_each_operation(reserves: bool) {
 /// Entries 1 to 20 in segments of their own, without those that a snapshot of entry 10 covers.
 fn compacted() -> MemoryDisk {
     let disk = MemoryDisk::new();
-    recovery::create(&disk, OPTIONS.journal_id).expect("memory");
+    recovery::create(&disk, OPTIONS.journal_id).expect("in-memory I/O");
     let options = Options { segment_bytes: 1, ..OPTIONS };
-    let (mut journal, _) = recovery::open(disk.clone(), options, SnapshotId::NONE).expect("memory");
+    let (mut journal, _) =
+        recovery::open(disk.clone(), options, SnapshotId::NONE).expect("in-memory I/O");
     for index in 1..=20 {
-        journal.append_and_sync(&write(1, index..=index)).expect("memory");
+        journal.append_and_sync(&write(1, index..=index)).expect("in-memory I/O");
     }
     journal.snapshot_published(id(10, 1));
-    remove_all(&mut journal).expect("memory");
+    run_all_tasks(&mut journal).expect("in-memory I/O");
     disk
 }
 
@@ -452,7 +458,7 @@ fn open(disk: &MemoryDisk, snapshot: SnapshotId) -> Result<Recovered, JournalErr
     recovery::open(disk.clone(), OPTIONS, snapshot).map(|(_, recovered)| recovered)
 }
 
-/// S37, S38: entries that are not in the journal must be in a snapshot, or there is no start.
+/// S37, S38: entries that are not in the journal must be in a snapshot.
 #[test]
 fn a_gap_between_snapshot_and_log_is_refused() {
     for snapshot in [SnapshotId::NONE, id(9, 1)] {
@@ -464,13 +470,13 @@ fn a_gap_between_snapshot_and_log_is_refused() {
         let recovered = open(&compacted(), id(index, 1)).expect("all is there");
         assert_eq!(recovered.entries.len() as u64, 20 - index);
     }
-    // A snapshot beyond the log, or of another entry than the log's, makes the log void.
+    // A snapshot beyond the log, or of another entry than the log's, discards the log.
     for (index, term) in [(30, 1), (15, 2), (20, 7)] {
         let disk = compacted();
         let recovered = open(&disk, id(index, term)).expect("the snapshot is all there is");
         assert!(recovered.entries.is_empty());
         assert!(open(&disk, id(index, term)).expect("again").entries.is_empty());
-        let refused = open(&disk, id(10, 1)).expect_err("the log begins behind the other");
+        let refused = open(&disk, id(10, 1)).expect_err("the log begins after the newer snapshot");
         assert!(matches!(refused, JournalError::Damaged { .. }), "{refused}");
     }
 }
@@ -478,14 +484,14 @@ fn a_gap_between_snapshot_and_log_is_refused() {
 /// S42: a missing segment is noticed, unless the snapshot covers all its entries.
 #[test]
 fn a_missing_segment_is_refused_unless_a_snapshot_covers_it() {
-    let names = compacted().list().expect("memory");
+    let names = compacted().list().expect("in-memory I/O");
     let segments: Vec<u64> = names.iter().filter_map(|name| segment_number(name)).collect();
     let oldest = segments[0];
     assert!(oldest > 5, "old segments are gone: {segments:?}");
     for &segment in &segments[..segments.len() - 1] {
         let disk = compacted();
-        disk.remove(&segment_name(segment)).expect("memory");
-        assert!(open(&disk, id(10, 1)).is_err(), "segment {segment} is missed");
+        disk.remove(&segment_name(segment)).expect("in-memory I/O");
+        assert!(open(&disk, id(10, 1)).is_err(), "segment {segment} is needed");
         // The oldest segment has entry 11, and each later one has the next entry.
         let covered = 11 + segment - oldest;
         assert!(open(&disk, id(covered - 1, 1)).is_err());
@@ -494,15 +500,15 @@ fn a_missing_segment_is_refused_unless_a_snapshot_covers_it() {
     }
 }
 
-/// Every flipped bit behind removed segments is noticed or harmless: heads are checked, too.
+/// This includes the head of the oldest remaining segment.
 #[test]
-fn flipped_bits_behind_removed_segments_are_noticed() {
+fn flipped_bits_in_a_compacted_journal_are_detected() {
     let disk = compacted();
-    let expected = open(&disk, id(10, 1)).expect("it is well").entries;
-    let names = disk.list().expect("memory");
+    let expected = open(&disk, id(10, 1)).expect("the data is intact").entries;
+    let names = disk.list().expect("in-memory I/O");
     let newest = names.iter().max().expect("there are some").clone();
     for name in names {
-        let bytes = disk.read(&name).expect("memory");
+        let bytes = disk.read(&name).expect("in-memory I/O");
         for bit in 0..bytes.len() * 8 {
             let mut flipped = bytes.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
@@ -524,50 +530,50 @@ fn flipped_bits_behind_removed_segments_are_noticed() {
 
 fn copy(disk: &MemoryDisk) -> MemoryDisk {
     let copied = MemoryDisk::new();
-    for name in disk.list().expect("memory") {
-        copied.overwrite(&name, disk.read(&name).expect("memory"));
+    for name in disk.list().expect("in-memory I/O") {
+        copied.overwrite(&name, disk.read(&name).expect("in-memory I/O"));
     }
     copied
 }
 
-/// A leader that was cut off may have written a hundred thousand entries that are replaced. If they
-/// counted, all later segments would stay until a snapshot covers their indexes.
+/// A partitioned leader may write a long tail that is later replaced. If those entries counted, no
+/// later segment could be removed until a snapshot covered their indexes.
 #[test]
 fn replaced_entries_keep_no_segment() {
     let options = Options { segment_bytes: 1, ..OPTIONS };
     for restarts in [false, true] {
         let disk = MemoryDisk::new();
-        recovery::create(&disk, OPTIONS.journal_id).expect("memory");
+        recovery::create(&disk, OPTIONS.journal_id).expect("in-memory I/O");
         let start = |snapshot| recovery::open(disk.clone(), options, snapshot);
         let (mut journal, _) = start(SnapshotId::NONE).expect("it is new");
-        journal.append_and_sync(&write(1, 1..=9)).expect("memory");
+        journal.append_and_sync(&write(1, 1..=9)).expect("in-memory I/O");
         let replaced = journal.segment();
-        journal.append_and_sync(&write(2, 5..=8)).expect("memory");
+        journal.append_and_sync(&write(2, 5..=8)).expect("in-memory I/O");
         if restarts {
-            (journal, _) = start(SnapshotId::NONE).expect("it is well");
+            (journal, _) = start(SnapshotId::NONE).expect("the data is intact");
         }
         journal.snapshot_published(id(8, 2));
-        remove_all(&mut journal).expect("memory");
+        run_all_tasks(&mut journal).expect("in-memory I/O");
         assert!(disk.read(&segment_name(replaced)).is_err(), "it stays, restarts={restarts}");
-        // Nobody could tell any more whether this snapshot belongs to the log.
+        // This snapshot can no longer be matched against the log.
         assert!(matches!(start(id(4, 1)), Err(JournalError::Damaged { .. })));
         let (mut journal, recovered) = start(id(5, 2)).expect("it covers what is missing");
         assert_eq!(recovered.entries, [entry(6, 2), entry(7, 2), entry(8, 2)]);
-        journal.append_and_sync(&write(3, 8..=9)).expect("memory");
-        let (_, recovered) = start(id(5, 2)).expect("it is well");
+        journal.append_and_sync(&write(3, 8..=9)).expect("in-memory I/O");
+        let (_, recovered) = start(id(5, 2)).expect("the data is intact");
         assert_eq!(recovered.entries, [entry(6, 2), entry(7, 2), entry(8, 3), entry(9, 3)]);
         let (mut journal, recovered) = start(id(9, 3)).expect("a later one will do, too");
         assert!(recovered.entries.is_empty());
-        journal.append_and_sync(&write(3, 10..=10)).expect("memory");
-        let (_, recovered) = start(id(9, 3)).expect("it is well");
+        journal.append_and_sync(&write(3, 10..=10)).expect("in-memory I/O");
+        let (_, recovered) = start(id(9, 3)).expect("the data is intact");
         assert_eq!(recovered.entries, [entry(10, 3)]);
     }
 }
 
-/// S30, S35: a reused segment holds old batches behind the new ones. They count for nothing,
-/// wherever the newest batch is torn, and a synced batch is never taken for torn.
+/// S30, S35: a recycled segment has stale batches after the new ones. They are ignored wherever the
+/// newest batch is torn, and a synced batch is never treated as torn.
 #[test]
-fn stale_batches_of_a_recycled_segment_count_for_nothing() {
+fn stale_batches_of_a_recycled_segment_are_ignored() {
     for block_bytes in [1, 16] {
         cut_a_write_over_stale_batches(block_bytes);
     }
@@ -575,52 +581,52 @@ fn stale_batches_of_a_recycled_segment_count_for_nothing() {
 
 fn cut_a_write_over_stale_batches(block_bytes: u64) {
     let disk = MemoryDisk::new();
-    recovery::create(&disk, OPTIONS.journal_id).expect("memory");
+    recovery::create(&disk, OPTIONS.journal_id).expect("in-memory I/O");
     let options = Options { segment_bytes: 600, ..OPTIONS };
     let opened = recovery::open(disk.clone(), options, SnapshotId::NONE);
-    let (mut journal, _) = opened.expect("memory");
-    journal.keep_reserved(Reservation { block_bytes, ..RESERVATION });
+    let (mut journal, _) = opened.expect("in-memory I/O");
+    journal.enable_reservation(Reservation { block_bytes, ..RESERVATION });
     let mut index = 0;
     let append = |journal: &mut Journal<MemoryDisk>, index: &mut u64| {
         *index += 1;
-        journal.append_and_sync(&write(1, *index..=*index)).expect("there is room");
-        while journal.reserve(0).expect("memory") == Reserved::Some {}
+        journal.append_and_sync(&write(1, *index..=*index)).expect("there is space");
+        while journal.reserve(0).expect("in-memory I/O") == Reserved::Some {}
     };
     while journal.segment() < 5 {
         append(&mut journal, &mut index);
-        // The snapshot is one behind: so the last segment but one stays, and the spare is reused.
+        // The snapshot lags by one entry, so the previous segment stays and the spare is reused.
         journal.snapshot_published(id(index - 1, 1));
-        remove_all(&mut journal).expect("memory");
+        run_all_tasks(&mut journal).expect("in-memory I/O");
     }
     append(&mut journal, &mut index);
     let name = segment_name(journal.segment());
-    let before = disk.read(&name).expect("memory");
+    let before = disk.read(&name).expect("in-memory I/O");
     let known = id(index - 2, 1);
-    journal.append_and_sync(&write(1, index + 1..=index + 1)).expect("there is room");
-    let after = disk.read(&name).expect("memory");
+    journal.append_and_sync(&write(1, index + 1..=index + 1)).expect("there is space");
+    let after = disk.read(&name).expect("in-memory I/O");
     assert_eq!(before.len(), after.len(), "what is reserved does not grow");
     let changed: Vec<usize> = (0..before.len()).filter(|&at| before[at] != after[at]).collect();
     let (first, last) = (changed[0], changed[changed.len() - 1]);
     assert!(before[last + 1..].iter().any(|&byte| byte != 0), "it has been used before");
-    let mut is_whole = false;
+    let mut is_complete = false;
     for cut in first..=last {
         let torn = MemoryDisk::new();
-        for name in disk.list().expect("memory") {
-            torn.overwrite(&name, disk.read(&name).expect("memory"));
+        for name in disk.list().expect("in-memory I/O") {
+            torn.overwrite(&name, disk.read(&name).expect("in-memory I/O"));
         }
         torn.overwrite(&name, [&after[..=cut], &before[cut + 1..]].concat());
         let (_, recovered) = recovery::open(torn.clone(), options, known).expect("it is torn");
         let ends = recovered.entries.last().map(|entry| entry.id.index.0);
-        // Zeros that fill the batch's last block may stand behind it.
-        is_whole |= cut as u64 + block_bytes > last as u64 && ends == Some(index + 1);
-        assert_eq!(ends, Some(if is_whole { index + 1 } else { index }), "cut at {cut}");
-        let listed = torn.list().expect("memory");
-        assert!(!listed.iter().any(|name| is_spare(name)), "spares go at a start");
+        // The batch may be followed by padding.
+        is_complete |= cut as u64 + block_bytes > last as u64 && ends == Some(index + 1);
+        assert_eq!(ends, Some(if is_complete { index + 1 } else { index }), "cut at {cut}");
+        let listed = torn.list().expect("in-memory I/O");
+        assert!(!listed.iter().any(|name| is_spare(name)), "recovery removes spares");
     }
-    assert!(is_whole);
+    assert!(is_complete);
 }
 
-/// A journal that writes on and on, while snapshots follow it and its chores are done.
+/// A journal under continuous load, with snapshots and maintenance.
 struct Busy {
     disk: RecordingDisk,
     journal: Journal<RecordingDisk>,
@@ -630,8 +636,8 @@ struct Busy {
 impl Busy {
     fn new() -> Busy {
         let disk = RecordingDisk::default();
-        recovery::create(&disk, OPTIONS.journal_id).expect("memory");
-        let (journal, _) = open_journal(&disk, SnapshotId::NONE, true).expect("memory");
+        recovery::create(&disk, OPTIONS.journal_id).expect("in-memory I/O");
+        let (journal, _) = open_journal(&disk, SnapshotId::NONE, true).expect("in-memory I/O");
         let mut busy = Busy { disk, journal, index: 0 };
         while busy.journal.segment() < 6 {
             busy.write();
@@ -640,30 +646,30 @@ impl Busy {
         busy
     }
 
-    /// Writes an entry, then reserves space. Returns what came of the reservation.
+    /// Writes an entry, then reserves space. Returns the reservation's result.
     fn write(&mut self) -> Reserved {
         self.index += 1;
         let next = write(1, self.index..=self.index);
-        self.journal.append_and_sync(&next).expect("there is room");
-        self.journal.reserve(0).expect("memory")
+        self.journal.append_and_sync(&next).expect("there is space");
+        self.journal.reserve(0).expect("in-memory I/O")
     }
 
-    /// Publishes a snapshot of all but the last entry, and does the chores that follow from it.
+    /// Publishes a snapshot of all but the last entry, and runs the resulting tasks.
     fn compact(&mut self) {
         self.journal.snapshot_published(id(self.index - 1, 1));
-        remove_all(&mut self.journal).expect("memory");
+        run_all_tasks(&mut self.journal).expect("in-memory I/O");
     }
 
     fn bytes(&self) -> u64 {
-        let listed = self.disk.list().expect("memory");
-        listed.iter().map(|name| self.disk.length_bytes(name).expect("it is there")).sum()
+        let listed = self.disk.list().expect("in-memory I/O");
+        listed.iter().map(|name| self.disk.length_bytes(name).expect("the file exists")).sum()
     }
 }
 
-/// A busy journal creates, fills and removes no file when it writes: a new segment is a spare that
-/// gets its name. And its files take no more space than before.
+/// In the steady state a write creates, extends and removes no file: a new segment is a renamed
+/// spare. The journal's total size does not grow.
 #[test]
-fn a_busy_journal_with_plenty_of_room_only_overwrites() {
+fn a_busy_journal_with_plenty_of_space_only_overwrites() {
     let mut busy = Busy::new();
     let (bytes, segment) = (busy.bytes(), busy.journal.segment());
     let mut written = 0;
@@ -680,34 +686,33 @@ fn a_busy_journal_with_plenty_of_room_only_overwrites() {
     assert!(written > 40, "the segments have become too short");
 }
 
-/// To use a ready spare costs less than to extend the segment, however young the segment is.
+/// Rotating to a ready spare is cheaper than extending the segment, however short it is.
 #[test]
-fn a_spare_that_is_ready_is_gone_to() {
+fn a_ready_spare_is_preferred_to_extending() {
     let disk = RecordingDisk::default();
-    recovery::create(&disk, OPTIONS.journal_id).expect("memory");
-    let (mut journal, _) = open_journal(&disk, SnapshotId::NONE, true).expect("memory");
-    assert_eq!(journal.take_chore(), None, "nothing has been written");
-    journal.append_and_sync(&write(1, 1..=4)).expect("there is room");
-    assert!(journal.do_chore().expect("memory"), "a spare is prepared");
-    assert!(!journal.do_chore().expect("memory"), "and no second one");
+    recovery::create(&disk, OPTIONS.journal_id).expect("in-memory I/O");
+    let (mut journal, _) = open_journal(&disk, SnapshotId::NONE, true).expect("in-memory I/O");
+    assert_eq!(journal.take_task(), None, "nothing has been written");
+    journal.append_and_sync(&write(1, 1..=4)).expect("there is space");
+    assert!(journal.run_next_task().expect("in-memory I/O"), "a spare is prepared");
+    assert!(!journal.run_next_task().expect("in-memory I/O"), "and no second one");
     for index in 5..20 {
-        assert_eq!(journal.reserve(0).expect("memory"), Reserved::Enough);
-        journal.append_and_sync(&write(1, index..=index)).expect("there is room");
+        assert_eq!(journal.reserve(0).expect("in-memory I/O"), Reserved::Enough);
+        journal.append_and_sync(&write(1, index..=index)).expect("there is space");
         if journal.segment() > 1 {
-            let length = disk.length_bytes(&segment_name(1)).expect("memory");
+            let length = disk.length_bytes(&segment_name(1)).expect("in-memory I/O");
             return assert!(length < 600, "it was left early, at {length} bytes");
         }
     }
     panic!("the spare is not used");
 }
 
-/// With little room on the disk, the journal gives spares back. It keeps only the one ready spare
-/// in which room may have been promised.
+/// The journal keeps only the ready spare that `available_bytes` has counted on.
 #[test]
-fn spares_are_given_back_when_there_is_little_room() {
+fn spares_are_removed_when_space_is_short() {
     let mut busy = Busy::new();
     let spares = |busy: &Busy| {
-        let listed = busy.disk.list().expect("memory");
+        let listed = busy.disk.list().expect("in-memory I/O");
         listed.iter().filter(|name| is_spare(name)).count()
     };
     let segment = busy.journal.segment();
@@ -715,12 +720,16 @@ fn spares_are_given_back_when_there_is_little_room() {
         busy.write();
     }
     busy.compact();
-    assert_eq!(spares(&busy), 3, "two that are ready, and the reserve");
-    let room = busy.journal.room_bytes();
+    assert_eq!(spares(&busy), 3, "two ready spares and the inline one");
+    let available = busy.journal.available_bytes();
     busy.journal.set_budget(0, false);
-    remove_all(&mut busy.journal).expect("memory");
+    run_all_tasks(&mut busy.journal).expect("in-memory I/O");
     assert_eq!(spares(&busy), 2);
-    assert_eq!(busy.journal.room_bytes(), room, "it was promised");
+    assert_eq!(
+        busy.journal.available_bytes(),
+        available,
+        "removing spares keeps the available space"
+    );
     let before = busy.bytes();
     for _ in 0..100 {
         busy.write();
@@ -731,25 +740,24 @@ fn spares_are_given_back_when_there_is_little_room() {
     assert_eq!(spares(&busy), 1, "segments are removed and not kept");
 }
 
-/// A spare that is prepared early must not be given back as soon as it is there: with room at the
-/// bound, files would be made and removed for ever.
+/// Otherwise, with free space at the threshold, spares would be created and removed in a loop.
 #[test]
-fn a_spare_is_prepared_only_where_it_can_stay() {
+fn a_spare_is_prepared_only_if_it_can_be_kept() {
     for budget in (0..20_000).step_by(100) {
         let disk = RecordingDisk::default();
-        recovery::create(&disk, OPTIONS.journal_id).expect("memory");
+        recovery::create(&disk, OPTIONS.journal_id).expect("in-memory I/O");
         let options = Options { segment_bytes: 600, ..OPTIONS };
         let opened = recovery::open(disk.clone(), options, SnapshotId::NONE);
-        let (mut journal, _) = opened.expect("memory");
-        // The journal's own spare is large enough: no other spare has to stay.
-        journal.keep_reserved(Reservation { ahead_bytes: 700, ..RESERVATION });
-        while journal.reserve(0).expect("memory") == Reserved::Some {}
-        journal.append_and_sync(&write(1, 1..=4)).expect("there is room");
+        let (mut journal, _) = opened.expect("in-memory I/O");
+        // The inline spare is large enough: no other spare has to stay.
+        journal.enable_reservation(Reservation { ahead_bytes: 700, ..RESERVATION });
+        while journal.reserve(0).expect("in-memory I/O") == Reserved::Some {}
+        journal.append_and_sync(&write(1, 1..=4)).expect("there is space");
         let before = disk.operations();
         for _ in 0..10 {
             journal.set_budget(budget, false);
             for _ in 0..3 {
-                journal.do_chore().expect("memory");
+                journal.run_next_task().expect("in-memory I/O");
             }
         }
         // A spare of 600 bytes in steps of 150: made once, or not at all.
@@ -757,16 +765,17 @@ fn a_spare_is_prepared_only_where_it_can_stay() {
     }
 }
 
-/// While the disk fills up, no spare is prepared: others need the space.
+/// While the disk is filling up, other files need the space.
 #[test]
 fn a_spare_is_not_prepared_while_space_is_short() {
     let disk = MemoryDisk::new();
-    let hurry = Hurry::default();
-    let pace = Pace::Considerate(hurry.clone());
-    let prepare = Chore::Prepare { spare: "spare-1.seg".to_owned(), bytes: 600, step_bytes: 150 };
-    hurry.set(true);
-    assert!(perform(&disk, &prepare, &pace).expect("memory").is_none());
-    assert!(disk.list().expect("memory").is_empty());
-    hurry.set(false);
-    assert!(perform(&disk, &prepare, &pace).expect("memory").is_some());
+    let urgency = Urgency::default();
+    let throttle = Throttle::Considerate(urgency.clone());
+    let prepare =
+        SegmentTask::Prepare { spare: "spare-1.seg".to_owned(), bytes: 600, step_bytes: 150 };
+    urgency.set(true);
+    assert!(perform(&disk, &prepare, &throttle).expect("in-memory I/O").is_none());
+    assert!(disk.list().expect("in-memory I/O").is_empty());
+    urgency.set(false);
+    assert!(perform(&disk, &prepare, &throttle).expect("in-memory I/O").is_some());
 }

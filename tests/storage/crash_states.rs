@@ -1,26 +1,22 @@
-//! Recovery from every state that a crash could leave. A workload runs over a disk that records
-//! each operation. After each of them the power may fail, and writes that no sync has covered may
-//! be there, be lost, be cut after any byte or be zeros. Recovery must give back exactly what was
-//! acknowledged, or that and the one write that was under way; never less, never anything else.
-//!
-//! Rows of `scenarios.md`: S28, S29, S33–S36, S41–S43.
+//! Recovery from every state that a crash could leave. A workload runs on a disk that records each
+//! operation. The power may fail after any of them, and each unsynced write may be kept, lost, torn
+//! or zeroed. Recovery must return exactly what was acknowledged, with or without the one write in
+//! flight. Rows of `scenarios.md`: S28, S29, S33–S36, S41–S43.
 
 use raft_server::raft::durability::{Write, WriteTicket};
 use raft_server::raft::types::{
-    Command, Entry, EntryId, HardState, Index, Payload, ServerId, SnapshotId, Stamp, Term,
+    Command, Entry, EntryId, HardState, Index, Payload, ServerId, SnapshotId, Term, Timestamp,
 };
-use raft_server::storage::disk::Disk;
-use raft_server::storage::error::JournalError;
-use raft_server::storage::journal::{Journal, Options, segment_name};
-use raft_server::storage::recording_disk::{Cuts, Files, RecordingDisk};
-use raft_server::storage::recovery::{self, Recovered};
-use raft_server::storage::reserve::{Reservation, Reserved};
+use raft_server::storage::disk::{Cuts, Disk, Files, RecordingDisk};
+use raft_server::storage::journal::recovery::{self, Recovered};
+use raft_server::storage::journal::reserve::{Reservation, Reserved};
+use raft_server::storage::journal::{Journal, JournalError, Options, segment_name};
 
-/// Segments of two or three batches: rotation at every turn.
+/// Segments of two or three batches, so that rotation is frequent.
 const OPTIONS: Options =
     Options { journal_id: 0xFEED, run_id: 7, segment_bytes: 300, restored_at: Index::ZERO };
 
-/// A journal that reserves: little at a time, and a spare for one write.
+/// Preallocation in small steps, with a spare that fits one write.
 const RESERVATION: Reservation =
     Reservation { step_bytes: 100, ahead_bytes: 400, kept_bytes: 0, ready_max: 2, block_bytes: 16 };
 
@@ -47,27 +43,27 @@ impl Model {
 #[derive(Clone, Debug)]
 enum Step {
     Create,
-    /// Open, or open again without a loss of power: kill -9.
+    /// Open, or reopen after `kill -9` (no power loss).
     Open,
     Append(Write),
     Seal,
 }
 
-/// A disk, and what had been promised after each of its operations.
+/// A disk, and what had been acknowledged after each of its operations.
 #[derive(Debug)]
-struct Witness {
+struct History {
     disk: RecordingDisk,
     /// Whether the journal reserves its space.
     reserves: bool,
-    /// For each number of operations: what may be found after a crash right there.
-    allowed: Vec<Promise>,
+    /// For each number of operations: what recovery may return after a crash at that point.
+    allowed: Vec<Allowed>,
 }
 
 #[derive(Clone, Debug)]
-struct Promise {
+struct Allowed {
     /// Whether the journal's creation has been reported as done.
     created: bool,
-    /// The highest incarnation that anybody was told.
+    /// The highest incarnation that recovery has returned.
     incarnation: Option<u64>,
     models: Vec<Model>,
 }
@@ -77,7 +73,7 @@ fn entry(index: u64, term: u64) -> Entry {
         0 => Payload::Noop,
         _ => Payload::Command(Command::from(format!("{index}@{term}").as_bytes())),
     };
-    Entry { id: EntryId::new(Term(term), Index(index)), stamp: Stamp(7 * index), payload }
+    Entry { id: EntryId::new(Term(term), Index(index)), stamp: Timestamp(7 * index), payload }
 }
 
 fn hard_state(term: u64, vote: u32) -> Option<HardState> {
@@ -94,7 +90,7 @@ fn append(
     Step::Append(Write { ticket: WriteTicket(0), hard_state, base: None, entries })
 }
 
-/// Elections, entries, truncation, seals, rotation, and restarts in all of that.
+/// Elections, entries, truncation, seals and rotation, with restarts in between.
 #[expect(clippy::reversed_empty_ranges, reason = "a hard state without entries")]
 fn workload() -> Vec<Step> {
     vec![
@@ -119,29 +115,29 @@ fn workload() -> Vec<Step> {
     ]
 }
 
-/// Runs the steps. When one fails, the process ends, and another one opens the journal again, as
-/// under a supervisor; then the remaining steps follow.
-fn run(disk: RecordingDisk, steps: &[Step], promise: Promise, reserves: bool) -> Witness {
-    let mut witness = Witness { disk, reserves, allowed: vec![promise] };
+/// Runs the steps. When one fails, the process exits and is restarted, as by a supervisor. Then the
+/// remaining steps follow.
+fn run(disk: RecordingDisk, steps: &[Step], allowed: Allowed, reserves: bool) -> History {
+    let mut history = History { disk, reserves, allowed: vec![allowed] };
     let mut journal: Option<Journal<RecordingDisk>> = None;
     for step in steps {
-        if witness.take(step, &mut journal).is_err() {
-            // The dead journal acknowledges nothing any more, however well the disk is now (S34).
-            if let Some(dead) = &mut journal {
-                assert!(matches!(dead.seal(), Err(JournalError::Poisoned)));
+        if history.take(step, &mut journal).is_err() {
+            // A poisoned journal acknowledges nothing, even though the disk works again (S34).
+            if let Some(poisoned) = &mut journal {
+                assert!(matches!(poisoned.seal(), Err(JournalError::Poisoned)));
             }
-            if !witness.now().created {
-                witness.take(&Step::Create, &mut journal).expect("a disk fails once");
+            if !history.now().created {
+                history.take(&Step::Create, &mut journal).expect("only one operation fails");
             }
-            witness.take(&Step::Open, &mut journal).expect("a disk fails once");
+            history.take(&Step::Open, &mut journal).expect("only one operation fails");
         }
     }
-    witness
+    history
 }
 
-impl Witness {
-    fn now(&self) -> &Promise {
-        self.allowed.last().expect("it begins with one")
+impl History {
+    fn now(&self) -> &Allowed {
+        self.allowed.last().expect("the list is never empty")
     }
 
     fn take(
@@ -162,19 +158,22 @@ impl Witness {
             Step::Open => reopen(&self.disk, journal, self.reserves).map(|recovered| {
                 let model = Model { hard_state: recovered.hard_state, entries: recovered.entries };
                 assert!(before.models.contains(&model), "read {model:?}, allowed {before:?}");
-                assert!(Some(recovered.incarnation) > before.incarnation, "an incarnation twice");
+                assert!(
+                    Some(recovered.incarnation) > before.incarnation,
+                    "an incarnation was reused"
+                );
                 after.models = vec![model];
                 after.incarnation = Some(recovered.incarnation);
             }),
             Step::Append(write) => {
                 let [model] = before.models.as_slice() else { panic!("open comes first") };
-                let next = fitting(write, model);
+                let next = adjust_to_log(write, model);
                 after.models = vec![model.with(&next)];
                 during.models.extend(after.models.clone());
                 let journal = journal.as_mut().expect("open comes first");
                 // As the log writer does between two writes.
                 let reserved = journal.reserve(0).and_then(|_| journal.reserve(0));
-                let prepared = reserved.and_then(|_: Reserved| journal.do_chore());
+                let prepared = reserved.and_then(|_: Reserved| journal.run_next_task());
                 prepared.and_then(|_| journal.append_and_sync(&next))
             }
             Step::Seal => journal.as_mut().expect("open comes first").seal().map(|_| ()),
@@ -182,7 +181,7 @@ impl Witness {
         self.allowed.resize(self.disk.operations().max(self.allowed.len()), during.clone());
         match result {
             Ok(()) if self.allowed.len() > self.disk.operations() => {
-                *self.allowed.last_mut().expect("it begins with one") = after;
+                *self.allowed.last_mut().expect("the list is never empty") = after;
             }
             Ok(()) => self.allowed.push(after),
             Err(_) if self.allowed.len() > self.disk.operations() => {}
@@ -203,20 +202,24 @@ fn reopen(
     let options = Options { segment_bytes, ..OPTIONS };
     let (mut opened, recovered) = recovery::open(disk.clone(), options, SnapshotId::NONE)?;
     if reserves {
-        opened.keep_reserved(RESERVATION);
+        opened.enable_reservation(RESERVATION);
     }
     *journal = Some(opened);
     Ok(recovered)
 }
 
-/// After a failure the log may be shorter than the script thinks: a write then begins at its end.
-fn fitting(write: &Write, model: &Model) -> Write {
+/// After a failure the log may be shorter than the workload assumes. The write then starts at its
+/// end.
+fn adjust_to_log(write: &Write, model: &Model) -> Write {
     let mut write = write.clone();
     if write.hard_state.is_none() && model.hard_state == HardState::default() {
         write.hard_state = hard_state(1, 0);
     }
     if let Some(next) = write.hard_state {
-        assert!(next.current_term >= model.hard_state.current_term, "the script's terms rise");
+        assert!(
+            next.current_term >= model.hard_state.current_term,
+            "the workload's terms increase"
+        );
     }
     let term = write.hard_state.unwrap_or(model.hard_state).current_term;
     let first = write.entries.first().map_or(1, |entry| entry.id.index.0);
@@ -227,67 +230,66 @@ fn fitting(write: &Write, model: &Model) -> Write {
     write
 }
 
-/// Recovers one crash state, and compares it with what was promised.
-fn check(files: &Files, promise: &Promise) -> Option<RecordingDisk> {
+/// Recovers one crash state and compares it with what was acknowledged.
+fn check(files: &Files, allowed: &Allowed) -> Option<RecordingDisk> {
     let disk = RecordingDisk::new(files);
     match recovery::open(disk.clone(), OPTIONS, SnapshotId::NONE) {
         Ok((_, recovered)) => {
             let model = Model { hard_state: recovered.hard_state, entries: recovered.entries };
             assert!(
-                promise.models.contains(&model),
-                "recovered {model:#?}, allowed {promise:#?}, from {files:?}"
+                allowed.models.contains(&model),
+                "recovered {model:#?}, allowed {allowed:#?}, from {files:?}"
             );
-            assert!(Some(recovered.incarnation) > promise.incarnation, "an incarnation twice");
+            assert!(Some(recovered.incarnation) > allowed.incarnation, "an incarnation was reused");
             Some(disk)
         }
         Err(error) => {
-            assert!(!promise.created, "refused: {error}, allowed {promise:#?}, from {files:?}");
+            assert!(!allowed.created, "refused: {error}, allowed {allowed:#?}, from {files:?}");
             None
         }
     }
 }
 
-/// Calls `each` for every crash state of a run, from an operation on.
-fn check_all(witness: &Witness, from: usize, cuts: Cuts, each: &mut dyn FnMut(&Files, &Promise)) {
-    assert_eq!(witness.allowed.len(), witness.disk.operations() + 1);
-    for (operations, promise) in witness.allowed.iter().enumerate().skip(from) {
-        witness.disk.crash_states(operations, cuts, &mut |files| each(&files, promise));
+/// Calls `each` for every crash state of a run, starting at operation `from`.
+fn check_all(history: &History, from: usize, cuts: Cuts, each: &mut dyn FnMut(&Files, &Allowed)) {
+    assert_eq!(history.allowed.len(), history.disk.operations() + 1);
+    for (operations, allowed) in history.allowed.iter().enumerate().skip(from) {
+        history.disk.crash_states(operations, cuts, &mut |files| each(&files, allowed));
     }
 }
 
-fn nothing_promised() -> Promise {
-    Promise { created: false, incarnation: None, models: vec![Model::default()] }
+fn nothing_acknowledged() -> Allowed {
+    Allowed { created: false, incarnation: None, models: vec![Model::default()] }
 }
 
-/// S28, S29, S33, S36, S41, S42: the power fails anywhere, and any part of what was not synced is
-/// gone.
+/// S28, S29, S33, S36, S41, S42: the power fails at any point, and any unsynced data may be lost.
 #[test]
-fn every_crash_state_gives_back_what_was_acknowledged() {
+fn every_crash_state_recovers_what_was_acknowledged() {
     for reserves in [false, true] {
-        let witness = run(RecordingDisk::default(), &workload(), nothing_promised(), reserves);
+        let history = run(RecordingDisk::default(), &workload(), nothing_acknowledged(), reserves);
         let mut recoveries = 0_u64;
-        check_all(&witness, 0, Cuts::Every, &mut |files, promise| {
-            check(files, promise);
+        check_all(&history, 0, Cuts::Every, &mut |files, allowed| {
+            check(files, allowed);
             recoveries += 1;
         });
-        println!("{recoveries} crash states of {} operations, 0 wrong", witness.disk.operations());
+        println!("{recoveries} crash states of {} operations, 0 wrong", history.disk.operations());
         assert!(recoveries > 5_000, "the workload has become too small: {recoveries}");
     }
 }
 
-/// The recovery from a crash is interrupted by a crash as well, and so is the write after it.
+/// A second crash interrupts the recovery from the first, or the write after it.
 #[test]
-fn every_crash_state_of_a_recovery_gives_back_the_same() {
-    let witness = run(RecordingDisk::default(), &workload(), nothing_promised(), false);
+fn a_crash_during_recovery_loses_nothing() {
+    let history = run(RecordingDisk::default(), &workload(), nothing_acknowledged(), false);
     let mut recoveries = 0_u64;
-    check_all(&witness, 0, Cuts::Every, &mut |files, promise| {
-        if check(files, promise).is_none() {
+    check_all(&history, 0, Cuts::Every, &mut |files, allowed| {
+        if check(files, allowed).is_none() {
             return;
         }
         let steps = [Step::Open, append(hard_state(9, 1), 9, 1..=1)];
-        let again = run(RecordingDisk::new(files), &steps, promise.clone(), false);
-        check_all(&again, 0, Cuts::Few, &mut |files, promise| {
-            check(files, promise);
+        let again = run(RecordingDisk::new(files), &steps, allowed.clone(), false);
+        check_all(&again, 0, Cuts::Few, &mut |files, allowed| {
+            check(files, allowed);
             recoveries += 1;
         });
     });
@@ -295,21 +297,21 @@ fn every_crash_state_of_a_recovery_gives_back_the_same() {
     assert!(recoveries > 100_000, "the workload has become too small: {recoveries}");
 }
 
-/// S34, S35: each operation fails once and all later ones succeed; the process ends, is started
-/// again, works on, and loses power later. Data that a failed sync dropped is on no disk.
+/// S34, S35: each operation in turn fails once. The process restarts, continues, and later loses
+/// power. Data that a failed sync dropped never reaches the disk.
 #[test]
-fn every_failed_operation_and_every_crash_after_it() {
+fn no_failed_operation_and_later_crash_loses_a_write() {
     let (mut recoveries, whole) = (0_u64, |reserves| {
-        let witness = run(RecordingDisk::default(), &workload(), nothing_promised(), reserves);
-        witness.disk.operations()
+        let history = run(RecordingDisk::default(), &workload(), nothing_acknowledged(), reserves);
+        history.disk.operations()
     });
     let with_all = |reserves| (0..whole(reserves)).map(move |failing| (reserves, failing));
     for (reserves, failing) in with_all(false).chain(with_all(true)) {
         let disk = RecordingDisk::default();
         disk.fail_at(failing);
-        let witness = run(disk, &workload(), nothing_promised(), reserves);
-        check_all(&witness, failing, Cuts::Few, &mut |files, promise| {
-            check(files, promise);
+        let history = run(disk, &workload(), nothing_acknowledged(), reserves);
+        check_all(&history, failing, Cuts::Few, &mut |files, allowed| {
+            check(files, allowed);
             recoveries += 1;
         });
     }

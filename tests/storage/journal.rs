@@ -1,7 +1,7 @@
-//! The journal against crashes and damage. Rows of `scenarios.md`: S28 torn, S29 zeros, S30 stale
-//! bytes, S31 and S32 flipped bits, S33 unsynced bytes, S34 failed sync, S35 half a write, S36 lost
-//! names, S41 interrupted truncation, S42 rotation, S98 crafted files. `crash_states.rs` tries all
-//! crashes of one workload; here are the random ones, and damage.
+//! The journal under random crashes and corruption; `crash_states.rs` enumerates all crashes of one
+//! workload. Rows of `scenarios.md`: S28 torn writes, S29 zeros, S30 stale bytes, S31 and S32
+//! flipped bits, S33 unsynced bytes, S34 failed sync, S35 partial write, S36 lost names, S41
+//! interrupted truncation, S42 rotation, S98 crafted files.
 
 use std::cell::Cell;
 use std::io::{self, BufRead};
@@ -10,14 +10,12 @@ use std::rc::Rc;
 use proptest::prelude::*;
 use raft_server::raft::durability::{WRITE_OVERHEAD_BYTES, Write, WriteTicket};
 use raft_server::raft::types::{
-    Command, Entry, EntryId, HardState, Index, Payload, ServerId, SnapshotId, Stamp, Term,
+    Command, Entry, EntryId, HardState, Index, Payload, ServerId, SnapshotId, Term, Timestamp,
 };
-use raft_server::storage::disk::{Disk, DiskFile};
-use raft_server::storage::error::JournalError;
-use raft_server::storage::journal::{Journal, Options, segment_name};
-use raft_server::storage::memory_disk::MemoryDisk;
-use raft_server::storage::recovery::{self, Recovered};
-use raft_server::storage::reserve::{Reservation, Reserved};
+use raft_server::storage::disk::{Disk, DiskFile, MemoryDisk};
+use raft_server::storage::journal::recovery::{self, Recovered};
+use raft_server::storage::journal::reserve::{Reservation, Reserved};
+use raft_server::storage::journal::{Journal, JournalError, Options, segment_name};
 
 const OPTIONS: Options =
     Options { journal_id: 0xFEED, run_id: 7, segment_bytes: 240, restored_at: Index::ZERO };
@@ -26,7 +24,7 @@ fn entry(index: u64, term: u64) -> Entry {
     let command = Command::from(format!("{index}@{term}").as_bytes());
     Entry {
         id: EntryId::new(Term(term), Index(index)),
-        stamp: Stamp(7 * index),
+        stamp: Timestamp(7 * index),
         payload: Payload::Command(command),
     }
 }
@@ -42,12 +40,12 @@ fn open(disk: &MemoryDisk) -> Result<(Journal<MemoryDisk>, Recovered), JournalEr
 }
 
 fn opened(disk: &MemoryDisk) -> (Journal<MemoryDisk>, Recovered) {
-    open(disk).expect("the journal is well")
+    open(disk).expect("the journal is intact")
 }
 
 fn created() -> MemoryDisk {
     let disk = MemoryDisk::new();
-    recovery::create(&disk, OPTIONS.journal_id).expect("the disk is well");
+    recovery::create(&disk, OPTIONS.journal_id).expect("no fault is injected");
     disk
 }
 
@@ -56,31 +54,31 @@ fn filled() -> (MemoryDisk, Journal<MemoryDisk>) {
     let disk = created();
     let (mut journal, _) = opened(&disk);
     for step in [write(1, 1..=2), write(1, 3..=3), write(2, 2..=2)] {
-        journal.append_and_sync(&step).expect("the disk is well");
+        journal.append_and_sync(&step).expect("no fault is injected");
     }
     for index in 3..=7 {
-        journal.append_and_sync(&write(2, index..=index)).expect("the disk is well");
+        journal.append_and_sync(&write(2, index..=index)).expect("no fault is injected");
     }
-    assert!(journal.segment() >= 3, "the test wants several segments");
+    assert!(journal.segment() >= 3, "the test needs several segments");
     (disk, journal)
 }
 
 /// A separate directory with the same bytes.
 fn copy(disk: &MemoryDisk) -> MemoryDisk {
     let copied = MemoryDisk::new();
-    for name in disk.list().expect("memory") {
-        copied.overwrite(&name, disk.read(&name).expect("memory"));
+    for name in disk.list().expect("in-memory I/O") {
+        copied.overwrite(&name, disk.read(&name).expect("in-memory I/O"));
     }
     copied
 }
 
 fn newest(disk: &MemoryDisk) -> String {
-    disk.list().expect("memory").into_iter().max().expect("there is a segment")
+    disk.list().expect("in-memory I/O").into_iter().max().expect("there is a segment")
 }
 
 /// S41: replaced entries stay replaced, and each start is a new incarnation.
 #[test]
-fn a_journal_gives_back_what_was_written() {
+fn recovery_returns_what_was_written() {
     let (disk, _) = filled();
     let (_, first) = opened(&disk);
     let (_, second) = opened(&disk);
@@ -91,16 +89,16 @@ fn a_journal_gives_back_what_was_written() {
     assert_eq!(first.entries, expected);
 }
 
-/// S28: a write cut at any byte is cut away, and nothing before it.
+/// S28: a write torn at any byte is discarded, and everything before it is kept.
 #[test]
-fn a_torn_tail_is_cut_and_nothing_else() {
+fn only_a_torn_tail_is_truncated() {
     let (disk, mut journal) = filled();
-    journal.seal().expect("the disk is well");
+    journal.seal().expect("no fault is injected");
     let name = newest(&disk);
-    let before = disk.read(&name).expect("memory");
-    journal.append_and_sync(&write(2, 8..=8)).expect("the disk is well");
-    assert_eq!(name, newest(&disk), "the test wants the last write in the same segment");
-    let after = disk.read(&name).expect("memory");
+    let before = disk.read(&name).expect("in-memory I/O");
+    journal.append_and_sync(&write(2, 8..=8)).expect("no fault is injected");
+    assert_eq!(name, newest(&disk), "the test needs the last write in the same segment");
+    let after = disk.read(&name).expect("in-memory I/O");
     for cut in before.len()..=after.len() {
         let torn = copy(&disk);
         torn.overwrite(&name, after[..cut].to_vec());
@@ -109,15 +107,16 @@ fn a_torn_tail_is_cut_and_nothing_else() {
     }
 }
 
-/// S31, S32: in a sealed journal no flipped bit goes unnoticed; only the seal itself may be cut.
+/// S31, S32: in a sealed journal every flipped bit is detected. Only the seal itself may be
+/// truncated.
 #[test]
 fn every_flipped_bit_of_a_sealed_journal_is_refused_or_harmless() {
     let (disk, mut journal) = filled();
-    journal.seal().expect("the disk is well");
+    journal.seal().expect("no fault is injected");
     let expected = opened(&copy(&disk)).1.entries;
     let last = newest(&disk);
-    for name in disk.list().expect("memory") {
-        let bytes = disk.read(&name).expect("memory");
+    for name in disk.list().expect("in-memory I/O") {
+        let bytes = disk.read(&name).expect("in-memory I/O");
         for bit in 0..bytes.len() * 8 {
             let flipped = copy(&disk);
             let mut damaged = bytes.clone();
@@ -139,30 +138,30 @@ fn every_flipped_bit_of_a_sealed_journal_is_refused_or_harmless() {
     }
 }
 
-/// S29, S30: zeros and older batches behind the end are ignored.
+/// S29, S30: preallocated and recycled files both have bytes after the last batch.
 #[test]
-fn zeros_and_stale_bytes_behind_the_end_are_ignored() {
+fn trailing_zeros_and_stale_batches_are_ignored() {
     let (disk, _) = filled();
     let expected = opened(&copy(&disk)).1.entries;
-    let stale = disk.read(&segment_name(1)).expect("memory");
+    let stale = disk.read(&segment_name(1)).expect("in-memory I/O");
     for tail in [vec![0; 4096], stale] {
-        for name in disk.list().expect("memory") {
+        for name in disk.list().expect("in-memory I/O") {
             let longer = copy(&disk);
-            let mut bytes = disk.read(&name).expect("memory");
+            let mut bytes = disk.read(&name).expect("in-memory I/O");
             bytes.extend(&tail);
             longer.overwrite(&name, bytes);
-            assert_eq!(opened(&longer).1.entries, expected, "behind {name}");
+            assert_eq!(opened(&longer).1.entries, expected, "after {name}");
         }
     }
 }
 
-/// S42: a missing segment, an empty first one, and another journal's file are named.
+/// S42: a missing segment, another journal's file and an empty directory are all corruption.
 #[test]
 fn missing_and_foreign_segments_are_refused() {
-    // The first segment holds no entries here, and the second repeats what else it says.
+    // The first segment holds no entries here, and the second one's head repeats the rest.
     for segment in 2..filled().1.segment() {
         let (disk, _) = filled();
-        disk.remove(&segment_name(segment)).expect("memory");
+        disk.remove(&segment_name(segment)).expect("in-memory I/O");
         assert!(matches!(open(&disk), Err(JournalError::Damaged { .. })));
     }
     let (disk, _) = filled();
@@ -174,26 +173,23 @@ fn missing_and_foreign_segments_are_refused() {
     assert!(matches!(open(&MemoryDisk::new()), Err(JournalError::Damaged { .. })));
 }
 
-/// S33–S36: whichever operation fails and whatever the crash keeps, acknowledged writes are there
-/// after the next start, and stay there when that start is interrupted by a crash, too.
+/// S33–S36: whichever operation fails and whatever the crash keeps, recovery returns every
+/// acknowledged write, even if recovery itself crashes.
 #[test]
 fn no_crash_loses_an_acknowledged_write() {
     for seed in 0..4000_u64 {
-        let mut state = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
-        let mut choose = move |options: usize| {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (state >> 33) as usize % options
-        };
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut choose = move |options: usize| rng.usize(..options);
         let disk = created();
         let (mut acknowledged, mut incarnation) = (0, 0);
         for _ in 0..4 {
             disk.fail_after(Some(choose(30) as u64));
             if let Ok((mut journal, recovered)) = open(&disk) {
-                assert!(recovered.incarnation > incarnation, "seed {seed}: an incarnation twice");
+                assert!(recovered.incarnation > incarnation, "seed {seed}: incarnation reused");
                 incarnation = recovered.incarnation;
                 let mut last = recovered.entries.len() as u64;
                 assert!(last >= acknowledged, "seed {seed}: an acknowledged entry is lost");
-                acknowledged = last; // recovery vouches for what it returns
+                acknowledged = last; // everything that recovery returns is durable
                 while journal.append_and_sync(&write(1, last + 1..=last + 1)).is_ok() {
                     last += 1;
                     acknowledged = last;
@@ -202,7 +198,7 @@ fn no_crash_loses_an_acknowledged_write() {
                     }
                 }
                 disk.fail_after(None);
-                assert!(journal.seal().is_err(), "seed {seed}: a failed journal goes on");
+                assert!(journal.seal().is_err(), "seed {seed}: a poisoned journal wrote");
             }
             disk.crash(&mut choose);
         }
@@ -211,43 +207,44 @@ fn no_crash_loses_an_acknowledged_write() {
     }
 }
 
-/// `log verify` must say what a start then does, and change nothing.
+/// `log verify` must predict the outcome of recovery and change nothing.
 #[test]
-fn the_verdict_is_what_a_start_does() {
-    use raft_server::storage::dump::{Form, Verdict, dump};
+fn the_dump_verdict_predicts_recovery() {
+    use raft_server::storage::journal::dump::{Format, Verdict, dump};
     let (disk, _) = filled();
     let mut text = Vec::new();
     let render = |command: &Command| command.0.escape_ascii().to_string();
     let operations = disk.operations();
-    let verdict =
-        dump(&disk, &OPTIONS, SnapshotId::NONE, &render, Form::Text, &mut text).expect("memory");
+    let verdict = dump(&disk, &OPTIONS, SnapshotId::NONE, &render, Format::Text, &mut text)
+        .expect("in-memory I/O");
     assert_eq!(disk.operations(), operations);
     let Verdict::Starts { last, .. } = verdict else { panic!("refused: {verdict:?}") };
     assert_eq!(last, EntryId::new(Term(2), Index(7)));
     assert!(String::from_utf8_lossy(&text).contains("entry 7@T2 7@2"));
     let mut lines = Vec::new();
-    dump(&disk, &OPTIONS, SnapshotId::NONE, &render, Form::Json, &mut lines).expect("memory");
+    dump(&disk, &OPTIONS, SnapshotId::NONE, &render, Format::Json, &mut lines)
+        .expect("in-memory I/O");
     assert_eq!(lines.lines().count(), text.lines().count());
     for line in lines.lines() {
-        let line = line.expect("memory");
+        let line = line.expect("in-memory I/O");
         let value: serde_json::Value = serde_json::from_str(&line).expect("one object each");
         assert!(value["record"].is_string() && value["offset_bytes"].is_u64(), "{line}");
     }
-    disk.remove(&segment_name(2)).expect("memory");
-    let verdict =
-        dump(&disk, &OPTIONS, SnapshotId::NONE, &render, Form::Text, &mut text).expect("memory");
+    disk.remove(&segment_name(2)).expect("in-memory I/O");
+    let verdict = dump(&disk, &OPTIONS, SnapshotId::NONE, &render, Format::Text, &mut text)
+        .expect("in-memory I/O");
     let Verdict::Refuses { file, offset_bytes, .. } = verdict else { panic!("{verdict:?}") };
     assert_eq!((file, offset_bytes), (Some(disk.path(&segment_name(3))), Some(0)));
 }
 
-/// A restart must not keep a cluster waiting: a million entries of 256 bytes (in the wide suite,
-/// which writes 300 MB; otherwise a fiftieth of it) in under 3 s.
+/// A restart must be quick: a million entries of 256 bytes in under 3 s. That writes 300 MB, so
+/// without `RAFT_TEST_WIDE` the test uses a fiftieth.
 #[test]
 fn a_million_entries_are_read_in_seconds() {
     let batches = if std::env::var_os("RAFT_TEST_WIDE").is_some() { 1000 } else { 20 };
     let directory = tempfile::tempdir().expect("a temporary directory");
     let disk = || raft_server::storage::disk::RealDisk::open(directory.path()).expect("it exists");
-    recovery::create(&disk(), 1).expect("the disk is well");
+    recovery::create(&disk(), 1).expect("no fault is injected");
     let (mut journal, _) =
         recovery::open(disk(), Options::new(1, 1), SnapshotId::NONE).expect("it is new");
     for batch in 0..batches {
@@ -255,21 +252,21 @@ fn a_million_entries_are_read_in_seconds() {
         for entry in &mut step.entries {
             entry.payload = Payload::Command(Command::from([7; 256].as_slice()));
         }
-        journal.append_and_sync(&step).expect("the disk is well");
+        journal.append_and_sync(&step).expect("no fault is injected");
     }
-    let began = std::time::Instant::now();
+    let started = std::time::Instant::now();
     let (_, recovered) =
-        recovery::open(disk(), Options::new(1, 2), SnapshotId::NONE).expect("it is well");
-    println!("{} entries in {:?}", recovered.entries.len(), began.elapsed());
-    assert!(began.elapsed() < std::time::Duration::from_secs(3));
+        recovery::open(disk(), Options::new(1, 2), SnapshotId::NONE).expect("the data is intact");
+    println!("{} entries in {:?}", recovered.entries.len(), started.elapsed());
+    assert!(started.elapsed() < std::time::Duration::from_secs(3));
 }
 
-/// A later format is not damage: the program names both formats instead of refusing as damaged.
+/// The error names both format versions.
 #[test]
-fn a_later_format_is_named() {
-    use raft_server::storage::batch::{self, Header};
+fn a_newer_format_is_not_reported_as_corruption() {
+    use raft_server::storage::journal::batch::{self, Header};
     let disk = created();
-    let mut bytes = disk.read(&segment_name(1)).expect("memory");
+    let mut bytes = disk.read(&segment_name(1)).expect("in-memory I/O");
     let header = Header::decode(&bytes).expect("it begins with a batch");
     let later = Header { version: batch::FORMAT_VERSION + 1, ..header };
     batch::finish(&later, &mut bytes[..header.batch_bytes()]);
@@ -278,21 +275,21 @@ fn a_later_format_is_named() {
     assert!(matches!(error, JournalError::UnknownFormat { found: 4, known: 3, .. }), "{error}");
 }
 
-/// S28: any file is cut at any byte. A cut in a finished segment is noticed; of the newest, a whole
-/// number of writes remains.
+/// S28: any file is truncated at any byte. In a closed segment this is detected; of the newest, a
+/// whole number of writes remains.
 #[test]
-fn a_journal_cut_anywhere_is_refused_or_a_prefix() {
+fn a_truncated_journal_is_refused_or_yields_a_prefix() {
     let (disk, mut journal) = filled();
-    journal.seal().expect("the disk is well");
+    journal.seal().expect("no fault is injected");
     let last = newest(&disk);
-    for name in disk.list().expect("memory") {
-        let bytes = disk.read(&name).expect("memory");
+    for name in disk.list().expect("in-memory I/O") {
+        let bytes = disk.read(&name).expect("in-memory I/O");
         for length in 0..bytes.len() {
             let cut = copy(&disk);
             cut.overwrite(&name, bytes[..length].to_vec());
             match open(&cut) {
                 Ok((_, recovered)) => {
-                    assert_eq!(name, last, "a finished segment was cut at {length}");
+                    assert_eq!(name, last, "a closed segment was cut at {length}");
                     let term = |index| 1 + u64::from(index > 1);
                     let indexes = 1..=recovered.entries.len() as u64;
                     let expected: Vec<Entry> =
@@ -306,11 +303,11 @@ fn a_journal_cut_anywhere_is_refused_or_a_prefix() {
     }
 }
 
-/// Adds a batch with valid checksums and any payload, as somebody could craft it.
+/// Appends a batch with valid checksums and an arbitrary payload.
 fn craft(disk: &MemoryDisk, payload: &[u8]) {
-    use raft_server::storage::batch::{self, HEADER_BYTES, Header};
+    use raft_server::storage::journal::batch::{self, HEADER_BYTES, Header};
     let name = segment_name(1);
-    let mut bytes = disk.read(&name).expect("memory");
+    let mut bytes = disk.read(&name).expect("in-memory I/O");
     let (mut at, mut last) = (0, None);
     while let Some(header) = Header::decode(&bytes[at..]) {
         at += header.batch_bytes();
@@ -324,11 +321,11 @@ fn craft(disk: &MemoryDisk, payload: &[u8]) {
     disk.overwrite(&name, bytes);
 }
 
-/// S98: records with valid checksums cause no panic, now or in the core, nor a giant allocation.
+/// S98: invalid records with valid checksums cause neither a panic nor a huge allocation.
 #[test]
 fn crafted_records_are_refused() {
     use raft_server::raft::types::NUMBER_MAX;
-    use raft_server::storage::record::{Record, encode};
+    use raft_server::storage::journal::record::{Record, encode};
     let at = |index, term| Entry { id: EntryId::new(Term(term), Index(index)), ..entry(1, 1) };
     let state = |term| {
         Record::HardState(HardState { current_term: Term(term), voted_for: Some(ServerId(1)) })
@@ -337,7 +334,7 @@ fn crafted_records_are_refused() {
     let (second, lower) = (at(1, 1), at(2, 0));
     let base = |index, term| {
         let last = EntryId::new(Term(term), Index(index));
-        Record::Base(SnapshotId { last, stamp: Stamp(0) })
+        Record::Base(SnapshotId { last, stamp: Timestamp(0) })
     };
     let (hard_state, last) = (HardState::default(), EntryId::ZERO);
     let head = Record::Head { incarnation: 0, run_id: 0, hard_state, last };
@@ -365,13 +362,13 @@ fn crafted_records_are_refused() {
         craft(&disk, &payload);
         assert!(matches!(open(&disk), Err(JournalError::Damaged { .. })), "{records:?}");
     }
-    // A command that says it has 2^62 bytes.
+    // A command that claims 2^62 bytes.
     let disk = created();
     craft(&disk, &[2, 1, 1, 1, 255, 255, 255, 255, 255, 255, 255, 255, 63]);
     assert!(matches!(open(&disk), Err(JournalError::Damaged { .. })));
 }
 
-/// A whole batch of a copy that lived on elsewhere is not taken for a torn one of ours.
+/// An intact batch from a diverged copy of the directory is not mistaken for a torn write.
 #[test]
 fn a_segment_of_a_clone_is_refused() {
     let disk = created();
@@ -380,10 +377,10 @@ fn a_segment_of_a_clone_is_refused() {
     for (disk, run_id) in [(&disk, 1), (&clone, 2)] {
         let (mut journal, _) =
             recovery::open(disk.clone(), Options { run_id, ..small }, SnapshotId::NONE)
-                .expect("it is well");
-        journal.append_and_sync(&write(1, 1..=1)).expect("the disk is well");
+                .expect("the data is intact");
+        journal.append_and_sync(&write(1, 1..=1)).expect("no fault is injected");
     }
-    disk.overwrite(&segment_name(2), clone.read(&segment_name(2)).expect("memory"));
+    disk.overwrite(&segment_name(2), clone.read(&segment_name(2)).expect("in-memory I/O"));
     assert!(matches!(open(&disk), Err(JournalError::Damaged { .. })));
 }
 
@@ -405,7 +402,7 @@ proptest! {
         craft(&crafted, &payload);
         let _ = open(&crafted);
         let (disk, _) = filled();
-        let mut changed = disk.read(&segment_name(segment)).expect("memory");
+        let mut changed = disk.read(&segment_name(segment)).expect("in-memory I/O");
         for (at, byte) in changes {
             let at = usize::from(at) % changed.len();
             changed[at] = byte;
@@ -415,32 +412,33 @@ proptest! {
         let _ = open(&disk);
     }
 
-    /// Any sequence of writes, seals and restarts, in segments of any size, gives back what a plain
-    /// vector holds.
+    /// After any sequence of writes, seals and restarts, with any segment size, the journal holds
+    /// the same log as a plain vector.
     #[test]
-    fn a_journal_is_a_log_that_restarts_cannot_change(
+    fn the_journal_matches_a_vector_across_restarts(
         segment_bytes in 1_u64..1000,
         steps in proptest::collection::vec((0_u8..8, any::<u64>(), 0_u64..5, 0_u64..2), 1..40),
     ) {
         let disk = created();
         let options = Options { segment_bytes, ..OPTIONS };
         let start = || {
-            recovery::open(disk.clone(), options, SnapshotId::NONE).expect("it is well")
+            recovery::open(disk.clone(), options, SnapshotId::NONE).expect("the data is intact")
         };
         let (mut journal, _) = start();
         let mut model: Vec<Entry> = Vec::new();
-        let (mut state, mut lives) = (HardState::default(), 1);
+        let (mut state, mut incarnation) = (HardState::default(), 1);
         for (kind, first, count, rise) in steps {
             match kind {
                 0 => {
                     let (opened, recovered) = start();
-                    lives += 1;
+                    incarnation += 1;
                     prop_assert_eq!(&recovered.entries, &model);
-                    prop_assert_eq!((recovered.hard_state, recovered.incarnation), (state, lives));
+                    prop_assert_eq!(recovered.hard_state, state);
+                    prop_assert_eq!(recovered.incarnation, incarnation);
                     journal = opened;
                 }
                 1 => {
-                    journal.seal().expect("the disk is well");
+                    journal.seal().expect("no fault is injected");
                 }
                 _ => {
                     let term = state.current_term.0.max(1) + rise;
@@ -454,7 +452,7 @@ proptest! {
                         model.truncate(entry.id.index.0 as usize - 1);
                         model.push(entry.clone());
                     }
-                    journal.append_and_sync(&step).expect("the disk is well");
+                    journal.append_and_sync(&step).expect("no fault is injected");
                 }
             }
         }
@@ -464,27 +462,23 @@ proptest! {
 }
 
 fn bytes_of(disk: &MemoryDisk) -> u64 {
-    let listed = disk.list().expect("memory");
-    listed.iter().map(|name| disk.length_bytes(name).expect("it is there")).sum()
+    let listed = disk.list().expect("in-memory I/O");
+    listed.iter().map(|name| disk.length_bytes(name).expect("the file exists")).sum()
 }
 
-/// S35: the room that the journal reports is there, however it is used: entries that weigh no more
-/// are written, in writes of any size, on a disk that gives nothing more. A write beyond it is
-/// refused and changes nothing, and succeeds when there is space again.
+/// S35: entries up to `available_bytes` can be written, in batches of any size, without growing a
+/// file. A larger write is refused and changes nothing. Writing resumes when there is space again.
 #[test]
-fn a_full_disk_changes_nothing_and_room_is_never_promised_twice() {
+fn available_space_is_usable_and_a_refused_write_changes_nothing() {
     let mut refusals = 0;
     for seed in 0..2000_u64 {
-        let mut state = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
-        let mut choose = move |options: u64| {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (state >> 33) % options
-        };
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let mut choose = move |options: u64| rng.u64(..options);
         let segment_bytes = if choose(2) == 0 { 150 } else { 300 + choose(3000) };
         let options = Options { segment_bytes, ..OPTIONS };
         let disk = created();
         let (mut journal, _) =
-            recovery::open(disk.clone(), options, SnapshotId::NONE).expect("it is well");
+            recovery::open(disk.clone(), options, SnapshotId::NONE).expect("the data is intact");
         let reservation = Reservation {
             step_bytes: 50 + choose(1000),
             ahead_bytes: 1000 + choose(5000),
@@ -492,39 +486,39 @@ fn a_full_disk_changes_nothing_and_room_is_never_promised_twice() {
             ready_max: 2,
             block_bytes: 1 + choose(100),
         };
-        journal.keep_reserved(reservation);
+        journal.enable_reservation(reservation);
         let mut last = 0;
         for _ in 0..10 {
             journal.set_budget(choose(40_000), false);
             for _ in 0..choose(3) {
-                journal.do_chore().expect("it is well");
+                journal.run_next_task().expect("the data is intact");
             }
-            while journal.reserve(0).expect("it is well") == Reserved::Some {
+            while journal.reserve(0).expect("the data is intact") == Reserved::Some {
                 if choose(4) == 0 {
                     break;
                 }
             }
             journal.set_budget(0, false);
-            // The bytes that are kept back are for a seal or a vote.
-            let mut room = journal.room_bytes();
+            // `kept_bytes` leaves space for a seal or a vote.
+            let mut available = journal.available_bytes();
             for _ in 0..choose(3) {
-                journal.do_chore().expect("it is well");
+                journal.run_next_task().expect("the data is intact");
             }
-            journal.set_budget(0, false); // what was given back is wanted elsewhere
+            journal.set_budget(0, false); // others take the space that was freed
             let before = bytes_of(&disk);
             if choose(2) == 0 {
-                journal.seal().expect("it is well");
+                journal.seal().expect("the data is intact");
             }
             loop {
                 let count = if choose(8) == 0 { 1 + choose(30) } else { 1 + choose(4) };
                 let next = write(1, last + 1..=last + count);
-                let weighs = |entry: &Entry| entry.bytes() as u64 + WRITE_OVERHEAD_BYTES;
-                let weight: u64 = next.entries.iter().map(weighs).sum();
-                if weight > room {
+                let cost = |entry: &Entry| entry.bytes() as u64 + WRITE_OVERHEAD_BYTES;
+                let cost_bytes: u64 = next.entries.iter().map(cost).sum();
+                if cost_bytes > available {
                     break;
                 }
-                journal.append_and_sync(&next).expect("there was room for it");
-                room -= weight;
+                journal.append_and_sync(&next).expect("the space was reserved");
+                available -= cost_bytes;
                 last += count;
             }
             assert!(bytes_of(&disk) <= before, "seed {seed}: a file has grown");
@@ -537,15 +531,16 @@ fn a_full_disk_changes_nothing_and_room_is_never_promised_twice() {
         journal.set_budget(u64::MAX, false);
         journal.append_and_sync(&write(1, last + 1..=last + 1)).expect("there is space again");
         drop(journal);
-        let (_, recovered) = recovery::open(disk, options, SnapshotId::NONE).expect("it is well");
+        let (_, recovered) =
+            recovery::open(disk, options, SnapshotId::NONE).expect("the data is intact");
         assert_eq!(recovered.entries.len() as u64, last + 1, "seed {seed}");
     }
     assert_eq!(refusals, 20_000);
 }
 
-/// A disk with a quota that the system does not report.
+/// A disk with a quota that the journal's budget does not reflect.
 #[derive(Clone, Debug)]
-struct Rationed {
+struct QuotaDisk {
     disk: MemoryDisk,
     left_bytes: Rc<Cell<u64>>,
     zeros_bytes: Rc<Cell<u64>>,
@@ -553,32 +548,32 @@ struct Rationed {
     written_to: Rc<Cell<u64>>,
 }
 
-impl Rationed {
-    /// A disk, and a journal on it that has reserved all the space it wants.
-    fn with_journal(options: Options, reservation: Reservation) -> (Rationed, Journal<Rationed>) {
-        let disk = Rationed {
+impl QuotaDisk {
+    /// A disk, and a journal on it that has finished preallocating.
+    fn with_journal(options: Options, reservation: Reservation) -> (QuotaDisk, Journal<QuotaDisk>) {
+        let disk = QuotaDisk {
             disk: MemoryDisk::new(),
             left_bytes: Rc::new(Cell::new(u64::MAX)),
             zeros_bytes: Rc::default(),
             written_to: Rc::default(),
         };
-        recovery::create(&disk, options.journal_id).expect("memory");
+        recovery::create(&disk, options.journal_id).expect("in-memory I/O");
         let opened = recovery::open(disk.clone(), options, SnapshotId::NONE);
-        let (mut journal, _) = opened.expect("memory");
-        journal.keep_reserved(reservation);
-        while journal.reserve(0).expect("memory") == Reserved::Some {}
+        let (mut journal, _) = opened.expect("in-memory I/O");
+        journal.enable_reservation(reservation);
+        while journal.reserve(0).expect("in-memory I/O") == Reserved::Some {}
         (disk, journal)
     }
 }
 
 #[derive(Debug)]
-struct RationedFile {
+struct QuotaFile {
     file: <MemoryDisk as Disk>::File,
     length_bytes: u64,
-    disk: Rationed,
+    disk: QuotaDisk,
 }
 
-impl DiskFile for RationedFile {
+impl DiskFile for QuotaFile {
     fn write_at(&mut self, offset_bytes: u64, bytes: &[u8]) -> io::Result<()> {
         let end = offset_bytes + bytes.len() as u64;
         let grows = end.saturating_sub(self.length_bytes);
@@ -596,8 +591,8 @@ impl DiskFile for RationedFile {
     }
 }
 
-impl Disk for Rationed {
-    type File = RationedFile;
+impl Disk for QuotaDisk {
+    type File = QuotaFile;
     type Reader = <MemoryDisk as Disk>::Reader;
 
     fn list(&self) -> io::Result<Vec<String>> {
@@ -612,12 +607,12 @@ impl Disk for Rationed {
     fn open(&self, name: &str) -> io::Result<Self::Reader> {
         self.disk.open(name)
     }
-    fn create(&self, name: &str) -> io::Result<RationedFile> {
-        Ok(RationedFile { file: self.disk.create(name)?, length_bytes: 0, disk: self.clone() })
+    fn create(&self, name: &str) -> io::Result<QuotaFile> {
+        Ok(QuotaFile { file: self.disk.create(name)?, length_bytes: 0, disk: self.clone() })
     }
-    fn reopen(&self, name: &str) -> io::Result<RationedFile> {
+    fn reopen(&self, name: &str) -> io::Result<QuotaFile> {
         let length_bytes = self.length_bytes(name)?;
-        Ok(RationedFile { file: self.disk.reopen(name)?, length_bytes, disk: self.clone() })
+        Ok(QuotaFile { file: self.disk.reopen(name)?, length_bytes, disk: self.clone() })
     }
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         self.disk.rename(from, to)
@@ -634,11 +629,11 @@ impl Disk for Rationed {
     }
 }
 
-/// S35: there is less room than the system says. A spare that could not be prepared is not tried
-/// again and again, as each attempt would take all the room there is. Writes that fit succeed.
+/// S35: there is less space than the system reports. Preparing a spare is not retried, because each
+/// attempt would fill the disk. Writes that fit still succeed.
 #[test]
-fn a_spare_for_which_there_is_no_room_is_not_tried_for_ever() {
-    let (disk, mut journal) = Rationed::with_journal(
+fn a_spare_that_does_not_fit_is_not_retried() {
+    let (disk, mut journal) = QuotaDisk::with_journal(
         Options { segment_bytes: 10_000, ..OPTIONS },
         Reservation {
             step_bytes: 200,
@@ -648,28 +643,28 @@ fn a_spare_for_which_there_is_no_room_is_not_tried_for_ever() {
             block_bytes: 1,
         },
     );
-    journal.append_and_sync(&write(1, 1..=9)).expect("there is room");
+    journal.append_and_sync(&write(1, 1..=9)).expect("there is space");
     disk.left_bytes.set(8_000);
     disk.zeros_bytes.set(0);
     for _ in 0..100 {
         journal.set_budget(u64::MAX, false);
         for _ in 0..3 {
-            journal.do_chore().expect("no room is no failure");
+            journal.run_next_task().expect("a full disk is not an error");
         }
     }
     let zeros = disk.zeros_bytes.get();
     assert!((1..=8_000).contains(&zeros), "it was tried once: {zeros}");
-    assert_eq!(disk.left_bytes.get(), 8_000, "and nothing is left of it");
+    assert_eq!(disk.left_bytes.get(), 8_000, "the partial spare was removed");
     for index in 10..100 {
-        journal.append_and_sync(&write(1, index..=index)).expect("there is room for it");
-        journal.do_chore().expect("no room is no failure");
+        journal.append_and_sync(&write(1, index..=index)).expect("there is space");
+        journal.run_next_task().expect("a full disk is not an error");
     }
 }
 
-/// A start writes the newest segment afresh, and there may be no room for that. What was written of
-/// it must not take the last room of other servers until somebody starts this one again.
+/// Recovery copies the newest segment, which may not fit. A partial copy would take the last free
+/// space from other processes until this server is started again.
 #[test]
-fn a_start_without_room_leaves_nothing_behind() {
+fn recovery_on_a_full_disk_leaves_no_temporary_file() {
     let options = Options { segment_bytes: 10_000, ..OPTIONS };
     let reservation = Reservation {
         step_bytes: 200,
@@ -678,23 +673,22 @@ fn a_start_without_room_leaves_nothing_behind() {
         ready_max: 2,
         block_bytes: 1,
     };
-    let (disk, mut journal) = Rationed::with_journal(options, reservation);
-    journal.append_and_sync(&write(1, 1..=50)).expect("there is room");
+    let (disk, mut journal) = QuotaDisk::with_journal(options, reservation);
+    journal.append_and_sync(&write(1, 1..=50)).expect("there is space");
     disk.left_bytes.set(0);
     recovery::open(disk.clone(), options, SnapshotId::NONE).expect_err("the disk is full");
-    let names = disk.list().expect("memory");
+    let names = disk.list().expect("in-memory I/O");
     assert!(names.iter().all(|name| name.ends_with(".seg")), "{names:?}");
     disk.left_bytes.set(u64::MAX);
-    let (_, recovered) = recovery::open(disk, options, SnapshotId::NONE).expect("there is room");
+    let (_, recovered) = recovery::open(disk, options, SnapshotId::NONE).expect("there is space");
     assert_eq!(recovered.entries.len(), 50);
 }
 
-/// Before a system changes a part of a block that it has forgotten, it must read the block, and
-/// each write waited for that. So a write ends where a block or the reserved space ends: there may
-/// be no space behind it.
+/// To change part of an uncached block, the kernel must first read it. So a write ends at a block
+/// boundary, or at the end of the reserved space if that comes first.
 #[test]
-fn a_write_fills_its_last_block_and_takes_no_space() {
-    let (disk, mut journal) = Rationed::with_journal(
+fn writes_are_padded_to_blocks_within_reserved_space() {
+    let (disk, mut journal) = QuotaDisk::with_journal(
         Options { segment_bytes: 10_000, ..OPTIONS },
         Reservation {
             step_bytes: 1_000,
@@ -710,9 +704,9 @@ fn a_write_fills_its_last_block_and_takes_no_space() {
         match journal.append_and_sync(&write(1, index..=index)) {
             Ok(()) => {}
             Err(JournalError::NoSpace { .. }) => break,
-            Err(error) => panic!("what is reserved is there: {error}"),
+            Err(error) => panic!("reserved space is writable: {error}"),
         }
-        let newest = disk.length_bytes(&segment_name(journal.segment())).expect("memory");
+        let newest = disk.length_bytes(&segment_name(journal.segment())).expect("in-memory I/O");
         match disk.written_to.get() {
             end if end.is_multiple_of(64) => filled += 1,
             end if end == newest => at_the_end += 1,

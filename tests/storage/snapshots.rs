@@ -1,21 +1,20 @@
-//! Snapshot files against crashes, damage and a full disk. Rows of `scenarios.md`: S35 full disk,
-//! S36 lost names, S38 short and corrupt files, S39 names, S98 crafted files. `compaction.rs` has
-//! snapshots and the journal together.
+//! Snapshot files under crashes, corruption and a full disk; `compaction.rs` tests them together
+//! with the journal. Rows of `scenarios.md`: S35 full disk, S36 lost names, S38 truncated and
+//! corrupt files, S39 names, S98 crafted files.
 
 use std::io;
 
 use proptest::prelude::*;
 use raft_server::kv::StateMachine;
 use raft_server::limits::SNAPSHOT_ITEM_BYTES_MAX;
-use raft_server::raft::types::{EntryId, Index, ServerId, SnapshotId, Stamp, Term};
+use raft_server::raft::types::{EntryId, Index, ServerId, SnapshotId, Term, Timestamp};
 use raft_server::state_file::{self, StateFileError};
-use raft_server::storage::disk::{Disk, DiskReader, RealDisk};
-use raft_server::storage::memory_disk::MemoryDisk;
-use raft_server::storage::pace::{Hurry, Pace};
-use raft_server::storage::recording_disk::{Cuts, Files, RecordingDisk};
+use raft_server::storage::disk::{
+    Cuts, Disk, DiskReader, Files, MemoryDisk, RealDisk, RecordingDisk, Throttle, Urgency,
+};
 use raft_server::storage::snapshot::format::{self, Kind};
 use raft_server::storage::snapshot::{
-    Found, Header, Options, Reader, SnapshotError, SnapshotFile, Snapshots, file_name, store,
+    self, Discovered, Header, Options, Reader, SnapshotError, SnapshotFile, Snapshots, file_name,
 };
 
 const CLUSTER: &str = "c";
@@ -26,7 +25,7 @@ fn options() -> Options {
 }
 
 fn id(index: u64, term: u64) -> SnapshotId {
-    SnapshotId { last: EntryId::new(Term(term), Index(index)), stamp: Stamp(7 * index) }
+    SnapshotId { last: EntryId::new(Term(term), Index(index)), stamp: Timestamp(7 * index) }
 }
 
 fn header(id: SnapshotId) -> Header {
@@ -40,14 +39,14 @@ fn items(id: SnapshotId) -> Vec<Vec<u8>> {
     lengths.into_iter().map(|length| vec![id.last.index.0 as u8; length]).collect()
 }
 
-fn open<D: Disk>(disk: D) -> (Snapshots<D>, Found<D>) {
-    Snapshots::open(disk, options()).expect("the disk is well")
+fn open<D: Disk>(disk: D) -> (Snapshots<D>, Discovered<D>) {
+    Snapshots::open(disk, options()).expect("no fault is injected")
 }
 
-/// All items in one block: few writes, and so few ways to lose them.
-fn open_few(disk: &RecordingDisk) -> (Snapshots<RecordingDisk>, Found<RecordingDisk>) {
+/// Puts all items in one block, to keep the number of crash states small.
+fn open_few(disk: &RecordingDisk) -> (Snapshots<RecordingDisk>, Discovered<RecordingDisk>) {
     let options = Options { block_bytes: 1000, ..options() };
-    Snapshots::open(disk.clone(), options).expect("the disk is well")
+    Snapshots::open(disk.clone(), options).expect("no fault is injected")
 }
 
 fn take<D: Disk>(
@@ -66,7 +65,7 @@ fn read<R: DiskReader>(mut reader: Reader<R>) -> Result<Vec<Vec<u8>>, SnapshotEr
     while let Some(item) = reader.next_item()? {
         items.push(item.to_vec());
     }
-    assert!(reader.next_item()?.is_none(), "what has ended stays so");
+    assert!(reader.next_item()?.is_none(), "the end is sticky");
     Ok(items)
 }
 
@@ -75,16 +74,16 @@ fn two() -> MemoryDisk {
     let disk = MemoryDisk::new();
     let (snapshots, _) = open(disk.clone());
     for id in [id(5, 1), id(9, 2)] {
-        take(&snapshots, id).expect("the disk is well");
+        take(&snapshots, id).expect("no fault is injected");
     }
     disk
 }
 
 fn bytes_of(disk: &MemoryDisk, id: SnapshotId) -> Vec<u8> {
-    disk.read(&file_name(id.last)).expect("it is there")
+    disk.read(&file_name(id.last)).expect("the file exists")
 }
 
-/// The snapshot that a start takes, and how many damaged ones it has seen.
+/// The snapshot that startup picks, and how many corrupt ones it skips.
 fn start(disk: MemoryDisk) -> (SnapshotId, usize) {
     let (_, found) = open(disk);
     (found.id(), found.damaged.len())
@@ -92,39 +91,43 @@ fn start(disk: MemoryDisk) -> (SnapshotId, usize) {
 
 /// Items come back in order, on this server and on one that has received the file.
 #[test]
-fn a_snapshot_gives_back_what_was_written() {
+fn a_snapshot_returns_what_was_written() {
     let disk = two();
     let (snapshots, found) = open(disk.clone());
     let newest = found.newest.expect("there are two");
     assert_eq!((newest.id(), newest.header()), (id(9, 2), &header(id(9, 2))));
-    assert_eq!(read(newest.read().expect("it is well")).expect("it is well"), items(id(9, 2)));
-    let older = snapshots.read(id(5, 1)).expect("it is well");
-    assert_eq!(read(older).expect("it is well"), items(id(5, 1)));
+    assert_eq!(
+        read(newest.read().expect("the data is intact")).expect("the data is intact"),
+        items(id(9, 2))
+    );
+    let older = snapshots.read(id(5, 1)).expect("the data is intact");
+    assert_eq!(read(older).expect("the data is intact"), items(id(5, 1)));
 
     let follower = MemoryDisk::new();
     let (snapshots, found) = open(follower.clone());
     assert!(found.newest.is_none() && found.damaged.is_empty());
-    let mut receiver = snapshots.receive(newest.id(), newest.length_bytes()).expect("memory");
+    let mut receiver =
+        snapshots.receive(newest.id(), newest.length_bytes()).expect("in-memory I/O");
     while receiver.stored_bytes() < newest.length_bytes() {
         let offset = receiver.stored_bytes();
         let chunk = newest.chunk(offset, 11).expect("it is open");
         let early = receiver.store(offset + 1, &chunk);
         assert!(matches!(early, Err(SnapshotError::Misplaced { .. })));
-        receiver.store(offset, &chunk).expect("memory");
+        receiver.store(offset, &chunk).expect("in-memory I/O");
         let again = receiver.store(offset, &chunk);
         assert!(matches!(again, Err(SnapshotError::Misplaced { .. })));
     }
     assert!(newest.chunk(newest.length_bytes(), 11).expect("it is open").is_empty());
-    let received = receiver.finish().expect("it is whole");
+    let received = receiver.finish().expect("the file is complete");
     assert_eq!(received.header(), newest.header());
     assert_eq!(bytes_of(&follower, id(9, 2)), bytes_of(&disk, id(9, 2)), "equal to the byte");
     assert_eq!(start(follower), (id(9, 2), 0));
 }
 
-/// S38: a snapshot that is cut at any byte, has any bit flipped, or is longer, counts as damaged,
-/// and a start takes the one before it.
+/// S38: a snapshot that is truncated, extended, or has any bit flipped is detected, and startup
+/// takes the previous one.
 #[test]
-fn every_cut_and_flip_is_noticed_and_the_snapshot_before_is_taken() {
+fn any_corruption_falls_back_to_the_previous_snapshot() {
     let disk = two();
     let bytes = bytes_of(&disk, id(9, 2));
     let mut damaged: Vec<Vec<u8>> = Vec::new();
@@ -134,7 +137,7 @@ fn every_cut_and_flip_is_noticed_and_the_snapshot_before_is_taken() {
         flipped[bit / 8] ^= 1 << (bit % 8);
         flipped
     }));
-    // Zeros in place of the rear part, and something behind the end.
+    // Zeroed suffixes, and trailing bytes.
     damaged.extend((0..bytes.len()).map(|from| {
         let mut zeroed = bytes.clone();
         zeroed[from..].fill(0);
@@ -142,7 +145,7 @@ fn every_cut_and_flip_is_noticed_and_the_snapshot_before_is_taken() {
     }));
     damaged.extend([&[0][..], &[0; 4096], b"x", &bytes].map(|tail| [&bytes, tail].concat()));
     for (number, bytes) in damaged.into_iter().enumerate() {
-        let expected = bytes == bytes_of(&disk, id(9, 2)); // where zeros stood already
+        let expected = bytes == bytes_of(&disk, id(9, 2)); // the suffix was already zero
         let copy = MemoryDisk::new();
         copy.overwrite(&file_name(id(5, 1).last), bytes_of(&disk, id(5, 1)));
         copy.overwrite(&file_name(id(9, 2).last), bytes);
@@ -152,14 +155,14 @@ fn every_cut_and_flip_is_noticed_and_the_snapshot_before_is_taken() {
         let (snapshots, _) = open(copy);
         if let (false, Ok(mut reader)) = (expected, snapshots.read(id(9, 2))) {
             while let Ok(Some(_)) = reader.next_item() {}
-            assert!(reader.next_item().is_err(), "what is damaged stays so");
+            assert!(reader.next_item().is_err(), "the error is sticky");
         }
     }
 }
 
-/// S38: if all snapshots are damaged, a start has none, and the damaged files are named.
+/// S38: if all snapshots are corrupt, startup finds none and reports each file.
 #[test]
-fn a_damaged_snapshot_is_named_and_left_alone() {
+fn a_corrupt_snapshot_is_reported_and_kept() {
     let disk = two();
     for id in [id(5, 1), id(9, 2)] {
         let mut bytes = bytes_of(&disk, id);
@@ -170,118 +173,120 @@ fn a_damaged_snapshot_is_named_and_left_alone() {
     assert_eq!((found.id(), found.damaged.len()), (SnapshotId::NONE, 2));
     let message = found.damaged[0].to_string();
     assert!(message.contains(&file_name(id(9, 2).last)), "{message}");
-    // The next good snapshot replaces those before it, damaged or not.
-    let newest = take(&snapshots, id(9, 2)).expect("the disk is well");
-    assert_eq!(snapshots.keep_only(&newest).expect("the disk is well"), 1);
-    assert_eq!(disk.list().expect("memory"), [file_name(id(9, 2).last)]);
+    // The next good snapshot replaces the older ones, damaged or not.
+    let newest = take(&snapshots, id(9, 2)).expect("no fault is injected");
+    assert_eq!(snapshots.keep_only(&newest).expect("no fault is injected"), 1);
+    assert_eq!(disk.list().expect("in-memory I/O"), [file_name(id(9, 2).last)]);
     assert_eq!(start(disk), (id(9, 2), 0));
 }
 
-/// S39: the highest index is the newest, whatever the terms; and a file's name must fit its header.
+/// S39: terms do not affect the order, and a file's name must match its header.
 #[test]
 fn the_newest_snapshot_is_the_one_with_the_highest_index() {
     let disk = two();
     let (snapshots, _) = open(disk.clone());
     // As an old server of a high term, and a new one of a low term, would leave them.
     for id in [id(3, 900), id(10, 2), id(100, 2)] {
-        take(&snapshots, id).expect("the disk is well");
+        take(&snapshots, id).expect("no fault is injected");
     }
     assert_eq!(start(disk.clone()), (id(100, 2), 0));
     disk.overwrite(&file_name(id(101, 1).last), bytes_of(&disk, id(3, 900)));
-    assert_eq!(start(disk.clone()), (id(100, 2), 1), "a snapshot under another's name");
+    assert_eq!(start(disk.clone()), (id(100, 2), 1), "a misnamed snapshot");
     let (snapshots, found) = open(disk.clone());
     let newest = found.newest.expect("there are some");
-    assert_eq!(snapshots.keep_only(&newest).expect("the disk is well"), 4);
+    assert_eq!(snapshots.keep_only(&newest).expect("no fault is injected"), 4);
     assert_eq!(start(disk), (id(100, 2), 1));
 }
 
-/// Strange files stay; half-made snapshots go.
 #[test]
-fn files_of_others_are_left_alone_and_half_made_ones_removed() {
+fn foreign_files_are_kept_and_temporary_ones_removed() {
     let disk = two();
-    let strange = ["notes.txt", "9-2.snap", "x.new", "00000000000000000000-0000000000000001.snap"];
-    for name in strange {
+    let foreign = ["notes.txt", "9-2.snap", "x.new", "00000000000000000000-0000000000000001.snap"];
+    for name in foreign {
         disk.overwrite(name, Vec::new());
     }
     disk.overwrite("written-1.new", vec![1]);
     disk.overwrite("received-7.new", vec![1]);
     let (snapshots, found) = open(disk.clone());
-    assert_eq!(found.unrecognised.len(), strange.len());
-    assert_eq!(disk.list().expect("memory").len(), 2 + strange.len());
+    assert_eq!(found.unrecognised.len(), foreign.len());
+    assert_eq!(disk.list().expect("in-memory I/O").len(), 2 + foreign.len());
     let newest = found.newest.expect("there are two");
-    assert_eq!(snapshots.keep_only(&newest).expect("the disk is well"), 1);
-    assert_eq!(disk.list().expect("memory").len(), 1 + strange.len());
+    assert_eq!(snapshots.keep_only(&newest).expect("no fault is injected"), 1);
+    assert_eq!(disk.list().expect("in-memory I/O").len(), 1 + foreign.len());
 }
 
-/// A second attempt drops the first, whose owner cannot publish it any more.
+/// The first attempt can no longer be published.
 #[test]
-fn a_second_attempt_drops_the_first() {
+fn a_second_attempt_discards_the_first() {
     let disk = two();
     let (snapshots, found) = open(disk.clone());
     let bytes = bytes_of(&disk, id(9, 2));
     let newest = found.newest.expect("there are two");
-    let receive = || snapshots.receive(newest.id(), newest.length_bytes()).expect("memory");
+    let receive = || snapshots.receive(newest.id(), newest.length_bytes()).expect("in-memory I/O");
     let mut first = receive();
-    first.store(0, &bytes).expect("memory");
+    first.store(0, &bytes).expect("in-memory I/O");
     let second = receive();
-    assert_eq!(disk.list().expect("memory").len(), 3);
+    assert_eq!(disk.list().expect("in-memory I/O").len(), 3);
     assert!(first.finish().is_err());
     second.abandon();
-    let first = snapshots.begin(header(id(11, 2))).expect("memory");
-    let second = snapshots.begin(header(id(12, 2))).expect("memory");
+    let first = snapshots.begin(header(id(11, 2))).expect("in-memory I/O");
+    let second = snapshots.begin(header(id(12, 2))).expect("in-memory I/O");
     assert!(first.finish().is_err());
-    assert_eq!(second.finish().expect("memory").id(), id(12, 2));
-    assert_eq!(disk.list().expect("memory").len(), 3);
+    assert_eq!(second.finish().expect("in-memory I/O").id(), id(12, 2));
+    assert_eq!(disk.list().expect("in-memory I/O").len(), 3);
 }
 
-/// A file that was being sent stays readable while newer ones replace it.
+/// A leader may still be sending a snapshot when a newer one replaces it.
 #[test]
-fn an_open_snapshot_outlives_its_name() {
+fn an_open_snapshot_stays_readable_after_removal() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let (snapshots, _) = open(RealDisk::open(directory.path()).expect("it exists"));
-    let old = take(&snapshots, id(5, 1)).expect("the disk is well");
+    let old = take(&snapshots, id(5, 1)).expect("no fault is injected");
     let whole = old.chunk(0, 10_000).expect("it is open");
-    let new = take(&snapshots, id(9, 2)).expect("the disk is well");
-    assert_eq!(snapshots.keep_only(&new).expect("the disk is well"), 1);
+    let new = take(&snapshots, id(9, 2)).expect("no fault is injected");
+    assert_eq!(snapshots.keep_only(&new).expect("no fault is injected"), 1);
     assert!(!old.path().exists() && new.path().exists());
     assert_eq!(old.clone().chunk(0, 10_000).expect("it is open"), whole);
-    assert_eq!(read(old.read().expect("it is open")).expect("it is well"), items(id(5, 1)));
+    assert_eq!(read(old.read().expect("it is open")).expect("the data is intact"), items(id(5, 1)));
 }
 
-/// When a newer snapshot replaces others, one that is being read stays whole for its reader. The
-/// space of the rest is given back before their removal returns, though we have them open.
+/// A removed snapshot that has a reader stays intact. The space of the others is freed before the
+/// removal returns, even though they are still open.
 #[test]
-fn what_is_read_stays_whole_and_what_is_not_is_freed() {
+fn only_snapshots_without_readers_are_truncated() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let mut options = options();
-    options.pace = Pace::Considerate(Hurry::default());
+    options.pace = Throttle::Considerate(Urgency::default());
     let disk = RealDisk::open(directory.path()).expect("it exists");
     let (snapshots, _) = Snapshots::open(disk, options).expect("it is empty");
-    let taken = |index| take(&snapshots, id(index, 1)).expect("the disk is well");
-    let (read_on, unread, new) = (taken(5), taken(6), taken(9));
-    assert!(!read_on.is_shared());
-    let reader = read_on.clone();
-    assert!(read_on.is_shared() && reader.is_shared());
-    let is_read = |last| last == read_on.id().last;
-    assert_eq!(snapshots.remove_before(&new, is_read).expect("the disk is well"), 2);
-    assert_eq!(read(reader.read().expect("it is open")).expect("it is well"), items(id(5, 1)));
-    assert!(unread.chunk(0, 1).is_err(), "nothing is left of it");
+    let taken = |index| take(&snapshots, id(index, 1)).expect("no fault is injected");
+    let (in_use, unread, new) = (taken(5), taken(6), taken(9));
+    assert!(!in_use.is_shared());
+    let reader = in_use.clone();
+    assert!(in_use.is_shared() && reader.is_shared());
+    let is_open = |last| last == in_use.id().last;
+    assert_eq!(snapshots.remove_before(&new, is_open).expect("no fault is injected"), 2);
+    assert_eq!(
+        read(reader.read().expect("it is open")).expect("the data is intact"),
+        items(id(5, 1))
+    );
+    assert!(unread.chunk(0, 1).is_err(), "it was truncated");
     let disk = RealDisk::open(directory.path()).expect("it exists");
-    assert_eq!(store::look(&disk, CLUSTER).expect("it is well").id(), new.id());
+    assert_eq!(snapshot::discover(&disk, CLUSTER).expect("the data is intact").id(), new.id());
 }
 
-/// A file from a leader must be the one that was announced, and of this cluster.
+/// A received file must be the announced snapshot, and belong to this cluster.
 #[test]
-fn what_was_not_announced_is_refused() {
+fn an_unexpected_snapshot_is_refused() {
     let disk = two();
     let bytes = bytes_of(&disk, id(9, 2));
     let receive = |disk: &MemoryDisk, options, id, bytes: &[u8], claimed| {
-        let (snapshots, _) = Snapshots::open(disk.clone(), options).expect("memory");
-        let mut receiver = snapshots.receive(id, claimed).expect("memory");
+        let (snapshots, _) = Snapshots::open(disk.clone(), options).expect("in-memory I/O");
+        let mut receiver = snapshots.receive(id, claimed).expect("in-memory I/O");
         receiver.store(0, bytes)?;
         receiver.finish().map(|_| ())
     };
-    let other_stamp = SnapshotId { stamp: Stamp(1), ..id(9, 2) };
+    let other_stamp = SnapshotId { stamp: Timestamp(1), ..id(9, 2) };
     let elsewhere = Options { cluster_id: "d".to_owned(), ..options() };
     let length = bytes.len() as u64;
     for (options, id, bytes) in [
@@ -295,55 +300,54 @@ fn what_was_not_announced_is_refused() {
         let follower = MemoryDisk::new();
         let refused = receive(&follower, options, id, bytes, length);
         assert!(matches!(refused, Err(SnapshotError::Damaged { .. })), "{refused:?}");
-        assert!(follower.list().expect("memory").is_empty());
+        assert!(follower.list().expect("in-memory I/O").is_empty());
     }
     let follower = MemoryDisk::new();
     let more = receive(&follower, options(), id(9, 2), &bytes, length - 1);
     assert!(matches!(more, Err(SnapshotError::Misplaced { .. })));
 }
 
-/// A leader with damaged memory may have written a file that is whole but makes no state. It must
-/// not get its name: the next start would take it, find no state in it and give up, although the
-/// snapshot before it is well.
+/// A leader with corrupt memory may write a file that has valid checksums but cannot be loaded. If
+/// it were published, the next start would pick it over the intact older snapshot, and fail.
 #[test]
-fn what_makes_no_state_gets_no_name() {
+fn an_unloadable_snapshot_is_not_published() {
     let wrong = MemoryDisk::new();
     let (snapshots, _) = open(wrong.clone());
-    take(&snapshots, id(9, 2)).expect("it is whole");
+    take(&snapshots, id(9, 2)).expect("the file is complete");
     let bytes = bytes_of(&wrong, id(9, 2));
 
     let follower = MemoryDisk::new();
     let (snapshots, _) = open(follower.clone());
     let mut state = StateMachine::default();
-    (1..=5).for_each(|index| state.apply_nothing(index, 7 * index, &mut Vec::new()));
+    (1..=5).for_each(|index| state.apply_noop(index, 7 * index, &mut Vec::new()));
     let before = state_file::save(&snapshots, CLUSTER, vec![ServerId(1)], id(5, 1), &state);
-    let before = before.expect("the disk is well").id();
-    let mut receiver = snapshots.receive(id(9, 2), bytes.len() as u64).expect("memory");
-    receiver.store(0, &bytes).expect("memory");
+    let before = before.expect("no fault is injected").id();
+    let mut receiver = snapshots.receive(id(9, 2), bytes.len() as u64).expect("in-memory I/O");
+    receiver.store(0, &bytes).expect("in-memory I/O");
     let refused = state_file::install(receiver);
     assert!(matches!(refused, Err(StateFileError::State { .. })), "{refused:?}");
-    assert_eq!(follower.list().expect("memory"), [file_name(before.last)]);
+    assert_eq!(follower.list().expect("in-memory I/O"), [file_name(before.last)]);
     let (_, found) = open(follower);
-    state_file::load(&found.newest.expect("it is there")).expect("a start goes on from it");
+    state_file::load(&found.newest.expect("the file exists")).expect("it can be loaded");
 }
 
-/// Of two states of one index, one is wrong, and neither replaces the other unseen.
+/// Of two different states at one index, one is wrong. Neither may silently replace the other.
 #[test]
-fn a_snapshot_that_is_there_is_not_replaced() {
+fn an_existing_snapshot_is_not_replaced() {
     let disk = two();
     let before = bytes_of(&disk, id(9, 2));
     let (snapshots, _) = open(disk.clone());
     assert_eq!(take(&snapshots, id(9, 2)).expect("it is the same").id(), id(9, 2));
     let other = Header { state_hash: 1, ..header(id(9, 2)) };
-    let differs = snapshots.begin(other).expect("memory").finish();
+    let differs = snapshots.begin(other).expect("in-memory I/O").finish();
     assert!(matches!(differs, Err(SnapshotError::Differs { .. })));
     assert_eq!(bytes_of(&disk, id(9, 2)), before);
-    assert_eq!(disk.list().expect("memory").len(), 2);
+    assert_eq!(disk.list().expect("in-memory I/O").len(), 2);
 }
 
-/// A later format is not damage: an older snapshot must not be taken in its place.
+/// Startup must not fall back to an older snapshot.
 #[test]
-fn a_later_format_is_named() {
+fn a_newer_format_is_not_reported_as_corruption() {
     let disk = two();
     let mut frame = format::header_frame(&header(id(9, 2)));
     frame[format::FRAME_HEAD_BYTES] += 1;
@@ -353,19 +357,18 @@ fn a_later_format_is_named() {
     assert!(matches!(error, SnapshotError::UnknownFormat { found: 2, known: 1, .. }), "{error}");
 }
 
-/// S35: each operation fails once. The files are as before, nothing is left over, and the next
-/// attempt succeeds.
+/// S35: each operation in turn fails once, and no file is left over.
 #[test]
-fn whatever_fails_nothing_changes_and_the_next_snapshot_succeeds() {
+fn a_failed_snapshot_changes_nothing_and_the_next_succeeds() {
     let begin = |disk: &RecordingDisk| {
         let (snapshots, _) = open_few(disk);
-        take(&snapshots, id(5, 1)).expect("the disk is well");
+        take(&snapshots, id(5, 1)).expect("no fault is injected");
         snapshots
     };
     let disk = RecordingDisk::default();
     let snapshots = begin(&disk);
     let (first, before) = (disk.operations(), disk.files());
-    take(&snapshots, id(9, 2)).expect("the disk is well");
+    take(&snapshots, id(9, 2)).expect("no fault is injected");
     for failing in first..disk.operations() {
         let disk = RecordingDisk::default();
         let snapshots = begin(&disk);
@@ -373,8 +376,8 @@ fn whatever_fails_nothing_changes_and_the_next_snapshot_succeeds() {
         let failed = take(&snapshots, id(9, 2));
         assert!(matches!(failed, Err(SnapshotError::Io { .. })), "operation {failing}");
         assert_eq!(disk.files(), before, "operation {failing}");
-        let newest = take(&snapshots, id(10, 2)).expect("the disk fails once");
-        snapshots.keep_only(&newest).expect("the disk fails once");
+        let newest = take(&snapshots, id(10, 2)).expect("only one operation fails");
+        snapshots.keep_only(&newest).expect("only one operation fails");
         disk.crash_states(disk.operations(), Cuts::Few, &mut |files| {
             let (_, found) = open(RecordingDisk::new(&files));
             assert!(found.damaged.is_empty(), "{:?}", found.damaged);
@@ -383,8 +386,8 @@ fn whatever_fails_nothing_changes_and_the_next_snapshot_succeeds() {
     }
 }
 
-/// S36, S38: the power fails after any operation of taking, receiving and removing. A start finds
-/// the newest snapshot that was finished, or the one that was being finished; never half of one.
+/// S36, S38: the power fails after any operation of writing, receiving or removing. Startup finds
+/// the newest finished snapshot or the one being finished, never a partial one.
 #[test]
 fn every_crash_state_has_the_newest_finished_snapshot() {
     let disk = RecordingDisk::default();
@@ -397,28 +400,28 @@ fn every_crash_state_has_the_newest_finished_snapshot() {
     note(&disk, SnapshotId::NONE, SnapshotId::NONE);
     let mut before = SnapshotId::NONE;
     for id in [id(5, 1), id(9, 2)] {
-        let file = take(&snapshots, id).expect("the disk is well");
+        let file = take(&snapshots, id).expect("no fault is injected");
         note(&disk, before, id);
-        snapshots.keep_only(&file).expect("the disk is well");
+        snapshots.keep_only(&file).expect("no fault is injected");
         note(&disk, id, id);
         before = id;
     }
     let leader = RecordingDisk::default();
-    let sent = take(&open(leader).0, id(20, 3)).expect("the disk is well");
-    let mut receiver = snapshots.receive(sent.id(), sent.length_bytes()).expect("memory");
-    receiver.store(0, &sent.chunk(0, 100).expect("open")).expect("memory");
-    receiver.store(100, &sent.chunk(100, 10_000).expect("open")).expect("memory");
-    let file = receiver.finish().expect("the disk is well");
+    let sent = take(&open(leader).0, id(20, 3)).expect("no fault is injected");
+    let mut receiver = snapshots.receive(sent.id(), sent.length_bytes()).expect("in-memory I/O");
+    receiver.store(0, &sent.chunk(0, 100).expect("open")).expect("in-memory I/O");
+    receiver.store(100, &sent.chunk(100, 10_000).expect("open")).expect("in-memory I/O");
+    let file = receiver.finish().expect("no fault is injected");
     note(&disk, before, sent.id());
-    snapshots.keep_only(&file).expect("the disk is well");
+    snapshots.keep_only(&file).expect("no fault is injected");
     note(&disk, sent.id(), sent.id());
     let mut states = 0;
-    for (operations, promised) in finished.iter().enumerate() {
+    for (operations, expected) in finished.iter().enumerate() {
         disk.crash_states(operations, Cuts::Every, &mut |files: Files| {
             let (_, found) = open(RecordingDisk::new(&files));
             assert!(found.damaged.is_empty(), "{:?}", found.damaged);
             let index = found.id().last.index;
-            assert!(index >= promised.last.index, "{index} after {promised}");
+            assert!(index >= expected.last.index, "{index} after {expected}");
             states += 1;
         });
     }
@@ -426,29 +429,29 @@ fn every_crash_state_has_the_newest_finished_snapshot() {
     assert!(states > 1000, "the workload has become too small: {states}");
 }
 
-/// An item of full size is written and read. A longer one is refused, and its snapshot fails.
+/// An item of the maximum size round-trips. A longer one fails the whole snapshot.
 #[test]
-fn items_of_full_size_pass_and_longer_ones_do_not() {
+fn the_item_size_limit_is_exact() {
     let disk = MemoryDisk::new();
-    let (snapshots, _) =
-        Snapshots::open(disk.clone(), Options::new(CLUSTER.to_owned())).expect("the disk is well");
-    let mut writer = snapshots.begin(header(id(1, 1))).expect("memory");
+    let (snapshots, _) = Snapshots::open(disk.clone(), Options::new(CLUSTER.to_owned()))
+        .expect("no fault is injected");
+    let mut writer = snapshots.begin(header(id(1, 1))).expect("in-memory I/O");
     let full = vec![3; SNAPSHOT_ITEM_BYTES_MAX];
     writer.item(&full).expect("it is not too long");
-    writer.item(b"small").expect("memory");
-    let file = writer.finish().expect("memory");
-    let mut reader = file.read().expect("it is well");
-    assert!(reader.next_item().expect("it is well") == Some(&full[..]));
-    assert_eq!(reader.next_item().expect("it is well"), Some(&b"small"[..]));
-    let mut writer = snapshots.begin(header(id(2, 1))).expect("memory");
+    writer.item(b"small").expect("in-memory I/O");
+    let file = writer.finish().expect("in-memory I/O");
+    let mut reader = file.read().expect("the data is intact");
+    assert!(reader.next_item().expect("the data is intact") == Some(&full[..]));
+    assert_eq!(reader.next_item().expect("the data is intact"), Some(&b"small"[..]));
+    let mut writer = snapshots.begin(header(id(2, 1))).expect("in-memory I/O");
     let too_long = writer.item(&vec![3; SNAPSHOT_ITEM_BYTES_MAX + 1]);
     assert!(matches!(too_long, Err(SnapshotError::ItemTooLong(_))));
-    assert!(writer.item(b"small").is_ok() || disk.list().expect("memory").len() == 1);
+    assert!(writer.item(b"small").is_ok() || disk.list().expect("in-memory I/O").len() == 1);
     assert!(writer.finish().is_err());
-    assert_eq!(disk.list().expect("memory").len(), 1);
+    assert_eq!(disk.list().expect("in-memory I/O").len(), 1);
 }
 
-/// A file of any frames with valid checksums, as somebody could craft it (S98).
+/// A file of arbitrary frames with valid checksums (S98).
 fn crafted(frames: &[(Kind, Vec<u8>)]) -> Vec<u8> {
     let (mut bytes, mut crc) = (Vec::new(), 0);
     for (kind, payload) in frames {
@@ -463,22 +466,22 @@ fn crafted(frames: &[(Kind, Vec<u8>)]) -> Vec<u8> {
 fn is_refused(bytes: Vec<u8>) -> bool {
     let disk = MemoryDisk::new();
     disk.overwrite(&file_name(id(9, 2).last), bytes);
-    store::verify(&disk, id(9, 2).last, CLUSTER).is_err()
+    snapshot::verify(&disk, id(9, 2).last, CLUSTER).is_err()
 }
 
-/// S98: frames with valid checksums that make no sense are refused.
+/// S98: invalid frames are refused even if their checksums are valid.
 #[test]
 fn crafted_files_are_refused() {
     let header_of = |header: &Header| {
         let payload = format::header_frame(header)[format::FRAME_HEAD_BYTES..].to_vec();
         (Kind::Header, payload)
     };
-    let sound = header_of(&header(id(9, 2)));
+    let valid = header_of(&header(id(9, 2)));
     let end = |items: u64| (Kind::End, items.to_le_bytes().to_vec());
     let block = |bytes: &[u8]| (Kind::Block, bytes.to_vec());
-    assert!(!is_refused(crafted(&[sound.clone(), end(0)])));
-    assert!(!is_refused(crafted(&[sound.clone(), block(&[1, 0, 0, 0, 7]), end(1)])));
-    let mut longer = sound.clone();
+    assert!(!is_refused(crafted(&[valid.clone(), end(0)])));
+    assert!(!is_refused(crafted(&[valid.clone(), block(&[1, 0, 0, 0, 7]), end(1)])));
+    let mut longer = valid.clone();
     longer.1.push(0);
     let wrong = |change: fn(&mut Header)| {
         let mut header = header(id(9, 2));
@@ -489,15 +492,15 @@ fn crafted_files_are_refused() {
         vec![],
         vec![end(0)],
         vec![block(&[0; 4]), end(1)],
-        vec![sound.clone()],
-        vec![sound.clone(), sound.clone(), end(0)],
-        vec![sound.clone(), end(1)],
-        vec![sound.clone(), end(0), end(0)],
-        vec![sound.clone(), end(0), block(&[0; 4])],
-        vec![sound.clone(), (Kind::End, Vec::new())],
-        vec![sound.clone(), block(&[1, 0, 0]), end(1)],
-        vec![sound.clone(), block(&[2, 0, 0, 0, 7]), end(1)],
-        vec![sound.clone(), block(&[255, 255, 255, 255, 7]), end(1)],
+        vec![valid.clone()],
+        vec![valid.clone(), valid.clone(), end(0)],
+        vec![valid.clone(), end(1)],
+        vec![valid.clone(), end(0), end(0)],
+        vec![valid.clone(), end(0), block(&[0; 4])],
+        vec![valid.clone(), (Kind::End, Vec::new())],
+        vec![valid.clone(), block(&[1, 0, 0]), end(1)],
+        vec![valid.clone(), block(&[2, 0, 0, 0, 7]), end(1)],
+        vec![valid.clone(), block(&[255, 255, 255, 255, 7]), end(1)],
         vec![longer, end(0)],
         vec![(Kind::Header, vec![1]), end(0)],
         vec![(Kind::Header, vec![1, 0, 255, 255, 255, 255, 255, 255, 255, 255, 127]), end(0)],
@@ -509,8 +512,8 @@ fn crafted_files_are_refused() {
     ] {
         assert!(is_refused(crafted(&frames)), "{frames:?}");
     }
-    // A block that says it has 4 GiB.
-    let mut claims = crafted(&[sound]);
+    // A block that claims 4 GiB.
+    let mut claims = crafted(&[valid]);
     claims.extend(b"RSB1");
     claims.extend([255; 8]);
     assert!(is_refused(claims));
@@ -528,8 +531,8 @@ proptest! {
     ) {
         is_refused(bytes);
         is_refused(crafted(&[(Kind::Header, payload.clone())]));
-        let sound = format::header_frame(&header(id(9, 2)))[format::FRAME_HEAD_BYTES..].to_vec();
-        is_refused(crafted(&[(Kind::Header, sound), (Kind::Block, payload)]));
+        let valid = format::header_frame(&header(id(9, 2)))[format::FRAME_HEAD_BYTES..].to_vec();
+        is_refused(crafted(&[(Kind::Header, valid), (Kind::Block, payload)]));
         let mut changed = bytes_of(&two(), id(9, 2));
         for (at, byte) in changes {
             let at = usize::from(at) % changed.len();
@@ -539,27 +542,28 @@ proptest! {
         prop_assert!(same || is_refused(changed));
     }
 
-    /// Any items, in blocks of any length, come back as they were.
+    /// Any items, with any block size.
     #[test]
-    fn any_items_come_back(
+    fn any_items_round_trip(
         lengths in proptest::collection::vec(0_usize..300, 0..40),
         block_bytes in 1_usize..400,
     ) {
         let options = Options { block_bytes, ..options() };
-        let (snapshots, _) = Snapshots::open(MemoryDisk::new(), options).expect("memory");
+        let (snapshots, _) = Snapshots::open(MemoryDisk::new(), options).expect("in-memory I/O");
         let items: Vec<Vec<u8>> =
             lengths.iter().map(|&length| vec![length as u8; length]).collect();
-        let mut writer = snapshots.begin(header(id(1, 1))).expect("memory");
+        let mut writer = snapshots.begin(header(id(1, 1))).expect("in-memory I/O");
         for item in &items {
-            writer.item(item).expect("memory");
+            writer.item(item).expect("in-memory I/O");
         }
-        let file = writer.finish().expect("memory");
-        prop_assert_eq!(read(file.read().expect("it is well")).expect("it is well"), items);
+        let file = writer.finish().expect("in-memory I/O");
+        let reader = file.read().expect("the data is intact");
+        prop_assert_eq!(read(reader).expect("the data is intact"), items);
     }
 }
 
-/// A restart must not keep a cluster waiting: 300 MB are verified in well under 3 s (in the wide
-/// suite; otherwise a fiftieth of it).
+/// A restart must be quick: 300 MB are verified in under 3 s. Without `RAFT_TEST_WIDE` the test
+/// uses a fiftieth.
 #[test]
 fn a_large_snapshot_is_verified_in_seconds() {
     let items = if std::env::var_os("RAFT_TEST_WIDE").is_some() { 1_000_000 } else { 20_000 };
@@ -567,26 +571,26 @@ fn a_large_snapshot_is_verified_in_seconds() {
     let disk = || RealDisk::open(directory.path()).expect("it exists");
     let options = Options::new(CLUSTER.to_owned());
     let (snapshots, _) = Snapshots::open(disk(), options.clone()).expect("it is empty");
-    let began = std::time::Instant::now();
-    let mut writer = snapshots.begin(header(id(7, 1))).expect("the disk is well");
+    let started = std::time::Instant::now();
+    let mut writer = snapshots.begin(header(id(7, 1))).expect("no fault is injected");
     for _ in 0..items {
-        writer.item(&[7; 296]).expect("the disk is well");
+        writer.item(&[7; 296]).expect("no fault is injected");
     }
-    let file = writer.finish().expect("the disk is well");
-    println!("{} bytes written and proven in {:?}", file.length_bytes(), began.elapsed());
-    let began = std::time::Instant::now();
-    let (_, found) = Snapshots::open(disk(), options).expect("it is well");
-    println!("{} bytes verified in {:?}", file.length_bytes(), began.elapsed());
+    let file = writer.finish().expect("no fault is injected");
+    println!("{} bytes written and verified in {:?}", file.length_bytes(), started.elapsed());
+    let started = std::time::Instant::now();
+    let (_, found) = Snapshots::open(disk(), options).expect("the data is intact");
+    println!("{} bytes verified in {:?}", file.length_bytes(), started.elapsed());
     assert_eq!(found.id(), id(7, 1));
-    assert!(began.elapsed() < std::time::Duration::from_secs(3));
+    assert!(started.elapsed() < std::time::Duration::from_secs(3));
 }
 
-/// The chunk of a file on a real disk ends where the file ends, and an offset beyond it is empty.
+/// On a real disk, a chunk stops at the end of the file, and one beyond it is empty.
 #[test]
 fn chunks_end_with_the_file() -> io::Result<()> {
     let directory = tempfile::tempdir()?;
     let (snapshots, _) = open(RealDisk::open(directory.path())?);
-    let file = take(&snapshots, id(5, 1)).expect("the disk is well");
+    let file = take(&snapshots, id(5, 1)).expect("no fault is injected");
     let length = file.length_bytes();
     assert_eq!(file.chunk(0, usize::MAX)?.len() as u64, length);
     assert_eq!(file.chunk(length - 3, 10)?.len(), 3);

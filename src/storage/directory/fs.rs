@@ -59,28 +59,24 @@ pub(super) fn sync_files(path: &Path) -> Result<(), DirectoryError> {
     synced.map_err(io_error("syncing", path))
 }
 
-/// Syncs a directory and its ancestors up to the mount point, which makes its absolute path durable.
+/// Syncs a directory and its ancestors up to the mount point, which makes its whole path durable.
 /// Ancestors that are unreadable or read-only are skipped: this server did not change them.
 pub(super) fn sync_with_ancestors(path: &Path) -> Result<(), DirectoryError> {
     let absolute = path.canonicalize().map_err(io_error("resolving", path))?;
     let device = fs::metadata(&absolute).map_err(io_error("inspecting", &absolute))?.dev();
     for ancestor in absolute.ancestors() {
-        match File::open(ancestor) {
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
-            Err(error) => return Err(io_error("opening", ancestor)(error)),
-            Ok(directory) => {
-                let metadata = directory.metadata().map_err(io_error("inspecting", ancestor))?;
-                if metadata.dev() != device {
-                    break;
-                }
-                match directory.sync_all() {
-                    // On macOS, a path on the data volume has ancestors on the read-only system volume.
-                    Err(error)
-                        if error.kind() == io::ErrorKind::ReadOnlyFilesystem
-                            && ancestor != absolute => {}
-                    synced => synced.map_err(io_error("syncing", ancestor))?,
-                }
-            }
+        let directory = match File::open(ancestor) {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => continue,
+            opened => opened.map_err(io_error("opening", ancestor))?,
+        };
+        if directory.metadata().map_err(io_error("inspecting", ancestor))?.dev() != device {
+            break;
+        }
+        let is_parent = ancestor != absolute;
+        match directory.sync_all() {
+            // On macOS, a path on the data volume has ancestors on the read-only system volume.
+            Err(error) if is_parent && error.kind() == io::ErrorKind::ReadOnlyFilesystem => {}
+            synced => synced.map_err(io_error("syncing", ancestor))?,
         }
     }
     Ok(())

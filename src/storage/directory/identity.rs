@@ -185,6 +185,6 @@ pub(super) fn check_membership(
         what: "the membership",
         recorded: text(&identity.membership),
         configured: text(&expected.membership),
-        advice: "start this version once with the original cluster.toml; after that the file may change",
+        advice: "start this version once with the original cluster.toml; then it may change",
     })
 }

@@ -106,7 +106,6 @@ impl FileSystem {
     }
 
     /// A file's bytes, to corrupt them in place.
-    #[allow(dead_code)] // TEMPORARY: for the simulator
     pub fn bytes_mut(&mut self, name: &str) -> Option<&mut [u8]> {
         Some(&mut self.files[*self.names.get(name)?].bytes)
     }

@@ -1,16 +1,18 @@
-//! Frames as bytes: the reader returns the frames that were encoded, however their bytes arrive,
-//! and refuses bytes that are no frame (S56, S57).
+//! The frame codec: the reader returns the encoded frames however their bytes are split, and
+//! rejects invalid input (S56, S57).
 
-use raft_server::gateway::message::{GatewayMessage, QuestionId};
+use raft_server::gateway::message::{GatewayMessage, ReadRequestId};
 use raft_server::kv::command::{self, Bytes};
 use raft_server::kv::encoding;
 use raft_server::limits::{
     APPEND_BYTES_MAX, ARGUMENTS_MAX, FORWARD_BYTES_MAX, FRAME_BYTES_MAX, REQUEST_BYTES_MAX,
 };
 use raft_server::raft::message::{
-    AppendEntries, AppendEntriesReply, Message, Mismatch, PreVoteReply, Round,
+    AppendEntries, AppendEntriesReply, HeartbeatSeq, Message, Mismatch, PreVoteReply,
 };
-use raft_server::raft::types::{Command, Entry, EntryId, Index, NUMBER_MAX, Payload, Stamp, Term};
+use raft_server::raft::types::{
+    Command, Entry, EntryId, Index, NUMBER_MAX, Payload, Term, Timestamp,
+};
 use raft_server::transport::frame::{Frame, FrameError, FrameReader};
 
 /// Length of a frame's header, in bytes.
@@ -22,17 +24,17 @@ fn encoded(frame: &Frame) -> Vec<u8> {
     bytes
 }
 
-/// A frame that can be told from others by its term, with a message of each kind.
+/// A frame that is identified by its term, with one message of each kind.
 fn frame(term: u64) -> Frame {
     let reply = PreVoteReply { term: Term(term), granted: true, leader_heard: false };
-    let question = QuestionId { incarnation: 3, serial: term };
+    let question = ReadRequestId { incarnation: 3, serial: term };
     Frame {
         raft: vec![Message::PreVoteReply(reply)],
         gateway: vec![GatewayMessage::ReadQuestion { question }],
     }
 }
 
-/// A correct header before any payload.
+/// Prefixes any payload with a valid header.
 fn with_header(payload: &[u8]) -> Vec<u8> {
     let length = u32::try_from(payload.len()).expect("short");
     claiming(length, payload)
@@ -66,7 +68,7 @@ fn read(bytes: &[u8], ends: &[usize]) -> Result<Vec<Frame>, FrameError> {
     Ok(frames)
 }
 
-/// TCP knows no frames: a read may end anywhere.
+/// TCP is a byte stream, so a read may end anywhere.
 #[test]
 fn frames_survive_being_split_at_every_byte() {
     let frames = [frame(1), frame(u64::from(u32::MAX)), frame(3)];
@@ -84,9 +86,9 @@ fn frames_survive_being_split_at_every_byte() {
     assert_eq!(read(&bytes, &every_byte).as_deref(), Ok(&frames[..]));
 }
 
-/// A connection may end within a frame: an incomplete frame counts for nothing.
+/// A connection may end in the middle of a frame.
 #[test]
-fn a_truncated_frame_is_no_frame() {
+fn a_truncated_frame_is_not_delivered() {
     let bytes = encoded(&frame(1));
     for end in 0..bytes.len() {
         assert_eq!(read(&bytes[..end], &[]), Ok(vec![]), "{end} bytes");
@@ -95,7 +97,7 @@ fn a_truncated_frame_is_no_frame() {
 
 /// S57: any flipped bit is an error at once, never a panic and never a frame.
 #[test]
-fn every_flipped_bit_is_noticed_at_once() {
+fn every_flipped_bit_is_detected_at_once() {
     let good = encoded(&frame(1));
     for bit in 0..good.len() * 8 {
         let mut bytes = good.clone();
@@ -106,7 +108,7 @@ fn every_flipped_bit_is_noticed_at_once() {
     }
 }
 
-/// S57: an impossible length is refused once the header is there, not after that many bytes.
+/// S57: an invalid length is rejected as soon as the header arrives.
 #[test]
 fn impossible_lengths_are_refused_by_the_header() {
     for length in [0, FRAME_BYTES_MAX + 1, u32::MAX as usize] {
@@ -117,11 +119,11 @@ fn impossible_lengths_are_refused_by_the_header() {
     assert_eq!(read(&bytes, &[]), Ok(vec![]), "the largest is waited for");
 }
 
-/// S57: whole payloads that are no frame. Decoding stops where the bytes end, even if a count
-/// claims more than memory can hold: a decoder that believed it would not return at all.
+/// S57: invalid payloads with valid checksums. Decoding must stop at the end of the bytes, even if
+/// a count claims more elements than fit in memory.
 #[test]
 fn hostile_payloads_are_undecodable() {
-    let count = |count: u64| postcard::to_stdvec(&count).expect("memory");
+    let count = |count: u64| postcard::to_stdvec(&count).expect("in-memory I/O");
     let huge = || [1 << 60, u64::MAX, 1 << 40, 1 << 32].map(count).into_iter();
     let append = vec![1, 4, 1, 0, 0]; // one AppendEntries: term 1, prev 0@T0
     let mut payloads: Vec<Vec<u8>> = huge().collect(); // Raft's messages
@@ -163,27 +165,27 @@ fn entries(command: &Command, count: usize) -> Vec<Entry> {
     let first = NUMBER_MAX - count as u64;
     let payload = || Payload::Command(command.clone());
     (1..=count as u64)
-        .map(|at| Entry { id: id(first + at), stamp: Stamp(at), payload: payload() })
+        .map(|at| Entry { id: id(first + at), stamp: Timestamp(at), payload: payload() })
         .collect()
 }
 
-/// Everything that one `take_messages` may return at once and more: replies of each kind, an
-/// AppendEntries and a Forward, both full.
+/// More than one `take_messages` can return: replies of each kind, a full AppendEntries and a full
+/// Forward.
 fn largest_frame(entries: Vec<Entry>, commands: Vec<Command>) -> Frame {
     let far = EntryId { term: Term(NUMBER_MAX), index: Index(NUMBER_MAX) };
     let last = entries.last().map_or(far, |entry| entry.id);
     let prev = EntryId { index: Index(last.index.0 - entries.len() as u64), ..last };
     let reply = AppendEntriesReply {
         term: far.term,
-        round: Round(NUMBER_MAX),
+        round: HeartbeatSeq(NUMBER_MAX),
         match_index: far.index,
         mismatch: Some(Mismatch { prev_index: far.index, hint: far }),
     };
-    let (term, leader_commit, round) = (far.term, far.index, Round(NUMBER_MAX));
+    let (term, leader_commit, round) = (far.term, far.index, HeartbeatSeq(NUMBER_MAX));
     let append = AppendEntries { term, prev, entries, leader_commit, round };
     let (incarnation, attempt, part) = (u64::MAX, u64::MAX, u64::MAX);
     let forward = GatewayMessage::Forward { incarnation, attempt, part, commands };
-    let question = QuestionId { incarnation, serial: u64::MAX };
+    let question = ReadRequestId { incarnation, serial: u64::MAX };
     let mut gateway = vec![GatewayMessage::ReadRefused { question }; 10_000];
     gateway.push(forward);
     Frame {
@@ -192,16 +194,16 @@ fn largest_frame(entries: Vec<Entry>, commands: Vec<Command>) -> Frame {
     }
 }
 
-/// S56: the most that the core and the gateway may hand out fits one frame, at both ends: one
-/// giant, or as many of the smallest as the byte bounds admit.
+/// S56: the largest output of the core and the gateway fits in one frame, whether it is one huge
+/// command or as many tiny ones as the limits allow.
 #[test]
-fn the_largest_that_can_be_sent_fits_one_frame() {
-    let giant = largest_command();
+fn the_largest_batch_fits_one_frame() {
+    let huge = largest_command();
     let tiny = Command::from(&[0; encoding::HEADER_BYTES + 1][..]);
     let many_entries = APPEND_BYTES_MAX / (Entry::OVERHEAD_BYTES + tiny.len());
     let many_commands = FORWARD_BYTES_MAX / tiny.len();
     let largest = [
-        largest_frame(entries(&giant, 1), vec![giant.clone()]),
+        largest_frame(entries(&huge, 1), vec![huge.clone()]),
         largest_frame(entries(&tiny, many_entries), vec![tiny.clone(); many_commands]),
     ];
     for frame in largest {
@@ -212,20 +214,20 @@ fn the_largest_that_can_be_sent_fits_one_frame() {
     }
 }
 
-/// The core and the gateway count at least as many bytes for an entry as are sent.
+/// The byte limits of the core and the gateway rely on this.
 #[test]
-fn an_entry_weighs_at_least_what_it_takes_on_the_wire() {
+fn an_entrys_counted_size_bounds_its_encoded_size() {
     for entry in entries(&largest_command(), 1) {
-        let bytes = postcard::to_stdvec(&entry).expect("memory").len();
-        assert!(bytes <= entry.bytes(), "{bytes} bytes weigh {}", entry.bytes());
+        let bytes = postcard::to_stdvec(&entry).expect("in-memory I/O").len();
+        assert!(bytes <= entry.bytes(), "{bytes} bytes are counted as {}", entry.bytes());
     }
 }
 
-/// No byte bound holds for replies that gather while a peer is away: too many for one frame go into
-/// several, in order. (A panic at `encode` would be the end of the server.)
+/// Replies that accumulate while a peer is unreachable have no byte limit, and a panic in `encode`
+/// would stop the server.
 #[test]
-fn too_many_messages_for_one_frame_go_into_several() {
-    let question = |serial| QuestionId { incarnation: u64::MAX, serial: u64::MAX - serial };
+fn an_oversized_frame_is_split_in_order() {
+    let question = |serial| ReadRequestId { incarnation: u64::MAX, serial: u64::MAX - serial };
     let refused = |serial| GatewayMessage::ReadRefused { question: question(serial) };
     let command = largest_command();
     let forward = |part| {
@@ -244,7 +246,6 @@ fn too_many_messages_for_one_frame_go_into_several() {
     assert!(raft == sent.raft && gateway == sent.gateway, "the same messages, in order");
 }
 
-/// A server that has nothing to say sends its peer no bytes.
 #[test]
 fn an_empty_frame_is_not_sent() {
     assert!(encoded(&Frame::default()).is_empty());

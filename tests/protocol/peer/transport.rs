@@ -7,21 +7,22 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use raft_server::limits::{
-    CLUSTER_ID_BYTES_MAX, CLUSTER_NAME_BYTES_MAX, DIAL_PAUSE_MS_MAX, DIAL_PAUSE_MS_MIN,
-    LINK_SILENCE_MS_MAX,
+    CLUSTER_ID_BYTES_MAX, CLUSTER_NAME_BYTES_MAX, DIAL_BACKOFF_MS_MAX, DIAL_BACKOFF_MS_MIN,
 };
 use raft_server::raft::message::{Message, PreVoteReply};
 use raft_server::raft::types::{ServerId, Term};
-use raft_server::transport::dial::{Backoff, CONNECT_MAX, DialError, connect_max, dial};
+use raft_server::transport::dial::{Backoff, CONNECT_TIMEOUT, DialError, connect_timeout, dial};
 use raft_server::transport::frame::Frame;
-use raft_server::transport::hello::{self, HelloError, Identity, Memory, Refusal, Run};
+use raft_server::transport::handshake::{
+    self, HandshakeError, Identity, PeerHistory, Refusal, Run,
+};
 use raft_server::transport::link::{PeerLink, Sent};
-use raft_server::transport::listener::{Accepted, Inbound, Listener, ReceiveError, accept_hello};
+use raft_server::transport::listener::{Accepted, Inbound, Listener, ReceiveError, accept_peer};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use socket2::SockRef;
 
-/// Longer than anything here takes on a loaded machine; a test that waits this long has failed.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Longer than anything here takes on a loaded machine. A test that waits this long has failed.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn identity(cluster: &str, server: u32) -> Identity {
     let (server, run_id) = (ServerId(server), u64::from(server) + 100);
@@ -38,7 +39,7 @@ fn identity(cluster: &str, server: u32) -> Identity {
     }
 }
 
-/// A frame that can be told from others by its term.
+/// A frame that is identified by its term.
 fn frame(term: u64) -> Frame {
     let reply = PreVoteReply { term: Term(term), granted: true, leader_heard: false };
     Frame { raft: vec![Message::PreVoteReply(reply)], gateway: vec![] }
@@ -57,10 +58,10 @@ fn accept(listener: &mut Listener) -> (TcpStream, SocketAddr) {
     }
 }
 
-/// Remembers nobody.
-struct NoMemory;
+/// A history that knows no peer and accepts all.
+struct NoHistory;
 
-impl Memory for NoMemory {
+impl PeerHistory for NoHistory {
     fn last_met(&self, _: ServerId) -> Option<Run> {
         None
     }
@@ -70,34 +71,34 @@ impl Memory for NoMemory {
     }
 }
 
-/// `ours`, whose only peer is server 1, accepts one connection, while `dialler` does its part.
-fn meet_as<T>(
+/// Runs `dialler` while `ours`, whose only peer is server 1, accepts one connection.
+fn connect_to<T>(
     ours: &Identity,
-    memory: &(impl Memory + Sync),
+    history: &(impl PeerHistory + Sync),
     dialler: impl FnOnce(&str) -> T,
-) -> (T, Result<Inbound, HelloError>) {
+) -> (T, Result<Inbound, HandshakeError>) {
     let (mut listener, address) = listener();
     thread::scope(|scope| {
         let acceptor = scope.spawn(move || {
             let (stream, _) = accept(&mut listener);
-            accept_hello(stream, ours, &[ServerId(1)], memory)
+            accept_peer(stream, ours, &[ServerId(1)], history)
         });
         (dialler(&address), acceptor.join().expect("the acceptor does not panic"))
     })
 }
 
 /// Server 2 of cluster `a` accepts one connection.
-fn meet<T>(dialler: impl FnOnce(&str) -> T) -> (T, Result<Inbound, HelloError>) {
-    meet_as(&identity("a", 2), &NoMemory, dialler)
+fn connect<T>(dialler: impl FnOnce(&str) -> T) -> (T, Result<Inbound, HandshakeError>) {
+    connect_to(&identity("a", 2), &NoHistory, dialler)
 }
 
 /// Server 1 of cluster `a` has an open link to server 2.
 fn linked() -> (PeerLink, Inbound) {
     let (dialled, inbound) =
-        meet(|at| dial(at, None, CONNECT_MAX, &identity("a", 1), ServerId(2), &NoMemory));
+        connect(|at| dial(at, None, CONNECT_TIMEOUT, &identity("a", 1), ServerId(2), &NoHistory));
     let link = PeerLink::default();
-    link.install(dialled.expect("good hello"));
-    (link, inbound.expect("good hello"))
+    link.install(dialled.expect("the handshake succeeds"));
+    (link, inbound.expect("the handshake succeeds"))
 }
 
 fn send(link: &PeerLink, frame: &Frame) -> Sent {
@@ -108,107 +109,114 @@ fn send(link: &PeerLink, frame: &Frame) -> Sent {
 fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let since = Instant::now();
     while !condition() {
-        assert!(since.elapsed() < PATIENCE, "in vain: {what}");
+        assert!(since.elapsed() < TIMEOUT, "timed out: {what}");
         thread::yield_now();
     }
 }
 
-/// S51: a host that vanishes without a word is noticed, whether something is being sent or not.
+/// S51: a host that disappears without closing its connections is detected, on idle and busy links.
 #[test]
-fn a_silent_end_of_the_other_host_is_noticed() {
+fn a_vanished_host_is_detected() {
     let (dialled, _inbound) =
-        meet(|at| dial(at, None, CONNECT_MAX, &identity("a", 1), ServerId(2), &NoMemory));
-    let dialled = dialled.expect("good hello");
+        connect(|at| dial(at, None, CONNECT_TIMEOUT, &identity("a", 1), ServerId(2), &NoHistory));
+    let dialled = dialled.expect("the handshake succeeds");
     let socket = SockRef::from(&dialled.stream);
-    assert!(socket.keepalive().expect("it can be asked"), "while nothing is sent");
-    let patience = socket.tcp_user_timeout().expect("it can be asked");
-    assert_eq!(patience, Some(Duration::from_millis(LINK_SILENCE_MS_MAX)), "while something is");
+    assert!(socket.keepalive().expect("the option can be read"), "while nothing is sent");
+    #[cfg(target_os = "linux")]
+    assert_eq!(
+        socket.tcp_user_timeout().expect("the option can be read"),
+        Some(Duration::from_millis(raft_server::limits::LINK_UNACKED_MS_MAX)),
+        "while data is unacknowledged"
+    );
 }
 
 // ---- The handshake. ----
 
-/// The two errors when `dialler` wants to reach `wanted`, and `ours` refuses: the dialler's in
-/// words, and the acceptor's.
-fn refusal(dialler: &Identity, wanted: u32, ours: &Identity) -> (String, HelloError) {
-    let (dialled, inbound) = meet_as(ours, &NoMemory, |at| {
-        dial(at, None, CONNECT_MAX, dialler, ServerId(wanted), &NoMemory)
+/// `dialler` tries to reach `wanted`, and `ours` refuses. Returns the dialler's error text and the
+/// acceptor's error.
+fn refusal(dialler: &Identity, wanted: u32, ours: &Identity) -> (String, HandshakeError) {
+    let (dialled, inbound) = connect_to(ours, &NoHistory, |at| {
+        dial(at, None, CONNECT_TIMEOUT, dialler, ServerId(wanted), &NoHistory)
     });
     let Err(DialError::Hello { source, .. }) = dialled else { panic!("not refused") };
-    assert!(matches!(source, HelloError::RefusedByPeer(_)), "{source}");
+    assert!(matches!(source, HandshakeError::RefusedByPeer(_)), "{source}");
     (source.to_string(), inbound.expect_err("refused"))
 }
 
-/// Both sides must name the reason with both values: a person looks at one of them first.
+/// Both sides must report the reason with both values, since an operator may read either log first.
 #[track_caller]
-fn assert_names(heard: &str, error: &HelloError, values: &[&str]) {
+fn assert_names(dialler_error: &str, error: &HandshakeError, values: &[&str]) {
     for value in values {
-        assert!(heard.contains(value), "{value} is missing at the dialler: {heard}");
+        assert!(
+            dialler_error.contains(value),
+            "{value} is missing at the dialler: {dialler_error}"
+        );
         assert!(error.to_string().contains(value), "{value} is missing here: {error}");
     }
 }
 
-/// S92: two clusters must not merge. Both are named, also when their ids have full length.
+/// S92: two clusters must not merge. The refusal names both, even with ids of the maximum length.
 #[test]
 fn another_cluster_is_refused() {
     let (theirs, ours) = ("b".repeat(CLUSTER_ID_BYTES_MAX), "a".repeat(CLUSTER_ID_BYTES_MAX));
-    let (heard, error) = refusal(&identity(&theirs, 1), 2, &identity(&ours, 2));
-    assert!(matches!(error, HelloError::Refused(Refusal::Cluster { .. })));
-    assert_names(&heard, &error, &[&format!("{theirs:?}"), &format!("{ours:?}")]);
+    let (dialler_error, error) = refusal(&identity(&theirs, 1), 2, &identity(&ours, 2));
+    assert!(matches!(error, HandshakeError::Refused(Refusal::Cluster { .. })));
+    assert_names(&dialler_error, &error, &[&format!("{theirs:?}"), &format!("{ours:?}")]);
 }
 
-/// One cluster id, and two pasts: servers that were not restored from the same data must not count
-/// in one majority. Even the longest names fit into the refusal.
+/// Servers with one cluster id but different initial data must not count in one majority. Even the
+/// longest names fit in the refusal.
 #[test]
-fn a_server_that_began_with_another_backup_is_refused() {
+fn a_server_restored_from_another_backup_is_refused() {
     let made = "a".repeat(CLUSTER_ID_BYTES_MAX);
     let number = i64::MAX;
     let restored = format!("{made}+{number}.{number}.{:016x}", u64::MAX);
     let later = format!("{made}+7.1.{:016x}", 1);
     for (theirs, ours) in [(&made, &restored), (&restored, &made), (&later, &restored)] {
-        let (heard, error) = refusal(&identity(theirs, 1), 2, &identity(ours, 2));
-        assert!(matches!(error, HelloError::Refused(Refusal::Origin { .. })), "{error}");
-        assert_names(&heard, &error, &["same data", theirs.as_str(), ours.as_str()]);
+        let (dialler_error, error) = refusal(&identity(theirs, 1), 2, &identity(ours, 2));
+        assert!(matches!(error, HandshakeError::Refused(Refusal::Origin { .. })), "{error}");
+        assert_names(&dialler_error, &error, &["same data", theirs.as_str(), ours.as_str()]);
     }
 }
 
 /// An address in cluster.toml that belongs to another server.
 #[test]
 fn another_server_is_refused() {
-    let (heard, error) = refusal(&identity("a", 1), 3, &identity("a", 2));
-    assert!(matches!(error, HelloError::Refused(Refusal::Server { .. })));
-    assert_names(&heard, &error, &["n3 was expected", "this is n2"]);
+    let (dialler_error, error) = refusal(&identity("a", 1), 3, &identity("a", 2));
+    assert!(matches!(error, HandshakeError::Refused(Refusal::Server { .. })));
+    assert_names(&dialler_error, &error, &["n3 was expected", "this is n2"]);
 }
 
-/// S91: only members are listened to.
+/// S91: only members are accepted.
 #[test]
 fn an_unknown_server_is_refused() {
-    let (heard, error) = refusal(&identity("a", 9), 2, &identity("a", 2));
-    assert!(matches!(error, HelloError::Refused(Refusal::Unknown { .. })));
-    assert_names(&heard, &error, &["n9", "n1"]);
+    let (dialler_error, error) = refusal(&identity("a", 9), 2, &identity("a", 2));
+    assert!(matches!(error, HandshakeError::Refused(Refusal::Unknown { .. })));
+    assert_names(&dialler_error, &error, &["n9", "n1"]);
 }
 
 /// A server whose peer's address is its own.
 #[test]
-fn a_server_does_not_talk_to_itself() {
-    let (heard, error) = refusal(&identity("a", 2), 1, &identity("a", 2));
-    assert!(matches!(error, HelloError::Refused(Refusal::Itself(ServerId(2)))));
-    assert_names(&heard, &error, &["n2", "itself"]);
+fn a_server_does_not_connect_to_itself() {
+    let (dialler_error, error) = refusal(&identity("a", 2), 1, &identity("a", 2));
+    assert!(matches!(error, HandshakeError::Refused(Refusal::Itself(ServerId(2)))));
+    assert_names(&dialler_error, &error, &["n2", "itself"]);
 }
 
 /// S20: a copied data directory, or one id given twice.
 #[test]
 fn two_processes_under_one_id_are_refused() {
     let twin = Identity { run_id: 0xabc, ..identity("a", 2) };
-    let (heard, error) = refusal(&twin, 2, &identity("a", 2));
-    assert!(matches!(error, HelloError::Refused(Refusal::Twice { .. })));
+    let (dialler_error, error) = refusal(&twin, 2, &identity("a", 2));
+    assert!(matches!(error, HandshakeError::Refused(Refusal::Twice { .. })));
     let (theirs, ours) = (format!("{:016x}", 0xabc), format!("{:016x}", 102));
-    assert_names(&heard, &error, &["n2", &theirs, &ours]);
+    assert_names(&dialler_error, &error, &["n2", &theirs, &ours]);
 }
 
-/// Has met this start of the other, and expects the other to have met the same of ours.
-struct Remembers(Run);
+/// Has seen this run of the peer, and expects the peer to report the same run.
+struct FixedHistory(Run);
 
-impl Memory for Remembers {
+impl PeerHistory for FixedHistory {
     fn last_met(&self, _: ServerId) -> Option<Run> {
         Some(self.0)
     }
@@ -219,98 +227,106 @@ impl Memory for Remembers {
     }
 }
 
-/// S20, S45: each side learns which of its starts the other has met, and asks its memory. The
-/// reason arrives at the other side without characters that could forge a line.
+/// S20, S45: each side checks the run that the other reports against its history. The reason
+/// reaches the other side escaped, so that it cannot forge a log line.
 #[test]
-fn a_past_that_does_not_fit_is_refused_by_either_side() {
-    let memory = Remembers(Run { incarnation: 5, run_id: 7 });
+fn either_side_refuses_a_conflicting_history() {
+    let history = FixedHistory(Run { incarnation: 5, run_id: 7 });
     let (ours, theirs) = (identity("a", 2), identity("a", 1));
-    let (dialled, inbound) =
-        meet_as(&ours, &memory, |at| dial(at, None, CONNECT_MAX, &theirs, ServerId(2), &NoMemory));
-    assert!(matches!(inbound, Err(HelloError::Refused(Refusal::History(_)))));
-    let Err(DialError::Hello { source: HelloError::RefusedByPeer(heard), .. }) = dialled else {
+    let (dialled, inbound) = connect_to(&ours, &history, |at| {
+        dial(at, None, CONNECT_TIMEOUT, &theirs, ServerId(2), &NoHistory)
+    });
+    assert!(matches!(inbound, Err(HandshakeError::Refused(Refusal::History(_)))));
+    let Err(DialError::Hello { source: HandshakeError::RefusedByPeer(dialler_error), .. }) =
+        dialled
+    else {
         panic!("not refused")
     };
-    assert_eq!(heard, "was at 5,\\nis at \"1\"\\u{202e}");
+    assert_eq!(dialler_error, "was at 5,\\nis at \"1\"\\u{202e}");
 
-    let (dialled, _) = meet(|at| dial(at, None, CONNECT_MAX, &theirs, ServerId(2), &memory));
+    let (dialled, _) =
+        connect(|at| dial(at, None, CONNECT_TIMEOUT, &theirs, ServerId(2), &history));
     let Err(DialError::Hello { source, .. }) = dialled else { panic!("not refused") };
-    assert!(matches!(source, HelloError::Refused(Refusal::History(_))));
+    assert!(matches!(source, HandshakeError::Refused(Refusal::History(_))));
 
-    let (dialled, inbound) =
-        meet_as(&ours, &memory, |at| dial(at, None, CONNECT_MAX, &theirs, ServerId(2), &memory));
-    assert!(dialled.is_ok() && inbound.is_ok(), "each has told the other");
+    let (dialled, inbound) = connect_to(&ours, &history, |at| {
+        dial(at, None, CONNECT_TIMEOUT, &theirs, ServerId(2), &history)
+    });
+    assert!(dialled.is_ok() && inbound.is_ok(), "each side reported the run");
 }
 
-/// A server that joined later began without data, whatever the others began with.
+/// A server that joins later starts empty, whatever the others were restored from.
 #[test]
-fn a_server_that_joins_is_welcome_to_restored_ones() {
+fn a_new_server_may_join_a_restored_cluster() {
     let restored =
         |server| Identity { membership: vec![ServerId(3)], ..identity("a+7.1.0", server) };
     let joins = Identity { membership: Vec::new(), has_joined: true, ..identity("a", 1) };
-    let (dialled, inbound) = meet_as(&restored(2), &NoMemory, |at| {
-        dial(at, None, CONNECT_MAX, &joins, ServerId(2), &NoMemory)
+    let (dialled, inbound) = connect_to(&restored(2), &NoHistory, |at| {
+        dial(at, None, CONNECT_TIMEOUT, &joins, ServerId(2), &NoHistory)
     });
     assert!(dialled.is_ok() && inbound.is_ok());
     let (dialled, _) =
-        meet_as(&Identity { server: ServerId(2), run_id: 9, ..joins }, &NoMemory, |at| {
-            dial(at, None, CONNECT_MAX, &restored(1), ServerId(2), &NoMemory)
+        connect_to(&Identity { server: ServerId(2), run_id: 9, ..joins }, &NoHistory, |at| {
+            dial(at, None, CONNECT_TIMEOUT, &restored(1), ServerId(2), &NoHistory)
         });
     assert!(dialled.is_ok());
-    let (_, inbound) = meet_as(&restored(2), &NoMemory, |at| {
-        dial(at, None, CONNECT_MAX, &identity("a", 1), ServerId(2), &NoMemory)
+    let (_, inbound) = connect_to(&restored(2), &NoHistory, |at| {
+        dial(at, None, CONNECT_TIMEOUT, &identity("a", 1), ServerId(2), &NoHistory)
     });
-    assert!(matches!(inbound, Err(HelloError::Refused(Refusal::Origin { .. }))), "a founder");
+    assert!(
+        matches!(inbound, Err(HandshakeError::Refused(Refusal::Origin { .. }))),
+        "an initial member"
+    );
 }
 
-/// A server that the cluster began with votes. Made anew with --join, it would not know that: of
-/// three servers, the other two would wait for its vote, and it would never stand for election.
+/// An initial member is a voter. Recreated with `--join`, it would not know that: the others would
+/// wait for its vote, and it would never campaign.
 #[test]
-fn a_founder_cannot_join_later() {
+fn an_initial_member_cannot_join_later() {
     let joins = Identity { membership: Vec::new(), has_joined: true, ..identity("a", 1) };
-    let (heard, error) = refusal(&joins, 2, &identity("a", 2));
-    assert!(matches!(error, HelloError::Refused(Refusal::Founder(ServerId(1)))));
-    assert_names(&heard, &error, &["began with n1", "--join"]);
+    let (dialler_error, error) = refusal(&joins, 2, &identity("a", 2));
+    assert!(matches!(error, HandshakeError::Refused(Refusal::Founder(ServerId(1)))));
+    assert_names(&dialler_error, &error, &["n1 is an initial member", "--join"]);
 }
 
-/// Two servers that were made from different lists would count different majorities.
+/// Servers initialized with different member lists would count different majorities.
 #[test]
 fn a_server_of_another_membership_is_refused() {
     let larger = Identity { membership: (1..=5).map(ServerId).collect(), ..identity("a", 1) };
-    let (heard, error) = refusal(&larger, 2, &identity("a", 2));
-    assert!(matches!(error, HelloError::Refused(Refusal::Membership { .. })));
-    assert_names(&heard, &error, &["n1, n2, n3, n4, n5", "n2 for one of n1, n2, n3"]);
+    let (dialler_error, error) = refusal(&larger, 2, &identity("a", 2));
+    assert!(matches!(error, HandshakeError::Refused(Refusal::Membership { .. })));
+    assert_names(&dialler_error, &error, &["n1, n2, n3, n4, n5", "n2 for one of n1, n2, n3"]);
     // As large as a cluster can be, and with the longest name.
     let name = "a".repeat(CLUSTER_NAME_BYTES_MAX);
     let largest =
         |id| Identity { membership: (1..=255).map(ServerId).collect(), ..identity(&name, id) };
-    let (dialled, _) = meet_as(&largest(2), &NoMemory, |at| {
+    let (dialled, _) = connect_to(&largest(2), &NoHistory, |at| {
         dial(
             at,
             None,
-            CONNECT_MAX,
+            CONNECT_TIMEOUT,
             &Identity { incarnation: u64::MAX, run_id: u64::MAX, ..largest(1) },
             ServerId(2),
-            &NoMemory,
+            &NoHistory,
         )
     });
-    dialled.expect("it fits into a greeting");
+    dialled.expect("it fits in a hello");
 }
 
-/// The bytes that `dialler` greets server 2 with.
-fn greeting(dialler: &Identity) -> Vec<u8> {
-    greeting_in(hello::PEER_PROTOCOL_VERSION, dialler)
+/// The hello that `dialler` sends to server 2.
+fn hello_bytes(dialler: &Identity) -> Vec<u8> {
+    hello_bytes_in(handshake::PEER_PROTOCOL_VERSION, dialler)
 }
 
-/// The same in this version.
-fn greeting_in(version: u32, dialler: &Identity) -> Vec<u8> {
+/// The same in the given protocol version.
+fn hello_bytes_in(version: u32, dialler: &Identity) -> Vec<u8> {
     let (mut listener, address) = listener();
     let dialler = dialler.clone();
     thread::scope(|scope| {
         let thread = scope.spawn(move || {
-            let stream = TcpStream::connect(address).expect("it listens");
-            let deadline = Instant::now() + PATIENCE;
-            hello::greet(&stream, version, &dialler, ServerId(2), &NoMemory, deadline)
+            let stream = TcpStream::connect(address).expect("the server is listening");
+            let deadline = Instant::now() + TIMEOUT;
+            handshake::initiate(&stream, version, &dialler, ServerId(2), &NoHistory, deadline)
         });
         let (mut stream, _) = accept(&mut listener);
         let mut header = [0; 15];
@@ -323,71 +339,73 @@ fn greeting_in(version: u32, dialler: &Identity) -> Vec<u8> {
     })
 }
 
-/// The same greeting, but it claims to be of this version.
-fn with_version(mut greeting: Vec<u8>, version: u32) -> Vec<u8> {
-    let end = greeting.len() - 4;
-    greeting[8..12].copy_from_slice(&version.to_le_bytes());
-    let crc = crc32fast::hash(&greeting[..end]).to_le_bytes();
-    greeting[end..].copy_from_slice(&crc);
-    greeting
+/// Changes a packet's version and fixes its checksum.
+fn with_version(mut packet: Vec<u8>, version: u32) -> Vec<u8> {
+    let end = packet.len() - 4;
+    packet[8..12].copy_from_slice(&version.to_le_bytes());
+    let crc = crc32fast::hash(&packet[..end]).to_le_bytes();
+    packet[end..].copy_from_slice(&crc);
+    packet
 }
 
-/// Sends bytes to a server, and returns what it answered before it closed.
-fn say(at: &str, bytes: &[u8]) -> Vec<u8> {
-    let mut stream = TcpStream::connect(at).expect("it listens");
-    stream.write_all(bytes).expect("it reads");
+/// Sends bytes to a server, and returns what it replied before closing.
+fn exchange(at: &str, bytes: &[u8]) -> Vec<u8> {
+    let mut stream = TcpStream::connect(at).expect("the server is listening");
+    stream.write_all(bytes).expect("the peer is reading");
     let mut answer = Vec::new();
     // A reset is an end as well: the server did not read all that we sent.
     let _closed_or_reset = stream.read_to_end(&mut answer);
     answer
 }
 
-/// An upgrade that went too far must be recognisable in the log of either side.
+/// An upgrade that skips a version must be visible in the log of either side.
 #[test]
 fn another_version_is_refused() {
-    let bytes = with_version(greeting(&identity("a", 1)), 77);
-    let (answer, inbound) = meet(|at| say(at, &bytes));
+    let bytes = with_version(hello_bytes(&identity("a", 1)), 77);
+    let (answer, inbound) = connect(|at| exchange(at, &bytes));
     let error = inbound.expect_err("refused");
-    assert!(matches!(error, HelloError::Refused(Refusal::Version { theirs: 77, ours: 6 })));
-    let heard = String::from_utf8_lossy(&answer).into_owned();
-    assert_names(&heard, &error, &["77", "ours is 6"]);
+    assert!(matches!(error, HandshakeError::Refused(Refusal::Version { theirs: 77, ours: 6 })));
+    let dialler_error = String::from_utf8_lossy(&answer).into_owned();
+    assert_names(&dialler_error, &error, &["77", "ours is 6"]);
 }
 
-/// A cluster is upgraded one server at a time: an older server that dials us is answered in its own
-/// version, and one that refuses ours is greeted again in its own. The older version does not say
-/// which servers its cluster has.
+/// A rolling upgrade: an older dialler is answered in its own version, and an older acceptor is
+/// dialled again in its version. That version does not send the initial members.
 #[test]
-fn a_server_one_version_older_is_spoken_with() {
-    let bytes = greeting_in(5, &identity("a", 1));
-    let (answer, inbound) = meet(|at| {
-        let mut stream = TcpStream::connect(at).expect("it listens");
-        stream.write_all(&bytes).expect("it reads");
+fn the_previous_version_is_supported() {
+    let bytes = hello_bytes_in(5, &identity("a", 1));
+    let (answer, inbound) = connect(|at| {
+        let mut stream = TcpStream::connect(at).expect("the server is listening");
+        stream.write_all(&bytes).expect("the peer is reading");
         let mut header = [0; 12];
         stream.read_exact(&mut header).expect("an answer");
         header
     });
     let older = Identity { membership: Vec::new(), ..identity("a", 1) };
-    assert_eq!(inbound.expect("good hello").peer, older);
+    assert_eq!(inbound.expect("the handshake succeeds").peer, older);
     assert_eq!(answer[8..12], 5_u32.to_le_bytes());
 
     let (mut listener, address) = listener();
     let (dialled, mut inbound) = thread::scope(|scope| {
         let dialler = scope.spawn(|| {
             let ours = identity("a", 1);
-            dial(&address, None, CONNECT_MAX, &ours, ServerId(2), &NoMemory)
+            dial(&address, None, CONNECT_TIMEOUT, &ours, ServerId(2), &NoHistory)
         });
         // The older version refuses every other one, and says which is its own.
         let (mut stream, _) = accept(&mut listener);
         let mut header = [0; 12];
-        stream.read_exact(&mut header).expect("a greeting");
+        stream.read_exact(&mut header).expect("a hello");
         assert_eq!(header[8..12], 6_u32.to_le_bytes());
         let mut refusal = [&b"RAFTPEER"[..], &5_u32.to_le_bytes(), &[3, 0, 0], &[0; 4]].concat();
         refusal = with_version(refusal, 5);
-        stream.write_all(&refusal).expect("it reads");
+        stream.write_all(&refusal).expect("the peer is reading");
         let (stream, _) = accept(&mut listener);
         let ours = identity("a", 2);
-        let inbound = accept_hello(stream, &ours, &[ServerId(1)], &NoMemory);
-        (dialler.join().expect("no panic").expect("it is reached"), inbound.expect("good hello"))
+        let inbound = accept_peer(stream, &ours, &[ServerId(1)], &NoHistory);
+        (
+            dialler.join().expect("no panic").expect("it is reached"),
+            inbound.expect("the handshake succeeds"),
+        )
     });
     assert_eq!((dialled.version, dialled.peer.membership.len()), (5, 0));
     assert_eq!(inbound.peer, older);
@@ -397,50 +415,50 @@ fn a_server_one_version_older_is_spoken_with() {
     assert_eq!(next(&mut inbound).expect("a frame"), frame(7));
 }
 
-/// S57: a greeting with any damaged byte is refused, and causes no panic.
+/// S57: a hello with any corrupt byte is refused without a panic.
 #[test]
-fn every_damaged_greeting_is_refused() {
-    let good = greeting(&identity("a", 1));
+fn every_corrupt_hello_is_refused() {
+    let good = hello_bytes(&identity("a", 1));
     let (mut listener, address) = listener();
     thread::scope(|scope| {
         scope.spawn(|| {
             for position in 0..good.len() {
                 let mut bad = good.clone();
                 bad[position] ^= 0x11;
-                let mut stream = TcpStream::connect(&address).expect("it listens");
+                let mut stream = TcpStream::connect(&address).expect("the server is listening");
                 stream.write_all(&bad).expect("it is taken");
             }
         });
         for position in 0..good.len() {
             let (stream, _) = accept(&mut listener);
             let ours = identity("a", 2);
-            let answer = accept_hello(stream, &ours, &[ServerId(1)], &NoMemory);
+            let answer = accept_peer(stream, &ours, &[ServerId(1)], &NoHistory);
             assert!(answer.is_err(), "byte {position}");
         }
     });
 }
 
-/// S94: a browser's connection to the peer port is closed at its first line, without a reply.
+/// S94: a browser that connects to the peer port is disconnected at its first bytes.
 #[test]
-fn http_is_no_peer() {
+fn an_http_request_is_closed_without_a_reply() {
     let request = b"POST / HTTP\r\nHost: x\r\n\r\nSET a b\r\n";
-    let (answer, inbound) = meet(|at| say(at, request));
+    let (answer, inbound) = connect(|at| exchange(at, request));
     assert!(answer.is_empty(), "{answer:?}");
     let error = inbound.expect_err("refused");
-    assert!(matches!(error, HelloError::NotAPeer(_)));
+    assert!(matches!(error, HandshakeError::NotAPeer(_)));
     assert!(error.to_string().contains("POST / HTTP\\r\\n"), "escaped: {error}");
 }
 
-/// S57: slow bytes do not hold a handshake open: the deadline is for the whole handshake.
+/// S57: a slow sender cannot hold a handshake open.
 #[test]
-fn slow_bytes_do_not_pass_the_deadline() {
-    let mut bytes = greeting(&identity("a", 1));
+fn the_deadline_covers_the_whole_handshake() {
+    let mut bytes = hello_bytes(&identity("a", 1));
     bytes.pop(); // the last one never comes
     let (mut listener, address) = listener();
     let (over, is_over) = mpsc::channel::<()>();
     thread::scope(|scope| {
         let slow = scope.spawn(move || {
-            let mut stream = TcpStream::connect(address).expect("it listens");
+            let mut stream = TcpStream::connect(address).expect("the server is listening");
             bytes.into_iter().any(|byte| {
                 let _it_may_have_given_up = stream.write_all(&[byte]);
                 // Too slow for the whole deadline, but fast enough for a deadline per byte.
@@ -449,8 +467,9 @@ fn slow_bytes_do_not_pass_the_deadline() {
         });
         let (stream, _) = accept(&mut listener);
         let deadline = Instant::now() + Duration::from_millis(200);
-        let answer = hello::answer(&stream, &identity("a", 2), &[ServerId(1)], &NoMemory, deadline);
-        assert!(matches!(answer, Err(HelloError::TimedOut)), "{answer:?}");
+        let answer =
+            handshake::accept(&stream, &identity("a", 2), &[ServerId(1)], &NoHistory, deadline);
+        assert!(matches!(answer, Err(HandshakeError::TimedOut)), "{answer:?}");
         let _it_has_sent_all = over.send(());
         assert!(slow.join().expect("no panic"), "it was over before all bytes were there");
     });
@@ -458,21 +477,21 @@ fn slow_bytes_do_not_pass_the_deadline() {
 
 // ---- Links. ----
 
-/// What is sent after a good hello arrives, also in the same packet as the hello.
+/// Frames arrive after a handshake, even if sent in the same packet as the hello.
 #[test]
 fn a_frame_crosses_a_link() {
     let (link, mut inbound) = linked();
     assert!(matches!(send(&link, &frame(7)), Sent::All));
     assert_eq!(next(&mut inbound).expect("a frame"), frame(7));
 
-    let mut bytes = greeting(&identity("a", 1));
+    let mut bytes = hello_bytes(&identity("a", 1));
     frame(8).encode(&mut bytes);
-    let (stream, inbound) = meet(|at| {
-        let mut stream = TcpStream::connect(at).expect("it listens");
-        stream.write_all(&bytes).expect("it reads");
+    let (stream, inbound) = connect(|at| {
+        let mut stream = TcpStream::connect(at).expect("the server is listening");
+        stream.write_all(&bytes).expect("the peer is reading");
         stream
     });
-    assert_eq!(next(&mut inbound.expect("good hello")).expect("a frame"), frame(8));
+    assert_eq!(next(&mut inbound.expect("the handshake succeeds")).expect("a frame"), frame(8));
     drop(stream);
 }
 
@@ -485,37 +504,37 @@ fn next(inbound: &mut Inbound) -> Result<Frame, ReceiveError> {
     }
 }
 
-/// A reader that waits for a long frame on a slow link is told that it is coming.
+/// On a slow link, the reader learns that a long frame is arriving.
 #[test]
-fn a_frame_that_is_arriving_is_noticed() {
-    let (mut stream, inbound) = meet(|at| {
-        let mut stream = TcpStream::connect(at).expect("it listens");
-        stream.write_all(&greeting(&identity("a", 1))).expect("it reads");
+fn a_partial_frame_wakes_the_reader() {
+    let (mut stream, inbound) = connect(|at| {
+        let mut stream = TcpStream::connect(at).expect("the server is listening");
+        stream.write_all(&hello_bytes(&identity("a", 1))).expect("the peer is reading");
         stream
     });
-    let mut inbound = inbound.expect("good hello");
+    let mut inbound = inbound.expect("the handshake succeeds");
     let mut bytes = Vec::new();
     frame(7).encode(&mut bytes);
     let (first, rest) = bytes.split_at(bytes.len() / 2);
-    stream.write_all(first).expect("it reads");
+    stream.write_all(first).expect("the peer is reading");
     assert_eq!(inbound.receive().expect("it is open"), None);
-    stream.write_all(rest).expect("it reads");
+    stream.write_all(rest).expect("the peer is reading");
     assert_eq!(next(&mut inbound).expect("a frame"), frame(7));
 }
 
-/// A look before sleeping finds nothing, or a whole frame, or the end.
+/// It returns nothing, a whole frame, or the end of the stream.
 #[test]
-fn looking_for_a_frame_does_not_wait_for_it() {
+fn a_nonblocking_receive_does_not_wait() {
     let (link, mut inbound) = linked();
     assert!(inbound.receive_nonblocking().expect("it is open").is_none());
     assert!(matches!(send(&link, &frame(7)), Sent::All));
-    assert_eq!(look_until_found(&mut inbound).expect("a frame"), frame(7));
+    assert_eq!(poll_for_frame(&mut inbound).expect("a frame"), frame(7));
     drop(link);
-    assert!(matches!(look_until_found(&mut inbound), Err(ReceiveError::Closed)));
+    assert!(matches!(poll_for_frame(&mut inbound), Err(ReceiveError::Closed)));
 }
 
-/// A socket may take a moment to hand over what was sent.
-fn look_until_found(inbound: &mut Inbound) -> Result<Frame, ReceiveError> {
+/// Bytes take a moment to cross even the loopback interface.
+fn poll_for_frame(inbound: &mut Inbound) -> Result<Frame, ReceiveError> {
     let since = Instant::now();
     loop {
         if let Some(found) = inbound.receive_nonblocking().transpose() {
@@ -526,15 +545,15 @@ fn look_until_found(inbound: &mut Inbound) -> Result<Frame, ReceiveError> {
     }
 }
 
-/// S57: garbage ends a connection with a reason; a connection that the peer closes just ends.
+/// S57: garbage and an orderly close give different errors.
 #[test]
 fn garbage_after_the_hello_ends_the_connection() {
-    let bytes = [greeting(&identity("a", 1)), b"GET / HTTP/1.1\r\n\r\n".to_vec()].concat();
-    let (_, inbound) = meet(|at| {
-        let mut stream = TcpStream::connect(at).expect("it listens");
-        stream.write_all(&bytes).expect("it reads");
+    let bytes = [hello_bytes(&identity("a", 1)), b"GET / HTTP/1.1\r\n\r\n".to_vec()].concat();
+    let (_, inbound) = connect(|at| {
+        let mut stream = TcpStream::connect(at).expect("the server is listening");
+        stream.write_all(&bytes).expect("the peer is reading");
     });
-    let received = next(&mut inbound.expect("good hello"));
+    let received = next(&mut inbound.expect("the handshake succeeds"));
     assert!(matches!(received, Err(ReceiveError::Frame(_))), "{received:?}");
 
     let (link, mut inbound) = linked();
@@ -544,7 +563,7 @@ fn garbage_after_the_hello_ends_the_connection() {
 
 /// S53: a peer that restarts is noticed without sending, and the link works again after a new dial.
 #[test]
-fn a_link_is_mended_after_the_peer_restarts() {
+fn a_link_recovers_after_the_peer_restarts() {
     let (link, inbound) = linked();
     assert!(link.check_open());
     drop(inbound);
@@ -552,11 +571,11 @@ fn a_link_is_mended_after_the_peer_restarts() {
     assert!(link.lock_if_up().is_none(), "the link is down");
 
     let (dialled, inbound) =
-        meet(|at| dial(at, None, CONNECT_MAX, &identity("a", 1), ServerId(2), &NoMemory));
-    link.install(dialled.expect("good hello"));
+        connect(|at| dial(at, None, CONNECT_TIMEOUT, &identity("a", 1), ServerId(2), &NoHistory));
+    link.install(dialled.expect("the handshake succeeds"));
     assert!(link.check_open());
     assert!(matches!(send(&link, &frame(2)), Sent::All));
-    assert_eq!(next(&mut inbound.expect("good hello")).expect("a frame"), frame(2));
+    assert_eq!(next(&mut inbound.expect("the handshake succeeds")).expect("a frame"), frame(2));
 }
 
 /// A frame that is recognisable and large enough to fill a socket soon.
@@ -569,7 +588,7 @@ fn fill(link: &PeerLink) -> u64 {
     let since = Instant::now();
     for term in 1.. {
         match send(link, &large_frame(term)) {
-            Sent::All => assert!(since.elapsed() < PATIENCE, "the socket takes everything"),
+            Sent::All => assert!(since.elapsed() < TIMEOUT, "the socket takes everything"),
             Sent::Rest => return term,
             Sent::Broken(error) => panic!("broken: {error}"),
         }
@@ -577,10 +596,10 @@ fn fill(link: &PeerLink) -> u64 {
     unreachable!("it returns or panics")
 }
 
-/// S51: a peer that does not read holds up no passing thread; and when it reads again, nothing is
-/// lost or mixed up.
+/// S51: a peer that does not read never blocks a non-blocking send. When it reads again, nothing is
+/// lost or reordered.
 #[test]
-fn what_a_full_socket_did_not_take_follows_in_order() {
+fn the_remainder_of_a_partial_send_follows_in_order() {
     let (link, mut inbound) = linked();
     let last = fill(&link);
     let mut wire = link.lock_if_up().expect("the link is up");
@@ -595,7 +614,7 @@ fn what_a_full_socket_did_not_take_follows_in_order() {
         });
         let since = Instant::now();
         while !matches!(wire.finish_blocking(), Sent::All) {
-            assert!(since.elapsed() < PATIENCE, "the peer reads");
+            assert!(since.elapsed() < TIMEOUT, "the peer reads");
         }
         assert!(!wire.has_remainder());
         assert!(matches!(wire.send_blocking(&large_frame(last + 1)), Sent::All | Sent::Rest));
@@ -619,77 +638,84 @@ fn a_remainder_is_not_carried_to_a_new_connection() {
         if let Sent::Broken(_) = wire.finish_blocking() {
             assert!(!wire.has_remainder());
         }
-        assert!(since.elapsed() < PATIENCE, "the peer has closed");
+        assert!(since.elapsed() < TIMEOUT, "the peer has closed");
     }
     let (dialled, inbound) =
-        meet(|at| dial(at, None, CONNECT_MAX, &identity("a", 1), ServerId(2), &NoMemory));
-    link.install(dialled.expect("good hello"));
+        connect(|at| dial(at, None, CONNECT_TIMEOUT, &identity("a", 1), ServerId(2), &NoHistory));
+    link.install(dialled.expect("the handshake succeeds"));
     assert!(matches!(send(&link, &frame(3)), Sent::All));
-    assert_eq!(next(&mut inbound.expect("good hello")).expect("a frame"), frame(3));
+    assert_eq!(next(&mut inbound.expect("the handshake succeeds")).expect("a frame"), frame(3));
 }
 
-/// S52: a peer that is away costs no time, and is dialled less and less often.
+/// S52: dialling a stopped peer fails quickly, and is retried less and less often.
 #[test]
 fn a_closed_port_fails_at_once_and_the_backoff_grows() {
     let (listener, address) = listener();
     drop(listener);
     let since = Instant::now();
-    let dialled = dial(&address, None, CONNECT_MAX, &identity("a", 1), ServerId(2), &NoMemory);
+    let dialled = dial(&address, None, CONNECT_TIMEOUT, &identity("a", 1), ServerId(2), &NoHistory);
     assert!(matches!(dialled, Err(DialError::Connect { .. })), "{dialled:?}");
-    assert!(since.elapsed() < PATIENCE / 4, "{:?}", since.elapsed());
+    assert!(since.elapsed() < TIMEOUT / 4, "{:?}", since.elapsed());
     assert!(dialled.expect_err("refused").to_string().contains(&address));
 
     let mut backoff = Backoff::new(7);
     for round in 0..2 {
         for failure in 0..20 {
             assert_eq!(backoff.failures(), failure);
-            let most = (DIAL_PAUSE_MS_MIN << failure).min(DIAL_PAUSE_MS_MAX);
-            let pause = backoff.next_pause().as_millis() as u64;
+            let most = (DIAL_BACKOFF_MS_MIN << failure).min(DIAL_BACKOFF_MS_MAX);
+            let pause = backoff.next_delay().as_millis() as u64;
             assert!((most / 2..=most).contains(&pause), "round {round}: {pause} of {most} ms");
         }
         backoff.reset();
     }
     let pauses = |seed| {
         let mut backoff = Backoff::new(seed);
-        (0..9).map(|_| backoff.next_pause()).collect::<Vec<_>>()
+        (0..9).map(|_| backoff.next_delay()).collect::<Vec<_>>()
     };
     assert_ne!(pauses(1), pauses(2), "servers do not dial in step");
 }
 
-/// Some attempts last two seconds, more than a round trip to any place on Earth; but only a few, as
-/// a peer that is back must not wait for many.
+/// Some attempts last two seconds, more than any round trip on Earth. Only a few do, so that a
+/// recovered peer is found quickly.
 #[test]
-fn a_peer_may_be_far_away() {
-    let attempts: Vec<Duration> = (1..=100).map(connect_max).collect();
+fn some_dials_wait_long_enough_for_a_distant_peer() {
+    let attempts: Vec<Duration> = (1..=100).map(connect_timeout).collect();
     let long = attempts.iter().filter(|it| **it >= Duration::from_secs(2)).count();
     assert!((5..=20).contains(&long), "{attempts:?}");
-    assert!(attempts[..5].iter().all(|it| *it == CONNECT_MAX));
+    assert!(attempts[..5].iter().all(|it| *it == CONNECT_TIMEOUT));
 }
 
-/// A name server may be away when a link breaks, and a peer may have moved.
+/// The name may not resolve when a link breaks, and a peer may have moved.
 #[test]
-fn a_peer_is_looked_for_where_it_was_and_where_its_name_leads() {
+fn a_dial_tries_the_last_address_and_then_the_name() {
     let ours = identity("a", 1);
     let (mut open, there) = listener();
     // Nobody joins this thread: if it is not dialled, it does not end.
     thread::spawn(move || {
-        accept_hello(accept(&mut open).0, &identity("a", 2), &[ServerId(1)], &NoMemory)
+        accept_peer(accept(&mut open).0, &identity("a", 2), &[ServerId(1)], &NoHistory)
     });
-    let answered_at = Some(there.parse().expect("an address"));
-    let dialled =
-        dial("nowhere.invalid:7101", answered_at, CONNECT_MAX, &ours, ServerId(2), &NoMemory);
-    dialled.expect("it is where it was");
+    let last_address = Some(there.parse().expect("an address"));
+    let dialled = dial(
+        "unresolvable-without-a-port",
+        last_address,
+        CONNECT_TIMEOUT,
+        &ours,
+        ServerId(2),
+        &NoHistory,
+    );
+    dialled.expect("the last address works");
 
     let (closed, before) = listener();
     drop(closed);
-    let answered_at = Some(before.parse().expect("an address"));
-    let (dialled, _) = meet(|at| dial(at, answered_at, CONNECT_MAX, &ours, ServerId(2), &NoMemory));
-    dialled.expect("it is where its name leads");
+    let last_address = Some(before.parse().expect("an address"));
+    let (dialled, _) =
+        connect(|at| dial(at, last_address, CONNECT_TIMEOUT, &ours, ServerId(2), &NoHistory));
+    dialled.expect("the name resolves");
 }
 
 // ---- The listener. ----
 
-/// A stopping server ends its accept loop at once, whether or not somebody connects.
+/// Shutdown ends the accept loop at once, without waiting for a connection.
 #[test]
 fn a_listener_is_closed_from_another_thread() {
     let (mut listener, address) = listener();
@@ -704,19 +730,19 @@ fn a_listener_is_closed_from_another_thread() {
             }
         }
     });
-    let _connection = TcpStream::connect(address).expect("it listens");
-    is_first.recv_timeout(PATIENCE).expect("it accepts");
+    let _connection = TcpStream::connect(address).expect("the server is listening");
+    is_first.recv_timeout(TIMEOUT).expect("it accepts");
     closer.close();
     until("the loop ends", || loop_thread.is_finished());
-    assert!(loop_thread.join().expect("no panic"), "closed for ever");
+    assert!(loop_thread.join().expect("no panic"), "it stays closed");
 }
 
-/// How the child process of the next test knows what it is.
+/// Set in the child process of the next test.
 const SHORTAGE_CHILD: &str = "TRANSPORT_TEST_SHORTAGE";
 
-/// S65: without descriptors a connection is refused, and waiting for one costs nothing; with
-/// descriptors again, the next one is accepted. The test needs a process of its own, which has a
-/// limit of its own.
+/// S65: without free descriptors a connection is closed and `accept` blocks instead of spinning.
+/// Once there are some, the next connection is accepted. Runs in a child process, to lower its
+/// limit.
 #[test]
 fn without_descriptors_connections_are_refused_and_nothing_spins() {
     if std::env::var_os(SHORTAGE_CHILD).is_some() {
@@ -729,8 +755,8 @@ fn without_descriptors_connections_are_refused_and_nothing_spins() {
         .env(SHORTAGE_CHILD, "1")
         .output()
         .expect("a test can be started again");
-    let words = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && !words.contains("panicked"), "{words}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && !stderr.contains("panicked"), "{stderr}");
     let report = String::from_utf8_lossy(&output.stdout);
     assert!(report.contains(" 1 passed"), "the child found no test named {name}: {report}");
 }
@@ -738,7 +764,7 @@ fn without_descriptors_connections_are_refused_and_nothing_spins() {
 fn client() -> socket2::Socket {
     let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None)
         .expect("there are descriptors");
-    socket.set_read_timeout(Some(PATIENCE)).expect("a socket");
+    socket.set_read_timeout(Some(TIMEOUT)).expect("a socket");
     socket
 }
 
@@ -774,7 +800,7 @@ fn in_shortage() {
         let (outcome, mut listener) = acceptor.join().expect("no panic");
         assert!(matches!(outcome, Accepted::Connection(..)), "{outcome:?}");
 
-        // Closing wakes also the accept that waits in a shortage, and it has not spun until then.
+        // Closing also wakes an accept that is waiting during a shortage.
         let acceptor = scope.spawn(move || listener.accept());
         closer.close();
         assert!(matches!(acceptor.join().expect("no panic"), Accepted::Closed));
