@@ -1,5 +1,5 @@
-//! Backup and restore: with real processes, from a running cluster under load into a new one; what
-//! is refused; and every crash of a restore. Rows of `scenarios.md`: S34–S36, S43, S45, S72.
+//! `raft-server backup` and `restore`: from a running cluster into a new one, and what they must
+//! refuse (S34, S45, S72).
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
@@ -11,30 +11,17 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use std::{env, fs, thread};
 
-use crate::support::client::Answer;
-use crate::support::{BINARY, Cluster, output_within, text, wait_for};
-use raft_server::kv::command::RequestId;
-use raft_server::kv::{StateMachine, encoding};
-use raft_server::raft::types::{EntryId, Index, ServerId, SnapshotId, Stamp, Term};
-use raft_server::state_file::{self, StateFileError};
-use raft_server::storage::disk::{Disk, RealDisk};
-use raft_server::storage::identity::{
-    DIRECTORY_FORMAT, DataDirectory, DirectoryError, Expected, Identity, Origin,
-};
-use raft_server::storage::init::{fill_behind, restore};
-use raft_server::storage::journal::Options;
-use raft_server::storage::recording_disk::{Cuts, Files, RecordingDisk};
-use raft_server::storage::recovery;
 use raft_server::storage::snapshot::format::{FRAME_HEAD_BYTES, Kind, finish};
-use raft_server::storage::snapshot::{self, Snapshots};
 
-/// Longer than a backup of a small cluster may take on a busy machine.
-const WITHIN: Duration = Duration::from_secs(30);
+use crate::support::{Answer, BINARY, Client, Cluster, StopOnDrop, output_within, text, wait_for};
+
+/// Longer than a backup of a small cluster takes on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn raft_server(arguments: &[&str]) -> Output {
     let mut command = Command::new(BINARY);
     command.args(arguments);
-    output_within(command, WITHIN)
+    output_within(command, TIMEOUT)
 }
 
 fn path_text(path: &Path) -> &str {
@@ -45,16 +32,16 @@ fn path_text(path: &Path) -> &str {
 fn backup(cluster: &Cluster, id: usize, to: &Path) {
     let output = raft_server(&["backup", "--to", path_text(to), &cluster.address(id)]);
     assert!(output.status.success(), "{}", text(&output));
-    let mode = to.metadata().expect("it is there").permissions().mode();
+    let mode = to.metadata().expect("an existing entry").permissions().mode();
     assert_eq!(mode & 0o777, 0o600, "others cannot read it (S97)");
     assert_eq!(leftovers(to), Vec::<String>::new());
 }
 
-/// The other files of this file's directory whose names begin with its name.
+/// The temporary files next to `file`: those whose names start with its name.
 fn leftovers(file: &Path) -> Vec<String> {
-    let name = file.file_name().expect("it has a name").to_string_lossy().into_owned();
-    let directory = fs::read_dir(file.parent().expect("it has a place")).expect("it is ours");
-    let names = directory.map(|entry| entry.expect("it is ours").file_name());
+    let name = file.file_name().expect("a file name").to_string_lossy().into_owned();
+    let directory = fs::read_dir(file.parent().expect("a parent directory")).expect("file access");
+    let names = directory.map(|entry| entry.expect("file access").file_name());
     let names = names.map(|other| other.to_string_lossy().into_owned());
     names.filter(|other| other.starts_with(&name) && *other != name).collect()
 }
@@ -62,110 +49,110 @@ fn leftovers(file: &Path) -> Vec<String> {
 fn restore_command(cluster: &Cluster, id: usize, file: &Path) -> Output {
     let mut command = cluster.command("restore", id, &cluster.data(id));
     command.arg(file);
-    output_within(command, WITHIN)
+    output_within(command, TIMEOUT)
 }
 
-/// Restores this server, which must succeed, and starts it.
-fn begin_with(cluster: &Cluster, id: usize, file: &Path) {
+fn restore_and_serve(cluster: &Cluster, id: usize, file: &Path) {
     let output = restore_command(cluster, id, file);
     assert!(output.status.success(), "{}", text(&output));
     cluster.serve(id);
 }
 
 /// A key's value, version, and deadline.
-type Told = (String, u64, Option<u64>);
+type KeyState = (String, u64, Option<u64>);
 
 /// The keys in a file, as `snapshot dump --state` prints them.
-fn dumped(file: &Path) -> BTreeMap<String, Told> {
+fn dumped(file: &Path) -> BTreeMap<String, KeyState> {
     let output = raft_server(&["snapshot", "dump", "--state", "--json", path_text(file)]);
     assert!(output.status.success(), "{}", text(&output));
-    let lines = String::from_utf8(output.stdout).expect("it prints UTF-8");
-    let lines = lines
-        .lines()
-        .map(|line| -> serde_json::Value { serde_json::from_str(line).expect("one object each") });
-    let told = |line: &serde_json::Value| {
+    let lines = String::from_utf8(output.stdout).expect("UTF-8");
+    let lines = lines.lines().map(|line| -> serde_json::Value {
+        serde_json::from_str(line).expect("a JSON object per line")
+    });
+    let parse = |line: &serde_json::Value| {
         let text = |name: &str| line[name].as_str().map(str::to_owned);
         let version = line["version"].as_u64()?;
         Some((text("key")?, (text("value")?, version, line["deadline_ms"].as_u64())))
     };
-    lines.filter_map(|line| told(&line)).collect()
+    lines.filter_map(|line| parse(&line)).collect()
 }
 
 fn done(answer: Answer) -> Option<String> {
     if let Answer::Done(reply) = answer { Some(reply) } else { None }
 }
 
-/// A cluster with values, versions, deadlines and a ONCE, whose servers have all restarted.
+/// A cluster with values, versions, TTLs and a ONCE session, whose servers have all restarted.
 fn filled() -> Cluster {
     let cluster = Cluster::start(3);
     let mut client = cluster.client(1);
     for number in 0..50 {
-        client.ask_until_answered(&format!("SET key{number} value{number}"));
+        client.retry(&format!("SET key{number} value{number}"));
     }
     for number in 0..50 {
-        client.ask_until_answered(&format!("SET key{number} again NX"));
-        client.ask_until_answered(&format!("APPEND key{number} !"));
+        client.retry(&format!("SET key{number} again NX"));
+        client.retry(&format!("APPEND key{number} !"));
     }
-    client.ask_until_answered("DEL key7");
-    client.ask_until_answered("SET long 1 EX 1000");
-    client.ask_until_answered("SET brief 1 EX 8");
-    assert_eq!(client.ask_until_answered("ONCE till-7 1 INCRBY balance 10"), ":10");
+    client.retry("DEL key7");
+    client.retry("SET long 1 EX 1000");
+    client.retry("SET brief 1 EX 8");
+    assert_eq!(client.retry("ONCE till-7 1 INCRBY balance 10"), ":10");
     for id in 1..=3 {
         cluster.restart(id);
         cluster.leader();
-        // Request numbers that the new cluster's servers use again in their first lives.
+        // Use request ids that the new cluster's servers will reuse in their first incarnation.
         for number in 0..20 {
-            cluster.client(id).ask_until_answered(&format!("SET life{id} {number}"));
+            cluster.client(id).retry(&format!("SET restarted{id} {number}"));
         }
     }
     cluster
 }
 
-/// S72: a backup holds every write that was acknowledged before it, and no transaction in part. A
-/// new cluster goes on from it: versions, deadlines, ONCE, and new writes on every server.
+/// S72: a backup holds every write acknowledged before it, and no partial transaction. The new
+/// cluster keeps versions, TTLs and ONCE sessions, and accepts writes on every server.
 #[test]
 fn a_backup_under_load_is_restored_into_a_new_cluster() {
     let old = filled();
     let file = old.path().join("backup");
     let acknowledged = under_load(&old, || backup(&old, old.follower(), &file));
-    let told = dumped(&file);
-    let number = |key: &str| told[key].0.parse::<u64>().expect("a number");
-    assert_eq!(told["left"].0, told["right"].0, "a transaction is half there");
-    assert_eq!(told["left"].1, told["right"].1, "one entry is one version");
+    let keys = dumped(&file);
+    let number = |key: &str| keys[key].0.parse::<u64>().expect("a number");
+    assert_eq!(keys["left"].0, keys["right"].0, "a transaction is only partly included");
+    assert_eq!(keys["left"].1, keys["right"].1, "one entry is one version");
     assert!(number("left") >= acknowledged, "{} < {acknowledged}", number("left"));
-    assert!(!told.contains_key("key7"));
+    assert!(!keys.contains_key("key7"));
     let output = raft_server(&["snapshot", "verify", path_text(&file)]);
     assert!(output.status.success(), "{}", text(&output));
 
     let new = Cluster::prepare(3);
-    (1..=3).for_each(|id| begin_with(&new, id, &file));
+    (1..=3).for_each(|id| restore_and_serve(&new, id, &file));
     new.leader();
     for id in 1..=3 {
         let mut client = new.client(id);
-        for (key, (value, version, deadline)) in &told {
+        for (key, (value, version, deadline)) in &keys {
             if deadline.is_none() {
                 let expected = format!("*2\n+{value}\n:{version}");
-                assert_eq!(client.ask_until_answered(&format!("GETV {key}")), expected);
+                assert_eq!(client.retry(&format!("GETV {key}")), expected);
             }
         }
-        assert_eq!(client.ask_until_answered("EXISTS key7"), ":0");
+        assert_eq!(client.retry("EXISTS key7"), ":0");
     }
-    // The first writes of every server's first life.
+    // These writes must not be mistaken for duplicates of the old cluster's.
     for id in 1..=3 {
         let mut client = new.client(id);
         for number in 0..5 {
-            let answer = client.ask(&format!("INCR new{id}"));
+            let answer = client.request(&format!("INCR new{id}"));
             assert_eq!(done(answer), Some(format!(":{}", number + 1)), "server {id}");
         }
     }
     let mut client = new.client(2);
-    let version = client.ask_until_answered("GETV new1");
-    let version: u64 = version.rsplit(':').next().and_then(|it| it.parse().ok()).expect("one");
-    assert!(told.values().all(|(_, before, _)| *before < version), "versions rise");
-    assert_eq!(client.ask_until_answered("ONCE till-7 1 INCRBY balance 10"), ":10");
-    assert_eq!(client.ask_until_answered("GET balance"), "+10");
-    assert_eq!(client.ask_until_answered("ONCE till-7 2 INCRBY balance 10"), ":20");
-    let rest = client.ask_until_answered("PTTL long");
+    let version = client.retry("GETV new1");
+    let version: u64 =
+        version.rsplit(':').next().and_then(|it| it.parse().ok()).expect("a version");
+    assert!(keys.values().all(|(_, before, _)| *before < version), "versions keep increasing");
+    assert_eq!(client.retry("ONCE till-7 1 INCRBY balance 10"), ":10");
+    assert_eq!(client.retry("GET balance"), "+10");
+    assert_eq!(client.retry("ONCE till-7 2 INCRBY balance 10"), ":20");
+    let rest = client.retry("PTTL long");
     let rest: u64 = rest.trim_start_matches(':').parse().expect("a number");
     assert!((1..=1_000_000).contains(&rest), "{rest}");
     new.assert_expired(&["brief".to_owned()].into());
@@ -188,16 +175,16 @@ fn under_load(cluster: &Cluster, during: impl FnOnce()) -> u64 {
                 number += 1;
                 let lines = ["MULTI", "SET left N", "SET right N", "EXEC"];
                 let lines = lines.map(|line| line.replace('N', &number.to_string()));
-                if done(client.ask_all(&lines)).is_some_and(|reply| reply.starts_with('*')) {
+                if done(client.pipeline(&lines)).is_some_and(|reply| reply.starts_with('*')) {
                     acknowledged.store(number, Ordering::SeqCst);
                 } else {
-                    client.hop();
+                    client.next_server();
                 }
             }
         });
         let enough = || (acknowledged.load(Ordering::SeqCst) > 100).then_some(());
         let stopper = StopOnDrop(stop);
-        wait_for("the load gets somewhere", WITHIN, enough);
+        wait_for("enough writes", TIMEOUT, enough);
         let before = acknowledged.load(Ordering::SeqCst);
         during();
         drop(stopper);
@@ -205,44 +192,35 @@ fn under_load(cluster: &Cluster, during: impl FnOnce()) -> u64 {
     })
 }
 
-/// Ends the load even if the test panics.
-struct StopOnDrop<'a>(&'a AtomicBool);
-
-impl Drop for StopOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-}
-
 /// A cluster of one server with one key, and a backup of it.
 fn small() -> (Cluster, PathBuf) {
     let cluster = Cluster::start(1);
-    cluster.client(1).ask_until_answered("SET color blue");
+    cluster.client(1).retry("SET color blue");
     let file = cluster.path().join("backup");
     backup(&cluster, 1, &file);
     (cluster, file)
 }
 
-/// Two of three servers are lost for good. The data directory of the third, a snapshot and the log
-/// behind it, begins a new cluster, though that server has restarted since and has no leader.
+/// Two of three servers are lost permanently. The third server's snapshot and log seed a new
+/// cluster, even though that server has since restarted without a leader.
 #[test]
-fn what_is_left_of_a_lost_cluster_begins_a_new_one() {
+fn a_surviving_data_directory_restores_a_lost_cluster() {
     let old = Cluster::start(3);
-    old.client(1).ask_until_answered("SET color blue");
-    old.client(3).ask_until_answered("RAFT SNAPSHOT");
-    old.client(1).ask_until_answered("INCR count");
-    let last = old.client(2).ask_until_answered("INCR count");
+    old.client(1).retry("SET color blue");
+    old.client(3).retry("RAFT SNAPSHOT");
+    old.client(1).retry("INCR count");
+    let last = old.client(2).retry("INCR count");
     assert_eq!(last, ":2");
-    let index: u64 = old.client(2).ask_until_answered("LASTINDEX")[1..].parse().expect("an index");
+    let index: u64 = old.client(2).retry("LASTINDEX")[1..].parse().expect("an index");
     let left = old.data(3);
-    wait_for("it is on the disk that is left", WITHIN, || {
+    wait_for("the surviving disk has the write", TIMEOUT, || {
         let output = raft_server(&["log", "verify", "--json", path_text(&left)]);
         let verdict: serde_json::Value = serde_json::from_slice(&output.stdout).ok()?;
         (verdict["last"]["index"].as_u64()? >= index).then_some(())
     });
     (1..=3).for_each(|id| old.kill(id));
     old.serve(3);
-    wait_for("it runs", WITHIN, || old.status(3));
+    wait_for("the server is up", TIMEOUT, || old.status(3));
 
     let new = Cluster::prepare(3);
     let refused = restore_command(&new, 1, &left);
@@ -251,47 +229,47 @@ fn what_is_left_of_a_lost_cluster_begins_a_new_one() {
     old.kill(3);
     let own = restore_command(&old, 1, &left);
     assert_eq!(own.status.code(), Some(3), "{}", text(&own));
-    // Its snapshot alone lacks what only the log has.
-    let snapshot = fs::read_dir(left.join("snapshots")).expect("it has one").next();
-    let snapshot = snapshot.expect("it was written").expect("it can be read").path();
+    // The snapshot alone lacks the later log entries.
+    let snapshot = fs::read_dir(left.join("snapshots")).expect("list the snapshots").next();
+    let snapshot = snapshot.expect("a snapshot").expect("a directory entry").path();
     let refused = restore_command(&new, 1, &snapshot);
     assert_eq!(refused.status.code(), Some(2), "{}", text(&refused));
     assert!(text(&refused).contains("restore from that directory"), "{}", text(&refused));
-    (1..=3).for_each(|id| begin_with(&new, id, &left));
+    (1..=3).for_each(|id| restore_and_serve(&new, id, &left));
     let mut client = new.client(new.leader());
-    assert_eq!(client.ask_until_answered("GET color"), "+blue");
-    assert_eq!(client.ask_until_answered("INCR count"), ":3");
+    assert_eq!(client.retry("GET color"), "+blue");
+    assert_eq!(client.retry("INCR count"), ":3");
     new.assert_servers_equal(&["color", "count"].map(String::from));
 }
 
-/// The backup is older than the last writes. A client that has seen these meets the new cluster: it
-/// must not take other writes, which would have the same indexes, for those that it knows.
+/// A client may have seen writes that are newer than the backup. If the new cluster reused their
+/// indexes, that client would mistake different writes for the ones it knows.
 #[test]
-fn a_restored_cluster_uses_no_index_again() {
+fn a_restored_cluster_reuses_no_index() {
     let (old, file) = small();
     let mut client = old.client(1);
-    (0..10).for_each(|number| drop(client.ask_until_answered(&format!("SET color {number}"))));
+    (0..10).for_each(|number| drop(client.retry(&format!("SET color {number}"))));
     let number = |answer: String| -> u64 {
         answer.rsplit(':').next().and_then(|number| number.parse().ok()).expect("a number")
     };
-    let lost = number(client.ask_until_answered("GETV color"));
+    let lost = number(client.retry("GETV color"));
     old.kill(1);
 
     let new = Cluster::prepare(1);
-    begin_with(&new, 1, &file);
+    restore_and_serve(&new, 1, &file);
     let mut client = new.client(new.leader());
-    client.ask_until_answered("SET shape round");
-    assert!(number(client.ask_until_answered("GETV shape")) > lost, "IFVER would hold");
-    let told = done(client.ask(&format!("FEED color FROM {lost}"))).expect("an answer");
-    assert!(told.contains("no longer kept here"), "{told}");
-    assert_eq!(client.ask_until_answered("GET color"), "+blue");
+    client.retry("SET shape round");
+    assert!(number(client.retry("GETV shape")) > lost, "a reused version would satisfy IFVER");
+    let reply = done(client.request(&format!("FEED color FROM {lost}"))).expect("a reply");
+    assert!(reply.contains("no longer kept here"), "{reply}");
+    assert_eq!(client.retry("GET color"), "+blue");
 }
 
-/// S34, S98: a file that is no backup is refused with a message and a code, and nothing is made.
+/// S34, S98: the error has a message and an exit code, and no data directory is created.
 #[test]
-fn what_is_no_backup_is_refused() {
+fn an_invalid_backup_is_refused() {
     let (old, file) = small();
-    let whole = fs::read(&file).expect("it is ours");
+    let whole = fs::read(&file).expect("file access");
     let bad = old.path().join("bad");
     let new = Cluster::prepare(1);
     let mut flipped = whole.clone();
@@ -307,7 +285,7 @@ fn what_is_no_backup_is_refused() {
         (of_a_later_format(&whole), "has format 2, and this program knows format 1"),
     ];
     for (bytes, words) in cases {
-        fs::write(&bad, bytes).expect("it is ours");
+        fs::write(&bad, bytes).expect("file access");
         for output in [
             restore_command(&new, 1, &bad),
             raft_server(&["snapshot", "verify", path_text(&bad)]),
@@ -316,7 +294,7 @@ fn what_is_no_backup_is_refused() {
             assert_eq!(output.status.code(), Some(5), "{}", text(&output));
             assert!(text(&output).contains(words), "{words}: {}", text(&output));
         }
-        assert!(!new.data(1).exists(), "nothing is made of it");
+        assert!(!new.data(1).exists(), "no data directory is created");
     }
     assert_eq!(restore_command(&new, 1, &old.path().join("none")).status.code(), Some(1));
     let own = restore_command(&old, 1, &file);
@@ -329,7 +307,7 @@ fn what_is_no_backup_is_refused() {
     assert!(text(&again).contains("already holds a server's data"), "{}", text(&again));
     new.serve(1);
     new.leader();
-    assert_eq!(new.client(1).ask_until_answered("GET color"), "+blue");
+    assert_eq!(new.client(1).retry("GET color"), "+blue");
 }
 
 /// A header of a later format, with a valid checksum.
@@ -341,73 +319,73 @@ fn of_a_later_format(whole: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// A backup that fails leaves the file of that name as it was.
+/// An existing file of the same name stays unchanged.
 #[test]
 fn a_backup_that_fails_leaves_nothing_behind() {
     let (cluster, file) = small();
-    let whole = fs::read(&file).expect("it is ours");
+    let whole = fs::read(&file).expect("file access");
     let address = cluster.address(1);
     let to = path_text(&file);
     let output = raft_server(&["backup", "--to", to, &address]);
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
     assert!(text(&output).contains("--force"), "{}", text(&output));
-    assert_eq!(fs::read(&file).expect("it is ours"), whole);
+    assert_eq!(fs::read(&file).expect("file access"), whole);
 
-    // A link, or a device such as /dev/null, would be replaced, and nobody wants that.
+    // The final rename would replace a symlink, or a device such as /dev/null.
     let link = cluster.path().join("latest");
-    std::os::unix::fs::symlink(&file, &link).expect("the directory is ours");
+    std::os::unix::fs::symlink(&file, &link).expect("a writable directory");
     let output = raft_server(&["backup", "--force", "--to", path_text(&link), &address]);
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
-    assert!(link.is_symlink() && fs::read(&file).expect("it is ours") == whole);
+    assert!(link.is_symlink() && fs::read(&file).expect("file access") == whole);
 
-    cluster.client(1).ask_until_answered("SET color green");
-    // The remains of an interrupted backup are no obstacle.
-    fs::write(cluster.path().join("backup.new"), b"half").expect("it is ours");
+    cluster.client(1).retry("SET color green");
+    // The temporary file of an interrupted backup is overwritten.
+    fs::write(cluster.path().join("backup.new"), b"half").expect("file access");
     let output = raft_server(&["backup", "--force", "--json", "--to", to, &address]);
     assert!(output.status.success(), "{}", text(&output));
-    let json: serde_json::Value = serde_json::from_slice(&output.stdout).expect("it is JSON");
+    let json: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
     assert_eq!((json["keys"].as_u64(), json["cluster"].as_str()), (Some(1), Some(&*cluster.id)));
-    let length = fs::metadata(&file).expect("it is there").len();
+    let length = fs::metadata(&file).expect("an existing entry").len();
     assert_eq!(json["bytes"].as_u64(), Some(length));
     assert_eq!(dumped(&file)["color"].0, "green");
     assert_eq!(leftovers(&file), Vec::<String>::new());
 
     let other = cluster.path().join("other");
-    let nobody = {
+    let closed_port = {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        listener.local_addr().expect("it is bound").to_string()
+        listener.local_addr().expect("a local address").to_string()
     };
-    let output = raft_server(&["backup", "--to", path_text(&other), &nobody]);
+    let output = raft_server(&["backup", "--to", path_text(&other), &closed_port]);
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
-    assert_eq!(raft_server(&["backup", &nobody]).status.code(), Some(2));
-    let output = raft_server(&["backup", "--to", path_text(&other), &nobody, &address]);
-    assert!(output.status.success(), "the next one is asked: {}", text(&output));
+    assert_eq!(raft_server(&["backup", &closed_port]).status.code(), Some(2));
+    let output = raft_server(&["backup", "--to", path_text(&other), &closed_port, &address]);
+    assert!(output.status.success(), "the next server is tried: {}", text(&output));
 }
 
-/// A server may need longer for a large snapshot than it lets a client wait. A client that then
-/// asked for a newer snapshot would wait for ever: the one under way would always be too old.
+/// Writing a large snapshot can outlast the request deadline. If the retry asked for a newer index,
+/// the snapshot in progress would always be too old and the backup would never finish.
 #[test]
-fn a_snapshot_that_takes_long_is_asked_for_again() {
+fn a_slow_snapshot_is_requested_again_with_the_same_index() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = listener.local_addr().expect("it is bound").to_string();
+    let address = listener.local_addr().expect("a local address").to_string();
     let server = thread::spawn(move || {
-        let (mut client, _) = listener.accept().expect("the backup comes");
+        let (mut client, _) = listener.accept().expect("accept");
         let mut words = BufReader::new(client.try_clone().expect("a descriptor")).lines();
         let mut wait_for = |word: &str| {
-            let mut words = words.by_ref().map(|line| line.expect("it goes on"));
-            words.find(|line| line == word).expect("it is asked");
+            let mut words = words.by_ref().map(|line| line.expect("read a line"));
+            words.find(|line| line == word).expect("the expected request");
         };
         wait_for("LASTINDEX");
-        client.write_all(b":7\r\n").expect("it listens");
+        client.write_all(b":7\r\n").expect("send");
         for answer in [&b"*0\r\n"[..], b"-TRYAGAIN enough\r\n"] {
             wait_for("BEGIN");
             wait_for("7");
-            client.write_all(answer).expect("it listens");
+            client.write_all(answer).expect("send");
         }
     });
     let file = env::temp_dir().join(format!("raft-server-never-{}", process::id()));
     let output = raft_server(&["backup", "--to", path_text(&file), &address]);
-    server.join().expect("it was asked twice for the same");
+    server.join().expect("two requests for the same index");
     assert_eq!(output.status.code(), Some(10), "{}", text(&output));
     assert!(text(&output).contains("enough"), "{}", text(&output));
 }
@@ -416,7 +394,7 @@ fn a_snapshot_that_takes_long_is_asked_for_again() {
 #[test]
 fn a_backup_without_a_majority_is_refused() {
     let cluster = Cluster::start(3);
-    cluster.client(1).ask_until_answered("SET color blue");
+    cluster.client(1).retry("SET color blue");
     cluster.kill(1);
     cluster.kill(2);
     let file = cluster.path().join("backup");
@@ -427,48 +405,52 @@ fn a_backup_without_a_majority_is_refused() {
 
 /// BACKUP READ needs a BACKUP BEGIN, and reads its snapshot even after a newer one is taken.
 #[test]
-fn a_snapshot_stays_at_hand_for_its_connection() {
+fn a_connection_keeps_its_snapshot_open() {
     let cluster = Cluster::start(1);
     let mut client = cluster.client(1);
-    client.ask_until_answered("SET color blue");
-    let refused = done(client.ask("BACKUP READ 1 0 10")).expect("an answer");
+    client.retry("SET color blue");
+    let refused = done(client.request("BACKUP READ 1 0 10")).expect("a reply");
     assert!(refused.starts_with("-ERR BACKUP READ: no BACKUP BEGIN"), "{refused}");
-    let index = client.ask_until_answered("LASTINDEX");
+    let index = client.retry("LASTINDEX");
     let index = index.trim_start_matches(':');
-    let begun = done(client.ask(&format!("BACKUP BEGIN {index}"))).expect("an answer");
-    let numbers: Vec<&str> = begun.lines().skip(1).map(|line| &line[1..]).collect();
-    let [first, _, length] = numbers[..] else { panic!("index, term and length: {begun}") };
+    let started = done(client.request(&format!("BACKUP BEGIN {index}"))).expect("a reply");
+    let numbers: Vec<&str> = started.lines().skip(1).map(|line| &line[1..]).collect();
+    let [first, _, length] = numbers[..] else { panic!("index, term and length: {started}") };
     assert!(first.parse::<u64>().expect("an index") >= index.parse().expect("an index"));
-    let read = |client: &mut crate::support::client::Client, offset: &str| {
-        done(client.ask(&format!("BACKUP READ {first} {offset} 4"))).expect("an answer")
+    let read = |client: &mut Client, offset: &str| {
+        done(client.request(&format!("BACKUP READ {first} {offset} 4"))).expect("a reply")
     };
     assert_eq!(read(&mut client, "0"), "+RSH1");
-    assert_eq!(read(&mut client, length), "+\"\"", "nothing is behind its end");
+    assert_eq!(read(&mut client, length), "+\"\"", "a read past the end is empty");
     // A newer snapshot replaces this one on disk, but not for this connection.
     let mut other = cluster.client(1);
-    other.ask_until_answered("SET color green");
-    let later = other.ask_until_answered("LASTINDEX");
-    let begun = done(other.ask(&format!("BACKUP BEGIN {}", &later[1..]))).expect("an answer");
-    assert!(!begun.contains(&format!(":{first}\n")), "{begun}");
+    other.retry("SET color green");
+    let later = other.retry("LASTINDEX");
+    let started = done(other.request(&format!("BACKUP BEGIN {}", &later[1..]))).expect("a reply");
+    assert!(!started.contains(&format!(":{first}\n")), "{started}");
     assert_eq!(read(&mut client, "0"), "+RSH1");
 }
 
-/// S45: restored servers and an empty one do not make one cluster. Of three servers, two that were
-/// restored win …
+/// S45: restored and empty servers must not form one cluster. Here the restored ones are the
+/// majority.
 #[test]
 fn an_empty_server_does_not_join_restored_ones() {
     let (_old, file) = small();
     let new = Cluster::prepare(3);
     new.init(3);
     new.serve(3);
-    (1..=2).for_each(|id| begin_with(&new, id, &file));
+    (1..=2).for_each(|id| restore_and_serve(&new, id, &file));
     assert!(new.leader() <= 2);
-    assert_eq!(new.client(1).ask_until_answered("GET color"), "+blue");
+    assert_eq!(new.client(1).retry("GET color"), "+blue");
     assert_refused_for_origin(&new, 3);
-    assert_eq!(new.status(3).expect("it answers").applied, 0, "it is told nothing");
+    assert_eq!(
+        new.status(3).expect("a running server").applied,
+        0,
+        "the empty server receives no entries"
+    );
 }
 
-/// … and one restored server does not lose its data to two that are empty.
+/// Here the empty servers are the majority, and the restored one keeps its data.
 #[test]
 fn restored_data_is_not_replaced_by_empty_servers() {
     let (_old, file) = small();
@@ -477,184 +459,37 @@ fn restored_data_is_not_replaced_by_empty_servers() {
         new.init(id);
         new.serve(id);
     }
-    begin_with(&new, 1, &file);
+    restore_and_serve(&new, 1, &file);
     assert!(new.leader() >= 2);
-    new.client(2).ask_until_answered("SET color red");
+    new.client(2).retry("SET color red");
     assert_refused_for_origin(&new, 1);
     assert_refused_for_origin(&new, 2);
-    assert_eq!(done(new.client(1).ask("GET color STALE")), Some("+blue".to_owned()));
+    assert_eq!(done(new.client(1).request("GET color STALE")), Some("+blue".to_owned()));
 }
 
-/// A restored server that lost its snapshot before its first start does not start empty: a cluster
-/// of one would serve an empty store, and two such servers would outvote one that has all.
+/// If it started empty, a cluster of one would serve an empty store, and two such servers would
+/// outvote a server that has the data.
 #[test]
-fn a_restored_server_does_not_begin_without_its_backup() {
+fn a_restored_server_does_not_start_without_its_snapshot() {
     let (_old, file) = small();
     let new = Cluster::prepare(1);
     assert!(restore_command(&new, 1, &file).status.success());
     let snapshots = new.data(1).join("snapshots");
-    let entries = fs::read_dir(&snapshots).expect("it can be listed");
-    let names: Vec<_> = entries.map(|entry| entry.expect("it has a name").path()).collect();
-    let [snapshot] = &names[..] else { panic!("one snapshot, and not {names:?}") };
+    let entries = fs::read_dir(&snapshots).expect("list the directory");
+    let names: Vec<_> = entries.map(|entry| entry.expect("a file name").path()).collect();
+    let [snapshot] = &names[..] else { panic!("expected one snapshot, found {names:?}") };
     let aside = new.path().join("aside");
-    fs::rename(snapshot, &aside).expect("it can be moved");
+    fs::rename(snapshot, &aside).expect("rename");
     let refused = new.serve_refused(1, &new.data(1));
     assert_eq!(refused.status.code(), Some(5), "{}", text(&refused));
 
-    fs::rename(&aside, snapshot).expect("it can be moved back");
+    fs::rename(&aside, snapshot).expect("rename");
     new.serve(1);
-    assert_eq!(new.client(1).ask_until_answered("GET color"), "+blue");
+    assert_eq!(new.client(1).retry("GET color"), "+blue");
 }
 
 fn assert_refused_for_origin(cluster: &Cluster, id: usize) {
-    wait_for(&format!("server {id} says why it is alone"), WITHIN, || {
+    wait_for(&format!("server {id} logs the reason"), TIMEOUT, || {
         cluster.log_text(id).contains("do not begin with the same data").then_some(())
     });
-}
-
-fn expected() -> Expected {
-    Expected {
-        cluster_id: "new".to_owned(),
-        server_id: ServerId(1),
-        membership: vec![ServerId(1), ServerId(2)],
-    }
-}
-
-/// A state with some keys, and the id of its snapshot.
-fn state() -> (StateMachine, SnapshotId) {
-    let mut machine = StateMachine::default();
-    for index in 1..=5_u64 {
-        let key = format!("key{index}").into_bytes();
-        let write = raft_server::kv::command::Command::Increment { key: key.into(), delta: 7 };
-        let mut bytes = encoding::encode(&write.into());
-        encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, index);
-        machine.apply(index, 100 * index, &bytes, &mut Vec::new());
-    }
-    machine.begin_cluster();
-    let last = EntryId::new(Term(4), Index(machine.applied_index()));
-    (machine, SnapshotId { last, stamp: Stamp(500) })
-}
-
-fn origin() -> Origin {
-    let (machine, snapshot) = state();
-    Origin { cluster_id: "old".to_owned(), snapshot, state_hash: machine.state_hash() }
-}
-
-fn write_snapshot<D: Disk>(disk: D) -> Result<(), Unwritten> {
-    let (machine, id) = state();
-    let Expected { cluster_id, membership, .. } = expected();
-    state_file::save_restored(disk, &cluster_id, membership, id, &machine)?;
-    Ok(())
-}
-
-#[derive(Debug, thiserror::Error)]
-enum Unwritten {
-    #[error(transparent)]
-    Directory(#[from] DirectoryError),
-    #[error(transparent)]
-    File(#[from] StateFileError),
-}
-
-/// Starts as a server does, and checks that the whole backup is there.
-fn start(path: &Path) -> Result<(), DirectoryError> {
-    let directory = DataDirectory::open(path, &expected())?;
-    directory.peers_met()?;
-    assert_eq!(directory.identity().restored, Some(origin()));
-    let options = snapshot::Options::new("new".to_owned());
-    let opened = Snapshots::open(directory.snapshots_disk()?, options);
-    let (_, found) = opened.expect("an identity comes after what it says");
-    let file = found.newest.as_ref().expect("an identity comes after what it says");
-    let (machine, id) = state();
-    assert_eq!((found.id(), state_file::load(file).expect("it is whole")), (id, machine));
-    let options = Options::new(directory.identity().journal_id, 5);
-    let (_, recovered) = recovery::open(directory.journal_disk()?, options, id)?;
-    assert_eq!((recovered.snapshot, recovered.entries.len()), (id, 0));
-    assert!(recovered.hard_state.current_term >= id.last.term, "its term has been");
-    Ok(())
-}
-
-fn set_mode(path: &Path, mode: u32) {
-    fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("it is ours");
-}
-
-/// S35, S36, S43: wherever `restore` is interrupted and whatever the crash keeps, a start refuses,
-/// or finds the whole backup; and `restore` can be run again.
-#[test]
-fn a_restore_interrupted_anywhere_is_run_again() {
-    let Expected { cluster_id, server_id, membership } = expected();
-    let identity = Identity {
-        format: DIRECTORY_FORMAT,
-        cluster_id,
-        server_id,
-        membership,
-        journal_id: 0xFEED,
-        restored: Some(origin()),
-    };
-    let [root, journal, snapshots] = [(); 3].map(|()| RecordingDisk::default());
-    fill_behind(&root, &journal, snapshots.clone(), &identity, write_snapshot)
-        .expect("the disks are well");
-    let mut states: Vec<[Files; 3]> = Vec::new();
-    for operations in 0..=snapshots.operations() {
-        snapshots.crash_states(operations, Cuts::Few, &mut |files| {
-            states.push([Files::new(), Files::new(), files]);
-        });
-    }
-    for operations in 0..=journal.operations() {
-        journal.crash_states(operations, Cuts::Few, &mut |files| {
-            states.push([Files::new(), files, snapshots.files()]);
-        });
-    }
-    for operations in 0..=root.operations() {
-        root.crash_states(operations, Cuts::Few, &mut |files| {
-            states.push([files, journal.files(), snapshots.files()]);
-        });
-    }
-    let mut complete = 0;
-    for state in &states {
-        let parent = tempfile::tempdir().expect("a temporary directory");
-        let path = parent.path();
-        for (name, files) in ["", "journal", "snapshots"].iter().zip(state) {
-            let directory = path.join(name);
-            let _ = fs::create_dir(&directory);
-            set_mode(&directory, 0o700);
-            for (name, bytes) in files {
-                fs::write(directory.join(name), bytes).expect("it is ours");
-                set_mode(&directory.join(name), 0o600);
-            }
-        }
-        fs::create_dir(path.join("tmp")).expect("it is ours");
-        set_mode(&path.join("tmp"), 0o700);
-        match start(path) {
-            Ok(()) => complete += 1,
-            Err(DirectoryError::NotInitialized { .. }) => {
-                restore(path, &expected(), origin(), write_snapshot::<RealDisk>)
-                    .unwrap_or_else(|error| panic!("{error} in {state:?}"));
-                start(path).expect("it is complete now");
-            }
-            Err(error) => panic!("{error} in {state:?}"),
-        }
-    }
-    println!("{} states of an interrupted restore, {complete} of them complete", states.len());
-    assert!(complete > 0 && complete < states.len());
-}
-
-/// A start takes the snapshot with the highest index: another backup's must not lie beside it.
-#[test]
-fn an_interrupted_restore_is_not_continued_with_another_backup() {
-    let parent = tempfile::tempdir().expect("a temporary directory");
-    let path = parent.path().join("1");
-    restore(&path, &expected(), origin(), write_snapshot::<RealDisk>).expect("it is empty");
-    fs::remove_file(path.join("identity.json")).expect("as an interrupted one leaves it");
-    let mut other = origin();
-    other.snapshot.last.index = Index(4);
-    let refused = restore(&path, &expected(), other, |_| -> Result<(), Unwritten> {
-        panic!("nothing is written")
-    });
-    let refused = refused.expect_err("another backup's snapshot is there");
-    let found = matches!(&refused, Unwritten::Directory(DirectoryError::NotEmpty { .. }));
-    assert!(found, "{refused}");
-    let made = raft_server::storage::init::init(&path, &expected());
-    assert!(matches!(made, Err(DirectoryError::NotEmpty { .. })), "init is no way around");
-    restore(&path, &expected(), origin(), write_snapshot::<RealDisk>).expect("the same one");
-    start(&path).expect("it is complete now");
 }

@@ -1,6 +1,4 @@
-//! The load generator against real servers: its counts are what the servers did.
-
-#![cfg(target_os = "linux")]
+//! `raft-server bench` against real and fake servers: its report must match what they did.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
@@ -10,10 +8,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use crate::support::typist::Typist;
-use crate::support::{BINARY, Cluster, LEADER_WITHIN, in_time, output_within, text, wait_for};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+
+use crate::support::{
+    BINARY, Cluster, Connection, LEADER_TIMEOUT, output_within, retry_if_slow, text, wait_for,
+};
 
 fn bench(addresses: &[String], options: &str) -> Output {
     let mut command = Command::new(BINARY);
@@ -25,7 +25,7 @@ fn bench(addresses: &[String], options: &str) -> Output {
 fn report(addresses: &[String], options: &str) -> Value {
     let output = bench(addresses, &format!("{options} --json"));
     assert!(output.status.success(), "{options}: {}", text(&output));
-    assert!(output.stderr.is_empty(), "stderr is no terminal: {}", text(&output));
+    assert!(output.stderr.is_empty(), "no progress without a terminal: {}", text(&output));
     let json: Value = serde_json::from_slice(&output.stdout).expect("stdout is one JSON object");
     check(&json);
     json
@@ -39,7 +39,7 @@ fn real(json: &Value, pointer: &str) -> f64 {
     json.pointer(pointer).and_then(Value::as_f64).unwrap_or_else(|| panic!("{pointer}: {json}"))
 }
 
-/// Counts add up, and percentiles rise.
+/// Asserts that the counts add up and the percentiles are ordered.
 fn check(json: &Value) {
     let errors: u64 = ["refused", "unknown", "lost", "wrong", "nonsense"]
         .iter()
@@ -53,47 +53,46 @@ fn check(json: &Value) {
     assert_eq!(count, done, "{json}");
     let throughput = done as f64 / real(json, "/seconds");
     assert!((throughput / real(json, "/throughput") - 1.0).abs() < 1e-6, "{json}");
-    let rising = ["p50", "p90", "p99", "p99_9", "max"];
-    let rising = rising.map(|name| real(json, &format!("/latency_ms/{name}")));
-    assert!(rising.is_sorted() && rising[0] > 0.0, "{json}");
-    assert!(real(json, "/latency_ms/mean") <= rising[4], "{json}");
+    let percentiles = ["p50", "p90", "p99", "p99_9", "max"];
+    let percentiles = percentiles.map(|name| real(json, &format!("/latency_ms/{name}")));
+    assert!(percentiles.is_sorted() && percentiles[0] > 0.0, "{json}");
+    assert!(real(json, "/latency_ms/mean") <= percentiles[4], "{json}");
 }
 
-fn ask(cluster: &Cluster, id: usize, line: &str) -> String {
-    cluster.client(id).ask_until_answered(line)
+fn request(cluster: &Cluster, id: usize, line: &str) -> String {
+    cluster.client(id).retry(line)
 }
 
 fn last_index(cluster: &Cluster, id: usize) -> u64 {
-    let answer = ask(cluster, id, "LASTINDEX");
+    let answer = request(cluster, id, "LASTINDEX");
     answer.trim_start_matches(':').parse().unwrap_or_else(|_| panic!("LASTINDEX: {answer}"))
 }
 
 fn term(cluster: &Cluster, id: usize) -> u64 {
-    cluster.status(id).expect("it runs").term
+    cluster.status(id).expect("a running server").term
 }
 
-/// How many keys the entries behind `from` set. SETs in a row may share an entry; and a leader adds
-/// entries without any: its first, and those that tell the time to a server that is back.
+/// Counts the keys set by the entries after index `from`. Counting entries would not do:
+/// consecutive SETs may share one, and no-op and clock entries set none.
 fn sets_since(cluster: &Cluster, id: usize, from: u64) -> usize {
     let to = last_index(cluster, id);
-    let mut typist = Typist::at(&cluster.address(id));
+    let mut client = Connection::open(&cluster.address(id));
     let mut sets = 0;
     for first in (from + 1..=to).step_by(100) {
-        let entries = typist.ask(&format!("LOG {first} {}", 100.min(to + 1 - first)));
+        let entries = client.request(&format!("LOG {first} {}", 100.min(to + 1 - first)));
         sets += entries.iter().map(|entry| entry.matches(" bench:").count()).sum::<usize>();
     }
     sets
 }
 
-/// Whether the disk of a server has taken half a second for a write.
-fn has_hung(cluster: &Cluster) -> bool {
+/// Whether any server has logged a slow disk write.
+fn has_stalled(cluster: &Cluster) -> bool {
     (1..=cluster.len()).any(|id| cluster.log_text(id).contains("slow disk"))
 }
 
-/// The log must set as many keys as the load generator reports writes, in either protocol
-/// and whichever server they went to: else it measures nothing.
+/// This holds for both protocols, whichever server gets the requests.
 #[test]
-fn the_counts_are_what_the_servers_did() {
+fn reported_writes_match_the_log() {
     let cluster = Cluster::start(3);
     let leader = cluster.leader();
     let all = cluster.addresses();
@@ -113,18 +112,17 @@ fn the_counts_are_what_the_servers_did() {
         assert_eq!(number(&json, "/writes/count"), 2000, "{json}");
         let sets = sets_since(&cluster, leader, before);
         assert!(sets >= 2000, "{protocol} to {to}: {sets}");
-        // A write that takes too long is forwarded again.
-        let was_quiet = term == self::term(&cluster, leader) && !has_hung(&cluster);
-        assert!(sets == 2000 || !was_quiet, "{protocol} to {to}: {sets}");
+        // A slow write is forwarded again, and then appears twice in the log.
+        let was_stable = term == self::term(&cluster, leader) && !has_stalled(&cluster);
+        assert!(sets == 2000 || !was_stable, "{protocol} to {to}: {sets}");
         assert_eq!(json["protocol"], protocol);
         assert_eq!(json["to"], to);
     }
-    assert_eq!(ask(&cluster, leader, "DBSIZE"), ":50");
+    assert_eq!(request(&cluster, leader, "DBSIZE"), ":50");
 }
 
-/// Reads are checked, so they must have something to find.
 #[test]
-fn reads_find_what_was_written_before() {
+fn fill_writes_every_key_that_is_read() {
     let cluster = Cluster::start(3);
     for protocol in ["resp", "line"] {
         let options = format!(
@@ -136,24 +134,23 @@ fn reads_find_what_was_written_before() {
         let reads = number(&json, "/reads/count");
         assert!((1500..2100).contains(&reads), "{reads} reads of 3000 are not 60 %");
     }
-    assert_eq!(ask(&cluster, 1, "DBSIZE"), ":300");
+    assert_eq!(request(&cluster, 1, "DBSIZE"), ":300");
     let json = report(&cluster.addresses(), "--value-bytes 41 --reads 100 --requests 100");
     assert_eq!(number(&json, "/reads_absent"), 100, "values of another length have other keys");
     assert!(json["writes"].is_null());
 }
 
-/// The report for a person, the progress with `--progress`, and a run as long as asked for.
 #[test]
-fn a_timed_run_tells_how_it_goes() {
+fn a_timed_run_prints_progress_and_stops_on_time() {
     let cluster = Cluster::start(3);
-    in_time(|| {
+    retry_if_slow(|| {
         let seconds = a_timed_run(&cluster);
         assert!(seconds >= 1.5, "{seconds}");
         if seconds < 1.6 { Ok(()) } else { Err(format!("it took {seconds} s")) }
     });
 }
 
-/// A run of 1.5 seconds. Returns how long it took by its report, in seconds.
+/// Runs for 1.5 s, and returns the duration that the report states, in seconds.
 fn a_timed_run(cluster: &Cluster) -> f64 {
     let options = "--seconds 1.5 --warmup 0.5 --clients 4 --progress";
     let output = bench(&cluster.addresses(), options);
@@ -168,33 +165,32 @@ fn a_timed_run(cluster: &Cluster) -> f64 {
     seconds.unwrap_or_else(|| panic!("no time in {table}"))
 }
 
-/// README, "Kill the leader": writes go on after a moment, the tool says how long the moment was,
-/// and every acknowledged write is there. One would be missing if the tool counted a lost request
-/// as done, or a server forgot it.
+/// Writes resume after the leader is killed, and the report shows the outage. A key would be
+/// missing if the tool counted a lost request as done, or if a server lost a write.
 #[test]
 fn an_outage_is_survived_and_nothing_acknowledged_is_lost() {
-    in_time(|| {
+    retry_if_slow(|| {
         let longest_ms = kill_the_leader_under_load();
         if longest_ms < 2000.0 { Ok(()) } else { Err(format!("no writes for {longest_ms} ms")) }
     });
 }
 
-/// Returns for how long no write succeeded, in milliseconds.
+/// Returns the longest time without a successful write, in milliseconds.
 fn kill_the_leader_under_load() -> f64 {
     let cluster = Cluster::start(3);
     let leader = cluster.leader();
-    // Of so many keys hardly one is drawn twice: each write makes a key.
+    // With this many keys, almost every write creates a new one.
     let options = "--outage --seconds 4 --warmup 0 --keys 1000000000 --value-bytes 20";
     let json = thread::scope(|scope| {
         let load = scope.spawn(|| report(&cluster.addresses(), options));
-        wait_for("there is load", LEADER_WITHIN, || (keys(&cluster) > 1000).then_some(()));
+        wait_for("the load has started", LEADER_TIMEOUT, || (keys(&cluster) > 1000).then_some(()));
         cluster.kill(leader);
-        load.join().expect("the load ran")
+        load.join().expect("join the load thread")
     });
     let (done, lost) = (number(&json, "/done"), number(&json, "/errors/lost"));
-    let perhaps = lost + number(&json, "/errors/unknown") + number(&json, "/unfinished");
+    let uncertain = lost + number(&json, "/errors/unknown") + number(&json, "/unfinished");
     let keys = keys(&cluster);
-    assert!((done - 20..=done + perhaps).contains(&keys), "{keys} keys: {json}");
+    assert!((done - 20..=done + uncertain).contains(&keys), "{keys} keys: {json}");
     assert!(number(&json, "/connections/cut") >= 1, "{json}");
     let longest = real(&json, "/outage/longest/length_ms");
     let end = real(&json, "/outage/longest/start_s") + longest / 1e3;
@@ -203,15 +199,15 @@ fn kill_the_leader_under_load() -> f64 {
 }
 
 fn keys(cluster: &Cluster) -> u64 {
-    let answer = cluster.client(cluster.leader()).ask_until_answered("DBSIZE");
+    let answer = cluster.client(cluster.leader()).retry("DBSIZE");
     answer.trim_start_matches(':').parse().unwrap_or_else(|_| panic!("DBSIZE: {answer}"))
 }
 
-/// A majority is frozen for a known time. The report must have this outage, once, with its
-/// beginning and its length, though frozen servers refuse no request and cut no connection.
+/// A majority is stopped for a known time. Stopped servers neither refuse requests nor close
+/// connections, but the report must still show exactly this outage.
 #[test]
-fn a_gap_is_reported_with_its_beginning_and_its_length() {
-    in_time(|| {
+fn an_outage_is_reported_with_its_start_and_length() {
+    retry_if_slow(|| {
         let (json, late) = freeze_a_majority_under_load();
         let gaps = json["outage"]["gaps"].as_array().expect("--outage reports gaps");
         assert!(gaps.contains(&json["outage"]["longest"]), "{json}");
@@ -231,21 +227,21 @@ fn freeze_a_majority_under_load() -> (Value, f64) {
     let unix_ms = || SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_millis();
     let (json, began) = thread::scope(|scope| {
         let load = scope.spawn(|| report(&cluster.addresses(), options));
-        wait_for("there is load", LEADER_WITHIN, || (keys(&cluster) > 100).then_some(()));
+        wait_for("the load has started", LEADER_TIMEOUT, || (keys(&cluster) > 100).then_some(()));
         let began = unix_ms() as f64;
         cluster.pause(1);
         cluster.pause(2);
         thread::sleep(frozen); // the outage itself
         cluster.resume(1);
         cluster.resume(2);
-        (load.join().expect("the load ran"), began)
+        (load.join().expect("join the load thread"), began)
     });
     assert!(number(&json, "/errors/lost") > 0, "the frozen servers' clients gave up: {json}");
     let late = real(&json, "/outage/gaps/0/start_unix_ms") - began;
     (json, late)
 }
 
-/// Ctrl-C is how a person ends a run: it reports what it has measured, or fails if that is nothing.
+/// On Ctrl-C the tool reports what it has measured, or fails if that is nothing.
 #[test]
 fn a_signal_ends_the_run_with_a_report() {
     let cluster = Cluster::start(3);
@@ -253,13 +249,13 @@ fn a_signal_ends_the_run_with_a_report() {
         let mut command = Command::new(BINARY);
         command.arg("bench").args(cluster.addresses()).args(options.split_whitespace());
         command.args(["--json", "--progress"]).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().expect("the binary runs");
-        let mut progress = BufReader::new(child.stderr.take().expect("it is piped"));
+        let mut child = command.spawn().expect("start the binary");
+        let mut progress = BufReader::new(child.stderr.take().expect("a pipe"));
         let mut text = String::new();
-        progress.read_line(&mut text).expect("progress is text"); // after a second of load
-        kill_process(Pid::from_child(&child), signal).expect("it runs");
+        progress.read_line(&mut text).expect("UTF-8"); // after a second of load
+        kill_process(Pid::from_child(&child), signal).expect("a running server");
         progress.read_to_string(&mut text).expect("text");
-        (child.wait_with_output().expect("it ends"), text)
+        (child.wait_with_output().expect("wait for the child"), text)
     };
     for signal in [Signal::INT, Signal::TERM] {
         let (output, text) = run("--seconds 600 --warmup 0", signal);
@@ -274,8 +270,7 @@ fn a_signal_ends_the_run_with_a_report() {
     assert!(text.contains("stopped before anything was measured"), "{text}");
 }
 
-/// A run goes on when its servers are gone, and its report shows that: the requests that got no
-/// answer, and the server that cut them off.
+/// The run continues, and reports the lost requests and the server that closed the connections.
 #[test]
 fn a_cluster_that_dies_midway_is_in_the_report() {
     let cluster = Cluster::start(1);
@@ -283,20 +278,20 @@ fn a_cluster_that_dies_midway_is_in_the_report() {
         let options = "--seconds 4 --warmup 0 --clients 5 --pipeline 2";
         let load = scope.spawn(|| report(&cluster.addresses(), options));
         let leader = cluster.leader();
-        wait_for("there is load", LEADER_WITHIN, || {
+        wait_for("the load has started", LEADER_TIMEOUT, || {
             (last_index(&cluster, leader) > 1000).then_some(())
         });
         cluster.kill(leader);
-        load.join().expect("the load ran")
+        load.join().expect("join the load thread")
     });
     assert_eq!(number(&json, "/connections/cut"), 5, "{json}");
     assert!((5..=10).contains(&number(&json, "/errors/lost")), "{json}");
     assert!(number(&json, "/connections/not_made") > 0 && json["outage"].is_null(), "{json}");
-    let cut = json["examples"]["cut"].as_str().expect("a text");
+    let cut = json["examples"]["cut"].as_str().expect("a string");
     assert!(cut.contains(&cluster.address(1)), "{cut}");
 }
 
-/// With `--to leader`, the clients follow when another server leads, and the run goes on.
+/// With `--to leader`, the clients move to each new leader.
 #[test]
 fn the_load_follows_the_leader() {
     let cluster = Cluster::start(3);
@@ -305,8 +300,8 @@ fn the_load_follows_the_leader() {
         let options = "--to leader --seconds 8 --warmup 0 --clients 9";
         let load = scope.spawn(|| report(&cluster.addresses(), options));
         let all_are_at = |server| {
-            wait_for("all clients are there", Duration::from_secs(3), || {
-                let status = ask(&cluster, server, "STATUS");
+            wait_for("all clients are connected", Duration::from_secs(3), || {
+                let status = request(&cluster, server, "STATUS");
                 let count = status.lines().find_map(|line| line.strip_prefix("+connections: "));
                 // The nine clients, and this one.
                 (count.and_then(|count| count.parse().ok()).unwrap_or(0) >= 10).then_some(())
@@ -315,7 +310,7 @@ fn the_load_follows_the_leader() {
         all_are_at(leader);
         cluster.kill(leader);
         all_are_at(cluster.leader());
-        load.join().expect("the load ran");
+        load.join().expect("join the load thread");
     });
 }
 
@@ -351,42 +346,40 @@ fn wrong_usage_is_exit_2() {
     assert_eq!(bench(&[], "").status.code(), Some(2));
 }
 
-/// A run that did nothing is no result.
 #[test]
-fn nobody_to_measure_is_exit_1() {
-    let free = TcpListener::bind("127.0.0.1:0").expect("loopback has ports");
-    let address = free.local_addr().expect("it is bound").to_string();
+fn no_reachable_server_is_exit_1() {
+    let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = free.local_addr().expect("a local address").to_string();
     drop(free);
     let output = bench(&[address], "--requests 10");
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
     assert!(text(&output).contains("can be reached"), "{}", text(&output));
 }
 
-/// The wrong port is the first mistake that everybody makes: it must not cost ten seconds, and the
-/// message must say what is there instead.
+/// A wrong port is a common mistake. It must fail quickly and show what replied.
 #[test]
-fn a_port_of_something_else_is_exit_1_and_says_so() {
+fn a_foreign_service_is_exit_1_with_its_reply() {
     let cases = [
         ("-ERR unknown command 'STATUS'\r\n", "it says -ERR unknown command 'STATUS'"),
         ("HTTP/1.1 400 Bad Request\r\n", "it says HTTP/1.1 400 Bad Request"),
         ("", "no answer to STATUS"),
     ];
-    for (answer, said) in cases {
-        let address = server_that_says(answer);
+    for (answer, message) in cases {
+        let address = fake_server_replying(answer);
         let began = Instant::now();
         let output = bench(std::slice::from_ref(&address), "");
         assert!(began.elapsed() < Duration::from_secs(5), "{answer}");
         assert_eq!(output.status.code(), Some(1), "{}", text(&output));
-        for part in [&address, said, "--to spread"] {
+        for part in [&address, message, "--to spread"] {
             assert!(text(&output).contains(part), "{part}: {}", text(&output));
         }
     }
 }
 
-/// A server that answers everything it reads, on every connection, with the result of `answer`.
-fn server_that(answer: impl Fn(&[u8]) -> String + Send + Sync + 'static) -> String {
+/// Starts a server that replies to every read, on every connection, with the result of `answer`.
+fn fake_server(answer: impl Fn(&[u8]) -> String + Send + Sync + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = listener.local_addr().expect("it is bound").to_string();
+    let address = listener.local_addr().expect("a local address").to_string();
     let answer = Arc::new(answer);
     thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
@@ -404,30 +397,29 @@ fn server_that(answer: impl Fn(&[u8]) -> String + Send + Sync + 'static) -> Stri
     address
 }
 
-fn server_that_says(answer: &'static str) -> String {
-    server_that(move |_| answer.to_owned())
+fn fake_server_replying(answer: &'static str) -> String {
+    fake_server(move |_| answer.to_owned())
 }
 
-/// A leader that was too busy once gets its load again as long as it leads: else the clients would
-/// end up at the followers, and the report would still say "leader".
+/// After one refusal the clients must return to the leader. Otherwise they would drift to the
+/// followers while the report still says "leader".
 #[test]
 fn clients_go_back_to_a_leader_that_has_refused() {
     let writes = Arc::new(AtomicU64::new(0));
-    let seen = Arc::clone(&writes);
-    let leader = server_that(move |request| match request {
+    let observed = Arc::clone(&writes);
+    let leader = fake_server(move |request| match request {
         b"STATUS\n" => "*3\n+role: leader\n+term: 7\n+committed_in_term: yes\n".to_owned(),
-        _ if seen.fetch_add(1, Ordering::Relaxed) == 0 => "-TRYAGAIN busy\r\n".to_owned(),
+        _ if observed.fetch_add(1, Ordering::Relaxed) == 0 => "-TRYAGAIN busy\r\n".to_owned(),
         _ => "+OK\r\n".to_owned(),
     });
-    let follower = server_that_says("+OK\r\n");
+    let follower = fake_server_replying("+OK\r\n");
     let json = report(&[follower, leader], "--seconds 1.5 --warmup 0 --clients 1");
     assert_eq!(number(&json, "/errors/refused"), 1, "{json}");
-    assert!(writes.load(Ordering::Relaxed) > 1, "it was not asked again: {json}");
+    assert!(writes.load(Ordering::Relaxed) > 1, "the leader was not retried: {json}");
 }
 
-/// Errors end up in their family, and a store that answers nonsense fails the run.
 #[test]
-fn errors_are_told_apart_and_nonsense_is_noticed() {
+fn errors_are_classified_and_invalid_replies_fail_the_run() {
     let cases = [
         ("-CLUSTERDOWN No leader\r\n", "refused 3,"),
         ("-UNKNOWN too late\r\n", "unknown 3,"),
@@ -437,15 +429,15 @@ fn errors_are_told_apart_and_nonsense_is_noticed() {
         ("HTTP/1.1 400 Bad Request\r\n", "nonsense 3;"),
     ];
     for (answer, count) in cases {
-        let address = server_that_says(answer);
-        let patience = if answer.is_empty() { "--timeout-ms 200" } else { "" };
-        let output = bench(&[address], &format!("--to spread --requests 3 --clients 1 {patience}"));
+        let address = fake_server_replying(answer);
+        let timeout = if answer.is_empty() { "--timeout-ms 200" } else { "" };
+        let output = bench(&[address], &format!("--to spread --requests 3 --clients 1 {timeout}"));
         assert_eq!(output.status.code(), Some(1), "{answer}: {}", text(&output));
         assert!(text(&output).contains(count), "{answer}: {}", text(&output));
         assert!(text(&output).contains("not one request succeeded"), "{}", text(&output));
     }
     // Writes succeed, but reads return values that nobody wrote.
-    let address = server_that_says("+OK\r\n");
+    let address = fake_server_replying("+OK\r\n");
     let output = bench(&[address], "--to spread --requests 100 --clients 1 --reads 50");
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
     assert!(text(&output).contains("none that a working store can give"), "{}", text(&output));

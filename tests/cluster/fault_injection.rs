@@ -1,198 +1,193 @@
-//! What a class sees at real servers: elections on demand, faults on purpose, and the reasons that
-//! servers give. These faults include partitions, which need no root here.
+//! The teaching commands: RAFT STEPDOWN, FAULT, WHY and EXPLAIN. FAULT simulates partitions inside
+//! the servers, so these tests need no root.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::support::client::Answer;
-use crate::support::typist::Typist;
-use crate::support::{Cluster, wait_for};
 use rustix::process::Signal;
 
-/// Far longer than an election.
-const SOON: Duration = Duration::from_secs(20);
+use crate::support::{Answer, Cluster, Connection, wait_for};
 
-/// Servers that break things when told to.
-fn cluster_to_break(servers: usize) -> Cluster {
+/// Far longer than an election.
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Starts servers that accept FAULT.
+fn cluster_with_faults(servers: usize) -> Cluster {
     let cluster = Cluster::prepare(servers);
     cluster.set("teaching", "faults = true");
     cluster.start_all();
     cluster
 }
 
-/// This server's answer to `line`, which must be neither refused nor unknown.
-fn told(cluster: &Cluster, id: usize, line: &str) -> String {
-    match cluster.client(id).ask(line) {
+/// The reply of server `id` to a request that must be neither refused nor unknown.
+fn reply(cluster: &Cluster, id: usize, line: &str) -> String {
+    match cluster.client(id).request(line) {
         Answer::Done(text) => text,
         other => panic!("{line} at server {id}: {other:?}"),
     }
 }
 
-/// Waits until the server's WHY says this.
+/// Waits until the server's reply to WHY contains `reason`.
 fn wait_for_reason(cluster: &Cluster, id: usize, reason: &str) {
-    wait_for(reason, SOON, || told(cluster, id, "WHY").contains(reason).then_some(()));
+    wait_for(reason, TIMEOUT, || reply(cluster, id, "WHY").contains(reason).then_some(()));
 }
 
 fn wait_for_log(cluster: &Cluster, id: usize, words: &str) {
-    wait_for(words, SOON, || cluster.log_text(id).contains(words).then_some(()));
+    wait_for(words, TIMEOUT, || cluster.log_text(id).contains(words).then_some(()));
 }
 
-/// A leader resigns, and soon there is another one, in a later term. A client of another server
-/// only waits.
+/// A follower's client sees only a pause.
 #[test]
-fn an_election_comes_when_the_operator_wants_one() {
+fn stepdown_causes_an_election() {
     let cluster = Cluster::start(3);
     let (leader, follower) = (cluster.leader(), cluster.follower());
-    let term = cluster.status(leader).expect("it runs").term;
-    let refused = cluster.client(follower).ask("RAFT STEPDOWN");
+    let term = cluster.status(leader).expect("a running server").term;
+    let refused = cluster.client(follower).request("RAFT STEPDOWN");
     assert!(matches!(&refused, Answer::Refused(it) if it.starts_with("-NOTLEADER")), "{refused:?}");
-    assert!(told(&cluster, leader, "RAFT STEPDOWN").starts_with('+'));
+    assert!(reply(&cluster, leader, "RAFT STEPDOWN").starts_with('+'));
     wait_for_log(&cluster, leader, "reason=\"its operator asked\"");
-    assert_eq!(cluster.client(follower).ask_until_answered("INCR n"), ":1");
-    assert!(cluster.status(follower).expect("it runs").term > term);
+    assert_eq!(cluster.client(follower).retry("INCR n"), ":1");
+    assert!(cluster.status(follower).expect("a running server").term > term);
 }
 
-/// The classic: a leader is cut off with its clients. The others elect a new one and go on; the old
-/// one steps down, refuses requests, and never returns the overwritten value. Then it follows.
+/// The majority elects a new leader and overwrites a value. The old leader steps down, refuses
+/// requests, and rejoins as a follower.
 #[test]
-fn a_leader_is_cut_off_and_comes_back() {
-    let cluster = cluster_to_break(3);
+fn a_partitioned_leader_serves_no_stale_read() {
+    let cluster = cluster_with_faults(3);
     let (old, follower) = (cluster.leader(), cluster.follower());
-    assert_eq!(told(&cluster, old, "SET color blue"), "+OK");
-    let parted = told(&cluster, follower, &format!("FAULT PARTITION {old}"));
+    assert_eq!(reply(&cluster, old, "SET color blue"), "+OK");
+    let partitioned = reply(&cluster, follower, &format!("FAULT PARTITION {old}"));
     let first = format!("*3\n+server {follower} does not hear {old}\n+server ");
-    assert!(parted.starts_with(&first), "as in the README: {parted}");
-    assert_eq!(parted.matches("does not hear").count(), 3, "{parted}");
+    assert!(partitioned.starts_with(&first), "{partitioned}");
+    assert_eq!(partitioned.matches("does not hear").count(), 3, "{partitioned}");
 
-    assert_eq!(cluster.client(follower).ask_until_answered("SET color green"), "+OK");
-    let stale = cluster.client(old).ask("GET color");
+    assert_eq!(cluster.client(follower).retry("SET color green"), "+OK");
+    let stale = cluster.client(old).request("GET color");
     assert!(!matches!(stale, Answer::Done(_)), "a deposed leader answered {stale:?}");
     wait_for_reason(&cluster, old, "knows no leader");
     wait_for_reason(&cluster, old, "on purpose (FAULT), it does not hear");
 
-    let healed = told(&cluster, old, "FAULT HEAL");
+    let healed = reply(&cluster, old, "FAULT HEAL");
     assert_eq!(healed.matches("is well").count(), 3, "{healed}");
     wait_for_reason(&cluster, old, "this server follows");
-    assert_eq!(cluster.client(old).ask_until_answered("GET color"), "+green");
+    assert_eq!(cluster.client(old).retry("GET color"), "+green");
 }
 
-/// While a leader is paused, the others elect another one, which executes the old one's requests.
 #[test]
-fn a_paused_leader_finds_another_one() {
-    let cluster = cluster_to_break(3);
+fn a_paused_leader_forwards_to_its_successor() {
+    let cluster = cluster_with_faults(3);
     let leader = cluster.leader();
-    wait_for("the others have had enough time to elect one", SOON, || {
-        assert!(told(&cluster, leader, "FAULT PAUSE 1000").contains("is well"));
+    wait_for("a new leader", TIMEOUT, || {
+        assert!(reply(&cluster, leader, "FAULT PAUSE 1000").contains("is well"));
         (cluster.leader() != leader).then_some(())
     });
-    assert_eq!(cluster.client(leader).ask_until_answered("INCR n"), ":1");
+    assert_eq!(cluster.client(leader).retry("INCR n"), ":1");
 }
 
-/// A server that is paused for too long can still be stopped.
 #[test]
-fn a_paused_server_ends_when_it_is_told_to() {
-    let cluster = cluster_to_break(3);
+fn a_paused_server_still_exits_on_sigterm() {
+    let cluster = cluster_with_faults(3);
     let follower = cluster.follower();
     thread::scope(|scope| {
-        let paused = scope.spawn(|| cluster.client(follower).ask("FAULT PAUSE 60000"));
-        // While it is paused, it answers nothing that needs the server.
-        wait_for("it is paused", SOON, || cluster.status(follower).is_none().then_some(()));
+        let paused = scope.spawn(|| cluster.client(follower).request("FAULT PAUSE 60000"));
+        // A paused server does not answer STATUS.
+        wait_for("the server is paused", TIMEOUT, || {
+            cluster.status(follower).is_none().then_some(())
+        });
         cluster.signal(follower, Signal::TERM);
-        assert!(cluster.wait_exit(follower, SOON).success());
+        assert!(cluster.wait_exit(follower, TIMEOUT).success());
         drop(paused.join().expect("no panic"));
     });
 }
 
-/// A leader whose disk hangs, while those of the others do not, steps down in favour of one of
-/// them. It can still follow, and answer its clients.
+/// It keeps serving its clients as a follower.
 #[test]
 fn a_leader_with_a_hung_disk_steps_down() {
-    let cluster = cluster_to_break(3);
+    let cluster = cluster_with_faults(3);
     let leader = cluster.leader();
-    assert!(told(&cluster, leader, "FAULT DISK 5000").contains("5000 ms longer"));
-    assert_eq!(cluster.client(leader).ask_until_answered("INCR n"), ":1");
+    assert!(reply(&cluster, leader, "FAULT DISK 5000").contains("5000 ms longer"));
+    assert_eq!(cluster.client(leader).retry("INCR n"), ":1");
     wait_for_log(&cluster, leader, "reason=\"own disk hangs\"");
 }
 
-/// A server whose disk hangs for longer than requests may take gets no more entries, and could tell
-/// no client how its request ended. So it sends its clients elsewhere.
+/// A server whose disk hangs for longer than the request deadline receives no more entries, so it
+/// cannot learn the outcome of a request. It refuses new ones instead.
 #[test]
 fn a_server_with_a_hung_disk_refuses() {
-    let cluster = cluster_to_break(3);
+    let cluster = cluster_with_faults(3);
     let old = cluster.leader();
-    told(&cluster, old, "FAULT DISK 60000");
-    assert_eq!(cluster.client(old).ask_until_answered("INCR n"), ":1");
+    reply(&cluster, old, "FAULT DISK 60000");
+    assert_eq!(cluster.client(old).retry("INCR n"), ":1");
     wait_for_log(&cluster, old, "reason=\"own disk hangs\"");
     let mut client = cluster.client(old);
     let behind = "-TRYAGAIN this server lacks what is committed";
-    // Before that, each request waits for a whole deadline.
-    wait_for("it refuses", 2 * SOON, || match client.ask("INCR n") {
+    // Until then, each request waits for its whole deadline.
+    wait_for("a refusal", 2 * TIMEOUT, || match client.request("INCR n") {
         Answer::Refused(text) => text.starts_with(behind).then_some(()),
         _ => None,
     });
-    told(&cluster, old, "FAULT HEAL");
-    wait_for("it serves again", SOON, || {
-        matches!(client.ask("GET n"), Answer::Done(_)).then_some(())
+    reply(&cluster, old, "FAULT HEAL");
+    wait_for("the server recovers", TIMEOUT, || {
+        matches!(client.request("GET n"), Answer::Done(_)).then_some(())
     });
 }
 
-/// S1, S33, S34: a write is answered when it is on disk, and not before.
+/// S1, S33, S34: a slow disk delays the reply.
 #[test]
-fn an_answer_waits_for_the_disk() {
-    let cluster = cluster_to_break(1);
-    told(&cluster, 1, "FAULT DISK 1000");
+fn a_write_is_acknowledged_only_after_the_sync() {
+    let cluster = cluster_with_faults(1);
+    reply(&cluster, 1, "FAULT DISK 1000");
     let since = Instant::now();
-    assert_eq!(told(&cluster, 1, "SET color blue"), "+OK");
+    assert_eq!(reply(&cluster, 1, "SET color blue"), "+OK");
     assert!(since.elapsed() >= Duration::from_secs(1), "after {:?}", since.elapsed());
 }
 
-/// S67: a server that is told to stop still answers all requests that it has accepted.
+/// S67: the requests are still waiting for the disk when SIGTERM arrives.
 #[test]
-fn a_server_that_stops_answers_what_it_has_accepted() {
-    let cluster = cluster_to_break(1);
-    told(&cluster, 1, "FAULT DISK 60000");
-    let mut client = Typist::at(&cluster.address(1));
-    client.type_in("CLIENT SETNAME it\nSET color blue\nGET color\n");
-    wait_for("all three have arrived", SOON, || {
-        told(&cluster, 1, "CLIENT LIST").contains("name=it").then_some(())
+fn shutdown_answers_all_accepted_requests() {
+    let cluster = cluster_with_faults(1);
+    reply(&cluster, 1, "FAULT DISK 60000");
+    let mut client = Connection::open(&cluster.address(1));
+    client.send("CLIENT SETNAME it\nSET color blue\nGET color\n");
+    wait_for("all three have arrived", TIMEOUT, || {
+        reply(&cluster, 1, "CLIENT LIST").contains("name=it").then_some(())
     });
-    told(&cluster, 1, "PING"); // in a later round than they were: they have entered the server
-    cluster.signal(1, Signal::TERM); // which also heals the disk
+    reply(&cluster, 1, "PING"); // by now the three requests have been accepted
+    cluster.signal(1, Signal::TERM); // shutdown also heals the disk
     assert_eq!([client.line(), client.line(), client.line()], ["+OK", "+OK", "+blue"]);
-    assert_eq!(cluster.wait_exit(1, SOON).code(), Some(0));
+    assert_eq!(cluster.wait_exit(1, TIMEOUT).code(), Some(0));
 }
 
-/// Lost messages make everything slower, but nothing wrong.
 #[test]
-fn a_server_that_loses_messages_answers() {
-    let cluster = cluster_to_break(3);
+fn message_loss_does_not_affect_results() {
+    let cluster = cluster_with_faults(3);
     for id in 1..=3 {
-        told(&cluster, id, "FAULT DROP 20");
+        reply(&cluster, id, "FAULT DROP 20");
     }
     let mut client = cluster.client(cluster.follower());
     let mut last = 0;
     for sequence in 1..=50 {
-        // Whatever became of the first attempt, the command is counted once.
-        let answer = client.ask_until_answered(&format!("ONCE class {sequence} INCR n"));
+        // ONCE makes the retries safe.
+        let answer = client.retry(&format!("ONCE class {sequence} INCR n"));
         last = answer.trim_start_matches(':').parse().expect("a number");
     }
     assert_eq!(last, 50);
 }
 
-/// Without the `[teaching]` setting a server refuses to break things.
 #[test]
-fn nothing_is_broken_without_the_setting() {
+fn fault_is_refused_unless_enabled() {
     let cluster = Cluster::start(1);
-    let refused = told(&cluster, 1, "FAULT PARTITION 1");
+    let refused = reply(&cluster, 1, "FAULT PARTITION 1");
     assert!(refused.starts_with("-ERR FAULT needs [teaching] faults = true"), "{refused}");
 }
 
-/// WHY at a server that has lost both others, and EXPLAIN, which executes nothing.
+/// Also checks that EXPLAIN executes nothing.
 #[test]
-fn a_server_alone_tells_why_it_does_not_answer() {
+fn why_explains_a_lost_quorum() {
     let cluster = Cluster::start(3);
-    assert!(told(&cluster, 1, "EXPLAIN SET color blue").contains("3. when 2 of 3 servers"));
-    assert_eq!(told(&cluster, 1, "GET color"), "_");
+    assert!(reply(&cluster, 1, "EXPLAIN SET color blue").contains("3. when 2 of 3 servers"));
+    assert_eq!(reply(&cluster, 1, "GET color"), "_");
     cluster.kill(2);
     cluster.kill(3);
     wait_for_reason(&cluster, 1, "it reaches 1 of 3 servers, and needs 2 to be elected");

@@ -1,16 +1,13 @@
-//! The limits that only a running server shows: each is a setting, and holds at the limit and not
-//! one above. (The parser's limits are in `protocol.rs` and `protocol/`, those of the gateway and
-//! of Raft in `gateway.rs` and `paper/replication.rs`.)
+//! The `[limits]` settings that only a running server can show. The parser's limits are tested in
+//! `tests/protocol`, the gateway's in `tests/gateway` and Raft's in `tests/raft`.
 
-use std::io::{BufRead, Read, Write};
+use std::io::Read;
 use std::time::{Duration, Instant};
 
-use crate::support::client::{Answer, Client, Voice};
-use crate::support::typist::{REPLY_WITHIN, Typist};
-use crate::support::{Cluster, wait_for};
+use crate::support::{Answer, Client, Cluster, Connection, Protocol, REPLY_TIMEOUT, wait_for};
 
-/// Starts one server with these `[limits]`, of a cluster of `servers`. If there are more, it is
-/// alone.
+/// Starts only server 1 of a cluster of `servers`, with these `[limits]`. With more than one server
+/// there is no leader.
 fn serve(servers: usize, limits: &str) -> Cluster {
     let cluster = Cluster::prepare(servers);
     cluster.limit(limits);
@@ -19,114 +16,114 @@ fn serve(servers: usize, limits: &str) -> Cluster {
     if servers == 1 {
         cluster.leader();
     } else {
-        wait_for("it serves", REPLY_WITHIN, || cluster.status(1));
+        wait_for("the server is up", REPLY_TIMEOUT, || cluster.status(1));
     }
     cluster
 }
 
-/// A client above the limit is told so and sent away, and finds a place when another one leaves.
+/// The client gets an error, and can connect once another client has left.
 #[test]
-fn connections_are_counted() {
+fn connections_above_the_limit_are_refused() {
     let cluster = serve(1, "connections = 6");
     let address = cluster.address(1);
-    // If one of them did not get in, all leave again before the next try.
-    let mut clients = wait_for("those who looked for a leader are gone", REPLY_WITHIN, || {
-        let mut all: Vec<Typist> = (0..6).map(|_| Typist::at(&address)).collect();
-        all.iter_mut().all(|client| client.one("PING") == "+PONG").then_some(all)
+    // If one is refused, close them all before the next attempt.
+    let mut clients = wait_for("earlier status connections are closed", REPLY_TIMEOUT, || {
+        let mut all: Vec<Connection> = (0..6).map(|_| Connection::open(&address)).collect();
+        all.iter_mut().all(|client| client.call("PING") == "+PONG").then_some(all)
     });
     for _ in 0..32 {
-        let mut above = Typist::at(&address);
+        let mut above = Connection::open(&address);
         assert_eq!(above.line(), "-ERR too many connections; limits.connections is reached");
-        assert_eq!(above.line(), "", "and closed");
+        assert_eq!(above.line(), "", "the server closes");
     }
     let log = cluster.log_text(1);
     let lines = log.lines().filter(|line| line.contains("refusing client")).count();
-    assert!((1..16).contains(&lines), "it comes again at once, and does not fill the log:\n{log}");
+    assert!((1..16).contains(&lines), "repeated refusals must not flood the log:\n{log}");
     clients.pop();
-    wait_for("a place is free", REPLY_WITHIN, || {
-        let mut late = Typist::at(&address);
-        late.type_in("PING\n");
+    wait_for("a connection is accepted again", REPLY_TIMEOUT, || {
+        let mut late = Connection::open(&address);
+        late.send("PING\n");
         (late.line() == "+PONG").then_some(())
     });
 }
 
-/// S86: a request that has begun must arrive in time; a client that has not begun one may think.
+/// S86: the timeout starts with a request's first byte, so an idle connection stays open.
 #[test]
-fn a_request_arrives_in_time() {
+fn an_unfinished_request_times_out() {
     let cluster = serve(1, "request_arrival_ms = 400");
-    let mut thinker = Typist::at(&cluster.address(1));
-    let mut typist = Typist::at(&cluster.address(1));
-    let begun = Instant::now();
-    typist.type_in("PI");
-    typist.type_in("NG\nSET sl");
-    assert_eq!(typist.line(), "+PONG");
-    assert_eq!(typist.line(), "-ERR the request did not arrive within 400 ms");
-    assert!(begun.elapsed() >= Duration::from_millis(400), "not sooner");
-    assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
-    assert_eq!(typist.line(), "", "and closed");
-    assert_eq!(thinker.one("GET sl"), "_", "half of it is nothing");
+    let mut idle = Connection::open(&cluster.address(1));
+    let mut client = Connection::open(&cluster.address(1));
+    let started = Instant::now();
+    client.send("PI");
+    client.send("NG\nSET sl");
+    assert_eq!(client.line(), "+PONG");
+    assert_eq!(client.line(), "-ERR the request did not arrive within 400 ms");
+    assert!(started.elapsed() >= Duration::from_millis(400), "not sooner");
+    assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
+    assert_eq!(client.line(), "", "the server closes");
+    assert_eq!(idle.call("GET sl"), "_", "a partial request is not executed");
 }
 
-/// What arrived while the process was stopped is not late.
+/// The rest of the request arrives while the server process is stopped.
 #[test]
-fn a_pause_makes_no_request_late() {
-    const PATIENCE: Duration = Duration::from_millis(400);
+fn a_server_pause_does_not_time_out_a_request() {
+    const TIMEOUT: Duration = Duration::from_millis(400);
     let cluster = serve(1, "request_arrival_ms = 400");
-    let mut typist = Typist::at(&cluster.address(1));
-    typist.type_in("PING\nPI"); // arrives in one piece
-    assert_eq!(typist.line(), "+PONG");
+    let mut client = Connection::open(&cluster.address(1));
+    client.send("PING\nPI"); // arrives in one piece
+    assert_eq!(client.line(), "+PONG");
     cluster.pause(1);
-    typist.type_in("NG\n");
-    std::thread::sleep(2 * PATIENCE);
+    client.send("NG\n");
+    std::thread::sleep(2 * TIMEOUT);
     cluster.resume(1);
-    assert_eq!(typist.line(), "+PONG");
+    assert_eq!(client.line(), "+PONG");
 }
 
-/// While replies wait to be read, the server reads no requests. That time is not the client's: a
-/// request that has begun to arrive has its whole time afterwards.
+/// The server stops reading requests while replies are unread. That time must not count against a
+/// partly received request.
 #[test]
-fn a_request_that_is_not_read_is_not_late() {
-    const PATIENCE: Duration = Duration::from_secs(3);
-    /// Far more bytes than the server and the kernel hold.
+fn backpressure_does_not_time_out_a_request() {
+    const TIMEOUT: Duration = Duration::from_secs(3);
+    /// Far more than the server and the kernel can buffer.
     const REPLIES: usize = 1000;
     let limits =
         "request_arrival_ms = 3000\nunread_reply_bytes = 4194304\npipeline_commands = 10000";
     let cluster = serve(1, limits);
-    let mut client = Typist::at(&cluster.address(1));
-    assert_eq!(client.one(&format!("SET k {}", "x".repeat(60_000))), "+OK");
-    client.type_in(&format!("{}SET late", "GET k\n".repeat(REPLIES)));
-    // The client reads all the time, and has half of the replies when its request should long have
-    // arrived. One more byte of that comes while replies are held back.
-    let begun = Instant::now();
+    let mut client = Connection::open(&cluster.address(1));
+    assert_eq!(client.call(&format!("SET k {}", "x".repeat(60_000))), "+OK");
+    client.send(&format!("{}SET late", "GET k\n".repeat(REPLIES)));
+    // Read steadily, reaching half of the replies only after the arrival timeout has passed. Send
+    // one more byte of the unfinished request while the server is applying backpressure.
+    let started = Instant::now();
     for read in 1..=REPLIES {
         assert_eq!(client.line().len(), 60_001);
         if read == REPLIES / 10 {
-            client.type_in("r");
+            client.send("r");
         }
-        let share = u32::try_from(read.min(REPLIES / 2)).expect("they are few");
-        while begun.elapsed() < 3 * PATIENCE * share / 1000 {
+        let share = u32::try_from(read.min(REPLIES / 2)).expect("a small number");
+        while started.elapsed() < 3 * TIMEOUT * share / 1000 {
             std::thread::sleep(Duration::from_millis(1));
         }
     }
-    std::thread::sleep(PATIENCE / 5); // a client may take its time, if not too much of it
-    client.type_in(" v\n");
+    std::thread::sleep(TIMEOUT / 5); // still within the restarted timeout
+    client.send(" v\n");
     assert_eq!(client.line(), "+OK");
 }
 
-/// Without a leader an answer comes at the deadline, and says that nothing was executed.
+/// Without a leader, the request is refused when its deadline passes.
 #[test]
 fn a_request_is_answered_at_its_deadline() {
     let cluster = serve(3, "request_deadline_ms = 1000");
-    let mut typist = Typist::at(&cluster.address(1));
-    let asked = Instant::now();
-    let answer = typist.one("SET k v");
+    let mut client = Connection::open(&cluster.address(1));
+    let sent = Instant::now();
+    let answer = client.call("SET k v");
     assert!(answer.starts_with("-NOLEADER"), "{answer}");
-    assert!(asked.elapsed() >= Duration::from_millis(900), "{:?}", asked.elapsed());
-    assert!(asked.elapsed() < Duration::from_secs(4), "{:?}", asked.elapsed());
+    assert!(sent.elapsed() >= Duration::from_millis(900), "{:?}", sent.elapsed());
+    assert!(sent.elapsed() < Duration::from_secs(4), "{:?}", sent.elapsed());
 }
 
-/// The store grows up to its limit and no further, whichever server is asked. A server that starts
-/// with a full store serves, and deletions make room.
+/// The store stops growing at its limit, on every server. A server that starts with a full store
+/// still serves reads, and deletions free capacity.
 #[test]
 fn keys_and_values_take_bounded_memory() {
     const VALUE_BYTES: usize = 1000;
@@ -138,7 +135,7 @@ fn keys_and_values_take_bounded_memory() {
     let mut client = cluster.client(leader);
     let value = "v".repeat(VALUE_BYTES);
     let taken = (0..200)
-        .take_while(|number| match client.ask(&format!("SET key{number} {value}")) {
+        .take_while(|number| match client.request(&format!("SET key{number} {value}")) {
             Answer::Done(_) => true,
             Answer::Refused(why) if why.starts_with("-NOSPACE ") => false,
             other => panic!("{other:?}"),
@@ -146,63 +143,63 @@ fn keys_and_values_take_bounded_memory() {
         .count();
     assert!((50..=100_000 / VALUE_BYTES).contains(&taken), "{taken} keys");
     let id = cluster.follower();
-    cluster.client(id).ask_until_answered("DBSIZE"); // then it has applied everything
-    cluster.client(id).ask_until_answered("RAFT SNAPSHOT");
-    wait_for("its snapshot", REPLY_WITHIN, || {
-        let status = Typist::at(&cluster.address(id)).ask("STATUS");
+    cluster.client(id).retry("DBSIZE"); // a read waits until it has applied everything
+    cluster.client(id).retry("RAFT SNAPSHOT");
+    wait_for("a snapshot", REPLY_TIMEOUT, || {
+        let status = Connection::open(&cluster.address(id)).request("STATUS");
         status.iter().all(|line| line != "+snapshot: 0").then_some(())
     });
     (1..=3).for_each(|id| cluster.kill(id));
     cluster.serve(id);
-    wait_for("it runs", REPLY_WITHIN, || cluster.status(id));
-    let mut typist = Typist::at(&cluster.address(id));
-    let refusal = typist.one("SET one more");
+    wait_for("the server is up", REPLY_TIMEOUT, || cluster.status(id));
+    let mut client = Connection::open(&cluster.address(id));
+    let refusal = client.call("SET one more");
     assert!(refusal.starts_with("-NOSPACE ") && refusal.contains("memory"), "{refusal}");
-    assert!(typist.ask("STATUS").contains(&"+memory_full: yes".to_owned()));
+    assert!(client.request("STATUS").contains(&"+memory_full: yes".to_owned()));
     (1..=3).filter(|other| *other != id).for_each(|other| cluster.serve(other));
-    assert_eq!(cluster.client(id).ask_until_answered("DBSIZE"), format!(":{taken}"));
-    assert_eq!(typist.one("GET key0"), format!("+{value}"));
-    let prolonged = typist.one(&format!("SET key0 {value} IFEQ {value} PX 100000"));
-    assert_eq!(prolonged, "+OK", "as a lock is");
-    assert_eq!(typist.one("DEL key0 key1"), ":2");
-    assert_eq!(typist.one("SET one more"), "+OK");
+    assert_eq!(cluster.client(id).retry("DBSIZE"), format!(":{taken}"));
+    assert_eq!(client.call("GET key0"), format!("+{value}"));
+    let renewed = client.call(&format!("SET key0 {value} IFEQ {value} PX 100000"));
+    assert_eq!(renewed, "+OK", "a lock can still be renewed");
+    assert_eq!(client.call("DEL key0 key1"), ":2");
+    assert_eq!(client.call("SET one more"), "+OK");
 }
 
-/// The server reads from a connection until it has as many unanswered requests as it may have.
-/// There is no leader here, so nothing is answered before the deadline.
+/// The server stops reading from a connection at its pipeline limits. There is no leader here, so
+/// requests stay pending until their deadline.
 #[test]
-fn a_connection_is_read_up_to_its_limit() {
+fn pending_requests_per_connection_are_bounded() {
     let limits = "request_deadline_ms = 4000\npipeline_commands = 4\npipeline_bytes = 2000";
     let cluster = serve(3, limits);
-    let mut watcher = Typist::at(&cluster.address(1));
-    let mut is_called = |name: &str| {
-        watcher.ask("CLIENT LIST").iter().any(|line| line.ends_with(&format!("name={name}")))
+    let mut watcher = Connection::open(&cluster.address(1));
+    let mut has_client = |name: &str| {
+        watcher.request("CLIENT LIST").iter().any(|line| line.ends_with(&format!("name={name}")))
     };
     let mut clients = Vec::new();
-    // The number and length of unanswered requests, and whether the request after them is read.
+    // The number and length of the pending requests, and whether the next request is read.
     for (name, count, bytes, is_read) in [
         ("few", 3, 5, true),
         ("many", 4, 5, false),
         ("short", 2, 880, true),
         ("long", 2, 1000, false),
     ] {
-        let mut client = Typist::at(&cluster.address(1));
+        let mut client = Connection::open(&cluster.address(1));
         let get = format!("GET {}\n", "k".repeat(bytes));
-        client.type_in(&format!("CLIENT SETNAME {name}\n{}", get.repeat(count)));
-        wait_for("they are read", REPLY_WITHIN, || is_called(name).then_some(()));
+        client.send(&format!("CLIENT SETNAME {name}\n{}", get.repeat(count)));
+        wait_for("the requests are read", REPLY_TIMEOUT, || has_client(name).then_some(()));
         let next = format!("{name}-next");
-        client.type_in(&format!("CLIENT SETNAME {next}\n"));
+        client.send(&format!("CLIENT SETNAME {next}\n"));
         if is_read {
-            wait_for("what follows is read", REPLY_WITHIN, || is_called(&next).then_some(()));
+            wait_for("the next request is read", REPLY_TIMEOUT, || has_client(&next).then_some(()));
         } else {
-            let begun = Instant::now();
-            while begun.elapsed() < Duration::from_millis(300) {
-                assert!(!is_called(&next), "{count} of {bytes} bytes");
+            let started = Instant::now();
+            while started.elapsed() < Duration::from_millis(300) {
+                assert!(!has_client(&next), "{count} of {bytes} bytes");
             }
         }
         clients.push((client, count));
     }
-    // Nothing is lost: the replies come, and then the one to the next request.
+    // Nothing is lost: all pending requests are answered, and then the next one.
     for (client, count) in &mut clients {
         assert_eq!(client.line(), "+OK");
         for _ in 0..*count {
@@ -213,58 +210,56 @@ fn a_connection_is_read_up_to_its_limit() {
     }
 }
 
-/// `limits.reply_bytes` bounds each reply. A constant bounds the reply of EXEC, as all servers must
-/// agree on it.
+/// `limits.reply_bytes` bounds each reply. A constant bounds the reply to EXEC, because all servers
+/// must agree on it.
 #[test]
-fn a_reply_is_as_long_as_it_may_be() {
+fn a_reply_above_the_limit_is_an_error() {
     let limits = "value_bytes = 40000\nline_bytes = 60000\nreply_bytes = 65536";
     let cluster = serve(1, limits);
-    let mut client = Typist::at(&cluster.address(1));
+    let mut client = Connection::open(&cluster.address(1));
     for (key, bytes) in [("a", 40_000), ("b", 25_536), ("c", 25_537)] {
-        assert_eq!(client.one(&format!("SET {key} {}", "x".repeat(bytes))), "+OK");
+        assert_eq!(client.call(&format!("SET {key} {}", "x".repeat(bytes))), "+OK");
     }
-    assert_eq!(client.ask("MGET a b").len(), 3);
+    assert_eq!(client.request("MGET a b").len(), 3);
     let too_big = "-TOOBIG the reply would exceed 65536 bytes; ask for fewer keys at once";
-    assert_eq!(client.one("MGET a c"), too_big);
-    assert_eq!(client.ask("PREFIX a").len(), 3);
-    assert_eq!(client.ask("RANGE a d").len(), 3, "RANGE ends early instead");
-    client.type_in("MULTI\nMGET a c\nEXEC\n");
+    assert_eq!(client.call("MGET a c"), too_big);
+    assert_eq!(client.request("PREFIX a").len(), 3);
+    assert_eq!(client.request("RANGE a d").len(), 3, "RANGE ends early instead");
+    client.send("MULTI\nMGET a c\nEXEC\n");
     assert_eq!((client.line(), client.line()), ("+OK".to_owned(), "+QUEUED".to_owned()));
     assert_eq!(client.reply().len(), 4);
 }
 
-/// S76: the server answers faster than the client reads. Replies beyond the limit are held back,
-/// and none is lost.
+/// S76: the server holds back replies beyond the limit until the client reads.
 #[test]
-fn replies_wait_until_they_are_read() {
+fn a_slow_reader_loses_no_reply() {
     const LIMIT: usize = 4 * 1024 * 1024;
-    /// More than the kernel holds for one connection, on both sides of it.
+    /// More than the kernel buffers at both ends of one connection.
     const KERNEL_BYTES: usize = 32 * 1024 * 1024;
     let limits = format!("unread_reply_bytes = {LIMIT}\npipeline_commands = 10000");
     let cluster = serve(1, &limits);
-    let mut client = Typist::at(&cluster.address(1));
+    let mut client = Connection::open(&cluster.address(1));
     let value = "x".repeat(60_000);
-    assert_eq!(client.one(&format!("SET k {value}")), "+OK");
+    assert_eq!(client.call(&format!("SET k {value}")), "+OK");
     let reply_bytes = value.len() + "+\n".len();
     let count = (2 * LIMIT + KERNEL_BYTES) / reply_bytes;
-    let mut greedy = Typist::at(&cluster.address(1));
-    greedy.type_in(&"GET k\n".repeat(count));
-    greedy.type_in("INCR behind\n");
-    greedy.0.get_mut().shutdown(std::net::Shutdown::Write).expect("a half-close");
+    let mut greedy = Connection::open(&cluster.address(1));
+    greedy.send(&"GET k\n".repeat(count));
+    greedy.send("INCR behind\n");
+    greedy.half_close();
     for _ in 0..10 {
-        assert_eq!(client.one("STRLEN k"), ":60000", "the others do not notice");
+        assert_eq!(client.call("STRLEN k"), ":60000", "other clients are served");
     }
     let mut got = Vec::new();
-    greedy.0.read_to_end(&mut got).expect("all of it");
+    greedy.stream.read_to_end(&mut got).expect("read the replies");
     assert_eq!(got.len(), count * reply_bytes + ":1\n".len());
 }
 
-/// Each question about all keys is answered in its turn, however many are asked at once.
 #[test]
-fn long_questions_wait_for_each_other() {
+fn pipelined_full_scans_are_answered_in_order() {
     let cluster = serve(1, "");
-    let mut client = Typist::at(&cluster.address(1));
-    client.type_in(&format!("SET k v\n{}PING\n", "KEYS *\n".repeat(50)));
+    let mut client = Connection::open(&cluster.address(1));
+    client.send(&format!("SET k v\n{}PING\n", "KEYS *\n".repeat(50)));
     assert_eq!(client.line(), "+OK");
     for _ in 0..50 {
         assert_eq!(client.reply(), ["*1", "+k"]);
@@ -272,41 +267,39 @@ fn long_questions_wait_for_each_other() {
     assert_eq!(client.line(), "+PONG");
 }
 
-/// Replies that a client has read no longer count as unread, even if the rest of its replies has
-/// not left yet.
+/// Replies stop counting as unread once they are sent, even while others are still queued.
 #[test]
-fn what_was_read_makes_room_for_more() {
+fn partly_read_replies_free_capacity() {
     const MIB: usize = 1024 * 1024;
     let limits = format!("unread_reply_bytes = {}", 64 * MIB);
     let cluster = serve(1, &limits);
-    let mut client = Typist::at(&cluster.address(1));
-    assert_eq!(client.one(&format!("SET k {}", "x".repeat(60_000))), "+OK");
+    let mut client = Connection::open(&cluster.address(1));
+    assert_eq!(client.call(&format!("SET k {}", "x".repeat(60_000))), "+OK");
     let reply_bytes = 60_000 + "+\n".len();
     let replies = |bytes: usize| bytes / reply_bytes;
-    let mut other = Typist::at(&cluster.address(1));
-    let mut ask_for = |client: &mut Typist, bytes: usize, times: u32| {
-        client.type_in(&"GET k\n".repeat(replies(bytes)));
-        client.type_in("INCR times\n");
+    let mut other = Connection::open(&cluster.address(1));
+    let mut request_bytes = |client: &mut Connection, bytes: usize, times: u32| {
+        client.send(&"GET k\n".repeat(replies(bytes)));
+        client.send("INCR times\n");
         let times = format!("+{times}");
-        let mut is_done = || (other.one("GET times") == times).then_some(());
-        wait_for("all is answered", REPLY_WITHIN, &mut is_done);
+        let mut is_done = || (other.call("GET times") == times).then_some(());
+        wait_for("all requests are executed", REPLY_TIMEOUT, &mut is_done);
     };
-    // Of the first 48 MiB, 24 are read, so 24 are unread; with 38 more that is below the limit.
-    // (The kernel holds some of them for the server, but not 24.)
-    ask_for(&mut client, 48 * MIB, 1);
+    // Reading 24 of the first 48 MiB leaves 24 unread, and 38 more stay below the limit. Kernel
+    // buffers alone are too small to make the same difference.
+    request_bytes(&mut client, 48 * MIB, 1);
     let mut half = vec![0; 24 * MIB];
-    client.0.read_exact(&mut half).expect("it is answered");
-    ask_for(&mut client, 38 * MIB, 2);
-    let asked = replies(48 * MIB) + replies(38 * MIB);
-    let mut rest = vec![0; asked * reply_bytes + ":1\n:2\n".len() - half.len()];
-    client.0.read_exact(&mut rest).expect("nobody was cut off");
-    assert_eq!(client.one("STRLEN k"), ":60000");
+    client.stream.read_exact(&mut half).expect("read the replies");
+    request_bytes(&mut client, 38 * MIB, 2);
+    let sent = replies(48 * MIB) + replies(38 * MIB);
+    let mut rest = vec![0; sent * reply_bytes + ":1\n:2\n".len() - half.len()];
+    client.stream.read_exact(&mut rest).expect("an open connection");
+    assert_eq!(client.call("STRLEN k"), ":60000");
 }
 
-/// S65: more clients come than there are descriptors for. The surplus is refused, and the
-/// descriptors that the journal and the peers need are left: the cluster goes on.
+/// S65: surplus clients are refused, so that descriptors remain for the journal and the peers.
 #[test]
-fn clients_leave_the_others_their_descriptors() {
+fn clients_cannot_exhaust_the_descriptors() {
     let cluster = Cluster::prepare(3);
     for id in 1..=3 {
         cluster.init(id);
@@ -314,30 +307,28 @@ fn clients_leave_the_others_their_descriptors() {
     }
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let address = cluster.address(leader);
-    let mut clients: Vec<Typist> = (0..100).map(|_| Typist::at(&address)).collect();
+    let mut clients: Vec<Connection> = (0..100).map(|_| Connection::open(&address)).collect();
     // A refused client may find its connection closed at any moment.
-    let is_served = |client: &mut Typist| {
-        let mut line = String::new();
-        let asked = client.0.get_mut().write_all(b"PING\n");
-        asked.and_then(|()| client.0.read_line(&mut line)).is_ok() && line.trim_end() == "+PONG"
+    let is_served = |client: &mut Connection| {
+        client.try_send("PING\n").and_then(|()| client.try_reply()).is_ok_and(|it| it == ["+PONG"])
     };
     let served = clients.iter_mut().map(is_served).filter(|served| *served).count();
     assert!((1..64).contains(&served), "{served} of 100 are served");
     cluster.kill(follower);
     cluster.serve_after(follower, "ulimit -n 64");
     let mut client = cluster.client(follower);
-    assert_eq!(client.ask_until_answered("INCR n"), ":1", "the peers have found each other again");
+    assert_eq!(client.retry("INCR n"), ":1", "the peers have reconnected");
     drop(clients);
     cluster.leader();
 }
 
-/// Limits are raised server by server. A follower with new limits takes larger requests than its
-/// leader expects. The leader makes room for them at once, and not at its next look at the disk.
+/// Limits are raised one server at a time, so a follower may forward a larger request than its
+/// leader expects. The leader must reserve disk space for it immediately.
 #[test]
 fn a_leader_takes_larger_requests_than_its_own_limit() {
     let cluster = Cluster::prepare(3);
-    cluster.set("raft", "election_ms = [3000, 4000]"); // one leader all the time
-    let file = std::fs::read_to_string(cluster.config()).expect("prepare wrote it");
+    cluster.set("raft", "election_ms = [3000, 4000]"); // keeps the leader stable
+    let file = std::fs::read_to_string(cluster.config()).expect("read cluster.toml");
     cluster.limit("value_bytes = 4096\nrequest_bytes = 16384\nline_bytes = 16384");
     for id in 1..=3 {
         cluster.init(id);
@@ -345,12 +336,12 @@ fn a_leader_takes_larger_requests_than_its_own_limit() {
     }
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.kill(follower);
-    std::fs::write(cluster.config(), file).expect("ours");
+    std::fs::write(cluster.config(), file).expect("a writable directory");
     cluster.serve(follower);
-    let mut client = Client::speaking(Voice::Resp, vec![cluster.address(follower)]);
-    assert_eq!(client.ask_until_answered("SET small x"), "+OK");
+    let mut client = Client::with_protocol(Protocol::Resp, vec![cluster.address(follower)]);
+    assert_eq!(client.retry("SET small x"), "+OK");
     let value = "v".repeat(1_000_000);
-    let large = client.ask(&format!("MSET a {value} b {value} c {value}"));
+    let large = client.request(&format!("MSET a {value} b {value} c {value}"));
     assert_eq!(large, Answer::Done("+OK".to_owned()));
-    assert_eq!(cluster.leader(), leader, "it has the old limits");
+    assert_eq!(cluster.leader(), leader, "the leader still has the old limits");
 }

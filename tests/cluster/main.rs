@@ -1,15 +1,27 @@
-//! Clusters of real server processes.
+//! Tests against clusters of real server processes.
+//!
+//! `RAFT_TEST_FAST_PATHS=false` runs every server with `[tuning] fast_paths = false`, and the tests
+//! must pass in both modes. Tests that need root or a long time are `#[ignore]`d; `.ci/soak` runs
+//! them. Numbers such as S59 are rows of `tests/scenarios.md`.
 
 mod backup;
 mod bench;
 mod compaction;
+mod connections;
 mod data_model;
-mod failures;
+mod failover;
 mod fault_injection;
 mod full_disk;
 mod limits;
 mod many_clients;
 mod membership;
+#[cfg(target_os = "linux")]
+mod memory;
+#[cfg(target_os = "linux")]
 mod overload;
+#[cfg(target_os = "linux")]
 mod partitions;
+mod restore_crashes;
+mod shutdown;
+mod startup;
 mod support;

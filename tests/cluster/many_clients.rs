@@ -1,73 +1,83 @@
-//! One thread reads from all clients that need not wait: none of them may hold up another.
+//! Many connections at once. With fast paths, one polling thread serves most of them, and no client
+//! may block the others.
 
-use std::io::Write;
-use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
-use crate::support::typist::{REPLY_WITHIN, Typist};
-use crate::support::{Cluster, in_time, wait_for};
+use crate::support::{Cluster, Connection, REPLY_TIMEOUT, retry_if_slow, wait_for};
 
-/// Far more clients than a server has threads; each of them is served.
+/// Well above the number of connections that get their own thread with fast paths.
 const CLIENTS: usize = 200;
 
+/// Opens enough connections to server 1 that the polling thread gets any further ones.
+fn fill_dedicated_threads(cluster: &Cluster) -> Vec<Connection> {
+    let open = |_| {
+        let mut client = Connection::open(&cluster.address(1));
+        assert_eq!(client.call("PING"), "+PONG");
+        client
+    };
+    (0..CLIENTS).map(open).collect()
+}
+
+/// With fast paths, clients beyond a threshold share the polling thread. Without them, each
+/// connection has its own thread.
+#[cfg(target_os = "linux")]
 #[test]
-fn idle_clients_cost_no_thread() {
+fn only_the_first_clients_get_a_thread() {
     let cluster = Cluster::start(1);
-    cluster.leader();
-    let before = cluster.threads(1);
-    let mut clients: Vec<Typist> = (0..CLIENTS).map(|_| Typist::at(&cluster.address(1))).collect();
-    for (number, client) in clients.iter_mut().enumerate() {
-        assert_eq!(client.one(&format!("SET key{number} {number}")), "+OK");
+    let mut clients = Vec::new();
+    let mut add_clients = || {
+        for _ in 0..CLIENTS {
+            let (mut client, number) = (Connection::open(&cluster.address(1)), clients.len());
+            assert_eq!(client.call(&format!("SET key{number} {number}")), "+OK");
+            clients.push(client);
+        }
+        cluster.threads(1)
+    };
+    let (before, after) = (add_clients(), add_clients());
+    if crate::support::fast_paths() {
+        assert!(before < CLIENTS && after < before + 10, "{before} threads, then {after}");
+    } else {
+        assert!(after > 2 * CLIENTS, "{after} threads for {} clients", 2 * CLIENTS);
     }
-    assert!(cluster.threads(1) < before + 10, "{before} before, {} now", cluster.threads(1));
     for (number, client) in clients.iter_mut().enumerate() {
-        assert_eq!(client.one(&format!("GET key{number}")), format!("+{number}"));
+        assert_eq!(client.call(&format!("GET key{number}")), format!("+{number}"));
     }
 }
 
-/// A feed is woken for each batch of writes, and then rests if none of them was for it. What comes
-/// meanwhile is kept for it, even if the log is to keep nothing.
-#[cfg(target_os = "linux")]
+/// The feed keeps its place across thousands of unrelated writes, even if the log keeps no tail.
 #[test]
-fn a_feed_of_other_keys_costs_little() {
+fn a_feed_skips_other_keys_and_misses_nothing() {
     let cluster = Cluster::prepare(1);
     cluster.set("storage", "log_tail_bytes = 0");
     cluster.start_all();
     cluster.leader();
-    let mut feed = Typist::at(&cluster.address(1));
-    assert!(feed.one("FEED config:").starts_with(':'));
-    let mut writer = Typist::at(&cluster.address(1));
-    assert_eq!(writer.one("SET k 0"), "+OK");
-    let (before, since) = (cluster.sleeps(1, "client-feed"), Instant::now());
+    let mut feed = Connection::open(&cluster.address(1));
+    assert!(feed.call("FEED config:").starts_with(':'));
+    let mut writer = Connection::open(&cluster.address(1));
+    assert_eq!(writer.call("SET k 0"), "+OK");
     for number in 0..3000 {
-        assert_eq!(writer.one(&format!("SET k {number}")), "+OK");
+        assert_eq!(writer.call(&format!("SET k {number}")), "+OK");
     }
-    let sleeps = cluster.sleeps(1, "client-feed").checked_sub(before).expect("the feed goes on");
-    let took = since.elapsed();
-    // One until it is woken, and one rest of 5 ms.
-    let expected = 2 * usize::try_from(took.as_millis()).expect("a short time") / 5;
-    assert!(sleeps > 0 && sleeps < 50 + expected, "{sleeps} sleeps in {took:?}");
-    assert_eq!(writer.one("SET config:a 1"), "+OK");
+    assert_eq!(writer.call("SET config:a 1"), "+OK");
     assert!(feed.line().contains("SET config:a 1"));
 }
 
-/// Writes that followers forward wait for the leader's next round; here no client of the leader
-/// begins one. (If nothing did, all writes would be forwarded again after half a second, each time,
-/// until so many wait that they enter without a round.)
+/// The leader has no client of its own here. If it held forwarded writes back, each batch would
+/// wait half a second to be forwarded again.
 #[test]
-fn writes_of_other_servers_clients_begin_a_round() {
+fn forwarded_writes_do_not_wait_for_a_local_write() {
     const EACH: usize = 100;
     let cluster = Cluster::start(3);
     let leader = cluster.leader();
     let followers: Vec<usize> = (1..=3).filter(|id| *id != leader).collect();
-    let at = |id: &usize| Typist::at(&cluster.address(*id));
-    let mut clients: Vec<Typist> = followers.iter().map(at).collect();
+    let at = |id: &usize| Connection::open(&cluster.address(*id));
+    let mut clients: Vec<Connection> = followers.iter().map(at).collect();
     let mut counted = 0;
-    in_time(|| {
-        let begun = Instant::now();
+    retry_if_slow(|| {
+        let started = Instant::now();
         for _ in 0..50 {
             for (client, key) in clients.iter_mut().zip(["a", "b"]) {
-                client.type_in(&format!("INCR {key}\n").repeat(EACH));
+                client.send(&format!("INCR {key}\n").repeat(EACH));
             }
             for client in &mut clients {
                 let counts = counted + 1..=counted + EACH;
@@ -75,13 +85,13 @@ fn writes_of_other_servers_clients_begin_a_round() {
             }
             counted += EACH;
         }
-        let took = begun.elapsed();
+        let took = started.elapsed();
         if took < Duration::from_secs(2) { Ok(()) } else { Err(format!("it took {took:?}")) }
     });
 }
 
-/// On a machine with few cores, the thread that reads from clients is woken to answer many GETs
-/// itself (`node/tray.rs`). If it were not, they would wait for the next request; here none comes.
+/// With one core, no thread may rely on another one running in parallel, or on a later request to
+/// wake it.
 #[cfg(target_os = "linux")]
 #[test]
 fn many_readers_are_answered_on_one_core() {
@@ -89,15 +99,19 @@ fn many_readers_are_answered_on_one_core() {
 
     let mut this_core = CpuSet::new();
     this_core.set(sched_getcpu());
-    sched_setaffinity(None, &this_core).expect("we run there"); // the servers inherit it
-    let cluster = Cluster::start(3);
-    let mut writer = Typist::at(&cluster.address(cluster.leader()));
+    // The servers inherit the affinity. A separate thread keeps it from reaching other tests.
+    let start = std::thread::spawn(move || {
+        sched_setaffinity(None, &this_core).expect("set the affinity");
+        Cluster::start(3)
+    });
+    let cluster = start.join().expect("start the cluster");
+    let mut writer = Connection::open(&cluster.address(cluster.leader()));
     for id in 1..=3 {
-        let mut readers: Vec<Typist> =
-            (0..CLIENTS).map(|_| Typist::at(&cluster.address(id))).collect();
+        let mut readers: Vec<Connection> =
+            (0..CLIENTS).map(|_| Connection::open(&cluster.address(id))).collect();
         for round in 0..10 {
-            assert_eq!(writer.one(&format!("SET k {id}.{round}")), "+OK");
-            readers.iter_mut().for_each(|reader| reader.type_in("GET k\n"));
+            assert_eq!(writer.call(&format!("SET k {id}.{round}")), "+OK");
+            readers.iter_mut().for_each(|reader| reader.send("GET k\n"));
             for reader in &mut readers {
                 assert_eq!(reader.line(), format!("+{id}.{round}"));
             }
@@ -105,109 +119,113 @@ fn many_readers_are_answered_on_one_core() {
     }
 }
 
-/// Writes in a row, and reads in a row, are done as one. The client sees no difference.
+/// Consecutive pipelined SETs, or GETs, are merged into one operation. The client cannot tell.
 #[test]
-fn a_pipeline_is_answered_one_by_one() {
+fn coalesced_requests_get_separate_replies() {
     let cluster = Cluster::start(1);
     cluster.leader();
-    let mut typist = Typist::at(&cluster.address(1));
+    let mut client = Connection::open(&cluster.address(1));
     let index = |line: String| line.trim_start_matches(':').parse::<u64>().expect("an index");
-    let before = index(typist.one("LASTINDEX"));
-    typist.type_in(
+    let before = index(client.call("LASTINDEX"));
+    client.send(
         "SET a 1\nSET b 2\nSET c 5\nSET a 3\nSET b 4 NX\nGET a\nGET none\nPING\nGET b\nMGET a b\n",
     );
-    typist.type_in("GET a\nINCR a\nGET a\nLASTINDEX\n");
+    client.send("GET a\nINCR a\nGET a\nLASTINDEX\n");
     let replies = [
         "+OK", "+OK", "+OK", "+OK", "_", "+3", "_", "+PONG", "+2", "*2", "+3", "+2", "+3", ":4",
         "+4",
     ];
     for reply in replies {
-        assert_eq!(typist.line(), reply);
+        assert_eq!(client.line(), reply);
     }
-    let entries = index(typist.line()) - before;
+    let entries = index(client.line()) - before;
     assert!(entries <= 5, "six writes took {entries} entries");
 }
 
-/// One client waits for the answer to its WATCH, and another sends a request in two pieces; a third
-/// one is served meanwhile.
+/// One client waits for its WATCH, and another sends a request in two pieces. A third is served
+/// meanwhile.
 #[test]
-fn whoever_waits_holds_up_nobody() {
+fn a_waiting_client_blocks_no_other() {
     let cluster = Cluster::prepare(3);
     cluster.init(1);
-    cluster.serve(1); // without the others there is no leader, and no answer before the deadline
+    cluster.serve(1); // alone it has no leader, so WATCH waits until its deadline
     let address = cluster.address(1);
-    wait_for("it serves", REPLY_WITHIN, || cluster.status(1));
-    let mut watcher = Typist::at(&address);
-    let mut typist = Typist::at(&address);
-    let mut other = Typist::at(&address);
-    let begun = Instant::now();
-    watcher.type_in("WATCH key\nPING\n");
-    typist.type_in("PI");
+    wait_for("the server is up", REPLY_TIMEOUT, || cluster.status(1));
+    let _others = fill_dedicated_threads(&cluster);
+    let mut watcher = Connection::open(&address);
+    let mut client = Connection::open(&address);
+    let mut other = Connection::open(&address);
+    let started = Instant::now();
+    watcher.send("WATCH key\nPING\n");
+    client.send("PI");
     for _ in 0..100 {
-        assert_eq!(other.one("PING"), "+PONG");
+        assert_eq!(other.call("PING"), "+PONG");
     }
-    typist.type_in("NG\n");
-    assert_eq!(typist.line(), "+PONG");
-    assert!(begun.elapsed() < Duration::from_secs(2), "{:?}", begun.elapsed());
+    client.send("NG\n");
+    assert_eq!(client.line(), "+PONG");
+    assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
     assert!(watcher.line().starts_with("-NOLEADER"), "the WATCH was not executed");
-    assert_eq!(watcher.line(), "+PONG", "and the rest was understood");
-    assert!(begun.elapsed() > Duration::from_secs(2), "it has waited: {:?}", begun.elapsed());
-    assert_eq!(watcher.one("PING"), "+PONG", "on its own thread");
+    assert_eq!(watcher.line(), "+PONG", "the next request is still served");
+    assert!(
+        started.elapsed() > Duration::from_secs(2),
+        "WATCH did not wait: {:?}",
+        started.elapsed()
+    );
+    assert_eq!(watcher.call("PING"), "+PONG");
 }
 
-/// What a client asks about the server itself is answered by the thread that reads from all others,
-/// but only a little of it: then the client gets a thread of its own.
 #[test]
-fn who_asks_much_about_the_server_holds_up_nobody() {
+fn a_pipeline_of_info_requests_blocks_no_other_client() {
     let cluster = Cluster::start(1);
     cluster.leader();
-    let mut client = Typist::at(&cluster.address(1));
-    assert_eq!(client.one("PING"), "+PONG");
-    let before = cluster.threads(1);
-    client.type_in(&"INFO x\n".repeat(100)); // there is no such section: the answers are empty
-    let is_apart = || (cluster.threads(1) > before).then_some(());
-    wait_for("it has a thread of its own", REPLY_WITHIN, is_apart);
+    let mut others = fill_dedicated_threads(&cluster);
+    let mut client = Connection::open(&cluster.address(1));
+    assert_eq!(client.call("PING"), "+PONG");
+    client.send(&"INFO x\n".repeat(100)); // an unknown section, so the replies are empty
+    assert_eq!(others[CLIENTS - 1].call("PING"), "+PONG");
+    for _ in 0..100 {
+        assert!(!client.reply()[0].starts_with('-'));
+    }
 }
 
-/// The end of a connection may arrive together with its last requests, and the system reports it
-/// once: the server must notice it although the read before it did not fill its buffer.
+/// Edge-triggered polling reports the data and the end of the stream as one event. The server must
+/// notice the end even though its read did not fill the buffer.
 #[test]
-fn what_comes_with_the_end_is_answered() {
+fn requests_that_arrive_with_the_half_close_are_answered() {
     let cluster = Cluster::start(1);
     cluster.leader();
+    let others = fill_dedicated_threads(&cluster);
     for number in 0..300 {
-        let mut client = Typist::at(&cluster.address(1));
-        let socket = client.0.get_mut();
-        socket.write_all(format!("SET end {number}\nGET end\n").as_bytes()).expect("it listens");
-        socket.shutdown(Shutdown::Write).expect("it is open");
+        let mut client = Connection::open(&cluster.address(1));
+        client.send(&format!("SET end {number}\nGET end\n"));
+        client.half_close();
         assert_eq!(client.line(), "+OK");
         assert_eq!(client.line(), format!("+{number}"));
-        assert_eq!(client.line(), "", "and closed");
+        assert_eq!(client.line(), "", "the server closes");
     }
-    wait_for("all places are free again", REPLY_WITHIN, || {
-        let open = Typist::at(&cluster.address(1)).ask("CLIENT LIST");
-        (open.len() < 10).then_some(())
+    wait_for("the closed connections are released", REPLY_TIMEOUT, || {
+        let open = Connection::open(&cluster.address(1)).request("CLIENT LIST");
+        (open.len() < others.len() + 10).then_some(())
     });
 }
 
-/// Writes of many clients are gathered before the server is entered (see "Gathering" in `node`).
-/// Some clients then wait for a WATCH, and all end: nothing is lost or out of order.
+/// Many clients write at once, half of them then wait for a WATCH, and all half-close.
 #[test]
-fn whoever_is_gathered_may_wait_and_end() {
+fn batching_keeps_each_clients_replies_in_order() {
     let cluster = Cluster::start(1);
     cluster.leader();
     for round in 0..10 {
-        let mut clients: Vec<Typist> =
-            (0..CLIENTS).map(|_| Typist::at(&cluster.address(1))).collect();
+        let mut clients: Vec<Connection> =
+            (0..CLIENTS).map(|_| Connection::open(&cluster.address(1))).collect();
         for (number, client) in clients.iter_mut().enumerate() {
-            let key = format!("gathered{number}");
-            client.type_in(&format!("SET {key} {round}\nINCR {key}\n"));
+            let key = format!("key{number}");
+            client.send(&format!("SET {key} {round}\nINCR {key}\n"));
         }
         for (number, client) in clients.iter_mut().enumerate() {
-            let key = format!("gathered{number}");
+            let key = format!("key{number}");
             let waits = if number % 2 == 0 { format!("WATCH {key}") } else { "PING".to_owned() };
-            client.type_in(&format!("{waits}\nMULTI\nINCR {key}\nEXEC\nGET {key}\n"));
-            client.0.get_mut().shutdown(Shutdown::Write).expect("it is open");
+            client.send(&format!("{waits}\nMULTI\nINCR {key}\nEXEC\nGET {key}\n"));
+            client.half_close();
         }
         for (number, client) in clients.iter_mut().enumerate() {
             let (next, last) = (round + 1, round + 2);

@@ -1,18 +1,16 @@
-//! Servers in network namespaces of their own, cut off from each other in every way.
+//! Real network partitions, with each server in its own network namespace.
 //!
-//! The tests need root and `ip`, so they belong to the wide suite: `RAFT_TEST_WIDE=1 cargo test
-//! --test cluster partitions`. With the variable set, they fail on a machine that cannot run them.
+//! These tests need root and iproute2: `cargo test --test cluster -- --ignored partitions::`.
 
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use crate::support::client::{Answer, Client, Voice};
-use crate::support::load::Load;
-use crate::support::{Cluster, LEADER_WITHIN, in_time, wait_for, wide};
+use crate::support::{
+    Answer, Client, Cluster, LEADER_TIMEOUT, Load, Protocol, retry_if_slow, wait_for,
+};
 
-/// Runs `ip` and says whether it succeeded.
 fn ip(arguments: &str) -> Result<(), String> {
     let output = Command::new("ip").args(arguments.split(' ')).output();
     let output = output.map_err(|error| format!("`ip` cannot be run: {error}"))?;
@@ -22,15 +20,15 @@ fn ip(arguments: &str) -> Result<(), String> {
     }
 }
 
-/// `ip` that must succeed.
-fn must(arguments: &str) {
+/// Runs an `ip` command that must succeed.
+fn run_ip(arguments: &str) {
     ip(arguments).unwrap_or_else(|error| {
-        panic!("the wide suite needs root and iproute2 with network namespaces: {error}")
+        panic!("this test needs root and iproute2 with network namespaces: {error}")
     });
 }
 
-/// One bridge in our own namespace, and a namespace for each server, tied to it by a cable. The
-/// clients of the tests are on the bridge: they reach all servers whatever is cut between these.
+/// A bridge in the test's namespace, and a namespace for each server, attached by a veth pair.
+/// Clients connect from the bridge, so they reach every server during a partition.
 struct Network {
     tag: String,
     subnet: String,
@@ -39,51 +37,52 @@ struct Network {
 
 impl Network {
     fn new(servers: usize, number: u32) -> Network {
-        let unique = (std::process::id() % 40) * 6 + number;
+        let unique = (std::process::id() % 31) * 8 + number;
         let network =
             Network { tag: format!("rt{unique}"), subnet: format!("10.213.{unique}"), servers };
         let Network { tag, subnet, .. } = &network;
-        must(&format!("link add {tag}b type bridge"));
-        must(&format!("addr add {subnet}.254/24 dev {tag}b"));
-        must(&format!("link set {tag}b up"));
+        run_ip(&format!("link add {tag}b type bridge"));
+        run_ip(&format!("addr add {subnet}.254/24 dev {tag}b"));
+        run_ip(&format!("link set {tag}b up"));
         for id in 1..=servers {
-            let (space, cable) = (network.space(id), format!("{tag}c{id}"));
-            must(&format!("netns add {space}"));
-            must(&format!("link add {cable} type veth peer name eth0 netns {space}"));
-            must(&format!("link set {cable} master {tag}b up"));
-            must(&format!("-n {space} addr add {subnet}.{id}/24 dev eth0"));
-            must(&format!("-n {space} link set eth0 up"));
-            must(&format!("-n {space} link set lo up"));
+            let (namespace, veth) = (network.namespace(id), format!("{tag}c{id}"));
+            run_ip(&format!("netns add {namespace}"));
+            run_ip(&format!("link add {veth} type veth peer name eth0 netns {namespace}"));
+            run_ip(&format!("link set {veth} master {tag}b up"));
+            run_ip(&format!("-n {namespace} addr add {subnet}.{id}/24 dev eth0"));
+            run_ip(&format!("-n {namespace} link set eth0 up"));
+            run_ip(&format!("-n {namespace} link set lo up"));
         }
         network
     }
 
-    fn space(&self, id: usize) -> String {
+    fn namespace(&self, id: usize) -> String {
         format!("{}s{id}", self.tag)
     }
 
-    /// The file that `ip netns exec` puts in place of `/etc/hosts`.
+    /// The file that `ip netns exec` mounts over `/etc/hosts`.
     fn hosts(&self, id: usize) -> PathBuf {
-        PathBuf::from("/etc/netns").join(self.space(id)).join("hosts")
+        PathBuf::from("/etc/netns").join(self.namespace(id)).join("hosts")
     }
 
-    /// From now on servers that start know each other by these names.
+    /// Lets the servers resolve each other's host names. Call it before they start.
     fn name_servers(&self) {
         let line = |id| format!("{}.{id} server-{id}\n", self.subnet);
         let text: String = (1..=self.servers).map(line).collect();
         for id in 1..=self.servers {
             let hosts = self.hosts(id);
-            fs::create_dir_all(hosts.parent().expect("it has one")).expect("we are root");
-            fs::write(hosts, &text).expect("we are root");
+            fs::create_dir_all(hosts.parent().expect("a parent directory"))
+                .expect("root privileges");
+            fs::write(hosts, &text).expect("root privileges");
         }
     }
 
-    /// From now on each server knows only its own name, at which it listens.
-    fn forget_names(&self) {
+    /// Leaves each server only its own name, which it needs to listen.
+    fn break_name_resolution(&self) {
         for id in 1..=self.servers {
-            // Overwritten, not replaced: a running server sees the file that it has started with.
+            // Overwrite in place, because a running server keeps seeing the original inode.
             let own = format!("{}.{id} server-{id}\n", self.subnet);
-            fs::write(self.hosts(id), own).expect("we are root");
+            fs::write(self.hosts(id), own).expect("root privileges");
         }
     }
 
@@ -91,11 +90,11 @@ impl Network {
         self.cluster_at(|id| format!("{}.{id}", self.subnet))
     }
 
-    /// Servers that know each other by these hosts.
+    /// Starts servers whose peer addresses use these hosts.
     fn cluster_at(&self, host: impl Fn(usize) -> String) -> Cluster {
         let place = |id| {
             let client = format!("{}.{id}:7001", self.subnet);
-            (client, format!("{}:7101", host(id)), Some(self.space(id)))
+            (client, format!("{}:7101", host(id)), Some(self.namespace(id)))
         };
         let cluster = Cluster::prepare_at((1..=self.servers).map(place).collect());
         for id in 1..=self.servers {
@@ -106,9 +105,9 @@ impl Network {
         cluster
     }
 
-    /// What `from` sends to `to` vanishes.
+    /// Silently drops the packets from `from` to `to`.
     fn cut(&self, from: usize, to: usize) {
-        must(&format!("-n {} route add blackhole {}.{to}/32", self.space(from), self.subnet));
+        run_ip(&format!("-n {} route add blackhole {}.{to}/32", self.namespace(from), self.subnet));
     }
 
     fn cut_both(&self, one: usize, other: usize) {
@@ -120,152 +119,138 @@ impl Network {
         (1..=self.servers).filter(move |other| *other != id)
     }
 
-    /// No other server hears this one.
-    fn mute(&self, id: usize) {
+    /// Drops all packets from this server to the others.
+    fn block_outgoing(&self, id: usize) {
         self.others(id).for_each(|other| self.cut(id, other));
     }
 
-    /// This server hears no other.
-    fn deafen(&self, id: usize) {
+    /// Drops all packets from the others to this server.
+    fn block_incoming(&self, id: usize) {
         self.others(id).for_each(|other| self.cut(other, id));
     }
 
     fn isolate(&self, id: usize) {
-        self.mute(id);
-        self.deafen(id);
+        self.block_outgoing(id);
+        self.block_incoming(id);
     }
 
-    /// All that a server sends leaves at this rate, written as for `tc`.
+    /// Limits each server's outgoing bandwidth to `rate`, in the syntax of `tc`.
     fn slow_down(&self, rate: &str) {
         for id in 1..=self.servers {
-            let space = self.space(id);
+            let namespace = self.namespace(id);
             let queue = format!("dev eth0 root tbf rate {rate} burst 32kbit latency 10s");
-            must(&format!("netns exec {space} tc qdisc add {queue}"));
+            run_ip(&format!("netns exec {namespace} tc qdisc add {queue}"));
         }
     }
 
     fn heal(&self) {
         for id in 1..=self.servers {
-            must(&format!("-n {} route flush type blackhole", self.space(id)));
+            run_ip(&format!("-n {} route flush type blackhole", self.namespace(id)));
         }
     }
 }
 
 impl Drop for Network {
     fn drop(&mut self) {
-        // Removes all that was made; what a failed start did not make cannot be removed.
+        // Errors are expected here if the setup failed halfway.
         for id in 1..=self.servers {
             let _ = ip(&format!("link del {}c{id}", self.tag));
-            let _ = ip(&format!("netns del {}", self.space(id)));
-            let _ = fs::remove_dir_all(self.hosts(id).parent().expect("it has one"));
+            let _ = ip(&format!("netns del {}", self.namespace(id)));
+            let _ = fs::remove_dir_all(self.hosts(id).parent().expect("a parent directory"));
         }
         let _ = ip(&format!("link del {}b", self.tag));
     }
 }
 
-fn skipped() -> bool {
-    if !wide() {
-        println!("belongs to the wide suite, which needs root: RAFT_TEST_WIDE=1");
-    }
-    !wide()
-}
-
-/// The present term of the leader.
+/// The leader's current term.
 fn term(cluster: &Cluster) -> u64 {
-    cluster.status(cluster.leader()).expect("the leader answers").term
+    cluster.status(cluster.leader()).expect("the leader's status").term
 }
 
-/// S6, S21, S27, S49–S51: under load, the leader is cut off whole, in one direction, and from one
-/// other.
+/// S6, S21, S27, S49–S51: under load, the leader is partitioned from all peers or from one, in both
+/// directions or in one.
 #[test]
+#[ignore = "needs root and iproute2"]
 fn partitions_of_every_shape_leave_a_linearizable_history() {
-    if skipped() {
-        return;
-    }
     let network = Network::new(3, 0);
     let cluster = network.cluster();
-    let load = Load::hopping(&cluster.addresses());
+    let load = Load::mixed(&cluster.addresses());
     let other = |leader: usize| leader % 3 + 1;
-    let seen = load.run(|| {
+    let observed = load.run(|| {
         let shapes: [&dyn Fn(usize); 5] = [
             &|leader| network.isolate(leader),
-            &|leader| network.mute(leader),
-            &|leader| network.deafen(leader),
+            &|leader| network.block_outgoing(leader),
+            &|leader| network.block_incoming(leader),
             &|leader| network.cut_both(leader, other(leader)),
             &|leader| network.cut(leader, other(leader)),
         ];
         for shape in shapes {
             shape(cluster.leader());
-            // Whatever is cut, two servers still reach each other: the cluster must serve.
-            serves_within(&cluster, LEADER_WITHIN);
+            // Two servers can still reach each other, so the cluster must stay available.
+            serves_within(&cluster, LEADER_TIMEOUT);
             std::thread::sleep(Duration::from_secs(2)); // load under the partition
             network.heal();
             cluster.leader();
-            serves_within(&cluster, LEADER_WITHIN);
+            serves_within(&cluster, LEADER_TIMEOUT);
         }
     });
-    seen.check();
+    observed.check();
     cluster.leader();
     cluster.assert_servers_equal(&load.keys);
 }
 
 fn serves_within(cluster: &Cluster, within: Duration) {
-    let mut client = Client::connect(cluster.addresses());
-    wait_for("a write is answered", within, || match client.ask("INCR probe") {
+    let mut client = Client::new(cluster.addresses());
+    wait_for("a write is answered", within, || match client.request("INCR probe") {
         Answer::Done(_) => Some(()),
         _ => {
-            client.hop();
+            client.next_server();
             None
         }
     });
 }
 
-/// S11, S13 (diss. §9.6): a follower that was alone for many election timeouts comes back and
-/// deposes nobody: pre-vote kept its term where it was.
+/// S11, S13 (diss. §9.6): pre-vote keeps the follower's term unchanged while it is isolated for
+/// many election timeouts.
 #[test]
+#[ignore = "needs root and iproute2"]
 fn a_rejoining_follower_does_not_depose_the_leader() {
-    if skipped() {
-        return;
-    }
     let network = Network::new(3, 1);
     let cluster = network.cluster();
     let (follower, before) = (cluster.follower(), term(&cluster));
     network.isolate(follower);
-    let (end, mut looks) = (Instant::now() + Duration::from_secs(10), 0);
+    let (end, mut samples) = (Instant::now() + Duration::from_secs(10), 0);
     while Instant::now() < end {
         if let Some(status) = cluster.status(follower) {
-            assert_eq!(status.term, before, "a server that nobody hears raises no term");
-            looks += 1;
+            assert_eq!(status.term, before, "an isolated server keeps its term");
+            samples += 1;
         }
         std::thread::sleep(Duration::from_millis(200));
     }
-    assert!(looks > 10, "it has answered {looks} times");
-    let (leader, before) = (cluster.leader(), term(&cluster)); // the two may have had a quarrel
+    assert!(samples > 10, "only {samples} status replies");
+    let (leader, before) = (cluster.leader(), term(&cluster)); // the majority may have held an election
     network.heal();
-    assert!(matches!(cluster.client(leader).ask("SET rejoined yes"), Answer::Done(_)));
-    let commit = cluster.status(leader).expect("the leader answers").commit;
-    wait_for("the follower catches up", LEADER_WITHIN, || {
+    assert!(matches!(cluster.client(leader).request("SET rejoined yes"), Answer::Done(_)));
+    let commit = cluster.status(leader).expect("the leader's status").commit;
+    wait_for("the follower catches up", LEADER_TIMEOUT, || {
         cluster.status(follower).filter(|status| status.applied >= commit)
     });
     assert_eq!((cluster.leader(), term(&cluster)), (leader, before), "the same leader and term");
 }
 
-/// S14: the leader and one follower do not reach each other, and both reach the third. At most one
-/// election follows, and it ends.
+/// S14: the leader and one follower cannot reach each other, but both reach the third server.
 #[test]
+#[ignore = "needs root and iproute2"]
 fn one_cut_link_causes_at_most_one_election() {
-    if skipped() {
-        return;
-    }
     let network = Network::new(3, 2);
     let cluster = network.cluster();
     let (leader, follower, before) = (cluster.leader(), cluster.follower(), term(&cluster));
     network.cut_both(leader, follower);
     let end = Instant::now() + Duration::from_secs(15);
-    let mut client =
-        cluster.client((1..=3).find(|id| ![leader, follower].contains(id)).expect("3"));
+    let mut client = cluster
+        .client((1..=3).find(|id| ![leader, follower].contains(id)).expect("a third server"));
     while Instant::now() < end {
-        let answer = client.ask("INCR through-the-third");
+        let answer = client.request("INCR through-the-third");
         assert!(matches!(answer, Answer::Done(_)), "the third server serves: {answer:?}");
         std::thread::sleep(Duration::from_millis(50));
     }
@@ -276,21 +261,20 @@ fn one_cut_link_causes_at_most_one_election() {
     cluster.assert_servers_equal(&["through-the-third".to_owned()]);
 }
 
-/// A value of a megabyte goes to two followers over a link that needs almost a second for it, and
-/// the longest election timeout is half a second. The arriving bytes tell that the leader is there.
+/// Replicating a megabyte takes almost a second here, and the longest election timeout is half a
+/// second. Followers must treat the arriving bytes as a sign of a live leader.
 #[test]
-fn a_long_message_on_a_slow_link_is_no_reason_for_an_election() {
-    if skipped() {
-        return;
-    }
+#[ignore = "needs root and iproute2"]
+fn a_large_entry_on_a_slow_link_causes_no_election() {
     let network = Network::new(3, 3);
     network.slow_down("20mbit");
     let cluster = network.cluster();
-    in_time(|| {
+    retry_if_slow(|| {
         let (leader, before) = (cluster.leader(), term(&cluster));
         for id in [leader, cluster.follower()] {
             let set = format!("SET large {}", "x".repeat(1_000_000));
-            let answer = Client::speaking(Voice::Resp, vec![cluster.address(id)]).ask(&set);
+            let answer =
+                Client::with_protocol(Protocol::Resp, vec![cluster.address(id)]).request(&set);
             assert!(matches!(&answer, Answer::Done(it) if it == "+OK"), "server {id}: {answer:?}");
         }
         let after = term(&cluster);
@@ -298,21 +282,19 @@ fn a_long_message_on_a_slow_link_is_no_reason_for_an_election() {
     });
 }
 
-/// S58: a link that comes and goes ten times a second. The third server goes on serving, terms do
-/// not run away, and nobody dials at full speed.
+/// S58: a link goes up and down ten times a second. The third server keeps serving, terms stay low,
+/// and servers do not redial in a tight loop.
 #[test]
+#[ignore = "needs root and iproute2"]
 fn a_link_that_flaps_costs_at_most_an_election() {
-    if skipped() {
-        return;
-    }
     let network = Network::new(3, 4);
     let cluster = network.cluster();
     let (leader, follower, before) = (cluster.leader(), cluster.follower(), term(&cluster));
-    let third = (1..=3).find(|id| ![leader, follower].contains(id)).expect("there are three");
+    let third = (1..=3).find(|id| ![leader, follower].contains(id)).expect("three items");
     let mut client = cluster.client(third);
     for _ in 0..50 {
         network.cut_both(leader, follower);
-        let answer = client.ask("INCR n");
+        let answer = client.request("INCR n");
         assert!(matches!(answer, Answer::Done(_)), "the third server serves: {answer:?}");
         std::thread::sleep(Duration::from_millis(50));
         network.heal();
@@ -326,47 +308,47 @@ fn a_link_that_flaps_costs_at_most_an_election() {
     assert!(dials.iter().all(|&dials| dials < 30), "connections opened by each: {dials:?}");
 }
 
-/// S51: servers that know each other by name lose each other for longer than a connection lives,
-/// and the name server for good. They find each other at their old addresses.
+/// S51: a partition outlasts the peer connections, and name resolution fails permanently. The
+/// servers reconnect to the last known addresses.
 #[test]
+#[ignore = "needs root and iproute2"]
 fn a_cluster_heals_without_its_name_server() {
-    if skipped() {
-        return;
-    }
     let network = Network::new(3, 5);
     network.name_servers();
     let cluster = network.cluster_at(|id| format!("server-{id}"));
-    let knows_all = |id| cluster.log_text(id).matches("connected to peer=").count() >= 2;
-    wait_for("all reach each other", LEADER_WITHIN, || (1..=3).all(knows_all).then_some(()));
-    network.forget_names();
-    (1..=3).for_each(|id| network.mute(id));
+    let is_connected = |id| cluster.log_text(id).matches("connected to peer=").count() >= 2;
+    wait_for("all servers are connected", LEADER_TIMEOUT, || {
+        (1..=3).all(is_connected).then_some(())
+    });
+    network.break_name_resolution();
+    (1..=3).for_each(|id| network.block_outgoing(id));
     let has_ended = |id| cluster.log_text(id).matches("disconnected").count() >= 2;
     wait_for("all connections end", Duration::from_secs(60), || {
         (1..=3).all(has_ended).then_some(())
     });
     network.heal();
     cluster.leader();
-    serves_within(&cluster, LEADER_WITHIN);
+    serves_within(&cluster, LEADER_TIMEOUT);
     cluster.assert_servers_equal(&["probe".to_owned()]);
 }
 
-/// A server that starts while the name server is away finds the peers that dial it. Then another
-/// server may fail: the two that are left reach each other.
+/// A server that starts without name resolution learns the addresses of the peers that dial it, so
+/// the cluster still tolerates another failure.
 #[test]
+#[ignore = "needs root and iproute2"]
 fn a_server_starts_without_its_name_server() {
-    if skipped() {
-        return;
-    }
     let network = Network::new(3, 6);
     network.name_servers();
     let cluster = network.cluster_at(|id| format!("server-{id}"));
     let (leader, follower) = (cluster.leader(), cluster.follower());
-    network.forget_names();
+    network.break_name_resolution();
     let reached = format!(" connected to peer=n{leader} ");
     let times = || cluster.log_text(follower).matches(&reached).count();
     let before = times();
     cluster.restart(follower);
-    wait_for("it reaches its leader", LEADER_WITHIN, || (times() > before).then_some(()));
+    wait_for("the follower connects to the leader", LEADER_TIMEOUT, || {
+        (times() > before).then_some(())
+    });
     cluster.kill(leader);
     cluster.leader();
 }

@@ -1,26 +1,26 @@
-//! A client that knows the three kinds of answer and hops between servers. It speaks lines, or RESP
-//! as any Redis client does. It spells replies as lines either way, so that tests compare one
-//! spelling.
+//! A client that survives faults: it reconnects, fails over between servers, and classifies each
+//! request as done, refused or unknown.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::io;
 use std::time::{Duration, Instant};
 
-/// What a client knows after it asked.
+use super::connection::{Connection, Protocol};
+
+/// What a client knows about a request after sending it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// The lines of a reply, without the end of the last one.
+    /// The lines of the reply, joined by `\n`.
     Done(String),
     /// Certainly not executed.
     Refused(String),
-    /// Possibly executed: no answer, a lost connection, or the server said so.
+    /// Possibly executed: a timeout, a lost connection, or an `UNKNOWN` error.
     Unknown(String),
 }
 
-/// Longer than the server's own deadline of 5 s.
-const REPLY_WITHIN: Duration = Duration::from_secs(8);
+/// Longer than the server's default request deadline of 5 s.
+const IO_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// The codes of refused requests (see the README), in both spellings.
+/// The error codes that mean "not executed", in both protocols.
 const REFUSED: [&str; 8] = [
     "-NOLEADER",
     "-CLUSTERDOWN",
@@ -32,76 +32,52 @@ const REFUSED: [&str; 8] = [
     "-MOVED",
 ];
 
-/// How a client talks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Voice {
-    /// A line for each request.
-    Lines,
-    /// An array of its words for each request.
-    Resp,
-}
-
-/// One client, connected to at most one of its servers.
+/// Connected to at most one of its servers at a time. It connects on first use.
 pub struct Client {
     addresses: Vec<String>,
-    voice: Voice,
-    next: usize,
-    stream: Option<BufReader<TcpStream>>,
+    protocol: Protocol,
+    current: usize,
+    connection: Option<Connection>,
 }
 
 impl Client {
-    /// Connects when it is first used.
-    pub fn connect(addresses: Vec<String>) -> Client {
-        Client::speaking(Voice::Lines, addresses)
+    pub fn new(addresses: Vec<String>) -> Client {
+        Client::with_protocol(Protocol::Line, addresses)
     }
 
-    /// The same, in this voice.
-    pub fn speaking(voice: Voice, addresses: Vec<String>) -> Client {
-        Client { addresses, voice, next: 0, stream: None }
+    pub fn with_protocol(protocol: Protocol, addresses: Vec<String>) -> Client {
+        Client { addresses, protocol, current: 0, connection: None }
     }
 
-    /// Leaves the present server for the next one.
-    pub fn hop(&mut self) {
-        self.stream = None;
-        self.next = (self.next + 1) % self.addresses.len();
+    /// Disconnects, so that the next request goes to the next server.
+    pub fn next_server(&mut self) {
+        self.connection = None;
+        self.current = (self.current + 1) % self.addresses.len();
     }
 
-    /// Sends one request and waits for its reply. Words are separated by single spaces.
-    pub fn ask(&mut self, line: &str) -> Answer {
-        self.ask_all(&[line.to_owned()])
+    /// Sends one request and waits for its reply.
+    pub fn request(&mut self, request: &str) -> Answer {
+        self.pipeline(&[request.to_owned()])
     }
 
-    /// Sends requests at once, and returns the last reply: for a transaction, that of EXEC.
-    pub fn ask_all(&mut self, lines: &[String]) -> Answer {
-        if self.stream.is_none() {
-            let address: SocketAddr =
-                self.addresses[self.next].parse().expect("tests use numeric addresses");
-            match TcpStream::connect_timeout(&address, Duration::from_secs(1)) {
-                Ok(stream) => {
-                    stream.set_nodelay(true).expect("a socket option");
-                    stream.set_read_timeout(Some(REPLY_WITHIN)).expect("a socket option");
-                    stream.set_write_timeout(Some(REPLY_WITHIN)).expect("a socket option");
-                    self.stream = Some(BufReader::new(stream));
-                }
-                Err(error) => return Answer::Refused(format!("not connected: {error}")),
-            }
-        }
-        let stream = self.stream.as_mut().expect("just connected");
-        let bytes: String = lines.iter().map(|line| self.voice.request(line)).collect();
-        if let Err(error) = stream.get_mut().write_all(bytes.as_bytes()) {
-            self.stream = None;
+    /// Sends the requests in one write and returns the last reply, such as that of EXEC.
+    pub fn pipeline(&mut self, requests: &[String]) -> Answer {
+        let mut connection = match self.connection.take().map_or_else(|| self.connect(), Ok) {
+            Ok(connection) => connection,
+            Err(error) => return Answer::Refused(format!("connect: {error}")),
+        };
+        let bytes: String = requests.iter().map(|line| self.protocol.encode(line)).collect();
+        if let Err(error) = connection.try_send(&bytes) {
             return Answer::Unknown(format!("write: {error}"));
         }
         let mut reply = String::new();
-        for _ in lines {
-            match self.voice.reply(stream) {
-                Ok(lines) => reply = lines,
-                Err(error) => {
-                    self.stream = None;
-                    return Answer::Unknown(format!("read: {error}"));
-                }
+        for _ in requests {
+            match connection.try_reply() {
+                Ok(lines) => reply = lines.join("\n"),
+                Err(error) => return Answer::Unknown(format!("read: {error}")),
             }
         }
+        self.connection = Some(connection);
         match reply.split(' ').next() {
             Some("-UNKNOWN") => Answer::Unknown(reply),
             Some(code) if REFUSED.contains(&code) => Answer::Refused(reply),
@@ -109,55 +85,23 @@ impl Client {
         }
     }
 
-    /// Sends a request that may run twice, until there is an answer.
-    pub fn ask_until_answered(&mut self, line: &str) -> String {
-        let end = Instant::now() + Duration::from_secs(20);
+    /// Repeats a request until it is done, so it may be executed more than once.
+    pub fn retry(&mut self, request: &str) -> String {
+        let deadline = Instant::now() + Duration::from_secs(20);
         loop {
-            match self.ask(line) {
+            match self.request(request) {
                 Answer::Done(reply) => return reply,
-                other => assert!(Instant::now() < end, "{line}: no answer within 20 s: {other:?}"),
+                other => assert!(Instant::now() < deadline, "{request}: still {other:?}"),
             }
-            self.hop();
+            self.next_server();
             std::thread::sleep(Duration::from_millis(20));
         }
     }
-}
 
-impl Voice {
-    fn request(self, line: &str) -> String {
-        let words: Vec<&str> = line.split(' ').collect();
-        match self {
-            Voice::Lines => format!("{line}\n"),
-            Voice::Resp => {
-                let word = |word: &&str| format!("${}\r\n{word}\r\n", word.len());
-                format!("*{}\r\n{}", words.len(), words.iter().map(word).collect::<String>())
-            }
-        }
-    }
-
-    /// One reply, spelled as lines.
-    fn reply(self, stream: &mut BufReader<TcpStream>) -> io::Result<String> {
-        let mut line = String::new();
-        stream.read_line(&mut line)?;
-        if !line.ends_with('\n') {
-            return Err(io::Error::other("the connection ended"));
-        }
-        let line = line.trim_end().to_owned();
-        let count = line.get(1..).and_then(|count| count.parse::<i64>().ok());
-        match (line.as_bytes().first(), count) {
-            (Some(b'*' | b'$'), Some(-1)) => Ok("_".to_owned()),
-            (Some(b'*'), Some(count)) => {
-                let items = (0..count).map(|_| self.reply(stream));
-                let items: Vec<String> = items.collect::<io::Result<_>>()?;
-                Ok(format!("{line}\n{}", items.join("\n")))
-            }
-            (Some(b'$'), Some(count)) if self == Voice::Resp => {
-                let mut bytes = vec![0; usize::try_from(count).expect("a length") + 2];
-                stream.read_exact(&mut bytes)?;
-                let text = String::from_utf8_lossy(&bytes);
-                Ok(format!("+{}", text.trim_end()))
-            }
-            _ => Ok(line),
-        }
+    fn connect(&self) -> io::Result<Connection> {
+        let address = &self.addresses[self.current];
+        let connection = Connection::try_open(address, self.protocol, IO_TIMEOUT)?;
+        connection.socket().set_write_timeout(Some(IO_TIMEOUT))?;
+        Ok(connection)
     }
 }

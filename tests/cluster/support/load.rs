@@ -1,4 +1,4 @@
-//! Load that records what it saw, and judges it.
+//! Concurrent clients that record a history for the linearizability checker.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -7,54 +7,54 @@ use std::time::{Duration, Instant};
 
 use raft_server::sim::linearizability::{Action, Operation, check};
 
-use super::client::{Answer, Client, Voice};
-use super::request::{BRIEF, Dice, Request};
-use super::{LEADER_WITHIN, wait_for};
+use super::client::{Answer, Client};
+use super::connection::Protocol;
+use super::workload::{EXPIRING_PREFIX, Request};
+use super::{LEADER_TIMEOUT, wait_for};
 
-/// A shorter history says nothing.
+/// A shorter history proves nothing.
 const OPERATIONS_MIN: usize = 50;
 
-/// What some clients did and saw.
+/// What the clients of a load observed.
 #[derive(Default)]
-pub struct Seen {
+pub struct Observed {
     pub history: Vec<Operation>,
-    /// Answers that were not *done*, in words.
-    pub trouble: Vec<String>,
-    /// The longest that any answered operation took.
+    /// The errors of requests that were refused or whose outcome is unknown.
+    pub failures: Vec<String>,
+    /// The highest latency of a completed operation.
     pub slowest: Duration,
 }
 
-impl Seen {
-    /// The history is linearizable, and not empty.
+impl Observed {
+    /// Asserts that the history is linearizable and not trivially short.
     pub fn check(&self) {
-        assert!(self.history.len() > OPERATIONS_MIN, "the load got somewhere: {:?}", self.trouble);
+        assert!(self.history.len() > OPERATIONS_MIN, "too few operations: {:?}", self.failures);
         let known = self.history.iter().filter(|operation| operation.ret.is_some()).count();
         println!("{known} of {} known, slowest {:?}", self.history.len(), self.slowest);
         check(&self.history).expect_linearizable();
     }
 
-    /// The keys that were given a deadline: all of them expire within the longest deadline,
-    /// whatever happened.
-    pub fn brief_keys(&self) -> BTreeSet<String> {
+    /// The keys that were written with a TTL.
+    pub fn expiring_keys(&self) -> BTreeSet<String> {
         let keys = self.history.iter().map(|operation| String::from_utf8_lossy(&operation.key));
-        keys.filter(|key| key.starts_with(BRIEF)).map(String::from).collect()
+        keys.filter(|key| key.starts_with(EXPIRING_PREFIX)).map(String::from).collect()
     }
 }
 
-/// A load of clients; each goes round its own list of servers. Every other one speaks RESP.
+/// One list of servers for each client. Every second client speaks RESP.
 pub struct Load {
     pub clients: Vec<Vec<String>>,
     pub keys: Vec<String>,
-    /// Whether the first half of the clients moves to its next server after every operation. The
-    /// others stay with a server as long as it serves them, whatever happens behind it.
-    pub hop: bool,
-    /// Only INCR of the first key: each answer is the count so far.
+    /// Whether half of the clients move to their next server after every operation. The others
+    /// stay with a server until a request fails.
+    pub rotate: bool,
+    /// Send only INCR of the first key, so that each reply is the count so far.
     pub only_increments: bool,
 }
 
 impl Load {
-    /// Six clients of all these servers, half of which hop between them.
-    pub fn hopping(addresses: &[String]) -> Load {
+    /// Six clients with a random mix of requests. Half of them rotate between the servers.
+    pub fn mixed(addresses: &[String]) -> Load {
         let mut clients = Vec::new();
         for i in 0..6 {
             let mut addresses = addresses.to_vec();
@@ -63,63 +63,69 @@ impl Load {
             clients.push(addresses);
         }
         let keys = (0..12).map(|i| format!("key{i}")).collect();
-        Load { clients, keys, hop: true, only_increments: false }
+        Load { clients, keys, rotate: true, only_increments: false }
     }
 
-    /// Runs the load for as long as `nemesis` runs, and until it has a history to judge: a disk
-    /// that hangs for seconds may have held up all clients meanwhile.
-    pub fn run(&self, nemesis: impl FnOnce()) -> Seen {
+    /// Runs the load while `nemesis` injects faults, and then until the history is long enough: a
+    /// disk stall may have blocked all clients.
+    pub fn run(&self, nemesis: impl FnOnce()) -> Observed {
         let (stop, start) = (AtomicBool::new(false), Instant::now());
-        let (seen, serial) = (Mutex::new(Seen::default()), AtomicU64::new(0));
+        let (observed, sequence) = (Mutex::new(Observed::default()), AtomicU64::new(0));
         let recorded = AtomicUsize::new(0);
         std::thread::scope(|scope| {
             for (number, addresses) in self.clients.iter().enumerate() {
-                let (stop, seen, serial, recorded) = (&stop, &seen, &serial, &recorded);
+                let (stop, observed, sequence, recorded) = (&stop, &observed, &sequence, &recorded);
                 scope.spawn(move || {
-                    let mine = self.one(number as u64, addresses, start, stop, (serial, recorded));
-                    let mut all = seen.lock().expect("no client panics with the lock");
+                    let mine = self.run_client(
+                        number as u64,
+                        addresses,
+                        start,
+                        stop,
+                        (sequence, recorded),
+                    );
+                    let mut all = observed.lock().expect("an unpoisoned lock");
                     all.history.extend(mine.history);
-                    all.trouble.extend(mine.trouble);
+                    all.failures.extend(mine.failures);
                     all.slowest = all.slowest.max(mine.slowest);
                 });
             }
-            // The clients are stopped even if the nemesis panics: else the test would hang.
+            // Stop the clients even if the nemesis panics, or the scope would never end.
             let stopper = StopOnDrop(&stop);
             nemesis();
-            wait_for("the clients got somewhere", LEADER_WITHIN, || {
+            wait_for("enough operations", LEADER_TIMEOUT, || {
                 (recorded.load(Ordering::Relaxed) > OPERATIONS_MIN).then_some(())
             });
             drop(stopper);
         });
-        seen.into_inner().expect("no client panics with the lock")
+        observed.into_inner().expect("an unpoisoned lock")
     }
 
-    fn one(
+    fn run_client(
         &self,
         number: u64,
         addresses: &[String],
         start: Instant,
         stop: &AtomicBool,
-        (serial, recorded): (&AtomicU64, &AtomicUsize),
-    ) -> Seen {
-        let voice = if number.is_multiple_of(2) { Voice::Lines } else { Voice::Resp };
-        let mut client = Client::speaking(voice, addresses.to_vec());
-        let mut seen = Seen::default();
-        let mut dice = Dice(number.wrapping_add(1).wrapping_mul(0x9E37_79B9_7F4A_7C15));
-        let mut person = number;
+        (sequence, recorded): (&AtomicU64, &AtomicUsize),
+    ) -> Observed {
+        let protocol = if number.is_multiple_of(2) { Protocol::Line } else { Protocol::Resp };
+        let mut client = Client::with_protocol(protocol, addresses.to_vec());
+        let mut observed = Observed::default();
+        let mut rng = fastrand::Rng::with_seed(number);
+        let mut client_id = number;
         while !stop.load(Ordering::Relaxed) {
-            let unique = serial.fetch_add(1, Ordering::Relaxed);
+            let unique = sequence.fetch_add(1, Ordering::Relaxed);
             let request = if self.only_increments {
                 Request::one(&self.keys[0], Action::Increment { delta: 1 })
             } else {
-                Request::draw(&mut dice, &self.keys, unique)
+                Request::random(&mut rng, &self.keys, unique)
             };
             let micros = || start.elapsed().as_micros() as u64;
             let prepared = request.prepare(&mut client);
             let call = micros();
             let (request, answer) = match prepared {
                 Ok(request) => {
-                    let answer = client.ask_all(&request.lines());
+                    let answer = client.pipeline(&request.lines());
                     (request, answer)
                 }
                 Err(failed) => failed,
@@ -127,37 +133,39 @@ impl Load {
             let ret = micros();
             let (ret, outcomes) = match answer {
                 Answer::Done(reply) => {
-                    seen.slowest = seen.slowest.max(Duration::from_micros(ret - call));
+                    observed.slowest = observed.slowest.max(Duration::from_micros(ret - call));
                     let Some(outcomes) = request.outcomes(&reply) else { continue };
                     (Some(ret), outcomes)
                 }
                 Answer::Refused(why) => {
-                    seen.trouble.push(why);
-                    client.hop();
+                    observed.failures.push(why);
+                    client.next_server();
                     std::thread::sleep(Duration::from_millis(5)); // a dead server refuses at once
                     continue;
                 }
                 Answer::Unknown(why) => {
-                    seen.trouble.push(why);
-                    client.hop();
+                    observed.failures.push(why);
+                    client.next_server();
                     (None, Vec::new())
                 }
             };
-            let before = seen.history.len();
-            seen.history.extend(request.operations(person, (call, ret), outcomes));
-            recorded.fetch_add(seen.history.len() - before, Ordering::Relaxed);
+            let before = observed.history.len();
+            observed.history.extend(request.operations(client_id, (call, ret), outcomes));
+            recorded.fetch_add(observed.history.len() - before, Ordering::Relaxed);
             if ret.is_none() {
-                person += 1000; // what comes after an unknown end is as if from another client
+                // The operation may still take effect, so later ones belong to a new client.
+                client_id += 1000;
             }
-            if self.hop && number < self.clients.len() as u64 / 2 {
-                client.hop();
+            if self.rotate && number < self.clients.len() as u64 / 2 {
+                client.next_server();
             }
         }
-        seen
+        observed
     }
 }
 
-struct StopOnDrop<'a>(&'a AtomicBool);
+/// Sets a stop flag when dropped, even during a panic.
+pub struct StopOnDrop<'a>(pub &'a AtomicBool);
 
 impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {

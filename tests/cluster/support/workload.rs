@@ -1,55 +1,42 @@
-//! The requests of the load, and what they mean for the linearizability checker, which knows
+//! The requests of the load, and their translation for the linearizability checker, which models
 //! neither transactions nor time:
 //!
-//! - MULTI … EXEC on two keys is one operation on each of them, at the same time;
-//! - WATCH, GET, MULTI, SET, EXEC is a CAS: if it was executed, the key still had the value that
-//!   was read. If it was aborted, nothing happened;
-//! - a key with a deadline may be deleted, as long as it has that value, at any time from its
-//!   deadline on, counted from the call.
+//! - MULTI … EXEC on two keys is two operations with the same call and return times.
+//! - WATCH, GET, MULTI, SET, EXEC is a compare-and-set. If EXEC aborts, nothing happened.
+//! - A SET with a TTL adds a conditional delete of that value, which may take effect at any time
+//!   after the call plus the TTL.
 
+use fastrand::Rng;
 use raft_server::kv::command::{Bytes, Condition, Outcome};
 use raft_server::sim::linearizability::{Action, Operation};
 
 use super::client::{Answer, Client};
 
-/// The names of keys with deadlines begin with this.
-pub const BRIEF: &str = "brief";
+/// The prefix of the keys that get a TTL.
+pub const EXPIRING_PREFIX: &str = "expiring";
 
-/// A server counts time in ticks of 10 ms, and on a busy machine a tick may come late: a key may
-/// expire this much earlier than by the test's clock.
+/// How much earlier a key may expire than the test's clock predicts. Servers count time in 10 ms
+/// ticks, which can be late on a busy machine.
 const EARLY_MICROS_MAX: u64 = 100_000;
 
-/// Keys with deadlines come and go, as the checker has to guess when each expired: a new one begins
-/// after this many requests …
-const REQUESTS_PER_BRIEF_KEY: u64 = 40;
+/// The checker must search for the moment of each expiry, so the load keeps moving to new keys to
+/// keep each key's history short.
+const REQUESTS_PER_EXPIRING_KEY: u64 = 40;
 
-/// … and this many are in use, so that each is in use for longer than it lives.
-const BRIEF_KEYS: usize = 30;
+/// The number of expiring keys in use at once: enough that each is still read after its TTL.
+const EXPIRING_KEYS: usize = 30;
 
-/// Dice of one client.
-pub struct Dice(pub u64);
-
-impl Dice {
-    /// A number below `count`.
-    pub fn below(&mut self, count: usize) -> usize {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        (self.0 >> 8) as usize % count
-    }
-}
-
-/// One or more actions that a client asks for.
+/// One or more actions that a client sends together.
 pub struct Request {
     parts: Vec<(String, Action)>,
     shape: Shape,
 }
 
 enum Shape {
-    /// A command by itself.
+    /// A single command.
     Plain,
-    /// A SET with a deadline, so many milliseconds from now.
-    For(u64),
+    /// A SET with a TTL in milliseconds.
+    WithTtl(u64),
     /// All in one MULTI.
     Multi,
     /// One SET in a MULTI, if the key has not changed since it was read.
@@ -57,29 +44,32 @@ enum Shape {
 }
 
 impl Request {
-    /// One command.
+    /// A single command.
     pub fn one(key: &str, action: Action) -> Request {
         Request { parts: vec![(key.to_owned(), action)], shape: Shape::Plain }
     }
 
-    /// Any request; what it writes is `unique`.
-    pub fn draw(dice: &mut Dice, keys: &[String], unique: u64) -> Request {
+    /// A random request. Any value it writes is `unique`.
+    pub fn random(rng: &mut Rng, keys: &[String], unique: u64) -> Request {
         let set = || {
             let value = Bytes::from(unique.to_string());
             Action::Set { value, condition: Condition::Always }
         };
-        let first = dice.below(keys.len());
+        let first = rng.usize(..keys.len());
         let key = &keys[first];
-        let age = dice.below(BRIEF_KEYS) as u64;
-        let brief = format!("{BRIEF}{}", (unique / REQUESTS_PER_BRIEF_KEY).saturating_sub(age));
-        match dice.below(18) {
+        let age = rng.usize(..EXPIRING_KEYS) as u64;
+        let expiring = format!(
+            "{EXPIRING_PREFIX}{}",
+            (unique / REQUESTS_PER_EXPIRING_KEY).saturating_sub(age)
+        );
+        match rng.usize(..18) {
             0..5 => Request::one(key, Action::Get),
             5 | 6 => Request::one(key, set()),
             7 => Request::one(key, Action::Delete),
             8..10 => Request::one(key, Action::Increment { delta: 1 }),
             10 | 11 => {
-                let other = &keys[(first + 1 + dice.below(keys.len() - 1)) % keys.len()];
-                let mut action = || match dice.below(4) {
+                let other = &keys[(first + 1 + rng.usize(..keys.len() - 1)) % keys.len()];
+                let mut action = || match rng.usize(..4) {
                     0 => Action::Get,
                     1 => Action::Increment { delta: 1 },
                     _ => set(),
@@ -89,21 +79,21 @@ impl Request {
             }
             12 | 13 => Request { parts: vec![(key.clone(), set())], shape: Shape::Watched },
             14 => {
-                let shape = Shape::For(150 + 50 * dice.below(5) as u64);
-                Request { parts: vec![(brief, set())], shape }
+                let shape = Shape::WithTtl(150 + 50 * rng.usize(..5) as u64);
+                Request { parts: vec![(expiring, set())], shape }
             }
-            _ => Request::one(&brief, Action::Get),
+            _ => Request::one(&expiring, Action::Get),
         }
     }
 
-    /// Sends the WATCH and GET that come before EXEC. If they fail, nothing of the request happens.
+    /// Sends the WATCH and GET of a watched request. If they fail, the request has no effect.
     pub fn prepare(mut self, client: &mut Client) -> Result<Request, (Request, Answer)> {
         let [(key, Action::Set { value, .. })] = &mut self.parts[..] else { return Ok(self) };
         if !matches!(self.shape, Shape::Watched) {
             return Ok(self);
         }
         let lines = [format!("WATCH {key}"), format!("GET {key}")];
-        let found = match client.ask_all(&lines) {
+        let found = match client.pipeline(&lines) {
             Answer::Done(reply) => outcome_of(&Action::Get, &reply),
             Answer::Refused(why) | Answer::Unknown(why) => {
                 return Err((self, Answer::Refused(why)));
@@ -132,24 +122,24 @@ impl Request {
             (Action::Get, _) => format!("GET {key}"),
             (Action::Delete, _) => format!("DEL {key}"),
             (Action::Increment { delta }, _) => format!("INCRBY {key} {delta}"),
-            (Action::Set { value, .. }, Shape::For(span_ms)) => {
-                format!("SET {key} {} PX {span_ms}", text(value))
+            (Action::Set { value, .. }, Shape::WithTtl(ttl_ms)) => {
+                format!("SET {key} {} PX {ttl_ms}", text(value))
             }
             (Action::Set { value: new, .. } | Action::CompareAndSet { new, .. }, _) => {
                 format!("SET {key} {}", text(new))
             }
-            (other, _) => panic!("the load does not ask {other}"),
+            (other, _) => panic!("the load does not send {other}"),
         }
     }
 
-    /// The outcome of each part; `None` if nothing happened.
+    /// The outcome of each part, or `None` if the transaction was aborted.
     pub fn outcomes(&self, reply: &str) -> Option<Vec<Outcome>> {
         let [(_, first), ..] = &self.parts[..] else { panic!("a request has a part") };
         match self.shape {
-            Shape::Plain | Shape::For(_) => Some(vec![outcome_of(first, reply)]),
+            Shape::Plain | Shape::WithTtl(_) => Some(vec![outcome_of(first, reply)]),
             Shape::Multi => {
                 let mut items = reply.lines();
-                assert_eq!(items.next(), Some("*2"), "EXEC answers for each: {reply:?}");
+                assert_eq!(items.next(), Some("*2"), "one reply per command: {reply:?}");
                 Some(
                     self.parts
                         .iter()
@@ -160,7 +150,7 @@ impl Request {
             }
             Shape::Watched if reply == "_" || reply.starts_with("-EXECABORT") => None,
             Shape::Watched => {
-                assert_eq!(reply, "*1\n+OK", "EXEC answers for its SET");
+                assert_eq!(reply, "*1\n+OK", "one reply for the SET");
                 Some(vec![match first {
                     Action::CompareAndSet { .. } => Outcome::Integer(1),
                     _ => Outcome::Done,
@@ -169,7 +159,7 @@ impl Request {
         }
     }
 
-    /// The operations for the checker. Without outcomes, nobody knows how the request ended.
+    /// The operations for the checker. `outcomes` is empty if the result is unknown.
     pub fn operations(
         self,
         client: u64,
@@ -180,11 +170,11 @@ impl Request {
         let mut operations = Vec::new();
         for (key, action) in self.parts {
             let key = Bytes::from(key);
-            if let (Action::Set { value, .. }, Shape::For(span_ms)) = (&action, &self.shape) {
+            if let (Action::Set { value, .. }, Shape::WithTtl(ttl_ms)) = (&action, &self.shape) {
                 operations.push(Operation {
                     client,
                     key: key.clone(),
-                    call: call + (span_ms * 1_000).saturating_sub(EARLY_MICROS_MAX),
+                    call: call + (ttl_ms * 1_000).saturating_sub(EARLY_MICROS_MAX),
                     ret: None,
                     action: Action::DeleteIfEqual { old: value.clone() },
                     outcome: None,

@@ -1,0 +1,98 @@
+//! A single connection: pipelining, half-close, and clients that stall.
+
+use std::io::{BufRead, Write};
+use std::net::Shutdown;
+use std::time::{Duration, Instant};
+
+use crate::support::{Cluster, Connection, wait_for};
+
+/// The session on the first screen of the README, byte for byte.
+#[test]
+fn the_readme_transcript_matches() {
+    const TRANSCRIPT: &str = "SET color blue\n+OK\nGET color\n+blue\nGET nothing\n_\n\
+        CAS color blue \"dark blue\"\n:1\nINCR visits\n:1\nPREFIX c LIMIT 2\n*2\n+color\n\
+        +dark blue\nGET color extra\n-ERR GET takes 1 argument, got 2\n";
+    let cluster = Cluster::start(3);
+    let mut connection = Connection::open(&cluster.address(cluster.follower()));
+    for line in TRANSCRIPT.split_inclusive('\n') {
+        if line.starts_with(['+', '-', ':', '_', '*']) {
+            let mut reply = String::new();
+            connection.stream.read_line(&mut reply).expect("read a line");
+            assert_eq!(reply, line);
+        } else {
+            connection.send(line);
+        }
+    }
+}
+
+/// S75: ten thousand requests on one connection, followed by a half-close.
+#[test]
+fn a_long_pipeline_is_answered_completely_and_in_order() {
+    let cluster = Cluster::start(3);
+    let mut connection = Connection::open(&cluster.address(cluster.follower()));
+    let mut writer = connection.socket().try_clone().expect("clone the socket");
+    let sender = std::thread::spawn(move || {
+        let lines: String = (0..10_000).map(|_| "INCR lines\n").collect();
+        writer.write_all(lines.as_bytes()).expect("send");
+        writer.shutdown(Shutdown::Write).expect("half-close");
+    });
+    let replies = connection.read_to_end();
+    sender.join().expect("join the sender");
+    let expected: String = (1..=10_000).map(|number| format!(":{number}\n")).collect();
+    assert!(replies == expected, "{} replies, missing or out of order", replies.lines().count());
+}
+
+/// S76: other clients are served meanwhile.
+#[test]
+fn a_client_that_never_reads_is_disconnected() {
+    let cluster = Cluster::prepare(1);
+    cluster.limit("request_arrival_ms = 1000");
+    cluster.init(1);
+    cluster.serve(1);
+    cluster.leader();
+    let mut client = cluster.client(1);
+    let mut silent = Connection::open(&cluster.address(1));
+    silent.socket().set_write_timeout(Some(Duration::from_secs(1))).expect("set a socket option");
+    let big = "x".repeat(60_000);
+    assert_eq!(client.retry(&format!("SET big {big}")), "+OK");
+    // 60 MB of replies: several times the limit on unread replies.
+    let asked = "GET big\n".repeat(1000);
+    silent.send(&asked);
+    let start = Instant::now();
+    assert_eq!(client.retry("PING"), "+PONG");
+    assert!(start.elapsed() < Duration::from_secs(1), "others are served meanwhile");
+    wait_for("the client is disconnected", Duration::from_secs(15), || silent.try_send("\n").err());
+    drop(silent);
+    assert_eq!(client.retry("STRLEN big"), ":60000");
+}
+
+/// S74: the connection ends after every possible prefix of a command.
+#[test]
+fn a_truncated_command_is_never_executed() {
+    let cluster = Cluster::start(1);
+    let mut client = cluster.client(1);
+    let line = "SET half 100";
+    for length in 1..=line.len() {
+        let mut connection = Connection::open(&cluster.address(1));
+        connection.send(&line[..length]);
+        connection.half_close();
+        let reply = connection.read_to_end();
+        assert!(reply.starts_with("-ERR unterminated line"), "{reply:?}");
+    }
+    assert_eq!(client.retry("GET half"), "_");
+}
+
+/// S86: with the default limits, a request must arrive within 30 s of its first byte.
+#[test]
+#[ignore = "waits 30 s for the default timeout"]
+fn an_unfinished_request_times_out_by_default() {
+    let cluster = Cluster::start(1);
+    let mut connection = Connection::open(&cluster.address(1));
+    connection
+        .socket()
+        .set_read_timeout(Some(Duration::from_secs(45)))
+        .expect("set a socket option");
+    connection.send("SET slow");
+    connection.read_to_end();
+    assert_eq!(cluster.client(1).retry("GET slow"), "_");
+}

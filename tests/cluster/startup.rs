@@ -1,0 +1,190 @@
+//! Starting a server: slow recovery, and the data directories, ports and peers that it must refuse.
+
+use std::fs;
+use std::net::TcpListener;
+use std::process::Command;
+
+use crate::support::{
+    BINARY, Cluster, Connection, LEADER_TIMEOUT, Protocol, REPLY_TIMEOUT, copy_dir, text, wait_for,
+};
+
+/// During a slow recovery a request is refused, so that its client can try another server. A client
+/// that has sent nothing yet is served afterwards.
+#[test]
+fn a_recovering_server_replies_loading() {
+    let cluster = Cluster::prepare(1);
+    cluster.init(1);
+    // Recovery blocks on this segment, because it is a named pipe.
+    let segment = cluster.data(1).join("journal/00000002.seg");
+    let mkfifo = Command::new("mkfifo").args(["-m", "600"]).arg(&segment).status();
+    assert!(mkfifo.expect("start mkfifo").success());
+    cluster.serve(1);
+    let connect = || Connection::try_open(&cluster.address(1), Protocol::Line, REPLY_TIMEOUT).ok();
+    let mut idle = wait_for("the server listens", LEADER_TIMEOUT, connect);
+    let mut eager = Connection::open(&cluster.address(1));
+    eager.send("*1\r\n$4\r\nPING\r\n");
+    let message = eager.read_to_end();
+    assert!(
+        message.starts_with("-LOADING this server is starting, reading the journal, "),
+        "{message}"
+    );
+    let status = Command::new(BINARY).args(["status", &cluster.address(1)]).output();
+    let status = text(&status.expect("start the binary"));
+    assert!(status.contains("LOADING"), "{status}");
+    drop(fs::OpenOptions::new().write(true).open(&segment).expect("open the pipe"));
+    idle.send("SET a 1\nGET a\n");
+    assert_eq!([idle.line(), idle.line()], ["+OK", "+1"]);
+}
+
+/// S44: a server that lost its disk must not vote again under its old id.
+#[test]
+fn a_wiped_data_directory_is_refused_with_instructions() {
+    let cluster = Cluster::start(3);
+    let victim = cluster.follower();
+    cluster.kill(victim);
+    fs::remove_dir_all(cluster.data(victim)).expect("a writable directory");
+    let output = cluster.serve_refused(victim, &cluster.data(victim));
+    let message = text(&output);
+    assert!(!output.status.success() && message.contains("init"), "no instructions in: {message}");
+    assert!(!cluster.data(victim).exists(), "serve must not create the directory");
+    // A new `init` under the old id is refused too, on every start, because the other servers
+    // remember the old data directory.
+    cluster.init(victim);
+    let other = cluster.leader();
+    let refusals = || cluster.log_text(victim).matches("comes with another data directory").count();
+    for _ in 0..3 {
+        let before = refusals();
+        cluster.serve(victim);
+        let refused = || (refusals() > before).then_some(());
+        wait_for("another refusal", LEADER_TIMEOUT, refused);
+        cluster.kill(victim);
+    }
+    let accepted = format!("peer=n{victim} connected incarnation=");
+    assert_eq!(
+        cluster.log_text(other).matches(&accepted).count(),
+        1,
+        "only the original was accepted"
+    );
+}
+
+/// The old servers refuse a reinitialized one. It must not record them as known peers, or it would
+/// later refuse their successors.
+#[test]
+fn a_cluster_can_be_reinitialized_one_host_at_a_time() {
+    let cluster = Cluster::start(3);
+    assert_eq!(cluster.client(1).retry("INCR n"), ":1");
+    for id in 1..=3 {
+        cluster.kill(id);
+        fs::remove_dir_all(cluster.data(id)).expect("a writable directory");
+        cluster.init(id);
+        cluster.serve(id);
+        let refused = || cluster.log_text(id).contains("another data directory").then_some(());
+        if id == 1 {
+            wait_for("an old server refuses the new one", LEADER_TIMEOUT, refused);
+        }
+    }
+    assert_eq!(cluster.client(1).retry("INCR n"), ":1", "the old data is gone");
+    for id in 1..=3 {
+        let follows = || cluster.status(id).filter(|status| status.commit > 1).map(drop);
+        wait_for("the server has joined the new cluster", LEADER_TIMEOUT, follows);
+    }
+}
+
+/// S44: a refused server redials ten times a second. Logging each attempt would make the logs
+/// useless.
+#[test]
+fn a_refused_server_does_not_fill_the_logs() {
+    let cluster = Cluster::start(3);
+    let victim = cluster.follower();
+    cluster.kill(victim);
+    fs::remove_dir_all(cluster.data(victim)).expect("a writable directory");
+    cluster.init(victim);
+    let lines = |id| cluster.log_text(id).lines().count();
+    let before: Vec<usize> = (1..=3).map(lines).collect();
+    cluster.serve(victim);
+    wait_for("all servers summarize repeated failures", LEADER_TIMEOUT, || {
+        (1..=3).all(|id| cluster.log_text(id).contains("failures=16")).then_some(())
+    });
+    for id in 1..=3 {
+        let more = lines(id) - before[id - 1];
+        assert!(more < 70, "server {id} has written {more} lines");
+    }
+}
+
+/// S20, S45: a server started on an old copy of its data directory has lost later votes and
+/// entries. Its peers refuse it, however often it restarts.
+#[test]
+fn a_copied_data_directory_is_refused() {
+    let cluster = Cluster::start(3);
+    let victim = cluster.follower();
+    cluster.kill(victim);
+    let copy = cluster.path().join("copy");
+    copy_dir(&cluster.data(victim), &copy);
+    let connections = || cluster.log_text(victim).matches("connected to peer=").count();
+    for _ in 0..2 {
+        let before = connections();
+        cluster.serve(victim); // each start raises its incarnation above the copy's
+        let connected = || (connections() == before + 2).then_some(());
+        wait_for("both peers connect", LEADER_TIMEOUT, connected);
+        wait_for("the server follows", LEADER_TIMEOUT, || {
+            cluster.status(victim).filter(|it| it.commit > 0)
+        });
+        cluster.kill(victim);
+    }
+    let before = connections();
+    let original = cluster.data(victim);
+    fs::rename(&original, cluster.path().join("original")).expect("a writable directory");
+    fs::rename(&copy, &original).expect("a writable directory");
+    let refusals = || {
+        let message = cluster.log_text(victim);
+        let refused =
+            ["comes with incarnation", "comes twice", "an old copy of its data directory"];
+        refused.iter().map(|words| message.matches(words).count()).sum::<usize>()
+    };
+    for _ in 0..5 {
+        let refused_before = refusals();
+        cluster.serve(victim);
+        let refused = || (refusals() >= refused_before + 2).then_some(());
+        wait_for("both peers refuse the copy", LEADER_TIMEOUT, refused);
+        cluster.kill(victim);
+    }
+    assert_eq!(connections(), before, "no peer accepted the copy");
+}
+
+/// S46: two processes must not write into one data directory.
+#[test]
+fn a_second_process_on_a_data_directory_is_refused() {
+    let cluster = Cluster::start(1);
+    let output = cluster.serve_refused(1, &cluster.data(1));
+    assert_eq!(output.status.code(), Some(4), "{}", text(&output));
+}
+
+/// S92: the error names both cluster ids.
+#[test]
+fn a_data_directory_of_another_cluster_is_refused() {
+    let cluster = Cluster::prepare(1);
+    cluster.init(1);
+    let changed = fs::read_to_string(cluster.config())
+        .expect("read cluster.toml")
+        .replace(&cluster.id, "another-cluster");
+    fs::write(cluster.config(), changed).expect("a writable directory");
+    let output = cluster.serve_refused(1, &cluster.data(1));
+    let message = text(&output);
+    assert_eq!(output.status.code(), Some(4), "{message}");
+    assert!(
+        message.contains(&cluster.id) && message.contains("another-cluster"),
+        "both names: {message}"
+    );
+}
+
+/// The error names the address.
+#[test]
+fn a_port_in_use_is_exit_code_6() {
+    let cluster = Cluster::prepare(1);
+    cluster.init(1);
+    let address = cluster.address(1);
+    let _occupied = TcpListener::bind(&address).expect("a free port");
+    let output = cluster.serve_refused(1, &cluster.data(1));
+    assert_eq!(output.status.code(), Some(6), "{}", text(&output));
+    assert!(text(&output).contains(&address), "no address in: {}", text(&output));
+}

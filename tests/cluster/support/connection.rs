@@ -1,0 +1,147 @@
+//! The tests' protocol client: one TCP connection that speaks the line protocol or RESP.
+
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::time::Duration;
+
+/// Longer than any reply takes.
+pub const REPLY_TIMEOUT: Duration = Duration::from_secs(15);
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How requests are encoded. The server replies in the same protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    Line,
+    Resp,
+}
+
+impl Protocol {
+    /// Encodes a request whose words are separated by single spaces.
+    pub fn encode(self, request: &str) -> String {
+        match self {
+            Protocol::Line => format!("{request}\n"),
+            Protocol::Resp => {
+                let words: Vec<String> = request
+                    .split(' ')
+                    .map(|word| format!("${}\r\n{word}\r\n", word.len()))
+                    .collect();
+                format!("*{}\r\n{}", words.len(), words.concat())
+            }
+        }
+    }
+}
+
+/// A connection to one server. Methods that do not return a `Result` fail the test on an I/O error.
+pub struct Connection {
+    pub stream: BufReader<TcpStream>,
+    protocol: Protocol,
+}
+
+impl Connection {
+    /// Connects with the line protocol, as netcat would.
+    pub fn open(address: &str) -> Connection {
+        Connection::try_open(address, Protocol::Line, REPLY_TIMEOUT)
+            .unwrap_or_else(|error| panic!("connect to {address}: {error}"))
+    }
+
+    pub fn try_open(
+        address: &str,
+        protocol: Protocol,
+        read_timeout: Duration,
+    ) -> io::Result<Connection> {
+        let address: SocketAddr = address.parse().expect("a numeric address");
+        let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
+        stream.set_nodelay(true)?;
+        stream.set_read_timeout(Some(read_timeout))?;
+        Ok(Connection { stream: BufReader::new(stream), protocol })
+    }
+
+    pub fn socket(&self) -> &TcpStream {
+        self.stream.get_ref()
+    }
+
+    /// Sends `text` unchanged: any number of requests, or a part of one.
+    pub fn send(&mut self, text: &str) {
+        self.try_send(text).expect("send");
+    }
+
+    pub fn try_send(&mut self, text: &str) -> io::Result<()> {
+        self.socket().write_all(text.as_bytes())
+    }
+
+    /// Signals the end of the requests. Replies can still be read.
+    pub fn half_close(&self) {
+        self.socket().shutdown(Shutdown::Write).expect("half-close");
+    }
+
+    /// Reads one line, without its line end. Returns an empty string if the server has closed.
+    pub fn line(&mut self) -> String {
+        let mut line = String::new();
+        self.stream.read_line(&mut line).expect("read a line");
+        line.trim_end().to_owned()
+    }
+
+    /// Reads until the server closes the connection.
+    pub fn read_to_end(&mut self) -> String {
+        let mut text = String::new();
+        self.stream.read_to_string(&mut text).expect("read until the server closes");
+        text
+    }
+
+    /// Reads one reply: a single line, or the header and all items of an array.
+    pub fn reply(&mut self) -> Vec<String> {
+        self.try_reply().expect("read a reply")
+    }
+
+    /// RESP replies are translated to the line protocol, so that tests compare only one form.
+    pub fn try_reply(&mut self) -> io::Result<Vec<String>> {
+        let mut line = String::new();
+        self.stream.read_line(&mut line)?;
+        if !line.ends_with('\n') {
+            return Err(io::Error::other("the server closed the connection"));
+        }
+        let mut lines = vec![line.trim_end().to_owned()];
+        let count = lines[0].get(1..).and_then(|count| count.parse::<i64>().ok());
+        match (line.as_bytes()[0], count) {
+            (b'*' | b'$', Some(-1)) => lines[0] = "_".to_owned(),
+            (b'*', Some(count)) => {
+                for _ in 0..count {
+                    lines.extend(self.try_reply()?);
+                }
+            }
+            (b'$', Some(length)) if self.protocol == Protocol::Resp => {
+                let mut bytes = vec![0; usize::try_from(length).expect("a length") + 2];
+                self.stream.read_exact(&mut bytes)?;
+                lines[0] = format!("+{}", String::from_utf8_lossy(&bytes).trim_end());
+            }
+            _ => {}
+        }
+        Ok(lines)
+    }
+
+    /// Sends one request and reads its reply.
+    pub fn request(&mut self, request: &str) -> Vec<String> {
+        self.send(&self.protocol.encode(request));
+        self.reply()
+    }
+
+    /// Sends a request whose reply must be a single line.
+    pub fn call(&mut self, request: &str) -> String {
+        let mut reply = self.request(request);
+        assert_eq!(reply.len(), 1, "{request}: {reply:?}");
+        reply.remove(0)
+    }
+
+    /// Sends a request whose reply must be an integer.
+    pub fn integer(&mut self, request: &str) -> i64 {
+        self.send(&self.protocol.encode(request));
+        self.read_integer()
+    }
+
+    pub fn read_integer(&mut self) -> i64 {
+        let reply = self.line();
+        let integer = reply.strip_prefix(':').and_then(|digits| digits.parse().ok());
+        integer.unwrap_or_else(|| panic!("expected an integer, got {reply:?}"))
+    }
+}

@@ -1,0 +1,81 @@
+//! Operating system helpers: ports, descriptors, child processes and files.
+
+use std::fs;
+use std::net::TcpListener;
+use std::ops::Range;
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+/// Below the ephemeral range. An outgoing connection could take an ephemeral port before its server
+/// listens, or while the server is down.
+const PORTS: Range<u32> = 10_000..32_000;
+
+/// Returns free loopback ports that no other test of this process gets.
+pub fn free_ports(count: usize) -> Vec<u16> {
+    static NEXT: AtomicU32 = AtomicU32::new(0);
+    let first = std::process::id().wrapping_mul(1009); // keeps concurrent test processes apart
+    let port = || {
+        let offset = first.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % PORTS.len() as u32;
+        u16::try_from(PORTS.start + offset).expect("a port number")
+    };
+    let all = std::iter::repeat_with(port).take(PORTS.len());
+    let free = all.filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
+    let ports: Vec<u16> = free.take(count).collect();
+    assert_eq!(ports.len(), count, "no free loopback ports in {PORTS:?}");
+    ports
+}
+
+/// All tests share one process, and several hold hundreds of connections. The default soft limit is
+/// 1,024 on Linux and 256 on macOS.
+pub fn raise_descriptor_limit() {
+    /// The most that macOS accepts.
+    const WANTED: u64 = 10_240;
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let wanted = maximum.map_or(WANTED, |maximum| maximum.min(WANTED));
+    if current.is_some_and(|current| current < wanted) {
+        setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum }).expect("setrlimit");
+    }
+}
+
+/// The exit status and both output streams, for assertions and failure messages.
+pub fn text(output: &Output) -> String {
+    let (out, err) =
+        (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    format!("{}\n{out}{err}", output.status)
+}
+
+/// Runs a command, and panics if it does not exit within `timeout`.
+pub fn output_within(mut command: Command, timeout: Duration) -> Output {
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().expect("start the binary");
+    let deadline = Instant::now() + timeout;
+    while child.try_wait().expect("wait for the child").is_none() {
+        if Instant::now() > deadline {
+            let _ = child.kill();
+            let output = child.wait_with_output().expect("wait for the child");
+            panic!("{command:?} did not exit within {timeout:?}: {}", text(&output));
+        }
+        std::thread::sleep(Duration::from_millis(5));
+    }
+    child.wait_with_output().expect("wait for the child")
+}
+
+/// Copies a directory tree with its permissions.
+pub fn copy_dir(from: &Path, to: &Path) {
+    fs::create_dir_all(to).expect("create the directory");
+    let mode = fs::metadata(from).expect("read the metadata").permissions();
+    fs::set_permissions(to, mode).expect("set the permissions");
+    for entry in fs::read_dir(from).expect("list the directory") {
+        let entry = entry.expect("list the directory");
+        let target = to.join(entry.file_name());
+        if entry.path().is_dir() {
+            copy_dir(&entry.path(), &target);
+        } else {
+            fs::copy(entry.path(), target).expect("copy the file");
+        }
+    }
+}
