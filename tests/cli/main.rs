@@ -2,3 +2,5 @@
 
 mod command_line;
 mod logger;
+mod run_cluster;
+mod support;

@@ -1,0 +1,85 @@
+//! The top-level modules form layers, and none reaches around them.
+
+use crate::source::{assert_none, module, paths_after, shipped_code};
+
+/// The paths that each top-level module may use, besides itself and `limits`. `*` is everything.
+const LAYERS: [(&str, &[&str]); 18] = [
+    ("limits", &[]),
+    ("docs", &[]),
+    ("lab", &[]),
+    ("raft", &["lab"]),
+    ("kv", &["lab"]),
+    ("gateway", &["raft::types", "kv::command", "kv::encoding", "lab"]),
+    ("protocol", &["kv::command"]),
+    ("server", &["raft", "kv", "gateway", "lab"]),
+    ("storage", &["raft::types", "raft::durability", "lab"]),
+    ("transport", &["raft::message", "raft::types", "gateway::message"]),
+    ("observe", &["raft::event", "raft::types"]),
+    ("config", &[]),
+    ("bench", &[]),
+    ("state_file", &["kv", "storage", "raft::types"]),
+    ("sim", &["raft", "kv", "gateway", "storage", "state_file", "server", "lab"]),
+    (
+        "node",
+        &[
+            "raft",
+            "kv",
+            "gateway",
+            "protocol",
+            "server",
+            "state_file",
+            "storage",
+            "transport",
+            "observe",
+            "config",
+        ],
+    ),
+    ("cli", &["*"]),
+    ("main", &["*"]),
+];
+
+/// The paths into this crate that `code` names: `crate::{raft::{types, log::Log}, kv}` gives
+/// `raft::types`, `raft::log::Log` and `kv`.
+fn crate_paths(code: &str) -> Vec<String> {
+    [paths_after("crate::", code), paths_after("raft_server::", code)].concat()
+}
+
+fn allowed(module: &str, path: &str) -> bool {
+    let (_, edges) = LAYERS.iter().find(|(known, _)| *known == module).unwrap_or(&("", &[]));
+    let first = path.split("::").next().unwrap_or_default();
+    let below = |edge: &str| path == edge || path.starts_with(&format!("{edge}::"));
+    first == module || first == "limits" || edges.iter().any(|edge| *edge == "*" || below(edge))
+}
+
+#[test]
+fn modules_use_only_the_layers_below_them() {
+    let mut violations = Vec::new();
+    for (file, code) in shipped_code("src") {
+        let module = module(&file);
+        if module == "lib" {
+            continue;
+        }
+        let known = LAYERS.iter().any(|(known, _)| *known == module);
+        assert!(known, "{} is in no module of LAYERS", file.display());
+        for path in crate_paths(&code) {
+            if !allowed(&module, &path) {
+                violations.push(format!("{}: {module} must not use {path}", file.display()));
+            }
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn the_layer_check_parses_use_trees() {
+    let read =
+        crate_paths("use crate::{raft::{types::Term, log as l}, kv};\nlet x = crate::node::y();");
+    assert_eq!(read, ["raft::types::Term", "raft::log", "kv", "node::y"]);
+    assert!(allowed("gateway", "raft::types::Term") && !allowed("gateway", "raft::log"));
+    assert!(
+        !allowed("raft", "kv")
+            && allowed("raft", "lab::Rule")
+            && allowed("raft", "limits::SEGMENT_BYTES")
+    );
+    assert!(!allowed("config", "node::serve") && allowed("cli", "node::serve"));
+}

@@ -1,0 +1,75 @@
+//! The simulated modules are deterministic, and nothing depends on the wall clock.
+
+use crate::source::{assert_none, code, contains_word, files, module, paths_after, shipped_code};
+
+/// The modules whose results depend only on their inputs.
+const PURE: [&str; 5] = ["raft", "kv", "gateway", "protocol", "server"];
+
+/// The parts of `std` that pure modules must not use.
+const IMPURE_STD: [&str; 6] = ["time", "net", "fs", "thread", "env", "process"];
+
+/// Also forbidden there: logging, locks, and collections with a random iteration order.
+const IMPURE: [&str; 17] = [
+    "use log::",
+    "error!(",
+    "warn!(",
+    "info!(",
+    "debug!(",
+    "trace!(",
+    "println!(",
+    "parking_lot",
+    "crossbeam",
+    "Mutex",
+    "RwLock",
+    "Condvar",
+    "Atomic",
+    "HashMap",
+    "HashSet",
+    "HashTable",
+    "RandomState",
+];
+
+/// The one exception: a hash table whose iteration order is never exposed.
+const RANDOMIZED_TABLE: &str = "src/kv/store/table.rs";
+
+/// A single clock or hash map would stop the simulator from replaying a seed.
+#[test]
+fn pure_modules_use_no_io_clock_or_random_order() {
+    let mut violations = Vec::new();
+    for (file, code) in shipped_code("src") {
+        if !PURE.contains(&module(&file).as_str()) {
+            continue;
+        }
+        for path in paths_after("std::", &code) {
+            let first = path.split("::").next().unwrap_or_default();
+            if IMPURE_STD.contains(&first) {
+                violations.push(format!("{}: std::{path}", file.display()));
+            }
+        }
+        let is_allowed = |word: &str| {
+            file.ends_with(RANDOMIZED_TABLE) && ["HashTable", "RandomState"].contains(&word)
+        };
+        for (number, line) in code.lines().enumerate() {
+            for word in IMPURE.iter().filter(|word| contains_word(line, word) && !is_allowed(word))
+            {
+                violations.push(format!("{}:{}: {word}", file.display(), number + 1));
+            }
+        }
+    }
+    assert_none(&violations);
+}
+
+/// S63: the wall clock can jump. It is read only for a new cluster's first timestamp and for
+/// benchmark reports.
+#[test]
+fn only_known_files_read_the_wall_clock() {
+    const ALLOWED_IN: [&str; 3] =
+        ["src/node/start.rs", "src/node/lifecycle/recovery.rs", "src/bench/stats.rs"];
+    let violations: Vec<String> = files("src", ".rs")
+        .into_iter()
+        .filter(|(_, text)| contains_word(&code(text), "SystemTime"))
+        .map(|(file, _)| file.display().to_string())
+        .filter(|file| !ALLOWED_IN.contains(&file.as_str()))
+        .collect();
+    assert_none(&violations);
+}
