@@ -315,5 +315,5 @@ fn backup_reports_each_server_that_it_skips() {
     assert_eq!(code, Some(1));
     let first = stderr.lines().next().expect("an error message");
     assert!(first.starts_with("raft-server: 127.0.0.1:1 cannot be reached"), "{stderr}");
-    assert!(first.ends_with("now asking 127.0.0.1:2"), "{stderr}");
+    assert!(first.ends_with("trying 127.0.0.1:2"), "{stderr}");
 }

@@ -280,9 +280,9 @@ fn an_invalid_backup_is_refused() {
         (flipped, "damaged"),
         (cut, "damaged"),
         (grown, "damaged"),
-        (b"[cluster]\nid = \"what is this?\"\n".to_vec(), "no part of a snapshot"),
+        (b"[cluster]\nid = \"what is this?\"\n".to_vec(), "no snapshot frame begins here"),
         (Vec::new(), "ends too early"),
-        (of_a_later_format(&whole), "has format 2, and this program knows format 1"),
+        (of_a_later_format(&whole), "has format 2, but this binary supports format 1"),
     ];
     for (bytes, words) in cases {
         fs::write(&bad, bytes).expect("file access");
@@ -299,7 +299,7 @@ fn an_invalid_backup_is_refused() {
     assert_eq!(restore_command(&new, 1, &old.path().join("none")).status.code(), Some(1));
     let own = restore_command(&old, 1, &file);
     assert_eq!(own.status.code(), Some(3), "{}", text(&own));
-    assert!(text(&own).contains("an id of its own"), "{}", text(&own));
+    assert!(text(&own).contains("a different id"), "{}", text(&own));
     let output = restore_command(&new, 1, &file);
     assert!(output.status.success(), "{}", text(&output));
     let again = restore_command(&new, 1, &file);

@@ -160,7 +160,7 @@ fn a_timed_run(cluster: &Cluster) -> f64 {
     for word in ["machine", "throughput", "writes", "p99.9", "refused 0"] {
         assert!(table.contains(word), "{word:?} is not in {table}");
     }
-    assert!(progress.contains("a second, 4 connected"), "{progress}");
+    assert!(progress.contains("requests/s, 4 connected"), "{progress}");
     let seconds = table.split(" in ").find_map(|rest| rest.split_once(" s")?.0.parse().ok());
     seconds.unwrap_or_else(|| panic!("no time in {table}"))
 }
@@ -360,8 +360,8 @@ fn no_reachable_server_is_exit_1() {
 #[test]
 fn a_foreign_service_is_exit_1_with_its_reply() {
     let cases = [
-        ("-ERR unknown command 'STATUS'\r\n", "it says -ERR unknown command 'STATUS'"),
-        ("HTTP/1.1 400 Bad Request\r\n", "it says HTTP/1.1 400 Bad Request"),
+        ("-ERR unknown command 'STATUS'\r\n", "it replied -ERR unknown command 'STATUS'"),
+        ("HTTP/1.1 400 Bad Request\r\n", "it replied HTTP/1.1 400 Bad Request"),
         ("", "no answer to STATUS"),
     ];
     for (answer, message) in cases {
@@ -434,11 +434,11 @@ fn errors_are_classified_and_invalid_replies_fail_the_run() {
         let output = bench(&[address], &format!("--to spread --requests 3 --clients 1 {timeout}"));
         assert_eq!(output.status.code(), Some(1), "{answer}: {}", text(&output));
         assert!(text(&output).contains(count), "{answer}: {}", text(&output));
-        assert!(text(&output).contains("not one request succeeded"), "{}", text(&output));
+        assert!(text(&output).contains("no request succeeded"), "{}", text(&output));
     }
     // Writes succeed, but reads return values that nobody wrote.
     let address = fake_server_replying("+OK\r\n");
     let output = bench(&[address], "--to spread --requests 100 --clients 1 --reads 50");
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
-    assert!(text(&output).contains("none that a working store can give"), "{}", text(&output));
+    assert!(text(&output).contains("replies were invalid"), "{}", text(&output));
 }

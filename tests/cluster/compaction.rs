@@ -277,7 +277,7 @@ fn falsify_snapshot(cluster: &Cluster, id: usize) {
     let (id, membership) = (file.id(), file.header().membership.clone());
     let mut state = StateMachine::default();
     for index in 1..=id.last.index.0 {
-        state.apply_nothing(index, id.stamp.0, &mut Vec::new());
+        state.apply_noop(index, id.stamp.0, &mut Vec::new());
     }
     fs::remove_file(file.path()).expect("a writable directory");
     state_file::save(&snapshots, &cluster.id, membership, id, &state).expect("write the snapshot");

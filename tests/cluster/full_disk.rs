@@ -93,7 +93,7 @@ fn delete(client: &mut Client, acknowledged: &mut BTreeMap<String, String>, coun
                 Answer::Refused(_) | Answer::Unknown(_) => None,
             }
         });
-        assert!(reply == ":1" || reply == ":0", "{reply}"); // 0 if an attempt with unknown outcome deleted it
+        assert!(reply == ":1" || reply == ":0", "{reply}"); // :0 if an earlier attempt worked
     }
 }
 

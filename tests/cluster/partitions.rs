@@ -228,7 +228,7 @@ fn a_rejoining_follower_does_not_depose_the_leader() {
         std::thread::sleep(Duration::from_millis(200));
     }
     assert!(samples > 10, "only {samples} status replies");
-    let (leader, before) = (cluster.leader(), term(&cluster)); // the majority may have held an election
+    let (leader, before) = (cluster.leader(), term(&cluster)); // may have changed meanwhile
     network.heal();
     assert!(matches!(cluster.client(leader).request("SET rejoined yes"), Answer::Done(_)));
     let commit = cluster.status(leader).expect("the leader's status").commit;

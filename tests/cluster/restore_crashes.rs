@@ -6,20 +6,18 @@ use std::path::Path;
 
 use raft_server::kv::command::RequestId;
 use raft_server::kv::{StateMachine, encoding};
-use raft_server::raft::types::{EntryId, Index, ServerId, SnapshotId, Stamp, Term};
+use raft_server::raft::types::{EntryId, Index, ServerId, SnapshotId, Term, Timestamp};
 use raft_server::state_file::{self, StateFileError};
-use raft_server::storage::disk::{Disk, RealDisk};
-use raft_server::storage::identity::{
-    DIRECTORY_FORMAT, DataDirectory, DirectoryError, Expected, Identity, Origin,
+use raft_server::storage::directory::{
+    DIRECTORY_FORMAT, DataDirectory, DirectoryError, ExpectedIdentity, Identity, Origin, init,
+    restore, write_snapshot_and_files,
 };
-use raft_server::storage::init::{fill_behind, restore};
-use raft_server::storage::journal::Options;
-use raft_server::storage::recording_disk::{Cuts, Files, RecordingDisk};
-use raft_server::storage::recovery;
+use raft_server::storage::disk::{Cuts, Disk, Files, RealDisk, RecordingDisk};
+use raft_server::storage::journal::{Options, recovery};
 use raft_server::storage::snapshot::{self, Snapshots};
 
-fn expected() -> Expected {
-    Expected {
+fn expected() -> ExpectedIdentity {
+    ExpectedIdentity {
         cluster_id: "new".to_owned(),
         server_id: ServerId(1),
         membership: vec![ServerId(1), ServerId(2)],
@@ -36,9 +34,9 @@ fn state() -> (StateMachine, SnapshotId) {
         encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, index);
         machine.apply(index, 100 * index, &bytes, &mut Vec::new());
     }
-    machine.begin_cluster();
+    machine.reset_for_new_cluster();
     let last = EntryId::new(Term(4), Index(machine.applied_index()));
-    (machine, SnapshotId { last, stamp: Stamp(500) })
+    (machine, SnapshotId { last, stamp: Timestamp(500) })
 }
 
 fn origin() -> Origin {
@@ -48,7 +46,7 @@ fn origin() -> Origin {
 
 fn write_snapshot<D: Disk>(disk: D) -> Result<(), RestoreError> {
     let (machine, id) = state();
-    let Expected { cluster_id, membership, .. } = expected();
+    let ExpectedIdentity { cluster_id, membership, .. } = expected();
     state_file::save_restored(disk, &cluster_id, membership, id, &machine)?;
     Ok(())
 }
@@ -64,7 +62,7 @@ enum RestoreError {
 /// Recovers as a server does, and checks that the whole backup is there.
 fn start(path: &Path) -> Result<(), DirectoryError> {
     let directory = DataDirectory::open(path, &expected())?;
-    directory.peers_met()?;
+    directory.known_peers()?;
     assert_eq!(directory.identity().restored, Some(origin()));
     let options = snapshot::Options::new("new".to_owned());
     let opened = Snapshots::open(directory.snapshots_disk()?, options);
@@ -90,7 +88,7 @@ fn set_mode(path: &Path, mode: u32) {
 /// directory, and then `restore` can be run again.
 #[test]
 fn an_interrupted_restore_can_be_repeated() {
-    let Expected { cluster_id, server_id, membership } = expected();
+    let ExpectedIdentity { cluster_id, server_id, membership } = expected();
     let identity = Identity {
         format: DIRECTORY_FORMAT,
         cluster_id,
@@ -100,7 +98,7 @@ fn an_interrupted_restore_can_be_repeated() {
         restored: Some(origin()),
     };
     let [root, journal, snapshots] = [(); 3].map(|()| RecordingDisk::default());
-    fill_behind(&root, &journal, snapshots.clone(), &identity, write_snapshot)
+    write_snapshot_and_files(&root, &journal, snapshots.clone(), &identity, write_snapshot)
         .expect("no disk error");
     let mut states: Vec<[Files; 3]> = Vec::new();
     for operations in 0..=snapshots.operations() {
@@ -163,7 +161,7 @@ fn an_interrupted_restore_is_not_continued_with_another_backup() {
     let refused = refused.expect_err("another backup's snapshot is there");
     let found = matches!(&refused, RestoreError::Directory(DirectoryError::NotEmpty { .. }));
     assert!(found, "{refused}");
-    let made = raft_server::storage::init::init(&path, &expected());
+    let made = init(&path, &expected());
     assert!(matches!(made, Err(DirectoryError::NotEmpty { .. })), "init is refused too");
     restore(&path, &expected(), origin(), write_snapshot::<RealDisk>)
         .expect("the same backup is accepted");

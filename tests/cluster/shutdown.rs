@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use raft_server::raft::message::{AppendEntries, Message, Round};
-use raft_server::raft::types::{Entry, EntryId, Index, Payload, ServerId, Stamp, Term};
-use raft_server::transport::dial::{CONNECT_MAX, dial};
+use raft_server::raft::message::{AppendEntries, HeartbeatSeq, Message};
+use raft_server::raft::types::{Entry, EntryId, Index, Payload, ServerId, Term, Timestamp};
+use raft_server::transport::dial::{CONNECT_TIMEOUT, dial};
 use raft_server::transport::frame::Frame;
-use raft_server::transport::hello::{Identity, Memory, Run};
+use raft_server::transport::handshake::{Identity, PeerHistory, Run};
 use raft_server::transport::link::{PeerLink, Sent};
 use rustix::process::Signal;
 
@@ -103,7 +103,7 @@ fn a_disk_error_exits_with_code_7() {
 #[test]
 fn a_panic_in_one_thread_exits_the_process() {
     struct NoKnownPeers;
-    impl Memory for NoKnownPeers {
+    impl PeerHistory for NoKnownPeers {
         fn last_met(&self, _: ServerId) -> Option<Run> {
             None
         }
@@ -125,14 +125,14 @@ fn a_panic_in_one_thread_exits_the_process() {
     };
     let address = cluster.peer_address(1);
     let dialled = wait_for("the server accepts peers", LEADER_TIMEOUT, || {
-        dial(&address, None, CONNECT_MAX, &faulty_peer, ServerId(1), &NoKnownPeers).ok()
+        dial(&address, None, CONNECT_TIMEOUT, &faulty_peer, ServerId(1), &NoKnownPeers).ok()
     });
     let link = PeerLink::default();
     link.install(dialled);
     for term in [Term(50), Term(60)] {
         let entry = Entry {
             id: EntryId::new(term, Index(1)),
-            stamp: Stamp::default(),
+            stamp: Timestamp::default(),
             payload: Payload::Noop,
         };
         let message = AppendEntries {
@@ -140,7 +140,7 @@ fn a_panic_in_one_thread_exits_the_process() {
             prev: EntryId::ZERO,
             entries: vec![entry],
             leader_commit: Index(1),
-            round: Round(0),
+            round: HeartbeatSeq(0),
         };
         let frame = Frame { raft: vec![Message::AppendEntries(message)], gateway: Vec::new() };
         assert!(matches!(link.lock_if_up().expect("a connected link").send(&frame), Sent::All));

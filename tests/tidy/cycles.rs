@@ -90,7 +90,9 @@ fn cycles(module: &str, files: &[(PathBuf, String)]) -> Vec<String> {
     let in_folders = files.iter().filter(|(file, _)| file.iter().count() > 3);
     let folders: BTreeSet<String> =
         in_folders.map(|(file, _)| module_path(file).remove(0)).collect();
-    assert!(folders.len() > 1, "src/{module} is not divided into folders");
+    if folders.len() < 2 {
+        return vec![format!("src/{module} is not divided into folders")];
+    }
     folders.iter().filter_map(|folder| cycle_through(&graph, folder)).collect()
 }
 

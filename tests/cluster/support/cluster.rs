@@ -151,7 +151,7 @@ impl Cluster {
         let mut command = match namespace {
             Some(namespace) => {
                 let mut command = Command::new("ip");
-                command.args(["netns", "exec", &namespace, BINARY]); // `ip` execs, so the pid is the server's
+                command.args(["netns", "exec", &namespace, BINARY]); // execs, so the pid stays
                 command
             }
             None => Command::new(BINARY),
