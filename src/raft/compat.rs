@@ -181,3 +181,21 @@ impl ElectionTimer {
         self.fast_retry_is_sooner()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use byteview::ByteView;
+
+    use crate::raft::types::Command;
+
+    #[test]
+    #[allow(deprecated)]
+    fn commands_read_through_sharing_are_equal_copies() {
+        let commands = [[1; 100], [2; 100]].map(|bytes| Command::from(&bytes[..]));
+        let frame = ByteView::new(&postcard::to_stdvec(&commands).expect("commands serialize"));
+        let read = || postcard::from_bytes::<[Command; 2]>(&frame).expect("they deserialize");
+        let copies = crate::raft::types::sharing::sharing(&frame, read);
+        assert_eq!(copies, commands);
+        assert!(copies.iter().all(|copy| !frame.as_ptr_range().contains(&copy.0.as_ptr())));
+    }
+}

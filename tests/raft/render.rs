@@ -1,6 +1,6 @@
 //! How messages and states look in a script.
 
-use raft_server::raft::message::{Message, Round};
+use raft_server::raft::message::{HeartbeatSeq, Message};
 use raft_server::raft::types::{Entry, Index, Payload};
 use raft_server::raft::{Raft, RoleName};
 
@@ -9,7 +9,7 @@ pub fn message(message: &Message) -> String {
     match message {
         Message::PreVote(it) => format!("PreVote {} last={}", it.term, it.last),
         Message::PreVoteReply(it) => {
-            let heard = if it.leader_heard { " (a leader is heard)" } else { "" };
+            let heard = if it.leader_heard { " (the leader is live)" } else { "" };
             format!("PreVoteReply {} {}{heard}", it.term, granted(it.granted))
         }
         Message::RequestVote(it) => format!("RequestVote {} last={}", it.term, it.last),
@@ -41,7 +41,7 @@ pub fn message(message: &Message) -> String {
             it.term, it.snapshot, it.offset_bytes, it.length_bytes, it.total_bytes
         ),
         Message::InstallSnapshotReply(it) => {
-            let gap = if it.gap { " (a part is missing)" } else { "" };
+            let gap = if it.gap { " (a chunk is missing)" } else { "" };
             let (last, stored) = (it.last_index, it.stored_bytes);
             format!("InstallSnapshotReply {} snapshot={last} stored={stored}{gap}", it.term)
         }
@@ -100,6 +100,6 @@ fn granted(granted: bool) -> &'static str {
     if granted { "granted" } else { "refused" }
 }
 
-fn round(round: Round) -> String {
-    if round == Round(0) { String::new() } else { format!(" round={}", round.0) }
+fn round(round: HeartbeatSeq) -> String {
+    if round == HeartbeatSeq(0) { String::new() } else { format!(" round={}", round.0) }
 }

@@ -1,27 +1,26 @@
-//! A small language for speaking to one `Raft` value: servers with a given past, messages in few
-//! words, and the two things that happen most often around a server, its disk syncing and its clock
-//! ticking.
+//! Helpers for testing one `Raft` value: builders for servers and messages, a disk and a clock.
 //!
 //! A log is written as pairs `(index, term)`, so `&[(1, 1), (2, 1)]` is two entries of term 1.
 
-#![allow(dead_code)] // each test file uses the words it needs
+#![allow(dead_code)] // each test file uses a subset
 
 use std::ops::{Deref, DerefMut};
 
 use raft_server::raft::event::Event;
 use raft_server::raft::message::{
-    AppendEntries, AppendEntriesReply, InstallSnapshot, InstallSnapshotReply, Message, Mismatch,
-    PreVoteReply, RequestVote, RequestVoteReply, Round, TimeoutNow,
+    AppendEntries, AppendEntriesReply, HeartbeatSeq, InstallSnapshot, InstallSnapshotReply,
+    Message, Mismatch, PreVoteReply, RequestVote, RequestVoteReply, TimeoutNow,
 };
 use raft_server::raft::quorum::Membership;
 use raft_server::raft::types::{
-    Bytes, Command, Entry, EntryId, HardState, Index, Payload, ServerId, SnapshotId, Stamp, Term,
+    Bytes, Command, Entry, EntryId, HardState, Index, Payload, ServerId, SnapshotId, Term,
+    Timestamp,
 };
 use raft_server::raft::{
     Apply, Options, Raft, Recovered, RoleName, SnapshotOptions, SnapshotTransferId, SnapshotWork,
 };
 
-/// The three servers of most tests. By custom the first one leads.
+/// The three servers of most tests. By convention the first one is the leader.
 pub const N1: ServerId = ServerId(1);
 pub const N2: ServerId = ServerId(2);
 pub const N3: ServerId = ServerId(3);
@@ -36,7 +35,7 @@ pub fn index(number: u64) -> Index {
     Index(number)
 }
 
-/// The id of the entry at `index` of `term`, in the order in which a log is written down.
+/// The id of the entry at `index` with `term`.
 pub fn at(index: u64, term: u64) -> EntryId {
     EntryId::new(Term(term), Index(index))
 }
@@ -47,14 +46,14 @@ pub fn command(text: &str) -> Command {
 
 /// An entry whose command is made from its id, so that two entries with one id are equal.
 pub fn entry(id: EntryId) -> Entry {
-    Entry { id, stamp: Stamp::default(), payload: Payload::Command(command(&format!("{id}"))) }
+    Entry { id, stamp: Timestamp::default(), payload: Payload::Command(command(&format!("{id}"))) }
 }
 
 fn entries(ids: &[(u64, u64)]) -> Vec<Entry> {
     ids.iter().map(|&(index, term)| entry(at(index, term))).collect()
 }
 
-/// Ticks instead of milliseconds: a heartbeat every 2, elections after 10 to 20.
+/// A heartbeat every 2 ticks, and election timeouts of 10 to 20 ticks.
 pub fn options() -> Options {
     Options {
         heartbeat_ticks: 2,
@@ -68,7 +67,7 @@ pub fn options() -> Options {
     }
 }
 
-/// One server under test. It behaves like the `Raft` in it.
+/// The server under test. It dereferences to its `Raft`.
 #[derive(Clone, Debug)]
 pub struct Server {
     raft: Raft,
@@ -100,7 +99,7 @@ impl DerefMut for Server {
     }
 }
 
-// ---- Given: a server with a past. ----
+// ---- Given: a server in some state. ----
 
 impl Server {
     fn restarted(mut self) -> Server {
@@ -113,7 +112,7 @@ impl Server {
         self
     }
 
-    /// Of a cluster of this size; 0 for one that is to join a cluster.
+    /// In a cluster of this size; 0 for a server that is waiting to be added.
     pub fn of(mut self, servers: u32) -> Server {
         self.servers = servers;
         self.restarted()
@@ -150,7 +149,7 @@ impl Server {
         self.restarted()
     }
 
-    /// After its election timeout: asks for pre-votes.
+    /// After its election timeout, requesting pre-votes.
     pub fn pre_candidate(mut self) -> Server {
         self.tick_until(RoleName::PreCandidate);
         self
@@ -181,8 +180,8 @@ impl Server {
         server
     }
 
-    /// As `leader`, with everything of its log synced and known to be on all followers too.
-    pub fn settled_leader(self) -> Server {
+    /// Like `leader`, with the whole log synced, committed and replicated to all followers.
+    pub fn steady_leader(self) -> Server {
         let mut server = self.leader();
         server.sync();
         let (current, last) = (server.current_term(), server.status().last_index);
@@ -220,14 +219,14 @@ impl Server {
         self.raft.snapshot_installed(transfer, snapshot, members, bytes)
     }
 
-    /// A message arrives. It must be one that a real connection would have let through.
+    /// Delivers a message, which must be well-formed.
     pub fn step(&mut self, from: ServerId, message: impl Into<Message>) {
         let message = message.into();
-        assert_eq!(message.check_shape(), Ok(()), "the test speaks like a peer");
+        assert_eq!(message.check_shape(), Ok(()), "the message is well-formed");
         self.raft.step(from, message);
     }
 
-    /// The disk works until everything is on it.
+    /// Syncs all pending writes.
     pub fn sync(&mut self) {
         while let Some(write) = self.raft.take_write(usize::MAX) {
             self.raft.persisted(write.ticket);
@@ -273,7 +272,7 @@ impl Server {
             let messages = self.take_messages(to);
             assert!(!messages.is_empty(), "has_messages promised some");
             all.extend(messages);
-            assert!(all.len() < 1000, "taking ends: what was said is not said again and again");
+            assert!(all.len() < 1000, "messages are not repeated forever");
         }
         assert!(self.take_messages(to).is_empty(), "has_messages promised none");
         all
@@ -323,8 +322,8 @@ impl Server {
         snapshot
     }
 
-    /// Takes all messages for `to`, and returns offset and length of each part of a snapshot.
-    pub fn parts(&mut self, to: ServerId) -> Vec<(u64, u64)> {
+    /// Takes all messages for `to`, and returns the offset and length of each snapshot chunk.
+    pub fn chunks(&mut self, to: ServerId) -> Vec<(u64, u64)> {
         let part = |message| match message {
             Message::InstallSnapshot(part) => Some((part.offset_bytes, part.length_bytes)),
             _ => None,
@@ -332,8 +331,8 @@ impl Server {
         self.sent(to).into_iter().filter_map(part).collect()
     }
 
-    /// Takes all messages for `to`, and returns what they say about the snapshot that `to` sends:
-    /// bytes stored, and whether some are missing.
+    /// Takes all messages for `to`, and returns the reported snapshot progress: the bytes stored,
+    /// and whether there is a gap.
     pub fn stored(&mut self, to: ServerId) -> Option<(u64, bool)> {
         let stored = |message| match message {
             Message::InstallSnapshotReply(reply) => Some((reply.stored_bytes, reply.gap)),
@@ -342,9 +341,8 @@ impl Server {
         self.sent(to).into_iter().find_map(stored)
     }
 
-    /// The snapshot worker stores all parts that have come. Returns the transfer whose file is to
-    /// be installed, if one is complete.
-    pub fn store_parts(&mut self) -> Option<(SnapshotTransferId, SnapshotId)> {
+    /// Stores all queued chunks. Returns the transfer to install, if one is complete.
+    pub fn store_chunks(&mut self) -> Option<(SnapshotTransferId, SnapshotId)> {
         while let Some(work) = self.take_snapshot_work() {
             match work {
                 SnapshotWork::Install { transfer, snapshot } => return Some((transfer, snapshot)),
@@ -361,15 +359,15 @@ impl Server {
         self.status().role
     }
 
-    /// Whether an event of this kind was recorded since the last look.
-    pub fn tells(&mut self, kind: impl Fn(&Event) -> bool) -> bool {
+    /// Takes the events and returns whether one of them matches.
+    pub fn has_event(&mut self, kind: impl Fn(&Event) -> bool) -> bool {
         self.take_events().iter().any(kind)
     }
 }
 
 // ---- Messages. ----
 
-/// An AppendEntries under construction: an empty one after index 0 that wants no echo.
+/// A builder for AppendEntries. The default is an empty one after index 0 that requests no ack.
 #[derive(Clone, Debug)]
 pub struct Append(AppendEntries);
 
@@ -379,7 +377,7 @@ pub fn append(term: Term) -> Append {
         prev: EntryId::ZERO,
         entries: Vec::new(),
         leader_commit: Index::ZERO,
-        round: Round(0),
+        round: HeartbeatSeq(0),
     })
 }
 
@@ -398,7 +396,7 @@ impl Append {
     /// With one entry that makes these servers the members.
     pub fn members(mut self, id: EntryId, members: Membership) -> Append {
         let payload = Payload::Membership(members);
-        self.0.entries = vec![Entry { id, stamp: Stamp::default(), payload }];
+        self.0.entries = vec![Entry { id, stamp: Timestamp::default(), payload }];
         self
     }
 
@@ -407,9 +405,9 @@ impl Append {
         self
     }
 
-    /// Asking for an echo.
+    /// Requesting a heartbeat ack.
     pub fn round(mut self, round: u64) -> Append {
-        self.0.round = Round(round);
+        self.0.round = HeartbeatSeq(round);
         self
     }
 }
@@ -425,7 +423,12 @@ impl From<Append> for Message {
 pub struct Reply(AppendEntriesReply);
 
 pub fn reply(term: Term) -> Reply {
-    Reply(AppendEntriesReply { term, round: Round(0), match_index: Index::ZERO, mismatch: None })
+    Reply(AppendEntriesReply {
+        term,
+        round: HeartbeatSeq(0),
+        match_index: Index::ZERO,
+        mismatch: None,
+    })
 }
 
 impl Reply {
@@ -435,7 +438,7 @@ impl Reply {
     }
 
     pub fn round(mut self, round: u64) -> Reply {
-        self.0.round = Round(round);
+        self.0.round = HeartbeatSeq(round);
         self
     }
 
@@ -453,14 +456,14 @@ impl From<Reply> for Message {
 }
 
 pub fn snapshot(index: u64, term: u64) -> SnapshotId {
-    SnapshotId { last: at(index, term), stamp: Stamp::default() }
+    SnapshotId { last: at(index, term), stamp: Timestamp::default() }
 }
 
-/// A part of a snapshot of 2500 bytes that ends at `last`.
+/// A chunk of a snapshot of 2500 bytes that ends at `last`.
 pub fn install(term: Term, last: EntryId, offset_bytes: u64, length_bytes: u64) -> Message {
     Message::InstallSnapshot(InstallSnapshot {
         term,
-        snapshot: SnapshotId { last, stamp: Stamp::default() },
+        snapshot: SnapshotId { last, stamp: Timestamp::default() },
         total_bytes: 2500,
         offset_bytes,
         length_bytes,

@@ -7,11 +7,11 @@ use std::rc::Rc;
 
 use raft_server::raft::types::{Entry, Index, ServerId, Term};
 
-use super::world::{Question, Server, World, id};
+use super::world::{ReadRequest, Server, World, id};
 use crate::render;
 
-/// Past events that a later state may contradict. They are part of the state: two worlds that
-/// differ only here may differ in what is still allowed.
+/// Past events that a later state could contradict. They are part of the state, because two worlds
+/// that differ only here can differ in what is still allowed.
 #[derive(Clone, Default, Hash)]
 pub struct History {
     /// The leader seen in each term.
@@ -28,8 +28,8 @@ impl History {
 }
 
 impl World {
-    /// Checks the world after something happened to the server at `changed`, which applied these
-    /// entries. Tells which property is broken, and how.
+    /// Checks the world after an action on the server at `changed`, which applied these entries.
+    /// The error names the violated property.
     pub fn check(&mut self, changed: usize, applied: &[Entry]) -> Result<(), String> {
         self.check_election_safety(changed)?;
         self.check_state_machine_safety(changed, applied)?;
@@ -78,7 +78,7 @@ impl World {
     }
 
     /// An entry committed in a term is in the logs of the leaders of all later terms (§5.4). A
-    /// leader that has not heard that its term is over may lack entries committed since.
+    /// deposed leader that has not learned of the later term may lack entries committed since.
     fn check_leader_completeness(&self) -> Result<(), String> {
         for Server { raft, .. } in
             self.servers.iter().map(Rc::as_ref).filter(|s| s.raft.is_leader())
@@ -137,7 +137,7 @@ impl World {
 
     /// A read sees all entries that were committed when it began (§8): its read index covers them.
     fn check_linearizability(&self) -> Result<(), String> {
-        for (Question { from, to, committed, .. }, index) in &self.answered {
+        for (ReadRequest { from, to, committed, .. }, index) in &self.answered {
             if index.0 < *committed as u64 {
                 return Err(format!(
                     "Linearizability: {to} tells {from} to read at {index}, and {committed} were \

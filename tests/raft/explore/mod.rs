@@ -1,12 +1,11 @@
 //! Bounded exhaustive search: everything that can happen to a tiny cluster, up to a bound.
 //!
-//! A random test asks "did anything break this time?". Here we ask "can anything break at all,
-//! within so many steps and servers?". The core is a plain value, so the real code is searched, not
-//! a model of it: three `Raft`s, three disks and the messages under way are one `World`; from each
-//! world, every message that may arrive, every write that may end, every crash, timeout and
-//! proposal leads to another one. Breadth-first, each state once.
+//! A random test samples executions. This model checker visits all of them, within bounds. The core
+//! is a plain value, so the real code is checked rather than a model of it. The `Raft`s, their
+//! disks and the messages in flight form a `World`. Each delivery, completed write, crash, timeout
+//! or proposal leads to another world. The search is breadth-first and visits each state once.
 //!
-//! | file | what it teaches |
+//! | file | subject |
 //! |---|---|
 //! | `explore/world.rs` | what a state is, what may happen in it, when two states are the same |
 //! | `explore/checks.rs` | what must be true in all of them (Figure 3) |
@@ -24,7 +23,7 @@
 //! windows and byte bounds, `link_renewed`, and more than a few terms.
 //!
 //! `RAFT_TEST_WIDE=1 cargo test --release --test raft explore` searches further. A violation is
-//! printed with the shortest way to it.
+//! printed with a shortest trace.
 
 mod checks;
 mod scenarios;
@@ -38,7 +37,7 @@ use self::scenarios::PROMPT;
 use self::search::{Report, search};
 use self::world::{Budget, Rules};
 
-/// The most distinct states per scenario; all scenarios take two seconds, or half a minute (wide).
+/// The most distinct states per scenario.
 const STATES_MAX: usize = 15_000;
 const STATES_MAX_WIDE: usize = 200_000;
 
@@ -50,16 +49,16 @@ fn nothing_breaks_in_any_order_of_events() {
     let (mut states, mut broken) = (0, 0);
     for scenario in scenarios::all() {
         let report = search(&scenario.start, &scenario.rules, states_max);
-        tell(scenario.name, &report);
+        describe(scenario.name, &report);
         states += report.states;
         broken += usize::from(report.violation.is_some());
     }
     say(&format!("explore: {states} distinct states in all"));
-    assert_eq!(broken, 0, "scenarios broke; their stories are above");
+    assert_eq!(broken, 0, "scenarios broke; their traces are above");
 }
 
-/// A search that finds nothing proves nothing until it is seen to find something. Raft needs disks
-/// that keep what they have synced (§5.1): one that forgets lets its server vote for two leaders.
+/// A search that finds nothing is only convincing if it can find a known bug. Raft needs disks that
+/// keep what they have synced (§5.1). One that loses it lets its server vote for two leaders.
 #[test]
 fn a_disk_that_forgets_is_found() {
     let mut start = scenarios::two_candidates();
@@ -67,8 +66,8 @@ fn a_disk_that_forgets_is_found() {
     let rules = Rules { disks_forget: true, ..PROMPT };
     let violation = search(&start, &rules, STATES_MAX).violation.expect("two leaders are found");
     assert!(violation.what.starts_with("Election Safety"), "{}", violation.what);
-    assert!(violation.story.contains("n3 votes for=n1"), "{}", violation.story);
-    assert!(violation.story.contains("n3 votes for=n2"), "{}", violation.story);
+    assert!(violation.trace.contains("n3 votes for=n1"), "{}", violation.trace);
+    assert!(violation.trace.contains("n3 votes for=n2"), "{}", violation.trace);
 }
 
 /// If a disk reports a sync before it has happened, entries commit that too few disks hold.
@@ -81,18 +80,18 @@ fn a_disk_that_lies_is_found() {
     assert!(violation.what.starts_with("Durability"), "{}", violation.what);
 }
 
-/// A follower's question is an echo only at the leader that it follows.
+/// A follower's ReadIndex request counts as a heartbeat ack only at the leader of its own term.
 #[test]
-fn a_question_to_a_leader_of_old_is_found() {
+fn a_read_request_to_a_deposed_leader_is_found() {
     let mut start = scenarios::two_leaders();
     start.budget = Budget { reads: 1, ..Budget::default() };
-    let rules = Rules { anybody_is_asked: true, ..PROMPT };
+    let rules = Rules { reads_go_to_any_leader: true, ..PROMPT };
     let violation = search(&start, &rules, STATES_MAX).violation.expect("a stale read is found");
     assert!(violation.what.starts_with("Linearizability"), "{}", violation.what);
-    assert!(violation.story.contains("which asks n1"), "{}", violation.story);
+    assert!(violation.trace.contains("which asks n1"), "{}", violation.trace);
 }
 
-fn tell(name: &str, report: &Report) {
+fn describe(name: &str, report: &Report) {
     let per_second = report.states as f64 / report.elapsed.as_secs_f64();
     let end = if report.exhausted { "all there are" } else { "bounded" };
     say(&format!(
@@ -102,11 +101,11 @@ fn tell(name: &str, report: &Report) {
     ));
     if let Some(violation) = &report.violation {
         let (what, depth) = (&violation.what, violation.depth);
-        say(&format!("\n{what}\nafter {depth} steps of \"{name}\":\n{}", violation.story));
+        say(&format!("\n{what}\nafter {depth} steps of \"{name}\":\n{}", violation.trace));
     }
 }
 
-/// Writes past the capture of passing tests, so that every log of CI has the figures.
+/// Bypasses the output capture of passing tests, so that CI logs show the figures.
 fn say(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }

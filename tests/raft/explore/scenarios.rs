@@ -1,32 +1,33 @@
-//! Where the searches start. From nothing, a bounded search gets no further than a first election;
-//! so most scenarios begin in the middle of a story, a few steps before the dangerous states.
+//! The initial states of the searches. From empty disks, a bounded search gets no further than the
+//! first election, so most scenarios start a few steps before the dangerous states.
 //!
-//! Each start can really occur: it is reached by recovering from disks, and by actions.
+//! Each initial state is reachable, because it is built by recovering from disks and applying
+//! actions.
 
 use raft_server::raft::message::Message;
 use raft_server::raft::types::{
-    Command, Entry, EntryId, HardState, Index, Payload, ServerId, Stamp, Term,
+    Command, Entry, EntryId, HardState, Index, Payload, ServerId, Term, Timestamp,
 };
 
 use super::world::{Action, Budget, Disk, Envelope, Rules, World};
 
-/// A start, and what may happen from there.
+/// An initial state and the actions allowed from it.
 pub struct Scenario {
-    /// What it is about.
+    /// The name shown in reports.
     pub name: &'static str,
     /// The first state.
     pub start: World,
-    /// How its world works.
+    /// The model's assumptions.
     pub rules: Rules,
 }
 
-/// Workers that are never late. Most scenarios use them, because such searches get further.
+/// Workers that are never delayed. Most scenarios use them, because the search then gets deeper.
 pub const PROMPT: Rules = Rules {
     prompt_workers: true,
     leaders_stay_heard: false,
     disks_forget: false,
     disks_lie: false,
-    anybody_is_asked: false,
+    reads_go_to_any_leader: false,
 };
 
 const NOTHING: Budget = Budget {
@@ -42,7 +43,7 @@ const NOTHING: Budget = Budget {
 pub fn all() -> Vec<Scenario> {
     let late = Rules { prompt_workers: false, ..PROMPT };
     let heard = Rules { leaders_stay_heard: true, ..PROMPT };
-    // The three servers are alike at first: call the first that times out n1, and the next n2.
+    // The servers are symmetric at first, so call the first to time out n1 and the next n2.
     let two_timeouts = Budget { timeouts: [1, 1, 0, 0], ..NOTHING };
     let overwrite = Budget { timeouts: [0, 0, 1, 0], ..NOTHING };
     vec![
@@ -72,15 +73,15 @@ pub fn all() -> Vec<Scenario> {
             Budget { timeouts: [0, 1, 0, 0], ..NOTHING },
         ),
         scenario(
-            "a settled leader",
+            "a steady leader",
             PROMPT,
-            settled(),
+            steady(),
             Budget { timeouts: [0, 1, 0, 0], crashes: [0, 0, 1, 0], proposals: 2, ..NOTHING },
         ),
         scenario(
-            "a settled leader, repeats",
+            "a steady leader, repeats",
             PROMPT,
-            settled(),
+            steady(),
             Budget {
                 timeouts: [0, 1, 0, 0],
                 crashes: [1, 0, 0, 0],
@@ -91,9 +92,9 @@ pub fn all() -> Vec<Scenario> {
             },
         ),
         scenario(
-            "a settled leader, reads",
+            "a steady leader, reads",
             PROMPT,
-            settled(),
+            steady(),
             Budget { timeouts: [0, 1, 0, 0], proposals: 1, reads: 2, ..NOTHING },
         ),
         scenario(
@@ -105,19 +106,19 @@ pub fn all() -> Vec<Scenario> {
         scenario(
             "four servers, reads",
             PROMPT,
-            settled_four(),
+            steady_four(),
             Budget { timeouts: [0, 1, 0, 0], reads: 1, ..NOTHING },
         ),
         scenario(
-            "a settled leader, workers late",
+            "a steady leader, workers late",
             late,
-            settled(),
+            steady(),
             Budget { timeouts: [0, 1, 0, 0], proposals: 1, ..NOTHING },
         ),
         scenario(
-            "a settled leader, heard",
+            "a steady leader, heard",
             heard,
-            settled(),
+            steady(),
             Budget { timeouts: [0, 1, 1, 0], proposals: 1, heartbeats: 1, ..NOTHING },
         ),
         scenario("Figure 8", PROMPT, lose_all_to(figure_8(), 2), overwrite),
@@ -155,13 +156,13 @@ fn scenario(name: &'static str, rules: Rules, mut start: World, budget: Budget) 
     Scenario { name, start, rules }
 }
 
-/// Empty disks, as on the first day.
+/// Empty disks.
 pub fn from_nothing() -> World {
     World::recovered(vec![Disk::default(), Disk::default(), Disk::default()])
 }
 
-/// n1 and n2 both stand in term 1, and n3 has voted for neither. n2's requests are under way; n1's
-/// vote for itself is not on its disk yet.
+/// n1 and n2 are candidates in term 1, and n3 has voted for neither. n2's requests are in flight,
+/// and n1's vote for itself is not on its disk yet.
 pub fn two_candidates() -> World {
     let with_n3 = |envelope: &Envelope| {
         let between = [envelope.from, envelope.to];
@@ -171,7 +172,7 @@ pub fn two_candidates() -> World {
     arrive(timeout(world, 0), with_n3)
 }
 
-/// n1 and n2 of four servers stand in term 1; with four, a majority is three.
+/// n1 and n2 are candidates in term 1 in a cluster of four, where a majority is three.
 fn candidates_of_four() -> World {
     let pre_votes = |from: u32| {
         move |envelope: &Envelope| {
@@ -184,14 +185,14 @@ fn candidates_of_four() -> World {
     let world = World::recovered(vec![Disk::default(); 4]);
     let world = finish_writes(arrive(timeout(world, 0), pre_votes(1)));
     let mut world = finish_writes(arrive(timeout(world, 1), pre_votes(2)));
-    // All else is lost: n1 hears only n3, and n2 only n4.
+    // All other messages are lost: n1 receives only from n3, and n2 only from n4.
     world.network.retain(|envelope| {
         [(1, 3), (3, 1), (2, 4), (4, 2)].contains(&(envelope.from.0, envelope.to.0))
     });
     world
 }
 
-/// n1 stands in term 2, while the votes it was given in term 1 are still under way.
+/// n1 is a candidate in term 2, while its votes from term 1 are still in flight.
 fn votes_of_an_older_term() -> World {
     let world = finish_writes(arrive(timeout(from_nothing(), 0), |it| is_pre_vote(&it.message)));
     let request = |it: &Envelope| matches!(it.message, Message::RequestVote(_));
@@ -201,20 +202,20 @@ fn votes_of_an_older_term() -> World {
     arrive(timeout(world, 0), with_n3)
 }
 
-/// n1 leads term 1, all servers have its no-op, and nothing is under way.
-fn settled() -> World {
+/// n1 leads term 1, all servers have its no-op, and nothing is in flight.
+fn steady() -> World {
     arrive_all(timeout(from_nothing(), 0))
 }
 
 /// The same with four servers: two of them are no majority.
-fn settled_four() -> World {
+fn steady_four() -> World {
     arrive_all(timeout(World::recovered(vec![Disk::default(); 4]), 0))
 }
 
 /// n2 leads term 2, elected by n3; n1 has not heard of it and leads term 1.
 pub fn two_leaders() -> World {
     let n2_and_n3 = |it: &Envelope| it.from != ServerId(1) && it.to != ServerId(1);
-    let mut world = timeout(settled(), 1);
+    let mut world = timeout(steady(), 1);
     while !leads(&world, 1) {
         world = finish_writes(arrive(world, n2_and_n3));
     }
@@ -241,9 +242,9 @@ fn stale_tail() -> World {
 
 /// n1 gave n2 three entries that n2 is still writing, one by one, and lost them in a crash. Now n3
 /// leads term 2 and has not heard from n2. (The second write also syncs the new term, and then n2
-/// acknowledges; so the third may be under way when its entry is replaced.)
+/// acknowledges; so the third may be in flight when its entry is replaced.)
 fn tail_being_written() -> World {
-    let mut world = settled();
+    let mut world = steady();
     world.budget = Budget { proposals: 3, crashes: [1, 0, 0, 0], ..NOTHING };
     for _ in 0..3 {
         world.perform(Action::Propose(0), &PROMPT);
@@ -266,7 +267,7 @@ fn tail_being_written() -> World {
 fn disk(term: u64, vote: u32, log: &[u64]) -> Disk {
     let entry = |(index, &term): (u64, &u64)| Entry {
         id: EntryId::new(Term(term), Index(index)),
-        stamp: Stamp::default(),
+        stamp: Timestamp::default(),
         payload: Payload::Command(Command::from(format!("{index}@T{term}").as_bytes())),
     };
     let voted_for = (vote > 0).then_some(ServerId(vote));

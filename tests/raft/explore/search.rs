@@ -1,9 +1,9 @@
-//! Breadth-first search. It knows nothing of Raft: it asks a world which actions are possible,
-//! performs each on a copy, and goes on with the copies that it has not seen yet.
+//! Breadth-first search. It knows nothing of Raft: it lists the actions that are possible in a
+//! world, performs each on a copy, and continues with the copies that it has not seen yet.
 //!
-//! Breadth-first, so that the first violation found is one of the shortest. Worlds wait in the
-//! frontier and are dropped once they are expanded. Of each, only its key stays, to recognise it,
-//! and the step that led to it, to tell the story when something breaks.
+//! The first violation found therefore has a shortest trace. A world is dropped once it is
+//! expanded. Only its key remains, to recognize it, and the step that led to it, to reconstruct the
+//! trace.
 
 use std::collections::{HashSet, VecDeque};
 use std::fmt::Write;
@@ -27,18 +27,18 @@ pub struct Report {
     pub exhausted: bool,
     /// How long it took.
     pub elapsed: Duration,
-    /// The first thing that broke.
+    /// The first violation found.
     pub violation: Option<Violation>,
 }
 
-/// A broken property and one of the shortest ways to it.
+/// A violated property and a shortest trace that leads to it.
 pub struct Violation {
     /// Which property, and how.
     pub what: String,
     /// How many actions it takes.
     pub depth: usize,
-    /// What happens, line by line.
-    pub story: String,
+    /// The trace, one step per line.
+    pub trace: String,
 }
 
 /// How a state was first reached.
@@ -76,8 +76,8 @@ pub fn search(start: &World, rules: &Rules, states_max: usize) -> Report {
                 Ok(_) => {}
                 Err(what) => {
                     let path = path_to(&steps, step);
-                    let story = tell(start, rules, &path);
-                    report.violation = Some(Violation { what, depth: path.len(), story });
+                    let trace = describe(start, rules, &path);
+                    report.violation = Some(Violation { what, depth: path.len(), trace });
                     break 'search;
                 }
             }
@@ -92,8 +92,8 @@ pub fn search(start: &World, rules: &Rules, states_max: usize) -> Report {
     report
 }
 
-/// The world after `action`, or what is broken in it. A failed assertion of the core is a broken
-/// property as well; the world in which it failed is thrown away.
+/// The world after `action`, or the property that it violates. A failed assertion in the core
+/// counts as a violation.
 fn successor(world: &World, action: Action, rules: &Rules) -> Result<World, String> {
     let mut next = world.clone();
     let place = world.place_of(action);
@@ -118,23 +118,23 @@ fn path_to(steps: &[Option<Step>], last: Step) -> Vec<Action> {
     path
 }
 
-/// Plays the path once more and writes down what happens.
-fn tell(start: &World, rules: &Rules, path: &[Action]) -> String {
+/// Replays the path and describes each step.
+fn describe(start: &World, rules: &Rules, path: &[Action]) -> String {
     let mut world = start.clone();
-    let mut story = states(&world);
+    let mut trace = states(&world);
     for (number, &action) in (1..).zip(path) {
-        let _ = writeln!(story, "{number:3}. {}", world.tell(action));
+        let _ = writeln!(trace, "{number:3}. {}", world.describe(action));
         let server = world.servers[world.place_of(action)].raft.id();
         let performed = catch_unwind(AssertUnwindSafe(|| world.perform(action, rules)));
         let Ok((events, applied)) = performed else { break }; // the last step, by an assertion
         for event in events.iter().filter(|event| !matches!(event, Event::LostLeader { .. })) {
-            let _ = writeln!(story, "         {server} {event}");
+            let _ = writeln!(trace, "         {server} {event}");
         }
         if !applied.is_empty() {
-            let _ = writeln!(story, "         {server} applies {}", render::ids(&applied));
+            let _ = writeln!(trace, "         {server} applies {}", render::ids(&applied));
         }
     }
-    story + &states(&world)
+    trace + &states(&world)
 }
 
 fn states(world: &World) -> String {

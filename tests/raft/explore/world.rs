@@ -1,8 +1,7 @@
-//! The state that is searched: three servers, their disks, the messages under way, and what may
-//! still go wrong. One [`Action`] leads from one [`World`] to the next.
+//! The state that is searched: the servers, their disks, the messages in flight, and the remaining
+//! budget of faults. One [`Action`] leads from one [`World`] to the next.
 //!
-//! A world is cheap to copy, because it shares what an action does not touch: an action happens to
-//! one server, so its successor owns one server and shares two.
+//! A world is cheap to copy. An action affects one server, so a successor shares all the others.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
@@ -13,7 +12,7 @@ use raft_server::raft::message::Message;
 use raft_server::raft::quorum::Membership;
 use raft_server::raft::types::{Command, Entry, HardState, Index, ServerId, SnapshotId};
 use raft_server::raft::{
-    Apply, ConnectionId, DoneRead, Options, Raft, ReadId, Recovered, SnapshotOptions,
+    Apply, ConnectionId, Options, Raft, ReadId, ReadOutcome, Recovered, SnapshotOptions,
 };
 
 use super::checks::History;
@@ -22,9 +21,9 @@ use crate::render;
 /// The largest cluster that a scenario may have.
 pub const SERVERS_MAX: usize = 4;
 
-/// No clock runs here: `Action::Timeout` lets as many ticks pass as it takes. So the timeouts only
-/// have to be longer than the few heartbeats of a scenario. Each message carries one entry, so that
-/// a crash can fall between any two entries (Figure 8 needs that).
+/// No clock runs here: `Action::Timeout` advances as many ticks as it takes. The timeouts only have
+/// to outlast a scenario's few heartbeats. Each message carries one entry, so that a crash can
+/// occur between any two entries, which Figure 8 needs.
 const OPTIONS: Options = Options {
     heartbeat_ticks: 1,
     election_min_ticks: 10,
@@ -46,33 +45,33 @@ const CONNECTION: ConnectionId = ConnectionId(1);
 /// What does not change during a search.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Rules {
-    /// With each step the workers take all work that is due: messages are under way, and the disk
-    /// has been given its write. Otherwise taking work is an action of its own that may come late,
-    /// when the server's state has changed meanwhile. That space is much larger.
+    /// Workers take all due messages and writes after each step. Otherwise taking work is an action
+    /// of its own, which can be delayed until the server's state has changed. That state space is
+    /// much larger.
     pub prompt_workers: bool,
-    /// A heard leader stays heard until a timeout, and votes are withheld that long. Otherwise a
-    /// connection breaks as soon as it has brought a message, so every server is ready to vote at
-    /// any time: that can only add to what may happen.
+    /// A leader counts as live until a timeout, so leader stickiness applies. Otherwise each
+    /// connection closes after one message, and every server is always ready to vote. That only
+    /// adds behaviours.
     pub leaders_stay_heard: bool,
     /// A crash loses the disk, too. Raft does not survive that: the search must find it.
     pub disks_forget: bool,
     /// A disk says that a write is synced when it is not. Raft does not survive that either.
     pub disks_lie: bool,
-    /// A follower may ask any server that believes it leads for a read index, not only the leader
-    /// that it follows. Then a question is no echo, and reads are stale.
-    pub anybody_is_asked: bool,
+    /// A follower may send a ReadIndex request to any server that acts as leader, not only its own.
+    /// The request is then no valid heartbeat ack, and reads can be stale.
+    pub reads_go_to_any_leader: bool,
 }
 
 /// What may still happen. Without bounds a cluster has infinitely many states.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Budget {
-    /// How often each server may lose its patience: start an election, or step down.
+    /// How often each server may time out, and so start an election or step down.
     pub timeouts: [u8; SERVERS_MAX],
     /// How often each server may crash; it comes back at once.
     pub crashes: [u8; SERVERS_MAX],
     /// Commands that clients will still propose.
     pub proposals: u8,
-    /// How often a message is delivered and stays under way, to arrive again.
+    /// How often a message is delivered and stays in flight, to arrive again.
     pub duplicates: u8,
     /// Heartbeats of leaders: they repeat what was lost.
     pub heartbeats: u8,
@@ -85,13 +84,13 @@ pub struct Budget {
 pub struct World {
     /// The server at place 0 is `n1`.
     pub servers: Vec<Rc<Server>>,
-    /// Messages under way: a multiset, kept in the order of their keys. There is no action that
+    /// Messages in flight: a multiset, kept in the order of their keys. There is no action that
     /// loses one, because one that is never delivered is as good as lost.
     pub network: Vec<Rc<Envelope>>,
     /// Reads that wait for their read index.
-    pub questions: Vec<Question>,
+    pub read_requests: Vec<ReadRequest>,
     /// Reads that were given a read index in the last step.
-    pub answered: Vec<(Question, Index)>,
+    pub answered: Vec<(ReadRequest, Index)>,
     pub history: Rc<History>,
     pub budget: Budget,
 }
@@ -104,7 +103,7 @@ pub struct Server {
     pub disk: Disk,
     /// Given to the disk and not synced: a crash may lose it, or keep any first part of it.
     pub writing: Option<Write>,
-    /// A hash of the fields above; see `essence`.
+    /// A hash of the fields above; see `state_key`.
     key: u128,
 }
 
@@ -115,7 +114,7 @@ pub struct Disk {
     pub entries: Vec<Entry>,
 }
 
-/// A message under way.
+/// A message in flight.
 pub struct Envelope {
     pub from: ServerId,
     pub to: ServerId,
@@ -125,13 +124,13 @@ pub struct Envelope {
 
 /// A read that has begun, and waits for its read index.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Question {
+pub struct ReadRequest {
     pub read: ReadId,
     /// The server that has the read.
     pub from: ServerId,
     /// The leader that it asks; perhaps itself.
     pub to: ServerId,
-    /// How many entries were committed when the question was put.
+    /// How many entries were committed when the request was sent.
     pub committed: usize,
     /// It has reached the leader, and cannot arrive again.
     pub arrived: bool,
@@ -148,7 +147,7 @@ pub enum Action {
     StartWrite(u8),
     /// The write is synced, and the core is told.
     FinishWrite(u8),
-    /// The server loses its memory and comes back with its disk. Of the write under way, this many
+    /// The server loses its memory and comes back with its disk. Of the write in flight, this many
     /// of its records (the hard state, then the entries) had reached the disk.
     Crash { at: u8, kept: u8 },
     /// A client proposes a command to a leader.
@@ -157,10 +156,10 @@ pub enum Action {
     Timeout(u8),
     /// A leader's clock reaches the next heartbeat.
     Heartbeat(u8),
-    /// A client reads from a server, which asks a leader for the read index.
+    /// A client reads from a server, which requests the read index from a leader.
     Ask { from: u8, to: u8 },
-    /// A question arrives.
-    Hear { question: u8 },
+    /// A ReadIndex request arrives.
+    Hear { request: u8 },
 }
 
 impl World {
@@ -172,7 +171,7 @@ impl World {
         World {
             servers,
             network: Vec::new(),
-            questions: Vec::new(),
+            read_requests: Vec::new(),
             answered: Vec::new(),
             history: Rc::default(),
             budget: Budget::default(),
@@ -199,15 +198,15 @@ impl World {
                 actions.extend(asked.map(|to| Action::Ask { from: at as u8, to: to as u8 }));
             }
         }
-        let under_way = (0..).zip(&self.questions).filter(|(_, question)| !question.arrived);
-        actions.extend(under_way.map(|(question, _)| Action::Hear { question }));
+        let under_way = (0..).zip(&self.read_requests).filter(|(_, request)| !request.arrived);
+        actions.extend(under_way.map(|(request, _)| Action::Hear { request }));
         actions
     }
 
     /// Whether the server at `from` asks the one at `to` for a read index.
     fn is_asked(&self, from: usize, to: usize, rules: &Rules) -> bool {
         let follows = self.servers[from].raft.leader() == Some(id(to as u8));
-        follows || rules.anybody_is_asked && from != to && self.servers[to].raft.is_leader()
+        follows || rules.reads_go_to_any_leader && from != to && self.servers[to].raft.is_leader()
     }
 
     fn add_actions_of(&self, place: usize, server: &Server, actions: &mut Vec<Action>) {
@@ -241,7 +240,7 @@ impl World {
     pub fn place_of(&self, action: Action) -> usize {
         usize::from(match action {
             Action::Deliver { message, .. } => place(self.network[usize::from(message)].to),
-            Action::Hear { question } => place(self.questions[usize::from(question)].to),
+            Action::Hear { request } => place(self.read_requests[usize::from(request)].to),
             Action::Send { from: at, .. }
             | Action::StartWrite(at)
             | Action::FinishWrite(at)
@@ -268,7 +267,7 @@ impl World {
             Action::FinishWrite(_) => server.finish_write(rules),
             Action::Crash { kept, .. } => {
                 self.budget.crashes[at] -= 1;
-                self.questions.retain(|question| !question.arrived || question.to != id(at as u8));
+                self.read_requests.retain(|request| !request.arrived || request.to != id(at as u8));
                 server.crash(kept, rules);
             }
             Action::Propose(_) => {
@@ -281,7 +280,7 @@ impl World {
             }
             Action::Timeout(_) => {
                 self.budget.timeouts[at] -= 1;
-                server.lose_patience();
+                server.time_out();
             }
             Action::Heartbeat(_) => {
                 self.budget.heartbeats -= 1;
@@ -292,18 +291,18 @@ impl World {
                 let (from, to) = (id(at as u8), id(to));
                 let (read, arrived) = (ReadId(self.budget.reads.into()), from == to);
                 if arrived {
-                    server.raft.request_read(read).expect("it leads");
+                    server.raft.request_read(read).expect("it is the leader");
                 }
                 let committed = self.history.committed();
-                self.questions.push(Question { read, from, to, committed, arrived });
+                self.read_requests.push(ReadRequest { read, from, to, committed, arrived });
             }
-            Action::Hear { question } => {
-                let question = usize::from(question);
-                let Question { read, from, .. } = self.questions[question];
+            Action::Hear { request } => {
+                let request = usize::from(request);
+                let ReadRequest { read, from, .. } = self.read_requests[request];
                 if server.raft.request_read_for(from, read).is_ok() {
-                    self.questions[question].arrived = true;
+                    self.read_requests[request].arrived = true;
                 } else {
-                    self.questions.remove(question);
+                    self.read_requests.remove(request);
                 }
             }
         }
@@ -316,17 +315,17 @@ impl World {
         let (applied, reads) = server.apply();
         reads.into_iter().for_each(|done| self.finish(&done));
         let events = server.raft.take_events();
-        server.key = server.essence();
+        server.key = server.state_key();
         self.servers[at] = Rc::new(server);
         (events, applied)
     }
 
-    fn finish(&mut self, done: &DoneRead) {
-        let (DoneRead::Ready { read, .. } | DoneRead::Failed { read }) = *done;
-        let place = self.questions.iter().position(|question| question.read == read);
-        let question = self.questions.remove(place.expect("what was not asked has no answer"));
-        if let DoneRead::Ready { index, .. } = *done {
-            self.answered.push((question, index));
+    fn finish(&mut self, done: &ReadOutcome) {
+        let (ReadOutcome::Ready { read, .. } | ReadOutcome::Failed { read }) = *done;
+        let place = self.read_requests.iter().position(|request| request.read == read);
+        let request = self.read_requests.remove(place.expect("what was not asked has no answer"));
+        if let ReadOutcome::Ready { index, .. } = *done {
+            self.answered.push((request, index));
         }
     }
 
@@ -356,7 +355,7 @@ impl World {
         }
     }
 
-    /// Two worlds with the same key have the same future: see `Raft::hash_essence`.
+    /// Two worlds with the same key have the same future: see `Raft::hash_protocol_state`.
     pub fn key(&self) -> u128 {
         key_of(|hasher| {
             for server in &self.servers {
@@ -365,12 +364,12 @@ impl World {
             for envelope in &self.network {
                 hasher.write_u128(envelope.key);
             }
-            (&self.questions, &self.history, &self.budget).hash(hasher);
+            (&self.read_requests, &self.history, &self.budget).hash(hasher);
         })
     }
 
     /// An action in one line.
-    pub fn tell(&self, action: Action) -> String {
+    pub fn describe(&self, action: Action) -> String {
         let server = id(self.place_of(action) as u8);
         match action {
             Action::Deliver { message, doubled } => {
@@ -391,15 +390,15 @@ impl World {
                 format!("{server} crashes with {kept} records of its write on disk, and comes back")
             }
             Action::Propose(_) => format!("{server} is given a command"),
-            Action::Timeout(_) => format!("{server} loses its patience"),
-            Action::Heartbeat(_) => format!("{server} owes a heartbeat"),
+            Action::Timeout(_) => format!("{server} loses its ticks_to_timeout"),
+            Action::Heartbeat(_) => format!("{server} is due to send a heartbeat"),
             Action::Ask { to, .. } => {
                 format!("a client reads from {server}, which asks {}", id(to))
             }
-            Action::Hear { question } => {
-                let Question { from, committed, .. } = self.questions[usize::from(question)];
+            Action::Hear { request } => {
+                let ReadRequest { from, committed, .. } = self.read_requests[usize::from(request)];
                 format!(
-                    "{server} hears the question of {from}, put when {committed} were committed"
+                    "{server} gets the read request of {from}, sent when {committed} were committed"
                 )
             }
         }
@@ -416,7 +415,7 @@ impl Server {
             raft.connected(peer, CONNECTION);
         }
         let mut server = Server { raft, disk, writing: None, key: 0 };
-        server.key = server.essence();
+        server.key = server.state_key();
         server
     }
 
@@ -427,7 +426,7 @@ impl Server {
     }
 
     fn finish_write(&mut self, rules: &Rules) {
-        let write = self.writing.take().expect("only a write under way is finished");
+        let write = self.writing.take().expect("only a write in flight is finished");
         let kept = if rules.disks_lie { 0 } else { records(&write) };
         self.disk.keep(&write, kept);
         self.raft.persisted(write.ticket);
@@ -444,7 +443,7 @@ impl Server {
 
     /// Ticks until the server starts an election or steps down. A candidate whose vote is not on
     /// disk yet waits for its disk, not for the clock, and then nothing happens.
-    fn lose_patience(&mut self) {
+    fn time_out(&mut self) {
         for _ in 0..=OPTIONS.election_max_ticks {
             self.raft.tick();
             let gave_up = |event: &Event| {
@@ -459,7 +458,7 @@ impl Server {
 
     /// Applies committed entries at once. That only moves `last_applied`, which no rule of the
     /// protocol reads, so nothing is gained by waiting.
-    fn apply(&mut self) -> (Vec<Entry>, Vec<DoneRead>) {
+    fn apply(&mut self) -> (Vec<Entry>, Vec<ReadOutcome>) {
         let (mut applied, mut reads) = (Vec::new(), Vec::new());
         for apply in self.raft.take_applies(usize::MAX) {
             match apply {
@@ -468,14 +467,14 @@ impl Server {
                 Apply::Restore(_) | Apply::Freeze(_) => unreachable!("no snapshot is ever due"),
             }
         }
-        reads.extend(std::iter::from_fn(|| self.raft.next_read_of_others()));
+        reads.extend(std::iter::from_fn(|| self.raft.take_remote_read()));
         (applied, reads)
     }
 
-    fn essence(&self) -> u128 {
+    fn state_key(&self) -> u128 {
         let writing = self.writing.as_ref().map(|write| (write.hard_state, &write.entries));
         key_of(|hasher| {
-            self.raft.hash_essence(hasher);
+            self.raft.hash_protocol_state(hasher);
             (&self.disk, writing).hash(hasher);
         })
     }
@@ -525,9 +524,8 @@ fn written(write: &Write) -> String {
     format!("{hard_state}{}", render::ids(&write.entries))
 }
 
-/// 128 bits: among ten million states the chance that any two share a key by accident is below
-/// 10^-24. If two did, the second would only go unexplored: a state could be missed, never a false
-/// alarm raised.
+/// A 128-bit key. Among ten million states, the chance of any collision is below 10^-24. A
+/// collision could leave a state unexplored, but never cause a false alarm.
 fn key_of(hash: impl Fn(&mut TwoHashers)) -> u128 {
     let mut hashers = TwoHashers(DefaultHasher::new(), DefaultHasher::new());
     hashers.1.write_u8(1); // makes it another function

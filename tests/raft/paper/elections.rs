@@ -1,8 +1,8 @@
-//! What we added to §5.2: pre-votes, withheld votes, closed connections, check-quorum; and which
-//! messages are ignored or refused.
+//! Extensions of §5.2: pre-vote, leader stickiness, fast failover, fast retry and check-quorum.
+//! Also the messages that are ignored or rejected.
 
 use raft_server::raft::event::{Event, StepDownReason};
-use raft_server::raft::message::{Malformed, Message, PreVoteReply, RequestVote, Settled};
+use raft_server::raft::message::{FullyReplicated, Malformed, Message, PreVoteReply, RequestVote};
 use raft_server::raft::quorum::Membership;
 use raft_server::raft::types::NUMBER_MAX;
 use raft_server::raft::types::{EntryId, ServerId};
@@ -10,34 +10,35 @@ use raft_server::raft::{ConnectionId, Options, Raft, Recovered, RoleName};
 
 use crate::support::*;
 
-/// diss. §9.6: a pre-vote costs nothing. Neither the asker's nor the asked server's term changes,
-/// and no vote is used up, so a server that was cut off for an hour comes back with its old term
-/// (S13).
+/// diss. §9.6: a server that was partitioned for an hour therefore returns with its old term (S13).
 #[test]
-fn a_pre_vote_moves_no_term_and_uses_no_vote() {
-    let mut asker = server(1).with_log(&[(1, 1)]).pre_candidate();
-    assert_eq!(asker.sent(N2), [Message::PreVote(RequestVote { term: term(2), last: at(1, 1) })]);
-    assert_eq!((asker.current_term(), asker.status().voted_for), (term(1), None));
-    assert!(!asker.has_write(), "there is nothing to remember");
+fn a_pre_vote_changes_no_term_and_uses_no_vote() {
+    let mut requester = server(1).with_log(&[(1, 1)]).pre_candidate();
+    assert_eq!(
+        requester.sent(N2),
+        [Message::PreVote(RequestVote { term: term(2), last: at(1, 1) })]
+    );
+    assert_eq!((requester.current_term(), requester.status().voted_for), (term(1), None));
+    assert!(!requester.has_write(), "there is nothing to remember");
 
     let mut asked = server(2).with_log(&[(1, 1)]);
     asked.step(N1, pre_vote(term(2), at(1, 1)));
     asked.step(N3, pre_vote(term(2), at(1, 1)));
     assert_eq!(asked.sent(N1), [pre_vote_granted(term(2))]);
-    assert_eq!(asked.sent(N3), [pre_vote_granted(term(2))], "it could promise nothing to both");
+    assert_eq!(asked.sent(N3), [pre_vote_granted(term(2))], "a pre-vote is not binding");
     assert_eq!((asked.current_term(), asked.status().voted_for), (term(1), None));
     assert!(!asked.has_write());
 }
 
-/// diss. §9.6: a majority must say yes before a term is spent on an election.
+/// diss. §9.6: the term is incremented only after a majority has granted a pre-vote.
 #[test]
 fn an_election_begins_when_a_majority_would_vote() {
-    let mut asker = server(1).of(5).pre_candidate();
-    asker.step(N2, pre_vote_granted(term(1)));
-    asker.step(N2, pre_vote_granted(term(1)));
-    assert_eq!(asker.role_name(), RoleName::PreCandidate, "two of five");
-    asker.step(N3, pre_vote_granted(term(1)));
-    assert_eq!((asker.role_name(), asker.current_term()), (RoleName::Candidate, term(1)));
+    let mut requester = server(1).of(5).pre_candidate();
+    requester.step(N2, pre_vote_granted(term(1)));
+    requester.step(N2, pre_vote_granted(term(1)));
+    assert_eq!(requester.role_name(), RoleName::PreCandidate, "two of five");
+    requester.step(N3, pre_vote_granted(term(1)));
+    assert_eq!((requester.role_name(), requester.current_term()), (RoleName::Candidate, term(1)));
 
     let mut of_four = server(1).of(4).pre_candidate();
     of_four.step(N2, pre_vote_granted(term(1)));
@@ -45,33 +46,36 @@ fn an_election_begins_when_a_majority_would_vote() {
 
     let mut again = server(1).in_term(1).pre_candidate();
     again.step(N2, pre_vote_granted(term(1)));
-    assert_eq!(again.role_name(), RoleName::PreCandidate, "an answer to an earlier question");
+    assert_eq!(again.role_name(), RoleName::PreCandidate, "a reply to an earlier pre-vote");
 }
 
-/// diss. §9.6: a server with a long log in a low term and one with a short log in a high term would
-/// refuse each other for ever, if a refusal did not bring the asker into the higher term (S11).
+/// diss. §9.6: otherwise a server with a long log in a low term and one with a short log in a high
+/// term would reject each other forever (S11).
 #[test]
-fn a_refused_pre_vote_brings_the_asker_into_the_refusers_term() {
+fn a_pre_candidate_adopts_the_term_of_a_rejection() {
     let mut ahead = server(2).in_term(7);
     ahead.step(N1, pre_vote(term(2), at(3, 1)));
     assert_eq!(ahead.sent(N1), [pre_vote_refused(term(7))]);
 
-    let mut asker = server(1).with_log(&[(1, 1), (2, 1), (3, 1)]).pre_candidate();
-    asker.step(N2, pre_vote_refused(term(7)));
-    assert_eq!((asker.role_name(), asker.current_term()), (RoleName::Follower, term(7)));
+    let mut requester = server(1).with_log(&[(1, 1), (2, 1), (3, 1)]).pre_candidate();
+    requester.step(N2, pre_vote_refused(term(7)));
+    assert_eq!((requester.role_name(), requester.current_term()), (RoleName::Follower, term(7)));
 }
 
-/// §5.2: a server that votes for another waits for the outcome instead of standing itself.
+/// §5.2: a server that has voted waits for the outcome instead of campaigning.
 #[test]
 fn a_pre_candidate_that_votes_for_another_follows() {
-    let mut asker = server(2).in_term(1).pre_candidate();
-    asker.step(N3, request_vote(term(1), EntryId::ZERO));
-    assert_eq!((asker.role_name(), asker.status().voted_for), (RoleName::Follower, Some(N3)));
-    asker.step(N1, pre_vote_granted(term(2)));
-    assert_eq!(asker.current_term(), term(1));
+    let mut requester = server(2).in_term(1).pre_candidate();
+    requester.step(N3, request_vote(term(1), EntryId::ZERO));
+    assert_eq!(
+        (requester.role_name(), requester.status().voted_for),
+        (RoleName::Follower, Some(N3))
+    );
+    requester.step(N1, pre_vote_granted(term(2)));
+    assert_eq!(requester.current_term(), term(1));
 }
 
-/// §5.4.1: a pre-vote judges the candidate's log as a vote does.
+/// §5.4.1: a pre-vote applies the same election restriction as a vote.
 #[test]
 fn a_pre_vote_is_refused_to_a_log_that_is_behind() {
     let mut asked = server(2).with_log(&[(1, 1), (2, 2)]);
@@ -79,10 +83,9 @@ fn a_pre_vote_is_refused_to_a_log_that_is_behind() {
     assert_eq!(asked.sent(N1), [pre_vote_refused(term(2))]);
 }
 
-/// diss. §4.2.3: a server that hears a leader lets no candidate disturb it: it gives no vote and no
-/// pre-vote, and its term stays (S14).
+/// diss. §4.2.3: the server grants neither votes nor pre-votes, and keeps its term (S14).
 #[test]
-fn votes_are_withheld_while_a_leader_is_heard() {
+fn candidates_are_ignored_while_the_leader_is_live() {
     let refused = PreVoteReply { term: term(1), granted: false, leader_heard: true };
     let mut follower = server(2);
     follower.step(LEADER, append(term(1)));
@@ -106,30 +109,29 @@ fn votes_are_withheld_while_a_leader_is_heard() {
     assert_eq!(follower.status().voted_for, Some(N3));
 }
 
-/// A killed leader's connection ends at once, so its followers need not wait for a timeout: the
-/// next leader is there within a few ticks. If the old one is alive after all, it is heard again
-/// before that.
+/// A killed leader's connection closes at once, so its followers elect the next within a few ticks.
+/// A leader that is alive after all reconnects before that.
 #[test]
 fn losing_the_leaders_newest_connection_starts_an_election_soon() {
     let mut follower = server(2);
     follower.connected(LEADER, ConnectionId(1));
     follower.step(LEADER, append(term(1)));
     follower.disconnected(LEADER, ConnectionId(1));
-    assert!(follower.tells(|it| *it == Event::LostLeader { leader: LEADER }));
+    assert!(follower.has_event(|it| *it == Event::LostLeader { leader: LEADER }));
 
     let mut voter = follower.clone();
     voter.step(N3, request_vote(term(2), EntryId::ZERO));
-    assert_eq!(voter.status().voted_for, Some(N3), "it withholds its vote no more");
+    assert_eq!(voter.status().voted_for, Some(N3), "stickiness has ended");
 
     follower.ticks(4);
     assert_eq!(follower.role_name(), RoleName::PreCandidate);
 }
 
-/// A long entry on a slow link takes longer than an election timeout, and the heartbeats wait
-/// behind it. The parts that arrive keep the follower from standing, and its leader from giving up.
+/// On a slow link, a long entry takes more than an election timeout, and heartbeats queue behind
+/// it. Its arriving bytes keep the follower from campaigning and the leader from stepping down.
 #[test]
-fn a_message_that_is_arriving_is_a_sign_of_life() {
-    let mut leader = server(1).settled_leader();
+fn a_partly_received_message_counts_as_contact() {
+    let mut leader = server(1).steady_leader();
     let mut follower = server(2);
     follower.step(N1, append(term(1)));
     follower.sync();
@@ -151,12 +153,12 @@ fn a_message_that_is_arriving_is_a_sign_of_life() {
 
     let before = follower.clone();
     follower.part_arrived(N3);
-    assert_eq!(*follower, *before, "nobody else keeps it from standing");
+    assert_eq!(*follower, *before, "only the leader restarts its timer");
 }
 
-/// A server that replays its log has as good a log as the others, but cannot serve for a while.
+/// A server that is replaying its log is as up-to-date as the others, but cannot serve yet.
 #[test]
-fn who_has_much_to_apply_lets_the_others_stand_first() {
+fn a_server_with_high_apply_lag_delays_its_candidacy() {
     let ids: Vec<(u64, u64)> = (1..=5000).map(|index| (index, 1)).collect();
     let mut follower = server(2);
     follower.connected(LEADER, ConnectionId(1));
@@ -177,13 +179,12 @@ fn who_has_much_to_apply_lets_the_others_stand_first() {
     follower.ticks(8);
     assert_eq!(follower.role_name(), RoleName::Follower);
     follower.ticks(24);
-    assert_eq!(follower.role_name(), RoleName::PreCandidate, "nobody else has stood");
+    assert_eq!(follower.role_name(), RoleName::PreCandidate, "no other server has campaigned");
 }
 
-/// An older connection that closes late has been replaced: the leader is still heard on the newer
-/// one (S53).
+/// The leader is still live on the newer connection (S53).
 #[test]
-fn an_older_connection_that_closes_late_means_nothing() {
+fn the_late_close_of_a_replaced_connection_is_ignored() {
     let mut follower = server(2);
     follower.connected(LEADER, ConnectionId(1));
     follower.step(LEADER, append(term(1)));
@@ -198,10 +199,10 @@ fn an_older_connection_that_closes_late_means_nothing() {
     assert!(!follower.has_events(), "nor does anybody else's");
 }
 
-/// The leader freezes, and the follower that times out first lacks some entries. The others refuse
-/// it, and one of them should not wait for its own timeout.
+/// The leader hangs, and the follower that times out first lacks entries. The others reject it, and
+/// one of them should campaign without waiting for its own timeout.
 #[test]
-fn who_refuses_a_shorter_log_stands_soon() {
+fn rejecting_a_shorter_log_triggers_a_fast_retry() {
     let slow = |options: &mut Options| options.election_max_ticks = 100;
     let mut better = server(2).with_options(slow).with_log(&[(1, 1), (2, 1)]);
     better.step(LEADER, append(term(1)).after(2, 1));
@@ -218,38 +219,36 @@ fn who_refuses_a_shorter_log_stands_soon() {
     assert!(soon <= 4);
     better.ticks(soon - 1);
     better.step(N3, pre_vote(term(2), at(1, 1)));
-    assert_eq!(better.ticks_until_due(), 1, "who asks again does not put that off");
+    assert_eq!(better.ticks_until_due(), 1, "a repeated request does not delay it");
 }
 
-/// A server that has lost the leader asks others that may still hear it. They will lose it in a
-/// moment, too, so the server asks again soon; but not for ever, or two halves of a cluster would
-/// ask each other at full speed.
+/// The voters may be about to lose the leader too, so the pre-candidate retries soon. Without a
+/// bound, two halves of a cluster would exchange requests at full speed forever.
 #[test]
-fn who_is_refused_because_of_a_heard_leader_asks_again_soon_a_few_times() {
-    let mut asker = server(2).pre_candidate();
+fn fast_retries_after_a_live_leader_rejection_are_bounded() {
+    let mut requester = server(2).pre_candidate();
     let refused = PreVoteReply { term: term(0), granted: false, leader_heard: true };
     let mut soon = |_| {
-        asker.take_events();
-        asker.step(N3, Message::PreVoteReply(refused.clone()));
-        asker.ticks(4);
-        asker.tells(|it| matches!(it, Event::BecamePreCandidate { .. }))
+        requester.take_events();
+        requester.step(N3, Message::PreVoteReply(refused.clone()));
+        requester.ticks(4);
+        requester.has_event(|it| matches!(it, Event::BecamePreCandidate { .. }))
     };
     assert!((0..8).all(&mut soon));
     let later = (0..20).filter(|&number| soon(number)).count();
     assert!(later <= 8, "once in a timeout of at least 10 ticks, not {later} times in 80");
 
-    // Hearing a leader ends the search, and the next one may hurry again.
-    asker.step(LEADER, append(term(1)));
-    asker.connected(LEADER, ConnectionId(1));
-    asker.disconnected(LEADER, ConnectionId(1));
-    asker.ticks(4);
-    assert_eq!(asker.role_name(), RoleName::PreCandidate);
+    // Finding a leader restores the budget of fast retries.
+    requester.step(LEADER, append(term(1)));
+    requester.connected(LEADER, ConnectionId(1));
+    requester.disconnected(LEADER, ConnectionId(1));
+    requester.ticks(4);
+    assert_eq!(requester.role_name(), RoleName::PreCandidate);
 }
 
-/// §5.2: when a majority has refused, the election is lost, and waiting for the timeout would only
-/// be time without a leader.
+/// §5.2: once a majority has rejected the candidate, waiting only prolongs the outage.
 #[test]
-fn a_lost_election_is_not_waited_out() {
+fn a_lost_election_triggers_a_fast_retry() {
     let mut candidate = server(1).candidate();
     candidate.sync();
     candidate.step(N2, no_vote(term(1)));
@@ -260,29 +259,28 @@ fn a_lost_election_is_not_waited_out() {
     assert_eq!(candidate.role_name(), RoleName::PreCandidate);
 }
 
-/// §5.5: messages get lost. With each heartbeat interval a candidate asks those servers again that
-/// have not answered, and no others.
+/// §5.5: messages can be lost. Each heartbeat interval, a candidate repeats its request to the
+/// servers that have not replied, and to no others.
 #[test]
 fn unanswered_vote_requests_are_repeated() {
-    for mut asker in [server(1).of(5).pre_candidate(), server(1).of(5).candidate()] {
-        asker.sync();
-        asker.send_all();
-        assert!(asker.sent(N2).is_empty());
-        asker.step(
+    for mut requester in [server(1).of(5).pre_candidate(), server(1).of(5).candidate()] {
+        requester.sync();
+        requester.send_all();
+        assert!(requester.sent(N2).is_empty());
+        requester.step(
             N3,
-            if asker.role_name() == RoleName::Candidate {
+            if requester.role_name() == RoleName::Candidate {
                 vote(term(1))
             } else {
                 pre_vote_granted(term(1))
             },
         );
-        asker.ticks(2);
-        assert_eq!((asker.sent(N2).len(), asker.sent(N3).len()), (1, 0));
+        requester.ticks(2);
+        assert_eq!((requester.sent(N2).len(), requester.sent(N3).len()), (1, 0));
     }
 }
 
-/// diss. §6.2: a leader that no majority answers must not keep its clients waiting; while a
-/// majority answers, it stays (S15). It counts itself.
+/// diss. §6.2: check-quorum. The leader counts itself, and stays while a majority replies (S15).
 #[test]
 fn a_leader_without_a_majority_steps_down() {
     let mut leader = server(1).of(5).leader();
@@ -298,13 +296,13 @@ fn a_leader_without_a_majority_steps_down() {
     }
     assert_eq!(leader.role_name(), RoleName::Follower, "two of five");
     let reason = StepDownReason::NoMajority;
-    assert!(leader.tells(|it| *it == Event::SteppedDown { term: term(1), reason }));
+    assert!(leader.has_event(|it| *it == Event::SteppedDown { term: term(1), reason }));
     assert!(leader.propose(command("x")).is_err());
     leader.tick_until(RoleName::PreCandidate); // its clock runs again
 }
 
-/// §5.2: a leader's election clock does not run. When it stops leading, in its own term or for a
-/// higher one, its clock starts anew, or the old leader would disturb its successor at once (L1).
+/// §5.2: a leader's election timer does not run. It restarts when leadership ends, in the same term
+/// or a higher one. Otherwise the old leader would disrupt its successor at once (L1).
 #[test]
 fn a_former_leader_waits_a_whole_timeout() {
     let late_winner = || {
@@ -331,20 +329,20 @@ fn a_former_leader_waits_a_whole_timeout() {
     assert_eq!(lonely.role_name(), RoleName::Follower);
 }
 
-/// Requests on a connection that has ended may be lost: they are repeated on the new one.
+/// Requests on the old connection may be lost.
 #[test]
-fn a_new_link_is_asked_again() {
-    for mut asker in [server(1).pre_candidate(), server(1).candidate()] {
-        asker.sync();
-        asker.send_all();
-        asker.link_renewed(N2);
-        assert_eq!((asker.sent(N2).len(), asker.sent(N3).len()), (1, 0));
+fn vote_requests_are_resent_after_a_reconnect() {
+    for mut requester in [server(1).pre_candidate(), server(1).candidate()] {
+        requester.sync();
+        requester.send_all();
+        requester.link_renewed(N2);
+        assert_eq!((requester.sent(N2).len(), requester.sent(N3).len()), (1, 0));
     }
 }
 
-/// A vote that arrives late, for this term or an earlier one, makes nobody a leader (L4).
+/// This holds for a vote of an earlier term, and for one that arrives after the election (L4).
 #[test]
-fn a_vote_for_another_time_does_not_count() {
+fn a_late_vote_elects_nobody() {
     let mut candidate = server(1).in_term(4).candidate();
     candidate.sync();
     candidate.step(N2, vote(term(4)));
@@ -354,28 +352,28 @@ fn a_vote_for_another_time_does_not_count() {
     assert_eq!(candidate.role_name(), RoleName::Follower, "somebody else has won meanwhile");
 }
 
-/// A server that is neither a member nor connected has no say, whatever it sends (S91).
+/// A server that is neither a member nor connected has no effect, whatever it sends (S91).
 #[test]
-fn strangers_are_ignored() {
-    let stranger = ServerId(9);
+fn messages_from_unknown_servers_are_ignored() {
+    let unknown = ServerId(9);
     for mut given in [server(2), server(2).candidate(), server(2).leader()] {
         let before = given.status();
         given.take_events();
-        given.step(stranger, append(term(99)).entries(&[(1, 1)]).leader_commit(1));
-        given.step(stranger, request_vote(term(99), at(9, 9)));
-        given.step(stranger, vote(before.term));
-        given.step(stranger, vote(before.term));
+        given.step(unknown, append(term(99)).entries(&[(1, 1)]).leader_commit(1));
+        given.step(unknown, request_vote(term(99), at(9, 9)));
+        given.step(unknown, vote(before.term));
+        given.step(unknown, vote(before.term));
         given.step(N2, append(term(99))); // nobody hears from itself either
         assert_eq!(given.status(), before);
         assert!(!given.has_messages(N1) || before.role == RoleName::Leader);
-        assert_eq!(given.take_events().len(), 5, "and it is told");
+        assert_eq!(given.take_events().len(), 5, "each is recorded");
     }
 }
 
-/// A term or index near the end of its range would leave no room to go on. It is refused at the
-/// door, as is a message that contradicts itself, so that no peer can make an assertion fail (S93).
+/// Numbers that could overflow and self-contradictory messages are rejected before `step`, so that
+/// no peer can trigger an assertion (S93).
 #[test]
-fn impossible_messages_are_refused_before_they_are_read() {
+fn malformed_messages_are_rejected() {
     let too_large = NUMBER_MAX + 1;
     let shape = |message: Message| message.check_shape();
     let number = Err(Malformed::NumberTooLarge(too_large));
@@ -409,7 +407,7 @@ fn impossible_messages_are_refused_before_they_are_read() {
     assert!(matches!(shape(of_nothing), Err(Malformed::NoSuchPart { .. })));
     assert_eq!(shape(install_reply(term(1), too_large, 0, false)), number);
     assert_eq!(shape(timeout_now(term(0))), Err(Malformed::TermZero));
-    let settled = Settled { term: term(1), index: index(too_large) };
+    let settled = FullyReplicated { term: term(1), index: index(too_large) };
     assert_eq!(shape(Message::Settled(settled)), number);
 }
 
@@ -425,15 +423,14 @@ fn a_single_server_elects_itself_and_commits_when_its_disk_has_it() {
     assert_eq!(alone.current_term(), term(1));
     alone.sync();
     assert_eq!(alone.role_name(), RoleName::Leader);
-    alone.propose(command("x")).expect("it leads");
+    alone.propose(command("x")).expect("it is the leader");
     let write = alone.take_write(usize::MAX).expect("the command is to be written");
     alone.persisted(write.ticket);
     assert_eq!(alone.status().commit_index, index(2));
 }
 
-/// The servers share a busy disk, and a sync may take longer than an election timeout. Votes come
-/// late, but a leader is elected all the same; and as no other disk is faster, it leads on while
-/// clients write (S48).
+/// An fsync can take longer than an election timeout. Votes are late, but the backoff lets a leader
+/// be elected. No other disk is faster, so it stays leader while clients write (S48).
 #[test]
 fn disks_slower_than_the_timeout_elect_a_leader_and_keep_it() {
     for sync_ticks in [3, 25, 45, 60] {
@@ -470,7 +467,7 @@ fn disks_slower_than_the_timeout_elect_a_leader_and_keep_it() {
                 }
             }
         }
-        // The last election of all.
+        // The time of the last election.
         assert!(elected_at.is_some_and(|tick| tick < 2000), "{sync_ticks}: {elected_at:?}");
         assert!(servers[0].status().commit_index > index(1000), "with syncs of {sync_ticks} ticks");
     }

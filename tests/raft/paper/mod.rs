@@ -1,55 +1,58 @@
-//! The paper as tests. Here: one test per rule of Figure 2, in the figure's order, each with the
-//! rule's tag. In `paper/`: Figure 13, and the rules that we added, by subject.
+//! The paper as tests. This file has one test for each rule of Figure 2, in the figure's order and
+//! with the rule's tag. The submodules cover Figure 13 and the extensions.
 //!
-//! Almost every test drives one server: given a past, when something happens, then something holds.
+//! Almost every test drives a single server: given a state, when an input arrives, then a property
+//! holds.
 //!
-//! Numbers such as (S8) and (L3) are rows of `tests/scenarios.md`: failures seen elsewhere.
-//! `[L3]` in square brackets is a rule of the figure.
+//! (S8) and (L3), in parentheses, are rows of `tests/scenarios.md`. `[L3]` is a rule of Figure 2.
 
+mod durability;
 mod elections;
 mod membership;
-mod promises;
 mod reads;
 mod replication;
 mod snapshots;
-mod thrift;
+mod thrifty;
 mod transfer;
 
 use crate::support::*;
-use raft_server::raft::message::{Message, Mismatch, RequestVote, Round};
+use raft_server::raft::message::{HeartbeatSeq, Message, Mismatch, RequestVote};
 use raft_server::raft::types::{EntryId, Payload, ServerId};
 use raft_server::raft::{Apply, Options, RoleName};
 
 // ---- AppendEntries at the receiver. ----
 
-/// [AE1] §5.1: a leader whose term is over must learn our term, and must change nothing here.
+/// [AE1] §5.1: a leader of an earlier term learns the current one and changes nothing.
 #[test]
-fn a_stale_leader_is_answered_with_our_term() {
+fn a_stale_leader_is_sent_the_current_term() {
     let mut follower = server(2).with_log(&[(1, 1)]).in_term(3);
     follower.step(LEADER, append(term(2)).after(1, 1).entries(&[(2, 2)]).leader_commit(2).round(9));
     assert_eq!(follower.log_ids(), [(1, 1)]);
     assert_eq!(follower.status().commit_index, index(0));
     assert_eq!(follower.status().leader, None);
     let answer = follower.append_reply(LEADER);
-    assert_eq!((answer.term, answer.round, answer.match_index), (term(3), Round(0), index(0)));
+    assert_eq!(
+        (answer.term, answer.round, answer.match_index),
+        (term(3), HeartbeatSeq(0), index(0))
+    );
 }
 
 /// [AE2] §5.3: entries may only follow an entry that both logs hold, or Log Matching would break.
 #[test]
-fn entries_that_do_not_follow_our_log_are_refused() {
+fn entries_that_fail_the_consistency_check_are_rejected() {
     let mut follower = server(2).with_log(&[(1, 1), (2, 1)]);
-    // Entry 2 of the leader is of term 2; ours is of term 1.
+    // The leader's entry 2 is from term 2, the follower's from term 1.
     follower.step(LEADER, append(term(3)).after(2, 2).entries(&[(3, 3)]).leader_commit(3).round(1));
     assert_eq!(follower.log_ids(), [(1, 1), (2, 1)]);
     assert_eq!(follower.status().commit_index, index(0));
     let answer = follower.append_reply(LEADER);
     assert_eq!(answer.mismatch, Some(Mismatch { prev_index: index(2), hint: at(2, 1) }));
-    assert_eq!(answer.match_index, index(0), "nothing is vouched for");
+    assert_eq!(answer.match_index, index(0), "nothing is acknowledged");
 }
 
-/// [AE3] §5.3: from the first entry that differs, the leader's log replaces ours.
+/// [AE3] §5.3: from the first conflict on, the leader's log replaces the follower's.
 #[test]
-fn a_conflicting_entry_goes_with_all_that_follow() {
+fn a_conflicting_entry_and_all_that_follow_are_deleted() {
     let mut follower = server(2).with_log(&[(1, 1), (2, 1), (3, 1), (4, 1)]);
     follower.step(LEADER, append(term(2)).after(1, 1).entries(&[(2, 1), (3, 2)]));
     assert_eq!(follower.log_ids(), [(1, 1), (2, 1), (3, 2)]);
@@ -61,7 +64,7 @@ fn only_entries_that_are_missing_are_appended() {
     let mut follower = server(2).with_log(&[(1, 1)]);
     follower.step(LEADER, append(term(2)).after(1, 1).entries(&[(2, 2), (3, 2)]));
     assert_eq!(follower.log_ids(), [(1, 1), (2, 2), (3, 2)]);
-    // A late, shorter message of the same leader: entry 2 is there, and 3 may be acknowledged.
+    // A delayed, shorter request. Entry 3 may be acknowledged, so it must stay.
     follower.step(LEADER, append(term(2)).after(1, 1).entries(&[(2, 2)]));
     follower.step(LEADER, append(term(2)).after(1, 1));
     assert_eq!(follower.log_ids(), [(1, 1), (2, 2), (3, 2)]);
@@ -74,16 +77,16 @@ fn commit_stops_at_the_last_new_entry() {
     let mut follower = server(2).with_log(&[(1, 1), (2, 1), (3, 1)]); // 3@T1 is the stale tail
     follower.step(LEADER, append(term(2)).after(1, 1).entries(&[(2, 1)]).leader_commit(3));
     assert_eq!(follower.status().commit_index, index(2));
-    // And the commit index never falls, whatever an older message says.
+    // The commit index never decreases, whatever a delayed request says.
     follower.step(LEADER, append(term(2)).after(2, 1).leader_commit(1));
     assert_eq!(follower.status().commit_index, index(2));
 }
 
 // ---- RequestVote at the receiver. ----
 
-/// [RV1] §5.1: a candidate of a term that is over gets no vote and learns our term.
+/// [RV1] §5.1: a candidate of an earlier term gets no vote and learns the current term.
 #[test]
-fn a_stale_candidate_is_refused_with_our_term() {
+fn a_stale_candidate_is_rejected_with_the_current_term() {
     let mut voter = server(2).in_term(3);
     voter.step(N3, request_vote(term(2), at(9, 2)));
     assert_eq!(voter.status().voted_for, None);
@@ -144,10 +147,10 @@ fn committed_entries_are_applied_once_and_in_order() {
     assert!(!follower.has_applies());
 }
 
-/// [ALL2] §5.1: a server that learns of a higher term follows in it, whatever its role and
-/// whichever message says so. A deposed leader's clock runs again (L1).
+/// [ALL2] §5.1: this holds for any role and any kind of message. A deposed leader's election timer
+/// runs again (L1).
 #[test]
-fn a_higher_term_makes_a_follower_of_anybody() {
+fn a_higher_term_makes_any_server_a_follower() {
     let messages: [Message; 4] = [
         append(term(9)).into(),
         reply(term(9)).into(),
@@ -170,23 +173,23 @@ fn a_higher_term_makes_a_follower_of_anybody() {
 
 // ---- Followers. ----
 
-/// [F1] §5.2: a follower answers candidates and leaders, and sends nothing on its own.
+/// [F1] §5.2: a follower responds to candidates and leaders, and sends nothing on its own.
 #[test]
-fn a_follower_answers_and_never_asks() {
+fn a_follower_only_responds() {
     let mut follower = server(2);
     assert!(follower.sent(N1).is_empty() && follower.sent(N3).is_empty());
     follower.step(LEADER, append(term(1)).round(4));
-    assert_eq!(follower.append_reply(LEADER).round, Round(4));
+    assert_eq!(follower.append_reply(LEADER).round, HeartbeatSeq(4));
     follower.step(N3, request_vote(term(1), at(9, 1)));
     assert_eq!(follower.sent(N3), [no_vote(term(1))]);
     assert!(follower.sent(LEADER).is_empty(), "one answer to one question");
 }
 
-/// [F2] §5.2: only the leader's messages and a granted vote put off the election. If any request
-/// did, a server that cannot win could keep the others from ever standing (L1).
+/// [F2] §5.2: only the leader's messages and a granted vote restart the election timer. If any
+/// request did, a server that cannot win could keep the others from campaigning (L1).
 #[test]
-fn a_follower_that_hears_nothing_starts_an_election() {
-    let patience = |disturb: &dyn Fn(&mut crate::support::Server)| {
+fn a_follower_that_times_out_starts_an_election() {
+    let ticks_to_timeout = |disturb: &dyn Fn(&mut crate::support::Server)| {
         let mut follower = server(2).with_log(&[(1, 2)]).in_term(5);
         (1..200).find(|&tick| {
             follower.tick();
@@ -199,23 +202,43 @@ fn a_follower_that_hears_nothing_starts_an_election() {
             false
         })
     };
-    let undisturbed = patience(&|_| {}).expect("it times out");
+    let undisturbed = ticks_to_timeout(&|_| {}).expect("it times out");
     assert!((10..=20).contains(&undisturbed), "after {undisturbed} ticks");
     let same = Some(undisturbed);
-    assert_eq!(patience(&|it| it.step(N3, request_vote(term(5), at(9, 1)))), same, "vote refused");
-    assert_eq!(patience(&|it| it.step(N3, pre_vote(term(6), at(9, 5)))), same, "pre-vote granted");
-    assert_eq!(patience(&|it| it.step(LEADER, append(term(4)))), same, "a stale leader");
-    assert_eq!(patience(&|it| it.step(N3, request_vote(term(6), at(9, 1)))), same, "a higher term");
-    assert_eq!(patience(&|it| it.step(LEADER, append(term(5)))), None, "a leader is heard");
-    assert_ne!(patience(&|it| it.step(N3, request_vote(term(5), at(9, 5)))), same, "vote granted");
+    assert_eq!(
+        ticks_to_timeout(&|it| it.step(N3, request_vote(term(5), at(9, 1)))),
+        same,
+        "vote refused"
+    );
+    assert_eq!(
+        ticks_to_timeout(&|it| it.step(N3, pre_vote(term(6), at(9, 5)))),
+        same,
+        "pre-vote granted"
+    );
+    assert_eq!(ticks_to_timeout(&|it| it.step(LEADER, append(term(4)))), same, "a stale leader");
+    assert_eq!(
+        ticks_to_timeout(&|it| it.step(N3, request_vote(term(6), at(9, 1)))),
+        same,
+        "a higher term"
+    );
+    assert_eq!(
+        ticks_to_timeout(&|it| it.step(LEADER, append(term(5)))),
+        None,
+        "the leader is live"
+    );
+    assert_ne!(
+        ticks_to_timeout(&|it| it.step(N3, request_vote(term(5), at(9, 5)))),
+        same,
+        "vote granted"
+    );
 }
 
 // ---- Candidates. ----
 
-/// [C1] §5.2: a candidate enters the next term, votes for itself, restarts its clock, and asks all
-/// others for their votes.
+/// [C1] §5.2: a candidate increments its term, votes for itself, restarts its timer and sends
+/// RequestVote to all other servers.
 #[test]
-fn a_candidate_votes_for_itself_and_asks_all_others() {
+fn a_candidate_votes_for_itself_and_requests_votes() {
     let mut candidate = server(1).with_log(&[(1, 1), (2, 3)]).pre_candidate();
     candidate.ticks(9);
     candidate.step(N2, pre_vote_granted(term(4)));
@@ -227,7 +250,7 @@ fn a_candidate_votes_for_itself_and_asks_all_others() {
         assert_eq!(candidate.sent(peer), [Message::RequestVote(request)]);
     }
     candidate.ticks(9);
-    assert_eq!(candidate.role_name(), RoleName::Candidate, "its clock began anew");
+    assert_eq!(candidate.role_name(), RoleName::Candidate, "its timer restarted");
 }
 
 /// [C2] §5.2: a candidate needs a majority of all servers, itself included, each once (L4, S5).
@@ -245,8 +268,8 @@ fn a_majority_of_votes_makes_a_leader() {
     assert_eq!(candidate.current_term(), term(4));
 }
 
-/// [C3] §5.2: a server that sends AppendEntries in our term leads it, even if its log does not
-/// match ours (L11).
+/// [C3] §5.2: the sender of an AppendEntries of the current term is the leader, even if the logs do
+/// not match (L11).
 #[test]
 fn a_candidate_yields_to_the_leader_of_its_term() {
     let (empty, longer_than_ours) = (append(term(1)), append(term(1)).after(7, 1));
@@ -259,8 +282,7 @@ fn a_candidate_yields_to_the_leader_of_its_term() {
     }
 }
 
-/// [C4] §5.2: an election that nobody wins is held again; here, that begins with pre-votes (diss.
-/// §9.6).
+/// [C4] §5.2: an election without a winner is repeated, starting with a pre-vote (diss. §9.6).
 #[test]
 fn a_candidate_without_a_majority_tries_again() {
     let mut candidate = server(1).candidate();
@@ -276,7 +298,7 @@ fn a_candidate_without_a_majority_tries_again() {
 /// [L1] §5.2: a leader sends heartbeats at once, and then again before any follower times out.
 #[test]
 fn a_leader_sends_heartbeats_at_once_and_then_regularly() {
-    let mut leader = server(1).settled_leader();
+    let mut leader = server(1).steady_leader();
     let mut fresh = server(1).leader();
     for peer in [N2, N3] {
         assert_eq!(fresh.appends(peer).len(), 1, "at once");
@@ -293,15 +315,15 @@ fn a_leader_sends_heartbeats_at_once_and_then_regularly() {
     }
 }
 
-/// At rest, a leader asks a follower for an echo only if it has not answered the last heartbeat.
-/// While a read is under way or the log grows, the leader asks with each heartbeat.
+/// An idle leader requests an ack only from a follower that did not answer the last heartbeat.
+/// While a read is pending or the log grows, each heartbeat requests one.
 #[test]
-fn a_leader_at_rest_asks_for_every_other_answer() {
-    let mut leader = server(1).settled_leader();
+fn an_idle_leader_requests_an_ack_with_every_other_heartbeat() {
+    let mut leader = server(1).steady_leader();
     let asks = |leader: &mut Server, peer| {
         let heartbeats = leader.appends(peer);
         assert_eq!(heartbeats.len(), 1);
-        heartbeats[0].round > Round(0)
+        heartbeats[0].round > HeartbeatSeq(0)
     };
     let mut asked = Vec::new();
     for _ in 0..5 {
@@ -314,7 +336,7 @@ fn a_leader_at_rest_asks_for_every_other_answer() {
     let (first, both, later) = ((false, false), (true, true), (false, true));
     assert_eq!(asked, [first, both, later, both, later]);
 
-    leader.propose(command("x")).expect("it leads");
+    leader.propose(command("x")).expect("it is the leader");
     leader.send_all();
     for _ in 0..3 {
         leader.ticks(2);
@@ -323,12 +345,11 @@ fn a_leader_at_rest_asks_for_every_other_answer() {
     }
 }
 
-/// A leader whose followers have all of its log sends heartbeats half as often, but three in the
-/// shortest election timeout. While a follower lacks entries, or may lack them, heartbeats repeat
-/// messages that may be lost.
+/// When all followers have the whole log, the interval doubles, as long as three heartbeats fit
+/// into the minimum election timeout. Otherwise heartbeats are needed to detect lost messages.
 #[test]
-fn a_leader_at_rest_sends_fewer_heartbeats() {
-    let mut leader = server(1).with_options(|it| it.election_min_ticks = 11).settled_leader();
+fn an_idle_leader_sends_fewer_heartbeats() {
+    let mut leader = server(1).with_options(|it| it.election_min_ticks = 11).steady_leader();
     let ticks_to_heartbeat = |leader: &mut Server| {
         let due = leader.ticks_until_due();
         leader.ticks(due - 1);
@@ -341,7 +362,7 @@ fn a_leader_at_rest_sends_fewer_heartbeats() {
     assert_eq!(ticks_to_heartbeat(&mut leader), 3);
 
     leader.ticks(2);
-    leader.propose(command("x")).expect("it leads");
+    leader.propose(command("x")).expect("it is the leader");
     leader.sync();
     leader.send_all();
     assert_eq!(ticks_to_heartbeat(&mut leader), 1, "the last was two ticks ago");
@@ -357,19 +378,18 @@ fn a_leader_at_rest_sends_fewer_heartbeats() {
     leader.send_all();
     assert_eq!(ticks_to_heartbeat(&mut leader), 2, "a probe may have been lost");
 
-    for (heartbeat_ticks, election_min_ticks, at_rest_ticks) in
+    for (heartbeat_ticks, election_min_ticks, idle_ticks) in
         [(5, 30, 9), (5, 300, 10), (5, 19, 6), (5, 18, 5), (4, 9, 4)]
     {
         let options = Options { heartbeat_ticks, election_min_ticks, ..options() };
-        assert_eq!(options.heartbeat_at_rest_ticks(), at_rest_ticks, "{options:?}");
+        assert_eq!(options.idle_heartbeat_ticks(), idle_ticks, "{options:?}");
     }
 }
 
-/// [L2] §5.3: a command is appended in the leader's term, and handed out to be applied and answered
-/// only when it is committed.
+/// [L2] §5.3: a command is appended in the leader's term and applied only once it is committed.
 #[test]
 fn a_leader_appends_and_answers_after_applying() {
-    let mut leader = server(1).settled_leader();
+    let mut leader = server(1).steady_leader();
     assert_eq!(leader.propose(command("x")), Ok(at(2, 1)));
     assert_eq!(leader.log_ids(), [(1, 1), (2, 1)]);
     leader.sync();
@@ -381,11 +401,15 @@ fn a_leader_appends_and_answers_after_applying() {
 }
 
 /// [L3] §5.3: a follower is sent the entries that it lacks. If the logs do not match, the leader
-/// looks further back; only the follower's answer says what matches, not what was sent (L5).
+/// backs up. The match index comes from the reply, not from what was sent (L5).
 #[test]
 fn a_leader_backs_up_until_the_logs_agree_and_sends_the_rest() {
     let mut leader = server(1).with_log(&[(1, 1), (2, 1), (3, 3), (4, 3)]).leader();
-    assert_eq!(leader.appends(N2)[0].prev, at(4, 3), "first question: the end of the old log");
+    assert_eq!(
+        leader.appends(N2)[0].prev,
+        at(4, 3),
+        "the first probe is at the end of the old log"
+    );
     // The follower's entries 3 and 4 are of term 2; its last before that is 2@T1.
     leader.step(N2, reply(term(4)).mismatch(4, at(4, 2)));
     let probe = leader.appends(N2);
@@ -399,9 +423,9 @@ fn a_leader_backs_up_until_the_logs_agree_and_sends_the_rest() {
 }
 
 /// [L4] §5.3, §5.4.2, Figure 8: only an entry of the leader's own term commits by being on a
-/// majority; it takes all earlier ones with it (L6, S4).
+/// majority. All earlier entries commit with it (L6, S4).
 #[test]
-fn an_old_entry_commits_only_through_one_of_our_term() {
+fn an_old_entry_commits_only_through_one_of_the_current_term() {
     let mut leader = server(1).of(5).with_log(&[(1, 1), (2, 2)]).leader(); // its no-op is 3@T3
     leader.sync();
     for follower in [N2, N3] {

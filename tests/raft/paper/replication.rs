@@ -1,8 +1,8 @@
-//! What we added to §5.3 on the leader's side: probing, streaming within a window, and which
-//! messages want a reply.
+//! Details of §5.3 at the leader: probing, pipelining within a window, commit notices and
+//! backpressure.
 
 use raft_server::raft::event::Event;
-use raft_server::raft::message::{AppendEntries, Message, Mismatch, Round};
+use raft_server::raft::message::{AppendEntries, HeartbeatSeq, Message, Mismatch};
 use raft_server::raft::types::{Command, EntryId};
 use raft_server::raft::{ReadId, Refused, RoleName};
 
@@ -27,58 +27,57 @@ fn a_heartbeat_checks_the_previous_entry_too() {
     assert_eq!(follower.append_reply(LEADER).mismatch, None);
 }
 
-/// §5.3: until the logs are known to agree, entries would be sent in vain. So the leader sends one
-/// empty probe at a time, and repeats it with the heartbeats in case it was lost.
+/// §5.3: until the logs are known to match, entries would probably be rejected. So the leader sends
+/// one empty probe at a time, and repeats it with each heartbeat in case it was lost.
 #[test]
 fn a_leader_probes_with_empty_messages_until_a_match_is_found() {
     let mut leader = server(1).with_log(&[(1, 1), (2, 1)]).leader();
     assert_eq!(ids(&leader.appends(N2)), [[]]);
-    leader.propose(command("x")).expect("it leads");
-    assert!(leader.sent(N2).is_empty(), "a probe is under way");
+    leader.propose(command("x")).expect("it is the leader");
+    assert!(leader.sent(N2).is_empty(), "a probe is in flight");
     leader.ticks(2);
     assert_eq!(ids(&leader.appends(N2)), [[]], "again");
     leader.step(N2, reply(term(2)).matching(2).round(1));
     assert_eq!(ids(&leader.appends(N2)), [[at(3, 2), at(4, 2)]], "and now all at once");
 }
 
-/// While a leader streams, it does not wait for acknowledgements: entries proposed after one
-/// message was taken leave with the next.
+/// A streaming leader does not wait for acknowledgements before it sends the next entries.
 #[test]
 fn a_leader_streams_entries_as_they_come() {
-    let mut leader = server(1).settled_leader();
-    leader.propose(command("x")).expect("it leads");
+    let mut leader = server(1).steady_leader();
+    leader.propose(command("x")).expect("it is the leader");
     assert_eq!(ids(&leader.appends(N2)), [[at(2, 1)]]);
-    leader.propose(command("y")).expect("it leads");
-    leader.propose(command("z")).expect("it leads");
+    leader.propose(command("y")).expect("it is the leader");
+    leader.propose(command("z")).expect("it is the leader");
     assert_eq!(ids(&leader.appends(N2)), [[at(3, 1), at(4, 1)]]);
 }
 
-/// The entries on their way to a slow follower are bounded (S54); an acknowledgement makes room.
-/// The window holds back entries only: never heartbeats, rounds or the commit index.
+/// The entries in flight to a slow follower are bounded (S54), and an acknowledgement frees space.
+/// Heartbeats and the commit index are never held back.
 #[test]
 fn a_full_window_holds_back_entries_and_nothing_else() {
     let mut leader = server(1)
         .with_options(|options| options.append_bytes_max = 400) // and its window has 1000
-        .settled_leader();
+        .steady_leader();
     for _ in 0..4 {
-        leader.propose(Command::from([b'x'; 290].as_slice())).expect("it leads");
+        leader.propose(Command::from([b'x'; 290].as_slice())).expect("it is the leader");
     }
     leader.sync();
     assert_eq!(ids(&leader.appends(N2)), [[at(2, 1)], [at(3, 1)], [at(4, 1)]], "330 bytes each");
     assert!(leader.sent(N2).is_empty());
 
-    leader.request_read(ReadId(1)).expect("it leads");
+    leader.request_read(ReadId(1)).expect("it is the leader");
     let round = leader.appends(N2);
-    assert!(round[0].entries.is_empty() && round[0].round > Round(0));
+    assert!(round[0].entries.is_empty() && round[0].round > HeartbeatSeq(0));
     assert_eq!(round[0].prev, at(4, 1), "after what was sent last, so that a loss is noticed");
     leader.ticks(2);
     assert_eq!(leader.appends(N2).len(), 1, "a heartbeat");
     leader.step(N3, reply(term(1)).matching(3));
     assert_eq!(leader.appends(N2)[0].leader_commit, index(3));
 
-    leader.step(N2, reply(term(1)).round(round[0].round.0)); // an echo makes no room
+    leader.step(N2, reply(term(1)).round(round[0].round.0)); // a heartbeat ack frees no space
     assert!(leader.sent(N2).is_empty());
-    leader.step(N2, reply(term(1)).matching(2)); // 660 bytes are still under way
+    leader.step(N2, reply(term(1)).matching(2)); // 660 bytes are still in flight
     assert_eq!(ids(&leader.appends(N2)), [[at(5, 1)]]);
 }
 
@@ -86,21 +85,21 @@ fn a_full_window_holds_back_entries_and_nothing_else() {
 /// (S56).
 #[test]
 fn an_empty_window_admits_an_entry_of_any_size() {
-    let mut leader = server(1).settled_leader();
-    leader.propose(Command::from([b'x'; 5000].as_slice())).expect("it leads");
-    leader.propose(command("y")).expect("it leads");
+    let mut leader = server(1).steady_leader();
+    leader.propose(Command::from([b'x'; 5000].as_slice())).expect("it is the leader");
+    leader.propose(command("y")).expect("it is the leader");
     assert_eq!(ids(&leader.appends(N2)), [[at(2, 1)]]);
     leader.step(N2, reply(term(1)).matching(2));
     assert_eq!(ids(&leader.appends(N2)), [[at(3, 1)]]);
 }
 
-/// One message carries a bounded number of bytes, and the window takes several messages.
+/// The size of one message is bounded, and the window holds several messages.
 #[test]
-fn a_long_way_to_go_is_cut_into_messages() {
+fn a_long_backlog_is_split_into_bounded_messages() {
     let mut leader =
-        server(1).with_options(|options| options.append_bytes_max = 130).settled_leader();
+        server(1).with_options(|options| options.append_bytes_max = 130).steady_leader();
     for _ in 0..6 {
-        leader.propose(command("x")).expect("it leads");
+        leader.propose(command("x")).expect("it is the leader");
     }
     let sizes: Vec<usize> = leader.appends(N2).iter().map(|it| it.entries.len()).collect();
     assert_eq!(sizes, [3, 3]); // of 41 bytes
@@ -110,8 +109,8 @@ fn a_long_way_to_go_is_cut_into_messages() {
 /// it (S49).
 #[test]
 fn a_lost_message_is_sent_again() {
-    let mut leader = server(1).settled_leader();
-    leader.propose(command("x")).expect("it leads");
+    let mut leader = server(1).steady_leader();
+    leader.propose(command("x")).expect("it is the leader");
     leader.sent(N2); // lost
     leader.ticks(2);
     let heartbeat = leader.appends(N2);
@@ -122,12 +121,11 @@ fn a_lost_message_is_sent_again() {
     assert_eq!(ids(&leader.appends(N2)), [[at(2, 1)]]);
 }
 
-/// Messages on a connection that has ended may be lost, so the leader asks again where the logs
-/// agree.
+/// Messages on the old connection may be lost.
 #[test]
-fn a_new_link_is_probed() {
-    let mut leader = server(1).settled_leader();
-    leader.propose(command("x")).expect("it leads");
+fn a_follower_is_probed_after_a_reconnect() {
+    let mut leader = server(1).steady_leader();
+    leader.propose(command("x")).expect("it is the leader");
     leader.sent(N2); // on the old link
     leader.link_renewed(N2);
     let probe = leader.appends(N2);
@@ -136,10 +134,10 @@ fn a_new_link_is_probed() {
     assert_eq!(ids(&leader.appends(N2)), [[at(2, 1)]]);
 }
 
-/// A server that was down during the election comes back: it is probed at the end of the log, like
-/// any follower of a new leader. No match is known, but that is no reason to send it the whole log.
+/// A server that was down during the election is probed at the end of the log. No match is known,
+/// but that is no reason to send it the whole log.
 #[test]
-fn a_new_link_during_a_probe_repeats_the_probe() {
+fn a_reconnect_during_a_probe_repeats_the_probe() {
     let mut leader = server(1).with_log(&[(1, 1), (2, 1), (3, 1)]).leader();
     leader.sent(N2); // the probe at 3, lost with the old link
     leader.link_renewed(N2);
@@ -147,12 +145,12 @@ fn a_new_link_during_a_probe_repeats_the_probe() {
     assert_eq!((probe[0].prev, ids(&probe)), (at(3, 1), vec![vec![]]));
 }
 
-/// A refusal is out of date if an acknowledgement of the same index has overtaken it; so is an old
-/// acknowledgement (S10).
+/// A rejection is stale if an acknowledgement of the same index has overtaken it. An old
+/// acknowledgement has no effect either (S10).
 #[test]
 fn stale_replies_move_nothing_back() {
-    let mut leader = server(1).settled_leader();
-    leader.propose(command("x")).expect("it leads");
+    let mut leader = server(1).steady_leader();
+    leader.propose(command("x")).expect("it is the leader");
     leader.sync();
     leader.sent(N2);
     leader.step(N2, reply(term(1)).matching(2));
@@ -164,13 +162,12 @@ fn stale_replies_move_nothing_back() {
     assert!(leader.sent(N2).is_empty(), "nobody is probed because of it");
 }
 
-/// Entries that match are on the follower's disk and stay there: however far back a hint points,
-/// the leader does not probe before them again (S10).
+/// Matching entries are on the follower's disk, however far back a hint points (S10).
 #[test]
-fn a_refusal_never_leads_below_what_matches() {
-    let mut leader = server(1).settled_leader();
+fn backing_up_stops_at_the_match_index() {
+    let mut leader = server(1).steady_leader();
     for number in [2, 3] {
-        leader.propose(command("x")).expect("it leads");
+        leader.propose(command("x")).expect("it is the leader");
         leader.sent(N2);
         leader.step(N2, reply(term(1)).matching(2.min(number)));
     }
@@ -178,23 +175,23 @@ fn a_refusal_never_leads_below_what_matches() {
     assert_eq!(leader.appends(N2)[0].prev, at(2, 1));
 }
 
-/// A refusal can arrive after the leader has gone back by itself and begun to stream again. It is
-/// about entries that are no longer under way, and must never move the leader forward (S53).
+/// A rejection can arrive after the leader has backed up and resumed streaming. It refers to
+/// entries that are no longer in flight and must not move `next_index` forward (S53).
 #[test]
-fn a_refusal_of_what_is_not_under_way_any_more_is_stale() {
-    let mut leader = server(1).settled_leader();
+fn a_rejection_from_before_the_last_back_up_is_ignored() {
+    let mut leader = server(1).steady_leader();
     for _ in 0..3 {
-        leader.propose(command("x")).expect("it leads");
+        leader.propose(command("x")).expect("it is the leader");
     }
     leader.sent(N2); // 2 to 4 arrive, and wait for the follower's disk …
-    leader.propose(command("y")).expect("it leads");
+    leader.propose(command("y")).expect("it is the leader");
     leader.sent(N2); // … 5 is lost …
     leader.ticks(2);
     leader.sent(N2); // … and a heartbeat after 5 is refused; the refusal takes its time.
     leader.link_renewed(N2);
     leader.sent(N2); // the probe at 1
     leader.step(N2, reply(term(1)).matching(1));
-    // Here it comes, from an older connection than the last answer: "not 5, but perhaps 4@T1".
+    // The rejection arrives on the old connection: a mismatch at 5, with the hint 4@T1.
     leader.step(N2, reply(term(1)).matching(1).mismatch(5, at(4, 1)));
     assert_eq!(leader.status().peers[0].next_index, index(2));
     assert_eq!(ids(&leader.appends(N2)), [[at(2, 1), at(3, 1), at(4, 1), at(5, 1)]]);
@@ -202,17 +199,20 @@ fn a_refusal_of_what_is_not_under_way_any_more_is_stale() {
 
 /// A message that only carries the commit index needs no reply.
 #[test]
-fn who_waits_for_a_commit_is_told_at_once_and_asks_no_reply() {
-    let mut leader = server(1).settled_leader();
+fn a_follower_with_waiting_clients_gets_commit_notices_at_once() {
+    let mut leader = server(1).steady_leader();
     let last_one = 3; // more than one in a tick
     for last in 2..=last_one {
-        leader.propose(command("x")).expect("it leads");
+        leader.propose(command("x")).expect("it is the leader");
         leader.await_commit(N3, index(last));
         leader.sync();
         leader.send_all();
         leader.step(N2, reply(term(1)).matching(last));
         let news = leader.appends(N3);
-        assert_eq!((news[0].leader_commit, news[0].round, news.len()), (index(last), Round(0), 1));
+        assert_eq!(
+            (news[0].leader_commit, news[0].round, news.len()),
+            (index(last), HeartbeatSeq(0), 1)
+        );
 
         let log: Vec<_> = (1..=last).map(|index| (index, 1)).collect();
         let mut follower = server(3).with_log(&log);
@@ -223,7 +223,7 @@ fn who_waits_for_a_commit_is_told_at_once_and_asks_no_reply() {
         assert!(follower.sent(N1).is_empty());
     }
     // Clients of N3 may also begin to wait after the entry is committed.
-    leader.propose(command("x")).expect("it leads");
+    leader.propose(command("x")).expect("it is the leader");
     leader.sync();
     leader.send_all();
     leader.step(N2, reply(term(1)).matching(last_one + 1));
@@ -232,13 +232,13 @@ fn who_waits_for_a_commit_is_told_at_once_and_asks_no_reply() {
     assert_eq!(leader.appends(N3)[0].leader_commit, index(last_one + 1));
 }
 
-/// A follower commits no further than the message reaches. The failing schedule: N3 has entry 2 on
-/// disk, and its answer is lost with both connections; 2 is committed with N2; the probe to N3
-/// reaches to 1; N3 answers that 2 matches, and nothing is left to send.
+/// N3 has entry 2 on disk, but its acknowledgement is lost with both connections. Entry 2 commits
+/// with N2. The probe to N3 is at 1, so N3 commits no further. N3 then reports a match at 2, and
+/// the leader must still send it the commit index.
 #[test]
-fn a_probe_tells_no_commit_beyond_its_own_place() {
-    let mut leader = server(1).settled_leader();
-    leader.propose(command("x")).expect("it leads");
+fn a_probe_conveys_no_commit_beyond_its_position() {
+    let mut leader = server(1).steady_leader();
+    leader.propose(command("x")).expect("it is the leader");
     leader.sync();
     leader.send_all();
     leader.step(N2, reply(term(1)).matching(2));
@@ -251,17 +251,16 @@ fn a_probe_tells_no_commit_beyond_its_own_place() {
     assert_eq!((news.prev, news.leader_commit), (at(2, 1), index(2)));
 }
 
-/// Messages are lost with their connection. The failing schedule: the last commit index, and a
-/// read's round, were sent on the old one, and an acknowledgement comes before the new one's probe
-/// is sent: the probe is not needed any more, and nothing is left to send.
+/// The commit index and a read's heartbeat were sent on the old connection. An acknowledgement then
+/// arrives before the probe is sent and makes the probe unnecessary. Both must still be repeated.
 #[test]
-fn what_was_told_on_a_lost_link_is_told_again() {
-    let mut leader = server(1).settled_leader();
-    leader.propose(command("x")).expect("it leads");
+fn notices_are_resent_after_a_reconnect() {
+    let mut leader = server(1).steady_leader();
+    leader.propose(command("x")).expect("it is the leader");
     leader.await_commit(N3, index(2));
     leader.sync();
     leader.send_all();
-    leader.request_read(ReadId(1)).expect("it leads");
+    leader.request_read(ReadId(1)).expect("it is the leader");
     leader.step(N2, reply(term(1)).matching(2));
     leader.send_all(); // lost
     leader.link_renewed(N3);
@@ -269,16 +268,15 @@ fn what_was_told_on_a_lost_link_is_told_again() {
     leader.step(N3, reply(term(1)).matching(2));
     leader.step(N2, reply(term(1)).matching(2));
     assert_eq!(leader.appends(N3)[0].leader_commit, index(2));
-    assert!(leader.appends(N2)[0].round > Round(1), "one of the two is asked for the round");
+    assert!(leader.appends(N2)[0].round > HeartbeatSeq(1), "one of the two is asked for the round");
 }
 
-/// Where no client waits for a commit, at most one message in each tick only carries the commit
-/// index. Otherwise the index goes with the next entries.
+/// A follower without waiting clients gets at most one commit notice per tick.
 #[test]
-fn other_news_of_commits_go_with_entries_or_with_ticks() {
-    let mut leader = server(1).with_options(|options| options.heartbeat_ticks = 3).settled_leader();
+fn other_followers_learn_of_commits_with_entries_or_ticks() {
+    let mut leader = server(1).with_options(|options| options.heartbeat_ticks = 3).steady_leader();
     let commit = |leader: &mut Server, last| {
-        leader.propose(command("x")).expect("it leads");
+        leader.propose(command("x")).expect("it is the leader");
         leader.sync();
         let entries = leader.appends(N3);
         leader.sent(N2);
@@ -286,7 +284,7 @@ fn other_news_of_commits_go_with_entries_or_with_ticks() {
         assert_eq!(leader.status().commit_index, index(last));
         entries[0].leader_commit
     };
-    // This tick's message has already told that the leader's first entry is committed.
+    // This tick's notice was used for the commit of the no-op.
     assert_eq!(commit(&mut leader, 2), index(1));
     assert_eq!(leader.appends(N3), [], "the next waits …");
     assert_eq!(commit(&mut leader, 3), index(2), "… for the next entries …");
@@ -302,7 +300,7 @@ fn other_news_of_commits_go_with_entries_or_with_ticks() {
 #[test]
 fn proposals_are_refused_when_too_much_is_uncommitted() {
     let mut leader =
-        server(1).with_options(|options| options.backlog_bytes_max = 100).settled_leader();
+        server(1).with_options(|options| options.backlog_bytes_max = 100).steady_leader();
     leader.propose(Command::from([b'x'; 500].as_slice())).expect("one of any size");
     let before = leader.status().last_index;
     assert_eq!(leader.propose(command("y")), Err(Refused::TooMuchUncommitted { bytes: 540 }));
@@ -317,11 +315,11 @@ fn proposals_are_refused_when_too_much_is_uncommitted() {
     assert!(leader.propose(command("y")).is_ok());
 }
 
-/// Commands must not be committed for ever faster than a slow state machine applies them (S55).
+/// Commands must not keep committing faster than a slow state machine applies them (S55).
 #[test]
 fn proposals_are_refused_when_too_much_waits_for_the_state_machine() {
     let mut leader =
-        server(1).with_options(|options| options.backlog_bytes_max = usize::MAX).settled_leader();
+        server(1).with_options(|options| options.backlog_bytes_max = usize::MAX).steady_leader();
     let mut last = leader.status().last_index.0;
     let refused = loop {
         if let Err(refused) = leader.propose(command("x")) {
@@ -338,7 +336,7 @@ fn proposals_are_refused_when_too_much_waits_for_the_state_machine() {
     leader.propose(command("y")).expect("all is applied");
 }
 
-/// Only the leader appends; a follower says whom to ask.
+/// Only the leader appends entries.
 #[test]
 fn a_follower_refuses_and_names_the_leader() {
     let mut follower = server(2);
@@ -348,7 +346,7 @@ fn a_follower_refuses_and_names_the_leader() {
     assert_eq!(follower.log_ids(), []);
 }
 
-/// Two leaders in one term would be the end of all safety: the server that sees them stops.
+/// Two leaders in one term violate Election Safety, so a server that sees them panics.
 #[test]
 #[should_panic(expected = "Election Safety")]
 fn a_second_leader_in_a_term_stops_the_server() {
@@ -357,8 +355,7 @@ fn a_second_leader_in_a_term_stops_the_server() {
     follower.step(N3, append(term(1)));
 }
 
-/// Leader Completeness (§5.4): a committed entry is never replaced; a server that is told to
-/// replace one stops.
+/// Leader Completeness (§5.4): a server that is asked to overwrite a committed entry panics.
 #[test]
 #[should_panic(expected = "Leader Completeness")]
 fn a_committed_entry_is_never_replaced() {
@@ -367,9 +364,8 @@ fn a_committed_entry_is_never_replaced() {
     follower.step(N3, append(term(2)).entries(&[(1, 2)]));
 }
 
-/// §5.2: a vote request and an AppendEntries of one term arrive together (S7). Once we have heard
-/// the leader, we vote for nobody in its term any more. And if we have voted for another candidate
-/// before, we still follow the winner.
+/// §5.2: a vote request and an AppendEntries of the same term arrive together (S7). A server that
+/// knows the leader grants no vote in that term. One that voted for the loser follows the winner.
 #[test]
 fn a_term_that_has_a_leader_gives_no_vote_to_another() {
     let mut follower = server(2).with_log(&[(1, 1)]);
@@ -384,13 +380,12 @@ fn a_term_that_has_a_leader_gives_no_vote_to_another() {
     assert_eq!((voter.role_name(), voter.status().leader), (RoleName::Follower, Some(LEADER)));
 }
 
-/// A disk that lies, or has lost a sector, takes the end of a follower's log. The leader must
-/// notice, even without an election. Otherwise the follower is of no use, and when the third server
-/// dies, nothing is committed any more though two servers are well.
+/// A faulty disk loses the end of a follower's log. The leader must notice without an election.
+/// Otherwise nothing would commit after the third server fails, although two are running.
 #[test]
 fn a_follower_that_lost_the_end_of_its_log_is_sent_it_again() {
-    let mut leader = server(1).settled_leader();
-    leader.propose(command("x")).expect("it leads");
+    let mut leader = server(1).steady_leader();
+    leader.propose(command("x")).expect("it is the leader");
     leader.sync();
     for peer in [N2, N3] {
         leader.sent(peer);
@@ -406,8 +401,11 @@ fn a_follower_that_lost_the_end_of_its_log_is_sent_it_again() {
     }
     assert_eq!(follower.log_ids(), [(1, 1), (2, 1)]);
     let lacks = Event::LacksVouched { follower: N2, last: index(2) };
-    assert!(leader.tells(|it| *it == lacks), "an old copy of its data looks like that, too (S45)");
-    leader.propose(command("y")).expect("it leads");
+    assert!(
+        leader.has_event(|it| *it == lacks),
+        "an old copy of its data looks like that, too (S45)"
+    );
+    leader.propose(command("y")).expect("it is the leader");
     leader.sync();
     leader.sent(N2).into_iter().for_each(|message| follower.step(LEADER, message));
     follower.sync();
@@ -415,10 +413,9 @@ fn a_follower_that_lost_the_end_of_its_log_is_sent_it_again() {
     assert_eq!(leader.status().commit_index, index(3), "with it, and without the third");
 }
 
-/// Acknowledgements on a connection that broke may be lost: they are repeated on the new one,
-/// without waiting for the next heartbeat.
+/// They may have been lost, and the leader should not have to wait for the next heartbeat.
 #[test]
-fn a_new_connection_is_told_what_is_acknowledged() {
+fn acknowledgements_are_resent_after_a_reconnect() {
     let mut follower = server(2).with_log(&[(1, 1)]);
     follower.step(LEADER, append(term(1)).after(1, 1).entries(&[(2, 1)]));
     follower.sync();

@@ -1,27 +1,27 @@
-//! InstallSnapshot at the receiver (Figure 13), in the figure's order; then what a leader does, and
-//! which entries are forgotten when a snapshot is taken (§7).
+//! InstallSnapshot at the follower, in the order of Figure 13. Then the leader's side, and log
+//! compaction (§7).
 //!
-//! A snapshot has 2500 bytes here and travels in parts of 1000.
+//! A snapshot has 2500 bytes here and is sent in chunks of 1000.
 
 use raft_server::raft::event::Event;
-use raft_server::raft::message::{AppendEntries, Message, Round, Settled};
+use raft_server::raft::message::{AppendEntries, FullyReplicated, HeartbeatSeq, Message};
 use raft_server::raft::types::{Entry, Payload, ServerId};
 use raft_server::raft::{Apply, ConnectionId, Options, SnapshotWork};
 
 use crate::support::*;
 
-/// A server that joins the three.
+/// A learner that is added to the three.
 const N4: ServerId = ServerId(4);
 
-/// A follower in term 3 with this log. The leader has sent it all parts of a snapshot that ends at
-/// entry 5, of term 2, and none is stored yet.
+/// A follower in term 3 with this log. It has received all chunks of a snapshot that ends at entry
+/// 5 of term 2, and stored none yet.
 fn about_to_install(log: &[(u64, u64)]) -> Server {
     let mut follower = server(2).with_log(log).in_term(3);
-    send_all_parts(&mut follower);
+    send_all_chunks(&mut follower);
     follower
 }
 
-fn send_all_parts(follower: &mut Server) {
+fn send_all_chunks(follower: &mut Server) {
     for offset in [0, 1000, 2000] {
         follower.step(LEADER, install(term(3), at(5, 2), offset, 1000.min(2500 - offset)));
     }
@@ -29,66 +29,65 @@ fn send_all_parts(follower: &mut Server) {
 
 fn installed(log: &[(u64, u64)]) -> Server {
     let mut follower = about_to_install(log);
-    let (transfer, snapshot) = follower.store_parts().expect("all parts are there");
+    let (transfer, snapshot) = follower.store_chunks().expect("all chunks have arrived");
     follower.snapshot_installed(transfer, snapshot, 2500);
     follower
 }
 
-/// [IS1] §5.1: as with every request, a leader whose term is over is told our term.
+/// [IS1] §5.1: as with any other request.
 #[test]
-fn a_stale_leaders_snapshot_is_answered_with_our_term() {
+fn a_stale_leaders_snapshot_is_rejected_with_the_current_term() {
     let mut follower = server(2).with_log(&[(1, 1)]).in_term(3);
     follower.step(LEADER, install(term(2), at(5, 2), 0, 1000));
-    assert!(follower.store_parts().is_none());
+    assert!(follower.store_chunks().is_none());
     assert_eq!(follower.append_reply(LEADER).term, term(3));
     assert_eq!(follower.status().receiving, None);
 }
 
-/// [IS2] Parts belong to one snapshot: another snapshot, or another leader, begins a new file.
+/// [IS2] Chunks belong to one snapshot. Another snapshot, or another leader, starts a new file.
 #[test]
 fn a_new_snapshot_begins_a_new_file() {
     let mut follower = server(2).in_term(3);
     follower.step(LEADER, install(term(3), at(5, 2), 0, 1000));
-    follower.store_parts();
+    follower.store_chunks();
     assert_eq!(follower.stored(LEADER), Some((1000, false)));
     // The leader has taken another snapshot meanwhile, and the rest of this one was lost.
     follower.step(LEADER, install(term(3), at(7, 3), 1000, 1000));
     assert_eq!(follower.stored(LEADER), Some((0, true)), "its beginning is missing");
     follower.step(LEADER, install(term(3), at(7, 3), 0, 1000));
-    follower.store_parts();
+    follower.store_chunks();
     assert_eq!(follower.status().receiving, Some((1000, 2500)));
-    // A part of the older one arrives late.
+    // A chunk of the older one arrives late.
     follower.step(LEADER, install(term(3), at(5, 2), 1000, 1000));
-    follower.store_parts();
+    follower.store_chunks();
     assert_eq!(follower.status().receiving, Some((1000, 2500)), "it changes nothing");
-    // Another leader's file may be made of other bytes.
+    // Another leader's file can have different bytes.
     follower.step(N3, install(term(4), at(7, 3), 1000, 1000));
     assert_eq!(follower.stored(N3), Some((0, true)));
 }
 
-/// [IS3] Each part is stored at its own offset: a part that comes twice is skipped, and after a gap
-/// nothing is stored (S82).
+/// [IS3] A duplicate chunk is skipped, and nothing is stored after a gap (S82).
 #[test]
-fn parts_are_stored_in_order_once() {
+fn chunks_are_stored_once_and_in_order() {
     let mut follower = server(2).in_term(3);
     follower.step(LEADER, install(term(3), at(5, 2), 1000, 1000));
-    follower.store_parts();
+    follower.store_chunks();
     assert_eq!(follower.stored(LEADER), Some((0, true)));
     for offset in [0, 0, 1000, 0, 1000] {
         follower.step(LEADER, install(term(3), at(5, 2), offset, 1000));
     }
     assert_eq!(follower.stored(LEADER), Some((0, false)), "taken, and not yet stored");
-    follower.store_parts();
-    assert_eq!(follower.stored(LEADER), Some((2000, false)), "told unasked");
+    follower.store_chunks();
+    assert_eq!(follower.stored(LEADER), Some((2000, false)), "reported without a query");
     follower.step(LEADER, install(term(3), at(5, 2), 2000, 0));
-    assert_eq!(follower.stored(LEADER), Some((2000, false)), "and told when asked");
+    assert_eq!(follower.stored(LEADER), Some((2000, false)), "and on a query");
 }
 
-/// [IS4] Nothing changes before all parts are on disk and a state has been built from them.
+/// [IS4] Nothing changes before all chunks are on disk and a state has been built from them.
 #[test]
-fn a_snapshot_counts_when_all_of_it_does() {
+fn a_snapshot_takes_effect_only_when_complete() {
     let mut follower = about_to_install(&[(1, 1)]);
-    let (transfer, _) = follower.store_parts().expect("all parts are there");
+    let (transfer, _) = follower.store_chunks().expect("all chunks have arrived");
     assert_eq!(
         (follower.status().last_index, follower.status().commit_index),
         (index(1), index(0))
@@ -97,18 +96,18 @@ fn a_snapshot_counts_when_all_of_it_does() {
         Message::AppendEntriesReply(reply) => reply.match_index < index(5),
         _ => true,
     }));
-    // The file was damaged on its way.
+    // The file was corrupted in transit.
     follower.snapshot_refused(transfer);
     follower.ticks(1);
     follower.step(LEADER, install(term(3), at(5, 2), 2500, 0));
-    assert_eq!(follower.stored(LEADER), Some((0, true)), "all of it, please");
+    assert_eq!(follower.stored(LEADER), Some((0, true)), "it requests the whole file");
     assert_eq!(follower.log_ids(), [(1, 1)]);
 }
 
-/// S35: a follower whose disk is full cannot store parts. It says how much it has, and asks for no
-/// more before a pause is over: otherwise each heartbeat would bring it a window of parts.
+/// S35: a follower with a full disk reports its progress but no gap until the backoff ends.
+/// Otherwise each heartbeat would bring it a window of chunks.
 #[test]
-fn what_could_not_be_stored_is_not_asked_for_at_once() {
+fn a_follower_backs_off_after_failing_to_store_a_chunk() {
     let mut follower = server(2)
         .with_log(&[(1, 1)])
         .with_options(|options| options.snapshots.retry_ticks = 3)
@@ -136,7 +135,7 @@ fn an_installed_snapshot_replaces_older_ones() {
     for offset in [0, 1000, 2000] {
         follower.step(LEADER, install(term(3), at(5, 2), offset, 1000.min(2500 - offset)));
     }
-    let (transfer, snapshot) = follower.store_parts().expect("all parts are there");
+    let (transfer, snapshot) = follower.store_chunks().expect("all chunks have arrived");
     follower.snapshot_installed(transfer, snapshot, 2500);
     assert_eq!(follower.snapshots_in_use(), [snapshot]);
     let crashed = follower.crash();
@@ -144,7 +143,7 @@ fn an_installed_snapshot_replaces_older_ones() {
     assert_eq!((crashed.status().commit_index, crashed.last_applied()), (index(5), index(5)));
 }
 
-/// [IS6] If the log agrees with the snapshot, the entries after it stay: they may be acknowledged
+/// [IS6] If the log matches the snapshot, the entries after it stay. They may be acknowledged
 /// (L12).
 #[test]
 fn a_suffix_that_agrees_is_kept() {
@@ -153,27 +152,27 @@ fn a_suffix_that_agrees_is_kept() {
     assert_eq!(follower.log_ids(), [(6, 2), (7, 3)]);
     assert!(follower.take_write(usize::MAX).is_none(), "its journal has all of it");
     follower.step(LEADER, append(term(3)).after(5, 2).entries(&[(6, 2)]).round(1));
-    assert_eq!(follower.log_ids(), [(6, 2), (7, 3)], "and it goes on behind it");
+    assert_eq!(follower.log_ids(), [(6, 2), (7, 3)], "and it continues after it");
 }
 
 /// [IS7] A log that ends before the snapshot, or has another entry there, is discarded. The journal
-/// begins anew after the snapshot.
+/// restarts after the snapshot.
 #[test]
 fn a_log_that_does_not_agree_is_discarded() {
     for log in [&[(1, 1)][..], &[(1, 1), (2, 1), (3, 1), (4, 1), (5, 1), (6, 1)]] {
         let mut follower = installed(log);
         assert_eq!(follower.log_ids(), []);
         assert_eq!(follower.log().last(), at(5, 2), "its term is known (L12)");
-        let write = follower.take_write(usize::MAX).expect("the journal is to begin anew");
+        let write = follower.take_write(usize::MAX).expect("the journal must restart");
         assert_eq!((write.base, write.entries.len()), (Some(snapshot(5, 2)), 0));
         follower.persisted(write.ticket);
         assert!(!follower.has_write());
     }
 }
 
-/// [IS7] If the journal begins anew, a write in flight proves no entry after the snapshot.
+/// [IS7] Its entries belong to the log that the snapshot has replaced.
 #[test]
-fn a_write_under_way_proves_nothing_behind_the_snapshot() {
+fn a_write_in_flight_proves_nothing_after_an_installed_snapshot() {
     let mut follower = server(2).in_term(3);
     follower.sync();
     let entries = [(1, 1), (2, 1), (3, 1), (4, 1), (5, 1), (6, 1)];
@@ -182,7 +181,7 @@ fn a_write_under_way_proves_nothing_behind_the_snapshot() {
     for offset in [0, 1000, 2000] {
         follower.step(LEADER, install(term(3), at(4, 1), offset, 1000.min(2500 - offset)));
     }
-    let (transfer, snapshot) = follower.store_parts().expect("all parts are there");
+    let (transfer, snapshot) = follower.store_chunks().expect("all chunks have arrived");
     follower.snapshot_installed(transfer, snapshot, 2500);
     follower.persisted(write.ticket);
     assert_eq!(follower.status().durable_index, index(4), "5 and 6 are written again");
@@ -195,9 +194,9 @@ fn a_write_under_way_proves_nothing_behind_the_snapshot() {
     assert!(follower.sent(LEADER).iter().any(acknowledged));
 }
 
-/// [IS8] The state machine goes on from the snapshot, and then applies the entries after it.
+/// [IS8] It then applies the entries after the snapshot.
 #[test]
-fn the_state_machine_goes_on_from_the_snapshot() {
+fn the_state_machine_is_restored_from_the_snapshot() {
     let mut follower = installed(&[(1, 1)]);
     follower.step(LEADER, append(term(3)).after(5, 2).entries(&[(6, 3)]).leader_commit(6));
     let applies = follower.take_applies(usize::MAX);
@@ -209,8 +208,8 @@ fn the_state_machine_goes_on_from_the_snapshot() {
     assert!(follower.take_applies(usize::MAX).is_empty());
 }
 
-/// A snapshot changes nothing if we have committed all of it already, and the leader learns that it
-/// may go on (S82).
+/// A snapshot that is already committed changes nothing, and the leader learns that it can continue
+/// with entries (S82).
 #[test]
 fn an_old_snapshot_changes_nothing() {
     let log = [(1, 1), (2, 1), (3, 2), (4, 2), (5, 2), (6, 2)];
@@ -220,7 +219,7 @@ fn an_old_snapshot_changes_nothing() {
     follower.sync();
     assert_eq!(follower.append_reply(LEADER).match_index, index(6));
     follower.step(LEADER, install(term(3), at(5, 2), 0, 1000));
-    assert!(follower.store_parts().is_none());
+    assert!(follower.store_chunks().is_none());
     assert_eq!(follower.append_reply(LEADER).match_index, index(6), "said again");
     assert_eq!(follower.log_ids(), log);
 }
@@ -230,7 +229,7 @@ fn an_old_snapshot_changes_nothing() {
 #[test]
 fn a_snapshot_outlives_the_leader_that_sent_it() {
     let mut follower = about_to_install(&[(1, 1)]);
-    let (transfer, snapshot) = follower.store_parts().expect("all parts are there");
+    let (transfer, snapshot) = follower.store_chunks().expect("all chunks have arrived");
     follower.step(N3, append(term(4)).round(1));
     follower.snapshot_installed(transfer, snapshot, 2500);
     assert_eq!(follower.log().last(), at(5, 2));
@@ -238,25 +237,24 @@ fn a_snapshot_outlives_the_leader_that_sent_it() {
     assert_eq!(follower.append_reply(N3).match_index, index(5));
 }
 
-/// A leader that lost its term and won another sends a snapshot again while we install the first
-/// copy. The second copy is not installed, too (S82).
+/// A leader that lost its term and won another resends a snapshot while the first copy is being
+/// installed (S82).
 #[test]
 fn a_snapshot_that_comes_again_is_installed_once() {
     let mut follower = about_to_install(&[(1, 1)]);
-    let (transfer, snapshot) = follower.store_parts().expect("all parts are there");
+    let (transfer, snapshot) = follower.store_chunks().expect("all chunks have arrived");
     for offset in [0, 1000, 2000] {
         follower.step(LEADER, install(term(5), at(5, 2), offset, 1000.min(2500 - offset)));
     }
     assert!(follower.snapshot_installed(transfer, snapshot, 2500));
-    assert!(follower.store_parts().is_none() && !follower.has_snapshot_work());
+    assert!(follower.store_chunks().is_none() && !follower.has_snapshot_work());
     follower.sync();
     assert_eq!(follower.append_reply(LEADER).match_index, index(5), "the leader is told so");
 }
 
-/// Entries that a snapshot covers need not be on our own disk: a majority of others has them. They
-/// are still to be written, so they are not forgotten (L13).
+/// Entries can commit on other servers' disks first. They must still be written here (L13).
 #[test]
-fn only_what_is_on_disk_is_forgotten() {
+fn only_durable_entries_are_compacted() {
     let mut follower = server(2).in_term(1);
     follower.sync();
     follower.step(LEADER, append(term(1)).entries(&[(1, 1), (2, 1)]).leader_commit(2));
@@ -266,28 +264,27 @@ fn only_what_is_on_disk_is_forgotten() {
     assert_eq!(write.entries.len(), 2);
 }
 
-/// A bounded tail of the log stays for followers that are a little behind; the rest goes.
+/// A bounded tail of the log stays for followers that are slightly behind.
 #[test]
 fn a_tail_of_the_log_is_kept() {
     let log: Vec<(u64, u64)> = (1..=20).map(|index| (index, 1)).collect();
     let mut leader = server(1)
         .with_log(&log)
         .with_options(|options| options.snapshots.tail_bytes = 5 * 40)
-        .settled_leader();
+        .steady_leader();
     leader.take_snapshot();
     let kept = leader.log_ids().len();
     assert!((1..=6).contains(&kept), "{kept} entries of some 45 bytes are kept");
 }
 
-/// Freeing a large log takes a while, and no other thread gets the lock meanwhile. So it is done in
-/// steps, and after each step the log is valid.
+/// Freeing a large log at once would hold the lock too long. The log is valid after each step.
 #[test]
-fn a_large_log_is_forgotten_tick_by_tick() {
+fn a_large_log_is_compacted_in_steps() {
     let log: Vec<(u64, u64)> = (1..=20).map(|index| (index, 1)).collect();
     let mut leader = server(1)
         .with_log(&log)
         .with_options(|options| options.snapshots.forget_entries_max = 8)
-        .settled_leader();
+        .steady_leader();
     leader.take_snapshot();
     let newest = leader.log().last_index().0;
     let mut bases = vec![leader.log().base().index.0];
@@ -298,9 +295,9 @@ fn a_large_log_is_forgotten_tick_by_tick() {
     assert_eq!(bases, [8, 16, newest, newest, newest]);
 }
 
-/// Memory holds the entries that a follower still lacks, but none that all have on disk.
+/// Memory keeps the entries that some follower still lacks.
 #[test]
-fn what_all_servers_have_is_forgotten_without_a_snapshot() {
+fn fully_replicated_entries_are_compacted_without_a_snapshot() {
     let mut leader = server(1)
         .with_log(&[(1, 1), (2, 1), (3, 1)])
         .with_options(|options| options.snapshots.settled_tail_bytes = 0)
@@ -310,22 +307,21 @@ fn what_all_servers_have_is_forgotten_without_a_snapshot() {
     leader.ticks(1);
     assert_eq!(leader.log_ids(), [(3, 1), (4, 2)], "server 3 lacks them");
     leader.step(N3, reply(term(2)).matching(4));
-    assert_eq!(leader.ticks_until_due(), 1, "there is something to forget");
+    assert_eq!(leader.ticks_until_due(), 1, "compaction is due");
     leader.ticks(1);
     assert_eq!(leader.log_ids(), []);
 }
 
-/// A follower has lost the end of its log, which it had acknowledged. That is outside the fault
-/// model, and all servers have forgotten these entries. Its leaders must not stop because of that:
-/// they take a snapshot for it.
+/// A follower has lost entries that it acknowledged and that all servers have compacted. That is
+/// outside Raft's fault model, but the leader must not panic. It takes a snapshot for the follower.
 #[test]
-fn who_has_lost_what_all_had_gets_a_snapshot_when_there_is_one() {
+fn a_follower_that_lost_compacted_entries_gets_a_new_snapshot() {
     let mut follower =
         server(2).in_term(1).with_options(|options| options.snapshots.settled_tail_bytes = 0);
     follower.step(LEADER, append(term(1)).entries(&[(1, 1), (2, 1)]).leader_commit(2));
     follower.sync();
     follower.take_applies(usize::MAX);
-    follower.step(LEADER, Message::Settled(Settled { term: term(1), index: index(2) }));
+    follower.step(LEADER, Message::Settled(FullyReplicated { term: term(1), index: index(2) }));
     follower.ticks(1);
     assert_eq!(follower.log_ids(), []);
     let mut leader = follower.leader();
@@ -338,12 +334,12 @@ fn who_has_lost_what_all_had_gets_a_snapshot_when_there_is_one() {
     leader.take_snapshot();
     leader.ticks(2);
     refuse(&mut leader);
-    assert_eq!(leader.parts(N3), [(0, 1000), (1000, 1000), (2000, 500)]);
+    assert_eq!(leader.chunks(N3), [(0, 1000), (1000, 1000), (2000, 500)]);
 }
 
-/// It refuses each heartbeat, also while the snapshot is being written for it. One is enough.
+/// It rejects each heartbeat, even while its snapshot is being written.
 #[test]
-fn who_has_lost_what_all_had_costs_one_snapshot() {
+fn a_follower_that_lost_compacted_entries_costs_one_snapshot() {
     let mut leader = server(1)
         .with_log(&[(1, 1), (2, 1), (3, 1)])
         .with_options(|options| options.snapshots.settled_tail_bytes = 0)
@@ -367,18 +363,17 @@ fn who_has_lost_what_all_had_costs_one_snapshot() {
     };
     refuse(&mut leader);
     leader.snapshot_saved(snapshot, 2500);
-    leader.propose(command("x")).expect("it leads");
+    leader.propose(command("x")).expect("it is the leader");
     leader.sync();
     leader.sent(N2);
     leader.step(N2, reply(term(2)).matching(5));
     assert!(!freezes(&mut leader), "one is enough");
 }
 
-/// The failing schedule: a server that joins is sent a snapshot, and all others have the entries
-/// after it. Then the next snapshot is taken. If these entries were forgotten now, the server would
-/// need that one, too.
+/// A learner is sent a snapshot, and all other servers have the entries after it. If the next
+/// snapshot compacted those entries, the learner would need that snapshot too.
 #[test]
-fn a_joining_server_is_sent_one_snapshot() {
+fn a_learner_is_sent_only_one_snapshot() {
     let mut leader = server(1)
         .with_log(&[(1, 1), (2, 1), (3, 1)])
         .with_options(|options| {
@@ -393,28 +388,28 @@ fn a_joining_server_is_sent_one_snapshot() {
     };
     write(&mut leader, 4);
     leader.take_snapshot();
-    leader.propose(command("x")).expect("it leads");
+    leader.propose(command("x")).expect("it is the leader");
     write(&mut leader, 5);
     assert_eq!(leader.log_ids(), [(5, 2)], "it is kept, as the log is short");
     leader.connected(N4, ConnectionId(1));
     leader.add_server(N4).expect("nothing else changes");
     leader.sent(N4);
     leader.step(N4, reply(term(2)).mismatch(4, at(0, 0)));
-    assert_eq!(leader.parts(N4), [(0, 1000), (1000, 1000), (2000, 500)]);
+    assert_eq!(leader.chunks(N4), [(0, 1000), (1000, 1000), (2000, 500)]);
     for last in 6..10 {
-        leader.propose(command("x")).expect("it leads");
+        leader.propose(command("x")).expect("it is the leader");
         write(&mut leader, last);
     }
     leader.take_snapshot();
     leader.ticks(2);
-    assert_eq!(leader.log_ids()[0], (5, 2), "it comes after the snapshot under way");
+    assert_eq!(leader.log_ids()[0], (5, 2), "it comes after the snapshot in flight");
     assert!(leader.ticks_until_due() > 0, "nothing is to be done about that");
 }
 
-/// The same for a member that has lost its log, which no disk should. Without the entries after its
-/// snapshot, and without a newer snapshot, the leader could not go on.
+/// The same for a voter that has lost its log. It needs the entries after its snapshot, because
+/// there is no newer one.
 #[test]
-fn the_log_is_kept_for_who_has_lost_what_all_had() {
+fn the_log_is_kept_for_a_follower_that_lost_its_log() {
     let mut leader = server(1)
         .with_log(&[(1, 1), (2, 1), (3, 1)])
         .with_options(|options| options.snapshots.settled_tail_bytes = 100)
@@ -426,25 +421,25 @@ fn the_log_is_kept_for_who_has_lost_what_all_had() {
     leader.step(N3, reply(term(2)).matching(4));
     write(&mut leader, 4);
     leader.take_snapshot();
-    leader.propose(command("x")).expect("it leads");
+    leader.propose(command("x")).expect("it is the leader");
     leader.step(N3, reply(term(2)).matching(5));
     write(&mut leader, 5);
     leader.link_renewed(N3);
     let prev = leader.appends(N3)[0].prev.index;
     leader.step(N3, reply(term(2)).mismatch(prev.0, at(0, 0)));
-    assert_eq!(leader.parts(N3), [(0, 1000), (1000, 1000), (2000, 500)]);
+    assert_eq!(leader.chunks(N3), [(0, 1000), (1000, 1000), (2000, 500)]);
     for last in 6..10 {
-        leader.propose(command("x")).expect("it leads");
+        leader.propose(command("x")).expect("it is the leader");
         write(&mut leader, last);
     }
     leader.step(N3, reply(term(2)).matching(4));
     assert_eq!(leader.appends(N3)[0].prev, at(4, 2), "it goes on after its snapshot");
 }
 
-/// The same for one that has lost only the end of its log, and falls silent before it has that
-/// again: the leader has forgotten what all had, and has no snapshot of it.
+/// The follower loses the end of its log and goes silent before it is repaired. The leader has
+/// compacted those entries early and has no snapshot of them.
 #[test]
-fn a_leader_outlives_who_loses_the_end_of_its_log_and_falls_silent() {
+fn a_leader_survives_a_follower_that_loses_entries_and_goes_silent() {
     let mut leader = server(1)
         .with_log(&[(1, 1), (2, 1), (3, 1)])
         .with_options(|options| options.snapshots.settled_tail_bytes = 100)
@@ -461,25 +456,25 @@ fn a_leader_outlives_who_loses_the_end_of_its_log_and_falls_silent() {
     leader.sent(N3);
     leader.step(N3, reply(term(2)).matching(2));
     for last in 5..10 {
-        leader.propose(command("x")).expect("it leads");
+        leader.propose(command("x")).expect("it is the leader");
         commit_up_to(&mut leader, last);
         leader.ticks(2);
     }
     assert_eq!(leader.log_ids()[0], (5, 2), "all had those before it");
-    assert!(leader.tells(|event| matches!(event, Event::LacksSettled { follower: N3, .. })));
+    assert!(leader.has_event(|event| matches!(event, Event::LacksSettled { follower: N3, .. })));
     leader.link_renewed(N3);
     refuse(&mut leader);
     leader.take_snapshot();
     leader.ticks(2);
     refuse(&mut leader);
-    assert_eq!(leader.parts(N3), [(0, 1000), (1000, 1000), (2000, 500)]);
+    assert_eq!(leader.chunks(N3), [(0, 1000), (1000, 1000), (2000, 500)]);
 }
 
-/// The failing schedule: server 1 gives server 4 its vote by an entry that only its own disk has.
-/// Server 2 leads meanwhile, and knows of three servers. What these have is not settled: server 1
-/// may lead again, with the vote of server 4, and must be able to send it the log.
+/// Server 1 promotes server 4 with an entry that only its own disk has. Server 2 then leads and
+/// knows of three servers. What those three have is not fully replicated: server 1 can lead again,
+/// with server 4 as a voter, and must be able to send it the log.
 #[test]
-fn nothing_is_settled_before_the_no_op_is_committed() {
+fn nothing_is_fully_replicated_before_the_no_op_is_committed() {
     let mut follower =
         server(2).in_term(1).with_options(|options| options.snapshots.settled_tail_bytes = 0);
     follower.step(LEADER, append(term(1)).entries(&[(1, 1), (2, 1)]).leader_commit(2));
@@ -502,7 +497,8 @@ fn nothing_is_settled_before_the_no_op_is_committed() {
     assert_eq!(settled(&mut leader), Some(index(3)));
 }
 
-/// A follower may soon lead: it keeps entries that others may lack, until told that none does.
+/// A follower can become leader, so it keeps entries until it learns that they are fully
+/// replicated.
 #[test]
 fn a_follower_keeps_what_others_may_lack() {
     let mut follower =
@@ -512,18 +508,18 @@ fn a_follower_keeps_what_others_may_lack() {
     follower.take_applies(usize::MAX);
     follower.ticks(1);
     assert_eq!(follower.log_ids(), [(1, 1), (2, 1)]);
-    follower.step(LEADER, Message::Settled(Settled { term: term(1), index: index(1) }));
-    assert_eq!(follower.ticks_until_due(), 1, "there is something to forget");
+    follower.step(LEADER, Message::Settled(FullyReplicated { term: term(1), index: index(1) }));
+    assert_eq!(follower.ticks_until_due(), 1, "compaction is due");
     follower.ticks(1);
     assert_eq!(follower.log_ids(), [(2, 1)]);
 }
 
-/// Heartbeats tell followers once which entries are settled. These must be committed, and on our
-/// own disk, too: after a crash we would ask for those that it lacks.
+/// Each new index is sent once, with a heartbeat. It must be committed and on the leader's own disk
+/// too, because after a crash the leader would need whatever is missing there.
 #[test]
-fn followers_are_told_what_is_settled() {
+fn followers_are_notified_of_the_fully_replicated_index() {
     let mut leader =
-        server(1).with_options(|options| options.snapshots.settled_tail_bytes = 0).settled_leader();
+        server(1).with_options(|options| options.snapshots.settled_tail_bytes = 0).steady_leader();
     let told = |leader: &mut Server| {
         leader.ticks(3);
         leader.sent(N3).into_iter().find_map(|message| match message {
@@ -533,7 +529,7 @@ fn followers_are_told_what_is_settled() {
     };
     assert_eq!(told(&mut leader), Some(1));
     assert_eq!(told(&mut leader), None);
-    leader.propose(command("x")).expect("it leads");
+    leader.propose(command("x")).expect("it is the leader");
     leader.send_all();
     leader.step(N2, reply(term(1)).matching(2));
     leader.step(N3, reply(term(1)).matching(2));
@@ -543,13 +539,13 @@ fn followers_are_told_what_is_settled() {
     assert_eq!(told(&mut leader), Some(2));
 }
 
-/// While we installed a snapshot, the same entries came from the next term's leader, and then we
-/// were elected. The snapshot then cuts the log that server 3 was about to be sent.
+/// While a follower installs a snapshot, it receives the same entries from the next leader and is
+/// then elected. The snapshot compacts the entries that server 3 was about to be sent.
 #[test]
 fn a_leader_that_installs_a_snapshot_sends_it_on() {
     let log = [(1, 1), (2, 1), (3, 1), (4, 1), (5, 2), (6, 2)];
     let mut follower = about_to_install(&log);
-    let (transfer, snapshot) = follower.store_parts().expect("all parts are there");
+    let (transfer, snapshot) = follower.store_chunks().expect("all chunks have arrived");
     let mut leader = follower.leader();
     leader.sent(N3);
     let current = leader.current_term();
@@ -557,11 +553,11 @@ fn a_leader_that_installs_a_snapshot_sends_it_on() {
     leader.sent(N3);
     leader.step(N3, reply(current).matching(2));
     assert!(leader.snapshot_installed(transfer, snapshot, 2500));
-    assert_eq!(leader.parts(N3), [(0, 1000), (1000, 1000), (2000, 500)]);
+    assert_eq!(leader.chunks(N3), [(0, 1000), (1000, 1000), (2000, 500)]);
 }
 
-/// §7: a follower that needs forgotten entries is sent the snapshot, within a window, with
-/// heartbeats in between; and then the entries after it.
+/// §7: a follower that needs compacted entries is sent the snapshot, within a window and with
+/// heartbeats in between. The entries after it follow.
 #[test]
 fn a_follower_far_behind_is_sent_the_snapshot() {
     let mut leader = server(1)
@@ -574,48 +570,47 @@ fn a_follower_far_behind_is_sent_the_snapshot() {
 
     assert_eq!(leader.appends(N3)[0].prev, at(4, 2), "it may have all that is gone");
     leader.step(N3, reply(term(2)).mismatch(4, at(0, 0)));
-    assert!(leader.tells(|event| matches!(event, Event::SendsSnapshot { follower: N3, .. })));
-    assert_eq!(leader.parts(N3), [(0, 1000), (1000, 1000)], "the window is full");
+    assert!(leader.has_event(|event| matches!(event, Event::SendsSnapshot { follower: N3, .. })));
+    assert_eq!(leader.chunks(N3), [(0, 1000), (1000, 1000)], "the window is full");
     leader.ticks(2);
     let sent = leader.sent(N3);
     assert!(sent.iter().any(|it| matches!(it, Message::AppendEntries(_))), "a heartbeat goes on");
     leader.step(N3, install_reply(term(2), 4, 1000, false));
-    assert_eq!(leader.parts(N3), [(2000, 500)]);
+    assert_eq!(leader.chunks(N3), [(2000, 500)]);
     leader.step(N3, install_reply(term(2), 4, 2500, false));
-    assert_eq!(leader.parts(N3), []);
+    assert_eq!(leader.chunks(N3), []);
 
-    leader.propose(command("x")).expect("it leads");
+    leader.propose(command("x")).expect("it is the leader");
     assert!(leader.appends(N3).is_empty(), "it is not installed yet");
     leader.step(N3, reply(term(2)).matching(4));
     let appended = leader.appends(N3);
     assert_eq!((appended[0].prev, appended[0].entries.len()), (at(4, 2), 1));
 }
 
-/// A connection that breaks loses parts, and a follower that restarts has none: the leader goes on
-/// from where the follower says it is.
+/// A broken connection loses chunks, and a restarted follower has none. The leader resumes from the
+/// offset that the follower reports.
 #[test]
 fn a_snapshot_is_resumed_where_the_follower_is() {
     let mut leader = sending_leader(0);
-    assert_eq!(leader.parts(N3), [(0, 1000), (1000, 1000), (2000, 500)]);
+    assert_eq!(leader.chunks(N3), [(0, 1000), (1000, 1000), (2000, 500)]);
     leader.step(N3, install_reply(term(2), 4, 1000, false));
     leader.link_renewed(N3);
-    assert_eq!(leader.parts(N3), [(1000, 1000), (2000, 500)], "the rest again");
+    assert_eq!(leader.chunks(N3), [(1000, 1000), (2000, 500)], "the rest again");
     leader.step(N3, install_reply(term(2), 4, 0, true));
-    assert_eq!(leader.parts(N3), [(0, 1000), (1000, 1000), (2000, 500)], "all again");
+    assert_eq!(leader.chunks(N3), [(0, 1000), (1000, 1000), (2000, 500)], "all again");
     leader.step(N3, install_reply(term(2), 3, 2500, false));
-    assert_eq!(leader.parts(N3), [], "an answer about another snapshot is old");
+    assert_eq!(leader.chunks(N3), [], "an answer about another snapshot is old");
     leader.ticks(2);
-    assert_eq!(leader.parts(N3), [(2500, 0)], "and it is asked");
+    assert_eq!(leader.chunks(N3), [(2500, 0)], "and it is asked");
 }
 
-/// S83: while a snapshot is being sent, the log after it is kept, or the follower would be sent
-/// snapshots for ever; but only up to a bound.
+/// S83: otherwise the follower would need one snapshot after another forever.
 #[test]
-fn the_log_behind_a_snapshot_under_way_is_kept_up_to_a_bound() {
+fn the_log_after_a_snapshot_in_transfer_is_kept_up_to_a_bound() {
     for (bound, base) in [(1_000_000, 4), (0, 6)] {
         let mut leader = sending_leader(bound);
-        leader.propose(command("x")).expect("it leads");
-        leader.propose(command("y")).expect("it leads");
+        leader.propose(command("x")).expect("it is the leader");
+        leader.propose(command("y")).expect("it is the leader");
         commit_up_to(&mut leader, 6);
         leader.take_snapshot();
         assert_eq!(leader.log().base().index, index(base));
@@ -623,19 +618,19 @@ fn the_log_behind_a_snapshot_under_way_is_kept_up_to_a_bound() {
     }
 }
 
-/// S83: how much is kept for a follower is decided once for each snapshot, not each time that some
-/// log is forgotten: a follower that has just got an older snapshot needs the log after it.
+/// S83: how much to keep is decided once per snapshot, not in each compaction step. A follower that
+/// has just installed an older snapshot needs the log after it.
 #[test]
-fn the_log_behind_a_snapshot_is_kept_when_the_follower_has_got_it() {
+fn the_log_after_a_snapshot_is_kept_once_the_follower_has_installed_it() {
     let mut leader = sending_leader(1_000_000);
-    leader.propose(command("x")).expect("it leads");
-    leader.propose(command("y")).expect("it leads");
+    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("y")).expect("it is the leader");
     commit_up_to(&mut leader, 6);
     leader.take_snapshot();
     leader.step(N3, reply(term(2)).matching(4));
     assert_eq!(leader.snapshots_in_use().len(), 1, "it needs no file any more");
     leader.ticks(5);
-    assert_eq!(leader.log().base().index, index(4), "but the log behind it");
+    assert_eq!(leader.log().base().index, index(4), "but the log after it");
 }
 
 /// S83: a follower that has its snapshot, but not yet the log after it, does not lose that log to
@@ -643,7 +638,7 @@ fn the_log_behind_a_snapshot_is_kept_when_the_follower_has_got_it() {
 #[test]
 fn the_log_is_kept_until_a_follower_has_caught_up() {
     let write = |leader: &mut Server, last: u64| {
-        leader.propose(command("x")).expect("it leads");
+        leader.propose(command("x")).expect("it is the leader");
         commit_up_to(leader, last);
     };
     let mut leader = sending_leader(1_000_000);
@@ -669,18 +664,18 @@ fn the_log_is_kept_until_a_follower_has_caught_up() {
     assert_eq!(leader.log().base().index, index(6));
 }
 
-/// A follower that has to begin again, because the data was damaged or its disk was full, gets the
-/// newest snapshot: if the leader's older file is damaged, it stays so for ever.
+/// A follower starts over if the data was corrupt or its disk was full. If the corruption is in the
+/// leader's older file, resending that file would never succeed.
 #[test]
-fn who_begins_again_is_sent_the_newest() {
+fn a_follower_that_starts_over_is_sent_the_newest_snapshot() {
     let mut leader = sending_leader(1_000_000);
-    assert_eq!(leader.parts(N3), [(0, 1000), (1000, 1000), (2000, 500)]);
+    assert_eq!(leader.chunks(N3), [(0, 1000), (1000, 1000), (2000, 500)]);
     leader.step(N3, install_reply(term(2), 4, 2500, false));
-    leader.propose(command("x")).expect("it leads");
+    leader.propose(command("x")).expect("it is the leader");
     commit_up_to(&mut leader, 5);
     let newest = leader.take_snapshot();
     leader.ticks(2);
-    assert_eq!(leader.parts(N3), [(2500, 0)], "it may be about to install the older one");
+    assert_eq!(leader.chunks(N3), [(2500, 0)], "it may be about to install the older one");
     leader.step(N3, install_reply(term(2), 4, 0, true));
     let sent = leader.sent(N3);
     let parts = sent.iter().filter_map(|message| match message {
@@ -690,10 +685,10 @@ fn who_begins_again_is_sent_the_newest() {
     assert_eq!(parts.collect::<Vec<_>>(), [0, 1000, 2000].map(|offset| (newest, offset)));
     // From now on, its replies about the older snapshot are out of date.
     leader.step(N3, install_reply(term(2), 4, 0, true));
-    assert_eq!(leader.parts(N3), []);
-    // It stores the newest in vain, too: the leader takes another once there are new entries.
+    assert_eq!(leader.chunks(N3), []);
+    // The newest fails too, so the leader takes another once there are new entries.
     leader.step(N3, install_reply(term(2), 5, 2500, false));
-    leader.propose(command("y")).expect("it leads");
+    leader.propose(command("y")).expect("it is the leader");
     leader.sync();
     leader.sent(N2);
     leader.step(N2, reply(term(2)).matching(6));
@@ -702,7 +697,7 @@ fn who_begins_again_is_sent_the_newest() {
     assert!(freezes(&mut leader));
 }
 
-/// A server that is down must not cost the leader memory and disk: when it comes back, it is sent
+/// A server that is down must not cost the leader memory or disk space. When it returns, it is sent
 /// the snapshot that is the newest then.
 #[test]
 fn nothing_is_kept_for_a_follower_that_is_down() {
@@ -711,14 +706,14 @@ fn nothing_is_kept_for_a_follower_that_is_down() {
         leader.tick();
         leader.step(N2, reply(term(2)).matching(4));
     }
-    leader.propose(command("x")).expect("it leads");
+    leader.propose(command("x")).expect("it is the leader");
     commit_up_to(&mut leader, 5);
     let newest = leader.take_snapshot();
     assert_eq!(leader.log().base().index, index(5));
     assert_eq!(leader.snapshots_in_use(), [newest]);
 }
 
-/// Entries up to `last` are on two disks, committed and handed out.
+/// Commits and applies the entries up to `last`, which are on two disks.
 fn commit_up_to(leader: &mut Server, last: u64) {
     leader.sync();
     leader.sent(N2);
@@ -744,10 +739,10 @@ fn sending_leader(catch_up_bytes_max: u64) -> Server {
     leader
 }
 
-/// After a disk error, the whole state must not be written again and again, unless there is reason
-/// to believe that it will do better now.
+/// After a disk error, the whole state must not be written again and again, unless space has become
+/// available.
 #[test]
-fn a_snapshot_that_failed_is_tried_again_after_a_pause() {
+fn a_failed_snapshot_is_retried_after_a_backoff() {
     let mut leader = server(1)
         .with_options(|options| options.snapshots.retry_ticks = 5)
         .with_log(&[(1, 1)])
@@ -769,42 +764,41 @@ fn a_snapshot_that_failed_is_tried_again_after_a_pause() {
     assert!(freezes(&mut leader));
 }
 
-/// A refusal made the leader send a snapshot. If it comes twice, the snapshot does not begin again.
+/// The first copy of the rejection started the transfer.
 #[test]
-fn a_refusal_that_comes_late_does_not_restart_a_snapshot() {
+fn a_duplicate_rejection_does_not_restart_a_snapshot() {
     let mut leader = sending_leader(0);
-    assert_eq!(leader.parts(N3), [(0, 1000), (1000, 1000), (2000, 500)]);
+    assert_eq!(leader.chunks(N3), [(0, 1000), (1000, 1000), (2000, 500)]);
     leader.step(N3, reply(term(2)).mismatch(4, at(0, 0)));
-    assert_eq!(leader.parts(N3), []);
+    assert_eq!(leader.chunks(N3), []);
 }
 
-/// While a follower was sent a snapshot, the log after it was cut: the entries that it needs next
-/// are in the newer snapshot.
+/// The log after a snapshot was compacted during its transfer, so the follower needs the newer one.
 #[test]
 fn a_snapshot_that_was_overtaken_is_followed_by_the_newest() {
     let mut leader = sending_leader(0);
-    leader.parts(N3);
+    leader.chunks(N3);
     for last in 5..=6 {
-        leader.propose(command("x")).expect("it leads");
+        leader.propose(command("x")).expect("it is the leader");
         commit_up_to(&mut leader, last);
     }
     let newest = leader.take_snapshot();
     assert_eq!(leader.log().base().index, newest.last.index);
     leader.step(N3, reply(term(2)).matching(4));
-    assert_eq!(leader.parts(N3), [(0, 1000), (1000, 1000), (2000, 500)]);
+    assert_eq!(leader.chunks(N3), [(0, 1000), (1000, 1000), (2000, 500)]);
     assert_eq!(leader.snapshots_in_use(), [newest]);
 }
 
-/// An idle leader now and then appends an entry that only tells the time: that is no reason for a
+/// An idle leader occasionally appends a no-op to advance log time. That is no reason for a
 /// snapshot, however old the last one is.
 #[test]
-fn a_store_that_nobody_changes_is_written_once() {
+fn an_unchanged_store_is_snapshotted_once() {
     let mut follower =
         server(2).with_options(|options| options.snapshots.age_ticks_max = 9).in_term(3);
     let noop = |number: u64| Entry { payload: Payload::Noop, ..entry(at(number, 3)) };
     let mut receive = |number: u64, entry: Entry| {
         let prev = if number == 1 { at(0, 0) } else { at(number - 1, 3) };
-        let (leader_commit, round) = (index(number), Round(0));
+        let (leader_commit, round) = (index(number), HeartbeatSeq(0));
         let entries = vec![entry];
         let message = AppendEntries { term: term(3), prev, entries, leader_commit, round };
         follower.step(LEADER, Message::AppendEntries(message));
@@ -847,10 +841,10 @@ fn snapshots_taken(
     taken
 }
 
-/// Servers hold the same log. They take turns, so that no majority is busy with a snapshot at once:
-/// with the first snapshot of a log, after a requested one, and after one that a leader has sent.
+/// No majority should be busy with snapshots at once. Staggering applies to the first snapshot,
+/// after a requested one, and after one received from the leader.
 #[test]
-fn servers_take_turns_with_their_snapshots() {
+fn snapshots_are_staggered_across_servers() {
     let nine = |options: &mut Options| options.snapshots.log_entries_max = 9;
     let mut fresh = [(1, N3), (2, N1), (3, N1)]
         .map(|(id, leader)| (server(id).with_options(nine).in_term(3), leader));
@@ -873,15 +867,15 @@ fn servers_take_turns_with_their_snapshots() {
     let taken = asked.each_mut().map(|(server, leader)| snapshots_taken(server, *leader, 0, 0));
     assert_eq!(taken, [vec![1, 10, 19, 28], vec![1, 4, 13, 22], vec![1, 7, 16, 25]]);
     let mut follower = server(2).with_options(nine).with_snapshot(1, 1, 2500).in_term(3);
-    send_all_parts(&mut follower);
-    let (transfer, snapshot) = follower.store_parts().expect("all parts are there");
+    send_all_chunks(&mut follower);
+    let (transfer, snapshot) = follower.store_chunks().expect("all chunks have arrived");
     follower.snapshot_installed(transfer, snapshot, 2500);
     assert_eq!(snapshots_taken(&mut follower, LEADER, 5, 2), [8, 17, 26, 35], "5 and a third of 9");
 }
 
-/// A snapshot that was still being written when the leader's was installed comes too late to count.
+/// It was still being written when the leader's newer snapshot was installed.
 #[test]
-fn an_older_snapshot_of_our_own_leaves_the_turn_as_it_is() {
+fn an_obsolete_local_snapshot_does_not_change_the_stagger() {
     let mut follower = server(2)
         .with_options(|options| options.snapshots.log_entries_max = 9)
         .with_log(&[(1, 1), (2, 2), (3, 2)])
@@ -889,8 +883,8 @@ fn an_older_snapshot_of_our_own_leaves_the_turn_as_it_is() {
     follower.step(LEADER, append(term(3)).after(3, 2).leader_commit(3));
     let applies = follower.take_applies(usize::MAX);
     let Some(&Apply::Freeze(ours)) = applies.last() else { panic!("a third of 9") };
-    send_all_parts(&mut follower);
-    let (transfer, snapshot) = follower.store_parts().expect("all parts are there");
+    send_all_chunks(&mut follower);
+    let (transfer, snapshot) = follower.store_chunks().expect("all chunks have arrived");
     follower.snapshot_installed(transfer, snapshot, 2500);
     follower.snapshot_saved(ours, 900);
     assert_eq!(snapshots_taken(&mut follower, LEADER, 5, 2), [8, 17, 26, 35]);

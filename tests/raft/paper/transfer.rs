@@ -1,4 +1,4 @@
-//! Handing leadership over (diss. §3.10).
+//! Leadership transfer (diss. §3.10).
 
 use raft_server::raft::event::Event;
 use raft_server::raft::message::Message;
@@ -7,29 +7,28 @@ use raft_server::raft::{ConnectionId, Refused, RoleName};
 
 use crate::support::*;
 
-fn is_told(leader: &mut Server, to: ServerId) -> bool {
+fn gets_timeout_now(leader: &mut Server, to: ServerId) -> bool {
     leader.sent(to).iter().any(|message| matches!(message, Message::TimeoutNow(_)))
 }
 
-/// A successor is told to stand only when it has all of the log: otherwise nobody would vote for
-/// it. Meanwhile the log does not grow.
+/// With a shorter log the successor could not win. The log does not grow during the transfer.
 #[test]
-fn a_successor_stands_when_it_has_the_whole_log() {
-    let mut leader = server(1).settled_leader();
-    leader.propose(command("x")).expect("it leads");
+fn timeout_now_is_sent_when_the_successor_has_the_whole_log() {
+    let mut leader = server(1).steady_leader();
+    leader.propose(command("x")).expect("it is the leader");
     leader.sync();
     assert_eq!(leader.transfer_leadership(Some(N2)), Ok(N2));
     assert_eq!(leader.propose(command("y")), Err(Refused::Transferring));
-    assert!(!is_told(&mut leader, N2), "it lacks an entry");
+    assert!(!gets_timeout_now(&mut leader, N2), "it lacks an entry");
     leader.step(N2, reply(term(1)).matching(2));
-    assert!(is_told(&mut leader, N2));
-    assert!(!is_told(&mut leader, N3));
+    assert!(gets_timeout_now(&mut leader, N2));
+    assert!(!gets_timeout_now(&mut leader, N3));
 }
 
-/// If the successor does not take over, clients must not wait for ever.
+/// If the successor does not take over, clients must not wait forever.
 #[test]
-fn a_hand_over_that_fails_is_given_up() {
-    let mut leader = server(1).settled_leader();
+fn a_transfer_that_times_out_is_aborted() {
+    let mut leader = server(1).steady_leader();
     leader.transfer_leadership(None).expect("both followers are there");
     for _ in 0..21 {
         leader.tick();
@@ -37,13 +36,13 @@ fn a_hand_over_that_fails_is_given_up() {
             leader.step(peer, reply(term(1)).matching(1));
         }
     }
-    assert!(leader.tells(|event| matches!(event, Event::HandoverFailed { .. })));
+    assert!(leader.has_event(|event| matches!(event, Event::HandoverFailed { .. })));
     assert!(leader.propose(command("y")).is_ok());
 }
 
-/// The successor asks for votes at once, without pre-votes, and the leader's followers vote for it.
+/// The successor campaigns without a pre-vote, and followers with a live leader vote for it.
 #[test]
-fn a_successors_votes_are_not_withheld() {
+fn a_transfer_bypasses_leader_stickiness() {
     let mut successor = server(2).with_log(&[(1, 1)]);
     successor.step(LEADER, append(term(1)).after(1, 1).round(1));
     successor.step(LEADER, timeout_now(term(1)));
@@ -62,9 +61,9 @@ fn a_successors_votes_are_not_withheld() {
     assert_eq!(voter.sent(N2), [vote(term(2))]);
 }
 
-/// Only the leader that a server follows may tell it to stand.
+/// Only a follower's own leader can make it campaign.
 #[test]
-fn a_stranger_cannot_make_a_candidate() {
+fn timeout_now_from_a_non_leader_is_ignored() {
     let mut follower = server(2).with_log(&[(1, 1)]);
     follower.step(LEADER, append(term(1)).after(1, 1).round(1));
     follower.send_all();
@@ -72,15 +71,14 @@ fn a_stranger_cannot_make_a_candidate() {
     assert_eq!((follower.status().term, follower.role_name()), (term(1), RoleName::Follower));
 }
 
-/// A server that is dead, or about to be found dead, must not be chosen: a leader that stops would
-/// leave without a successor.
+/// Otherwise a leader that is shutting down would leave no successor.
 #[test]
-fn a_successor_is_there() {
-    let mut leader = server(1).settled_leader();
+fn only_a_live_follower_is_chosen_as_successor() {
+    let mut leader = server(1).steady_leader();
     leader.connected(N2, ConnectionId(1));
     assert_eq!(leader.clone().transfer_leadership(None), Ok(N2), "both have all, one is connected");
 
-    let mut leader = server(1).settled_leader();
+    let mut leader = server(1).steady_leader();
     for _ in 0..11 {
         leader.tick();
         leader.step(N2, reply(term(1)).matching(1));
@@ -89,13 +87,13 @@ fn a_successor_is_there() {
     assert_eq!(leader.transfer_leadership(None), Ok(N2));
 }
 
-/// The message to the successor may be lost: it is repeated with each heartbeat.
+/// The message can be lost.
 #[test]
-fn a_successor_is_told_again() {
-    let mut leader = server(1).settled_leader();
+fn timeout_now_is_repeated_with_each_heartbeat() {
+    let mut leader = server(1).steady_leader();
     leader.transfer_leadership(Some(N2)).expect("it is there");
-    assert!(is_told(&mut leader, N2));
-    assert!(!is_told(&mut leader, N2));
+    assert!(gets_timeout_now(&mut leader, N2));
+    assert!(!gets_timeout_now(&mut leader, N2));
     leader.ticks(2);
-    assert!(is_told(&mut leader, N2));
+    assert!(gets_timeout_now(&mut leader, N2));
 }

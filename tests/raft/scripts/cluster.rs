@@ -1,9 +1,8 @@
-//! A few servers whose wires and disks are in the script's hand: nothing arrives and nothing is
-//! lost unless the script says so.
+//! A small cluster whose network and disks the script controls. No message is delivered or lost
+//! unless the script says so.
 //!
-//! After every command each server hands over all work that is due: messages go onto the wires,
-//! entries to its state machine, and writes to its disk, which syncs at once unless the script has
-//! slowed it down.
+//! After each command, every server does all the work that is due. It sends messages, applies
+//! entries and issues writes. A disk syncs at once unless the script has slowed it down.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -13,16 +12,16 @@ use raft_server::raft::message::Message;
 use raft_server::raft::quorum::Membership;
 use raft_server::raft::types::{Bytes, Entry, EntryId, ServerId, SnapshotId, Term};
 use raft_server::raft::{
-    Apply, ConnectionId, DoneRead, Options, Raft, ReadId, Recovered, SnapshotWork,
+    Apply, ConnectionId, Options, Raft, ReadId, ReadOutcome, Recovered, SnapshotWork,
 };
 
 use crate::render;
 use crate::support::{entry, options};
 
-/// The length of every snapshot: three parts.
+/// The length of each snapshot: three chunks.
 const SNAPSHOT_BYTES: u64 = 2500;
 
-/// A wire, from one server to another.
+/// A one-way link between two servers.
 pub type Wire = (ServerId, ServerId);
 
 pub struct Cluster {
@@ -38,7 +37,7 @@ pub struct Cluster {
     options: Options,
     connections: u64,
     reads: u64,
-    /// While this is set, messages are not noted.
+    /// While this is set, messages are left out of the transcript.
     pub events_only: bool,
     happened: Vec<String>,
     /// The leader seen in each term (Election Safety).
@@ -92,21 +91,21 @@ impl Cluster {
         node.raft.as_mut().ok_or(format!("{id} is down"))
     }
 
-    /// From now on a message carries one entry. To be called first, because all servers start anew.
+    /// Limits each message to one entry. Call it first, because it restarts all servers.
     pub fn one_entry_a_message(&mut self) {
         self.options.append_bytes_max = 1;
         self.servers().into_iter().for_each(|id| self.start(id));
     }
 
-    /// Only these vote at the beginning; the others may join. To be called first.
+    /// Sets the initial voters. The others can be added later. Call it first.
     pub fn begin_with(&mut self, members: Vec<ServerId>) {
         self.members = Membership::new(members);
         self.servers().into_iter().for_each(|id| self.start(id));
         self.happened.clear();
     }
 
-    /// Notes something that happened.
-    pub fn tell(&mut self, line: String) {
+    /// Adds a line to the transcript.
+    pub fn note(&mut self, line: String) {
         self.happened.push(line);
     }
 
@@ -116,9 +115,10 @@ impl Cluster {
 
     // ---- Disks and processes. ----
 
-    /// Gives a server this past: a log, by the terms of its entries, and a current term.
+    /// Sets a server's persistent state: a log, given by the terms of its entries, and a current
+    /// term.
     pub fn set_past(&mut self, id: ServerId, terms: &[u64], current_term: Term) {
-        let node = self.nodes.get_mut(&id).expect("asked by the caller");
+        let node = self.nodes.get_mut(&id).expect("checked by the caller");
         let id_at = |(before, &term): (usize, &u64)| crate::support::at(before as u64 + 1, term);
         node.disk.entries = terms.iter().enumerate().map(id_at).map(entry).collect();
         node.disk.hard_state.current_term = current_term;
@@ -131,7 +131,7 @@ impl Cluster {
     pub fn start(&mut self, id: ServerId) {
         let votes = self.members.contains(id);
         let membership = if votes { self.members.clone() } else { Membership::default() };
-        let node = self.nodes.get_mut(&id).expect("asked by the caller");
+        let node = self.nodes.get_mut(&id).expect("checked by the caller");
         let (recovered, options) = (node.disk.clone(), self.options.clone());
         node.raft = Some(Raft::new(id, membership, options, recovered, u64::from(id.0)));
         for peer in self.servers() {
@@ -144,7 +144,7 @@ impl Cluster {
 
     /// The process dies. What was not synced is gone, and its connections close.
     pub fn crash(&mut self, id: ServerId) {
-        let node = self.nodes.get_mut(&id).expect("asked by the caller");
+        let node = self.nodes.get_mut(&id).expect("checked by the caller");
         node.raft = None;
         node.writing = None;
         node.connections.clear();
@@ -181,7 +181,7 @@ impl Cluster {
 
     /// From now on this disk works only when the script says so.
     pub fn slow_disk(&mut self, id: ServerId) {
-        self.nodes.get_mut(&id).expect("asked by the caller").slow = true;
+        self.nodes.get_mut(&id).expect("checked by the caller").slow = true;
     }
 
     /// A slow disk begins a write of at most `bytes_max` bytes of entries, but at least one entry.
@@ -192,14 +192,14 @@ impl Cluster {
             let vote = it.voted_for.map_or("-".to_string(), |candidate| candidate.to_string());
             format!(" term={} vote={vote}", it.current_term)
         });
-        self.tell(format!("{id}  writes{hard_state} entries={}", render::ids(&write.entries)));
+        self.note(format!("{id}  writes{hard_state} entries={}", render::ids(&write.entries)));
         self.nodes.get_mut(&id).expect("it has a core").writing = Some(write);
         Ok(())
     }
 
     /// A slow disk ends the write that it has begun.
     pub fn end_write(&mut self, id: ServerId) -> Result<(), String> {
-        let node = self.nodes.get_mut(&id).expect("asked by the caller");
+        let node = self.nodes.get_mut(&id).expect("checked by the caller");
         let write = node.writing.take().ok_or(format!("{id} has begun no write"))?;
         persist(node, write);
         Ok(())
@@ -246,7 +246,7 @@ impl Cluster {
     pub fn put_copies(&mut self, wire: Wire) -> Result<(), String> {
         let copies = self.copies.remove(&wire).ok_or("no copy was set aside".to_string())?;
         for message in copies {
-            self.tell(format!("{} -> {}  {}  (late)", wire.0, wire.1, render::message(&message)));
+            self.note(format!("{} -> {}  {}  (late)", wire.0, wire.1, render::message(&message)));
             self.wires.entry(wire).or_default().push_back(message);
         }
         Ok(())
@@ -256,7 +256,7 @@ impl Cluster {
         for message in self.take_wire(wire, count)? {
             message.check_shape().map_err(|problem| problem.to_string())?;
             self.raft(wire.1)?.step(wire.0, message);
-            self.tell_events(wire.1);
+            self.note_events(wire.1);
         }
         Ok(())
     }
@@ -267,8 +267,8 @@ impl Cluster {
         self.reads += 1;
         let read = self.reads;
         match self.raft(id)?.request_read(ReadId(read)) {
-            Ok(()) => self.tell(format!("{id}  takes read {read}")),
-            Err(refused) => self.tell(format!("{id}  refuses read {read}: {refused}")),
+            Ok(()) => self.note(format!("{id}  takes read {read}")),
+            Err(refused) => self.note(format!("{id}  refuses read {read}: {refused}")),
         }
         Ok(())
     }
@@ -280,7 +280,7 @@ impl Cluster {
     }
 
     fn work_of(&mut self, id: ServerId) -> bool {
-        self.tell_events(id);
+        self.note_events(id);
         let node = self.nodes.get_mut(&id).expect("a server of the cluster");
         let slow = node.slow;
         let Some(raft) = &mut node.raft else { return false };
@@ -292,7 +292,7 @@ impl Cluster {
         if let Some(write) = write {
             persist(node, write);
         }
-        self.tell_events(id);
+        self.note_events(id);
         self.apply(id, applies);
         for to in peers {
             for mut message in self.raft(id).expect("it is up").take_messages(to) {
@@ -311,7 +311,7 @@ impl Cluster {
         for apply in applies {
             match apply {
                 Apply::Restore(snapshot) => {
-                    self.tell(format!("{id}  goes on from snapshot={snapshot}"));
+                    self.note(format!("{id}  restores snapshot={snapshot}"));
                 }
                 Apply::Freeze(snapshot) => {
                     let node = self.nodes.get_mut(&id).expect("a server of the cluster");
@@ -323,18 +323,18 @@ impl Cluster {
                     let first = self.applied.entry(entry.id.index.0).or_insert(entry.clone());
                     assert_eq!(*first, entry, "State Machine Safety: {id} applies something else");
                 }
-                Apply::Read(DoneRead::Ready { read, index }) => {
+                Apply::Read(ReadOutcome::Ready { read, index }) => {
                     reads.push(format!("{id}  answers read {} at index {index}", read.0));
                 }
-                Apply::Read(DoneRead::Failed { read }) => {
+                Apply::Read(ReadOutcome::Failed { read }) => {
                     reads.push(format!("{id}  fails read {}", read.0))
                 }
             }
         }
         if !entries.is_empty() {
-            self.tell(format!("{id}  applies {}", entries.join(", ")));
+            self.note(format!("{id}  applies {}", entries.join(", ")));
         }
-        reads.into_iter().for_each(|line| self.tell(line));
+        reads.into_iter().for_each(|line| self.note(line));
     }
 
     fn send(&mut self, wire: Wire, message: Message) {
@@ -342,21 +342,21 @@ impl Cluster {
         let lost = down || self.cut.contains(&wire);
         if !self.events_only {
             let note = if lost { "  (lost)" } else { "" };
-            self.tell(format!("{} -> {}  {}{note}", wire.0, wire.1, render::message(&message)));
+            self.note(format!("{} -> {}  {}{note}", wire.0, wire.1, render::message(&message)));
         }
         if !lost {
             self.wires.entry(wire).or_default().push_back(message);
         }
     }
 
-    fn tell_events(&mut self, id: ServerId) {
+    fn note_events(&mut self, id: ServerId) {
         let Ok(raft) = self.raft(id) else { return };
         for event in raft.take_events() {
             if let Event::BecameLeader { term, .. } = event {
                 let first = *self.leaders.entry(term).or_insert(id);
                 assert_eq!(first, id, "Election Safety: two leaders in {term}");
             }
-            self.tell(format!("{id}  {event}"));
+            self.note(format!("{id}  {event}"));
         }
     }
 
@@ -381,7 +381,7 @@ impl Cluster {
     }
 }
 
-/// Does the work of the snapshot worker, which is never slow here.
+/// Does the snapshot worker's tasks immediately.
 fn work_on_snapshot(raft: &mut Raft, disk: &mut Recovered) {
     while let Some(work) = raft.take_snapshot_work() {
         match work {
@@ -391,14 +391,14 @@ fn work_on_snapshot(raft: &mut Raft, disk: &mut Recovered) {
             }
             SnapshotWork::Install { transfer, snapshot } => {
                 disk.begin_after(snapshot);
-                let members = raft.membership().clone(); // no play changes them and takes one
+                let members = raft.membership().clone(); // no script with a snapshot changes it
                 raft.snapshot_installed(transfer, snapshot, members, SNAPSHOT_BYTES);
             }
         }
     }
 }
 
-/// Keeps what a start keeps of an older log: the entries after the snapshot, if the log agrees.
+/// Mirrors recovery: after a snapshot, only the later entries of a matching log are kept.
 trait Disk {
     fn begin_after(&mut self, snapshot: SnapshotId);
 }

@@ -4,8 +4,8 @@
 //! |---|---|
 //! | `cluster 5` | begins with this many new servers (without it, three) |
 //! | `members 1 2 3` | before anything happens: only these vote at the beginning |
-//! | `add 1 4` | server 1 is told to let server 4 join |
-//! | `remove 1 3` | server 1 is told to take the vote of server 3 |
+//! | `add 1 4` | server 1 adds server 4 as a learner |
+//! | `remove 1 3` | server 1 removes server 3 |
 //! | `one-entry-a-message` | before anything happens: an AppendEntries has one entry at most |
 //! | `log 2  1 1 4  term 5` | server 2 starts in term 5, with a log of entries of these terms |
 //! | `timeout 1` | server 1's clock runs until its election timeout, the others' stand still |
@@ -19,8 +19,8 @@
 //! | `elect 1` | `timeout 1` and `settle`, showing only the events of server 1 |
 //! | `propose 1 x` | a client's command arrives at server 1; clients of all servers wait for it |
 //! | `read 1` | a client's read arrives at server 1 |
-//! | `snapshot 1` | server 1 takes a snapshot, and forgets the log before it |
-//! | `transfer 1 2` | server 1 is told to hand leadership over to server 2 |
+//! | `snapshot 1` | server 1 takes a snapshot, and compacts its log |
+//! | `transfer 1 2` | server 1 transfers leadership to server 2 |
 //! | `slow 2` | from now on server 2's disk works only when told to |
 //! | `write 2`, `sync 2` | the slow disk takes the next write; the write is synced |
 //! | `write 2 first` | the same, but the write has only one entry |
@@ -43,13 +43,13 @@ pub fn execute(cluster: &mut Cluster, line: &str) -> Result<Vec<String>, String>
         ["add", id, other] => {
             let (id, other) = (server(id)?, server(other)?);
             if let Err(refused) = cluster.raft(id)?.add_server(other) {
-                cluster.tell(format!("{id}  does not add {other}: {refused}"));
+                cluster.note(format!("{id}  does not add {other}: {refused}"));
             }
         }
         ["remove", id, other] => {
             let (id, other) = (server(id)?, server(other)?);
             if let Err(refused) = cluster.raft(id)?.remove_server(other) {
-                cluster.tell(format!("{id}  does not remove {other}: {refused}"));
+                cluster.note(format!("{id}  does not remove {other}: {refused}"));
             }
         }
         ["one-entry-a-message"] => cluster.one_entry_a_message(),
@@ -72,7 +72,7 @@ pub fn execute(cluster: &mut Cluster, line: &str) -> Result<Vec<String>, String>
             settle(cluster)?;
             let its_own = format!("n{id}  ");
             let happened = cluster.take_happened().into_iter();
-            happened.filter(|line| line.starts_with(&its_own)).for_each(|line| cluster.tell(line));
+            happened.filter(|line| line.starts_with(&its_own)).for_each(|line| cluster.note(line));
         }
         ["copy", on] => cluster.copy(wire(on)?),
         ["repeat", on] => cluster.put_copies(wire(on)?)?,
@@ -90,7 +90,7 @@ pub fn execute(cluster: &mut Cluster, line: &str) -> Result<Vec<String>, String>
         ["transfer", id, to] => {
             let to = server(to)?;
             if let Err(refused) = cluster.raft(server(id)?)?.transfer_leadership(Some(to)) {
-                cluster.tell(format!("n{id}  refuses to hand over to {to}: {refused}"));
+                cluster.note(format!("n{id}  refuses to transfer leadership to {to}: {refused}"));
             }
         }
         ["slow", id] => cluster.slow_disk(server(id)?),
@@ -110,7 +110,7 @@ pub fn execute(cluster: &mut Cluster, line: &str) -> Result<Vec<String>, String>
         ["state"] => {
             for id in cluster.servers() {
                 let state = cluster.raft(id).map(|raft| render::state(raft));
-                cluster.tell(state.unwrap_or(format!("{id}  down")));
+                cluster.note(state.unwrap_or(format!("{id}  down")));
             }
         }
         _ => return Err(format!("no such command: {line}")),
@@ -165,18 +165,18 @@ fn propose(cluster: &mut Cluster, id: ServerId, command: &str) -> Result<(), Str
     let raft = cluster.raft(id)?;
     match raft.propose(Command::from(command.as_bytes())) {
         Ok(entry) => {
-            // Without a tick, only followers whose clients wait hear of each commit.
+            // Without a tick, only followers with waiting clients are notified of each commit.
             let peers: Vec<_> = raft.membership().peers_of(id).collect();
             peers.into_iter().for_each(|peer| raft.await_commit(peer, entry.index));
-            cluster.tell(format!("{id}  appends {entry} {command}"));
+            cluster.note(format!("{id}  appends {entry} {command}"));
         }
-        Err(refused) => cluster.tell(format!("{id}  refuses {command}: {refused}")),
+        Err(refused) => cluster.note(format!("{id}  refuses {command}: {refused}")),
     }
     Ok(())
 }
 
 fn number<N: std::str::FromStr>(word: &str) -> Result<N, String> {
-    word.parse().map_err(|_| format!("{word} is no number"))
+    word.parse().map_err(|_| format!("{word} is not a number"))
 }
 
 fn server(word: &str) -> Result<ServerId, String> {
@@ -188,6 +188,6 @@ fn servers(words: &[&str]) -> Result<Vec<ServerId>, String> {
 }
 
 fn wire(word: &str) -> Result<Wire, String> {
-    let (from, to) = word.split_once("->").ok_or(format!("{word} is no wire like 1->2"))?;
+    let (from, to) = word.split_once("->").ok_or(format!("{word} is not a link like 1->2"))?;
     Ok((server(from)?, server(to)?))
 }

@@ -1,9 +1,11 @@
-//! Golden scripts: small plays with a handful of servers, one property per file, named after it.
+//! Golden scripts: short scenarios with a few servers. Each file shows the property it is named
+//! for.
 //!
-//! A script holds comments (`#`), commands (`>`), and below each command what happened, as
-//! recorded. Messages go onto the wire when a server sends them (`n1 -> n2  …`) and arrive when the
-//! script says so; events tell what happens inside a server (`n1  …`). The commands are listed in
-//! `scripts/commands.rs`. `UPDATE_GOLDEN=1 cargo test --test raft scripts` records anew.
+//! A script holds comments (`#`), commands (`>`) and, below each command, its recorded output. A
+//! message (`n1 -> n2  …`) is shown when it is sent, and is delivered when the script says so.
+//! Other lines (`n1  …`) are events inside a server. `scripts/commands.rs` lists the commands.
+//!
+//! To record the output again: `UPDATE_GOLDEN=1 cargo test --test raft scripts`.
 
 mod cluster;
 mod commands;
@@ -27,7 +29,7 @@ fn every_script_goes_as_recorded() {
         if update && played != recorded {
             fs::write(&file, &played).expect("a script can be rewritten");
         } else if played != recorded {
-            failures += &format!("\n{name} went otherwise:\n{}", difference(&recorded, &played));
+            failures += &format!("\n{name} differs:\n{}", difference(&recorded, &played));
         }
     }
     assert!(
@@ -50,7 +52,7 @@ fn scripts_below(folder: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// Plays the script again, and returns it with what happens now below each command.
+/// Runs the script and returns it with the actual output below each command.
 fn play(name: &str, script: &str) -> String {
     let mut cluster = cluster::Cluster::new(3);
     let mut played = String::new();
@@ -70,7 +72,7 @@ fn play(name: &str, script: &str) -> String {
     played
 }
 
-/// From the first line that differs: what was recorded, and what happened.
+/// Shows the recorded and the actual output from the first line that differs.
 fn difference(recorded: &str, played: &str) -> String {
     let (recorded, played): (Vec<_>, Vec<_>) =
         (recorded.lines().collect(), played.lines().collect());

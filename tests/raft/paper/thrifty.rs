@@ -1,15 +1,14 @@
-//! Where commits are quick, a leader sends new entries at once only to as many followers as a
-//! majority needs.
+//! Thrifty replication: while commits are frequent, new entries go at once only to a bare majority.
 
 use raft_server::raft::types::{Command, EntryId, Index, ServerId};
 use raft_server::raft::{ConnectionId, Options};
 
 use crate::support::*;
 
-/// Makes this server the leader. All are connected and have two entries; this tick's message with
-/// entries has been sent to each follower.
+/// Makes this server the leader. All servers are connected and have two entries, and each follower
+/// has been sent this tick's batch.
 fn leading(server: Server, change: impl FnOnce(&mut Options)) -> Server {
-    let mut leader = server.with_options(change).settled_leader();
+    let mut leader = server.with_options(change).steady_leader();
     let followers = followers(&leader);
     for &follower in &followers {
         leader.connected(follower, ConnectionId(1));
@@ -36,9 +35,9 @@ fn entries(leader: &mut Server, to: ServerId) -> Vec<EntryId> {
     sent.map(|entry| entry.id).collect()
 }
 
-/// Proposes a command, and tells which followers are sent something at once.
+/// Proposes a command and returns the followers that are sent something at once.
 fn sent_at_once(leader: &mut Server) -> Vec<ServerId> {
-    leader.propose(command("x")).expect("it leads");
+    leader.propose(command("x")).expect("it is the leader");
     let sent =
         followers(leader).into_iter().filter(|&it| !entries(leader, it).is_empty()).collect();
     leader.sync();
@@ -57,17 +56,16 @@ fn a_majority_of_three_needs_one_follower() {
     assert_eq!(entries(&mut leader, N3), [at(3, 1), at(4, 1)]);
 }
 
-/// A leader writes each entry anyway, so a follower that has as much as the leader is spared first,
-/// whatever their ids.
+/// The leader writes each entry anyway, so it outranks a follower with as many, whatever their ids.
 #[test]
-fn a_leader_relies_on_itself_first() {
+fn the_leader_wins_ties_in_the_ranking() {
     let mut leader = thrifty(server(3));
     assert_eq!(sent_at_once(&mut leader), [N1]);
 }
 
-/// Nothing else is due with the next tick here: no heartbeat, and no news of a commit.
+/// No heartbeat or commit notice is due with the next tick here.
 #[test]
-fn the_next_tick_matters_to_who_waits() {
+fn deferred_entries_make_the_next_tick_due() {
     let mut leader = leading(server(1), |options| {
         (options.quick_commits, options.heartbeat_ticks) = (0, 5);
     });
@@ -84,16 +82,15 @@ fn a_majority_of_five_needs_two_followers() {
     assert_eq!(sent_at_once(&mut thrifty(server(1).of(5))), [N2, N3]);
 }
 
-/// A majority of two, and one of a server alone, need everybody.
+/// A majority of two servers needs both.
 #[test]
-fn a_small_cluster_can_spare_nobody() {
+fn a_cluster_of_two_defers_nothing() {
     assert_eq!(sent_at_once(&mut thrifty(server(1).of(2))), [N2]);
 }
 
-/// The needed follower hangs. With the next tick the other one gets ahead, and is needed from then
-/// on.
+/// The preferred follower hangs. With the next tick the other one overtakes it and takes its place.
 #[test]
-fn who_is_ahead_is_needed() {
+fn a_follower_that_overtakes_joins_the_majority() {
     let mut leader = thrifty(server(1));
     assert_eq!(sent_at_once(&mut leader), [N2]);
     leader.ticks(1);
@@ -104,33 +101,33 @@ fn who_is_ahead_is_needed() {
     assert_eq!(sent_at_once(&mut leader), [N3]);
 }
 
-/// Our own disk can be the one that nobody should wait for.
+/// The slowest disk can be the leader's own.
 #[test]
-fn two_followers_are_needed_if_our_disk_hangs() {
+fn two_followers_are_needed_if_the_leaders_disk_hangs() {
     let mut leader = thrifty(server(1));
-    leader.propose(command("x")).expect("it leads");
+    leader.propose(command("x")).expect("it is the leader");
     assert!(leader.take_write(usize::MAX).is_some(), "this write hangs");
     leader.ticks(1);
     for follower in [N2, N3] {
         assert_eq!(entries(&mut leader, follower), [at(3, 1)]);
         leader.step(follower, reply(term(1)).matching(3));
     }
-    leader.propose(command("x")).expect("it leads");
+    leader.propose(command("x")).expect("it is the leader");
     assert_eq!([N2, N3].map(|peer| entries(&mut leader, peer)), [[at(4, 1)], [at(4, 1)]]);
 }
 
-/// A connection that ends shows at once that its server cannot be relied on.
+/// A closed connection shows that its server cannot be relied on.
 #[test]
-fn who_hangs_up_is_not_needed() {
+fn a_disconnected_follower_leaves_the_majority_at_once() {
     let mut leader = thrifty(server(1));
     assert_eq!(sent_at_once(&mut leader), [N2]);
     leader.disconnected(N2, ConnectionId(1));
     assert_eq!(entries(&mut leader, N3), [at(3, 1)]);
 }
 
-/// A follower's client gets its answer only when that follower has applied its write.
+/// A follower replies to its client only after it has applied the write.
 #[test]
-fn who_has_waiting_clients_gets_entries_at_once() {
+fn a_follower_with_waiting_clients_gets_entries_at_once() {
     let mut leader = thrifty(server(1));
     assert_eq!(sent_at_once(&mut leader), [N2]);
     leader.await_commit(N3, Index(3));
@@ -146,24 +143,24 @@ fn a_successor_gets_entries_at_once() {
     assert_eq!(entries(&mut leader, N3), [at(3, 1)]);
 }
 
-/// Many bytes are worth a message, and no follower should get them all in one go.
+/// Deferring it would save little and cause a burst of work on the follower.
 #[test]
-fn much_is_sent_to_all_at_once() {
+fn a_large_batch_is_sent_to_all_at_once() {
     let mut leader = leading(server(1), |options| {
         (options.quick_commits, options.backlog_bytes_max) = (0, 1 << 20);
     });
-    leader.propose(Command::from(vec![0; 8 * 1024].as_slice())).expect("there is room for it");
+    leader.propose(Command::from(vec![0; 8 * 1024].as_slice())).expect("it fits");
     assert_eq!(entries(&mut leader, N3), [at(3, 1)]);
 }
 
-/// Where commits take long, a third disk may make up for a slow one: all get entries at once.
+/// When commits are slow, a third disk can make up for a slow one.
 #[test]
-fn a_leader_is_thrifty_while_commits_are_quick() {
+fn a_leader_is_thrifty_only_while_commits_are_frequent() {
     let mut leader = leading(server(1), |options| options.quick_commits = 3);
     let after_commits = |leader: &mut Server, count| {
         leader.ticks(1);
         for _ in 0..count {
-            leader.propose(command("x")).expect("it leads");
+            leader.propose(command("x")).expect("it is the leader");
             leader.sync();
             leader.send_all();
             let last = leader.log().last_index().0;

@@ -1,15 +1,15 @@
-//! Durability as a guard (diss. §3.8, §10.2.1): a promise leaves only when the server would still
-//! know it after a crash. And: owed replies belong to one term.
+//! Persistence (diss. §3.8, §10.2.1): votes and acknowledgements are sent only when they would
+//! survive a crash, and pending replies belong to one term.
 
 use raft_server::raft::RoleName;
 use raft_server::raft::event::{Event, StepDownReason};
-use raft_server::raft::message::{Message, RequestVote, Round};
+use raft_server::raft::message::{HeartbeatSeq, Message, RequestVote};
 use raft_server::raft::types::{HardState, ServerId};
 
 use crate::support::*;
 
-/// Figure 2, "persistent state": a vote that is sent and then forgotten can elect two leaders in
-/// one term (S1, L9).
+/// Figure 2, "persistent state": a vote that is sent and then lost can elect two leaders in one
+/// term (S1, L9).
 #[test]
 fn a_vote_is_on_disk_before_it_is_sent() {
     let mut voter = server(2);
@@ -31,8 +31,8 @@ fn a_vote_is_on_disk_before_it_is_sent() {
     assert_eq!(crashed.status().voted_for, Some(N1));
 }
 
-/// A refusal promises nothing, so it does not wait for the disk, not even while a vote for another
-/// candidate is being written.
+/// A rejection does not wait for the disk, even while a vote for another candidate is being
+/// written.
 #[test]
 fn a_refused_vote_is_sent_at_once() {
     let mut voter = server(2);
@@ -41,10 +41,9 @@ fn a_refused_vote_is_sent_at_once() {
     assert_eq!(voter.sent(N3), [no_vote(term(1))]);
 }
 
-/// A vote request tells the others that we voted for ourselves. Until that vote is on disk, no
-/// request leaves, the vote does not count, and our clock stands still: nobody has been asked yet.
+/// Until then no request is sent, the vote does not count, and the election timer does not run.
 #[test]
-fn a_vote_request_is_sent_when_our_own_vote_is_on_disk() {
+fn vote_requests_wait_for_the_candidates_own_vote_to_be_on_disk() {
     let mut candidate = server(1).candidate();
     candidate.ticks(100);
     assert_eq!(candidate.role_name(), RoleName::Candidate);
@@ -61,15 +60,14 @@ fn a_vote_request_is_sent_when_our_own_vote_is_on_disk() {
     assert_eq!(candidate.role_name(), RoleName::Leader);
 }
 
-/// §5.3: an acknowledgement is counted towards commitment, so it vouches only for what is on disk
-/// (S33, L9). The echo promises only the term: it leaves at once, or a slow disk would look like a
-/// dead server (S48).
+/// §5.3: an acknowledgement counts towards a commit, so it covers only what is on disk (S33, L9). A
+/// heartbeat ack does not wait, or a slow disk would look like a dead server (S48).
 #[test]
-fn the_echo_leaves_at_once_and_the_acknowledgement_waits_for_the_disk() {
+fn a_heartbeat_ack_is_sent_at_once_but_entries_wait_for_the_disk() {
     let mut follower = server(2).in_term(1);
     follower.step(LEADER, append(term(1)).entries(&[(1, 1), (2, 1)]).round(5));
-    let echo = follower.append_reply(LEADER);
-    assert_eq!((echo.round, echo.match_index), (Round(5), index(0)));
+    let ack = follower.append_reply(LEADER);
+    assert_eq!((ack.round, ack.match_index), (HeartbeatSeq(5), index(0)));
 
     let write = follower.take_write(usize::MAX).expect("the entries are to be written");
     follower.step(LEADER, append(term(1)).after(2, 1).entries(&[(3, 1)])); // while the disk works
@@ -80,8 +78,8 @@ fn the_echo_leaves_at_once_and_the_acknowledgement_waits_for_the_disk() {
     assert_eq!(follower.append_reply(LEADER).match_index, index(3));
 }
 
-/// An acknowledgement vouches for entries in the leader's *term*: a server that forgot the term
-/// could follow an earlier term's leader again, which would replace these very entries.
+/// A server that lost its term in a crash could follow an earlier term's leader again, which would
+/// overwrite the acknowledged entries.
 #[test]
 fn nothing_is_acknowledged_in_a_term_that_is_not_on_disk() {
     let mut follower = server(2).with_log(&[(1, 1)]);
@@ -91,10 +89,9 @@ fn nothing_is_acknowledged_in_a_term_that_is_not_on_disk() {
     assert_eq!(follower.append_reply(LEADER).match_index, index(1));
 }
 
-/// Entries left by an earlier leader are on disk, but this leader may not have them: we vouch only
-/// for entries that this leader's messages have covered (S9).
+/// Entries from an earlier leader are on disk, but the current leader may not have them (S9).
 #[test]
-fn only_what_this_terms_leader_has_covered_is_acknowledged() {
+fn only_entries_verified_against_the_current_leader_are_acknowledged() {
     let mut follower = server(2).with_log(&[(1, 1), (2, 1), (3, 1)]).in_term(2);
     follower.step(LEADER, append(term(2)).after(1, 1).entries(&[(2, 1)]).round(1));
     assert_eq!(follower.append_reply(LEADER).match_index, index(2));
@@ -104,8 +101,8 @@ fn only_what_this_terms_leader_has_covered_is_acknowledged() {
 /// follower: by its disk (S33).
 #[test]
 fn a_leader_counts_itself_when_its_disk_has_the_entry() {
-    let mut leader = server(1).settled_leader();
-    leader.propose(command("x")).expect("it leads");
+    let mut leader = server(1).steady_leader();
+    leader.propose(command("x")).expect("it is the leader");
     assert_eq!(leader.appends(N2).len(), 1, "sent before it is synced");
     leader.step(N2, reply(term(1)).matching(2));
     assert_eq!(leader.status().commit_index, index(1), "on one disk, not two");
@@ -116,8 +113,8 @@ fn a_leader_counts_itself_when_its_disk_has_the_entry() {
     assert_eq!(other.status().commit_index, index(2), "a majority need not include the leader");
 }
 
-/// Entries may be replaced while they are being written. That write then proves only the entries
-/// before them, or we would acknowledge an entry that is not on disk (S41).
+/// Entries can be replaced while they are being written. That write then proves only the entries
+/// before them. Otherwise an entry that is not on disk would be acknowledged (S41).
 #[test]
 fn truncation_clamps_what_the_disk_proves() {
     let given = || server(2).with_log(&[(1, 1), (2, 1), (3, 1)]);
@@ -159,10 +156,9 @@ fn a_write_takes_a_bounded_number_of_bytes() {
     assert_eq!(follower.take_write(0).map(|write| write.entries.len()), Some(1));
 }
 
-/// A follower whose state machine is slower than the cluster must not gather entries without end:
-/// it acknowledges no new ones until it has caught up a little. Earlier acknowledgements stay true.
+/// Otherwise unapplied entries would fill its memory. Earlier acknowledgements remain valid.
 #[test]
-fn who_applies_slowly_acknowledges_slowly() {
+fn a_follower_with_high_apply_lag_throttles_its_acknowledgements() {
     let mut follower = server(2).with_options(|options| {
         (options.backlog_bytes_max, options.snapshots.log_bytes_max) = (100, 50);
     });
@@ -173,17 +169,16 @@ fn who_applies_slowly_acknowledges_slowly() {
     let answer = follower.append_reply(LEADER);
     assert_eq!(
         (answer.round, answer.match_index),
-        (Round(1), index(0)),
+        (HeartbeatSeq(1), index(0)),
         "it is there all the same"
     );
     follower.take_applies(1);
     assert_eq!(follower.append_reply(LEADER).match_index, index(3), "two are left");
 }
 
-/// A reply of an older term that leaves late could vouch for an entry that has been replaced
-/// meanwhile. So a change of term drops all owed replies (S53).
+/// A reply from an earlier term could acknowledge an entry that has since been replaced (S53).
 #[test]
-fn what_is_owed_is_dropped_with_its_term() {
+fn pending_replies_are_dropped_when_the_term_changes() {
     let mut follower = server(2);
     follower.step(LEADER, append(term(1)).entries(&[(1, 1)]).round(3));
     follower.sync();
@@ -193,15 +188,15 @@ fn what_is_owed_is_dropped_with_its_term() {
     follower.step(N3, no_vote(term(2)));
     assert!(follower.sent(LEADER).is_empty() && follower.sent(N3).is_empty());
 
-    // Nor may we vouch to the new leader for what the old leader's messages covered.
+    // What was verified against the old leader is not acknowledged to the new one either.
     follower.sync();
     follower.step(N3, append(term(2)).round(1));
     assert_eq!(follower.append_reply(N3).match_index, index(0));
 }
 
-/// This term's leader does not know what we acknowledged to an earlier one, so it is told, too.
+/// The new leader does not know what was acknowledged to its predecessor.
 #[test]
-fn each_terms_leader_is_told_what_matches() {
+fn entries_are_acknowledged_again_to_a_new_leader() {
     let mut follower = server(2).in_term(1);
     follower.step(LEADER, append(term(1)).entries(&[(1, 1)]));
     follower.sync();
@@ -211,26 +206,30 @@ fn each_terms_leader_is_told_what_matches() {
     assert_eq!(follower.append_reply(N3).match_index, index(1));
 }
 
-/// Requests that arrive together get one reply, which says what is true when it is taken.
+/// Requests that arrive together get one reply, which describes the state at that moment.
 #[test]
-fn a_reply_is_made_when_it_is_taken() {
+fn a_reply_is_built_when_it_is_taken() {
     let mut follower = server(2).in_term(1);
     follower.step(LEADER, append(term(1)).entries(&[(1, 1)]).round(3));
     follower.step(LEADER, append(term(1)).after(1, 1).entries(&[(2, 1)]).round(4));
     follower.step(LEADER, append(term(1)).entries(&[(1, 1)]).round(2)); // late
     follower.sync();
     let answer = follower.append_reply(LEADER);
-    assert_eq!((answer.round, answer.match_index), (Round(4), index(2)), "one reply for both");
+    assert_eq!(
+        (answer.round, answer.match_index),
+        (HeartbeatSeq(4), index(2)),
+        "one reply for both"
+    );
 }
 
-/// A leader whose disk hangs, while those of a majority do not, holds up the cluster: one of the
-/// others would do better. If all disks are slow, stepping down helps nobody (S16, S48).
+/// Such a leader holds up the cluster. If all disks are slow, stepping down does not help (S16,
+/// S48).
 #[test]
 fn a_leader_whose_disk_hangs_steps_down_if_the_others_do_not() {
     let hung = |matched: &[ServerId], taken_at: u32, write_ticks: u32| {
-        let mut leader = server(1).settled_leader();
+        let mut leader = server(1).steady_leader();
         let mut write = None;
-        leader.propose(command("x")).expect("it leads");
+        leader.propose(command("x")).expect("it is the leader");
         for tick in 0..60 {
             for peer in [N2, N3] {
                 let match_index = if matched.contains(&peer) { 2 } else { 1 };
@@ -244,25 +243,25 @@ fn a_leader_whose_disk_hangs_steps_down_if_the_others_do_not() {
             leader.tick();
         }
         let reason = StepDownReason::HungDisk;
-        leader.tells(|it| *it == Event::SteppedDown { term: term(1), reason })
+        leader.has_event(|it| *it == Event::SteppedDown { term: term(1), reason })
     };
-    let for_ever = u32::MAX;
-    assert!(hung(&[N2, N3], 0, for_ever));
-    assert!(hung(&[N2, N3], for_ever, for_ever), "the log writer hangs in something else");
-    assert!(hung(&[N2, N3], 30, for_ever), "it began late, and hangs");
-    assert!(!hung(&[N2], 0, for_ever), "one other is no majority without us");
-    assert!(!hung(&[], 0, for_ever));
+    let forever = u32::MAX;
+    assert!(hung(&[N2, N3], 0, forever));
+    assert!(hung(&[N2, N3], forever, forever), "the log writer hangs in something else");
+    assert!(hung(&[N2, N3], 30, forever), "it began late, and hangs");
+    assert!(!hung(&[N2], 0, forever), "one other is no majority without us");
+    assert!(!hung(&[], 0, forever));
     assert!(!hung(&[N2, N3], 0, 40), "slow, but it works");
     assert!(!hung(&[N2, N3], 20, 40));
 }
 
-/// All disks take longer than an election timeout for a sync, and the others began theirs a little
-/// later, so theirs include entries that came in between. That does not make them quicker (S48).
+/// Every fsync takes longer than an election timeout. The followers started theirs later, so theirs
+/// include more entries. That does not make them faster (S48).
 #[test]
-fn a_leader_is_deposed_by_who_has_what_it_is_writing() {
-    let mut leader = server(1).settled_leader();
-    leader.propose(command("x")).expect("it leads");
-    leader.propose(command("y")).expect("it leads");
+fn a_leader_steps_down_only_if_others_have_its_current_write() {
+    let mut leader = server(1).steady_leader();
+    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("y")).expect("it is the leader");
     leader.take_write(usize::MAX).expect("both");
     for (match_index, leads) in [(2, true), (3, false)] {
         for _ in 0..60 {
@@ -274,9 +273,9 @@ fn a_leader_is_deposed_by_who_has_what_it_is_writing() {
     }
 }
 
-/// Everything a server promised survives its crash; what it only decided may not.
+/// Everything that a server has acknowledged survives a crash. Unsynced state may not.
 #[test]
-fn a_server_comes_back_with_what_its_disk_held() {
+fn a_server_restarts_with_what_was_on_its_disk() {
     let mut follower = server(2);
     follower.step(LEADER, append(term(1)).entries(&[(1, 1)]).leader_commit(1));
     follower.sync();
