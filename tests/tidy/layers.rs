@@ -7,12 +7,12 @@ const LAYERS: [(&str, &[&str]); 18] = [
     ("limits", &[]),
     ("docs", &[]),
     ("lab", &[]),
-    ("raft", &["lab"]),
-    ("kv", &["lab"]),
-    ("gateway", &["raft::types", "kv::command", "kv::encoding", "lab"]),
+    ("raft", &[]),
+    ("kv", &[]),
+    ("gateway", &["raft::types", "kv::command", "kv::encoding"]),
     ("protocol", &["kv::command"]),
-    ("server", &["raft", "kv", "gateway", "lab"]),
-    ("storage", &["raft::types", "raft::durability", "lab"]),
+    ("server", &["raft", "kv", "gateway"]),
+    ("storage", &["raft::types", "raft::durability"]),
     ("transport", &["raft::message", "raft::types", "gateway::message"]),
     ("observe", &["raft::event", "raft::types"]),
     ("config", &[]),
@@ -78,7 +78,7 @@ fn the_layer_check_parses_use_trees() {
     assert!(allowed("gateway", "raft::types::Term") && !allowed("gateway", "raft::log"));
     assert!(
         !allowed("raft", "kv")
-            && allowed("raft", "lab::Rule")
+            && !allowed("raft", "lab::Rule")
             && allowed("raft", "limits::SEGMENT_BYTES")
     );
     assert!(!allowed("config", "node::serve") && allowed("cli", "node::serve"));

@@ -63,8 +63,7 @@ fn pure_modules_use_no_io_clock_or_random_order() {
 /// benchmark reports.
 #[test]
 fn only_known_files_read_the_wall_clock() {
-    const ALLOWED_IN: [&str; 3] =
-        ["src/node/start.rs", "src/node/lifecycle/recovery.rs", "src/bench/stats.rs"];
+    const ALLOWED_IN: [&str; 2] = ["src/node/lifecycle/recovery.rs", "src/bench/stats.rs"];
     let violations: Vec<String> = files("src", ".rs")
         .into_iter()
         .filter(|(_, text)| contains_word(&code(text), "SystemTime"))
