@@ -220,7 +220,7 @@ fn restart_under_load(cluster: &Cluster, id: usize) -> Result<(), String> {
     assert!(observed.failures.is_empty(), "clients of the others saw: {:?}", observed.failures);
     println!("server {id}, leader: {leads}: the longest pause was {:?}", observed.slowest);
     if leads {
-        assert!(cluster.log_text(id).contains("hand-over to="), "no leadership transfer");
+        assert!(cluster.log_text(id).contains("leadership transfer to="), "no leadership transfer");
     }
     // Generous, because other tests may be running.
     cluster.pause_is_below(Duration::from_secs(1), observed.slowest, stalled)

@@ -50,8 +50,10 @@ fn a_transfer_to_a_stopped_server_is_logged_as_failed() {
     cluster.signal(leader, Signal::TERM);
     cluster.wait_exit(leader, Duration::from_secs(6));
     let log = cluster.log_text(leader);
-    let logged =
-        log.lines().find(|line| line.contains("ending hand-over to=")).expect("a transfer attempt");
+    let logged = log
+        .lines()
+        .find(|line| line.contains("leadership transfer to="))
+        .expect("a transfer attempt");
     assert!(logged.contains(" failed ") && !log.contains(" done "), "{logged}");
 }
 
