@@ -123,7 +123,8 @@ impl SnapshotOptions {
 /// The state that recovery read from disk. All of it must be durable.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovered {
-    /// The term and vote.
+    /// The term and vote. A received snapshot can become durable before the term that it arrived
+    /// in, so recovery must raise the term to at least that of `snapshot`.
     pub hard_state: HardState,
     /// The snapshot that the state machine starts from; `NONE` if it starts empty.
     pub snapshot: SnapshotId,
