@@ -11,9 +11,9 @@
 //! # Design
 //!
 //! ```text
-//! client thread ── propose ──▶ ┌────────────────┐ ──▶ log writer ───▶ write, fsync
+//! client thread ── submit ───▶ ┌────────────────┐ ──▶ log writer ───▶ write, fsync
 //! ticker ───────── tick ─────▶ │ Mutex<Server>  │ ──▶ peer sender ──▶ socket   (one per peer)
-//! peer receiver ── step ─────▶ └────────────────┘ ──▶ applier ──────▶ replies
+//! peer receiver ── step ─────▶ └────────────────┘ ──▶ applier ──────▶ client writer ──▶ socket
 //!                                           crossbeam channels
 //! ```
 //!

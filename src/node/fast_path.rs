@@ -17,7 +17,7 @@ use std::sync::Arc;
 use super::apply;
 use super::client::{Client, wake_all};
 use super::context::Node;
-use super::shared::{ApplyBatch, SharedServer, links::Links};
+use super::shared::{ApplyBatch, SharedServer, links::Link};
 use crate::raft::types::ServerId;
 use crate::server::{Server, Task};
 use crate::transport::frame::Frame;
@@ -39,8 +39,10 @@ pub fn update<R>(node: &Node, input: impl FnOnce(&mut Server) -> R) -> R {
     let small_batch = outputs.apply.take_if(|batch| is_small(batch));
     node.server.dispatch(outputs); // first, so that the disk works while this thread sends
     for peer in peers {
-        if !try_send(&node.server, &node.links, peer) {
-            node.links.to(peer).notify_sender();
+        if let Some(link) = node.links.get(peer)
+            && !try_send(&node.server, link, peer)
+        {
+            link.notify_sender();
         }
     }
     if let Some(batch) = small_batch {
@@ -61,8 +63,8 @@ pub fn send_replies(node: &Node, clients: &[Arc<Client>]) {
 }
 
 /// Sends the peer's messages without blocking. Returns `false` if its sender still has work.
-fn try_send(server: &SharedServer, links: &Links, peer: ServerId) -> bool {
-    let link = links.to(peer).connection.try_lock_if_up();
+fn try_send(server: &SharedServer, link: &Link, peer: ServerId) -> bool {
+    let link = link.connection.try_lock_if_up();
     let Some(mut link) = link.filter(|link| !link.has_remainder()) else { return false };
     let taken = server.take(|server| {
         // A snapshot chunk must be read from disk, which can block.

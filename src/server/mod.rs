@@ -12,10 +12,10 @@
 //! | peer receiver | | `step` |
 //! | peer sender | `take_messages` | |
 //! | log writer | `take_write` | `persisted` |
-//! | applier | `take_tasks`, `take_answers` | `finished` |
+//! | applier | `take_answers` | `finished` |
 //!
-//! The state machine is not part of a `Server`. The applier owns it and runs [`execute`] on it, so
-//! a slow command does not hold up the consensus protocol.
+//! The state machine is not part of a `Server`. The applier is sent the results of `take_tasks`
+//! and runs [`execute`] outside the mutex, so a slow command does not hold up the protocol.
 //!
 //! # A write
 //!

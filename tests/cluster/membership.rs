@@ -84,3 +84,20 @@ fn history_is_linearizable_across_membership_changes() {
     observed.check();
     cluster.assert_servers_equal(&load.keys);
 }
+
+/// The log decides who votes, so a server can have a voter that its `cluster.toml` does not name.
+#[test]
+fn a_voter_without_an_address_does_not_stop_the_others() {
+    let cluster = Cluster::prepare(3);
+    (1..=3).for_each(|id| cluster.init(id));
+    let three = fs::read_to_string(cluster.config()).expect("read cluster.toml");
+    let third = three.rfind("[[server]]").expect("three servers");
+    fs::write(cluster.config(), &three[..third]).expect("a writable directory");
+    cluster.serve(1);
+    cluster.serve(2);
+    assert_eq!(cluster.client(cluster.leader()).retry("SET color blue"), "+OK");
+    for id in 1..=2 {
+        assert_eq!(cluster.client(id).retry("GET color"), "+blue");
+        assert!(cluster.log_text(id).contains("has no address for it"));
+    }
+}

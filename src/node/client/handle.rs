@@ -23,7 +23,7 @@ pub struct Client {
     pub address: SocketAddr,
     /// Whether the client is on this host.
     pub is_local: bool,
-    /// In blocking mode, unless the polling thread serves the client.
+    /// Always in blocking mode. A thread that must not block uses `transport::socket`.
     pub socket: TcpStream,
     state: Mutex<State>,
 }
@@ -183,9 +183,6 @@ impl Client {
     /// From now on the polling thread serves the client. A writer thread ends.
     pub fn use_polling_driver(self: &Arc<Self>, queue: &Arc<PollQueue>) {
         self.state.lock().driver = Driver::Polling { queue: Arc::clone(queue), is_scheduled: true };
-        if self.socket.set_nonblocking(true).is_err() {
-            self.abort();
-        }
         queue.push(PollEvent::Register(Arc::clone(self)));
         queue.wake();
     }

@@ -12,11 +12,11 @@ use crate::protocol::{AdminCommand, Introspection, Reply};
 
 /// Whether the command can take long, and so must not run on a thread that serves other clients.
 pub fn may_block(command: &Command) -> bool {
-    use AdminCommand::{Add, BackupBegin, Fault};
+    use AdminCommand::{Add, BackupBegin, BackupRead, Fault};
     matches!(
         command,
         Command::Introspect(Introspection::ClientList)
-            | Command::Admin(Add { .. } | BackupBegin { .. } | Fault { .. })
+            | Command::Admin(Add { .. } | BackupBegin { .. } | BackupRead { .. } | Fault { .. })
     )
 }
 

@@ -64,13 +64,13 @@ fn messages_are_sent_inline_only_on_an_idle_link() {
     while !has_messages(&harness) {
         harness.server.tick();
     }
-    assert!(!try_send(&harness.server, &harness.links, PEER), "the link is down");
+    assert!(!try_send(&harness.server, harness.links.to(PEER), PEER), "the link is down");
     let peer = connect(&harness);
     let sender = harness.links.to(PEER).connection.lock_if_up();
-    assert!(!try_send(&harness.server, &harness.links, PEER), "the sender holds the link");
+    assert!(!try_send(&harness.server, harness.links.to(PEER), PEER), "the sender holds the link");
     assert!(has_messages(&harness), "they were left to the sender");
     drop(sender);
-    assert!(try_send(&harness.server, &harness.links, PEER));
+    assert!(try_send(&harness.server, harness.links.to(PEER), PEER));
     assert!(peer.peek(&mut [0]).is_ok_and(|bytes| bytes == 1));
 }
 
@@ -78,6 +78,6 @@ fn messages_are_sent_inline_only_on_an_idle_link() {
 fn snapshot_chunks_are_left_to_the_peer_sender() {
     let harness = Harness::new(leader_with_pending_chunk());
     let _peer = connect(&harness);
-    assert!(!try_send(&harness.server, &harness.links, PEER));
+    assert!(!try_send(&harness.server, harness.links.to(PEER), PEER));
     assert!(harness.server.read(|server| server.raft().has_snapshot_chunk(PEER)));
 }

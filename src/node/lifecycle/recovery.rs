@@ -156,7 +156,7 @@ fn open_journal(
     logger::set_context(config.id, log.hard_state.current_term.0, b'F');
     if log.report.cut_bytes > 0 {
         log::info!(
-            "ignored bytes={} after the last batch: a torn write, or old data in a recycled segment",
+            "ignored bytes={} after the last batch: a torn write, or a recycled segment's old data",
             log.report.cut_bytes
         );
     }

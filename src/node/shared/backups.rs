@@ -89,6 +89,11 @@ impl Backups {
         }
     }
 
+    /// Whether the connection has a snapshot open.
+    pub fn is_open(&self, client: ClientId) -> bool {
+        self.open.lock().contains_key(&client)
+    }
+
     /// Closes the connection's snapshot, if it has one.
     pub fn end(&self, client: ClientId) {
         let file = self.open.lock().remove(&client);

@@ -38,9 +38,14 @@ impl Links {
         assert!(self.0[peer.0 as usize].set(link).is_ok(), "each peer has one link");
     }
 
-    /// The link to `peer`.
+    /// The link to `peer`. A member of the cluster has none until `cluster.toml` gives its address.
+    pub fn get(&self, peer: ServerId) -> Option<&Link> {
+        self.0.get(peer.0 as usize)?.get()
+    }
+
+    /// The link to a peer that discovery has added.
     pub fn to(&self, peer: ServerId) -> &Link {
-        self.0[peer.0 as usize].get().expect("a peer gets its link before the core hears of it")
+        self.get(peer).expect("discovery adds a peer's link before its address")
     }
 }
 

@@ -106,8 +106,8 @@ impl SharedServer {
         if outputs.write {
             self.channels.log_writer.notify();
         }
-        for peer in outputs.send {
-            self.channels.links.to(peer).notify_sender();
+        for link in outputs.send.iter().filter_map(|peer| self.channels.links.get(*peer)) {
+            link.notify_sender();
         }
         if let Some(batch) = outputs.apply {
             self.channels.applier.try_send(batch).expect("only one batch is in flight");
@@ -128,9 +128,14 @@ impl SharedServer {
         output(&mut self.state.lock().server)
     }
 
-    /// Advances the server's timers by one tick.
-    pub fn tick(&self) {
-        self.update(|server| server.tick(self.now_ms()));
+    /// Advances the server's timers by one tick. Returns the refusals and timeouts that would
+    /// otherwise have to wait for a busy applier.
+    pub fn tick(&self) -> Vec<Answered> {
+        let mut state = self.lock();
+        state.server.tick(self.now_ms());
+        let answers = if state.is_applying { state.take_answers() } else { Vec::new() };
+        self.dispatch(self.unlock(state));
+        answers
     }
 
     /// Reports executed tasks of the current [`ApplyBatch`]; `is_last` completes the batch. Returns
@@ -256,6 +261,14 @@ mod tests {
         assert!(harness.batches.is_empty(), "the first batch is not complete");
         harness.server.report_executed(Executed::default(), true);
         assert_eq!(harness.batches.try_recv().expect("the second batch").tasks.len(), 1);
+    }
+
+    #[test]
+    fn a_busy_applier_delays_a_refusal_by_at_most_one_tick() {
+        let harness = Harness::follower_of_three();
+        harness.server.update(submit_oversized_write); // this batch is never completed
+        harness.server.update(submit_oversized_write);
+        assert_eq!(harness.server.tick().len(), 1);
     }
 
     /// Our hash is 1 and the peers report theirs. Returns whether a client is still answered, and

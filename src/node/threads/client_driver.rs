@@ -95,10 +95,16 @@ pub fn abort_stalled(client: &Client) {
 }
 
 /// Releases everything that the server holds for a client.
-pub fn close(node: &Node, client: &Client) {
+pub fn close(node: &Arc<Node>, client: &Arc<Client>) {
     client.remove_driver();
     node.server.update(|server| server.hang_up(client.id));
     node.changes.unsubscribe(client.id);
-    node.backups.end(client.id);
     node.clients.remove(client.id);
+    if node.backups.is_open(client.id) {
+        // Closing an unlinked snapshot frees its blocks, which is slow.
+        let owner = Arc::clone(node);
+        if !client.spawn("command", move |client| owner.backups.end(client.id)) {
+            node.backups.end(client.id);
+        }
+    }
 }

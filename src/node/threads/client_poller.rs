@@ -8,7 +8,7 @@
 //! it may hold more.
 
 use std::collections::{BTreeSet, HashMap};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind};
 use std::mem;
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use super::client_driver::{self, Next};
 use crate::gateway::ClientId;
 use crate::node::client::{Client, Connection, Flushed, PollEvent, PollQueue, Submission};
 use crate::node::context::Node;
-use crate::transport::socket::receive_more_nonblocking;
+use crate::transport::socket::{receive_more_nonblocking, send_nonblocking};
 
 /// Bytes read from one client per round.
 const READ_BYTES: usize = 64 * 1024;
@@ -99,8 +99,7 @@ impl Entry {
 
     /// Writes once. Returns whether that has left more to do.
     fn write(&mut self, node: &Node, buffer: &mut Vec<u8>, now: Instant) -> bool {
-        let flushed =
-            self.client.flush(&node.changes, buffer, |mut socket, bytes| socket.write(bytes));
+        let flushed = self.client.flush(&node.changes, buffer, send_nonblocking);
         let timeout = Duration::from_millis(node.config.limits.request_arrival_ms);
         let deadline = self.write_deadline.unwrap_or(now + timeout);
         self.write_deadline = (flushed == Flushed::Stalled).then_some(deadline);
@@ -240,7 +239,7 @@ impl Poller {
         self.deadlines.extend(entry.deadline().map(|deadline| (deadline, id)));
     }
 
-    fn close(&mut self, node: &Node, id: ClientId) {
+    fn close(&mut self, node: &Arc<Node>, id: ClientId) {
         let Some(Entry { client, .. }) = self.entries.remove(&id) else { return };
         let _never_registered =
             self.poll.registry().deregister(&mut SourceFd(&client.socket.as_raw_fd()));

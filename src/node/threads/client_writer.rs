@@ -21,8 +21,8 @@ pub fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
         match client.flush(&node.changes, &mut Vec::new(), |mut socket, bytes| socket.write(bytes))
         {
             Flushed::Done => {}
-            Flushed::Stalled if !client.is_polled() => client_driver::abort_stalled(client),
-            Flushed::Stalled | Flushed::More => client.wake(),
+            Flushed::More => client.wake(),
+            Flushed::Stalled => client_driver::abort_stalled(client),
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The threads of a running server, one file each. [`node`](super) has the table.
+//! The threads of a running server, one file each. The [architecture](crate::docs::architecture)
+//! page has a table of them.
 
 pub mod applier;
 pub mod client_acceptor;

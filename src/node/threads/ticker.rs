@@ -11,6 +11,7 @@ use crate::node::context::Node;
 /// The body of the thread.
 pub fn run(node: &Node) {
     for _ in crossbeam_channel::tick(Duration::from_millis(TICK_MS)) {
-        node.server.tick();
+        let timeouts = node.server.tick();
+        node.clients.complete(timeouts).iter().for_each(|client| client.wake());
     }
 }
