@@ -20,7 +20,7 @@ pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
     match *command {
         AdminCommand::Transfer { to } => transfer(node, to.map(ServerId)),
         AdminCommand::StepDown => {
-            let text = "this server has stepped down; an election will follow";
+            let text = "this server leads no more; an election will follow";
             reply(node, node.server.update(Server::request_step_down).map(|()| text))
         }
         AdminCommand::Add { server } => add(node, ServerId(server)),

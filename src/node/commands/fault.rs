@@ -31,7 +31,7 @@ pub fn execute(node: &Node, fault: &Fault, local_only: bool) -> Reply {
         node.server.update(|_| node.faults.pause(*ms)); // holding the mutex stops all threads
     }
     node.faults.inject(fault, ServerId(id), &peers);
-    let state = node.faults.describe().unwrap_or_else(|| "has no injected faults".to_owned());
+    let state = node.faults.describe().unwrap_or_else(|| "is well".to_owned());
     log::warn!("FAULT {fault}: server {id} {state}");
     let mut lines = vec![format!("server {id} {state}")];
     if fault.is_cluster_wide() && !local_only {
