@@ -13,7 +13,9 @@ use std::{env, fs, thread};
 
 use raft_server::storage::snapshot::format::{FRAME_HEAD_BYTES, Kind, finish};
 
-use crate::support::{Answer, BINARY, Client, Cluster, StopOnDrop, output_within, text, wait_for};
+use crate::support::{
+    Answer, BINARY, Client, Cluster, Driver, StopOnDrop, output_within, text, wait_for,
+};
 
 /// Longer than a backup of a small cluster takes on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -199,6 +201,24 @@ fn small() -> (Cluster, PathBuf) {
     let file = cluster.path().join("backup");
     backup(&cluster, 1, &file);
     (cluster, file)
+}
+
+/// BACKUP blocks, so the polling thread must run it elsewhere and resume the connection afterwards.
+#[test]
+fn a_backup_is_complete_when_polled() {
+    let cluster = Cluster::start(1);
+    let _idle = Driver::Polling.select(&cluster);
+    let (mut client, value) = (cluster.client(1), "v".repeat(50_000));
+    for number in 0..30 {
+        assert_eq!(client.retry(&format!("SET key{number} {value}")), "+OK");
+    }
+    let file = cluster.path().join("backup");
+    backup(&cluster, 1, &file);
+    let new = Cluster::prepare(1);
+    restore_and_serve(&new, 1, &file);
+    let mut client = new.client(1);
+    assert_eq!(client.retry("DBSIZE"), ":30");
+    assert!(client.retry("GET key29") == format!("+{value}"), "the value is restored");
 }
 
 /// Two of three servers are lost permanently. The third server's snapshot and log seed a new

@@ -4,7 +4,7 @@ use std::io::{BufRead, Write};
 use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
-use crate::support::{Cluster, Connection, wait_for};
+use crate::support::{Cluster, Connection, Driver, Protocol, REPLY_TIMEOUT, wait_for};
 
 /// The session on the first screen of the README, byte for byte.
 #[test]
@@ -28,7 +28,17 @@ fn the_readme_transcript_matches() {
 /// S75: ten thousand requests on one connection, followed by a half-close.
 #[test]
 fn a_long_pipeline_is_answered_completely_and_in_order() {
+    check_long_pipeline(Driver::Blocking);
+}
+
+#[test]
+fn a_long_pipeline_is_answered_completely_and_in_order_when_polled() {
+    check_long_pipeline(Driver::Polling);
+}
+
+fn check_long_pipeline(driver: Driver) {
     let cluster = Cluster::start(3);
+    let _idle = driver.select(&cluster);
     let mut connection = Connection::open(&cluster.address(cluster.follower()));
     let mut writer = connection.socket().try_clone().expect("clone the socket");
     let sender = std::thread::spawn(move || {
@@ -45,11 +55,21 @@ fn a_long_pipeline_is_answered_completely_and_in_order() {
 /// S76: other clients are served meanwhile.
 #[test]
 fn a_client_that_never_reads_is_disconnected() {
+    check_client_that_never_reads(Driver::Blocking);
+}
+
+#[test]
+fn a_client_that_never_reads_is_disconnected_when_polled() {
+    check_client_that_never_reads(Driver::Polling);
+}
+
+fn check_client_that_never_reads(driver: Driver) {
     let cluster = Cluster::prepare(1);
     cluster.limit("request_arrival_ms = 1000");
     cluster.init(1);
     cluster.serve(1);
     cluster.leader();
+    let _idle = driver.select(&cluster);
     let mut client = cluster.client(1);
     let mut silent = Connection::open(&cluster.address(1));
     silent.socket().set_write_timeout(Some(Duration::from_secs(1))).expect("set a socket option");
@@ -69,7 +89,17 @@ fn a_client_that_never_reads_is_disconnected() {
 /// S74: the connection ends after every possible prefix of a command.
 #[test]
 fn a_truncated_command_is_never_executed() {
+    check_truncated_commands(Driver::Blocking);
+}
+
+#[test]
+fn a_truncated_command_is_never_executed_when_polled() {
+    check_truncated_commands(Driver::Polling);
+}
+
+fn check_truncated_commands(driver: Driver) {
     let cluster = Cluster::start(1);
+    let _idle = driver.select(&cluster);
     let mut client = cluster.client(1);
     let line = "SET half 100";
     for length in 1..=line.len() {
@@ -80,6 +110,65 @@ fn a_truncated_command_is_never_executed() {
         assert!(reply.starts_with("-ERR unterminated line"), "{reply:?}");
     }
     assert_eq!(client.retry("GET half"), "_");
+}
+
+/// S75: the requests and the replies each exceed the kernel's buffers, so the server must keep
+/// reading while it cannot write.
+#[test]
+fn a_pipeline_sent_before_any_read_is_answered() {
+    check_send_before_read(Driver::Blocking);
+}
+
+#[test]
+fn a_pipeline_sent_before_any_read_is_answered_when_polled() {
+    check_send_before_read(Driver::Polling);
+}
+
+fn check_send_before_read(driver: Driver) {
+    const REQUESTS: usize = 400;
+    let cluster = Cluster::prepare(1);
+    cluster.limit("unread_reply_bytes = 67108864");
+    cluster.start_all();
+    let _idle = driver.select(&cluster);
+    let mut client =
+        Connection::try_open(&cluster.address(1), Protocol::Resp, REPLY_TIMEOUT).expect("connect");
+    client.socket().set_write_timeout(Some(REPLY_TIMEOUT)).expect("set a socket option");
+    let padding = "x".repeat(60_000);
+    for number in 0..REQUESTS {
+        client.send(&Protocol::Resp.encode(&format!("ECHO {number}{padding}")));
+    }
+    for number in 0..REQUESTS {
+        assert!(client.reply() == [format!("+{number}{padding}")], "reply {number}");
+    }
+}
+
+/// QUIT and a protocol error both close the connection. Earlier replies and the last one arrive
+/// first, and later requests are not executed.
+#[test]
+fn the_last_reply_precedes_the_close() {
+    check_last_reply(Driver::Blocking);
+}
+
+#[test]
+fn the_last_reply_precedes_the_close_when_polled() {
+    check_last_reply(Driver::Polling);
+}
+
+fn check_last_reply(driver: Driver) {
+    let cluster = Cluster::start(1);
+    let _idle = driver.select(&cluster);
+    // More than one read takes. Closing a socket with unread input would reset the connection.
+    let later = Protocol::Resp.encode("INCR later").repeat(4000);
+    let endings = [("*1\r\n$4\r\nQUIT\r\n", "+OK"), ("*1\r\n$x\r\n", "-ERR Protocol error")];
+    for (count, (ending, expected)) in (1..).zip(endings) {
+        let mut client = Connection::open(&cluster.address(1));
+        client.send(&format!("{}{ending}{later}", Protocol::Resp.encode("INCR earlier")));
+        assert_eq!(client.read_integer(), count);
+        let last = client.line();
+        assert!(last.starts_with(expected), "{last}");
+        assert_eq!(client.read_to_end(), "");
+    }
+    assert_eq!(cluster.client(1).retry("GET later"), "_");
 }
 
 /// S86: with the default limits, a request must arrive within 30 s of its first byte.

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::support::{Cluster, Connection, REPLY_TIMEOUT, wait_for};
+use crate::support::{Cluster, Connection, Driver, REPLY_TIMEOUT, wait_for};
 
 fn connect_to_all(cluster: &Cluster) -> Vec<Connection> {
     cluster.addresses().iter().map(|address| Connection::open(address)).collect()
@@ -113,7 +113,17 @@ fn expire_does_not_rehash_the_value() {
 /// a gap.
 #[test]
 fn a_feed_delivers_every_change_in_order() {
+    check_feed(Driver::Blocking);
+}
+
+#[test]
+fn a_feed_delivers_every_change_in_order_when_polled() {
+    check_feed(Driver::Polling);
+}
+
+fn check_feed(driver: Driver) {
     let cluster = Cluster::start(3);
+    let _idle = driver.select(&cluster);
     let mut all = connect_to_all(&cluster);
     let mut feed = Connection::open(&cluster.address(cluster.follower()));
     let from = feed.integer("FEED user:");

@@ -150,10 +150,9 @@ fn shutdown_answers_all_accepted_requests() {
     reply(&cluster, 1, "FAULT DISK 60000");
     let mut client = Connection::open(&cluster.address(1));
     client.send("CLIENT SETNAME it\nSET color blue\nGET color\n");
-    wait_for("all three have arrived", TIMEOUT, || {
-        reply(&cluster, 1, "CLIENT LIST").contains("name=it").then_some(())
+    wait_for("the SET and the GET are pending", TIMEOUT, || {
+        reply(&cluster, 1, "STATUS").lines().any(|line| line == "+pending: 2").then_some(())
     });
-    reply(&cluster, 1, "PING"); // by now the three requests have been accepted
     cluster.signal(1, Signal::TERM); // shutdown also heals the disk
     assert_eq!([client.line(), client.line(), client.line()], ["+OK", "+OK", "+blue"]);
     assert_eq!(cluster.wait_exit(1, TIMEOUT).code(), Some(0));

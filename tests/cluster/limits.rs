@@ -4,7 +4,9 @@
 use std::io::Read;
 use std::time::{Duration, Instant};
 
-use crate::support::{Answer, Client, Cluster, Connection, Protocol, REPLY_TIMEOUT, wait_for};
+use crate::support::{
+    Answer, Client, Cluster, Connection, Driver, Protocol, REPLY_TIMEOUT, wait_for,
+};
 
 /// Starts only server 1 of a cluster of `servers`, with these `[limits]`. With more than one server
 /// there is no leader.
@@ -50,7 +52,17 @@ fn connections_above_the_limit_are_refused() {
 /// S86: the timeout starts with a request's first byte, so an idle connection stays open.
 #[test]
 fn an_unfinished_request_times_out() {
+    check_unfinished_request(Driver::Blocking);
+}
+
+#[test]
+fn an_unfinished_request_times_out_when_polled() {
+    check_unfinished_request(Driver::Polling);
+}
+
+fn check_unfinished_request(driver: Driver) {
     let cluster = serve(1, "request_arrival_ms = 400");
+    let _idle = driver.select(&cluster);
     let mut idle = Connection::open(&cluster.address(1));
     let mut client = Connection::open(&cluster.address(1));
     let started = Instant::now();
@@ -67,8 +79,18 @@ fn an_unfinished_request_times_out() {
 /// The rest of the request arrives while the server process is stopped.
 #[test]
 fn a_server_pause_does_not_time_out_a_request() {
+    check_server_pause(Driver::Blocking);
+}
+
+#[test]
+fn a_server_pause_does_not_time_out_a_request_when_polled() {
+    check_server_pause(Driver::Polling);
+}
+
+fn check_server_pause(driver: Driver) {
     const TIMEOUT: Duration = Duration::from_millis(400);
     let cluster = serve(1, "request_arrival_ms = 400");
+    let _idle = driver.select(&cluster);
     let mut client = Connection::open(&cluster.address(1));
     client.send("PING\nPI"); // arrives in one piece
     assert_eq!(client.line(), "+PONG");
@@ -233,11 +255,21 @@ fn a_reply_above_the_limit_is_an_error() {
 /// S76: the server holds back replies beyond the limit until the client reads.
 #[test]
 fn a_slow_reader_loses_no_reply() {
+    check_slow_reader(Driver::Blocking);
+}
+
+#[test]
+fn a_slow_reader_loses_no_reply_when_polled() {
+    check_slow_reader(Driver::Polling);
+}
+
+fn check_slow_reader(driver: Driver) {
     const LIMIT: usize = 4 * 1024 * 1024;
     /// More than the kernel buffers at both ends of one connection.
     const KERNEL_BYTES: usize = 32 * 1024 * 1024;
     let limits = format!("unread_reply_bytes = {LIMIT}\npipeline_commands = 10000");
     let cluster = serve(1, &limits);
+    let _idle = driver.select(&cluster);
     let mut client = Connection::open(&cluster.address(1));
     let value = "x".repeat(60_000);
     assert_eq!(client.call(&format!("SET k {value}")), "+OK");

@@ -2,13 +2,15 @@
 //!
 //! `RAFT_TEST_FAST_PATHS=false` runs every server with `[tuning] fast_paths = false`, and the tests
 //! must pass in both modes. Tests that need root or a long time are `#[ignore]`d; `.ci/soak` runs
-//! them. Numbers such as S59 are rows of `tests/scenarios.md`.
+//! them. A test whose name ends in `_when_polled` repeats another with the polling client driver.
+//! Numbers such as S59 are rows of `tests/scenarios.md`.
 
 mod backup;
 mod bench;
 mod compaction;
 mod connections;
 mod data_model;
+mod drivers;
 mod failover;
 mod fault_injection;
 mod full_disk;

@@ -3,6 +3,7 @@
 mod client;
 mod cluster;
 mod connection;
+mod driver;
 mod load;
 mod system;
 mod workload;
@@ -13,6 +14,7 @@ use std::time::{Duration, Instant};
 pub use client::{Answer, Client};
 pub use cluster::Cluster;
 pub use connection::{Connection, Protocol, REPLY_TIMEOUT};
+pub use driver::{Driver, open_idle_connections, reader_threads, wait_until_all_are_polled};
 pub use load::{Load, StopOnDrop};
 pub use system::{copy_dir, output_within, text};
 

@@ -1,0 +1,55 @@
+//! A connection moves from its own threads to the polling thread when many others are opened.
+
+use crate::support::{
+    Cluster, Connection, REPLY_TIMEOUT, open_idle_connections, reader_threads, wait_for,
+    wait_until_all_are_polled,
+};
+
+/// S75: at the move, the socket is full of unread replies, writes are waiting for the disk, and a
+/// request is half received.
+#[test]
+fn replies_stay_in_order_across_the_move_to_the_polling_thread() {
+    /// 12 MB of replies: more than the kernel buffers, and less than `unread_reply_bytes`.
+    const READS: usize = 200;
+    const WRITES: i64 = 50;
+    let cluster = Cluster::prepare(1);
+    cluster.set("teaching", "faults = true");
+    cluster.limit("request_deadline_ms = 30000");
+    cluster.start_all();
+    let mut admin = Connection::open(&cluster.address(1));
+    let mut client = Connection::open(&cluster.address(1));
+    let value = "x".repeat(60_000);
+    assert_eq!(client.call(&format!("SET big {value}")), "+OK");
+    client.send(&format!("{}SET marker 1\n", "GET big\n".repeat(READS)));
+    wait_for("the reads are executed", REPLY_TIMEOUT, || {
+        (admin.call("GET marker") == "+1").then_some(())
+    });
+
+    let wait_for_pending = |admin: &mut Connection, count: i64| {
+        wait_for(&format!("{count} pending requests"), REPLY_TIMEOUT, || {
+            admin.request("STATUS").contains(&format!("+pending: {count}")).then_some(())
+        });
+    };
+    let writes = "INCR n\nPING\n".repeat(WRITES as usize);
+    assert!(!admin.request("FAULT DISK 60000")[0].starts_with('-'));
+    client.send(&writes);
+    wait_for_pending(&mut admin, WRITES);
+    assert_ne!(reader_threads(&cluster, 1), Some(0), "the move has not happened yet");
+
+    let _idle = open_idle_connections(&cluster, 1);
+    client.send(&format!("{writes}IN"));
+    wait_for_pending(&mut admin, 2 * WRITES);
+    wait_until_all_are_polled(&cluster, 1);
+    client.send("CR n\n");
+    assert!(!admin.request("FAULT HEAL")[0].starts_with('-'));
+
+    for number in 0..READS {
+        assert!(client.line().strip_prefix('+') == Some(&value), "reply {number}");
+    }
+    assert_eq!(client.line(), "+OK");
+    for count in 1..=2 * WRITES {
+        assert_eq!((client.read_integer(), client.line().as_str()), (count, "+PONG"));
+    }
+    assert_eq!(client.read_integer(), 2 * WRITES + 1);
+    assert_eq!(client.call("GET n"), format!("+{}", 2 * WRITES + 1));
+}
