@@ -158,9 +158,9 @@ impl Server {
     /// After a majority would vote for it: it votes for itself, and that vote is not on disk yet.
     pub fn candidate(mut self) -> Server {
         self.tick_until(RoleName::PreCandidate);
-        let asked = self.current_term().next();
+        let next_term = self.current_term().next();
         for peer in self.majority_of_peers() {
-            self.step(peer, pre_vote_granted(asked));
+            self.step(peer, pre_vote_granted(next_term));
         }
         assert_eq!(self.status().role, RoleName::Candidate);
         self
@@ -270,11 +270,11 @@ impl Server {
         let mut all = Vec::new();
         while self.has_messages(to) {
             let messages = self.take_messages(to);
-            assert!(!messages.is_empty(), "has_messages promised some");
+            assert!(!messages.is_empty(), "has_messages was true");
             all.extend(messages);
             assert!(all.len() < 1000, "messages are not repeated forever");
         }
-        assert!(self.take_messages(to).is_empty(), "has_messages promised none");
+        assert!(self.take_messages(to).is_empty(), "has_messages was false");
         all
     }
 
@@ -312,23 +312,23 @@ impl Server {
     /// Takes a snapshot of what is applied, of 2500 bytes, and saves it.
     pub fn take_snapshot(&mut self) -> SnapshotId {
         self.request_snapshot();
-        let frozen = |apply| match apply {
+        let started = |apply| match apply {
             Apply::Freeze(snapshot) => Some(snapshot),
             _ => None,
         };
         let applies = self.take_applies(usize::MAX);
-        let snapshot = applies.into_iter().find_map(frozen).expect("one was asked for");
+        let snapshot = applies.into_iter().find_map(started).expect("the requested snapshot");
         self.snapshot_saved(snapshot, 2500);
         snapshot
     }
 
     /// Takes all messages for `to`, and returns the offset and length of each snapshot chunk.
     pub fn chunks(&mut self, to: ServerId) -> Vec<(u64, u64)> {
-        let part = |message| match message {
-            Message::InstallSnapshot(part) => Some((part.offset_bytes, part.length_bytes)),
+        let chunk = |message| match message {
+            Message::InstallSnapshot(chunk) => Some((chunk.offset_bytes, chunk.length_bytes)),
             _ => None,
         };
-        self.sent(to).into_iter().filter_map(part).collect()
+        self.sent(to).into_iter().filter_map(chunk).collect()
     }
 
     /// Takes all messages for `to`, and returns the reported snapshot progress: the bytes stored,
@@ -347,7 +347,7 @@ impl Server {
             match work {
                 SnapshotWork::Install { transfer, snapshot } => return Some((transfer, snapshot)),
                 SnapshotWork::Store { transfer, offset_bytes, parts, .. } => {
-                    let length: usize = parts.iter().map(|part| part.0.len()).sum();
+                    let length: usize = parts.iter().map(|chunk| chunk.0.len()).sum();
                     self.snapshot_stored(transfer, offset_bytes + length as u64);
                 }
             }

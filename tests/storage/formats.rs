@@ -25,7 +25,7 @@ fn expected() -> ExpectedIdentity {
     }
 }
 
-/// Segments of two or three batches.
+/// Small segments, which hold two or three batches each.
 fn options(directory: &DataDirectory) -> Options {
     Options { segment_bytes: 400, ..Options::new(directory.identity().journal_id, 7) }
 }
@@ -42,7 +42,7 @@ fn peer(incarnation: u64, run_id: u64) -> PeerIncarnation {
     PeerIncarnation { incarnation, run_id, directory: None }
 }
 
-fn state(term: u64, vote: Option<u32>) -> Option<HardState> {
+fn hard_state(term: u64, vote: Option<u32>) -> Option<HardState> {
     Some(HardState { current_term: Term(term), voted_for: vote.map(ServerId) })
 }
 
@@ -61,7 +61,7 @@ fn append<D: Disk>(journal: &mut Journal<D>, writes: &[Write]) {
     }
 }
 
-fn id(index: u64, term: u64) -> SnapshotId {
+fn snapshot_id(index: u64, term: u64) -> SnapshotId {
     SnapshotId { last: EntryId::new(Term(term), Index(index)), stamp: Timestamp(7 * index) }
 }
 
@@ -73,7 +73,7 @@ fn open_snapshots(directory: &DataDirectory) -> (Snapshots<RealDisk>, Discovered
 
 fn take_snapshot(snapshots: &Snapshots<RealDisk>, index: u64, term: u64) -> SnapshotFile<RealDisk> {
     let ExpectedIdentity { cluster_id, membership, .. } = expected();
-    let id = id(index, term);
+    let id = snapshot_id(index, term);
     let header = Header { cluster_id, membership, id, state_hash: 0xABCD, keys: 2 };
     let mut writer = snapshots.begin(header).expect("no disk error");
     for item in ITEMS {
@@ -86,7 +86,7 @@ fn take_snapshot(snapshots: &Snapshots<RealDisk>, index: u64, term: u64) -> Snap
 /// storage -- --ignored`. Remove the empty `LOCK` and `tmp/` afterwards.
 #[test]
 #[ignore = "generates a fixture; run it once for each new format"]
-fn make_a_directory_of_this_format() {
+fn generate_a_fixture_of_the_current_format() {
     let path = std::env::var_os("RAFT_TEST_FORMAT").expect("RAFT_TEST_FORMAT names a directory");
     let path = PathBuf::from(path);
     init(&path, &expected()).expect("an empty directory");
@@ -96,20 +96,20 @@ fn make_a_directory_of_this_format() {
         recovery::open(disk, options(&directory), SnapshotId::NONE).expect("intact data").0
     };
     let mut journal = open();
-    append(&mut journal, &[write(state(1, Some(1)), 1, 1..=4), write(None, 1, 5..=6)]);
+    append(&mut journal, &[write(hard_state(1, Some(1)), 1, 1..=4), write(None, 1, 5..=6)]);
     journal.seal().expect("no disk error");
     let mut journal = open();
     // Entries 3 to 6 of the first term are replaced.
-    append(&mut journal, &[write(state(2, None), 2, 3..=5), write(None, 2, 6..=9)]);
-    append(&mut journal, &[write(None, 2, 10..=12), write(state(3, Some(2)), 3, 13..=13)]);
+    append(&mut journal, &[write(hard_state(2, None), 2, 3..=5), write(None, 2, 6..=9)]);
+    append(&mut journal, &[write(None, 2, 10..=12), write(hard_state(3, Some(2)), 3, 13..=13)]);
     // Since format 3: a snapshot, removal of the segments it covers, and a log reset.
     let (snapshots, _) = open_snapshots(&directory);
     take_snapshot(&snapshots, 8, 2);
-    journal.snapshot_published(id(8, 2));
+    journal.snapshot_published(snapshot_id(8, 2));
     while journal.run_next_task().expect("no disk error") {}
     let newest = take_snapshot(&snapshots, 20, 3);
     snapshots.keep_only(&newest).expect("no disk error");
-    let reset = Write { base: Some(id(20, 3)), ..write(None, 3, 21..=22) };
+    let reset = Write { base: Some(snapshot_id(20, 3)), ..write(None, 3, 21..=22) };
     append(&mut journal, &[reset, write(None, 3, 23..=25)]);
     directory
         .known_peers()
@@ -136,7 +136,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 /// A private copy of the fixture of this format.
-fn directory(format: u32) -> (tempfile::TempDir, PathBuf) {
+fn copy_fixture(format: u32) -> (tempfile::TempDir, PathBuf) {
     let parent = tempfile::tempdir().expect("a temporary directory");
     let path = parent.path().join("data");
     let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats");
@@ -147,10 +147,10 @@ fn directory(format: u32) -> (tempfile::TempDir, PathBuf) {
     (parent, path)
 }
 
-/// Format 2: several segments, none of which repeats what came before it.
+/// Format 2: several segments, none of which starts with a copy of the earlier state.
 #[test]
 fn a_directory_of_format_2_opens_with_all_its_content() {
-    let (_parent, path) = directory(2);
+    let (_parent, path) = copy_fixture(2);
     let directory = DataDirectory::open(&path, &expected()).expect("directory access");
     assert!(fs::read_dir(path.join("journal")).expect("an existing directory").count() >= 3);
     let mut peers = directory.known_peers().expect("intact data");
@@ -164,14 +164,14 @@ fn a_directory_of_format_2_opens_with_all_its_content() {
     let terms = [1, 1, 2, 2, 2, 2, 2, 2, 2, 2, 2, 2, 3];
     let entries: Vec<Entry> = (1..).zip(terms).map(|(index, term)| entry(index, term)).collect();
     assert_eq!(recovered.entries, entries);
-    assert_eq!(Some(recovered.hard_state), state(3, Some(2)));
+    assert_eq!(Some(recovered.hard_state), hard_state(3, Some(2)));
     assert_eq!(recovered.incarnation, 3);
 }
 
 /// Compaction also works on a journal that was started in format 2.
 #[test]
 fn segments_of_format_2_are_removed_when_a_snapshot_covers_them() {
-    let (_parent, path) = directory(2);
+    let (_parent, path) = copy_fixture(2);
     let directory = DataDirectory::open(&path, &expected()).expect("directory access");
     let open = |snapshot| {
         let disk = directory.journal_disk().expect("an existing directory");
@@ -180,7 +180,7 @@ fn segments_of_format_2_are_removed_when_a_snapshot_covers_them() {
     let segments = || fs::read_dir(path.join("journal")).expect("an existing directory").count();
     let (mut journal, _) = open(SnapshotId::NONE);
     append(&mut journal, &[write(None, 3, 14..=16), write(None, 3, 17..=18)]);
-    journal.snapshot_published(id(12, 2));
+    journal.snapshot_published(snapshot_id(12, 2));
     assert!(
         !journal.run_next_task().expect("no disk error"),
         "later segments still depend on earlier ones"
@@ -192,26 +192,27 @@ fn segments_of_format_2_are_removed_when_a_snapshot_covers_them() {
     while journal.run_next_task().expect("no disk error") {
         assert_eq!(open(newest).1.entries, [entry(17, 3), entry(18, 3)]);
     }
-    assert!(segments() + 2 < before, "{before} segments, and now {}", segments());
+    assert!(segments() + 2 < before, "{before} segments before, {} after", segments());
 }
 
 /// Format 3: a log that starts after a snapshot, and whose first segments are deleted.
 #[test]
 fn a_directory_of_format_3_opens_with_all_its_content() {
-    let (_parent, path) = directory(3);
+    let (_parent, path) = copy_fixture(3);
     let directory = DataDirectory::open(&path, &expected()).expect("directory access");
-    let (_, found) = open_snapshots(&directory);
-    let newest = found.newest.expect("a snapshot");
-    assert_eq!((newest.id(), newest.header().state_hash), (id(20, 3), 0xABCD));
+    let (_, discovered) = open_snapshots(&directory);
+    let newest = discovered.newest.expect("a snapshot");
+    assert_eq!((newest.id(), newest.header().state_hash), (snapshot_id(20, 3), 0xABCD));
     let mut reader = newest.read().expect("intact data");
     for item in ITEMS {
         assert_eq!(reader.next_item().expect("intact data"), Some(item));
     }
     assert!(reader.next_item().expect("intact data").is_none());
     let disk = directory.journal_disk().expect("an existing directory");
-    let (_, recovered) = recovery::open(disk, options(&directory), id(20, 3)).expect("intact data");
+    let (_, recovered) =
+        recovery::open(disk, options(&directory), snapshot_id(20, 3)).expect("intact data");
     let entries: Vec<Entry> = (21..=25).map(|index| entry(index, 3)).collect();
     assert_eq!(recovered.entries, entries);
-    assert_eq!(Some(recovered.hard_state), state(3, Some(2)));
+    assert_eq!(Some(recovered.hard_state), hard_state(3, Some(2)));
     assert_eq!((recovered.incarnation, recovered.report.oldest_segment > 1), (3, true));
 }

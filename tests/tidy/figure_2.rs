@@ -20,7 +20,7 @@ fn every_rule_of_figure_2_is_in_the_code() {
 /// The tests follow the figures' order.
 #[test]
 fn every_rule_of_figure_2_has_a_test() {
-    let paper = read("tests/raft/paper/mod.rs") + &read("tests/raft/paper/snapshots.rs");
+    let paper = read("tests/raft/paper/mod.rs") + &read("tests/raft/paper/snapshots/install.rs");
     let lines: Vec<&str> = paper.lines().collect();
     let mut last = 0;
     for tag in TAGS {

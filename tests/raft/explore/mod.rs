@@ -53,8 +53,8 @@ fn nothing_breaks_in_any_order_of_events() {
         states += report.states;
         broken += usize::from(report.violation.is_some());
     }
-    say(&format!("explore: {states} distinct states in all"));
-    assert_eq!(broken, 0, "scenarios broke; their traces are above");
+    print_uncaptured(&format!("explore: {states} distinct states in all"));
+    assert_eq!(broken, 0, "scenarios failed; their traces are above");
 }
 
 /// A search that finds nothing is only convincing if it can find a known bug. Raft needs disks that
@@ -73,10 +73,10 @@ fn a_disk_that_forgets_is_found() {
 /// If a disk reports a sync before it has happened, entries commit that too few disks hold.
 #[test]
 fn a_disk_that_lies_is_found() {
-    let mut start = scenarios::from_nothing();
+    let mut start = scenarios::empty_logs();
     start.budget = Budget { timeouts: [1, 0, 0, 0], ..Budget::default() };
     let rules = Rules { disks_lie: true, ..PROMPT };
-    let violation = search(&start, &rules, STATES_MAX).violation.expect("the lie is found");
+    let violation = search(&start, &rules, STATES_MAX).violation.expect("the lost write is found");
     assert!(violation.what.starts_with("Durability"), "{}", violation.what);
 }
 
@@ -88,24 +88,27 @@ fn a_read_request_to_a_deposed_leader_is_found() {
     let rules = Rules { reads_go_to_any_leader: true, ..PROMPT };
     let violation = search(&start, &rules, STATES_MAX).violation.expect("a stale read is found");
     assert!(violation.what.starts_with("Linearizability"), "{}", violation.what);
-    assert!(violation.trace.contains("which asks n1"), "{}", violation.trace);
+    assert!(violation.trace.contains("which queries n1"), "{}", violation.trace);
 }
 
 fn describe(name: &str, report: &Report) {
     let per_second = report.states as f64 / report.elapsed.as_secs_f64();
-    let end = if report.exhausted { "all there are" } else { "bounded" };
-    say(&format!(
+    let end = if report.exhausted { "exhaustive" } else { "bounded" };
+    print_uncaptured(&format!(
         "explore: {name}: {} distinct states ({end}), {} transitions, depth {}, {per_second:.0} \
          states/s",
         report.states, report.transitions, report.depth
     ));
     if let Some(violation) = &report.violation {
         let (what, depth) = (&violation.what, violation.depth);
-        say(&format!("\n{what}\nafter {depth} steps of \"{name}\":\n{}", violation.trace));
+        print_uncaptured(&format!(
+            "\n{what}\nafter {depth} steps of \"{name}\":\n{}",
+            violation.trace
+        ));
     }
 }
 
 /// Bypasses the output capture of passing tests, so that CI logs show the figures.
-fn say(line: &str) {
+fn print_uncaptured(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }

@@ -48,12 +48,12 @@ pub fn all() -> Vec<Scenario> {
     let overwrite = Budget { timeouts: [0, 0, 1, 0], ..NOTHING };
     vec![
         scenario(
-            "from nothing",
+            "empty logs",
             PROMPT,
-            from_nothing(),
+            empty_logs(),
             Budget { crashes: [0, 0, 1, 0], ..two_timeouts },
         ),
-        scenario("from nothing, workers late", late, from_nothing(), two_timeouts),
+        scenario("empty logs, workers late", late, empty_logs(), two_timeouts),
         scenario(
             "two candidates, a crash",
             PROMPT,
@@ -116,7 +116,7 @@ pub fn all() -> Vec<Scenario> {
             Budget { timeouts: [0, 1, 0, 0], proposals: 1, ..NOTHING },
         ),
         scenario(
-            "a steady leader, heard",
+            "a steady leader, stickiness",
             heard,
             steady(),
             Budget { timeouts: [0, 1, 1, 0], proposals: 1, heartbeats: 1, ..NOTHING },
@@ -143,7 +143,7 @@ pub fn all() -> Vec<Scenario> {
         ),
         scenario("a stale tail, cut off", PROMPT, lose_all_to(stale_tail(), 2), overwrite),
         scenario(
-            "a tail on its way to the disk",
+            "a tail being written",
             PROMPT,
             tail_being_written(),
             Budget { crashes: [0, 1, 0, 0], ..NOTHING },
@@ -157,7 +157,7 @@ fn scenario(name: &'static str, rules: Rules, mut start: World, budget: Budget) 
 }
 
 /// Empty disks.
-pub fn from_nothing() -> World {
+pub fn empty_logs() -> World {
     World::recovered(vec![Disk::default(), Disk::default(), Disk::default()])
 }
 
@@ -168,7 +168,7 @@ pub fn two_candidates() -> World {
         let between = [envelope.from, envelope.to];
         between.contains(&ServerId(3)) && is_pre_vote(&envelope.message)
     };
-    let world = finish_writes(arrive(timeout(from_nothing(), 1), with_n3));
+    let world = finish_writes(arrive(timeout(empty_logs(), 1), with_n3));
     arrive(timeout(world, 0), with_n3)
 }
 
@@ -194,7 +194,7 @@ fn candidates_of_four() -> World {
 
 /// n1 is a candidate in term 2, while its votes from term 1 are still in flight.
 fn votes_of_an_older_term() -> World {
-    let world = finish_writes(arrive(timeout(from_nothing(), 0), |it| is_pre_vote(&it.message)));
+    let world = finish_writes(arrive(timeout(empty_logs(), 0), |it| is_pre_vote(&it.message)));
     let request = |it: &Envelope| matches!(it.message, Message::RequestVote(_));
     let world = finish_writes(arrive(world, request));
     let with_n3 =
@@ -204,7 +204,7 @@ fn votes_of_an_older_term() -> World {
 
 /// n1 leads term 1, all servers have its no-op, and nothing is in flight.
 fn steady() -> World {
-    arrive_all(timeout(from_nothing(), 0))
+    arrive_all(timeout(empty_logs(), 0))
 }
 
 /// The same with four servers: two of them are no majority.
@@ -212,7 +212,7 @@ fn steady_four() -> World {
     arrive_all(timeout(World::recovered(vec![Disk::default(); 4]), 0))
 }
 
-/// n2 leads term 2, elected by n3; n1 has not heard of it and leads term 1.
+/// n2 leads term 2, elected by n3; n1 does not know that and still leads term 1.
 pub fn two_leaders() -> World {
     let n2_and_n3 = |it: &Envelope| it.from != ServerId(1) && it.to != ServerId(1);
     let mut world = timeout(steady(), 1);
@@ -232,7 +232,7 @@ fn figure_8() -> World {
     elected
 }
 
-/// n1 leads term 2. n3 led term 1 and has two entries that nobody else has.
+/// n1 leads term 2. n3 led term 1 and has two entries that no other server has.
 fn stale_tail() -> World {
     let disks = vec![disk(1, 3, &[1]), disk(1, 3, &[1]), disk(1, 3, &[1, 1, 1])];
     let elected = arrive_until(timeout(World::recovered(disks), 0), |world| leads(world, 0));
@@ -241,7 +241,7 @@ fn stale_tail() -> World {
 }
 
 /// n1 gave n2 three entries that n2 is still writing, one by one, and lost them in a crash. Now n3
-/// leads term 2 and has not heard from n2. (The second write also syncs the new term, and then n2
+/// leads term 2 and has no reply from n2. (The second write also syncs the new term, and then n2
 /// acknowledges; so the third may be in flight when its entry is replaced.)
 fn tail_being_written() -> World {
     let mut world = steady();
@@ -283,8 +283,8 @@ fn timeout(mut world: World, at: u8) -> World {
 
 /// Delivers the messages that `wanted` selects, until there are no more of them.
 fn arrive(mut world: World, wanted: impl Fn(&Envelope) -> bool) -> World {
-    while let Some(place) = world.network.iter().position(|envelope| wanted(envelope)) {
-        world.perform(Action::Deliver { message: place as u8, doubled: false }, &PROMPT);
+    while let Some(position) = world.network.iter().position(|envelope| wanted(envelope)) {
+        world.perform(Action::Deliver { message: position as u8, doubled: false }, &PROMPT);
     }
     world
 }
@@ -305,14 +305,14 @@ fn arrive_all(world: World) -> World {
 
 /// Delivers and writes one thing after the other, until `done` or until nothing is left.
 fn arrive_until(mut world: World, done: impl Fn(&World) -> bool) -> World {
-    let goes_on = |action: &Action| {
+    let is_next = |action: &Action| {
         matches!(action, Action::Deliver { doubled: false, .. } | Action::FinishWrite(_))
     };
     while !done(&world) {
-        let Some(action) = world.actions(&PROMPT).into_iter().find(goes_on) else { break };
-        let place = world.place_of(action);
+        let Some(action) = world.actions(&PROMPT).into_iter().find(is_next) else { break };
+        let position = world.position_of(action);
         let (_, applied) = world.perform(action, &PROMPT);
-        world.check(place, &applied).expect("the way to the start breaks nothing");
+        world.check(position, &applied).expect("the setup violates no property");
     }
     world
 }

@@ -96,14 +96,14 @@ pub fn search(start: &World, rules: &Rules, states_max: usize) -> Report {
 /// counts as a violation.
 fn successor(world: &World, action: Action, rules: &Rules) -> Result<World, String> {
     let mut next = world.clone();
-    let place = world.place_of(action);
+    let position = world.position_of(action);
     let performed = catch_unwind(AssertUnwindSafe(|| next.perform(action, rules)));
     let (_, applied) = performed.map_err(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| text.to_string()));
         format!("an assertion failed: {}", text.unwrap_or_default())
     })?;
-    next.check(place, &applied)?;
+    next.check(position, &applied)?;
     Ok(next)
 }
 
@@ -124,7 +124,7 @@ fn describe(start: &World, rules: &Rules, path: &[Action]) -> String {
     let mut trace = states(&world);
     for (number, &action) in (1..).zip(path) {
         let _ = writeln!(trace, "{number:3}. {}", world.describe(action));
-        let server = world.servers[world.place_of(action)].raft.id();
+        let server = world.servers[world.position_of(action)].raft.id();
         let performed = catch_unwind(AssertUnwindSafe(|| world.perform(action, rules)));
         let Ok((events, applied)) = performed else { break }; // the last step, by an assertion
         for event in events.iter().filter(|event| !matches!(event, Event::LostLeader { .. })) {

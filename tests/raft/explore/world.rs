@@ -55,7 +55,7 @@ pub struct Rules {
     pub leaders_stay_heard: bool,
     /// A crash loses the disk, too. Raft does not survive that: the search must find it.
     pub disks_forget: bool,
-    /// A disk says that a write is synced when it is not. Raft does not survive that either.
+    /// A disk reports a sync that did not happen. Raft does not survive that either.
     pub disks_lie: bool,
     /// A follower may send a ReadIndex request to any server that acts as leader, not only its own.
     /// The request is then no valid heartbeat ack, and reads can be stale.
@@ -75,7 +75,7 @@ pub struct Budget {
     pub duplicates: u8,
     /// Heartbeats of leaders: they repeat what was lost.
     pub heartbeats: u8,
-    /// Reads that clients will still ask for.
+    /// Reads that clients may still issue.
     pub reads: u8,
 }
 
@@ -128,7 +128,7 @@ pub struct ReadRequest {
     pub read: ReadId,
     /// The server that has the read.
     pub from: ServerId,
-    /// The leader that it asks; perhaps itself.
+    /// The leader that receives the request; possibly the same server.
     pub to: ServerId,
     /// How many entries were committed when the request was sent.
     pub committed: usize,
@@ -145,7 +145,7 @@ pub enum Action {
     Send { from: u8, to: u8 },
     /// The log writer takes the next write.
     StartWrite(u8),
-    /// The write is synced, and the core is told.
+    /// The write is synced, and the core is notified.
     FinishWrite(u8),
     /// The server loses its memory and comes back with its disk. Of the write in flight, this many
     /// of its records (the hard state, then the entries) had reached the disk.
@@ -166,7 +166,7 @@ impl World {
     /// A cluster that comes up with these disks.
     pub fn recovered(disks: Vec<Disk>) -> World {
         let membership = Membership::new((0..disks.len() as u8).map(id));
-        let server = |(place, disk)| Server::recovered(id(place), membership.clone(), disk);
+        let server = |(position, disk)| Server::recovered(id(position), membership.clone(), disk);
         let servers = (0..).zip(disks).map(server).map(Rc::new).collect();
         World {
             servers,
@@ -181,11 +181,11 @@ impl World {
     /// Everything that may happen now.
     pub fn actions(&self, rules: &Rules) -> Vec<Action> {
         let mut actions = Vec::new();
-        for (place, envelope) in self.network.iter().enumerate() {
-            if place > 0 && self.network[place - 1].key == envelope.key {
+        for (position, envelope) in self.network.iter().enumerate() {
+            if position > 0 && self.network[position - 1].key == envelope.key {
                 continue; // the same message once more
             }
-            let message = place as u8;
+            let message = position as u8;
             actions.push(Action::Deliver { message, doubled: false });
             if self.budget.duplicates > 0 {
                 actions.push(Action::Deliver { message, doubled: true });
@@ -194,26 +194,27 @@ impl World {
         for (at, server) in self.servers.iter().enumerate() {
             self.add_actions_of(at, server, &mut actions);
             if self.budget.reads > 0 {
-                let asked = (0..self.servers.len()).filter(|&to| self.is_asked(at, to, rules));
-                actions.extend(asked.map(|to| Action::Ask { from: at as u8, to: to as u8 }));
+                let targets =
+                    (0..self.servers.len()).filter(|&to| self.can_request_read(at, to, rules));
+                actions.extend(targets.map(|to| Action::Ask { from: at as u8, to: to as u8 }));
             }
         }
-        let under_way = (0..).zip(&self.read_requests).filter(|(_, request)| !request.arrived);
-        actions.extend(under_way.map(|(request, _)| Action::Hear { request }));
+        let in_flight = (0..).zip(&self.read_requests).filter(|(_, request)| !request.arrived);
+        actions.extend(in_flight.map(|(request, _)| Action::Hear { request }));
         actions
     }
 
-    /// Whether the server at `from` asks the one at `to` for a read index.
-    fn is_asked(&self, from: usize, to: usize, rules: &Rules) -> bool {
+    /// Whether the server at `from` may send a ReadIndex request to the one at `to`.
+    fn can_request_read(&self, from: usize, to: usize, rules: &Rules) -> bool {
         let follows = self.servers[from].raft.leader() == Some(id(to as u8));
         follows || rules.reads_go_to_any_leader && from != to && self.servers[to].raft.is_leader()
     }
 
-    fn add_actions_of(&self, place: usize, server: &Server, actions: &mut Vec<Action>) {
-        let at = place as u8;
+    fn add_actions_of(&self, position: usize, server: &Server, actions: &mut Vec<Action>) {
+        let at = position as u8;
         let Server { raft, writing, .. } = server;
         let peers = raft.membership().peers_of(raft.id());
-        let to = peers.filter(|&to| raft.has_messages(to)).map(self::place);
+        let to = peers.filter(|&to| raft.has_messages(to)).map(self::position);
         actions.extend(to.map(|to| Action::Send { from: at, to }));
         if raft.has_write() {
             actions.push(Action::StartWrite(at));
@@ -221,10 +222,10 @@ impl World {
         if writing.is_some() {
             actions.push(Action::FinishWrite(at));
         }
-        if self.budget.timeouts[place] > 0 {
+        if self.budget.timeouts[position] > 0 {
             actions.push(Action::Timeout(at));
         }
-        if self.budget.crashes[place] > 0 {
+        if self.budget.crashes[position] > 0 {
             let kept_max = writing.as_ref().map_or(0, records);
             actions.extend((0..=kept_max).map(|kept| Action::Crash { at, kept }));
         }
@@ -237,10 +238,10 @@ impl World {
     }
 
     /// The server to which an action happens.
-    pub fn place_of(&self, action: Action) -> usize {
+    pub fn position_of(&self, action: Action) -> usize {
         usize::from(match action {
-            Action::Deliver { message, .. } => place(self.network[usize::from(message)].to),
-            Action::Hear { request } => place(self.read_requests[usize::from(request)].to),
+            Action::Deliver { message, .. } => position(self.network[usize::from(message)].to),
+            Action::Hear { request } => position(self.read_requests[usize::from(request)].to),
             Action::Send { from: at, .. }
             | Action::StartWrite(at)
             | Action::FinishWrite(at)
@@ -255,7 +256,7 @@ impl World {
     /// Performs `action`; returns the events that it caused, and the entries handed to the state
     /// machine.
     pub fn perform(&mut self, action: Action, rules: &Rules) -> (Vec<Event>, Vec<Entry>) {
-        let at = self.place_of(action);
+        let at = self.position_of(action);
         let mut server = Server::clone(&self.servers[at]);
         self.answered.clear();
         match action {
@@ -274,7 +275,7 @@ impl World {
                 self.budget.proposals -= 1;
                 let command = Command::from([b'x' + self.budget.proposals].as_slice());
                 let entry = server.raft.propose(command);
-                let entry = entry.expect("a leader far from its bounds accepts");
+                let entry = entry.expect("a leader within its limits accepts proposals");
                 let peers: Vec<_> = server.raft.membership().peers_of(server.raft.id()).collect();
                 peers.into_iter().for_each(|peer| server.raft.await_commit(peer, entry.index));
             }
@@ -291,7 +292,7 @@ impl World {
                 let (from, to) = (id(at as u8), id(to));
                 let (read, arrived) = (ReadId(self.budget.reads.into()), from == to);
                 if arrived {
-                    server.raft.request_read(read).expect("it is the leader");
+                    server.raft.request_read(read).expect("a leader accepts the request");
                 }
                 let committed = self.history.committed();
                 self.read_requests.push(ReadRequest { read, from, to, committed, arrived });
@@ -322,20 +323,20 @@ impl World {
 
     fn finish(&mut self, done: &ReadOutcome) {
         let (ReadOutcome::Ready { read, .. } | ReadOutcome::Failed { read }) = *done;
-        let place = self.read_requests.iter().position(|request| request.read == read);
-        let request = self.read_requests.remove(place.expect("what was not asked has no answer"));
+        let position = self.read_requests.iter().position(|request| request.read == read);
+        let request = self.read_requests.remove(position.expect("a pending read request"));
         if let ReadOutcome::Ready { index, .. } = *done {
             self.answered.push((request, index));
         }
     }
 
     fn deliver(&mut self, server: &mut Server, message: u8, doubled: bool, rules: &Rules) {
-        let place = usize::from(message);
+        let position = usize::from(message);
         let envelope = if doubled {
             self.budget.duplicates -= 1;
-            Rc::clone(&self.network[place])
+            Rc::clone(&self.network[position])
         } else {
-            self.network.remove(place)
+            self.network.remove(position)
         };
         server.raft.step(envelope.from, envelope.message.clone());
         if !rules.leaders_stay_heard {
@@ -349,8 +350,8 @@ impl World {
             for message in server.raft.take_messages(to) {
                 let from = server.raft.id();
                 let key = key_of(|hasher| (from, to, &message).hash(hasher));
-                let place = self.network.partition_point(|other| other.key < key);
-                self.network.insert(place, Rc::new(Envelope { from, to, message, key }));
+                let position = self.network.partition_point(|other| other.key < key);
+                self.network.insert(position, Rc::new(Envelope { from, to, message, key }));
             }
         }
     }
@@ -370,30 +371,30 @@ impl World {
 
     /// An action in one line.
     pub fn describe(&self, action: Action) -> String {
-        let server = id(self.place_of(action) as u8);
+        let server = id(self.position_of(action) as u8);
         match action {
             Action::Deliver { message, doubled } => {
                 let Envelope { from, to, message, .. } = &*self.network[usize::from(message)];
                 let again = if doubled { " (and will again)" } else { "" };
                 format!("{from} -> {to}  {} arrives{again}", render::message(message))
             }
-            Action::Send { to, .. } => format!("{server} sends what it has for {}", id(to)),
+            Action::Send { to, .. } => format!("{server} sends its messages for {}", id(to)),
             Action::StartWrite(_) => format!("{server} starts to write"),
             Action::FinishWrite(at) => {
                 let writing = self.servers[usize::from(at)].writing.as_ref();
                 format!("{server} has synced {}", writing.map_or(String::new(), written))
             }
             Action::Crash { at, .. } if self.servers[usize::from(at)].writing.is_none() => {
-                format!("{server} crashes and comes back")
+                format!("{server} crashes and restarts")
             }
             Action::Crash { kept, .. } => {
-                format!("{server} crashes with {kept} records of its write on disk, and comes back")
+                format!("{server} crashes with {kept} records of its write on disk, and restarts")
             }
             Action::Propose(_) => format!("{server} is given a command"),
-            Action::Timeout(_) => format!("{server} loses its ticks_to_timeout"),
+            Action::Timeout(_) => format!("{server} times out"),
             Action::Heartbeat(_) => format!("{server} is due to send a heartbeat"),
             Action::Ask { to, .. } => {
-                format!("a client reads from {server}, which asks {}", id(to))
+                format!("a client reads from {server}, which queries {}", id(to))
             }
             Action::Hear { request } => {
                 let ReadRequest { from, committed, .. } = self.read_requests[usize::from(request)];
@@ -446,11 +447,11 @@ impl Server {
     fn time_out(&mut self) {
         for _ in 0..=OPTIONS.election_max_ticks {
             self.raft.tick();
-            let gave_up = |event: &Event| {
+            let stepped_down = |event: &Event| {
                 matches!(event, Event::BecamePreCandidate { .. } | Event::SteppedDown { .. })
             };
             let events = self.raft.clone().take_events();
-            if events.iter().any(gave_up) {
+            if events.iter().any(stepped_down) {
                 return;
             }
         }
@@ -503,12 +504,12 @@ impl Disk {
 }
 
 /// The id of the server at this place.
-pub fn id(place: u8) -> ServerId {
-    ServerId(u32::from(place) + 1)
+pub fn id(position: u8) -> ServerId {
+    ServerId(u32::from(position) + 1)
 }
 
-/// The place of the server with this id.
-fn place(id: ServerId) -> u8 {
+/// The position of the server with this id.
+fn position(id: ServerId) -> u8 {
     u8::try_from(id.0 - 1).expect("clusters are tiny")
 }
 

@@ -15,14 +15,14 @@ fn a_vote_is_on_disk_before_it_is_sent() {
     let mut voter = server(2);
     voter.step(N1, request_vote(term(1), at(1, 1)));
     assert!(voter.sent(N1).is_empty(), "decided, not durable");
-    let write = voter.take_write(usize::MAX).expect("term and vote are to be written");
+    let write = voter.take_write(usize::MAX).expect("a pending write of term and vote");
     let vote_in_1 = HardState { current_term: term(1), voted_for: Some(N1) };
     assert_eq!(write.hard_state, Some(vote_in_1), "in one record (S2)");
     assert!(voter.sent(N1).is_empty(), "taken by the writer, not durable");
 
     let mut crashed = voter.clone().crash();
     crashed.step(N3, request_vote(term(1), at(1, 1)));
-    assert_eq!(crashed.status().voted_for, Some(N3), "nobody has heard of the first vote");
+    assert_eq!(crashed.status().voted_for, Some(N3), "the first vote was never sent");
 
     voter.persisted(write.ticket);
     assert_eq!(voter.sent(N1), [vote(term(1))]);
@@ -50,12 +50,12 @@ fn vote_requests_wait_for_the_candidates_own_vote_to_be_on_disk() {
     assert!(candidate.sent(N2).is_empty());
     candidate.step(N2, vote(term(1)));
     candidate.step(N3, vote(term(1)));
-    assert_eq!(candidate.role_name(), RoleName::Candidate, "two votes, and ours is not on disk");
+    assert_eq!(candidate.role_name(), RoleName::Candidate, "its own vote is not durable yet");
 
-    let mut asking = server(1).candidate();
-    asking.sync();
+    let mut requester = server(1).candidate();
+    requester.sync();
     let request = RequestVote { term: term(1), last: at(0, 0) };
-    assert_eq!(asking.sent(N2), [Message::RequestVote(request)]);
+    assert_eq!(requester.sent(N2), [Message::RequestVote(request)]);
     candidate.sync();
     assert_eq!(candidate.role_name(), RoleName::Leader);
 }
@@ -69,11 +69,15 @@ fn a_heartbeat_ack_is_sent_at_once_but_entries_wait_for_the_disk() {
     let ack = follower.append_reply(LEADER);
     assert_eq!((ack.round, ack.match_index), (HeartbeatSeq(5), index(0)));
 
-    let write = follower.take_write(usize::MAX).expect("the entries are to be written");
+    let write = follower.take_write(usize::MAX).expect("a pending write");
     follower.step(LEADER, append(term(1)).after(2, 1).entries(&[(3, 1)])); // while the disk works
-    assert!(follower.sent(LEADER).is_empty(), "nothing new to say");
+    assert!(follower.sent(LEADER).is_empty(), "nothing new to acknowledge");
     follower.persisted(write.ticket);
-    assert_eq!(follower.append_reply(LEADER).match_index, index(2), "what that write proved");
+    assert_eq!(
+        follower.append_reply(LEADER).match_index,
+        index(2),
+        "the completed write is acknowledged"
+    );
     follower.sync();
     assert_eq!(follower.append_reply(LEADER).match_index, index(3));
 }
@@ -102,7 +106,7 @@ fn only_entries_verified_against_the_current_leader_are_acknowledged() {
 #[test]
 fn a_leader_counts_itself_when_its_disk_has_the_entry() {
     let mut leader = server(1).steady_leader();
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     assert_eq!(leader.appends(N2).len(), 1, "sent before it is synced");
     leader.step(N2, reply(term(1)).matching(2));
     assert_eq!(leader.status().commit_index, index(1), "on one disk, not two");
@@ -133,7 +137,7 @@ fn truncation_clamps_what_the_disk_proves() {
     assert_eq!(follower.take_write(usize::MAX), None, "one write at a time");
     follower.persisted(write.ticket);
     assert_eq!(follower.status().durable_index, index(1), "the write proves only entry 1");
-    let write = follower.take_write(usize::MAX).expect("what replaced them");
+    let write = follower.take_write(usize::MAX).expect("the replacement entries");
     assert_eq!(write.entries, [entry(at(2, 2)), entry(at(3, 2))]);
     assert_eq!(write.hard_state.map(|it| it.current_term), Some(term(2)));
     follower.persisted(write.ticket);
@@ -164,16 +168,16 @@ fn a_follower_with_high_apply_lag_throttles_its_acknowledgements() {
     });
     follower.step(LEADER, append(term(1)).entries(&[(1, 1), (2, 1), (3, 1)]).leader_commit(3));
     follower.sync();
-    assert!(follower.sent(LEADER).is_empty(), "three entries wait");
+    assert!(follower.sent(LEADER).is_empty(), "three entries are unapplied");
     follower.step(LEADER, append(term(1)).after(3, 1).leader_commit(3).round(1));
-    let answer = follower.append_reply(LEADER);
+    let response = follower.append_reply(LEADER);
     assert_eq!(
-        (answer.round, answer.match_index),
+        (response.round, response.match_index),
         (HeartbeatSeq(1), index(0)),
-        "it is there all the same"
+        "the entry is in the log regardless"
     );
     follower.take_applies(1);
-    assert_eq!(follower.append_reply(LEADER).match_index, index(3), "two are left");
+    assert_eq!(follower.append_reply(LEADER).match_index, index(3), "two entries are unapplied");
 }
 
 /// A reply from an earlier term could acknowledge an entry that has since been replaced (S53).
@@ -214,9 +218,9 @@ fn a_reply_is_built_when_it_is_taken() {
     follower.step(LEADER, append(term(1)).after(1, 1).entries(&[(2, 1)]).round(4));
     follower.step(LEADER, append(term(1)).entries(&[(1, 1)]).round(2)); // late
     follower.sync();
-    let answer = follower.append_reply(LEADER);
+    let response = follower.append_reply(LEADER);
     assert_eq!(
-        (answer.round, answer.match_index),
+        (response.round, response.match_index),
         (HeartbeatSeq(4), index(2)),
         "one reply for both"
     );
@@ -229,7 +233,7 @@ fn a_leader_whose_disk_hangs_steps_down_if_the_others_do_not() {
     let hung = |matched: &[ServerId], taken_at: u32, write_ticks: u32| {
         let mut leader = server(1).steady_leader();
         let mut write = None;
-        leader.propose(command("x")).expect("it is the leader");
+        leader.propose(command("x")).expect("a leader accepts the request");
         for tick in 0..60 {
             for peer in [N2, N3] {
                 let match_index = if matched.contains(&peer) { 2 } else { 1 };
@@ -238,7 +242,7 @@ fn a_leader_whose_disk_hangs_steps_down_if_the_others_do_not() {
             if tick == taken_at {
                 write = leader.take_write(usize::MAX);
             } else if tick == write_ticks {
-                leader.persisted(write.take().expect("taken before").ticket);
+                leader.persisted(write.take().expect("a write in flight").ticket);
             }
             leader.tick();
         }
@@ -247,11 +251,11 @@ fn a_leader_whose_disk_hangs_steps_down_if_the_others_do_not() {
     };
     let forever = u32::MAX;
     assert!(hung(&[N2, N3], 0, forever));
-    assert!(hung(&[N2, N3], forever, forever), "the log writer hangs in something else");
-    assert!(hung(&[N2, N3], 30, forever), "it began late, and hangs");
-    assert!(!hung(&[N2], 0, forever), "one other is no majority without us");
+    assert!(hung(&[N2, N3], forever, forever), "the log writer hangs before taking the write");
+    assert!(hung(&[N2, N3], 30, forever), "the write starts late and hangs");
+    assert!(!hung(&[N2], 0, forever), "one follower alone is not a majority");
     assert!(!hung(&[], 0, forever));
-    assert!(!hung(&[N2, N3], 0, 40), "slow, but it works");
+    assert!(!hung(&[N2, N3], 0, 40), "a slow disk is not a hung disk");
     assert!(!hung(&[N2, N3], 20, 40));
 }
 
@@ -260,8 +264,8 @@ fn a_leader_whose_disk_hangs_steps_down_if_the_others_do_not() {
 #[test]
 fn a_leader_steps_down_only_if_others_have_its_current_write() {
     let mut leader = server(1).steady_leader();
-    leader.propose(command("x")).expect("it is the leader");
-    leader.propose(command("y")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
+    leader.propose(command("y")).expect("a leader accepts the request");
     leader.take_write(usize::MAX).expect("both");
     for (match_index, leads) in [(2, true), (3, false)] {
         for _ in 0..60 {
@@ -280,7 +284,7 @@ fn a_server_restarts_with_what_was_on_its_disk() {
     follower.step(LEADER, append(term(1)).entries(&[(1, 1)]).leader_commit(1));
     follower.sync();
     follower.step(LEADER, append(term(1)).after(1, 1).entries(&[(2, 1)]));
-    let back = follower.crash();
-    assert_eq!((back.current_term(), back.status().last_index), (term(1), index(1)));
-    assert_eq!(back.status().commit_index, index(0), "volatile: the leader will tell it again");
+    let recovered = follower.crash();
+    assert_eq!((recovered.current_term(), recovered.status().last_index), (term(1), index(1)));
+    assert_eq!(recovered.status().commit_index, index(0), "the commit index is volatile");
 }

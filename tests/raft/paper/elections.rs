@@ -19,15 +19,15 @@ fn a_pre_vote_changes_no_term_and_uses_no_vote() {
         [Message::PreVote(RequestVote { term: term(2), last: at(1, 1) })]
     );
     assert_eq!((requester.current_term(), requester.status().voted_for), (term(1), None));
-    assert!(!requester.has_write(), "there is nothing to remember");
+    assert!(!requester.has_write(), "a pre-vote persists nothing");
 
-    let mut asked = server(2).with_log(&[(1, 1)]);
-    asked.step(N1, pre_vote(term(2), at(1, 1)));
-    asked.step(N3, pre_vote(term(2), at(1, 1)));
-    assert_eq!(asked.sent(N1), [pre_vote_granted(term(2))]);
-    assert_eq!(asked.sent(N3), [pre_vote_granted(term(2))], "a pre-vote is not binding");
-    assert_eq!((asked.current_term(), asked.status().voted_for), (term(1), None));
-    assert!(!asked.has_write());
+    let mut peer = server(2).with_log(&[(1, 1)]);
+    peer.step(N1, pre_vote(term(2), at(1, 1)));
+    peer.step(N3, pre_vote(term(2), at(1, 1)));
+    assert_eq!(peer.sent(N1), [pre_vote_granted(term(2))]);
+    assert_eq!(peer.sent(N3), [pre_vote_granted(term(2))], "a pre-vote is not binding");
+    assert_eq!((peer.current_term(), peer.status().voted_for), (term(1), None));
+    assert!(!peer.has_write());
 }
 
 /// diss. §9.6: the term is incremented only after a majority has granted a pre-vote.
@@ -42,7 +42,7 @@ fn an_election_begins_when_a_majority_would_vote() {
 
     let mut of_four = server(1).of(4).pre_candidate();
     of_four.step(N2, pre_vote_granted(term(1)));
-    assert_eq!(of_four.role_name(), RoleName::PreCandidate, "half is no majority");
+    assert_eq!(of_four.role_name(), RoleName::PreCandidate, "half is not a majority");
 
     let mut again = server(1).in_term(1).pre_candidate();
     again.step(N2, pre_vote_granted(term(1)));
@@ -78,9 +78,9 @@ fn a_pre_candidate_that_votes_for_another_follows() {
 /// §5.4.1: a pre-vote applies the same election restriction as a vote.
 #[test]
 fn a_pre_vote_is_refused_to_a_log_that_is_behind() {
-    let mut asked = server(2).with_log(&[(1, 1), (2, 2)]);
-    asked.step(N1, pre_vote(term(3), at(9, 1)));
-    assert_eq!(asked.sent(N1), [pre_vote_refused(term(2))]);
+    let mut peer = server(2).with_log(&[(1, 1), (2, 2)]);
+    peer.step(N1, pre_vote(term(3), at(9, 1)));
+    assert_eq!(peer.sent(N1), [pre_vote_refused(term(2))]);
 }
 
 /// diss. §4.2.3: the server grants neither votes nor pre-votes, and keeps its term (S14).
@@ -95,17 +95,17 @@ fn candidates_are_ignored_while_the_leader_is_live() {
         assert_eq!(given.current_term(), term(1));
         assert!(given.sent(N3).contains(&Message::PreVoteReply(refused.clone())));
     }
-    let patient = |options: &mut Options| options.election_max_ticks = 1_000_000;
-    let mut follower = server(2).with_options(patient);
+    let no_timeout = |options: &mut Options| options.election_max_ticks = 1_000_000;
+    let mut follower = server(2).with_options(no_timeout);
     follower.step(LEADER, append(term(1)));
     follower.ticks(9);
-    follower.step(LEADER, append(term(1))); // heard once more
+    follower.step(LEADER, append(term(1))); // one more heartbeat
     follower.ticks(9);
     follower.step(N3, request_vote(term(2), at(9, 1)));
-    assert_eq!(follower.current_term(), term(1), "heard within the shortest election timeout");
+    assert_eq!(follower.current_term(), term(1), "contact within the minimum election timeout");
     follower.tick();
     follower.step(N3, request_vote(term(2), at(9, 1)));
-    assert_eq!(follower.status().leader, None, "not heard any more, though it has not timed out");
+    assert_eq!(follower.status().leader, None, "contact has lapsed before the timeout");
     assert_eq!(follower.status().voted_for, Some(N3));
 }
 
@@ -189,14 +189,14 @@ fn the_late_close_of_a_replaced_connection_is_ignored() {
     follower.connected(LEADER, ConnectionId(1));
     follower.step(LEADER, append(term(1)));
     follower.connected(LEADER, ConnectionId(2));
-    follower.connected(LEADER, ConnectionId(1)); // told late, by another thread
+    follower.connected(LEADER, ConnectionId(1)); // a late notification from another thread
     let before = follower.clone();
     follower.disconnected(LEADER, ConnectionId(1));
     assert_eq!(*follower, *before);
     follower.take_events();
     follower.connected(N3, ConnectionId(3));
     follower.disconnected(N3, ConnectionId(3));
-    assert!(!follower.has_events(), "nor does anybody else's");
+    assert!(!follower.has_events(), "closing a non-leader's connection has no effect");
 }
 
 /// The leader hangs, and the follower that times out first lacks entries. The others reject it, and
@@ -210,10 +210,10 @@ fn rejecting_a_shorter_log_triggers_a_fast_retry() {
         better.step(LEADER, append(term(1)).after(2, 1)); // another random timeout
     }
     better.step(N3, pre_vote(term(2), at(1, 1)));
-    assert!(better.ticks_until_due() > 4, "it hears the leader");
+    assert!(better.ticks_until_due() > 4, "the leader is live");
     better.ticks(10);
     better.step(N3, pre_vote(term(2), at(2, 1)));
-    assert!(better.ticks_until_due() > 4, "that log is as good");
+    assert!(better.ticks_until_due() > 4, "the candidate's log is up to date");
     better.step(N3, pre_vote(term(2), at(1, 1)));
     let soon = better.ticks_until_due();
     assert!(soon <= 4);
@@ -253,7 +253,7 @@ fn a_lost_election_triggers_a_fast_retry() {
     candidate.sync();
     candidate.step(N2, no_vote(term(1)));
     candidate.ticks(4);
-    assert_eq!(candidate.role_name(), RoleName::Candidate, "N3 can still elect us");
+    assert_eq!(candidate.role_name(), RoleName::Candidate, "N3's vote can still win the election");
     candidate.step(N3, no_vote(term(1)));
     candidate.ticks(4);
     assert_eq!(candidate.role_name(), RoleName::PreCandidate);
@@ -308,10 +308,10 @@ fn a_former_leader_waits_a_whole_timeout() {
     let late_winner = || {
         let mut server = server(1).candidate();
         server.sync();
-        let mut impatient = server.clone();
-        while impatient.role_name() == RoleName::Candidate {
-            impatient.tick();
-            if impatient.role_name() == RoleName::Candidate {
+        let mut timed_out = server.clone();
+        while timed_out.role_name() == RoleName::Candidate {
+            timed_out.tick();
+            if timed_out.role_name() == RoleName::Candidate {
                 server.tick(); // up to one tick before its timeout
             }
         }
@@ -323,10 +323,10 @@ fn a_former_leader_waits_a_whole_timeout() {
     deposed.ticks(9);
     assert_eq!(deposed.role_name(), RoleName::Follower);
 
-    let mut lonely = late_winner();
-    lonely.tick_until(RoleName::Follower);
-    lonely.ticks(9);
-    assert_eq!(lonely.role_name(), RoleName::Follower);
+    let mut isolated = late_winner();
+    isolated.tick_until(RoleName::Follower);
+    isolated.ticks(9);
+    assert_eq!(isolated.role_name(), RoleName::Follower);
 }
 
 /// Requests on the old connection may be lost.
@@ -346,10 +346,10 @@ fn a_late_vote_elects_nobody() {
     let mut candidate = server(1).in_term(4).candidate();
     candidate.sync();
     candidate.step(N2, vote(term(4)));
-    assert_eq!(candidate.role_name(), RoleName::Candidate, "a vote of the term before");
+    assert_eq!(candidate.role_name(), RoleName::Candidate, "a vote of the previous term");
     candidate.step(N3, append(term(5)));
     candidate.step(N2, vote(term(5)));
-    assert_eq!(candidate.role_name(), RoleName::Follower, "somebody else has won meanwhile");
+    assert_eq!(candidate.role_name(), RoleName::Follower, "another server has won");
 }
 
 /// A server that is neither a member nor connected has no effect, whatever it sends (S91).
@@ -363,10 +363,10 @@ fn messages_from_unknown_servers_are_ignored() {
         given.step(unknown, request_vote(term(99), at(9, 9)));
         given.step(unknown, vote(before.term));
         given.step(unknown, vote(before.term));
-        given.step(N2, append(term(99))); // nobody hears from itself either
+        given.step(N2, append(term(99))); // the server's own id is rejected too
         assert_eq!(given.status(), before);
         assert!(!given.has_messages(N1) || before.role == RoleName::Leader);
-        assert_eq!(given.take_events().len(), 5, "each is recorded");
+        assert_eq!(given.take_events().len(), 5, "each message is reported");
     }
 }
 
@@ -392,8 +392,8 @@ fn malformed_messages_are_rejected() {
     assert_eq!(shape(request_vote(term(0), EntryId::ZERO)), Err(Malformed::TermZero));
     let gap = append(term(2)).after(1, 1).entries(&[(3, 1)]).into();
     assert!(matches!(shape(gap), Err(Malformed::NotConsecutive { .. })));
-    let falling = append(term(2)).after(1, 2).entries(&[(2, 1)]).into();
-    assert!(matches!(shape(falling), Err(Malformed::NotConsecutive { .. })));
+    let decreasing_terms = append(term(2)).after(1, 2).entries(&[(2, 1)]).into();
+    assert!(matches!(shape(decreasing_terms), Err(Malformed::NotConsecutive { .. })));
     let newer = append(term(2)).after(1, 1).entries(&[(2, 3)]).into();
     assert!(matches!(shape(newer), Err(Malformed::FromTheFuture { .. })));
     assert!(matches!(shape(append(term(2)).after(0, 1).into()), Err(Malformed::NoSuchPosition(_))));
@@ -403,15 +403,15 @@ fn malformed_messages_are_rejected() {
     assert_eq!(shape(install(term(2), at(5, 1), 2000, 500)), Ok(()));
     let beyond_its_end = install(term(2), at(5, 1), 2000, 600);
     assert!(matches!(shape(beyond_its_end), Err(Malformed::NoSuchPart { .. })));
-    let of_nothing = install(term(2), EntryId::ZERO, 0, 500);
-    assert!(matches!(shape(of_nothing), Err(Malformed::NoSuchPart { .. })));
+    let empty_snapshot = install(term(2), EntryId::ZERO, 0, 500);
+    assert!(matches!(shape(empty_snapshot), Err(Malformed::NoSuchPart { .. })));
     assert_eq!(shape(install_reply(term(1), too_large, 0, false)), number);
     assert_eq!(shape(timeout_now(term(0))), Err(Malformed::TermZero));
-    let settled = FullyReplicated { term: term(1), index: index(too_large) };
-    assert_eq!(shape(Message::Settled(settled)), number);
+    let replicated = FullyReplicated { term: term(1), index: index(too_large) };
+    assert_eq!(shape(Message::Settled(replicated)), number);
 }
 
-/// A cluster of one is a majority by itself, and has nobody to wait for. It still waits for its
+/// A cluster of one is a majority by itself, and waits for no peer. It still waits for its
 /// disk (S33).
 #[test]
 fn a_single_server_elects_itself_and_commits_when_its_disk_has_it() {
@@ -423,8 +423,8 @@ fn a_single_server_elects_itself_and_commits_when_its_disk_has_it() {
     assert_eq!(alone.current_term(), term(1));
     alone.sync();
     assert_eq!(alone.role_name(), RoleName::Leader);
-    alone.propose(command("x")).expect("it is the leader");
-    let write = alone.take_write(usize::MAX).expect("the command is to be written");
+    alone.propose(command("x")).expect("a leader accepts the request");
+    let write = alone.take_write(usize::MAX).expect("a pending write");
     alone.persisted(write.ticket);
     assert_eq!(alone.status().commit_index, index(2));
 }

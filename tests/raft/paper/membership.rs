@@ -19,7 +19,7 @@ fn members(ids: &[u32]) -> Membership {
 fn leader_with_a_learner() -> Server {
     let mut leader = server(1).steady_leader();
     leader.connected(N4, ConnectionId(1));
-    leader.add_server(N4).expect("nothing else changes");
+    leader.add_server(N4).expect("no other membership change is pending");
     leader
 }
 
@@ -27,15 +27,15 @@ fn leader_with_a_learner() -> Server {
 #[test]
 fn a_learner_counts_towards_no_majority() {
     let mut leader = leader_with_a_learner();
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     leader.sync();
     leader.step(N4, reply(term(1)).matching(2));
-    assert_eq!(leader.status().commit_index, index(1), "one of three has it");
+    assert_eq!(leader.status().commit_index, index(1), "on one server of three");
     for _ in 0..21 {
         leader.tick();
         leader.step(N4, reply(term(1)).matching(2));
     }
-    assert_eq!(leader.status().role, RoleName::Follower, "no member has answered");
+    assert_eq!(leader.status().role, RoleName::Follower, "no voter has replied");
 }
 
 /// S84: a learner becomes a voter after a short round of catching up, not after a long one.
@@ -52,7 +52,7 @@ fn a_slow_learner_is_not_promoted() {
     ticks(&mut leader, 12);
     leader.step(N4, reply(term(1)).matching(1));
     ticks(&mut leader, 1);
-    assert_eq!(*leader.membership(), members(&[1, 2, 3]), "it took longer than a timeout");
+    assert_eq!(*leader.membership(), members(&[1, 2, 3]), "catching up exceeded a timeout");
     ticks(&mut leader, 1);
     assert_eq!(*leader.membership(), members(&[1, 2, 3, 4]), "nothing was left to send");
     assert_eq!(leader.learner(), None);
@@ -62,13 +62,13 @@ fn a_slow_learner_is_not_promoted() {
 #[test]
 fn the_next_change_waits_until_the_last_is_committed() {
     let mut leader = server(1).of(5).steady_leader();
-    leader.remove_server(ServerId(5)).expect("it is the leader");
+    leader.remove_server(ServerId(5)).expect("a leader accepts the request");
     assert_eq!(leader.remove_server(N4), Err(Refused::ChangeUnderWay));
     assert_eq!(leader.add_server(ServerId(6)), Err(Refused::ChangeUnderWay));
     leader.sync();
     leader.step(N2, reply(term(1)).matching(2));
     leader.step(N3, reply(term(1)).matching(2));
-    leader.remove_server(N4).expect("three of four have the first");
+    leader.remove_server(N4).expect("the first change is committed");
     assert_eq!(*leader.membership(), members(&[1, 2, 3]));
 }
 
@@ -86,7 +86,7 @@ fn a_removal_leaves_a_majority_that_answers() {
     leader.remove_server(N3).expect("N1 and N2 are left");
     leader.sync();
     leader.step(N2, reply(term(1)).matching(2));
-    assert_eq!(leader.status().commit_index, index(2), "two of two have it");
+    assert_eq!(leader.status().commit_index, index(2), "on both voters");
 }
 
 /// S79: an uncommitted membership entry can be overwritten.
@@ -94,8 +94,8 @@ fn a_removal_leaves_a_majority_that_answers() {
 fn truncation_restores_the_previous_membership() {
     let mut follower = server(2).with_log(&[(1, 1)]).in_term(1);
     follower.step(LEADER, append(term(1)).after(1, 1).members(at(2, 1), members(&[1, 2])));
-    assert_eq!(*follower.membership(), members(&[1, 2]), "committed or not");
-    follower.connected(N3, ConnectionId(1)); // it is heard all the same
+    assert_eq!(*follower.membership(), members(&[1, 2]), "effective before it is committed");
+    follower.connected(N3, ConnectionId(1)); // its messages are still accepted
     follower.step(N3, append(term(2)).after(1, 1).entries(&[(2, 2)]));
     assert_eq!(*follower.membership(), members(&[1, 2, 3]));
 }
@@ -105,7 +105,7 @@ fn truncation_restores_the_previous_membership() {
 fn a_snapshot_replaces_the_membership() {
     let mut follower = server(2).with_log(&[(1, 1)]).in_term(3);
     follower.step(LEADER, append(term(3)).after(1, 1).members(at(2, 3), members(&[2])));
-    assert_eq!(*follower.membership(), members(&[2]), "it could elect itself");
+    assert_eq!(*follower.membership(), members(&[2]), "the follower is the only voter");
     follower.connected(N3, ConnectionId(1));
     for offset in [0, 1000, 2000] {
         follower.step(N3, install(term(4), at(5, 2), offset, 1000.min(2500 - offset)));
@@ -125,7 +125,7 @@ fn a_learner_with_an_empty_log_grants_no_vote() {
     let grants = |message: &Message| match message {
         Message::PreVoteReply(reply) => reply.granted,
         Message::RequestVoteReply(reply) => reply.granted,
-        other => panic!("it was asked for votes, and says {other:?}"),
+        other => panic!("expected vote replies, got {other:?}"),
     };
     for question in [pre_vote(term(6), at(9, 5)), request_vote(term(6), at(9, 5))] {
         learner.step(N3, question);
@@ -141,7 +141,7 @@ fn a_removal_leaves_a_majority_that_keeps_up() {
     let leader_of = |lag: fn(u64) -> u64| {
         let mut leader = server(1).steady_leader();
         for last in 2..100 {
-            leader.propose(command("x")).expect("it is the leader");
+            leader.propose(command("x")).expect("a leader accepts the request");
             leader.sync();
             leader.step(N3, reply(term(1)).matching(last));
             leader.step(N2, reply(term(1)).matching(lag(last)));
@@ -152,7 +152,7 @@ fn a_removal_leaves_a_majority_that_keeps_up() {
     let mut leader = leader_of(|_| 1);
     assert_eq!(leader.remove_server(N3), Err(Refused::NoMajorityLeft), "the disk of N2 is full");
     let mut leader = leader_of(|last| last - 1);
-    leader.remove_server(N3).expect("it is only slower");
+    leader.remove_server(N3).expect("N2 is slow but keeps up");
 }
 
 /// A server that is waiting to be added does not know the membership yet.

@@ -30,9 +30,9 @@ fn a_stale_leader_is_sent_the_current_term() {
     assert_eq!(follower.log_ids(), [(1, 1)]);
     assert_eq!(follower.status().commit_index, index(0));
     assert_eq!(follower.status().leader, None);
-    let answer = follower.append_reply(LEADER);
+    let response = follower.append_reply(LEADER);
     assert_eq!(
-        (answer.term, answer.round, answer.match_index),
+        (response.term, response.round, response.match_index),
         (term(3), HeartbeatSeq(0), index(0))
     );
 }
@@ -45,9 +45,9 @@ fn entries_that_fail_the_consistency_check_are_rejected() {
     follower.step(LEADER, append(term(3)).after(2, 2).entries(&[(3, 3)]).leader_commit(3).round(1));
     assert_eq!(follower.log_ids(), [(1, 1), (2, 1)]);
     assert_eq!(follower.status().commit_index, index(0));
-    let answer = follower.append_reply(LEADER);
-    assert_eq!(answer.mismatch, Some(Mismatch { prev_index: index(2), hint: at(2, 1) }));
-    assert_eq!(answer.match_index, index(0), "nothing is acknowledged");
+    let response = follower.append_reply(LEADER);
+    assert_eq!(response.mismatch, Some(Mismatch { prev_index: index(2), hint: at(2, 1) }));
+    assert_eq!(response.match_index, index(0), "nothing is acknowledged");
 }
 
 /// [AE3] §5.3: from the first conflict on, the leader's log replaces the follower's.
@@ -114,11 +114,15 @@ fn one_vote_a_term_for_a_log_at_least_as_up_to_date() {
     assert_eq!(granted(&[(3, at(9, 1))]), [false], "an earlier term, however long");
     assert_eq!(granted(&[(3, at(2, 2))]), [false], "the same term, shorter");
     assert_eq!(granted(&[(3, at(3, 2)), (1, at(9, 3))]), [true, false], "first come, first served");
-    assert_eq!(granted(&[(3, at(3, 2)), (3, at(3, 2))]), [true, true], "asking twice is one vote");
+    assert_eq!(
+        granted(&[(3, at(3, 2)), (3, at(3, 2))]),
+        [true, true],
+        "a repeated request is granted again"
+    );
     assert_eq!(
         granted(&[(3, at(2, 2)), (1, at(3, 2))]),
         [false, true],
-        "a refusal uses up nothing"
+        "a rejection does not use the vote"
     );
 }
 
@@ -136,7 +140,7 @@ fn committed_entries_are_applied_once_and_in_order() {
     let applied = |applies: Vec<Apply>| -> Vec<EntryId> {
         let id = |apply| match apply {
             Apply::Entry(entry) => entry.id,
-            other => panic!("no reads here, but {other:?}"),
+            other => panic!("expected an entry, got {other:?}"),
         };
         applies.into_iter().map(id).collect()
     };
@@ -182,7 +186,7 @@ fn a_follower_only_responds() {
     assert_eq!(follower.append_reply(LEADER).round, HeartbeatSeq(4));
     follower.step(N3, request_vote(term(1), at(9, 1)));
     assert_eq!(follower.sent(N3), [no_vote(term(1))]);
-    assert!(follower.sent(LEADER).is_empty(), "one answer to one question");
+    assert!(follower.sent(LEADER).is_empty(), "one reply per request");
 }
 
 /// [F2] §5.2: only the leader's messages and a granted vote restart the election timer. If any
@@ -202,7 +206,7 @@ fn a_follower_that_times_out_starts_an_election() {
             false
         })
     };
-    let undisturbed = ticks_to_timeout(&|_| {}).expect("it times out");
+    let undisturbed = ticks_to_timeout(&|_| {}).expect("an election timeout");
     assert!((10..=20).contains(&undisturbed), "after {undisturbed} ticks");
     let same = Some(undisturbed);
     assert_eq!(
@@ -278,7 +282,7 @@ fn a_candidate_yields_to_the_leader_of_its_term() {
         candidate.step(LEADER, message);
         assert_eq!(candidate.role_name(), RoleName::Follower);
         assert_eq!(candidate.status().leader, Some(LEADER));
-        assert_eq!(candidate.status().voted_for, Some(N2), "its vote of this term stays given");
+        assert_eq!(candidate.status().voted_for, Some(N2), "the vote of this term is kept");
     }
 }
 
@@ -288,7 +292,7 @@ fn a_candidate_without_a_majority_tries_again() {
     let mut candidate = server(1).candidate();
     candidate.sync();
     candidate.tick_until(RoleName::PreCandidate);
-    assert_eq!(candidate.current_term(), term(1), "asking again costs no term");
+    assert_eq!(candidate.current_term(), term(1), "a new pre-vote does not raise the term");
     candidate.step(N2, pre_vote_granted(term(2)));
     assert_eq!((candidate.role_name(), candidate.current_term()), (RoleName::Candidate, term(2)));
 }
@@ -320,27 +324,27 @@ fn a_leader_sends_heartbeats_at_once_and_then_regularly() {
 #[test]
 fn an_idle_leader_requests_an_ack_with_every_other_heartbeat() {
     let mut leader = server(1).steady_leader();
-    let asks = |leader: &mut Server, peer| {
+    let requests_ack = |leader: &mut Server, peer| {
         let heartbeats = leader.appends(peer);
         assert_eq!(heartbeats.len(), 1);
         heartbeats[0].round > HeartbeatSeq(0)
     };
-    let mut asked = Vec::new();
+    let mut requested = Vec::new();
     for _ in 0..5 {
         leader.ticks(3);
-        asked.push((asks(&mut leader, N2), asks(&mut leader, N3)));
-        if asked.last() == Some(&(true, true)) {
+        requested.push((requests_ack(&mut leader, N2), requests_ack(&mut leader, N3)));
+        if requested.last() == Some(&(true, true)) {
             leader.step(N2, reply(term(1)).matching(1)); // and N3 does not answer
         }
     }
     let (first, both, later) = ((false, false), (true, true), (false, true));
-    assert_eq!(asked, [first, both, later, both, later]);
+    assert_eq!(requested, [first, both, later, both, later]);
 
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     leader.send_all();
     for _ in 0..3 {
         leader.ticks(2);
-        assert!(asks(&mut leader, N2));
+        assert!(requests_ack(&mut leader, N2));
         leader.step(N2, reply(term(1)).matching(1));
     }
 }
@@ -362,14 +366,14 @@ fn an_idle_leader_sends_fewer_heartbeats() {
     assert_eq!(ticks_to_heartbeat(&mut leader), 3);
 
     leader.ticks(2);
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     leader.sync();
     leader.send_all();
     assert_eq!(ticks_to_heartbeat(&mut leader), 1, "the last was two ticks ago");
     assert_eq!(ticks_to_heartbeat(&mut leader), 2);
     leader.step(N2, reply(term(1)).matching(2));
     leader.send_all();
-    assert_eq!(ticks_to_heartbeat(&mut leader), 2, "N3 has not got it");
+    assert_eq!(ticks_to_heartbeat(&mut leader), 2, "N3 lacks the entry");
     leader.step(N3, reply(term(1)).matching(2));
     leader.send_all();
     assert_eq!(ticks_to_heartbeat(&mut leader), 3);

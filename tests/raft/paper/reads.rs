@@ -18,7 +18,7 @@ fn done(read: ReadId, number: u64) -> Option<ReadOutcome> {
 
 /// Runs a read after a pause. All followers are contacted, and `quickest` replies first.
 fn read_after_a_pause(leader: &mut Server, read: u64, quickest: ServerId) {
-    leader.request_read(ReadId(read)).expect("it is the leader");
+    leader.request_read(ReadId(read)).expect("a leader accepts the request");
     let rounds = [N2, N3].map(|follower| leader.appends(follower)[0].round);
     assert_eq!(rounds[0], rounds[1]);
     leader.step(quickest, reply(term(1)).matching(1).round(rounds[0].0));
@@ -29,7 +29,7 @@ fn read_after_a_pause(leader: &mut Server, read: u64, quickest: ServerId) {
 #[test]
 fn a_read_waits_for_heartbeat_acks_from_a_majority() {
     let mut leader = server(1).of(5).steady_leader();
-    leader.request_read(READ).expect("it is the leader");
+    leader.request_read(READ).expect("a leader accepts the request");
     assert_eq!(leader.take_applies(usize::MAX), []);
     let round = leader.appends(N2)[0].round;
     leader.step(N2, reply(term(1)).matching(1).round(round.0));
@@ -43,23 +43,23 @@ fn a_read_waits_for_heartbeat_acks_from_a_majority() {
 #[test]
 fn a_followers_request_counts_as_its_heartbeat_ack() {
     let mut leader = server(1).steady_leader();
-    leader.request_read(ReadId(1)).expect("it is the leader");
-    leader.request_read_for(N3, ReadId(2)).expect("it is the leader");
+    leader.request_read(ReadId(1)).expect("a leader accepts the request");
+    leader.request_read_for(N3, ReadId(2)).expect("a leader accepts the request");
     assert_eq!(leader.take_remote_read(), done(ReadId(2), 1));
     assert_eq!(leader.take_applies(usize::MAX), []);
     let round = leader.appends(N2)[0].round;
     leader.step(N2, reply(term(1)).matching(1).round(round.0));
     assert_eq!(leader.take_applies(usize::MAX), [ready(ReadId(1), 1)]);
     leader.send_all();
-    leader.request_read_for(N2, ReadId(3)).expect("it is the leader");
-    assert!(leader.sent(N2).is_empty() && leader.sent(N3).is_empty(), "there is nothing to ask");
+    leader.request_read_for(N2, ReadId(3)).expect("a leader accepts the request");
+    assert!(leader.sent(N2).is_empty() && leader.sent(N3).is_empty(), "no heartbeat is needed");
 }
 
 /// Of five servers, the leader and the requester may be partitioned together.
 #[test]
 fn a_followers_request_counts_as_only_one_ack() {
     let mut leader = server(1).of(5).steady_leader();
-    leader.request_read_for(N2, READ).expect("it is the leader");
+    leader.request_read_for(N2, READ).expect("a leader accepts the request");
     assert_eq!(leader.take_remote_read(), None);
     let round = leader.appends(N2)[0].round;
     leader.step(N2, reply(term(1)).matching(1).round(round.0));
@@ -72,8 +72,8 @@ fn a_followers_request_counts_as_only_one_ack() {
 #[test]
 fn a_followers_read_can_overtake_an_earlier_read() {
     let mut leader = server(1).of(5).steady_leader();
-    leader.request_read(ReadId(1)).expect("it is the leader");
-    leader.request_read_for(N2, READ).expect("it is the leader");
+    leader.request_read(ReadId(1)).expect("a leader accepts the request");
+    leader.request_read_for(N2, READ).expect("a leader accepts the request");
     let round = leader.appends(N3)[0].round;
     leader.step(N3, reply(term(1)).matching(1).round(round.0));
     assert_eq!(leader.take_remote_read(), done(READ, 1));
@@ -86,11 +86,11 @@ fn a_followers_read_can_overtake_an_earlier_read() {
 #[test]
 fn a_followers_read_does_not_wait_for_the_leaders_state_machine() {
     let mut leader = server(1).steady_leader();
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     leader.sync();
     leader.send_all();
     leader.step(N2, reply(term(1)).matching(2));
-    leader.request_read_for(N3, READ).expect("it is the leader");
+    leader.request_read_for(N3, READ).expect("a leader accepts the request");
     assert_eq!(leader.take_remote_read(), done(READ, 2));
 }
 
@@ -99,7 +99,7 @@ fn a_followers_read_does_not_wait_for_the_leaders_state_machine() {
 fn a_followers_read_waits_for_the_noop() {
     let mut leader = server(1).leader();
     leader.sync();
-    leader.request_read_for(N2, READ).expect("it is the leader");
+    leader.request_read_for(N2, READ).expect("a leader accepts the request");
     assert_eq!(leader.take_remote_read(), None);
     let round = leader.appends(N3)[0].round;
     leader.step(N3, reply(term(1)).matching(1).round(round.0));
@@ -110,7 +110,7 @@ fn a_followers_read_waits_for_the_noop() {
 #[test]
 fn a_followers_read_fails_when_leadership_ends() {
     let mut leader = server(1).of(5).steady_leader();
-    leader.request_read_for(N2, READ).expect("it is the leader");
+    leader.request_read_for(N2, READ).expect("a leader accepts the request");
     leader.step(N3, reply(term(2)));
     assert_eq!(leader.take_remote_read(), Some(ReadOutcome::Failed { read: READ }));
     assert_eq!(leader.take_applies(usize::MAX), []);
@@ -124,8 +124,8 @@ fn reads_contact_the_fastest_follower() {
     read_after_a_pause(&mut leader, 1, N3);
     leader.step(N2, reply(term(1)).matching(1).round(2));
 
-    leader.request_read(ReadId(2)).expect("it is the leader");
-    assert!(leader.sent(N2).is_empty(), "N3 was quicker");
+    leader.request_read(ReadId(2)).expect("a leader accepts the request");
+    assert!(leader.sent(N2).is_empty(), "N3 replied first");
     let round = leader.appends(N3)[0].round;
     leader.step(N3, reply(term(1)).matching(1).round(round.0));
     assert_eq!(leader.take_applies(usize::MAX), [ready(ReadId(2), 1)]);
@@ -138,23 +138,23 @@ fn reads_contact_the_fastest_follower() {
 #[test]
 fn reads_contact_a_bare_majority() {
     let mut leader = server(1).of(5).steady_leader();
-    leader.request_read(ReadId(1)).expect("it is the leader");
+    leader.request_read(ReadId(1)).expect("a leader accepts the request");
     let round = leader.appends(N2)[0].round;
     leader.send_all();
     for follower in [5, 4, 3, 2].map(ServerId) {
         leader.step(follower, reply(term(1)).matching(1).round(round.0));
     }
     assert_eq!(leader.take_applies(usize::MAX), [ready(ReadId(1), 1)]);
-    leader.request_read(ReadId(2)).expect("it is the leader");
-    let asked = [2, 3, 4, 5].map(|follower| leader.appends(ServerId(follower)).len());
-    assert_eq!(asked, [0, 0, 1, 1]);
+    leader.request_read(ReadId(2)).expect("a leader accepts the request");
+    let contacted = [2, 3, 4, 5].map(|follower| leader.appends(ServerId(follower)).len());
+    assert_eq!(contacted, [0, 0, 1, 1]);
 }
 
 /// The fastest follower may have become slow. Heartbeats reveal that, because all acknowledge them.
 #[test]
 fn heartbeats_refresh_the_ranking_of_followers() {
     let mut leader = server(1).with_options(|it| it.heartbeat_ticks = 1).steady_leader();
-    leader.propose(command("not idle")).expect("it is the leader");
+    leader.propose(command("not idle")).expect("a leader accepts the request");
     leader.send_all();
     read_after_a_pause(&mut leader, 1, N3);
     leader.ticks(1);
@@ -162,7 +162,7 @@ fn heartbeats_refresh_the_ranking_of_followers() {
     leader.step(N2, reply(term(1)).matching(1).round(round.0));
     leader.step(N3, reply(term(1)).matching(1).round(round.0));
     leader.send_all();
-    leader.request_read(ReadId(2)).expect("it is the leader");
+    leader.request_read(ReadId(2)).expect("a leader accepts the request");
     assert_eq!((leader.appends(N2).len(), leader.appends(N3).len()), (1, 0));
 }
 
@@ -173,7 +173,7 @@ fn reads_do_not_wait_for_a_disconnected_follower() {
     leader.connected(N2, ConnectionId(1));
     leader.connected(N3, ConnectionId(2));
     read_after_a_pause(&mut leader, 1, N2);
-    leader.request_read(ReadId(2)).expect("it is the leader");
+    leader.request_read(ReadId(2)).expect("a leader accepts the request");
     assert_eq!((leader.appends(N2).len(), leader.appends(N3).len()), (1, 0));
     leader.disconnected(N2, ConnectionId(1));
     assert_eq!(leader.appends(N3).len(), 1, "the same read");
@@ -187,7 +187,7 @@ fn a_delayed_read_contacts_all_followers() {
     let mut leader = server(1).with_options(|it| it.heartbeat_ticks = 9).steady_leader();
     let ask = |leader: &mut Server, first| {
         for read in [first, first + 1] {
-            leader.request_read(ReadId(read)).expect("it is the leader");
+            leader.request_read(ReadId(read)).expect("a leader accepts the request");
         }
     };
     read_after_a_pause(&mut leader, 0, N2);
@@ -195,7 +195,7 @@ fn a_delayed_read_contacts_all_followers() {
     assert!(leader.sent(N3).is_empty(), "N2 is enough");
     assert_eq!((leader.appends(N2).len(), leader.ticks_until_due()), (1, 1));
     leader.ticks(1);
-    assert!(leader.sent(N3).is_empty(), "it may have been asked just before that tick");
+    assert!(leader.sent(N3).is_empty(), "the heartbeat may be less than a tick old");
     leader.ticks(1);
     let round = leader.appends(N3)[0].round;
     leader.step(N3, reply(term(1)).matching(1).round(round.0));
@@ -203,7 +203,7 @@ fn a_delayed_read_contacts_all_followers() {
     leader.send_all();
 
     ask(&mut leader, 3);
-    assert!(leader.sent(N2).is_empty(), "N3 has acknowledged the last round");
+    assert!(leader.sent(N2).is_empty(), "N3 has acknowledged the last heartbeat");
     let round = leader.appends(N3)[0].round;
     leader.step(N3, reply(term(1)).matching(1).round(round.0));
     assert_eq!(leader.take_applies(usize::MAX), [3, 4].map(|read| ready(ReadId(read), 1)));
@@ -225,14 +225,14 @@ fn a_live_follower_outranks_a_dead_one() {
     leader.link_renewed(N3); // N3 is probed, N2 streams
     leader.send_all();
     for read in [1, 2] {
-        leader.request_read(ReadId(read)).expect("it is the leader");
+        leader.request_read(ReadId(read)).expect("a leader accepts the request");
     }
     leader.ticks(2);
     let round = leader.appends(N3)[0].round;
     leader.step(N3, reply(term(1)).round(round.0)); // N2 is dead
     assert_eq!(leader.take_applies(usize::MAX), [1, 2].map(|read| ready(ReadId(read), 1)));
     for read in [3, 4] {
-        leader.request_read(ReadId(read)).expect("it is the leader");
+        leader.request_read(ReadId(read)).expect("a leader accepts the request");
     }
     assert!(leader.appends(N3)[0].round > round);
 }
@@ -244,13 +244,14 @@ fn an_ack_confirms_only_reads_that_arrived_before_its_heartbeat() {
     let mut leader = server(1).steady_leader();
     leader.ticks(3);
     let before = leader.appends(N2)[0].round;
-    leader.request_read(READ).expect("it is the leader");
+    leader.request_read(READ).expect("a leader accepts the request");
     leader.step(N2, reply(term(1)).matching(1).round(before.0));
     assert_eq!(leader.take_applies(usize::MAX), [], "that heartbeat is older than the read");
 
     let after = leader.appends(N2)[0].round;
     assert!(after > before);
-    leader.request_read(ReadId(41)).expect("it is the leader"); // too late for the round just taken
+    // Too late for the heartbeat that was just sent.
+    leader.request_read(ReadId(41)).expect("a leader accepts the request");
     leader.step(N2, reply(term(1)).matching(1).round(after.0));
     assert_eq!(leader.take_applies(usize::MAX), [ready(READ, 1)]);
     let next = leader.appends(N2)[0].round;
@@ -267,7 +268,7 @@ fn a_fresh_leader_of_full_servers_answers_reads() {
     follower.set_free_space(0);
     let mut leader = candidate.leader();
     assert!(matches!(leader.propose(command("x")), Err(Refused::NoRoom { .. })));
-    leader.request_read(READ).expect("it is the leader");
+    leader.request_read(READ).expect("a leader accepts the request");
     leader.sync();
     for _ in 0..3 {
         leader.ticks(2);
@@ -318,7 +319,7 @@ fn a_fresh_leader_waits_for_no_entry_that_does_not_fit() {
 fn reads_that_arrive_together_share_a_round() {
     let mut leader = server(1).steady_leader();
     for number in 0..10 {
-        leader.request_read(ReadId(number)).expect("it is the leader");
+        leader.request_read(ReadId(number)).expect("a leader accepts the request");
     }
     let messages = leader.appends(N2);
     assert_eq!(messages.len(), 1);
@@ -333,10 +334,10 @@ fn reads_that_arrive_together_share_a_round() {
 fn a_fresh_leaders_read_waits_for_its_no_op() {
     let mut leader = server(1).with_log(&[(1, 1), (2, 1)]).leader(); // its no-op is 3@T2
     leader.sync();
-    leader.request_read(READ).expect("it is the leader");
+    leader.request_read(READ).expect("a leader accepts the request");
     let round = leader.appends(N2)[0].round;
     leader.step(N2, reply(term(2)).matching(2).round(round.0));
-    assert_eq!(leader.take_applies(usize::MAX), [], "confirmed, but what is committed?");
+    assert_eq!(leader.take_applies(usize::MAX), [], "confirmed, but the no-op is not committed");
     leader.step(N2, reply(term(2)).matching(3));
     let applies = leader.take_applies(usize::MAX);
     assert_eq!(applies.len(), 4, "three entries, and then the read");
@@ -347,12 +348,12 @@ fn a_fresh_leaders_read_waits_for_its_no_op() {
 #[test]
 fn a_read_follows_the_entries_it_must_see() {
     let mut leader = server(1).steady_leader();
-    leader.propose(command("x")).expect("it is the leader");
-    leader.propose(command("y")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
+    leader.propose(command("y")).expect("a leader accepts the request");
     leader.sync();
     leader.send_all();
     leader.step(N2, reply(term(1)).matching(3));
-    leader.request_read(READ).expect("it is the leader");
+    leader.request_read(READ).expect("a leader accepts the request");
     let round = leader.appends(N2)[0].round;
     leader.step(N2, reply(term(1)).matching(3).round(round.0));
     assert!(matches!(leader.take_applies(1).as_slice(), [Apply::Entry(_)]), "2 of 3");
@@ -363,26 +364,29 @@ fn a_read_follows_the_entries_it_must_see() {
 #[test]
 fn reads_fail_when_leadership_ends() {
     let mut deposed = server(1).steady_leader();
-    deposed.request_read(READ).expect("it is the leader");
+    deposed.request_read(READ).expect("a leader accepts the request");
     deposed.step(N2, no_vote(term(2)));
     assert!(deposed.has_applies());
     assert_eq!(deposed.take_applies(usize::MAX), [Apply::Read(ReadOutcome::Failed { read: READ })]);
 
-    let mut lonely = server(1).steady_leader();
-    lonely.request_read(READ).expect("it is the leader");
-    lonely.tick_until(RoleName::Follower);
-    assert_eq!(lonely.take_applies(usize::MAX), [Apply::Read(ReadOutcome::Failed { read: READ })]);
-    assert_eq!(lonely.request_read(READ), Err(Refused::NotLeader { hint: None }));
+    let mut isolated = server(1).steady_leader();
+    isolated.request_read(READ).expect("a leader accepts the request");
+    isolated.tick_until(RoleName::Follower);
+    assert_eq!(
+        isolated.take_applies(usize::MAX),
+        [Apply::Read(ReadOutcome::Failed { read: READ })]
+    );
+    assert_eq!(isolated.request_read(READ), Err(Refused::NotLeader { hint: None }));
 }
 
 /// Its sequence number can be higher than any of this term (S23, L4).
 #[test]
 fn a_heartbeat_ack_of_an_earlier_term_confirms_nothing() {
     let mut leader = server(1).in_term(1).steady_leader();
-    leader.request_read(READ).expect("it is the leader");
+    leader.request_read(READ).expect("a leader accepts the request");
     leader.step(N2, reply(term(1)).round(1000));
     assert_eq!(leader.take_applies(usize::MAX), []);
-    assert!(leader.appends(N2)[0].round > HeartbeatSeq(0), "and it still asks");
+    assert!(leader.appends(N2)[0].round > HeartbeatSeq(0), "the read still needs a heartbeat");
 }
 
 /// A cluster of one needs no heartbeat ack, but its no-op must be committed.
@@ -392,10 +396,10 @@ fn a_single_server_reads_once_its_no_op_is_on_disk() {
     alone.tick_until(RoleName::Candidate);
     let vote = alone.take_write(usize::MAX).expect("its own vote");
     alone.persisted(vote.ticket);
-    alone.request_read(READ).expect("it is the leader");
+    alone.request_read(READ).expect("a leader accepts the request");
     assert_eq!(alone.take_applies(usize::MAX), []);
     alone.sync();
     assert_eq!(alone.take_applies(usize::MAX).last(), Some(&ready(READ, 1)));
-    alone.request_read(READ).expect("it is the leader");
+    alone.request_read(READ).expect("a leader accepts the request");
     assert_eq!(alone.take_applies(usize::MAX), [ready(READ, 1)]);
 }

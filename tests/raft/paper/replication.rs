@@ -33,22 +33,22 @@ fn a_heartbeat_checks_the_previous_entry_too() {
 fn a_leader_probes_with_empty_messages_until_a_match_is_found() {
     let mut leader = server(1).with_log(&[(1, 1), (2, 1)]).leader();
     assert_eq!(ids(&leader.appends(N2)), [[]]);
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     assert!(leader.sent(N2).is_empty(), "a probe is in flight");
     leader.ticks(2);
     assert_eq!(ids(&leader.appends(N2)), [[]], "again");
     leader.step(N2, reply(term(2)).matching(2).round(1));
-    assert_eq!(ids(&leader.appends(N2)), [[at(3, 2), at(4, 2)]], "and now all at once");
+    assert_eq!(ids(&leader.appends(N2)), [[at(3, 2), at(4, 2)]], "one batch");
 }
 
 /// A streaming leader does not wait for acknowledgements before it sends the next entries.
 #[test]
 fn a_leader_streams_entries_as_they_come() {
     let mut leader = server(1).steady_leader();
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     assert_eq!(ids(&leader.appends(N2)), [[at(2, 1)]]);
-    leader.propose(command("y")).expect("it is the leader");
-    leader.propose(command("z")).expect("it is the leader");
+    leader.propose(command("y")).expect("a leader accepts the request");
+    leader.propose(command("z")).expect("a leader accepts the request");
     assert_eq!(ids(&leader.appends(N2)), [[at(3, 1), at(4, 1)]]);
 }
 
@@ -60,16 +60,18 @@ fn a_full_window_holds_back_entries_and_nothing_else() {
         .with_options(|options| options.append_bytes_max = 400) // and its window has 1000
         .steady_leader();
     for _ in 0..4 {
-        leader.propose(Command::from([b'x'; 290].as_slice())).expect("it is the leader");
+        leader
+            .propose(Command::from([b'x'; 290].as_slice()))
+            .expect("a leader accepts the request");
     }
     leader.sync();
     assert_eq!(ids(&leader.appends(N2)), [[at(2, 1)], [at(3, 1)], [at(4, 1)]], "330 bytes each");
     assert!(leader.sent(N2).is_empty());
 
-    leader.request_read(ReadId(1)).expect("it is the leader");
+    leader.request_read(ReadId(1)).expect("a leader accepts the request");
     let round = leader.appends(N2);
     assert!(round[0].entries.is_empty() && round[0].round > HeartbeatSeq(0));
-    assert_eq!(round[0].prev, at(4, 1), "after what was sent last, so that a loss is noticed");
+    assert_eq!(round[0].prev, at(4, 1), "follows the last entry sent, to detect a loss");
     leader.ticks(2);
     assert_eq!(leader.appends(N2).len(), 1, "a heartbeat");
     leader.step(N3, reply(term(1)).matching(3));
@@ -86,8 +88,8 @@ fn a_full_window_holds_back_entries_and_nothing_else() {
 #[test]
 fn an_empty_window_admits_an_entry_of_any_size() {
     let mut leader = server(1).steady_leader();
-    leader.propose(Command::from([b'x'; 5000].as_slice())).expect("it is the leader");
-    leader.propose(command("y")).expect("it is the leader");
+    leader.propose(Command::from([b'x'; 5000].as_slice())).expect("a leader accepts the request");
+    leader.propose(command("y")).expect("a leader accepts the request");
     assert_eq!(ids(&leader.appends(N2)), [[at(2, 1)]]);
     leader.step(N2, reply(term(1)).matching(2));
     assert_eq!(ids(&leader.appends(N2)), [[at(3, 1)]]);
@@ -99,7 +101,7 @@ fn a_long_backlog_is_split_into_bounded_messages() {
     let mut leader =
         server(1).with_options(|options| options.append_bytes_max = 130).steady_leader();
     for _ in 0..6 {
-        leader.propose(command("x")).expect("it is the leader");
+        leader.propose(command("x")).expect("a leader accepts the request");
     }
     let sizes: Vec<usize> = leader.appends(N2).iter().map(|it| it.entries.len()).collect();
     assert_eq!(sizes, [3, 3]); // of 41 bytes
@@ -110,7 +112,7 @@ fn a_long_backlog_is_split_into_bounded_messages() {
 #[test]
 fn a_lost_message_is_sent_again() {
     let mut leader = server(1).steady_leader();
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     leader.sent(N2); // lost
     leader.ticks(2);
     let heartbeat = leader.appends(N2);
@@ -125,7 +127,7 @@ fn a_lost_message_is_sent_again() {
 #[test]
 fn a_follower_is_probed_after_a_reconnect() {
     let mut leader = server(1).steady_leader();
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     leader.sent(N2); // on the old link
     leader.link_renewed(N2);
     let probe = leader.appends(N2);
@@ -150,7 +152,7 @@ fn a_reconnect_during_a_probe_repeats_the_probe() {
 #[test]
 fn stale_replies_move_nothing_back() {
     let mut leader = server(1).steady_leader();
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     leader.sync();
     leader.sent(N2);
     leader.step(N2, reply(term(1)).matching(2));
@@ -159,7 +161,7 @@ fn stale_replies_move_nothing_back() {
     leader.step(N2, reply(term(1)).matching(1).mismatch(2, at(1, 1)));
     leader.step(N2, reply(term(1)).matching(1));
     assert_eq!(leader.status(), before);
-    assert!(leader.sent(N2).is_empty(), "nobody is probed because of it");
+    assert!(leader.sent(N2).is_empty(), "no probe is triggered");
 }
 
 /// Matching entries are on the follower's disk, however far back a hint points (S10).
@@ -167,7 +169,7 @@ fn stale_replies_move_nothing_back() {
 fn backing_up_stops_at_the_match_index() {
     let mut leader = server(1).steady_leader();
     for number in [2, 3] {
-        leader.propose(command("x")).expect("it is the leader");
+        leader.propose(command("x")).expect("a leader accepts the request");
         leader.sent(N2);
         leader.step(N2, reply(term(1)).matching(2.min(number)));
     }
@@ -181,10 +183,10 @@ fn backing_up_stops_at_the_match_index() {
 fn a_rejection_from_before_the_last_back_up_is_ignored() {
     let mut leader = server(1).steady_leader();
     for _ in 0..3 {
-        leader.propose(command("x")).expect("it is the leader");
+        leader.propose(command("x")).expect("a leader accepts the request");
     }
     leader.sent(N2); // 2 to 4 arrive, and wait for the follower's disk …
-    leader.propose(command("y")).expect("it is the leader");
+    leader.propose(command("y")).expect("a leader accepts the request");
     leader.sent(N2); // … 5 is lost …
     leader.ticks(2);
     leader.sent(N2); // … and a heartbeat after 5 is refused; the refusal takes its time.
@@ -203,14 +205,14 @@ fn a_follower_with_waiting_clients_gets_commit_notices_at_once() {
     let mut leader = server(1).steady_leader();
     let last_one = 3; // more than one in a tick
     for last in 2..=last_one {
-        leader.propose(command("x")).expect("it is the leader");
+        leader.propose(command("x")).expect("a leader accepts the request");
         leader.await_commit(N3, index(last));
         leader.sync();
         leader.send_all();
         leader.step(N2, reply(term(1)).matching(last));
-        let news = leader.appends(N3);
+        let notice = leader.appends(N3);
         assert_eq!(
-            (news[0].leader_commit, news[0].round, news.len()),
+            (notice[0].leader_commit, notice[0].round, notice.len()),
             (index(last), HeartbeatSeq(0), 1)
         );
 
@@ -218,12 +220,12 @@ fn a_follower_with_waiting_clients_gets_commit_notices_at_once() {
         let mut follower = server(3).with_log(&log);
         follower.step(N1, append(term(1)).after(last, 1).round(1));
         follower.sent(N1);
-        follower.step(N1, Message::AppendEntries(news[0].clone()));
+        follower.step(N1, Message::AppendEntries(notice[0].clone()));
         assert_eq!(follower.status().commit_index, index(last));
         assert!(follower.sent(N1).is_empty());
     }
     // Clients of N3 may also begin to wait after the entry is committed.
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     leader.sync();
     leader.send_all();
     leader.step(N2, reply(term(1)).matching(last_one + 1));
@@ -238,7 +240,7 @@ fn a_follower_with_waiting_clients_gets_commit_notices_at_once() {
 #[test]
 fn a_probe_conveys_no_commit_beyond_its_position() {
     let mut leader = server(1).steady_leader();
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     leader.sync();
     leader.send_all();
     leader.step(N2, reply(term(1)).matching(2));
@@ -246,9 +248,9 @@ fn a_probe_conveys_no_commit_beyond_its_position() {
     let probe = leader.appends(N3).remove(0);
     assert_eq!((probe.prev, probe.leader_commit), (at(1, 1), index(2)));
     leader.step(N3, reply(term(1)).matching(2).round(probe.round.0));
-    leader.ticks(1); // in this one it was told of 1
-    let news = leader.appends(N3).remove(0);
-    assert_eq!((news.prev, news.leader_commit), (at(2, 1), index(2)));
+    leader.ticks(1); // this tick sends it commit index 1
+    let notice = leader.appends(N3).remove(0);
+    assert_eq!((notice.prev, notice.leader_commit), (at(2, 1), index(2)));
 }
 
 /// The commit index and a read's heartbeat were sent on the old connection. An acknowledgement then
@@ -256,11 +258,11 @@ fn a_probe_conveys_no_commit_beyond_its_position() {
 #[test]
 fn notices_are_resent_after_a_reconnect() {
     let mut leader = server(1).steady_leader();
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     leader.await_commit(N3, index(2));
     leader.sync();
     leader.send_all();
-    leader.request_read(ReadId(1)).expect("it is the leader");
+    leader.request_read(ReadId(1)).expect("a leader accepts the request");
     leader.step(N2, reply(term(1)).matching(2));
     leader.send_all(); // lost
     leader.link_renewed(N3);
@@ -268,7 +270,7 @@ fn notices_are_resent_after_a_reconnect() {
     leader.step(N3, reply(term(1)).matching(2));
     leader.step(N2, reply(term(1)).matching(2));
     assert_eq!(leader.appends(N3)[0].leader_commit, index(2));
-    assert!(leader.appends(N2)[0].round > HeartbeatSeq(1), "one of the two is asked for the round");
+    assert!(leader.appends(N2)[0].round > HeartbeatSeq(1), "the read triggers a heartbeat");
 }
 
 /// A follower without waiting clients gets at most one commit notice per tick.
@@ -276,7 +278,7 @@ fn notices_are_resent_after_a_reconnect() {
 fn other_followers_learn_of_commits_with_entries_or_ticks() {
     let mut leader = server(1).with_options(|options| options.heartbeat_ticks = 3).steady_leader();
     let commit = |leader: &mut Server, last| {
-        leader.propose(command("x")).expect("it is the leader");
+        leader.propose(command("x")).expect("a leader accepts the request");
         leader.sync();
         let entries = leader.appends(N3);
         leader.sent(N2);
@@ -286,13 +288,13 @@ fn other_followers_learn_of_commits_with_entries_or_ticks() {
     };
     // This tick's notice was used for the commit of the no-op.
     assert_eq!(commit(&mut leader, 2), index(1));
-    assert_eq!(leader.appends(N3), [], "the next waits …");
-    assert_eq!(commit(&mut leader, 3), index(2), "… for the next entries …");
+    assert_eq!(leader.appends(N3), [], "the next commit notice is deferred");
+    assert_eq!(commit(&mut leader, 3), index(2), "it is sent with the next entries");
     assert_eq!((leader.appends(N3), leader.ticks_until_due()), (vec![], 1));
     leader.ticks(1);
-    assert_eq!(leader.appends(N3)[0].leader_commit, index(3), "… or the next tick");
+    assert_eq!(leader.appends(N3)[0].leader_commit, index(3), "or at the next tick");
     leader.sent(N2);
-    assert!(leader.ticks_until_due() > 1, "and all know it");
+    assert!(leader.ticks_until_due() > 1, "no commit notice is pending");
 }
 
 /// A cluster without a majority must not fill its leader's memory (S55). A refused proposal appends
@@ -301,7 +303,9 @@ fn other_followers_learn_of_commits_with_entries_or_ticks() {
 fn proposals_are_refused_when_too_much_is_uncommitted() {
     let mut leader =
         server(1).with_options(|options| options.backlog_bytes_max = 100).steady_leader();
-    leader.propose(Command::from([b'x'; 500].as_slice())).expect("one of any size");
+    leader
+        .propose(Command::from([b'x'; 500].as_slice()))
+        .expect("one entry of any size is accepted");
     let before = leader.status().last_index;
     assert_eq!(leader.propose(command("y")), Err(Refused::TooMuchUncommitted { bytes: 540 }));
     assert_eq!(leader.status().last_index, before);
@@ -310,7 +314,7 @@ fn proposals_are_refused_when_too_much_is_uncommitted() {
     assert_eq!(leader.status().commit_index, index(2));
     assert!(leader.propose(command("y")).is_err(), "committed, but not applied");
     leader.take_applies(usize::MAX);
-    assert!(leader.propose(command("y")).is_err(), "applied, but not on our own disk");
+    assert!(leader.propose(command("y")).is_err(), "applied, but not durable on the leader");
     leader.sync();
     assert!(leader.propose(command("y")).is_ok());
 }
@@ -329,11 +333,11 @@ fn proposals_are_refused_when_too_much_waits_for_the_state_machine() {
         leader.step(N2, reply(term(1)).matching(last));
         leader.step(N3, reply(term(1)).matching(last));
         leader.sync();
-        assert!(last < 20_000, "they are never refused");
+        assert!(last < 20_000, "proposals were never refused");
     };
     assert!(matches!(refused, Refused::TooMuchUnapplied { entries: 10_001 }), "{refused}");
     while !leader.take_applies(usize::MAX).is_empty() {}
-    leader.propose(command("y")).expect("all is applied");
+    leader.propose(command("y")).expect("all entries are applied");
 }
 
 /// Only the leader appends entries.
@@ -385,7 +389,7 @@ fn a_term_that_has_a_leader_gives_no_vote_to_another() {
 #[test]
 fn a_follower_that_lost_the_end_of_its_log_is_sent_it_again() {
     let mut leader = server(1).steady_leader();
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     leader.sync();
     for peer in [N2, N3] {
         leader.sent(peer);
@@ -403,14 +407,18 @@ fn a_follower_that_lost_the_end_of_its_log_is_sent_it_again() {
     let lacks = Event::LacksVouched { follower: N2, last: index(2) };
     assert!(
         leader.has_event(|it| *it == lacks),
-        "an old copy of its data looks like that, too (S45)"
+        "a restored old data directory has the same symptom (S45)"
     );
-    leader.propose(command("y")).expect("it is the leader");
+    leader.propose(command("y")).expect("a leader accepts the request");
     leader.sync();
     leader.sent(N2).into_iter().for_each(|message| follower.step(LEADER, message));
     follower.sync();
     follower.sent(LEADER).into_iter().for_each(|message| leader.step(N2, message));
-    assert_eq!(leader.status().commit_index, index(3), "with it, and without the third");
+    assert_eq!(
+        leader.status().commit_index,
+        index(3),
+        "the repaired follower completes the majority"
+    );
 }
 
 /// They may have been lost, and the leader should not have to wait for the next heartbeat.

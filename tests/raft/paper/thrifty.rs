@@ -37,7 +37,7 @@ fn entries(leader: &mut Server, to: ServerId) -> Vec<EntryId> {
 
 /// Proposes a command and returns the followers that are sent something at once.
 fn sent_at_once(leader: &mut Server) -> Vec<ServerId> {
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     let sent =
         followers(leader).into_iter().filter(|&it| !entries(leader, it).is_empty()).collect();
     leader.sync();
@@ -105,14 +105,14 @@ fn a_follower_that_overtakes_joins_the_majority() {
 #[test]
 fn two_followers_are_needed_if_the_leaders_disk_hangs() {
     let mut leader = thrifty(server(1));
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     assert!(leader.take_write(usize::MAX).is_some(), "this write hangs");
     leader.ticks(1);
     for follower in [N2, N3] {
         assert_eq!(entries(&mut leader, follower), [at(3, 1)]);
         leader.step(follower, reply(term(1)).matching(3));
     }
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     assert_eq!([N2, N3].map(|peer| entries(&mut leader, peer)), [[at(4, 1)], [at(4, 1)]]);
 }
 
@@ -139,7 +139,7 @@ fn a_follower_with_waiting_clients_gets_entries_at_once() {
 fn a_successor_gets_entries_at_once() {
     let mut leader = thrifty(server(1));
     assert_eq!(sent_at_once(&mut leader), [N2]);
-    leader.transfer_leadership(Some(N3)).expect("it is ready");
+    leader.transfer_leadership(Some(N3)).expect("N3 is up to date");
     assert_eq!(entries(&mut leader, N3), [at(3, 1)]);
 }
 
@@ -149,7 +149,9 @@ fn a_large_batch_is_sent_to_all_at_once() {
     let mut leader = leading(server(1), |options| {
         (options.quick_commits, options.backlog_bytes_max) = (0, 1 << 20);
     });
-    leader.propose(Command::from(vec![0; 8 * 1024].as_slice())).expect("it fits");
+    leader
+        .propose(Command::from(vec![0; 8 * 1024].as_slice()))
+        .expect("the entry is within the limits");
     assert_eq!(entries(&mut leader, N3), [at(3, 1)]);
 }
 
@@ -160,7 +162,7 @@ fn a_leader_is_thrifty_only_while_commits_are_frequent() {
     let after_commits = |leader: &mut Server, count| {
         leader.ticks(1);
         for _ in 0..count {
-            leader.propose(command("x")).expect("it is the leader");
+            leader.propose(command("x")).expect("a leader accepts the request");
             leader.sync();
             leader.send_all();
             let last = leader.log().last_index().0;

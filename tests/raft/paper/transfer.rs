@@ -15,11 +15,11 @@ fn gets_timeout_now(leader: &mut Server, to: ServerId) -> bool {
 #[test]
 fn timeout_now_is_sent_when_the_successor_has_the_whole_log() {
     let mut leader = server(1).steady_leader();
-    leader.propose(command("x")).expect("it is the leader");
+    leader.propose(command("x")).expect("a leader accepts the request");
     leader.sync();
     assert_eq!(leader.transfer_leadership(Some(N2)), Ok(N2));
     assert_eq!(leader.propose(command("y")), Err(Refused::Transferring));
-    assert!(!gets_timeout_now(&mut leader, N2), "it lacks an entry");
+    assert!(!gets_timeout_now(&mut leader, N2), "the successor lacks an entry");
     leader.step(N2, reply(term(1)).matching(2));
     assert!(gets_timeout_now(&mut leader, N2));
     assert!(!gets_timeout_now(&mut leader, N3));
@@ -29,7 +29,7 @@ fn timeout_now_is_sent_when_the_successor_has_the_whole_log() {
 #[test]
 fn a_transfer_that_times_out_is_aborted() {
     let mut leader = server(1).steady_leader();
-    leader.transfer_leadership(None).expect("both followers are there");
+    leader.transfer_leadership(None).expect("both followers are live");
     for _ in 0..21 {
         leader.tick();
         for peer in [N2, N3] {
@@ -47,16 +47,16 @@ fn a_transfer_bypasses_leader_stickiness() {
     successor.step(LEADER, append(term(1)).after(1, 1).round(1));
     successor.step(LEADER, timeout_now(term(1)));
     successor.sync();
-    let asked = successor.sent(N3);
-    let [Message::TransferVote(request)] = &asked[..] else { panic!("{asked:?}") };
+    let requests = successor.sent(N3);
+    let [Message::TransferVote(request)] = &requests[..] else { panic!("{requests:?}") };
     assert_eq!((request.term, request.last), (term(2), at(1, 1)));
 
     let mut voter = server(3).with_log(&[(1, 1)]);
     voter.step(LEADER, append(term(1)).after(1, 1).round(1));
     voter.send_all();
     voter.step(N2, request_vote(term(2), at(1, 1)));
-    assert!(voter.sent(N2).is_empty(), "anybody else is not even answered");
-    voter.step(N2, asked[0].clone());
+    assert!(voter.sent(N2).is_empty(), "an ordinary vote request is ignored");
+    voter.step(N2, requests[0].clone());
     voter.sync();
     assert_eq!(voter.sent(N2), [vote(term(2))]);
 }
@@ -76,14 +76,18 @@ fn timeout_now_from_a_non_leader_is_ignored() {
 fn only_a_live_follower_is_chosen_as_successor() {
     let mut leader = server(1).steady_leader();
     leader.connected(N2, ConnectionId(1));
-    assert_eq!(leader.clone().transfer_leadership(None), Ok(N2), "both have all, one is connected");
+    assert_eq!(leader.clone().transfer_leadership(None), Ok(N2), "only N2 is connected");
 
     let mut leader = server(1).steady_leader();
     for _ in 0..11 {
         leader.tick();
         leader.step(N2, reply(term(1)).matching(1));
     }
-    assert_eq!(leader.transfer_leadership(Some(N3)), Err(Refused::NobodyIsReady), "not heard");
+    assert_eq!(
+        leader.transfer_leadership(Some(N3)),
+        Err(Refused::NobodyIsReady),
+        "N3 has been silent"
+    );
     assert_eq!(leader.transfer_leadership(None), Ok(N2));
 }
 
@@ -91,7 +95,7 @@ fn only_a_live_follower_is_chosen_as_successor() {
 #[test]
 fn timeout_now_is_repeated_with_each_heartbeat() {
     let mut leader = server(1).steady_leader();
-    leader.transfer_leadership(Some(N2)).expect("it is there");
+    leader.transfer_leadership(Some(N2)).expect("N2 is live");
     assert!(gets_timeout_now(&mut leader, N2));
     assert!(!gets_timeout_now(&mut leader, N2));
     leader.ticks(2);

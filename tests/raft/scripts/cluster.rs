@@ -39,7 +39,7 @@ pub struct Cluster {
     reads: u64,
     /// While this is set, messages are left out of the transcript.
     pub events_only: bool,
-    happened: Vec<String>,
+    output: Vec<String>,
     /// The leader seen in each term (Election Safety).
     leaders: BTreeMap<Term, ServerId>,
     /// The first entry that any server applied at each index (State Machine Safety).
@@ -68,7 +68,7 @@ impl Cluster {
             connections: 0,
             reads: 0,
             events_only: false,
-            happened: Vec::new(),
+            output: Vec::new(),
             leaders: BTreeMap::new(),
             applied: BTreeMap::new(),
         };
@@ -78,7 +78,7 @@ impl Cluster {
             cluster.nodes.insert(id, node);
         }
         cluster.servers().into_iter().for_each(|id| cluster.start(id));
-        cluster.happened.clear();
+        cluster.output.clear();
         cluster
     }
 
@@ -101,16 +101,16 @@ impl Cluster {
     pub fn begin_with(&mut self, members: Vec<ServerId>) {
         self.members = Membership::new(members);
         self.servers().into_iter().for_each(|id| self.start(id));
-        self.happened.clear();
+        self.output.clear();
     }
 
     /// Adds a line to the transcript.
     pub fn note(&mut self, line: String) {
-        self.happened.push(line);
+        self.output.push(line);
     }
 
-    pub fn take_happened(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.happened)
+    pub fn take_output(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.output)
     }
 
     // ---- Disks and processes. ----
@@ -124,7 +124,7 @@ impl Cluster {
         node.disk.hard_state.current_term = current_term;
         node.disk.hard_state.voted_for = None;
         self.start(id);
-        self.happened.clear();
+        self.output.clear();
     }
 
     /// The process comes up with what its disk holds; it and all others connect to each other.
@@ -193,7 +193,7 @@ impl Cluster {
             format!(" term={} vote={vote}", it.current_term)
         });
         self.note(format!("{id}  writes{hard_state} entries={}", render::ids(&write.entries)));
-        self.nodes.get_mut(&id).expect("it has a core").writing = Some(write);
+        self.nodes.get_mut(&id).expect("a running server").writing = Some(write);
         Ok(())
     }
 
@@ -231,7 +231,7 @@ impl Cluster {
 
     /// Takes what is on a wire: all of it, or the first `count`.
     pub fn take_wire(&mut self, wire: Wire, count: usize) -> Result<Vec<Message>, String> {
-        let nothing = format!("nothing is on its way from {} to {}", wire.0, wire.1);
+        let nothing = format!("no message is in flight from {} to {}", wire.0, wire.1);
         let queue = self.wires.get_mut(&wire).filter(|queue| !queue.is_empty()).ok_or(nothing)?;
         Ok(queue.drain(..count.min(queue.len())).collect())
     }
@@ -244,7 +244,7 @@ impl Cluster {
 
     /// Puts the copies that were set aside behind what is on the wire.
     pub fn put_copies(&mut self, wire: Wire) -> Result<(), String> {
-        let copies = self.copies.remove(&wire).ok_or("no copy was set aside".to_string())?;
+        let copies = self.copies.remove(&wire).ok_or("no message was duplicated".to_string())?;
         for message in copies {
             self.note(format!("{} -> {}  {}  (late)", wire.0, wire.1, render::message(&message)));
             self.wires.entry(wire).or_default().push_back(message);
@@ -295,7 +295,7 @@ impl Cluster {
         self.note_events(id);
         self.apply(id, applies);
         for to in peers {
-            for mut message in self.raft(id).expect("it is up").take_messages(to) {
+            for mut message in self.raft(id).expect("a running server").take_messages(to) {
                 if let Message::InstallSnapshot(part) = &mut message {
                     part.data = Bytes(vec![0; part.length_bytes as usize].into());
                 }
@@ -316,12 +316,17 @@ impl Cluster {
                 Apply::Freeze(snapshot) => {
                     let node = self.nodes.get_mut(&id).expect("a server of the cluster");
                     node.disk.begin_after(snapshot);
-                    self.raft(id).expect("it is up").snapshot_saved(snapshot, SNAPSHOT_BYTES);
+                    self.raft(id)
+                        .expect("a running server")
+                        .snapshot_saved(snapshot, SNAPSHOT_BYTES);
                 }
                 Apply::Entry(entry) => {
                     entries.push(render::entry(&entry));
                     let first = self.applied.entry(entry.id.index.0).or_insert(entry.clone());
-                    assert_eq!(*first, entry, "State Machine Safety: {id} applies something else");
+                    assert_eq!(
+                        *first, entry,
+                        "State Machine Safety: {id} applies a different entry"
+                    );
                 }
                 Apply::Read(ReadOutcome::Ready { read, index }) => {
                     reads.push(format!("{id}  answers read {} at index {index}", read.0));
@@ -417,7 +422,7 @@ fn persist(node: &mut Node, write: Write) {
     node.disk.hard_state = write.hard_state.unwrap_or(node.disk.hard_state);
     if let Some(base) = write.base {
         node.disk.entries.retain(|_| false);
-        assert_eq!(node.disk.snapshot, base, "it was on disk before");
+        assert_eq!(node.disk.snapshot, base, "a durable entry");
     }
     if let Some(first) = write.entries.first() {
         node.disk.entries.retain(|entry| entry.id.index < first.id.index);

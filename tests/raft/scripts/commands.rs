@@ -70,9 +70,9 @@ pub fn execute(cluster: &mut Cluster, line: &str) -> Result<Vec<String>, String>
             cluster.events_only = true;
             time_out(cluster, server(id)?)?;
             settle(cluster)?;
-            let its_own = format!("n{id}  ");
-            let happened = cluster.take_happened().into_iter();
-            happened.filter(|line| line.starts_with(&its_own)).for_each(|line| cluster.note(line));
+            let own_prefix = format!("n{id}  ");
+            let output = cluster.take_output().into_iter();
+            output.filter(|line| line.starts_with(&own_prefix)).for_each(|line| cluster.note(line));
         }
         ["copy", on] => cluster.copy(wire(on)?),
         ["repeat", on] => cluster.put_copies(wire(on)?)?,
@@ -116,14 +116,14 @@ pub fn execute(cluster: &mut Cluster, line: &str) -> Result<Vec<String>, String>
         _ => return Err(format!("no such command: {line}")),
     }
     cluster.work();
-    Ok(cluster.take_happened())
+    Ok(cluster.take_output())
 }
 
 fn time_out(cluster: &mut Cluster, id: ServerId) -> Result<(), String> {
     for _ in 0..1000 {
         cluster.raft(id)?.tick();
         if cluster.raft(id)?.has_events() {
-            return Ok(()); // it asks for pre-votes
+            return Ok(()); // it requests pre-votes
         }
     }
     Err(format!("{id} does not time out"))
@@ -151,14 +151,14 @@ fn deliver_all(cluster: &mut Cluster) -> Result<(), String> {
             cluster.work();
         }
     }
-    Err("the servers do not stop talking".to_string())
+    Err("the cluster does not become idle".to_string())
 }
 
 fn settle(cluster: &mut Cluster) -> Result<(), String> {
     cluster.events_only = true;
-    let settled = deliver_all(cluster);
+    let delivered = deliver_all(cluster);
     cluster.events_only = false;
-    settled
+    delivered
 }
 
 fn propose(cluster: &mut Cluster, id: ServerId, command: &str) -> Result<(), String> {

@@ -15,21 +15,25 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 #[test]
-fn every_script_goes_as_recorded() {
+fn every_script_matches_its_recorded_output() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/raft/scripts");
     let update = env::var_os("UPDATE_GOLDEN").is_some();
     let scripts = scripts_below(&folder);
     assert!(scripts.len() >= 10, "the scripts are in {}", folder.display());
     let mut failures = String::new();
     for file in scripts {
-        let name = file.strip_prefix(&folder).expect("found below it").display().to_string();
+        let name = file
+            .strip_prefix(&folder)
+            .expect("a path inside the scripts folder")
+            .display()
+            .to_string();
         let recorded = fs::read_to_string(&file).expect("a script is a text file");
         assert!(recorded.starts_with("# "), "{name} begins with the property and its section");
-        let played = play(&name, &recorded);
-        if update && played != recorded {
-            fs::write(&file, &played).expect("a script can be rewritten");
-        } else if played != recorded {
-            failures += &format!("\n{name} differs:\n{}", difference(&recorded, &played));
+        let actual = run_script(&name, &recorded);
+        if update && actual != recorded {
+            fs::write(&file, &actual).expect("a script can be rewritten");
+        } else if actual != recorded {
+            failures += &format!("\n{name} differs:\n{}", difference(&recorded, &actual));
         }
     }
     assert!(
@@ -53,31 +57,31 @@ fn scripts_below(folder: &Path) -> Vec<PathBuf> {
 }
 
 /// Runs the script and returns it with the actual output below each command.
-fn play(name: &str, script: &str) -> String {
+fn run_script(name: &str, script: &str) -> String {
     let mut cluster = cluster::Cluster::new(3);
-    let mut played = String::new();
+    let mut actual = String::new();
     for (number, line) in script.lines().enumerate() {
         if line.is_empty() || line.starts_with('#') {
-            played += line;
-            played += "\n";
+            actual += line;
+            actual += "\n";
         } else if let Some(command) = line.strip_prefix("> ") {
-            played += &format!("{line}\n");
-            let happened = commands::execute(&mut cluster, command)
+            actual += &format!("{line}\n");
+            let output = commands::execute(&mut cluster, command)
                 .unwrap_or_else(|problem| panic!("{name}, line {}: {problem}", number + 1));
-            for line in happened {
-                played += &format!("{}\n", line.trim_end());
+            for line in output {
+                actual += &format!("{}\n", line.trim_end());
             }
         }
     }
-    played
+    actual
 }
 
 /// Shows the recorded and the actual output from the first line that differs.
-fn difference(recorded: &str, played: &str) -> String {
-    let (recorded, played): (Vec<_>, Vec<_>) =
-        (recorded.lines().collect(), played.lines().collect());
-    let same = recorded.iter().zip(&played).take_while(|(a, b)| a == b).count();
-    let (mut old, mut new) = (recorded[same..].to_vec(), played[same..].to_vec());
+fn difference(recorded: &str, actual: &str) -> String {
+    let (recorded, actual): (Vec<_>, Vec<_>) =
+        (recorded.lines().collect(), actual.lines().collect());
+    let same = recorded.iter().zip(&actual).take_while(|(a, b)| a == b).count();
+    let (mut old, mut new) = (recorded[same..].to_vec(), actual[same..].to_vec());
     while old.last().is_some() && old.last() == new.last() {
         old.pop();
         new.pop();
