@@ -2,7 +2,7 @@
 //! names. Without the mutant, the same seed must pass.
 //!
 //! The seeds are in `tests/lab_seeds.txt`. If a change to the simulator invalidates them, find new
-//! ones with `UPDATE_LAB=1 cargo test --release --features lab --test lab`.
+//! ones with `UPDATE_LAB=1 cargo test --profile lab --features lab --test lab`.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
