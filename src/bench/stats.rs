@@ -131,7 +131,7 @@ impl fmt::Display for Failures {
         write!(
             f,
             "refused {refused}, unknown {unknown}, lost {lost}, wrong {wrong}, nonsense \
-             {nonsense}; connections cut {cut}, not sent_at {not_connected}"
+             {nonsense}; connections cut {cut}, not made {not_connected}"
         )?;
         for (kind, text) in examples {
             write!(f, "; {kind}, first: {text}")?;

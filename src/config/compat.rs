@@ -45,3 +45,27 @@ impl Config {
         super::file::members(&self.servers)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::tests::with;
+
+    #[test]
+    fn the_released_config_accepts_newer_sections() {
+        let text = with("tuning.fast_paths = false");
+        let Config {
+            cluster,
+            raft: _,
+            limits: _,
+            storage: _,
+            teaching: _,
+            servers,
+            file: _,
+            present,
+        } = Config::parse(&text, Path::new("cluster.toml")).expect("valid");
+        assert_eq!((cluster.id.as_str(), servers.len()), ("blue", 1));
+        assert!(present.contains_key("tuning"));
+        assert!(toml::from_str::<Config>(&text).is_ok());
+    }
+}

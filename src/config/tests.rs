@@ -19,7 +19,7 @@ fn problem(text: &str) -> String {
 }
 
 /// A file whose cluster id is set and whose only server is server 1, with `more` at the front.
-fn with(more: &str) -> String {
+pub(super) fn with(more: &str) -> String {
     format!("cluster.id = \"blue\"\n{more}\n{SERVER}")
 }
 
@@ -211,15 +211,4 @@ fn fast_paths_are_on_unless_the_file_turns_them_off() {
         assert!(found.settings().contains(&setting), "CONFIG GET lists it");
     }
     assert!(problem(&with("tuning.fast_path = false")).contains("did you mean `fast_paths`?"));
-}
-
-#[test]
-#[allow(deprecated)]
-fn the_released_config_accepts_newer_sections() {
-    let text = with("tuning.fast_paths = false");
-    let Config { cluster, raft: _, limits: _, storage: _, teaching: _, servers, file: _, present } =
-        Config::parse(&text, Path::new("cluster.toml")).expect("valid");
-    assert_eq!((cluster.id.as_str(), servers.len()), ("blue", 1));
-    assert!(present.contains_key("tuning"));
-    assert!(toml::from_str::<Config>(&text).is_ok());
 }

@@ -1,6 +1,6 @@
 //! Refuses writes when the cluster is out of disk space or memory.
 //!
-//! A server server disk is filling up notifies its peers, and every gateway then refuses new writes
+//! A server whose disk is filling up notifies its peers, and every gateway then refuses new writes
 //! that could not be committed. A write that has already been sent to a full leader is not refused.
 //! It waits or is retried, and since it may still be appended, its outcome at the deadline is
 //! unknown.

@@ -46,7 +46,7 @@ impl Raft {
         assert!(index <= self.log.last_index(), "only entries in the log are committed");
         if index > self.commit_index {
             self.commit_index = index;
-            self.commit_rate.count();
+            self.commit_rate.count(); // ext::thrifty
             self.record(Event::Committed { index });
         }
     }

@@ -146,7 +146,7 @@ impl Raft {
     /// Whether `take_write` would return anything.
     pub fn has_write(&self) -> bool {
         let is_dirty = !self.hard_state_is_durable()
-            || self.durable.index < self.last_writable_index()
+            || self.durable.index < self.last_writable_index() // ext::disk_full
             || self.durable.pending_base.is_some();
         is_dirty && self.durable.in_flight.is_none()
     }
@@ -164,7 +164,7 @@ impl Raft {
         if !self.has_write() {
             return None;
         }
-        let (from, to) = (self.durable.index.next(), self.last_writable_index());
+        let (from, to) = (self.durable.index.next(), self.last_writable_index()); // ext::disk_full
         let entries = self.log.slice_up_to(from, to, bytes_max);
         let index = entries.last().map_or(self.durable.index, |entry| entry.id.index);
         let hard_state = self.hard_state();

@@ -30,7 +30,8 @@ use super::{Raft, Role};
 pub struct Follower {
     /// The leader of the current term, once a message from it has arrived.
     pub leader: Option<ServerId>,
-    /// Ticks since the leader's last message; `None` if there was none or its connection closed.
+    /// Ticks since the last contact, which is the leader's last message; `None` if there was none
+    /// or its connection closed.
     pub heard_ago_ticks: Option<u32>,
 }
 
@@ -52,7 +53,7 @@ impl Raft {
     /// or stops leading. A rejected request never restarts it. Otherwise a server whose log is too
     /// old to win could keep all the others from timing out.
     pub(super) fn tick_election(&mut self) {
-        self.tick_leader_contact();
+        self.tick_leader_contact(); // ext::sticky_leader
         self.tick_vote_requests();
         // Vote requests wait for the candidate's own vote to be on disk, so the timer waits too.
         // If it ran, an fsync slower than the timeout would end every election before it began.
@@ -62,10 +63,11 @@ impl Raft {
         if !self.timer.tick() {
             return;
         }
+        // ext::backpressure
         if self.should_delay_candidacy() {
-            self.fast_retry();
+            self.fast_retry(); // ext::fast_retry
         } else {
-            self.become_pre_candidate();
+            self.become_pre_candidate(); // ext::pre_vote
         }
     }
 
@@ -106,10 +108,10 @@ impl Raft {
         }
     }
 
-    /// Takes office. The first heartbeats are due at once [L1].
+    /// Becomes leader. The first heartbeats are due at once [L1].
     ///
     /// The leader appends a no-op, because entries of earlier terms commit only together with an
-    /// entry of the current term (§5.4.2), and no client may come along to provide one.
+    /// entry of the current term (§5.4.2), and without client writes there would be no such entry.
     fn become_leader(&mut self) {
         assert!(self.hard_state_is_durable(), "Election Safety: a leader's own vote is on disk");
         assert_eq!(self.voted_for, Some(self.id), "Election Safety: a leader voted for itself");
@@ -136,7 +138,8 @@ impl Raft {
     /// [ALL2] Becomes a follower in a higher term, whatever the role was.
     ///
     /// Only a former leader restarts its election timer, which was not running. If every server
-    /// did, a candidate that keeps losing in ever higher terms would keep the others from running.
+    /// did, a candidate that keeps losing in ever higher terms would keep the others from ever
+    /// timing out and campaigning.
     pub(super) fn become_follower(&mut self, term: Term) {
         assert!(term > self.current_term, "the term never decreases");
         let was_leader = self.is_leader();

@@ -113,7 +113,7 @@ impl Log {
     pub fn append(&mut self, entry: Entry) {
         let last = self.last();
         assert_eq!(entry.id.index, last.index.next(), "log entries are consecutive");
-        assert!(entry.id.term >= last.term, "terms never fall along the log");
+        assert!(entry.id.term >= last.term, "terms never decrease along the log");
         let bytes = self.bytes_through(last.index) + entry.bytes() as u64;
         if let Payload::Membership(members) = &entry.payload {
             self.memberships.push_back((entry.id.index, members.clone()));

@@ -19,8 +19,8 @@
 //! - **A leader first commits an entry of its own term** (S78). Otherwise, among servers 1 to 4,
 //!   leader 1 adds server 5 and replicates that only to 5. Servers 3 and 4 elect server 2, which
 //!   removes server 1 and commits that with server 3, two of three. Now server 1 can win with 4 and
-//!   5, three of five, and none of them has the committed removal. `tests/scripts/membership/`
-//!   runs this schedule.
+//!   5, three of five, and none of them has the committed removal. A golden script
+//!   in `tests/raft/scripts/membership/` runs this schedule.
 //! - **A leader never removes itself.** It transfers leadership first, so every leader is a voter.
 //!
 //! A removed server is not notified. It times out and requests pre-votes, but servers that have a

@@ -6,10 +6,10 @@
 //! every later leader will have it, so every server can apply it to its state machine. The cluster
 //! makes progress as long as a majority of its servers are up and can communicate.
 //!
-//! [`Raft`] is one server's share of this. It has no clock, socket, disk, thread or lock. The
-//! caller reports what happened (`tick`, `step`, `propose`, `persisted`) and then takes the work
-//! that results (`take_write`, `take_messages`, `take_applies`). The code that serves traffic can
-//! therefore also be cloned, hashed, replayed, simulated and model-checked.
+//! [`Raft`] is the protocol's state and logic for one server. It has no clock, socket, disk, thread
+//! or lock. The caller reports what happened (`tick`, `step`, `propose`, `persisted`) and then
+//! takes the work that results (`take_write`, `take_messages`, `take_applies`). The code that
+//! serves traffic can therefore also be cloned, hashed, replayed, simulated and model-checked.
 //!
 //! # Reading order
 //!
@@ -222,7 +222,7 @@ impl Raft {
 
     /// Advances time by one tick.
     pub fn tick(&mut self) {
-        self.tick_extensions();
+        self.tick_extensions(); // ext::*
         self.tick_snapshots();
         match self.role {
             Role::Leader(_) => self.tick_leader(), // [L1]
@@ -242,6 +242,7 @@ impl Raft {
     /// Pre-votes (`ext::pre_vote`) and disruptive candidates (`ext::sticky_leader`) are exceptions.
     pub fn step(&mut self, from: ServerId, message: Message) {
         debug_assert_eq!(message.check_shape(), Ok(()), "the caller rejects malformed messages");
+        // ext::connections
         if from == self.id || !self.knows(from) {
             return self.record(Event::IgnoredStranger { from });
         }
@@ -251,15 +252,17 @@ impl Raft {
                 // These two carry the term of an election that may never be held.
                 Message::PreVote(_) => {}
                 Message::PreVoteReply(reply) if reply.granted => {}
+                // ext::sticky_leader
                 Message::RequestVote(_) if self.has_live_leader() => {
-                    return self.ignore_candidate(from, term); // §6
+                    return self.ignore_candidate(from, term); // §6, ext::sticky_leader
                 }
                 _ => self.become_follower(term), // [ALL2]
             }
         }
         let is_stale = term < self.current_term;
         match message {
-            Message::PreVote(request) => self.handle_pre_vote(from, &request),
+            Message::PreVote(request) => self.handle_pre_vote(from, &request), // ext::pre_vote
+            // ext::pre_vote
             Message::PreVoteReply(reply) => self.handle_pre_vote_reply(from, &reply),
             Message::RequestVote(_)
             | Message::TransferVote(_)
@@ -280,6 +283,7 @@ impl Raft {
             Message::InstallSnapshotReply(reply) => {
                 self.handle_install_snapshot_reply(from, &reply);
             }
+            // ext::transfer
             Message::TimeoutNow(request) => self.handle_timeout_now(from, &request),
             Message::Settled(notice) => self.handle_fully_replicated(&notice),
         }
@@ -290,11 +294,11 @@ impl Raft {
     pub fn has_messages(&self, to: ServerId) -> bool {
         let has_requests = match self.role {
             Role::Follower(_) => false,
-            Role::PreCandidate(_) => self.has_pre_vote_request(to),
+            Role::PreCandidate(_) => self.has_pre_vote_request(to), // ext::pre_vote
             Role::Candidate(_) => self.has_vote_request(to),
             Role::Leader(_) => {
                 self.has_append_entries(to)
-                    || self.has_timeout_now(to)
+                    || self.has_timeout_now(to) // ext::transfer
                     || self.has_snapshot_chunk(to)
             }
         };
@@ -307,12 +311,14 @@ impl Raft {
         let mut messages = self.take_replies(to);
         match self.role {
             Role::Follower(_) => {}
+            // ext::pre_vote
             Role::PreCandidate(_) => messages.extend(self.take_pre_vote_request(to)),
             Role::Candidate(_) => messages.extend(self.take_vote_request(to)),
             Role::Leader(_) => {
                 // This notice accompanies a heartbeat, so it is taken while that is still due.
                 messages.extend(self.take_fully_replicated(to).map(Message::Settled));
                 messages.extend(self.take_append_entries(to).map(Message::AppendEntries));
+                // ext::transfer
                 messages.extend(self.take_timeout_now(to).map(Message::TimeoutNow));
                 messages.extend(self.take_snapshot_chunk(to).map(Message::InstallSnapshot));
             }

@@ -33,7 +33,8 @@ pub struct Progress {
     pub mode: Mode,
     /// Snapshots sent since the follower last had all committed entries.
     pub snapshots_in_a_row: u32,
-    /// Ticks since the follower's last reply. A new leader assumes that all followers are alive.
+    /// Ticks since the last contact, which is the follower's last reply. A new leader assumes that
+    /// all followers are alive.
     pub heard_ago_ticks: u32,
     /// A heartbeat is due. Any AppendEntries serves as one.
     pub beat_due: bool,
@@ -41,7 +42,7 @@ pub struct Progress {
     pub echo_due: bool,
     /// The last heartbeat sequence number sent. A probe resets it to the last one acknowledged.
     pub round_sent: HeartbeatSeq,
-    /// The last heartbeat sequence number that the follower acknowledged.
+    /// The sequence number in the follower's latest heartbeat ack.
     pub round_echoed: HeartbeatSeq,
     /// How many other followers acknowledged that number first (`ext::read_fanout`).
     pub echoed_after: usize,
@@ -51,7 +52,8 @@ pub struct Progress {
     pub settled_sent: Index,
     /// The follower's clients wait for the entries up to here to commit (`ext::commit_notice`).
     pub commit_awaited: Index,
-    /// This tick's one unrequested commit notice has not been sent yet (`ext::commit_notice`).
+    /// A commit notice may be sent unrequested. At most one is sent per tick
+    /// (`ext::commit_notice`).
     pub may_tell_commit: bool,
     /// No entries have been sent in this tick, so the next are not deferred (`ext::thrifty`).
     pub may_get_entries: bool,

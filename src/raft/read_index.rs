@@ -36,9 +36,9 @@ pub struct UnconfirmedRead {
     pub read: ReadId,
     /// The read index. It covers every write that completed before the read arrived.
     pub index: Index,
-    /// A majority must acknowledge this heartbeat sequence number or a later one.
+    /// The heartbeat sequence number to wait for. A majority must acknowledge it or a later one.
     pub round: HeartbeatSeq,
-    /// The requester: a follower, or the leader itself.
+    /// The requester of the read: a follower, or the leader itself.
     pub asker: ServerId,
 }
 
@@ -86,7 +86,7 @@ impl Raft {
     /// Whether reads wait for a heartbeat that this follower should get and has not been sent.
     pub(super) fn reads_need_ack(&self, leader: &Leader, follower: ServerId) -> bool {
         leader.seq_needed_by_reads() > leader.progress[&follower].round_sent
-            && !self.reads_skip(leader, follower)
+            && !self.reads_skip(leader, follower) // ext::read_fanout
     }
 
     /// On a leader, the heartbeat sequence number that the oldest unconfirmed read waits for.
@@ -119,8 +119,9 @@ impl Raft {
         let mut reads = std::mem::take(&mut leader.reads);
         let (count_before, mut position) = (reads.len(), 0);
         // Sequence numbers and read indexes never decrease along the queue, so the scan can stop at
-        // the first read that fails either bound. (With three servers, a follower's read needs no
-        // ack. If it was queued because the no-op was uncommitted, it waits for one anyway.)
+        // the first read that fails either bound. This is conservative in one case. With three
+        // servers, a follower's read needs no heartbeat ack, but if it was queued because the no-op
+        // was uncommitted, it stays queued until an ack for its sequence number arrives.
         while let Role::Leader(leader) = &self.role
             && let Some(read) = reads.get(position)
             && read.round <= newest_ack
@@ -134,7 +135,7 @@ impl Raft {
         }
         if let Role::Leader(leader) = &mut self.role {
             if reads.len() < count_before {
-                leader.read_fanout.narrow();
+                leader.read_fanout.narrow(); // ext::read_fanout
             }
             leader.reads = reads;
         }

@@ -67,15 +67,15 @@ impl Leader {
 impl Raft {
     pub(super) fn tick_leader(&mut self) {
         let is_heartbeat = self.tick_heartbeat(); // [L1]
-        self.tick_leader_extensions(is_heartbeat);
+        self.tick_leader_extensions(is_heartbeat); // ext::*
         self.tick_membership();
     }
 
     /// [L1] Schedules a heartbeat for each follower once per interval, which keeps their election
     /// timers from expiring. Returns whether it did so on this tick.
     fn tick_heartbeat(&mut self) -> bool {
-        let interval_ticks = self.heartbeat_interval_ticks();
-        let ack_after_ticks = self.heartbeat_ack_after_ticks();
+        let interval_ticks = self.heartbeat_interval_ticks(); // ext::idle_heartbeat
+        let ack_after_ticks = self.heartbeat_ack_after_ticks(); // ext::idle_heartbeat
         let Role::Leader(leader) = &mut self.role else { return false };
         leader.heartbeat_elapsed_ticks += 1;
         let is_heartbeat = leader.heartbeat_elapsed_ticks >= interval_ticks;
@@ -104,11 +104,12 @@ impl Raft {
         if !self.is_leader() {
             return Err(self.not_leader());
         }
+        // ext::transfer
         if self.is_transferring_leadership() {
             return Err(Refused::Transferring);
         }
-        self.check_backlog(payload.len())?;
-        self.check_free_space(payload.len())?;
+        self.check_backlog(payload.len())?; // ext::backpressure
+        self.check_free_space(payload.len())?; // ext::disk_full
         let id = self.append_as_leader(payload);
         self.check_invariants();
         Ok(id)
@@ -118,7 +119,7 @@ impl Raft {
     pub(super) fn append_as_leader(&mut self, payload: Payload) -> EntryId {
         assert!(self.is_leader(), "only the leader creates entries");
         let id = EntryId::new(self.current_term, self.log.last_index().next());
-        self.log.append(Entry { id, stamp: self.next_timestamp(), payload });
+        self.log.append(Entry { id, stamp: self.next_timestamp(), payload }); // ext::log_time
         id
     }
 
@@ -127,7 +128,7 @@ impl Raft {
         let Some(progress) = leader.progress.get(&to) else { return false };
         progress.beat_due
             || self.needs_heartbeat_ack(leader, to)
-            || self.commit_notice_is_due(progress)
+            || self.commit_notice_is_due(progress) // ext::commit_notice
             || self.sendable_bytes(leader, to).is_some()
     }
 
@@ -163,6 +164,7 @@ impl Raft {
     /// How many bytes of entries a follower may be sent now; `None` if it gets no entries.
     fn sendable_bytes(&self, leader: &Leader, to: ServerId) -> Option<usize> {
         let progress = &leader.progress[&to];
+        // ext::thrifty
         if !progress.has_unsent_entries(self.log.last_index()) || self.defers_entries(leader, to) {
             return None;
         }
@@ -173,7 +175,8 @@ impl Raft {
     }
 
     /// Whether the next request needs an immediate reply: for a heartbeat, a probe or a read.
-    /// Otherwise entries are acknowledged when they are on disk, and a commit index not at all.
+    /// Otherwise the follower replies only once the entries are on its disk, and does not reply to
+    /// a request that carries only a new commit index.
     fn needs_heartbeat_ack(&self, leader: &Leader, to: ServerId) -> bool {
         let progress = &leader.progress[&to];
         progress.echo_due
@@ -222,7 +225,7 @@ impl Raft {
     /// `next_index` forward, past entries that the follower does not have.
     fn back_up(&mut self, follower: ServerId, mismatch: Mismatch) {
         let Mismatch { prev_index: prev, hint } = mismatch;
-        self.detect_lost_entries(follower, prev);
+        self.detect_lost_entries(follower, prev); // ext::lost_log
         let Some(progress) = self.progress(follower) else { return };
         let is_stale = prev <= progress.match_index || prev >= progress.next_index;
         if is_stale || progress.is_sending_snapshot() {
@@ -230,8 +233,9 @@ impl Raft {
         }
         let last_possible_match = self.log.last_not_after(hint).index.min(hint.index);
         let next = last_possible_match.next().min(prev).max(progress.match_index.next());
+        // ext::lost_log
         if self.is_beyond_log_and_snapshot(next) {
-            return self.request_snapshot_for_lost_log();
+            return self.request_snapshot_for_lost_log(); // ext::lost_log
         }
         let Some(progress) = self.progress_mut(follower) else { return };
         progress.probe(next);

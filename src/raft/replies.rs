@@ -167,6 +167,6 @@ impl Raft {
         if !self.hard_state_is_durable() {
             return Index::ZERO;
         }
-        self.throttle_ack(self.verified_index.min(self.durable.index()))
+        self.throttle_ack(self.verified_index.min(self.durable.index())) // ext::backpressure
     }
 }

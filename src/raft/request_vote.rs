@@ -96,7 +96,7 @@ impl Raft {
             self.count_votes(); // [C2]
         } else {
             candidate.rejected.insert(from);
-            self.fast_retry_if_election_lost();
+            self.fast_retry_if_election_lost(); // ext::fast_retry
         }
     }
 

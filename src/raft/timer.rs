@@ -38,7 +38,7 @@ impl ElectionTimer {
             fast_retries_left: FAST_RETRIES_MAX,
         };
         match membership.servers().count() {
-            1 => timer.fast_retry(rng),
+            1 => timer.fast_retry(rng), // ext::fast_retry
             _ => timer.restart(options, rng),
         }
         timer

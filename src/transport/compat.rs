@@ -20,6 +20,11 @@ pub(super) mod dial_names {
     };
 }
 
+/// Re-exported by `link`.
+pub(super) mod link_names {
+    pub use crate::transport::link::LinkGuard as OpenWire;
+}
+
 /// Re-exported by `listener`.
 pub(super) mod listener_names {
     pub use crate::transport::listener::accept_peer as accept_hello;

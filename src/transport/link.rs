@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 
+#[doc(hidden)]
+pub use super::compat::link_names::*;
 use super::dial::Dialled;
 use super::frame::Frame;
 use super::socket;
@@ -154,6 +156,3 @@ impl State {
         self.sent = 0;
     }
 }
-
-#[doc(hidden)]
-pub use LinkGuard as OpenWire;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::protocol::request::Fault;
+use crate::protocol::Fault;
 use crate::raft::types::ServerId;
 
 /// How often a delayed thread checks whether the fault has been lifted.

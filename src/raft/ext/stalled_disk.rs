@@ -1,6 +1,6 @@
 //! A leader whose disk hangs steps down.
 //!
-//! Heartbeats do not wait for the disk, so such a leader would stay in office. The followers' disks
+//! Heartbeats do not wait for the disk, so such a leader would remain leader. The followers' disks
 //! can commit entries without it for a while, but its unsynced backlog grows until it has to refuse
 //! all writes.
 //!

@@ -152,7 +152,7 @@ pub enum Event {
         /// The index at which it takes effect.
         index: Index,
     },
-    /// Ignored a message from a server that is neither a member nor connected.
+    /// Ignored a message from an unknown server: a non-member that has not connected.
     IgnoredStranger {
         /// The sender.
         from: ServerId,

@@ -70,7 +70,7 @@ pub struct PeerStatus {
     pub match_index: Index,
     /// The next entry to send.
     pub next_index: Index,
-    /// Ticks since its last reply.
+    /// Ticks since the last contact, which is its last reply.
     pub heard_ago_ticks: u32,
     /// Whether it is being sent entries, as opposed to probes or a snapshot.
     pub streaming: bool,

@@ -13,7 +13,7 @@ pub struct Violation {
 pub type CheckResult = Result<(), Violation>;
 
 /// The property reported for a panic in the code under test.
-pub(crate) const ASSERTION: &str = "An assertion of the server";
+pub(crate) const ASSERTION: &str = "Server assertion";
 
 /// Fails unless `holds`. The detail is formatted only on failure, which keeps checks cheap.
 pub fn ensure(holds: bool, property: &'static str, detail: impl FnOnce() -> String) -> CheckResult {

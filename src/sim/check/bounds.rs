@@ -60,7 +60,7 @@ pub(crate) fn check_write_fits(write: &Write, free_bytes: u64, log: &Log) -> Che
     let entries = write.entries.iter().map(|entry| entry.bytes() as u64 + WRITE_OVERHEAD_BYTES);
     let bytes: u64 = entries.sum();
     let fits = bytes <= free_bytes || is_leaders_noop(&write.entries, log);
-    ensure(fits, "Writes fit into the room that there is", || {
+    ensure(fits, "Writes fit into the free space", || {
         format!("{} entries take {bytes} bytes; only {free_bytes} are free", write.entries.len())
     })
 }
@@ -81,7 +81,7 @@ pub(crate) fn check_window(leader: &Raft, to: ServerId, bytes_max: usize) -> Che
 /// the reserve is used up; other entries are admitted only if there is space for them.
 pub(crate) fn check_may_wait_for_space(entries: &[Entry], raft: &Raft) -> CheckResult {
     let may_wait = entries.is_empty() || is_leaders_noop(entries, raft.log());
-    ensure(may_wait, "A full disk is no end", || {
+    ensure(may_wait, "A server survives a full disk", || {
         format!("{} has no space for {} entries that it accepted", raft.id(), entries.len())
     })
 }

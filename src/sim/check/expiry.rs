@@ -41,7 +41,7 @@ impl ExpiryChecker {
         let same_leader = leader_time(view).filter(|(term, _)| *term == self.leader_term);
         let Some((_, now_ms)) = same_leader else { return Ok(()) };
         let Some((host, deadline_ms)) = self.due_key(view) else { return Ok(()) };
-        ensure(false, "Keys expire in peace", || {
+        ensure(false, "Keys expire in an idle cluster", || {
             format!(
                 "{} still has a key that was due at {deadline_ms} ms; the leader's log time is \
                  {now_ms} ms, and no client has written since {} ms",

@@ -89,7 +89,7 @@ pub(crate) fn check_leader_unchanged(
     leader: Option<(HostId, Term)>,
 ) -> CheckResult {
     let now = view.leader_with_quorum();
-    ensure(now == leader, "A leader that reaches a majority is left alone", || {
+    ensure(now == leader, "A leader with a quorum is not deposed", || {
         format!("the leader's (host, term) was {leader:?} and is now {now:?}:{}", describe(view))
     })
 }
@@ -97,7 +97,7 @@ pub(crate) fn check_leader_unchanged(
 /// Checks that no server has started a term. Without pre-vote (diss. §9.6), a partitioned server
 /// would rejoin with a higher term and depose a healthy leader (S13).
 pub(crate) fn check_term_unchanged(view: &ClusterView, highest: Option<Term>) -> CheckResult {
-    ensure(view.highest_term() == highest, "Who cannot win starts no term", || {
+    ensure(view.highest_term() == highest, "A server that cannot win starts no term", || {
         format!("the highest term was {highest:?}:{}", describe(view))
     })
 }

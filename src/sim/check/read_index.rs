@@ -29,7 +29,7 @@ impl ReadIndexChecker {
             GatewayMessage::ReadAnswer { question, read_index } => {
                 let required = self.committed_at_request.remove(&(to, question)).unwrap_or(0);
                 let covers = read_index.0 >= required as u64;
-                ensure(covers, "A read index covers what was committed", || {
+                ensure(covers, "A read index covers all earlier commits", || {
                     let (from, to) = (id_of(from), id_of(to));
                     format!("{from} sends {to} read index {read_index}; {required} was committed")
                 })

@@ -71,7 +71,7 @@ impl LastSeen {
     ) -> CheckResult {
         let covered = base.index.0 as usize;
         let known = committed.get(covered - 1).map(|(id, _)| *id);
-        ensure(known == Some(base), "A snapshot holds what is committed", || {
+        ensure(known == Some(base), "A snapshot covers only committed entries", || {
             format!("n{} starts its log after {base}; the committed entry is {known:?}", host + 1)
         })?;
         if self.log.get(covered - 1) != Some(&base.term) {
@@ -185,7 +185,7 @@ impl SafetyChecker {
         let seen = &mut self.seen[usize::from(host)];
         let name = host + 1;
         let (before, now) = (seen.hard_state, raft.hard_state());
-        ensure(now.current_term >= before.current_term, "Terms only rise", || {
+        ensure(now.current_term >= before.current_term, "Terms never decrease", || {
             format!("n{name} went from {} to {}", before.current_term, now.current_term)
         })?;
         let changed_vote = now.current_term == before.current_term
@@ -194,19 +194,27 @@ impl SafetyChecker {
         ensure(!changed_vote, "Election Safety", || {
             format!("n{name} changed its vote in {}", now.current_term)
         })?;
-        ensure(raft.commit_index() >= seen.commit_index, "Commit only rises", || {
-            format!("n{name} went from {} to {}", seen.commit_index, raft.commit_index())
-        })?;
-        ensure(raft.last_applied() >= seen.last_applied, "Applied only rises", || {
-            format!("n{name} went from {} to {}", seen.last_applied, raft.last_applied())
-        })?;
-        ensure(raft.last_applied() <= raft.commit_index(), "Only committed is applied", || {
-            format!(
-                "n{name} applied {} but committed only {}",
-                raft.last_applied(),
-                raft.commit_index()
-            )
-        })?;
+        ensure(
+            raft.commit_index() >= seen.commit_index,
+            "The commit index never decreases",
+            || format!("n{name} went from {} to {}", seen.commit_index, raft.commit_index()),
+        )?;
+        ensure(
+            raft.last_applied() >= seen.last_applied,
+            "The applied index never decreases",
+            || format!("n{name} went from {} to {}", seen.last_applied, raft.last_applied()),
+        )?;
+        ensure(
+            raft.last_applied() <= raft.commit_index(),
+            "Only committed entries are applied",
+            || {
+                format!(
+                    "n{name} applied {} but committed only {}",
+                    raft.last_applied(),
+                    raft.commit_index()
+                )
+            },
+        )?;
         seen.last_applied = raft.last_applied();
         Ok(())
     }
@@ -311,7 +319,7 @@ impl SafetyChecker {
         let base = raft.log().base().index;
         ensure(
             base.0 as usize <= self.committed.len(),
-            "A snapshot holds what is committed",
+            "A snapshot covers only committed entries",
             || format!("n{} starts its log after {base}, which is not committed", host + 1),
         )?;
         for index in from.max(base).0 + 1..=to.0 {
@@ -335,7 +343,7 @@ impl SafetyChecker {
             let id = raft.log().id_at(to);
             let members = raft.membership();
             let is_safe = members.has_majority(|server| is_on_disk(server, id));
-            ensure(is_safe, "Committed is on a majority of disks", || {
+            ensure(is_safe, "A committed entry is durable on a majority", || {
                 let holders: Vec<_> = members.servers().filter(|it| is_on_disk(*it, id)).collect();
                 format!("n{} commits {id}, which only {holders:?} of {members} hold", host + 1)
             })?;
@@ -357,22 +365,26 @@ impl SafetyChecker {
         match message {
             Message::RequestVoteReply(reply) if reply.granted => {
                 let voted = disk.voted_for.is_some_and(|vote| vote.0 == u32::from(to) + 1);
-                ensure(disk.current_term == term && voted, "A told vote is on disk", || {
-                    format!("{id} grants n{} its vote in {term}; its disk has {disk:?}", to + 1)
-                })
+                ensure(
+                    disk.current_term == term && voted,
+                    "A vote is durable before it is sent",
+                    || format!("{id} grants n{} its vote in {term}; its disk has {disk:?}", to + 1),
+                )
             }
             Message::RequestVote(_) => {
                 let voted = disk.voted_for == Some(id);
-                ensure(disk.current_term == term && voted, "A told vote is on disk", || {
-                    format!("{id} requests votes in {term}; its disk has {disk:?}")
-                })
+                ensure(
+                    disk.current_term == term && voted,
+                    "A vote is durable before it is sent",
+                    || format!("{id} requests votes in {term}; its disk has {disk:?}"),
+                )
             }
             Message::AppendEntriesReply(reply) if reply.match_index > Index::ZERO => {
                 // Compacted entries are durable as part of the snapshot.
                 let matched = raft.log().id_at(reply.match_index.max(raft.log().base().index));
                 ensure(
                     disk.current_term == term && durable.contains(matched),
-                    "An acknowledged entry is on disk",
+                    "An entry is durable before it is acknowledged",
                     || format!("{id} acknowledges {matched} in {term}; disk: {:?}", durable.last()),
                 )
             }
@@ -403,7 +415,7 @@ impl SafetyChecker {
     pub fn after_restore(&self, host: HostId, gateway: &Gateway, index: u64) -> CheckResult {
         let mut executed = self.executed.iter().filter(|(_, at)| **at <= index);
         let waits = executed.find(|(request, _)| gateway.is_pending(**request));
-        ensure(waits.is_none(), "A write that came with a snapshot is answered", || {
+        ensure(waits.is_none(), "A write covered by a snapshot gets a reply", || {
             format!("n{} restored a snapshot at {index} but still waits for {waits:?}", host + 1)
         })
     }
@@ -439,7 +451,7 @@ fn check_request_is_new(
     let Ok(request) = encoding::request_id(&command.0) else { return Ok(()) };
     let others = request_entries.entry(request).or_default();
     let first = others.iter().all(|other| other.term != entry.id.term);
-    ensure(first, "A leadership takes a request once", || {
+    ensure(first, "A request is appended at most once per term", || {
         format!("{request:?} appears in {others:?} and in {}", entry.id)
     })?;
     others.push(entry.id);

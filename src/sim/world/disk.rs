@@ -299,9 +299,16 @@ impl Disk {
         copy.flip_bit(&mut self.corruption_random);
         let Ok((corrupted, found)) = read_journal(&copy, journal_id) else { return Ok(()) };
         let last_seems_torn = !self.is_sealed && found + 1 == batches;
-        ensure(corrupted == intact || last_seems_torn, "Rot is no tear", || {
-            format!("a flipped bit makes recovery drop {} of {batches} batches", batches - found)
-        })
+        ensure(
+            corrupted == intact || last_seems_torn,
+            "Corruption is not mistaken for a torn write",
+            || {
+                format!(
+                    "a flipped bit makes recovery drop {} of {batches} batches",
+                    batches - found
+                )
+            },
+        )
     }
 
     /// Runs crash recovery for a starting server.

@@ -126,7 +126,7 @@ impl World {
                 Ok(None)
             }
             Err(error) => Err(Violation {
-                property: "A server that crashed starts again",
+                property: "A crashed server can restart",
                 detail: format!("{}: {error}", id_of(host)),
             }),
         }

@@ -83,9 +83,11 @@ impl World {
     fn shut_down(&mut self, host: HostId, error: &JournalError) -> CheckResult {
         let is_full =
             matches!(error, JournalError::Io { source, .. } if reserve::is_no_space(source));
-        ensure(!is_full || !self.host(host).disk.reserves(), "A full disk is no end", || {
-            format!("{} shuts down: {error}", id_of(host))
-        })?;
+        ensure(
+            !is_full || !self.host(host).disk.reserves(),
+            "A server survives a full disk",
+            || format!("{} shuts down: {error}", id_of(host)),
+        )?;
         self.trace(|| format!("{} shuts down after a failed write", id_of(host)));
         let restart_at = self.now + self.random.between(10_000, 200_000);
         self.queue.push(restart_at, Event::Restart(host));

@@ -174,7 +174,7 @@ impl World {
                 return Ok(());
             }
             Err(error) => {
-                return ensure(false, "A snapshot that was received is whole", || {
+                return ensure(false, "A received snapshot is intact", || {
                     format!("{}: {error}", id_of(host))
                 });
             }

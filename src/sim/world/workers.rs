@@ -20,7 +20,7 @@ use crate::sim::nemesis::Trigger;
 /// Passes over the workers that one step may cause: far more than there is work to take.
 const PASSES_MAX: u32 = 10_000;
 
-const WORK_IS_ACCURATE: &str = "Work is what there is to take";
+const WORK_IS_ACCURATE: &str = "Reported work matches available work";
 
 impl World {
     /// Notifies workers until none can take anything immediately.
@@ -28,7 +28,7 @@ impl World {
         let mut passes = 0;
         while self.notify_workers(host)? {
             passes += 1;
-            ensure(passes < PASSES_MAX, "Work comes to an end", || {
+            ensure(passes < PASSES_MAX, "Workers become idle", || {
                 let work = self.server(host).work();
                 format!("{} still reports {work:?} after {passes} passes", id_of(host))
             })?;

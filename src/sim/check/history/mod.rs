@@ -52,16 +52,18 @@ impl<'a> HistoryChecker<'a> {
                 continue;
             }
             let index = self.executed.get(&op_id);
-            ensure(!entry.refused || index.is_none(), "Refused never happens", || {
+            ensure(!entry.refused || index.is_none(), "A refused write is never executed", || {
                 format!("{entry:?} was executed")
             })?;
-            ensure(entry.ret.is_none() || index.is_some(), "Done has happened", || {
-                format!("{entry:?} is not in the committed log")
-            })?;
+            ensure(
+                entry.ret.is_none() || index.is_some(),
+                "An acknowledged write is committed",
+                || format!("{entry:?} is not in the committed log"),
+            )?;
             let Some(&index) = index else { continue };
             let step = self.log.committed_at(index);
             let during_call = entry.call <= step && entry.ret.is_none_or(|ret| step <= ret);
-            ensure(during_call, "Done has happened", || {
+            ensure(during_call, "An acknowledged write is committed", || {
                 format!("{entry:?} was committed at step {step}")
             })?;
             let previous = last_index_by_connection.insert(entry.connection, index);

@@ -61,14 +61,14 @@ impl HistoryChecker<'_> {
                     let mut indexes = since..=until;
                     if !indexes.any(|index| replay.allows(query, index, outcome)) {
                         let expected = replay.expected_range(query, since, until);
-                        fail("A read shows a state of its time", expected)?;
+                        fail("A read returns a current state", expected)?;
                     }
                 }
                 ClientRequest::Stale(query) => {
                     let mut indexes = (*own..=until).rev();
                     if !indexes.any(|index| replay.allows(query, index, outcome)) {
                         let expected = replay.expected_range(query, *own, until);
-                        fail("A stale read shows its connection's writes", expected)?;
+                        fail("A stale read sees its connection's writes", expected)?;
                     }
                 }
                 ClientRequest::Wait { .. } => {
@@ -79,7 +79,7 @@ impl HistoryChecker<'_> {
                     if applied.is_none_or(|index| index < *own || index > until) {
                         let expected =
                             format!("expected an applied index between {own} and {until}");
-                        fail("A stale read shows its connection's writes", expected)?;
+                        fail("A stale read sees its connection's writes", expected)?;
                     }
                 }
             }
@@ -91,8 +91,8 @@ impl HistoryChecker<'_> {
 /// The property that a wrong reply to this write violates.
 fn property_of(write: &Write) -> &'static str {
     match write {
-        Write::Command(_) => "A write is answered with what it did",
-        Write::Transaction { .. } => "EXEC does all or nothing, and nothing if a key has changed",
+        Write::Command(_) => "A write returns the result of its entry",
+        Write::Transaction { .. } => "EXEC is atomic and respects WATCH",
         Write::Once { .. } => "ONCE is executed once",
     }
 }
@@ -109,7 +109,7 @@ impl Replay {
         let mut last_ms = 0;
         for entry in log.committed() {
             let (index, timestamp_ms) = (entry.id.index.0, entry.stamp.0);
-            ensure(timestamp_ms >= last_ms, "Log time never falls", || {
+            ensure(timestamp_ms >= last_ms, "Log time never decreases", || {
                 format!(
                     "entry {index} has timestamp {timestamp_ms} ms, its predecessor {last_ms} ms"
                 )

@@ -37,7 +37,7 @@ impl BeforeClose {
         let BeforeClose { from, is_newest, contact: before } = self;
         let after = ticks_since_contact(raft, from);
         let expected = if is_newest { None } else { before };
-        ensure(after == expected, "Only the newest connection's end is one", || {
+        ensure(after == expected, "Only closing the newest connection loses the leader", || {
             let id = raft.id();
             format!("{id}: newest={is_newest}; leader contact went from {before:?} to {after:?}")
         })

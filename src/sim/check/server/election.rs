@@ -34,7 +34,7 @@ impl ElectionChecker {
         self.allow_fast_retry(!raft.membership().contains(raft.id()));
         let timeout_ticks = self.backoff_max() * options.election_max_ticks;
         let in_time = raft.is_leader() || self.elapsed_ticks <= timeout_ticks;
-        ensure(in_time, "Who hears nobody stands up", || {
+        ensure(in_time, "A server without a leader campaigns", || {
             format!("{} has not campaigned after {} ticks", raft.id(), self.elapsed_ticks)
         })?;
         // A candidate's timer is paused until its own vote is durable.
@@ -103,7 +103,7 @@ impl ElectionChecker {
                 self.leaderless_terms += 1;
                 let allowed =
                     self.pre_votes.is_majority(*term, raft) || self.transfer_term == *term;
-                ensure(allowed, "A term is spent with a majority's pre-votes", || {
+                ensure(allowed, "A new term needs a majority of pre-votes", || {
                     format!("{id} campaigns in {term} with {:?} of {members}", self.pre_votes)
                 })?;
                 self.reset_timer();
@@ -111,7 +111,7 @@ impl ElectionChecker {
             Event::BecameLeader { term, .. } => {
                 ensure(
                     self.votes.is_majority(*term, raft),
-                    "A leader has a majority's votes",
+                    "A leader has a majority of votes",
                     || format!("{id} leads {term} with {:?} of {members}", self.votes),
                 )?;
                 (self.is_leader, self.leaderless_terms) = (true, 0);
@@ -202,16 +202,18 @@ impl ExpectedTerm {
 
     pub(super) fn check_adopted(&self, raft: &Raft, from: ServerId) -> CheckResult {
         let term = raft.current_term();
-        ensure(term >= self.at_least, "Who is told a higher term adopts it", || {
+        ensure(term >= self.at_least, "A server adopts a higher term", || {
             format!("{} is in {term} after receiving {} from {from}", raft.id(), self.at_least)
         })
     }
 
     pub(super) fn check_not_disrupted(&self, raft: &Raft) -> CheckResult {
         let Some(before) = self.unchanged else { return Ok(()) };
-        ensure(raft.current_term() == before, "A leader that is heard is left alone", || {
-            format!("{} left {before} for a candidate of {}", raft.id(), raft.current_term())
-        })
+        ensure(
+            raft.current_term() == before,
+            "A vote request does not disrupt a live leader",
+            || format!("{} left {before} for a candidate of {}", raft.id(), raft.current_term()),
+        )
     }
 }
 

@@ -34,11 +34,13 @@ impl ForwardingChecker {
         let GatewayMessage::Forward { incarnation, attempt, part, .. } = message else {
             return Ok(());
         };
-        ensure((*incarnation, *attempt) > self.refused, "What was refused starts again", || {
-            format!("n{} is sent part {part} of attempt {attempt}, which was refused", to + 1)
-        })?;
+        ensure(
+            (*incarnation, *attempt) > self.refused,
+            "A refused forward restarts from the beginning",
+            || format!("n{} is sent part {part} of attempt {attempt}, which was refused", to + 1),
+        )?;
         let before = std::mem::replace(&mut self.forwarded[usize::from(to)], term);
-        ensure(before == term || *part == 0, "A new leadership is handed everything", || {
+        ensure(before == term || *part == 0, "A new leader is sent all pending writes", || {
             format!("n{} leads {term} and is sent part {part} of attempt {attempt} first", to + 1)
         })
     }
@@ -83,9 +85,11 @@ pub(crate) fn check_forwarded(
             && sender.gateway().is_pending(request)
     });
     for request in appended {
-        ensure(safety.is_in_log(raft, request), "What a leader has taken is in its log", || {
-            format!("{} considers {request:?} appended, but its log lacks it", raft.id())
-        })?;
+        ensure(
+            safety.is_in_log(raft, request),
+            "An accepted forward is in the leader's log",
+            || format!("{} considers {request:?} appended, but its log lacks it", raft.id()),
+        )?;
     }
     Ok(())
 }

@@ -35,7 +35,7 @@ impl BeforeTick {
         }
         let after = BeforeTick::of(server);
         let is_idle = after.visible == self.visible && after.due_ticks + 1 >= self.due_ticks;
-        ensure(is_idle, "A tick before the one that is due does nothing", || {
+        ensure(is_idle, "An idle tick has no effect", || {
             format!("a tick changed {} from {self:?} to {after:?}", server.raft().id())
         })
     }

@@ -36,14 +36,21 @@ impl QuorumChecker {
             return Ok(());
         }
         let has_quorum = is_in_contact(raft, &self.ticks_since_message, options);
-        ensure(has_quorum, "A leader hears a majority", || {
+        ensure(has_quorum, "A leader without a quorum steps down", || {
             let silence = self.ticks_since_message;
             format!("{} still leads; ticks since each peer's last message: {silence:?}", raft.id())
         })?;
         // One tick of slack: a server that completes the majority may have joined in this tick.
-        ensure(stall_ticks <= stall_ticks_max(options) + 1, "A hung disk does not lead", || {
-            format!("the leader's disk has stalled for {stall_ticks} ticks: {:?}", raft.status())
-        })
+        ensure(
+            stall_ticks <= stall_ticks_max(options) + 1,
+            "A leader with a hung disk steps down",
+            || {
+                format!(
+                    "the leader's disk has stalled for {stall_ticks} ticks: {:?}",
+                    raft.status()
+                )
+            },
+        )
     }
 }
 
@@ -101,7 +108,7 @@ impl StepDownChecker {
                     StepDownReason::HungDisk => self.disk_is_hung,
                     StepDownReason::Asked => self.requested,
                 };
-                ensure(is_justified, "A leader gives up only for a reason", || {
+                ensure(is_justified, "A leader steps down only for a valid reason", || {
                     let (id, members) = (raft.id(), raft.membership());
                     format!("{id} steps down: {reason}; ticks since {members} replied: {silence:?}")
                 })?;

@@ -100,10 +100,16 @@ impl ReplicationChecker {
             Message::AppendEntriesReply(reply) => {
                 let (term, sequence) = peer.received_sequence;
                 let received = if term == reply.term { sequence } else { HeartbeatSeq(0) };
-                ensure(reply.round <= received, "An echo answers its own term's round", || {
-                    let (id, to) = (raft.id(), id_of(to));
-                    format!("{id} has received only {received:?} from {to}, but sends {reply:?}")
-                })
+                ensure(
+                    reply.round <= received,
+                    "A heartbeat ack matches a heartbeat of its term",
+                    || {
+                        let (id, to) = (raft.id(), id_of(to));
+                        format!(
+                            "{id} has received only {received:?} from {to}, but sends {reply:?}"
+                        )
+                    },
+                )
             }
             _ => Ok(()),
         }
@@ -140,7 +146,7 @@ impl ReplicationChecker {
             }
             // This takes a follower that has lost synced data, which no simulated disk does.
             Event::LacksSettled { follower, last } => {
-                ensure(false, "what the log lacks, the snapshot has", || {
+                ensure(false, "Compaction keeps what a follower needs", || {
                     format!("{} has compacted up to {last}, which {follower} lacks", raft.id())
                 })
             }
@@ -171,14 +177,16 @@ impl ReplicationChecker {
             let ticks = peer.ticks_since_append;
             ensure(
                 ticks < interval_max || raft.has_messages(id),
-                "A leader is heard in time",
+                "Heartbeats are sent in time",
                 || format!("{} has sent nothing to {id} for {ticks} ticks", raft.id()),
             )?;
             let ticks = peer.ticks_since_ack_request;
             let is_recent = ticks.min(ticks_since_reply[host]) <= 2 * interval_max;
-            ensure(is_recent || raft.has_messages(id), "A leader asks who hears it", || {
-                format!("{} has requested no ack from {id} for {ticks} ticks", raft.id())
-            })?;
+            ensure(
+                is_recent || raft.has_messages(id),
+                "A leader requests acks from silent followers",
+                || format!("{} has requested no ack from {id} for {ticks} ticks", raft.id()),
+            )?;
         }
         Ok(())
     }
@@ -187,7 +195,7 @@ impl ReplicationChecker {
         let Some(sequence) = self.slow_read else { return Ok(()) };
         for id in raft.membership().peers_of(raft.id()) {
             let is_sent = self.peer(id).sent_sequence >= sequence || raft.has_messages(id);
-            ensure(is_sent, "A read waits for no single follower", || {
+            ensure(is_sent, "A slow follower does not block reads", || {
                 format!("{} waits for {sequence:?} but has not sent it to {id}", raft.id())
             })?;
         }
@@ -219,7 +227,7 @@ impl ReplicationChecker {
             let required = (raft.current_term(), commit_index.min(peer.next_index.previous()));
             ensure(
                 sent >= required || raft.has_messages(peer.id),
-                "Commit is told in time",
+                "The commit index is sent in time",
                 || {
                     format!(
                         "{} has committed {commit_index} but sent {} {sent:?}",
@@ -260,8 +268,16 @@ impl ExpectedReply {
         let is_due = self
             .last_append
             .is_some_and(|(term, sequence)| sequence > HeartbeatSeq(0) || term < current);
-        ensure(!is_due || raft.has_messages(from), "An echo waits for nothing", || {
-            format!("{} in {current} has no reply for {from}: {:?}", raft.id(), self.last_append)
-        })
+        ensure(
+            !is_due || raft.has_messages(from),
+            "Heartbeats are acknowledged immediately",
+            || {
+                format!(
+                    "{} in {current} has no reply for {from}: {:?}",
+                    raft.id(),
+                    self.last_append
+                )
+            },
+        )
     }
 }

@@ -33,7 +33,7 @@ impl TimestampChecker {
         // The cluster's first entry takes the wall-clock time instead.
         let is_own = raft.is_leader() && last > self.last && self.last > Index::ZERO;
         let now = Timestamp(self.timestamp.0 + now_ms - self.stored_at_ms);
-        ensure(!is_own || timestamp >= now, "A stamp is no older than its entry", || {
+        ensure(!is_own || timestamp >= now, "An entry's timestamp is current", || {
             format!(
                 "{} gave entry {last} the timestamp {} ms at log time {} ms",
                 raft.id(),
