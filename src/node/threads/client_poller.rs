@@ -1,8 +1,8 @@
 //! The polling thread: serves all clients while many connections are open.
 //!
 //! This is the one departure from blocking sockets. Each round reads from every socket that is
-//! ready and submits all requests together, so many clients share one lock, one frame to each peer
-//! and one ReadIndex request. An idle client costs no thread.
+//! ready and submits all requests together. The clients therefore share one lock, one frame to each
+//! peer and one ReadIndex request. An idle client costs no thread.
 //!
 //! Readiness is edge-triggered: the system reports a socket once, and the poller must remember that
 //! it may hold more.
