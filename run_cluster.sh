@@ -7,7 +7,7 @@ set -euo pipefail
 
 usage() {
     cat <<'TEXT'
-usage: run_cluster.sh [N] [--clean] [--teaching] [--base-port P] [--release|--dist|--debug]
+usage: run_cluster.sh [N] [--clean] [--teaching] [--base-port P] [--release|--debug]
 
 Runs a cluster of N servers (1 to 9, default 3) on this machine until Ctrl-C.
 Server I listens for clients on port P+I and for the other servers on P+100+I (P is 7000).
@@ -16,8 +16,7 @@ Settings come from cluster.toml; data and logs are kept in data/N/.
   --clean        start with an empty cluster: remove the data of earlier runs from data/N/
   --teaching     enable the FAULT command, which injects partitions, pauses, slow disks
   --base-port P  use other ports; the data is kept
-  --release      lightly optimized build (default)
-  --dist         fully optimized build, for benchmarks; takes longer to compile
+  --release      fully optimized build, for benchmarks; the default build compiles faster
   --debug        build with debug assertions
 
 Exit codes: 0 stopped by Ctrl-C or TERM, 1 failure, 2 usage error, 3 cluster.toml is invalid,
@@ -34,7 +33,7 @@ servers=3
 clean=no
 teaching=no
 base_port=7000
-profile=release
+profile=quick
 binary=${RAFT_CLUSTER_BINARY:-}
 
 pids=()  # pids[I] is the process id of server I while it runs
@@ -85,7 +84,6 @@ parse_arguments() {
             --clean) clean=yes ;;
             --teaching) teaching=yes ;;
             --release) profile=release ;;
-            --dist) profile=dist ;;
             --debug) profile=debug ;;
             --base-port)
                 (($# > 1)) || fail 2 "--base-port needs a port; see --help"

@@ -12,7 +12,7 @@ use std::env;
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use log::Level;
@@ -70,7 +70,8 @@ pub fn install() -> Result<Logger, log::SetLoggerError> {
         .format(|out, record| {
             let state = TERM_AND_ROLE.load(Ordering::Relaxed);
             let (term, role) = (state >> 8, char::from(state as u8));
-            let (time, server) = (out.timestamp_millis(), SERVER.load(Ordering::Relaxed));
+            let time = humantime::format_rfc3339_millis(SystemTime::now().max(UNIX_EPOCH));
+            let server = SERVER.load(Ordering::Relaxed);
             let message = escaped(&record.args().to_string());
             let (level, target) = (record.level(), record.target());
             writeln!(out, "{time} {level:<5} n{server} T{term} {role} {target} {message}")

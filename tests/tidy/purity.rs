@@ -60,10 +60,11 @@ fn pure_modules_use_no_io_clock_or_random_order() {
 }
 
 /// S63: the wall clock can jump. It is read only for a new cluster's first timestamp and for
-/// benchmark reports.
+/// benchmark reports and log lines.
 #[test]
 fn only_known_files_read_the_wall_clock() {
-    const ALLOWED_IN: [&str; 2] = ["src/node/lifecycle/recovery.rs", "src/bench/stats.rs"];
+    const ALLOWED_IN: [&str; 3] =
+        ["src/node/lifecycle/recovery.rs", "src/bench/stats.rs", "src/observe/logger.rs"];
     let violations: Vec<String> = files("src", ".rs")
         .into_iter()
         .filter(|(_, text)| contains_word(&code(text), "SystemTime"))
