@@ -241,7 +241,7 @@ impl Raft {
     ///
     /// Pre-votes (`ext::pre_vote`) and disruptive candidates (`ext::sticky_leader`) are exceptions.
     pub fn step(&mut self, from: ServerId, message: Message) {
-        debug_assert_eq!(message.check_shape(), Ok(()), "the caller rejects malformed messages");
+        assert_eq!(message.check_shape(), Ok(()), "the caller rejects malformed messages");
         // ext::connections
         if from == self.id || !self.knows(from) {
             return self.record(Event::IgnoredStranger { from });

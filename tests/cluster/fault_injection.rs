@@ -121,7 +121,7 @@ fn a_server_with_a_hung_disk_refuses() {
     assert_eq!(cluster.client(old).retry("INCR n"), ":1");
     wait_for_log(&cluster, old, "reason=\"own disk hangs\"");
     let mut client = cluster.client(old);
-    let behind = "-TRYAGAIN this server lacks what is committed";
+    let behind = "-TRYAGAIN this server lacks committed entries";
     // Until then, each request waits for its whole deadline.
     wait_for("a refusal", 2 * TIMEOUT, || match client.request("INCR n") {
         Answer::Refused(text) => text.starts_with(behind).then_some(()),
