@@ -144,6 +144,9 @@ fn write_summary(summary: &Summary, output: &mut impl Write) -> io::Result<()> {
 
 /// Formats a command as a user would type it, after the request id that deduplicates it.
 fn render(command: &Command) -> String {
+    if let Some(control) = encoding::decode_control(&command.0) {
+        return control.to_string();
+    }
     match encoding::decode(&command.0) {
         Ok((request, _, command)) => format!(
             "request=n{}.{}.{} {command}",

@@ -236,7 +236,8 @@ impl Gateway {
         if self.writes.with_reads == 0 {
             return Vec::new();
         }
-        let request = encoding::request_id(&command.0).expect("commands are checked on arrival");
+        // A control entry has no request ID.
+        let Ok(request) = encoding::request_id(&command.0) else { return Vec::new() };
         let Some(&PendingWrite { client, .. }) = self.pending_write(request) else {
             return Vec::new();
         };

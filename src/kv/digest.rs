@@ -57,6 +57,8 @@ pub(super) enum Kind {
     Table,
     /// A whole state.
     State,
+    /// The facts about the cluster.
+    Cluster,
 }
 
 /// A hash in progress.

@@ -2,6 +2,7 @@
 
 use byteview::ByteView;
 
+use super::cluster::{ClusterState, ClusterVersion, Control};
 use super::command::{
     Bytes, Change, Command, Outcome, Query, QueryContext, RequestId, Write, encoding,
 };
@@ -18,6 +19,7 @@ pub struct StateMachine {
     pub(super) store: Store,
     pub(super) sessions: Sessions,
     pub(super) once: OnceTable,
+    pub(super) cluster: ClusterState,
     /// The index of the last entry applied; 0 before the first.
     pub(super) applied_index: u64,
 }
@@ -25,7 +27,7 @@ pub struct StateMachine {
 /// The result of applying the command in one entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
-    /// The request that the entry carries.
+    /// The request that the entry carries. A [`Control`] entry has none, and all fields are zero.
     pub request: RequestId,
     /// The command's outcome, or `None` if the entry was ignored because the request is a duplicate
     /// or was abandoned by its gateway. `None` is *not* a reply: whether the request executed was
@@ -48,6 +50,11 @@ impl StateMachine {
         command: &ByteView,
         changes: &mut Vec<Change>,
     ) -> Applied {
+        if let Some(control) = encoding::decode_control(command) {
+            self.apply_control(index, timestamp_ms, &control, changes);
+            let request = RequestId { server: 0, incarnation: 0, serial: 0 };
+            return Applied { request, outcome: None };
+        }
         let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, changes);
         let (request, low_water_mark, write) =
             encoding::decode_shared(command).unwrap_or_else(|error| {
@@ -63,6 +70,18 @@ impl StateMachine {
     /// Applies an entry without a command, such as a new leader's no-op or a clock entry.
     pub fn apply_noop(&mut self, index: u64, timestamp_ms: u64, changes: &mut Vec<Change>) {
         self.advance_to(index, timestamp_ms, EXPIRED_PER_CLOCK_ENTRY_MAX, changes);
+    }
+
+    /// Applies an entry that the leader has appended on its own behalf.
+    pub fn apply_control(
+        &mut self,
+        index: u64,
+        timestamp_ms: u64,
+        control: &Control,
+        changes: &mut Vec<Change>,
+    ) {
+        self.apply_noop(index, timestamp_ms, changes);
+        self.cluster.apply(control);
     }
 
     /// Runs a query against the state at `applied_index`. The caller must ensure that this is
@@ -109,11 +128,20 @@ impl StateMachine {
         &self.sessions
     }
 
+    /// The cluster version, and the other facts about the cluster.
+    pub fn cluster(&self) -> &ClusterState {
+        &self.cluster
+    }
+
     /// A hash of the state, for comparing servers at the same `applied_index`. It is maintained
     /// incrementally and cheap to read. It does not resist deliberate collisions.
     pub fn state_hash(&self) -> u64 {
         let digest = Digest::of(Kind::State).number(self.applied_index).number(self.store.hash());
-        digest.number(self.once.hash()).number(self.sessions.hash()).value()
+        let digest = digest.number(self.once.hash()).number(self.sessions.hash());
+        match self.cluster.version() {
+            ClusterVersion::V1 => digest.value(),
+            _ => digest.number(self.cluster.hash()).value(),
+        }
     }
 
     /// Recomputes [`state_hash`](Self::state_hash) from every byte of the state, for tests and to
@@ -164,7 +192,8 @@ impl StateMachine {
     ) -> EntryContext<'a> {
         assert_eq!(index, self.applied_index + 1, "entries are applied in order, each once");
         self.applied_index = index;
-        let mut entry = EntryContext { index, changes, unreported: None };
+        let version = self.cluster.version();
+        let mut entry = EntryContext { index, version, changes, unreported: None };
         self.store.advance(&mut entry, timestamp_ms, expired_max);
         self.once.evict_idle(self.store.clock_ms());
         entry

@@ -17,10 +17,12 @@
 //! | [`dedup`] | detection of retried requests (§8) |
 //! | `exec` | what each command and query does |
 //! | [`command`] | commands, queries and outcomes, and their encoding in the log |
+//! | [`cluster`] | the cluster version, and entries that the leader appends by itself |
 //! | [`store`] | keys, values, deadlines and their indexes |
 //! | `bytes`, `digest`, `validate` | byte strings, stable hashes, checks on loaded state |
 
 mod bytes;
+pub mod cluster;
 pub mod command;
 mod compat;
 pub mod dedup;

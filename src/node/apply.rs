@@ -21,19 +21,17 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
     let mut tasks = VecDeque::from(tasks);
     wake(&node.clients.complete(answers));
     loop {
-        let mut executed = server::execute_bounded(
-            &mut node.state_machine.lock(),
-            &mut tasks,
-            now,
-            bounds,
-            &mut &node.snapshot_handoff,
-        );
+        let (mut machine, mut handoff) = (node.state_machine.lock(), &node.snapshot_handoff);
+        let mut executed =
+            server::execute_bounded(&mut machine, &mut tasks, now, bounds, &mut handoff);
+        let cluster = machine.cluster().clone();
+        drop(machine);
         let mut subscribers = executed.restored_at.map_or(Vec::new(), |at| node.changes.reset(at));
         let changes = std::mem::take(&mut executed.changes);
         subscribers.extend(node.changes.append(changes, compacted_index.0));
 
         let answers;
-        (answers, now) = node.server.report_executed(executed, tasks.is_empty());
+        (answers, now) = node.server.report_executed(executed, &cluster, tasks.is_empty());
         let mut clients = node.clients.complete(answers);
         clients.extend(node.clients.announce_changes(subscribers));
         wake(&clients);

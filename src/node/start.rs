@@ -28,6 +28,7 @@ use super::threads::segment_worker::SegmentWorker;
 use super::threads::snapshotter::Snapshotter;
 use super::threads::{applier, discovery, ticker};
 use crate::config::Effective;
+use crate::kv::cluster::ClusterVersion;
 use crate::server::StoreStats;
 use crate::storage::disk::Throttle;
 use crate::transport::listener::Listener;
@@ -105,11 +106,14 @@ fn build_node(
     poller: Option<PollQueue>,
     budget: Budget,
 ) -> Node {
-    let RecoveredState { mut server, state_machine, peers, snapshot } = state;
+    let RecoveredState { mut server, state_machine, identity, known_peers, snapshot } = state;
+    server.support_version(ClusterVersion::LATEST);
+    server.observe_cluster(state_machine.cluster());
     server.finished(Vec::new(), StoreStats::of(&state_machine), None);
-    let (links, peers) = (Arc::clone(&channels.links), Arc::new(peers));
+    let links = Arc::clone(&channels.links);
     let snapshot_handoff = SharedHandoff::new(channels.snapshotter.clone());
     let server = Arc::new(SharedServer::new(server, channels));
+    let peers = Arc::new(Peers::new(identity, known_peers, Arc::clone(&server)));
     let snapshot_files = Arc::new(SnapshotFiles::default());
     snapshot.into_iter().for_each(|file| snapshot_files.add(file));
     let discovery = Discovery {

@@ -6,8 +6,8 @@ use std::iter;
 use super::divergence::StateHash;
 use super::{Finished, SnapshotHandoff, StoreStats, Task};
 use crate::gateway::PendingRead;
-use crate::kv::StateMachine;
 use crate::kv::command::Change;
+use crate::kv::{StateMachine, encoding};
 use crate::limits::{self, STATE_HASH_EVERY_MS};
 use crate::raft::types::{Entry, Index, Payload, Timestamp};
 
@@ -147,6 +147,10 @@ fn apply(machine: &mut StateMachine, entry: Entry, executed: &mut Executed) -> O
     let done = match payload {
         Payload::Noop | Payload::Membership(_) => {
             machine.apply_noop(id.index.0, stamp.0, &mut executed.changes);
+            None
+        }
+        Payload::Command(command) if let Some(control) = encoding::decode_control(&command.0) => {
+            machine.apply_control(id.index.0, stamp.0, &control, &mut executed.changes);
             None
         }
         Payload::Command(command) => {

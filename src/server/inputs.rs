@@ -37,6 +37,7 @@ impl Server {
         // A peer has rejoined only once it sends a message. A rejected peer keeps reconnecting.
         let has_rejoined = self.newly_connected.remove(&from) || self.raft.is_silent(from);
         for message in incoming.raft {
+            self.observe_versions_in(&message);
             self.raft.step(from, message);
         }
         self.timestamp_due |= has_rejoined && self.raft.is_leader() && !self.raft.is_silent(from);
@@ -60,6 +61,7 @@ impl Server {
     /// A connection from `peer` has closed.
     pub fn disconnected(&mut self, peer: ServerId, connection: ConnectionId) {
         self.raft.disconnected(peer, connection);
+        self.versions.disconnected(peer, connection);
         self.relay();
     }
 

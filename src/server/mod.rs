@@ -60,6 +60,7 @@ mod space;
 mod store_stats;
 mod task;
 mod timestamps;
+mod upgrade;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,8 +73,10 @@ pub use self::handoff::{LocalHandoff, SnapshotHandoff};
 pub use self::outputs::Work;
 pub use self::store_stats::StoreStats;
 pub use self::task::{Finished, Task};
+use self::upgrade::Versions;
 use crate::gateway::message::GatewayMessage;
 use crate::gateway::{self, Gateway};
+use crate::kv::cluster::ClusterState;
 use crate::raft::message::Message;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Index, ServerId, Timestamp};
@@ -94,6 +97,9 @@ pub struct Server {
     divergence: Divergence,
     /// The applier's last report on the store.
     store: StoreStats,
+    /// The applier's last report on the cluster.
+    cluster: ClusterState,
+    versions: Versions,
     /// Ticks until a full leader may try again to transfer leadership.
     transfer_backoff_ticks: u32,
 }
@@ -127,6 +133,8 @@ impl Server {
         incarnation: u64,
         seed: u64,
     ) -> Server {
+        let mut versions = Versions::default();
+        versions.observe_entries(&recovered.entries);
         let raft = Raft::new(id, membership, raft_options, recovered, seed);
         let clock = LogClock::new(raft.last_timestamp());
         let gateway = Gateway::new(id, incarnation, gateway_options);
@@ -140,6 +148,8 @@ impl Server {
             timestamp_due: false,
             divergence,
             store: StoreStats::default(),
+            cluster: ClusterState::default(),
+            versions,
             transfer_backoff_ticks: 0,
         }
     }

@@ -18,6 +18,7 @@ impl Server {
         self.gateway.observe_leader(self.raft.leader(), self.raft.current_term());
         self.gateway.observe_commit(self.raft.commit_index(), self.raft.leader_commit());
         self.observe_space();
+        self.raise_version_if_supported();
         while let Some((sequence, command)) = self.gateway.next_proposal() {
             if self.raft.propose(command).is_err() {
                 break; // the backlog or the disk is full: the write stays at the head of the queue

@@ -179,6 +179,8 @@ impl ListenerCloser {
 pub struct Inbound {
     /// The peer's identity.
     pub peer: Identity,
+    /// The highest cluster version that the peer supports.
+    pub cluster_version: u32,
     stream: Arc<TcpStream>,
     reader: FrameReader,
 }
@@ -205,11 +207,12 @@ pub fn accept_peer(
     history: &dyn PeerHistory,
 ) -> Result<Inbound, HandshakeError> {
     let stream = stream.into();
-    let peer =
-        handshake::accept(&stream, ours, peers, history, Instant::now() + HANDSHAKE_TIMEOUT)?;
+    let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
+    let report = handshake::accept_report(&stream, ours, peers, history, deadline)?;
+    let (peer, cluster_version) = (report.identity, report.cluster_version);
     stream.set_read_timeout(None)?;
     socket::prepare_for_peer(&stream)?;
-    Ok(Inbound { peer, stream, reader: FrameReader::default() })
+    Ok(Inbound { peer, cluster_version, stream, reader: FrameReader::default() })
 }
 
 impl Inbound {

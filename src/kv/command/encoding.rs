@@ -12,6 +12,9 @@
 //! does the expensive encoding before it takes the lock. The sequence number is assigned under the
 //! lock, where only 28 bytes are written. A resent command keeps its request id, but its low-water
 //! mark may have risen.
+//!
+//! A [`Control`] entry belongs to no request. Its header is all zeros, and is followed by the byte
+//! `0x7f` and the `Control`. No gateway can forward such a command, because [`check`] rejects it.
 
 mod compat;
 
@@ -22,6 +25,7 @@ use thiserror::Error;
 pub use compat::*;
 
 use super::{Bytes, Command, RequestId, Write};
+use crate::kv::cluster::Control;
 
 /// Length of the header.
 pub const HEADER_BYTES: usize = 28;
@@ -34,6 +38,9 @@ const SET_VARIANTS: [u8; 2] = [0, 0];
 const COMMAND_VARIANT: [u8; 1] = [0];
 const SET_MANY_VARIANTS: [u8; 2] = [0, 8];
 const FLUSH_VARIANTS: [u8; 2] = [0, 11];
+
+/// Follows the header of a control entry. It is far from the variant numbers of `Write`.
+const CONTROL_TAG: u8 = 0x7f;
 
 /// Why bytes could not be decoded as a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -68,6 +75,20 @@ pub fn encode(write: &Write) -> ByteView {
     written.expect("the buffer has the measured size");
     drop(buffer);
     bytes
+}
+
+/// Encodes a control entry for the log.
+pub fn encode_control(control: &Control) -> ByteView {
+    let prefix = [&[0; HEADER_BYTES][..], &[CONTROL_TAG]].concat();
+    postcard::to_extend(control, prefix).expect("writing to memory cannot fail").into()
+}
+
+/// Decodes what [`encode_control`] wrote. Returns `None` for anything else.
+pub fn decode_control(bytes: &[u8]) -> Option<Control> {
+    let (header, body) = bytes.split_at_checked(HEADER_BYTES)?;
+    let body = body.strip_prefix(&[CONTROL_TAG]).filter(|_| header == [0; HEADER_BYTES])?;
+    let (control, []) = postcard::take_from_bytes(body).ok()? else { return None };
+    Some(control)
 }
 
 /// Fills in the header of an encoded command.

@@ -3,7 +3,7 @@
 //! Items are only decoded. Validating their order and the hash is left to
 //! [`Restore`](super::Restore).
 
-use super::record::{ByteSlice, ENCODING, Record};
+use super::record::{ByteSlice, Record, is_supported};
 use super::restore::RestoreError;
 
 /// A key-value pair, borrowed from its item.
@@ -34,7 +34,7 @@ pub fn pairs<E: From<RestoreError>>(
         })?;
         rest = after;
         match record {
-            Record::Encoding(found) if found != ENCODING => {
+            Record::Encoding(found) if !is_supported(found) => {
                 return Err(RestoreError::Encoding { found }.into());
             }
             Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline_ms } => {

@@ -9,7 +9,8 @@
 //! into items of up to 32 KiB, and a larger record gets an item of its own. The records are:
 //!
 //! 1. `Encoding`: the format version. Nothing else is interpreted before it is known.
-//! 2. `Header`: the applied index, the log time and the tombstone horizon.
+//! 2. `Header`: the applied index, the log time and the tombstone horizon. From cluster version 2
+//!    on, it is followed by `Cluster`: the [`ClusterState`](super::cluster::ClusterState).
 //! 3. A `Pair` per key, in key order: value, version and deadline. Expired keys that are not yet
 //!    removed are included, because they are part of the state.
 //! 4. A `Tombstone` per tombstone, in key order.

@@ -2,10 +2,17 @@
 
 use serde::{Deserialize, Serialize, Serializer};
 
+use crate::kv::cluster::{ClusterState, ClusterVersion};
 use crate::kv::command::{Bytes, Outcome};
 
-/// Version of this encoding, including the hash function.
-pub(super) const ENCODING: u32 = 1;
+/// The newest encoding, including the hash function. A state is encoded in the encoding with the
+/// number of its cluster version, so every member can read it.
+pub(super) const ENCODING: u32 = ClusterVersion::LATEST.0;
+
+/// Whether this build can read the encoding.
+pub(super) fn is_supported(encoding: u32) -> bool {
+    (1..=ENCODING).contains(&encoding)
+}
 
 /// One record of a snapshot. Postcard encodes by position, so never reorder variants or fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +53,7 @@ pub(in crate::kv) enum Record<'a> {
     End {
         hash: u64,
     },
+    Cluster(ClusterState),
 }
 
 /// The outcomes that a single command can have, and that ONCE can therefore cache.

@@ -2,7 +2,8 @@
 
 use thiserror::Error;
 
-use super::record::{ByteSlice, ENCODING, Record};
+use super::record::{ByteSlice, ENCODING, Record, is_supported};
+use crate::kv::cluster::ClusterState;
 use crate::kv::dedup::{OnceTable, Sessions};
 use crate::kv::machine::StateMachine;
 use crate::kv::store::Loader;
@@ -12,7 +13,7 @@ use crate::kv::validate::{Validation, ensure};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum RestoreError {
     /// The snapshot uses an encoding that this version cannot read.
-    #[error("the state uses encoding {found}, but this version reads only encoding {ENCODING}")]
+    #[error("the state uses encoding {found}, but this version reads only 1 to {ENCODING}")]
     Encoding {
         /// The snapshot's encoding version.
         found: u32,
@@ -47,12 +48,14 @@ pub struct Restore {
     /// Number of items consumed.
     items: u64,
     stage: Stage,
+    encoding: u32,
     /// From the header, as is `clock_ms`.
     applied_index: u64,
     clock_ms: u64,
     store: Loader,
     sessions: Sessions,
     once: OnceTable,
+    cluster: ClusterState,
     /// The expected state hash, from the last record.
     hash: u64,
 }
@@ -64,6 +67,7 @@ enum Stage {
     Start,
     Encoding,
     Header,
+    Cluster,
     Pairs,
     Tombstones,
     Sessions,
@@ -81,7 +85,7 @@ impl Restore {
                 .map_err(|_| self.damaged("unknown or malformed record"))?;
             rest = after;
             if let Record::Encoding(found) = record
-                && found != ENCODING
+                && !is_supported(found)
             {
                 return Err(RestoreError::Encoding { found });
             }
@@ -97,11 +101,14 @@ impl Restore {
             return Err(RestoreError::Incomplete { item });
         }
         let damaged = |what| RestoreError::Damaged { item, what };
+        let is_consistent = self.encoding == self.cluster.version().0;
+        ensure(is_consistent, "the encoding is not that of the cluster version")
+            .map_err(damaged)?;
         self.once.check_loaded().map_err(damaged)?;
         self.once.recompute_sums();
         let store = self.store.finish().map_err(damaged)?;
-        let Restore { sessions, once, applied_index, hash: expected, .. } = self;
-        let machine = StateMachine { store, sessions, once, applied_index };
+        let Restore { sessions, once, cluster, applied_index, hash: expected, .. } = self;
+        let machine = StateMachine { store, sessions, once, cluster, applied_index };
         let found = machine.state_hash();
         if found == expected { Ok(machine) } else { Err(RestoreError::Hash { found, expected }) }
     }
@@ -112,7 +119,10 @@ impl Restore {
 
     fn record(&mut self, record: Record<'_>) -> Validation {
         match record {
-            Record::Encoding(_) => self.begin(Stage::Start, Stage::Encoding),
+            Record::Encoding(encoding) => {
+                self.encoding = encoding;
+                self.begin(Stage::Start, Stage::Encoding)
+            }
             Record::Header { applied_index, clock_ms, horizon } => {
                 self.begin(Stage::Encoding, Stage::Header)?;
                 ensure(i64::try_from(applied_index).is_ok(), "the applied index is out of range")?;
@@ -123,6 +133,11 @@ impl Restore {
                 (self.applied_index, self.clock_ms) = (applied_index, clock_ms);
                 self.store = Loader::new(applied_index, clock_ms, horizon);
                 Ok(())
+            }
+            Record::Cluster(cluster) => {
+                self.begin(Stage::Header, Stage::Cluster)?;
+                self.cluster = cluster;
+                self.cluster.validate()
             }
             Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline_ms } => {
                 self.advance(Stage::Pairs)?;

@@ -2,7 +2,8 @@
 
 use std::iter;
 
-use super::record::{ByteSlice, ENCODING, Record};
+use super::record::{ByteSlice, Record};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::digest::Sum;
 use crate::kv::machine::StateMachine;
 use crate::kv::store::pair_hash;
@@ -75,8 +76,11 @@ fn records(machine: &StateMachine) -> impl Iterator<Item = Record<'_>> {
         let replies = client.replies.iter().map(|reply| Record::Reply(reply.into()));
         iter::once(Record::Client { name: ByteSlice(name), last, used_at, used_ms }).chain(replies)
     });
-    [Record::Encoding(ENCODING), header]
+    let version = machine.cluster.version();
+    let cluster = (version > ClusterVersion::V1).then(|| Record::Cluster(machine.cluster.clone()));
+    [Record::Encoding(version.0), header]
         .into_iter()
+        .chain(cluster)
         .chain(pairs)
         .chain(tombstones)
         .chain(sessions)

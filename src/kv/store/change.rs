@@ -1,6 +1,7 @@
 //! The changes that applying an entry reports.
 
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::ClusterVersion;
 
 /// A change to one key, as FEED reports it. Entries are atomic: a transaction that writes a key
 /// twice produces one change, with the final value.
@@ -26,6 +27,9 @@ impl Change {
 #[derive(Debug)]
 pub(in crate::kv) struct EntryContext<'a> {
     pub(in crate::kv) index: u64,
+    /// The cluster version, which decides the rules for this entry.
+    #[allow(dead_code)]
+    pub(in crate::kv) version: ClusterVersion,
     pub(in crate::kv) changes: &'a mut Vec<Change>,
     /// `Some` during a transaction: the keys changed so far, which are reported when it ends.
     pub(in crate::kv) unreported: Option<Vec<Bytes>>,

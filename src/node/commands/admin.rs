@@ -58,6 +58,15 @@ fn add(node: &Node, id: ServerId) -> Reply {
     {
         return Reply::err(reason);
     }
+    let (supported, required) =
+        node.server.read(|server| (server.supported_version(id), server.required_version()));
+    if let Some(supported) = supported.filter(|it| *it < required) {
+        return Reply::err(format!(
+            "server {} supports only cluster version {supported}, and the cluster is at version \
+             {required}: upgrade that server first",
+            id.0
+        ));
+    }
     let text = "it is sent the log, and votes when it has caught up: see STATUS";
     reply(node, node.server.update(|server| server.add_server(id)).map(|()| text))
 }

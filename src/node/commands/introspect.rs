@@ -68,6 +68,9 @@ fn log_line(entry: &Entry, commit_index: Index) -> String {
     let text = match &entry.payload {
         Payload::Noop => "(no-op)".to_owned(),
         Payload::Membership(members) => format!("(members {members})"),
+        Payload::Command(command) if let Some(control) = encoding::decode_control(&command.0) => {
+            format!("({control})")
+        }
         Payload::Command(command) => match encoding::decode(&command.0) {
             Ok((_, _, write)) => write.to_string(),
             Err(error) => format!("({error})"),

@@ -8,12 +8,11 @@ use super::progress::Progress;
 use crate::config::Effective;
 use crate::kv::StateMachine;
 use crate::node::error::ServeError;
-use crate::node::shared::peers::Peers;
 use crate::observe::logger;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{ServerId, SnapshotId};
 use crate::server::Server;
-use crate::storage::directory::{DataDirectory, DirectoryError, random_id};
+use crate::storage::directory::{DataDirectory, DirectoryError, KnownPeers, random_id};
 use crate::storage::disk::RealDisk;
 use crate::storage::disk::{Throttle, Urgency};
 use crate::storage::journal::Journal;
@@ -33,8 +32,10 @@ pub struct RecoveredState {
     /// The store as of the newest snapshot. The log after it is applied once it is known to be
     /// committed.
     pub state_machine: StateMachine,
-    /// This server's identity, and the peers that it has seen.
-    pub peers: Peers,
+    /// What this server presents in a handshake.
+    pub identity: Identity,
+    /// The peers that it has seen.
+    pub known_peers: KnownPeers,
     /// The newest snapshot.
     pub snapshot: Option<SnapshotFile<RealDisk>>,
 }
@@ -102,14 +103,15 @@ pub fn recover(
         membership: identity.membership.clone(),
         has_joined: identity.membership.is_empty(),
     };
-    let peers = Peers::new(handshake_identity, directory.known_peers()?);
+    let known_peers = directory.known_peers()?;
     let members = snapshot.as_ref().map_or(&identity.membership, |it| &it.header().membership);
     let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::length_bytes);
     let server = build_server(config, members, log, snapshot_bytes, run_id);
     log_membership(config, server.raft().membership());
     let journal_disk = directory.journal_disk()?;
     let storage = Storage { journal, journal_disk, snapshots, snapshot_urgency };
-    Ok((RecoveredState { server, state_machine, peers, snapshot }, storage))
+    let identity = handshake_identity;
+    Ok((RecoveredState { server, state_machine, identity, known_peers, snapshot }, storage))
 }
 
 fn open_snapshots(

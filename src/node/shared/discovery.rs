@@ -17,7 +17,7 @@ use super::peers::Peers;
 use crate::config::{ClusterFile, Member};
 use crate::node::error::ServeError;
 use crate::raft::types::ServerId;
-use crate::transport::handshake::{Identity, PeerHistory, Run};
+use crate::transport::handshake::{ClusterVersions, Identity, PeerHistory, Run};
 
 /// How long to wait for another thread that is reading the file. Without a timeout, a hung disk
 /// would block one more thread at each connection from an unknown server.
@@ -93,6 +93,10 @@ impl PeerHistory for Discovery {
 
     fn recognise(&self, theirs: &Identity, our_run: Option<Run>) -> Result<(), String> {
         self.peers.recognise(theirs, our_run)
+    }
+
+    fn cluster_versions(&self) -> ClusterVersions {
+        self.peers.cluster_versions()
     }
 
     fn has_become_a_peer(&self, server: ServerId) -> bool {

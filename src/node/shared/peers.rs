@@ -2,17 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
 
+use super::server::SharedServer;
 use crate::config::Member;
+use crate::kv::cluster::ClusterVersion;
 use crate::raft::types::ServerId;
 use crate::storage::directory::{KnownPeers, PeerIncarnation};
-use crate::transport::handshake::{Identity, PeerHistory, Run};
+use crate::transport::handshake::{ClusterVersions, Identity, PeerHistory, Run};
 
 /// The other servers in `cluster.toml`.
 pub struct Peers {
     identity: Identity,
+    server: Arc<SharedServer>,
     members: RwLock<BTreeMap<ServerId, Member>>,
     /// The address from which each peer last connected.
     source_addresses: Mutex<BTreeMap<ServerId, IpAddr>>,
@@ -22,9 +26,9 @@ pub struct Peers {
 
 impl Peers {
     /// No members yet. `identity` is this server's own.
-    pub fn new(identity: Identity, known: KnownPeers) -> Peers {
+    pub fn new(identity: Identity, known: KnownPeers, server: Arc<SharedServer>) -> Peers {
         let (members, source_addresses) = (RwLock::default(), Mutex::default());
-        Peers { identity, members, source_addresses, known: Mutex::new(known) }
+        Peers { identity, server, members, source_addresses, known: Mutex::new(known) }
     }
 
     /// Adds a peer, or replaces its addresses.
@@ -99,6 +103,11 @@ impl PeerHistory for Peers {
                 known.check_own_history(server, (incarnation, run_id), theirs.server, our_run)
             })
             .map_err(|error| error.to_string())
+    }
+
+    fn cluster_versions(&self) -> ClusterVersions {
+        let required = self.server.read(|server| server.required_version());
+        ClusterVersions { supported: ClusterVersion::LATEST.0, required: required.0 }
     }
 }
 

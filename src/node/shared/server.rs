@@ -14,6 +14,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::links::Links;
 use super::notifier::Notifier;
 use crate::gateway::Answered;
+use crate::kv::cluster::ClusterState;
 use crate::limits::APPLY_BYTES_MAX;
 use crate::node::error::{Diverged, ShutdownReason};
 use crate::observe::events::log_event;
@@ -140,8 +141,14 @@ impl SharedServer {
 
     /// Reports executed tasks of the current [`ApplyBatch`]; `is_last` completes the batch. Returns
     /// the answers for clients and the current log time.
-    pub fn report_executed(&self, executed: Executed, is_last: bool) -> (Vec<Answered>, Timestamp) {
+    pub fn report_executed(
+        &self,
+        executed: Executed,
+        cluster: &ClusterState,
+        is_last: bool,
+    ) -> (Vec<Answered>, Timestamp) {
         let mut state = self.lock();
+        state.server.observe_cluster(cluster);
         state.server.finished(executed.finished, executed.store, executed.hash);
         // A hash that was just reported may prove these very answers wrong.
         let difference = state.take_difference();
@@ -257,9 +264,9 @@ mod tests {
         harness.server.update(|server| server.submit(read(1)));
         harness.batches.try_recv().expect("the first batch");
         harness.server.update(|server| server.submit(read(2)));
-        harness.server.report_executed(Executed::default(), false);
+        harness.server.report_executed(Executed::default(), &ClusterState::default(), false);
         assert!(harness.batches.is_empty(), "the first batch is not complete");
-        harness.server.report_executed(Executed::default(), true);
+        harness.server.report_executed(Executed::default(), &ClusterState::default(), true);
         assert_eq!(harness.batches.try_recv().expect("the second batch").tasks.len(), 1);
     }
 

@@ -11,6 +11,7 @@ use crossbeam_channel::Sender;
 use parking_lot::Mutex;
 
 use super::peer_receiver;
+use crate::kv::cluster::ClusterVersion;
 use crate::node::context::Node;
 use crate::node::shared::log_sampler::LogSampler;
 use crate::raft::ConnectionId;
@@ -91,7 +92,10 @@ impl PeerAcceptor {
         }
         node.peers.set_source_address(peer, address.ip());
         let _looked_up_next_time = self.connected_peers.try_send(peer);
-        node.server.update(|server| server.connected(peer, id));
+        node.server.update(|server| {
+            server.report_version(peer, id, ClusterVersion(inbound.cluster_version));
+            server.connected(peer, id);
+        });
         node.links.to(peer).check();
 
         let reason = peer_receiver::run(node, inbound);

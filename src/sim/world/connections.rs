@@ -6,6 +6,7 @@
 
 use super::World;
 use super::queue::Event;
+use crate::kv::cluster::ClusterVersion;
 use crate::raft::ConnectionId;
 use crate::sim::base::{CheckResult, HostId, Micros, TICK, id_of};
 
@@ -27,7 +28,9 @@ impl World {
         let receiver = self.process(to);
         receiver.checker.connections.on_accept(from, connection);
         receiver.checker.forwarding.on_reconnect(from);
-        receiver.server.connected(id_of(from), ConnectionId(connection.into()));
+        let id = ConnectionId(connection.into());
+        receiver.server.report_version(id_of(from), id, ClusterVersion::LATEST);
+        receiver.server.connected(id_of(from), id);
         self.finish_step(to)?;
 
         let sender = self.process(from);

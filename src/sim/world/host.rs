@@ -5,6 +5,7 @@ use super::disk::{Disk, Startup};
 use super::queue::Event;
 use super::snapshotter::Snapshotter;
 use crate::kv::StateMachine;
+use crate::kv::cluster::ClusterVersion;
 use crate::server::{LocalHandoff, Server, Task};
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, TICK, Violation, id_of};
 use crate::sim::check::ServerChecker;
@@ -84,6 +85,8 @@ impl World {
             incarnation,
             self.random.bits(),
         );
+        server.support_version(ClusterVersion::LATEST);
+        server.observe_cluster(state.cluster());
         // Wall clocks differ between hosts. Only the cluster's first entry may depend on one.
         server.init_log_time(HOUR_MS * (u64::from(host) + 1));
         self.host_mut(host).process = Some(Process {

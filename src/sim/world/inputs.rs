@@ -2,7 +2,8 @@
 
 use super::queue::Event;
 use super::{World, describe};
-use crate::raft::types::Payload;
+use crate::kv::encoding;
+use crate::raft::types::{Entry, Payload};
 use crate::server::{Finished, Task, execute};
 use crate::sim::base::{CheckResult, HostId, TICK, id_of};
 use crate::sim::check::{check_forwarded, check_well_formed, forwarded_requests};
@@ -72,6 +73,7 @@ impl World {
         if applied > applied_before && applied.is_multiple_of(STATE_CHECK_INTERVAL) {
             self.safety.check_state(host, &process.state)?;
         }
+        process.server.observe_cluster(process.state.cluster());
         process.server.finished(executed.finished, executed.store, executed.hash);
         if executed.restored_at.is_some() {
             self.safety.after_restore(host, process.server.gateway(), applied)?;
@@ -83,9 +85,9 @@ impl World {
 /// The log index of the client command that `task` applies, if it applies one.
 fn command_index(task: &Task) -> Option<u64> {
     match task {
-        Task::Apply(entry) => {
-            matches!(entry.payload, Payload::Command(_)).then_some(entry.id.index.0)
+        Task::Apply(Entry { id, payload: Payload::Command(command), .. }) => {
+            encoding::decode_control(&command.0).is_none().then_some(id.index.0)
         }
-        Task::Query(_) | Task::Restore(_) | Task::Freeze(_) => None,
+        _ => None,
     }
 }

@@ -27,7 +27,7 @@ pub(super) fn check_hello(
     if !peers.contains(&server) && !history.has_become_a_peer(server) {
         return Err(Refusal::Unknown { server, peers: peers.to_vec() });
     }
-    history.recognise(&peer.identity, peer.last_seen).map_err(Refusal::History)
+    check_history(peer, history)
 }
 
 /// The dialler's checks. `receiver` is the server that it meant to reach.
@@ -40,6 +40,18 @@ pub(super) fn check_welcome(
     check_identity(&peer.identity, ours)?;
     if peer.identity.server != receiver {
         return Err(Refusal::Server { expected: receiver, found: peer.identity.server });
+    }
+    check_history(peer, history)
+}
+
+fn check_history(peer: &PeerReport, history: &dyn PeerHistory) -> Result<(), Refusal> {
+    let (server, supported) = (peer.identity.server, peer.cluster_version);
+    let required = history.cluster_versions().required;
+    if supported < required {
+        return Err(Refusal::History(format!(
+            "{server} is too old: it supports only cluster version {supported}, and the cluster is \
+             at version {required}. Upgrade {server}"
+        )));
     }
     history.recognise(&peer.identity, peer.last_seen).map_err(Refusal::History)
 }

@@ -37,6 +37,15 @@ pub struct Identity {
     pub has_joined: bool,
 }
 
+/// The cluster versions that matter to a handshake (`kv::cluster`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClusterVersions {
+    /// The highest version that this server supports.
+    pub supported: u32,
+    /// The version that a peer must support.
+    pub required: u32,
+}
+
 /// A server's durable record of its peers.
 pub trait PeerHistory {
     /// The latest run of this peer that the server has seen.
@@ -50,5 +59,10 @@ pub trait PeerHistory {
     /// Whether a server that is missing from the list of peers has become a member since.
     fn has_become_a_peer(&self, _server: ServerId) -> bool {
         false
+    }
+
+    /// The version that this server reports, and the one that it requires of the peer.
+    fn cluster_versions(&self) -> ClusterVersions {
+        ClusterVersions { supported: 1, required: 1 }
     }
 }

@@ -1,50 +1,70 @@
 //! The bodies of the hello and the welcome, in postcard.
 //!
 //! A body is the sender's [`Identity`]; in a hello, the id of the intended receiver; the sender's
-//! directory id; and since version 6 an [`Extension`].
+//! directory id; since version 6 an [`Extension6`]; and since version 7 an [`Extension7`].
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::error::HandshakeError;
-use super::identity::{Identity, Run};
+use super::identity::{Identity, PeerHistory, Run};
 use crate::limits::CLUSTER_NAME_BYTES_MAX;
 use crate::raft::types::ServerId;
 
 /// The version of the protocol between servers.
-pub const PEER_PROTOCOL_VERSION: u32 = 6;
+pub const PEER_PROTOCOL_VERSION: u32 = 7;
 
-/// The oldest supported version. Its handshake lacks the initial members and the last run seen; its
-/// frames are the same.
+/// The oldest supported version. Its handshake has no extension; its frames are the same.
 pub const OLDEST_PEER_PROTOCOL_VERSION: u32 = 5;
 
 /// What a hello or a welcome says about its sender.
-pub(super) struct PeerReport {
-    pub(super) identity: Identity,
+pub(in crate::transport) struct PeerReport {
+    pub(in crate::transport) identity: Identity,
     /// The run of this server that the sender saw last.
     pub(super) last_seen: Option<Run>,
+    /// The highest cluster version that the sender supports.
+    pub(in crate::transport) cluster_version: u32,
 }
 
 /// The fields added in version 6.
 #[derive(Default, Serialize, Deserialize)]
-struct Extension {
+struct Extension6 {
     /// The ids of the initial members, one byte each.
     membership: Vec<u8>,
     /// The run of the receiver that the sender saw last.
     last_seen: Option<Run>,
 }
 
+/// The fields added in version 7.
+#[derive(Serialize, Deserialize)]
+struct Extension7 {
+    /// The highest cluster version that the sender supports.
+    cluster_version: u32,
+}
+
+/// What an older peer is taken to report.
+impl Default for Extension7 {
+    fn default() -> Extension7 {
+        Extension7 { cluster_version: 1 }
+    }
+}
+
 pub(super) fn encode_hello(
     version: u32,
     ours: &Identity,
     receiver: ServerId,
-    last_seen: Option<Run>,
+    history: &dyn PeerHistory,
 ) -> Vec<u8> {
-    encode(version, ours, receiver, last_seen)
+    encode(version, ours, receiver, receiver, history)
 }
 
-pub(super) fn encode_welcome(version: u32, ours: &Identity, last_seen: Option<Run>) -> Vec<u8> {
-    encode(version, ours, (), last_seen)
+pub(super) fn encode_welcome(
+    version: u32,
+    ours: &Identity,
+    peer: ServerId,
+    history: &dyn PeerHistory,
+) -> Vec<u8> {
+    encode(version, ours, (), peer, history)
 }
 
 /// The sender's report and the intended receiver.
@@ -64,13 +84,18 @@ fn encode(
     version: u32,
     ours: &Identity,
     receiver: impl Serialize,
-    last_seen: Option<Run>,
+    peer: ServerId,
+    history: &dyn PeerHistory,
 ) -> Vec<u8> {
     let mut bytes = to_bytes(&(ours, receiver, ours.directory));
-    if version > OLDEST_PEER_PROTOCOL_VERSION {
+    if version >= 6 {
         let id = |server: &ServerId| u8::try_from(server.0).expect("the configuration bounds ids");
         let membership = ours.membership.iter().map(id).collect();
-        bytes.extend(to_bytes(&Extension { membership, last_seen }));
+        bytes.extend(to_bytes(&Extension6 { membership, last_seen: history.last_met(peer) }));
+    }
+    if version >= 7 {
+        let cluster_version = history.cluster_versions().supported;
+        bytes.extend(to_bytes(&Extension7 { cluster_version }));
     }
     bytes
 }
@@ -83,14 +108,10 @@ fn decode<R: DeserializeOwned>(
     version: u32,
     body: &[u8],
 ) -> Result<(PeerReport, R), HandshakeError> {
-    let undecodable = || HandshakeError::Malformed("its body cannot be decoded");
-    let has_extension = version > OLDEST_PEER_PROTOCOL_VERSION;
     let ((mut identity, receiver, directory), rest): ((Identity, R, _), _) =
         postcard::take_from_bytes(body).map_err(|_| undecodable())?;
-    let (extension, rest) = match has_extension {
-        true => postcard::take_from_bytes(rest).map_err(|_| undecodable())?,
-        false => (Extension::default(), rest),
-    };
+    let (Extension6 { membership, last_seen }, rest) = take_extension(version >= 6, rest)?;
+    let (Extension7 { cluster_version }, rest) = take_extension(version >= 7, rest)?;
     if !rest.is_empty() {
         return Err(undecodable());
     }
@@ -99,7 +120,21 @@ fn decode<R: DeserializeOwned>(
         return Err(HandshakeError::Malformed("its cluster id is too long"));
     }
     identity.directory = directory;
-    identity.membership = extension.membership.into_iter().map(|id| ServerId(id.into())).collect();
-    identity.has_joined = has_extension && identity.membership.is_empty();
-    Ok((PeerReport { identity, last_seen: extension.last_seen }, receiver))
+    identity.membership = membership.into_iter().map(|id| ServerId(id.into())).collect();
+    identity.has_joined = version >= 6 && identity.membership.is_empty();
+    Ok((PeerReport { identity, last_seen, cluster_version }, receiver))
+}
+
+fn take_extension<E: DeserializeOwned + Default>(
+    is_present: bool,
+    bytes: &[u8],
+) -> Result<(E, &[u8]), HandshakeError> {
+    match is_present {
+        true => postcard::take_from_bytes(bytes).map_err(|_| undecodable()),
+        false => Ok((E::default(), bytes)),
+    }
+}
+
+fn undecodable() -> HandshakeError {
+    HandshakeError::Malformed("its body cannot be decoded")
 }

@@ -7,11 +7,12 @@
 //!   something that is not a Raft server (S94);
 //! - servers initialized with different member lists would count different majorities;
 //! - a server running on an old copy of its data directory has lost votes and entries. Each side
-//!   checks the other's report against its [`PeerHistory`] (S20, S45).
+//!   checks the other's report against its [`PeerHistory`] (S20, S45);
+//! - a server that does not support the cluster version could not execute the log.
 //!
 //! The handshake catches mistakes. It is not authentication, and a peer that lies passes it (S91).
 //!
-//! Two servers use the older one's protocol version, if it is at most one behind, so a cluster can
+//! Two servers use the older one's protocol version, if both support it, so a cluster can
 //! be upgraded one server at a time. The dialler starts with its own version. If an older server
 //! refuses it, `dial` retries in that server's version. A welcome has the version of its hello.
 
@@ -27,10 +28,11 @@ use std::time::{Duration, Instant};
 use crate::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX, HANDSHAKE_MS_MAX};
 use crate::raft::types::ServerId;
 use checks::{check_hello, check_version, check_welcome};
+use message::PeerReport;
 use wire::{HELLO, Packet, REFUSAL, WELCOME};
 
 pub use error::{HandshakeError, Refusal};
-pub use identity::{Identity, PeerHistory, Run};
+pub use identity::{ClusterVersions, Identity, PeerHistory, Run};
 pub use message::{OLDEST_PEER_PROTOCOL_VERSION, PEER_PROTOCOL_VERSION};
 
 /// The time allowed for a whole handshake, during which the acceptor may sync a file.
@@ -47,7 +49,7 @@ pub fn initiate(
     deadline: Instant,
 ) -> Result<Identity, HandshakeError> {
     assert!(ours.cluster_id.len() <= CLUSTER_NAME_BYTES_MAX, "the configuration bounds its length");
-    let body = message::encode_hello(version, ours, receiver, history.last_met(receiver));
+    let body = message::encode_hello(version, ours, receiver, history);
     wire::send(stream, &Packet { version, kind: HELLO, body }, deadline)?;
     let reply = wire::receive(stream, deadline)?;
     if reply.kind == REFUSAL {
@@ -74,6 +76,17 @@ pub fn accept(
     history: &dyn PeerHistory,
     deadline: Instant,
 ) -> Result<Identity, HandshakeError> {
+    accept_report(stream, ours, peers, history, deadline).map(|peer| peer.identity)
+}
+
+/// Like [`accept`], but returns all that the peer has reported.
+pub(super) fn accept_report(
+    stream: &TcpStream,
+    ours: &Identity,
+    peers: &[ServerId],
+    history: &dyn PeerHistory,
+    deadline: Instant,
+) -> Result<PeerReport, HandshakeError> {
     let refuse = |refusal: Refusal| {
         let mut body = refusal.to_string().into_bytes();
         body.truncate(HANDSHAKE_BYTES_MAX);
@@ -89,9 +102,9 @@ pub fn accept(
     }
     let (peer, receiver) = message::decode_hello(version, &body)?;
     check_hello(&peer, receiver, ours, peers, history).map_err(refuse)?;
-    let body = message::encode_welcome(version, ours, history.last_met(peer.identity.server));
+    let body = message::encode_welcome(version, ours, peer.identity.server, history);
     wire::send(stream, &Packet { version, kind: WELCOME, body }, deadline)?;
-    Ok(peer.identity)
+    Ok(peer)
 }
 
 /// Escapes characters that could forge a log line (S95). Quotes and backslashes stay readable.

@@ -125,6 +125,9 @@ impl Replay {
     }
 
     fn execute(&mut self, index: u64, bytes: &[u8]) {
+        if encoding::decode_control(bytes).is_some() {
+            return;
+        }
         let (request, low_water_mark, write) =
             encoding::decode(bytes).expect("the servers decoded it");
         if !self.model.admit(request, low_water_mark) {

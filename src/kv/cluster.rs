@@ -1,0 +1,94 @@
+//! What the servers agree on about the cluster itself, beside the keys.
+//!
+//! All servers must understand every entry and give it the same meaning, but a cluster is upgraded
+//! one server at a time. So the log decides which commands and rules are in force, not the binary.
+//! That is the *cluster version*. It starts at [`ClusterVersion::V1`], and the leader raises it
+//! with a [`Control`] entry once every member supports the next one (`server/upgrade.rs`). Entries
+//! before that one keep their old meaning, however often they are replayed.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::digest::{Digest, Kind};
+use super::validate::{Validation, ensure};
+
+/// Identifies a set of commands and of rules for executing them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct ClusterVersion(pub u32);
+
+impl ClusterVersion {
+    /// The version of a log without a [`Control`] entry.
+    pub const V1: ClusterVersion = ClusterVersion(1);
+    /// Adds [`Control`] entries. The manual's upgrade section lists what else it changes.
+    pub const V2: ClusterVersion = ClusterVersion(2);
+    /// The highest version that this build supports.
+    pub const LATEST: ClusterVersion = ClusterVersion::V2;
+}
+
+impl Default for ClusterVersion {
+    fn default() -> ClusterVersion {
+        ClusterVersion::V1
+    }
+}
+
+impl fmt::Display for ClusterVersion {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(out)
+    }
+}
+
+/// A command that the leader appends on its own behalf. It has no request id and no reply, so
+/// applying it twice must be harmless. Postcard encodes by position: add variants at the end.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Control {
+    /// Raises the cluster version to this one, unless it is already as high.
+    RaiseVersion(ClusterVersion),
+}
+
+impl fmt::Display for Control {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Control::RaiseVersion(version) => write!(out, "cluster version {version}"),
+        }
+    }
+}
+
+/// The replicated facts about the cluster. At version 1 it is always the default, and is left out
+/// of snapshots and of the state hash. Its fields, in order, are part of the snapshot format.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ClusterState {
+    version: ClusterVersion,
+}
+
+impl ClusterState {
+    /// The cluster version.
+    pub fn version(&self) -> ClusterVersion {
+        self.version
+    }
+
+    pub(super) fn apply(&mut self, control: &Control) {
+        match *control {
+            Control::RaiseVersion(version) => {
+                assert!(
+                    version <= ClusterVersion::LATEST,
+                    "State Machine Safety: this build does not support cluster version {version}"
+                );
+                self.version = self.version.max(version);
+            }
+        }
+    }
+
+    pub(super) fn hash(&self) -> u64 {
+        let bytes = postcard::to_stdvec(self).expect("writing to memory cannot fail");
+        Digest::of(Kind::Cluster).bytes(&bytes).value()
+    }
+
+    /// Checks a state that was read from a snapshot.
+    pub(super) fn validate(&self) -> Validation {
+        let is_known = (ClusterVersion::V2..=ClusterVersion::LATEST).contains(&self.version);
+        ensure(is_known, "the cluster version is out of range")
+    }
+}

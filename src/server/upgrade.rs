@@ -1,0 +1,152 @@
+//! Raises the [cluster version](crate::kv::cluster) once every member supports the next one.
+//!
+//! A server that is sent an entry that it cannot execute has to stop, and does so again at every
+//! restart. Two rules prevent that:
+//!
+//! - The leader appends the entry that raises the version only while every voter and the learner
+//!   is connected and has reported support. A server that is down may come back with an old binary.
+//! - A server that has seen that entry, committed or not, *requires* the version of its peers. It
+//!   refuses their connections otherwise, and sends nothing on those that are open already.
+
+use std::collections::BTreeMap;
+
+use super::Server;
+use crate::kv::cluster::{ClusterState, ClusterVersion, Control};
+use crate::kv::encoding;
+use crate::raft::message::Message;
+use crate::raft::types::{Command, Entry, EntryId, Payload, ServerId};
+use crate::raft::{ConnectionId, Refused};
+
+/// What a server knows about cluster versions, other than the applied one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Versions {
+    /// The highest that this server supports.
+    supported: ClusterVersion,
+    /// The highest in any entry or snapshot that this server has seen.
+    required: ClusterVersion,
+    /// The last entry seen that raises the version to `required`.
+    raised_by: Option<EntryId>,
+    /// Each peer's newest connection, and the version that it supports while that is open.
+    peers: BTreeMap<ServerId, (ConnectionId, Option<ClusterVersion>)>,
+}
+
+impl Versions {
+    pub(super) fn observe_entries(&mut self, entries: &[Entry]) {
+        for entry in entries {
+            if let Payload::Command(command) = &entry.payload
+                && let Some(Control::RaiseVersion(version)) = encoding::decode_control(&command.0)
+                && version >= self.required
+            {
+                (self.required, self.raised_by) = (version, Some(entry.id));
+            }
+        }
+    }
+
+    pub(super) fn disconnected(&mut self, peer: ServerId, connection: ConnectionId) {
+        if let Some((newest, version)) = self.peers.get_mut(&peer)
+            && *newest == connection
+        {
+            *version = None;
+        }
+    }
+}
+
+impl Server {
+    /// Declares the highest cluster version that this server supports. Without this call it is
+    /// [`ClusterVersion::V1`]. The caller must then also call `report_version` and
+    /// `observe_cluster`.
+    pub fn support_version(&mut self, version: ClusterVersion) {
+        self.versions.supported = version;
+    }
+
+    /// Reports the highest version that `peer` supports, from the handshake of a connection that it
+    /// has opened. Call it before `connected`.
+    pub fn report_version(
+        &mut self,
+        peer: ServerId,
+        connection: ConnectionId,
+        version: ClusterVersion,
+    ) {
+        if self.versions.peers.get(&peer).is_none_or(|(newest, _)| *newest < connection) {
+            self.versions.peers.insert(peer, (connection, Some(version)));
+        }
+    }
+
+    /// Reports the state machine's [`ClusterState`]: at the start, and before each `finished`.
+    pub fn observe_cluster(&mut self, cluster: &ClusterState) {
+        if self.cluster != *cluster {
+            self.cluster = cluster.clone();
+            self.versions.required = self.versions.required.max(cluster.version());
+        }
+    }
+
+    /// The replicated facts about the cluster, as last applied on this server.
+    pub fn cluster(&self) -> &ClusterState {
+        &self.cluster
+    }
+
+    /// The version that a peer must support, because this server may send it entries or snapshots
+    /// of that version. It never decreases.
+    pub fn required_version(&self) -> ClusterVersion {
+        self.versions.required
+    }
+
+    /// The highest version that `server` supports; `None` for a peer that is not connected.
+    pub fn supported_version(&self, server: ServerId) -> Option<ClusterVersion> {
+        if server == self.raft.id() {
+            return Some(self.versions.supported);
+        }
+        self.versions.peers.get(&server).and_then(|(_, version)| *version)
+    }
+
+    /// Whether `peer` may be unable to execute this server's log. The handshake keeps such peers
+    /// out, but one may have connected before the version rose, while it was not a member.
+    pub(super) fn may_be_too_old(&self, peer: ServerId) -> bool {
+        let presumed = (self.raft.learner() == Some(peer)).then_some(ClusterVersion::V1);
+        self.supported_version(peer).or(presumed).is_some_and(|it| it < self.versions.required)
+    }
+
+    /// Whether an entry that is appended now will execute at `version` or a higher one.
+    pub fn log_has_version(&self, version: ClusterVersion) -> bool {
+        let is_in_log = |entry: EntryId| self.raft.log().contains(entry);
+        self.cluster.version() >= version
+            || self.versions.required >= version && self.versions.raised_by.is_some_and(is_in_log)
+    }
+
+    /// On the leader, appends a control entry. Check `log_has_version` first.
+    pub(super) fn propose_control(&mut self, control: &Control) -> Result<EntryId, Refused> {
+        self.raft.propose(Command(encoding::encode_control(control)))
+    }
+
+    /// Looks for an entry that raises the version, unless it cannot rise any further.
+    pub(super) fn observe_versions_in(&mut self, message: &Message) {
+        if self.cluster.version() < self.versions.supported
+            && let Message::AppendEntries(request) = message
+        {
+            self.versions.observe_entries(&request.entries);
+        }
+    }
+
+    /// Like a timestamp entry, this one would block reads if a majority of the disks were full.
+    pub(super) fn raise_version_if_supported(&mut self) {
+        if self.log_has_version(self.versions.supported) || !self.raft.is_leader() {
+            return;
+        }
+        let version = self.version_of_all_members();
+        if !self.log_has_version(version)
+            && version >= self.versions.required
+            && self.majority_can_write()
+            && let Ok(entry) = self.propose_control(&Control::RaiseVersion(version))
+        {
+            (self.versions.required, self.versions.raised_by) = (version, Some(entry));
+        }
+    }
+
+    /// A silent peer counts as disconnected, because a host can fail without closing its sockets.
+    fn version_of_all_members(&self) -> ClusterVersion {
+        let members = self.raft.membership().peers_of(self.raft.id()).chain(self.raft.learner());
+        let version_of = |peer| self.supported_version(peer).filter(|_| !self.raft.is_silent(peer));
+        let versions = members.map(|peer| version_of(peer).unwrap_or_default());
+        versions.fold(self.versions.supported, Ord::min)
+    }
+}
