@@ -218,9 +218,9 @@ fn a_truncated_or_duplicated_snapshot_is_rejected() {
 #[test]
 fn an_unknown_encoding_version_is_reported() {
     let mut items = items(&StateMachine::default());
-    items[0][1] = 2;
+    items[0][1] = 99;
     items[0].extend([0xff; 9]);
-    assert_eq!(restore(&items), Err(RestoreError::Encoding { found: 2 }));
+    assert_eq!(restore(&items), Err(RestoreError::Encoding { found: 99 }));
 }
 
 /// Snapshots outlive the binary that wrote them. If this test must change, so must the encoding
