@@ -21,6 +21,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use raft_server::kv::cluster::ClusterVersion;
 use raft_server::storage::journal::batch::FORMAT_VERSION;
 use raft_server::transport::handshake::PEER_PROTOCOL_VERSION;
 
@@ -150,9 +151,10 @@ fn dispatch(arguments: Arguments) -> Result<i32, Failure> {
 fn version() -> String {
     format!(
         "raft-server {}, commit {COMMIT}, {} build, on-disk format {FORMAT_VERSION}, peer protocol \
-         {PEER_PROTOCOL_VERSION}",
+         {PEER_PROTOCOL_VERSION}, cluster version {}",
         env!("CARGO_PKG_VERSION"),
         if cfg!(debug_assertions) { "debug" } else { "release" },
+        ClusterVersion::LATEST,
     )
 }
 

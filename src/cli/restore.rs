@@ -10,7 +10,7 @@ use raft_server::node::{self, ServeError};
 use raft_server::raft::types::{Entry, EntryId, Index, Payload, SnapshotId};
 use raft_server::state_file;
 use raft_server::storage::directory::{
-    self, DIRECTORY_FORMAT, DirectoryError, JOURNAL, Origin, SNAPSHOTS,
+    self, DIRECTORY_FORMAT_MAX, DirectoryError, JOURNAL, Origin, SNAPSHOTS,
 };
 use raft_server::storage::disk::RealDisk;
 use raft_server::storage::journal::recovery;
@@ -100,7 +100,7 @@ fn read_directory(directory: &Path, config: &Effective) -> Result<(Header, State
         let directory = directory.to_owned();
         return Err(failure(DirectoryError::Locked { directory, process }));
     }
-    if owner.format > DIRECTORY_FORMAT {
+    if owner.format > DIRECTORY_FORMAT_MAX {
         let (directory, format) = (directory.display(), owner.format);
         let text = format!("{directory} has format {format}, written by a newer version");
         return Err(Failure::new(DAMAGED, text));

@@ -53,7 +53,7 @@ pub fn start_threads(
     // The shared state, and what only one thread owns.
     let budget = Budget::new(config.limits.connections, config.members.len() - 1);
     let node = Arc::new(build_node(config, state, channels.clone(), poll_queue, budget));
-    let Storage { journal, journal_disk, snapshots, snapshot_urgency } = storage;
+    let Storage { journal, format, journal_disk, snapshots, snapshot_urgency } = storage;
     let disk_monitor = options::disk_monitor(config, budget.recycled_segments, snapshot_urgency);
     let throttle = Throttle::Considerate(disk_monitor.space_urgency());
     let (segment_worker, segment_tasks) =
@@ -63,7 +63,8 @@ pub fn start_threads(
     start(&node, "ticker", |node| ticker::run(&node))?;
     start(&node, "log-writer", move |node| {
         let wakeups = log_writer_wakeups;
-        let Err(error) = LogWriter { node, wakeups, journal, segment_tasks, disk_monitor }.run();
+        let writer = LogWriter { node, wakeups, journal, format, segment_tasks, disk_monitor };
+        let Err(error) = writer.run();
         channels.shutdown.send(ShutdownReason::Disk(error)).expect("the main thread waits for it");
     })?;
     start(&node, "applier", move |node| applier::run(&node, &apply_batches))?;

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use raft_server::protocol::introspect::{RoleName, StatusReport};
+use raft_server::protocol::introspect::{RoleName, StatusDetails, StatusReport};
 use serde::Serialize;
 use thiserror::Error;
 
@@ -19,6 +19,8 @@ pub struct Probe<'a> {
     pub address: &'a str,
     #[serde(flatten)]
     pub report: Option<StatusReport>,
+    #[serde(flatten)]
+    pub details: Option<StatusDetails>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     /// The exit code that this result calls for.
@@ -37,13 +39,17 @@ enum ProbeError {
 impl<'a> Probe<'a> {
     pub fn of(address: &'a str) -> Probe<'a> {
         match query(address) {
-            Ok(report) => Probe { address, report: Some(report), error: None, code: exit::OK },
+            Ok((report, details)) => Probe::answered(address, report, details),
             Err(error) => {
                 let refused = matches!(error, ProbeError::Refused(_));
                 let code = if refused { exit::REFUSED } else { exit::FAILED };
-                Probe { address, report: None, error: Some(error.to_string()), code }
+                Probe { address, report: None, details: None, error: Some(error.to_string()), code }
             }
         }
+    }
+
+    pub fn answered(address: &'a str, report: StatusReport, details: StatusDetails) -> Probe<'a> {
+        Probe { address, report: Some(report), details: Some(details), error: None, code: exit::OK }
     }
 
     /// A leader can serve reads and writes once it has committed an entry of its own term (§8).
@@ -54,7 +60,7 @@ impl<'a> Probe<'a> {
     }
 }
 
-fn query(address: &str) -> Result<StatusReport, ProbeError> {
+fn query(address: &str) -> Result<(StatusReport, StatusDetails), ProbeError> {
     let unexpected = |reply: Reply| client::unexpected(&format!("{reply:?}"));
     let items = match Connection::open(address)?.call_line("STATUS", REPLY_TIMEOUT)? {
         Reply::Array(items) => items,
@@ -66,5 +72,6 @@ fn query(address: &str) -> Result<StatusReport, ProbeError> {
         other => Err(unexpected(other)),
     });
     let lines = lines.collect::<io::Result<Vec<String>>>()?;
-    Ok(StatusReport::parse_lines(&lines).map_err(|error| io::Error::other(error.to_string()))?)
+    let report = StatusReport::parse_lines(&lines).map_err(io::Error::other)?;
+    Ok((report, StatusDetails::parse_lines(&lines).map_err(io::Error::other)?))
 }

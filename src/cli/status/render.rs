@@ -1,6 +1,6 @@
 //! Formats the results as a table or as JSON.
 
-use raft_server::protocol::introspect::{PeerReport, StatusReport};
+use raft_server::protocol::introspect::{PeerReport, StatusDetails, StatusReport};
 
 use super::probe::Probe;
 
@@ -44,7 +44,23 @@ pub fn to_table(probes: &[Probe]) -> Vec<String> {
             }
         }
     }
+    lines.extend(version_line(probes));
     lines
+}
+
+/// The cluster version, according to the server that has applied most. One that supports a higher
+/// version is preferred, because it knows what the upgrade waits for.
+fn version_line(probes: &[Probe]) -> Option<String> {
+    let details = probes.iter().filter_map(|probe| probe.details.as_ref());
+    let StatusDetails { cluster_version, cluster_version_max, upgrade_waits_for, .. } =
+        details.max_by_key(|it| (it.cluster_version, it.cluster_version_max))?;
+    let servers: Vec<String> = upgrade_waits_for.iter().map(|id| format!("n{id}")).collect();
+    let mut line = format!("cluster version {cluster_version}");
+    if !servers.is_empty() {
+        line +=
+            &format!("; {cluster_version_max} waits for {} (older, or down)", servers.join(" "));
+    }
+    Some(line)
 }
 
 /// For example `n2 stream match 120 12 ms ago`.

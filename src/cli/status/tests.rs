@@ -43,7 +43,13 @@ fn all_are_ready_when_none_is_far_behind() {
         applied.map(|applied| {
             let (commit, durable_index) = (applied, applied);
             let report = StatusReport { applied, leader, commit, durable_index, ..healthy.clone() };
-            Probe { address: "a:1", report: Some(report), error: None, code: exit::OK }
+            Probe {
+                address: "a:1",
+                details: None,
+                report: Some(report),
+                error: None,
+                code: exit::OK,
+            }
         })
     };
     let mut committed = VecDeque::new();
@@ -72,6 +78,7 @@ fn a_server_that_cannot_join_a_majority_is_not_ready() {
     let are_ready = |leader: &StatusReport, follower: StatusReport| {
         let probes = [leader.clone(), follower].map(|report| Probe {
             address: "a:1",
+            details: None,
             report: Some(report),
             error: None,
             code: exit::OK,
@@ -95,7 +102,8 @@ fn the_table_shows_a_full_disk_and_full_memory() {
     let healthy = Probe::of(&mock_server(LEADER)).report.expect("the mock replies");
     let table = |disk_full, memory_full| {
         let report = Some(StatusReport { disk_full, memory_full, ..healthy.clone() });
-        to_table(&[Probe { address: "a:1", report, error: None, code: exit::OK }]).concat()
+        to_table(&[Probe { address: "a:1", details: None, report, error: None, code: exit::OK }])
+            .concat()
     };
     assert!(table(true, false).contains("DISK FULL"));
     assert!(table(false, true).contains("MEMORY FULL"));

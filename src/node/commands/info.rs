@@ -66,7 +66,7 @@ fn sections(node: &Node) -> [(&'static str, Vec<String>); 8] {
         ("Persistence", vec!["loading:0".to_owned(), "aof_enabled:1".to_owned()]),
         ("Stats", stats),
         ("Replication", replication),
-        ("Raft", raft_section(&status)),
+        ("Raft", raft_section(node, &status)),
         ("Keyspace", vec![format!("db0:keys={},expires={},avg_ttl=0", store.keys, store.expiring)]),
     ]
 }
@@ -90,7 +90,7 @@ fn server_section(node: &Node) -> Vec<String> {
     ]
 }
 
-fn raft_section(status: &StatusReport) -> Vec<String> {
+fn raft_section(node: &Node, status: &StatusReport) -> Vec<String> {
     let role = match status.role {
         RoleName::Leader => "leader",
         RoleName::Follower => "follower",
@@ -101,6 +101,7 @@ fn raft_section(status: &StatusReport) -> Vec<String> {
     let mut lines = vec![
         format!("raft_server:{}", status.server),
         format!("raft_cluster:{}", status.cluster),
+        format!("raft_cluster_version:{}", node.server.read(|it| it.cluster().version())),
         format!("raft_role:{role}"),
         format!("raft_term:{}", status.term),
         format!("raft_leader:{leader}"),

@@ -1,7 +1,7 @@
 //! What a server reports about itself: STATUS, WHY, EXPLAIN, INFO, LOG, CONFIG GET, CLIENT LIST.
 
 use super::info::{info, store_bytes_max};
-use super::status::status;
+use super::status::{status, status_lines};
 use crate::kv::command::Bytes;
 use crate::kv::encoding;
 use crate::kv::glob::Pattern;
@@ -28,7 +28,7 @@ const REDIS_SETTINGS: [(&str, &str); 6] = [
 /// Answers a query about this server.
 pub fn answer(node: &Node, query: &Introspection) -> Reply {
     match query {
-        Introspection::Status => Reply::Lines(status(node).to_lines()),
+        Introspection::Status => Reply::Lines(status_lines(node)),
         Introspection::Why => Reply::Lines(why_lines(node)),
         Introspection::Explain { command, route } => {
             Reply::Lines(explain(command, *route, &status(node)))

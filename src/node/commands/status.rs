@@ -1,9 +1,10 @@
 //! Collects the report behind STATUS, WHY, EXPLAIN and INFO.
 
 use crate::gateway::Level;
+use crate::kv::cluster::ClusterVersion;
 use crate::limits::TICK_MS;
 use crate::node::context::Node;
-use crate::protocol::introspect::{PeerReport, PeerState, RoleName, StatusReport};
+use crate::protocol::introspect::{PeerReport, PeerState, RoleName, StatusDetails, StatusReport};
 use crate::raft::types::ServerId;
 use crate::raft::{self, Raft};
 use crate::server::Server;
@@ -12,6 +13,31 @@ use crate::server::Server;
 pub fn status(node: &Node) -> StatusReport {
     let (cluster, connections) = (node.config.cluster.clone(), node.clients.count() as u64);
     node.server.read(|server| report(server, cluster, connections))
+}
+
+/// The reply to STATUS. The peers stay at the end.
+pub fn status_lines(node: &Node) -> Vec<String> {
+    let (cluster, connections) = (node.config.cluster.clone(), node.clients.count() as u64);
+    let (report, details) =
+        node.server.read(|server| (report(server, cluster, connections), details(server)));
+    let mut lines = report.to_lines();
+    let before_peers = lines.len() - report.peers.len();
+    lines.splice(before_peers..before_peers, details.to_lines());
+    lines
+}
+
+fn details(server: &Server) -> StatusDetails {
+    let (raft, version) = (server.raft(), server.cluster().version());
+    let members = raft.membership().servers().chain(raft.learner());
+    let is_awaited = |member: &ServerId| {
+        version < ClusterVersion::LATEST
+            && server.supported_version(*member).is_none_or(|it| it <= version)
+    };
+    StatusDetails {
+        cluster_version: version.0,
+        cluster_version_max: ClusterVersion::LATEST.0,
+        upgrade_waits_for: members.filter(is_awaited).map(|member| member.0).collect(),
+    }
 }
 
 fn report(server: &Server, cluster: String, connections: u64) -> StatusReport {

@@ -12,7 +12,9 @@ use crate::observe::logger;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{ServerId, SnapshotId};
 use crate::server::Server;
-use crate::storage::directory::{DataDirectory, DirectoryError, KnownPeers, random_id};
+use crate::storage::directory::{
+    DataDirectory, DirectoryError, FormatMarker, KnownPeers, random_id,
+};
 use crate::storage::disk::RealDisk;
 use crate::storage::disk::{Throttle, Urgency};
 use crate::storage::journal::Journal;
@@ -44,6 +46,8 @@ pub struct RecoveredState {
 pub struct Storage {
     /// For the log writer.
     pub journal: Journal<RealDisk>,
+    /// Also for the log writer.
+    pub format: FormatMarker,
     /// The journal's directory, for the segment worker.
     pub journal_disk: RealDisk,
     /// For the snapshotter.
@@ -109,7 +113,8 @@ pub fn recover(
     let server = build_server(config, members, log, snapshot_bytes, run_id);
     log_membership(config, server.raft().membership());
     let journal_disk = directory.journal_disk()?;
-    let storage = Storage { journal, journal_disk, snapshots, snapshot_urgency };
+    let format = FormatMarker::new(&config.data, identity)?;
+    let storage = Storage { journal, format, journal_disk, snapshots, snapshot_urgency };
     let identity = handshake_identity;
     Ok((RecoveredState { server, state_machine, identity, known_peers, snapshot }, storage))
 }

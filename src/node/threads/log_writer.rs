@@ -9,12 +9,14 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::segment_worker::SegmentTasks;
+use crate::kv::cluster::ClusterVersion;
 use crate::limits::WRITE_BYTES_MAX;
 use crate::node::context::Node;
 use crate::node::disk_monitor::{CHECK_INTERVAL, DiskMonitor};
 use crate::node::fast_path;
 use crate::node::shared::notifier::Wakeups;
 use crate::raft::durability::Write;
+use crate::storage::directory::{DIRECTORY_FORMAT_MAX, FormatMarker};
 use crate::storage::disk::RealDisk;
 use crate::storage::journal::Journal;
 use crate::storage::journal::JournalError;
@@ -26,6 +28,8 @@ const SLOW_SYNC: Duration = Duration::from_millis(500);
 /// last batch from a torn write.
 const SEAL_AFTER: Duration = Duration::from_millis(10);
 
+const _: () = assert!(DIRECTORY_FORMAT_MAX == ClusterVersion::LATEST.0 + 1);
+
 /// The only owner of the journal.
 pub struct LogWriter {
     /// The running server.
@@ -34,6 +38,8 @@ pub struct LogWriter {
     pub wakeups: Wakeups,
     /// The write-ahead log.
     pub journal: Journal<RealDisk>,
+    /// Keeps older binaries from opening a log that they cannot execute.
+    pub format: FormatMarker,
     /// The channels to the segment worker.
     pub segment_tasks: SegmentTasks,
     /// Reserves disk space ahead of the writes.
@@ -46,7 +52,8 @@ impl LogWriter {
     pub fn run(mut self) -> Result<Infallible, JournalError> {
         self.disk_monitor.start(&self.node.server, &mut self.journal)?;
         loop {
-            while let Some(write) = self.node.server.take(|it| it.take_write(WRITE_BYTES_MAX)) {
+            while let Some((write, version)) = self.take_write() {
+                self.format.raise_for(version.0)?;
                 self.append_and_sync(&write)?;
                 let available_bytes = self.journal.available_bytes();
                 fast_path::update(&self.node, |server| {
@@ -58,6 +65,11 @@ impl LogWriter {
             self.wait()?;
             self.maintain_files()?;
         }
+    }
+
+    /// The next write, and the highest cluster version that it may contain.
+    fn take_write(&self) -> Option<(Write, ClusterVersion)> {
+        self.node.server.take(|it| Some((it.take_write(WRITE_BYTES_MAX)?, it.required_version())))
     }
 
     fn wait(&mut self) -> Result<(), JournalError> {

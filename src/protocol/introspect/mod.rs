@@ -9,5 +9,5 @@ mod status;
 mod why;
 
 pub use explain::explain;
-pub use status::{PeerReport, PeerState, RoleName, StatusError, StatusReport};
+pub use status::{PeerReport, PeerState, RoleName, StatusDetails, StatusError, StatusReport};
 pub use why::{voters_and_quorum, why};

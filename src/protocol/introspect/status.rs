@@ -41,12 +41,18 @@
 //!   ]
 //! }
 //! ```
+//!
+//! The object also has the fields of [`StatusDetails`].
+
+mod details;
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
+
+pub use details::StatusDetails;
 
 /// A server's view of itself and its cluster at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

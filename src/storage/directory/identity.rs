@@ -7,14 +7,14 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::error::{DirectoryError, io_error};
-use super::layout::{DIRECTORY_FORMAT, DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS, IDENTITY};
+use super::layout::{DIRECTORY_FORMAT_MAX, DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS, IDENTITY};
 use crate::raft::types::{EntryId, ServerId, SnapshotId};
 use crate::storage::journal;
 
 /// The key of the checksum over all other fields. Files from earlier versions have none.
 const CHECKSUM: &str = "crc32";
 
-/// The owner of a data directory. `init` writes it once.
+/// The owner of a data directory. `init` writes it, and only its format ever changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// The format of the directory.
@@ -139,8 +139,7 @@ pub(super) fn check_identity(
     identity: &Identity,
     expected: &ExpectedIdentity,
 ) -> Result<(), DirectoryError> {
-    let is_earlier = identity.format == DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS;
-    let format = if is_earlier { identity.format } else { DIRECTORY_FORMAT };
+    let format = identity.format.clamp(DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS, DIRECTORY_FORMAT_MAX);
     let rows = [
         (
             "directory format",

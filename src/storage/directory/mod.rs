@@ -19,6 +19,7 @@
 
 mod create;
 mod error;
+mod format;
 mod fs;
 mod identity;
 mod known_peers;
@@ -28,10 +29,12 @@ mod open;
 
 pub use create::{init, restore, write_files, write_snapshot_and_files};
 pub use error::{DirectoryError, PeerIdentityError};
+pub(crate) use format::FormatMarker;
 pub use identity::{ExpectedIdentity, Identity, Origin, random_id, read_identity};
 pub use known_peers::{KnownPeers, PeerIncarnation};
 pub use layout::{
-    DIRECTORY_FORMAT, DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS, JOURNAL, KNOWN_PEERS, SNAPSHOTS,
+    DIRECTORY_FORMAT, DIRECTORY_FORMAT_MAX, DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS, JOURNAL,
+    KNOWN_PEERS, SNAPSHOTS,
 };
 pub use lock::lock_holder;
 pub use open::{DataDirectory, check_layout};

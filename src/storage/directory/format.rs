@@ -1,0 +1,54 @@
+//! Raises the format in `identity.json`, so that older binaries refuse to open the directory.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use super::error::DirectoryError;
+use super::fs::open_disk;
+use super::identity::{Identity, to_json};
+use super::layout::{IDENTITY, IDENTITY_NEW};
+use crate::storage::disk::RealDisk;
+use crate::storage::disk::replace::{rename_durably, write_temporary};
+use crate::storage::journal::JournalError;
+
+/// The right to rewrite the format of an open directory.
+///
+/// A binary that finds an unknown command in a committed entry can only crash. So before the
+/// journal gets the entry that raises the cluster version, the directory gets a format that such a
+/// binary refuses at startup, with a clear message and without touching a file.
+#[derive(Debug)]
+pub(crate) struct FormatMarker {
+    root: RealDisk,
+    file: PathBuf,
+    identity: Identity,
+}
+
+impl FormatMarker {
+    /// `path` must be the locked directory of `identity`.
+    pub(crate) fn new(path: &Path, identity: &Identity) -> Result<FormatMarker, DirectoryError> {
+        let (root, file) = (open_disk(path)?, path.join(IDENTITY));
+        Ok(FormatMarker { root, file, identity: identity.clone() })
+    }
+
+    /// Durably records the format for a log of this cluster version, unless that has been done. On
+    /// a full disk it does nothing, so that the server can still vote; the next call tries again.
+    pub(crate) fn raise_for(&mut self, cluster_version: u32) -> Result<(), JournalError> {
+        let format = cluster_version + 1;
+        if cluster_version == 1 || format <= self.identity.format {
+            return Ok(());
+        }
+        let raised = Identity { format, ..self.identity.clone() };
+        let replaced = match write_temporary(&self.root, IDENTITY_NEW, &to_json(&raised)) {
+            Err(error)
+                if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
+            {
+                return Ok(());
+            }
+            written => written.and_then(|()| rename_durably(&self.root, IDENTITY_NEW, IDENTITY)),
+        };
+        let file = self.file.clone();
+        replaced.map_err(|source| JournalError::Io { doing: "replacing", file, source })?;
+        self.identity = raised;
+        Ok(())
+    }
+}
