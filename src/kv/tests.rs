@@ -1,5 +1,6 @@
 //! Tests of the whole state machine: against a reference model, and rule by rule.
 
+mod changes;
 mod coalesce;
 mod expiry;
 mod machine;

@@ -208,6 +208,9 @@ impl Store {
             if old_ms != deadline_ms {
                 let name = KeyBytes::clone(name);
                 self.move_deadline(&name, old_ms, deadline_ms);
+                if old_ms.is_some_and(|old_ms| old_ms <= self.clock_ms) {
+                    entry.record_change(name, None); // it had expired, and was not yet removed
+                }
             }
         } else {
             self.tombstones.remove(&search_key);
@@ -243,10 +246,10 @@ impl Store {
     }
 
     /// Sets or removes the deadline of an existing key. The deadline must be in the future. As in
-    /// Redis, this counts as a write for WATCH.
+    /// Redis, this counts as a write for WATCH. The key gets a new version, so FEED reports it too.
     pub(super) fn set_deadline(
         &mut self,
-        entry: &EntryContext<'_>,
+        entry: &mut EntryContext<'_>,
         key: &[u8],
         deadline_ms: Option<u64>,
     ) {
@@ -256,8 +259,9 @@ impl Store {
         found.version = entry.index;
         let old_ms = std::mem::replace(&mut found.deadline_ms, deadline_ms);
         self.sum.add(found.hash());
-        let name = KeyBytes::clone(name);
+        let (name, value) = (KeyBytes::clone(name), found.value.clone());
         self.move_deadline(&name, old_ms, deadline_ms);
+        entry.record_change(name, Some(value));
     }
 
     /// Deletes a key. An absent key is treated as if it had just been created: it too gets a
