@@ -30,6 +30,7 @@ impl Server {
         self.relay();
         self.propose_timestamp_if_due();
         self.transfer_leadership_if_full();
+        self.health.tick(&self.raft);
     }
 
     /// Processes a peer's messages. Each must have passed its `check_shape`.
@@ -96,6 +97,7 @@ impl Server {
     /// Refuses all further requests, because the server is shutting down.
     pub fn stop(&mut self) {
         self.gateway.stop();
+        self.health.is_stopping = true;
     }
 
     /// The write with this ticket (see `take_write`) has been synced, and now counts as durable.

@@ -53,6 +53,7 @@ pub mod clock;
 mod compat;
 pub mod divergence;
 mod handoff;
+mod health;
 mod inputs;
 mod outputs;
 mod relay;
@@ -70,6 +71,8 @@ use self::clock::LogClock;
 pub use self::compat::*;
 use self::divergence::Divergence;
 pub use self::handoff::{LocalHandoff, SnapshotHandoff};
+use self::health::Health;
+pub use self::health::Unhealthy;
 pub use self::outputs::Work;
 pub use self::store_stats::StoreStats;
 pub use self::task::{Finished, Task};
@@ -95,6 +98,7 @@ pub struct Server {
     /// A peer has rejoined and may know only an old timestamp. See [`clock`].
     timestamp_due: bool,
     divergence: Divergence,
+    health: Health,
     /// The applier's last report on the store.
     store: StoreStats,
     /// The applier's last report on the cluster.
@@ -147,6 +151,7 @@ impl Server {
             match_at_space_report: BTreeMap::new(),
             timestamp_due: false,
             divergence,
+            health: Health::default(),
             store: StoreStats::default(),
             cluster: ClusterState::default(),
             versions,

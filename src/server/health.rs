@@ -1,0 +1,102 @@
+//! Whether this server keeps up with its cluster.
+//!
+//! A client that sends requests finds out by itself, because they time out. A client that only
+//! listens, as with FEED, cannot tell a quiet cluster from a server that is cut off from it. The
+//! server must tell it.
+//!
+//! Brief trouble is normal: no server has a leader during an election, and every follower lags a
+//! little. So a server is unhealthy only once the trouble has lasted for a timeout.
+
+use thiserror::Error;
+
+use super::Server;
+use crate::raft::types::Index;
+use crate::raft::{Raft, Role};
+
+/// The timeout is at least this many election timeouts: one to miss the leader, one for an election
+/// that splits the vote, and one for the next.
+const ELECTION_TIMEOUTS_MIN: u64 = 3;
+
+/// Why clients should move to another server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum Unhealthy {
+    /// It is shutting down.
+    #[error("this server is stopping")]
+    Stopping,
+    /// It has neither led nor heard from a leader for the timeout.
+    #[error("this server is cut off from the majority")]
+    CutOff,
+    /// It has not applied an entry that it has known to be committed for the timeout.
+    #[error("this server has fallen behind the leader")]
+    Behind,
+}
+
+impl Unhealthy {
+    /// The value of `health` in STATUS.
+    pub fn name(self) -> &'static str {
+        match self {
+            Unhealthy::Stopping => "stopping",
+            Unhealthy::CutOff => "cut-off",
+            Unhealthy::Behind => "behind",
+        }
+    }
+}
+
+/// For how long a server has been out of contact or behind.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Health {
+    pub(super) is_stopping: bool,
+    /// Ticks since the server last led, or heard from a leader.
+    silent_ticks: u64,
+    /// A sample of the leader's commit index. The next is taken once this one has been applied.
+    target: Index,
+    target_age_ticks: u64,
+    /// How long the previous sample took to be applied. Without it, a server that is always far
+    /// behind would look healthy again at each new sample.
+    last_lag_ticks: u64,
+}
+
+impl Health {
+    /// Call after the core's tick.
+    pub(super) fn tick(&mut self, raft: &Raft) {
+        let silent_ticks = self.silent_ticks + 1;
+        self.silent_ticks = match raft.role() {
+            Role::Leader(_) => 0, // without a majority it would have stepped down
+            Role::Follower(follower) => {
+                follower.heard_ago_ticks.map_or(silent_ticks, |ago| silent_ticks.min(ago.into()))
+            }
+            Role::PreCandidate(_) | Role::Candidate(_) => silent_ticks,
+        };
+        self.target_age_ticks += 1;
+        if raft.last_applied() >= self.target {
+            self.last_lag_ticks = std::mem::take(&mut self.target_age_ticks);
+            // InstallSnapshot carries no commit index, but all that it covers is committed.
+            let incoming = raft.snapshots().incoming().map(|(snapshot, ..)| snapshot.last.index);
+            self.target = raft.leader_commit().max(incoming.unwrap_or_default());
+        }
+    }
+}
+
+impl Server {
+    /// Whether a client that follows the applied entries can rely on this server.
+    pub fn health(&self) -> Result<(), Unhealthy> {
+        let (health, timeout_ticks) = (&self.health, self.health_timeout_ticks());
+        if health.is_stopping {
+            return Err(Unhealthy::Stopping);
+        }
+        if health.silent_ticks > timeout_ticks {
+            return Err(Unhealthy::CutOff);
+        }
+        if health.target_age_ticks.max(health.last_lag_ticks) > timeout_ticks {
+            return Err(Unhealthy::Behind);
+        }
+        Ok(())
+    }
+
+    /// A listening client is told about as soon as a request would time out.
+    fn health_timeout_ticks(&self) -> u64 {
+        let election_ticks = u64::from(self.raft.options().election_max_ticks);
+        self.gateway.options().deadline_ticks.max(ELECTION_TIMEOUTS_MIN * election_ticks)
+    }
+}
