@@ -1,5 +1,6 @@
 //! Starting and stopping a server: everything before and after its threads do their work.
 
+mod cgroup;
 pub mod descriptors;
 pub mod listen;
 pub mod options;

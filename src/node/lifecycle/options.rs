@@ -1,5 +1,8 @@
 //! Turns the configuration, in milliseconds and bytes, into the options of the server's parts.
 
+use std::path::Path;
+
+use super::cgroup;
 use crate::config::{Effective, Member};
 use crate::limits::{self, TICK_MS};
 use crate::node::disk_monitor::DiskMonitor;
@@ -94,7 +97,7 @@ fn store_bytes_max(configured: u64, memory_bytes: u64) -> u64 {
     }
 }
 
-/// This server's share of the machine's or container's memory; `u64::MAX` if that is unknown.
+/// This server's share of the machine's memory, or of its cgroup's limit; `u64::MAX` if unknown.
 /// Servers whose peer addresses have the same host share equally.
 fn memory_bytes(config: &Effective) -> u64 {
     let host = |member: &Member| member.peer.rsplit_once(':').map(|(host, _)| host.to_owned());
@@ -102,9 +105,7 @@ fn memory_bytes(config: &Effective) -> u64 {
     let servers = config.members.iter().filter(|member| host(member) == own_host).count() as u64;
     let mut system = sysinfo::System::new();
     system.refresh_memory();
-    if system.total_memory() == 0 {
-        return u64::MAX; // `cgroup_limits` would panic
-    }
-    let container = system.cgroup_limits().map_or(u64::MAX, |limits| limits.total_memory);
-    system.total_memory().min(container) / servers
+    let machine = Some(system.total_memory()).filter(|bytes| *bytes > 0);
+    let limits = machine.into_iter().chain(cgroup::memory_limit_bytes(Path::new("/")));
+    limits.min().map_or(u64::MAX, |bytes| bytes / servers)
 }
