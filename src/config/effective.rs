@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
+use super::paths::{data_directory, expand_home};
 use super::validate::check_address;
 use super::{
     ClusterFile, ConfigError, Limits, Member, Overrides, PLACEHOLDER_CLUSTER, Storage, Teaching,
@@ -82,6 +83,7 @@ pub fn effective(
     sample_allowed: bool,
 ) -> Result<Effective, ConfigError> {
     let (file, _) = choose(&flags.config, &environment.config, None, || DEFAULT_FILE.into());
+    let file = expand_home(&file).map_err(|why| ConfigError::Override(format!("config: {why}")))?;
     let config = ClusterFile::load(&file)?;
     if !sample_allowed {
         config.check_not_placeholder()?;
@@ -125,10 +127,16 @@ impl Effective {
             config.invalid(format!("no [[server]] has id {id}; the file has {}", known_ids(config)))
         })?;
         let directory = config.path.parent().unwrap_or(Path::new(""));
-        let in_file = server.data.as_ref().map(|data| directory.join(data));
-        let (data, data_origin) = choose(&flags.data, &environment.data, in_file, || {
-            directory.join(format!("data/server-{id}"))
-        });
+        let (data, data_origin) =
+            choose(&flags.data, &environment.data, server.data.clone(), || {
+                format!("data/server-{id}").into()
+            });
+        let data = match data_origin {
+            Origin::File | Origin::Default => data_directory(directory, &data)
+                .map_err(|why| config.invalid(format!("data of server {id}: {why}")))?,
+            Origin::Flag | Origin::Environment => data_directory(Path::new(""), &data)
+                .map_err(|why| ConfigError::Override(format!("data: {why}")))?,
+        };
         let (client_listen, client_origin) = choose(
             &flags.client_listen,
             &environment.client_listen,

@@ -1,13 +1,19 @@
 //! Reads and parses `cluster.toml`.
 
-use std::fs;
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use serde::Deserialize;
+use toml::de::{DeTable, DeValue};
 
-use super::ConfigError;
 use super::sections::{Cluster, Limits, Server, Storage, Teaching, Timings, Tuning};
-use super::suggest::nearest;
+use super::text::{self, Problem, with_lookalike};
+use super::{ConfigError, is_standard_stream, suggest, values};
+
+/// Thousands of times what a cluster needs. A longer file was given by mistake.
+const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// The cluster id in the sample file. `serve` and `init` reject it: two clusters that both kept it
 /// could accept each other's servers as peers.
@@ -58,18 +64,30 @@ pub struct Member {
 }
 
 impl ClusterFile {
-    /// Reads and validates the file at `path`.
+    /// Reads and validates the file at `path`, or standard input if that is `-`.
     pub fn load(path: &Path) -> Result<ClusterFile, ConfigError> {
-        let text = fs::read_to_string(path)
-            .map_err(|source| ConfigError::Read { file: path.to_owned(), source })?;
-        ClusterFile::parse(&text, path)
+        let bytes = read(path).map_err(|source| ConfigError::Read { file: path.into(), source })?;
+        ClusterFile::parse(&text::decode(&bytes), path)
     }
 
     /// Parses and validates `text`, which was read from `path`.
     pub fn parse(text: &str, path: &Path) -> Result<ClusterFile, ConfigError> {
-        let explain = |error| syntax_error(&error, text, path);
-        let mut file: ClusterFile = toml::from_str(text).map_err(explain)?;
-        file.raw = toml::from_str(text).map_err(explain)?;
+        let locate = |problem: Problem, text: &str| {
+            let before = &text.as_bytes()[..problem.offset.min(text.len())];
+            let line = before.iter().filter(|byte| **byte == b'\n').count() + 1;
+            ConfigError::Syntax { file: path.to_owned(), line, problem: problem.text }
+        };
+        let explain = |error, text: &str| locate(syntax_error(&error, text), text);
+        let text = text::with_line_feeds(text);
+        let text = text::clean(&text).map_err(|problem| locate(problem, &text))?;
+        let document = DeTable::parse(&text).map_err(|error| explain(error, &text))?;
+        let text = values::to_plain(&text, document.get_ref()).map_err(|it| locate(it, &text))?;
+        if text.trim().is_empty() {
+            let problem = "it is empty, or has only comments".to_owned();
+            return Err(ConfigError::Invalid { file: path.to_owned(), problem });
+        }
+        let mut file: ClusterFile = toml::from_str(&text).map_err(|it| explain(it, &text))?;
+        file.raw = toml::from_str(&text).map_err(|error| explain(error, &text))?;
         file.path = path.to_owned();
         file.validate()?;
         Ok(file)
@@ -92,37 +110,74 @@ pub(super) fn members(servers: &[Server]) -> Vec<Member> {
     members
 }
 
-/// Adds the line number to the TOML parser's message, and a suggestion for an unknown key.
-fn syntax_error(error: &toml::de::Error, text: &str, file: &Path) -> ConfigError {
-    let offset = error.span().map_or(0, |span| span.start.min(text.len()));
-    let line = text.as_bytes()[..offset].iter().filter(|byte| **byte == b'\n').count() + 1;
-    let message = error.message();
-    let problem = match unknown_key(message) {
-        Some((unknown, known)) => match nearest(unknown, &known) {
-            Some(meant) => format!("unknown key `{unknown}`; did you mean `{meant}`?"),
-            None => format!("unknown key `{unknown}`; valid keys: {}", known.join(", ")),
-        },
-        None => {
-            let message = message
-                .lines()
-                .collect::<Vec<_>>()
-                .join("; ")
-                .replace("u64", "a number")
-                .replace("usize", "a number");
-            match key_at(text, offset) {
-                Some(key) if message.starts_with("invalid ") => format!("`{key}`: {message}"),
-                _ => message,
-            }
-        }
-    };
-    ConfigError::Syntax { file: file.to_owned(), line, problem }
+/// A running server reads its file again to find new peers. Standard input can be read only once,
+/// so its content is kept.
+fn read(path: &Path) -> io::Result<Vec<u8>> {
+    static STDIN: OnceLock<Vec<u8>> = OnceLock::new();
+    if !is_standard_stream(path) {
+        return read_bounded(File::open(path)?);
+    }
+    if let Some(bytes) = STDIN.get() {
+        return Ok(bytes.clone());
+    }
+    let bytes = read_bounded(io::stdin())?;
+    Ok(STDIN.get_or_init(|| bytes).clone())
 }
 
-/// The key in the line at `offset`, if that line sets one.
-fn key_at(text: &str, offset: usize) -> Option<&str> {
+fn read_bounded(source: impl Read) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if source.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
+        return Err(io::Error::other(format!("it is longer than {FILE_BYTES_MAX} bytes")));
+    }
+    Ok(bytes)
+}
+
+/// Rewords the TOML parser's message, and adds the likely cause.
+fn syntax_error(error: &toml::de::Error, text: &str) -> Problem {
+    let offset = error.span().map_or(0, |span| span.start.min(text.len()));
     let begin = text.as_bytes()[..offset].iter().rposition(|byte| *byte == b'\n');
-    let line = text[begin.map_or(0, |newline| newline + 1)..].lines().next()?;
-    line.split_once('=').map(|(key, _)| key.trim())
+    let line = text[begin.map_or(0, |newline| newline + 1)..].lines().next().unwrap_or_default();
+    let message = error.message().lines().collect::<Vec<_>>().join("; ");
+    let message = message.replace("u64", "a whole number").replace("usize", "a whole number");
+    let setting = line.split_once('=').map(|(key, value)| (key.trim(), value.trim()));
+    let problem = match (unknown_key(error.message()), setting) {
+        (Some((unknown, valid)), _) => suggest::unknown_key(unknown, &valid),
+        (None, Some((key, value))) => match mistake(key, value) {
+            Some(advice) => format!("`{key}`: {advice}"),
+            None if message.starts_with("invalid ") => format!("`{key}`: {message}"),
+            None => message,
+        },
+        (None, None) if line.trim_start().starts_with([';', '/']) => {
+            "a comment starts with #".to_owned()
+        }
+        (None, None) if message.contains("duplicate") => {
+            format!("{} appears twice; merge the two sections", line.trim())
+        }
+        (None, None) => message,
+    };
+    Problem { offset, text: with_lookalike(problem, line) }
+}
+
+/// Recognizes values that are not TOML, but common in other formats.
+fn mistake(key: &str, value: &str) -> Option<String> {
+    if DeValue::parse(value).is_ok() || !value.is_ascii() || value.is_empty() || value == "[" {
+        return None;
+    }
+    if value.starts_with('"') && value.contains('\\') {
+        return Some("a backslash in double quotes starts an escape; use single quotes".to_owned());
+    }
+    if value.starts_with(['"', '\'', '{']) {
+        return None;
+    }
+    let name = key.rsplit('.').next().unwrap_or(key);
+    let is_text = ["id", "client", "peer", "client_listen", "peer_listen", "data"].contains(&name);
+    Some(match values::plain_value(name, value) {
+        _ if value.starts_with('[') && !is_text => {
+            format!("{value} is not a list such as [300, 500] or [\"300ms\", \"1s\"]")
+        }
+        Err(why) if !is_text => why,
+        _ => format!("the value needs quotes: {key} = \"{value}\""),
+    })
 }
 
 /// Extracts the unknown and valid keys from serde's "unknown field `x`, expected one of …".

@@ -7,7 +7,8 @@
 //!
 //! Parsing is strict, because a silently ignored setting is noticed only when it is needed. An
 //! unknown key is an error that names the file, the line and the likely intended key, and a value
-//! that cannot work is rejected before anything starts.
+//! that cannot work is rejected before anything starts. What has only one meaning is read as meant:
+//! `text` handles encodings, `values` and `units` sizes and durations, and `paths` a leading `~`.
 //!
 //! Settings may differ between servers and between restarts. A limit that affects the result of
 //! applying a log entry must therefore be a constant in [`crate::limits`], never a setting: two
@@ -18,9 +19,13 @@ mod effective;
 mod error;
 mod file;
 mod overrides;
+mod paths;
 mod sections;
 mod suggest;
+mod text;
+mod units;
 mod validate;
+mod values;
 
 #[doc(hidden)]
 pub use compat::*;
@@ -28,7 +33,11 @@ pub use effective::{Effective, Origin, effective};
 pub use error::ConfigError;
 pub use file::{ClusterFile, Member, PLACEHOLDER_CLUSTER};
 pub use overrides::{ENVIRONMENT_PREFIX, Overrides};
+pub use paths::{expand_home, is_standard_stream};
 pub use sections::{Cluster, Limits, Server, Storage, Teaching, Timings, Tuning};
+pub use units::{parse_bytes, parse_duration, parse_server_id};
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod tests_as_saved;

@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
-use super::ConfigError;
 use super::suggest::nearest;
+use super::{ConfigError, parse_server_id};
 
-/// The prefix of this program's environment variables. An unknown variable with it is an error.
+/// The prefix of this program's environment variables. An unknown variable with it is an error,
+/// unless a container platform has set it.
 pub const ENVIRONMENT_PREFIX: &str = "RAFT_SERVER_";
 
 /// Settings that override the file. Each exists as a flag and as an environment variable.
@@ -25,7 +26,8 @@ pub struct Overrides {
 
 impl Overrides {
     /// Reads the variables that start with [`ENVIRONMENT_PREFIX`]. An unknown name or an invalid
-    /// value is an error. An empty value, as in `NAME=$UNSET`, is ignored.
+    /// value is an error. An empty value, as in `NAME=$UNSET`, is ignored, and so are the variables
+    /// that Kubernetes and Docker set for a service named `raft-server` or `raft-server-…`.
     pub fn from_environment(
         variables: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Overrides, ConfigError> {
@@ -33,6 +35,7 @@ impl Overrides {
         let mut overrides = Overrides::default();
         for (name, value) in variables {
             let Some(suffix) = name.strip_prefix(ENVIRONMENT_PREFIX) else { continue };
+            let value = unquoted(&value).to_owned();
             match suffix {
                 _ if value.is_empty() && SUFFIXES.contains(&suffix) => {}
                 "CONFIG" => overrides.config = Some(value.into()),
@@ -40,17 +43,11 @@ impl Overrides {
                 "DATA" => overrides.data = Some(value.into()),
                 "CLIENT_LISTEN" => overrides.client_listen = Some(value),
                 "PEER_LISTEN" => overrides.peer_listen = Some(value),
+                _ if is_service_variable(suffix, &value) => {}
                 _ => {
-                    // Kubernetes sets these for a service `raft-server` or `raft-server-…`.
-                    let is_service_link =
-                        ["_SERVICE_", "_PORT"].iter().any(|part| name.contains(part));
                     let known =
                         format!("valid names after {ENVIRONMENT_PREFIX}: {}", SUFFIXES.join(", "));
                     let hint = match nearest(suffix, &SUFFIXES) {
-                        _ if is_service_link => format!(
-                            "{known}; if Kubernetes set it for a service of this name, \
-                             set `enableServiceLinks: false` in the pod's spec"
-                        ),
                         Some(meant) => format!("did you mean {ENVIRONMENT_PREFIX}{meant}?"),
                         None => known,
                     };
@@ -64,9 +61,27 @@ impl Overrides {
 }
 
 fn parse_id(name: &str, value: &str) -> Result<u32, ConfigError> {
-    value.parse().map_err(|_| {
-        ConfigError::Override(format!(
-            "environment: {name}={value:?} is not a server id; use 1 to 255"
-        ))
+    parse_server_id(value)
+        .map_err(|why| ConfigError::Override(format!("environment: {name}: {why}")))
+}
+
+/// A file of variables may pass on its quotes (`docker run --env-file`) or its line ending.
+fn unquoted(value: &str) -> &str {
+    let value = value.trim_end_matches(['\r', '\n']);
+    let inside = |quote| value.strip_prefix(quote)?.strip_suffix(quote);
+    inside('"').or_else(|| inside('\'')).unwrap_or(value)
+}
+
+/// Whether this describes a Kubernetes service or a linked Docker container. `PORT=7001` does not:
+/// whoever sets it expects an effect.
+fn is_service_variable(suffix: &str, value: &str) -> bool {
+    let words: Vec<&str> = suffix.split('_').collect();
+    // The rest of the service's name comes first, and may have any number of words.
+    (0..words.len()).any(|start| match words[start..] {
+        ["SERVICE", "HOST"] | ["SERVICE", "PORT", ..] | ["ENV", _, ..] => true,
+        ["PORT", port, "TCP" | "UDP" | "SCTP", ..] => port.parse::<u16>().is_ok(),
+        ["PORT"] => value.contains("://"),
+        ["NAME"] => value.starts_with('/'),
+        _ => false,
     })
 }

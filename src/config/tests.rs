@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 
 use super::*;
 
-const SAMPLE: &str = include_str!("../../cluster.toml");
+pub(super) const SAMPLE: &str = include_str!("../../cluster.toml");
 const SERVER: &str = "[[server]]\nid = 1\nclient = \"localhost:7001\"\npeer = \"[::1]:7101\"\n";
 
-fn parse(text: &str) -> Result<ClusterFile, ConfigError> {
+pub(super) fn parse(text: &str) -> Result<ClusterFile, ConfigError> {
     ClusterFile::parse(text, Path::new("/etc/raft/cluster.toml"))
 }
 
-fn problem(text: &str) -> String {
+pub(super) fn problem(text: &str) -> String {
     let problem = parse(text).expect_err("the text is broken").to_string();
     assert_eq!(problem.lines().count(), 1, "an error is one line: {problem}");
     problem
@@ -76,8 +76,8 @@ fn an_unknown_key_is_reported_with_its_line_and_a_suggestion() {
 #[test]
 fn a_syntax_error_is_reported_with_its_line() {
     assert!(problem("[cluster]\nid = \n").contains("cluster.toml:2: "));
-    assert!(problem(&with("[raft]\nheartbeat_ms = \"50\"")).ends_with(
-        "cluster.toml:3: `heartbeat_ms`: invalid type: string \"50\", expected a number"
+    assert!(problem(&with("[raft]\nheartbeat_ms = true")).ends_with(
+        "cluster.toml:3: `heartbeat_ms`: invalid type: boolean `true`, expected a whole number"
     ));
     assert!(problem(SERVER).contains("missing field `cluster`"));
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 
+use super::text::with_lookalike;
 use super::{ClusterFile, ConfigError, PLACEHOLDER_CLUSTER, Server};
 use crate::limits::{self, CLUSTER_ID_BYTES_MAX, TICK_MS};
 
@@ -197,10 +198,11 @@ fn check_cluster_id(id: &str) -> Result<(), String> {
     if !id.is_empty() && id.len() <= CLUSTER_ID_BYTES_MAX && id.bytes().all(allowed) {
         return Ok(());
     }
-    Err(format!(
+    let problem = format!(
         "[cluster] id {id:?} must be 1 to {CLUSTER_ID_BYTES_MAX} letters, digits, dots, dashes or \
          underscores"
-    ))
+    );
+    Err(with_lookalike(problem, id))
 }
 
 fn check_addresses(server: &Server) -> Result<(), String> {
@@ -233,6 +235,10 @@ fn check_addresses(server: &Server) -> Result<(), String> {
 ///
 /// The name is not resolved: it may not resolve yet, and every connection resolves it anyway.
 pub(super) fn check_address(address: &str) -> Result<&str, String> {
+    host_of(address).map_err(|problem| with_lookalike(problem, address))
+}
+
+fn host_of(address: &str) -> Result<&str, String> {
     let shape = "an address is host:port, or [IPv6]:port";
     let (host, port) =
         address.rsplit_once(':').ok_or_else(|| format!("{address:?} has no port; {shape}"))?;

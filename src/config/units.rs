@@ -1,0 +1,90 @@
+//! Sizes, durations and server ids as people write them, in the file and on the command line.
+//!
+//! Each error says which forms are valid. The caller adds the name of the setting.
+
+use std::time::Duration;
+
+use super::text::with_lookalike;
+
+/// The prefixes of the size units, in ascending order.
+const PREFIXES: [&str; 5] = ["k", "m", "g", "t", "p"];
+
+/// Parses `4096`, `100MB` or `1.5 GiB`, in any letter case. `MB` and `M` are powers of 1000, `MiB`
+/// and `Mi` powers of 1024. A fraction of a byte is dropped.
+pub fn parse_bytes(text: &str) -> Result<u64, String> {
+    let compact = compact(text);
+    let (number, unit) =
+        compact.split_at(compact.find(char::is_alphabetic).unwrap_or(compact.len()));
+    let bytes = unit_bytes(&unit.to_ascii_lowercase()).and_then(|unit| multiply(number, unit));
+    bytes.ok_or_else(|| {
+        let valid = "write bytes, or a unit as in 100MB (MB is 1000000 bytes) or 1.5GiB (GiB is \
+                     1073741824 bytes)";
+        with_lookalike(format!("{text:?} is not a size; {valid}"), text)
+    })
+}
+
+fn unit_bytes(unit: &str) -> Option<u64> {
+    if matches!(unit, "" | "b" | "byte" | "bytes") {
+        return Some(1);
+    }
+    let unit = unit.strip_suffix('b').unwrap_or(unit);
+    let (prefix, base) = unit.strip_suffix('i').map_or((unit, 1000_u64), |prefix| (prefix, 1024));
+    let (power, _) = (1..).zip(PREFIXES).find(|(_, known)| *known == prefix)?;
+    Some(base.pow(power))
+}
+
+/// A decimal number times `unit`, without the rounding errors of floating point.
+fn multiply(number: &str, unit: u64) -> Option<u64> {
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    // In much of the world, `1.000` bytes are a thousand.
+    if unit == 1 && !fraction.is_empty() {
+        return None;
+    }
+    let digits = u128::from(parse_number(&format!("{whole}{fraction}")).ok()?);
+    let divisor = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+    u64::try_from(digits * u128::from(unit) / divisor).ok()
+}
+
+/// Parses `250ms`, `1.5s` or `1h 30m` into a whole number of `unit`, which is also the unit of a
+/// plain number.
+pub fn parse_duration(text: &str, unit: Duration) -> Result<u64, String> {
+    if let Ok(number) = parse_number(text) {
+        return Ok(number);
+    }
+    let duration = humantime::parse_duration(&compact(text)).map_err(|_| {
+        let valid = "write a whole number with a unit, as in 250ms, 5s, 10m, 1h or 7d";
+        with_lookalike(format!("{text:?} is not a duration; {valid}"), text)
+    })?;
+    let (nanos, unit_nanos) = (duration.as_nanos(), unit.as_nanos());
+    if !nanos.is_multiple_of(unit_nanos) {
+        return Err(format!("{text:?} is not a multiple of {unit:?}"));
+    }
+    u64::try_from(nanos / unit_nanos).map_err(|_| format!("{text:?} is too long"))
+}
+
+/// Parses `2`, or `n2` as logs and `status` print it.
+pub fn parse_server_id(text: &str) -> Result<u32, String> {
+    let digits = text.trim().strip_prefix(['n', 'N']).unwrap_or(text);
+    let id = parse_number(digits).ok().and_then(|id| u8::try_from(id).ok()).filter(|id| *id > 0);
+    id.map(u32::from).ok_or_else(|| {
+        with_lookalike(format!("{text:?} is not a server id; use 1 to 255, or n1 to n255"), text)
+    })
+}
+
+/// Parses digits, which underscores may group as in TOML.
+pub(super) fn parse_number(text: &str) -> Result<u64, String> {
+    let number = text.trim().replace('_', "").parse();
+    number.map_err(|_| with_lookalike(format!("{text:?} is not a whole number"), text))
+}
+
+/// Removes spaces of any kind, except between two digits, where they may separate two numbers.
+fn compact(text: &str) -> String {
+    let mut compact = String::new();
+    for word in text.split_whitespace() {
+        if compact.ends_with(char::is_numeric) && word.starts_with(char::is_numeric) {
+            compact.push(' ');
+        }
+        compact.push_str(word);
+    }
+    compact
+}
