@@ -3,10 +3,11 @@
 use std::io;
 use std::path::Path;
 
-use raft_server::storage::directory::{DirectoryError, SNAPSHOTS};
+use raft_server::storage::directory::{self, DirectoryError, SNAPSHOTS};
 use raft_server::storage::disk::RealDisk;
 
 use super::exit::{FAILED, Failure, failure};
+use super::output;
 
 /// Opens the directory that contains `file`, and returns it with the file's name.
 pub fn open_parent(file: &Path) -> Result<(RealDisk, String), Failure> {
@@ -35,6 +36,13 @@ pub fn open_snapshots(directory: &Path) -> Result<Option<RealDisk>, Failure> {
         Ok(disk) => Ok(Some(disk)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(source) => Err(failure(DirectoryError::Io { doing: "opening", path, source })),
+    }
+}
+
+/// Prints what an operator should know about a new data directory.
+pub fn print_warnings(directory: &Path) {
+    for warning in directory::warnings(directory) {
+        output::note(&format!("raft-server: warning: {warning}"));
     }
 }
 

@@ -14,11 +14,12 @@ use super::{files, output};
 /// A flag overrides the environment variable of the same name, which overrides the file.
 #[derive(Args)]
 pub struct ServerArguments {
-    /// The cluster's configuration file [env: RAFT_SERVER_CONFIG] [default: cluster.toml]
+    /// The cluster's configuration file; - is standard input [env: RAFT_SERVER_CONFIG]
+    /// [default: cluster.toml]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// This server's id in the file; required [env: RAFT_SERVER_ID]
-    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=255))]
+    /// This server's id in the file, as 2 or n2; required [env: RAFT_SERVER_ID]
+    #[arg(long, value_parser = config::parse_server_id)]
     id: Option<u32>,
     /// Data directory [env: RAFT_SERVER_DATA] [default: from the file]
     #[arg(long, value_name = "DIR")]
@@ -66,6 +67,7 @@ pub fn init(config: &Effective, join: bool) -> Result<i32, Failure> {
         expected.membership.clear();
     }
     directory::init(&config.data, &expected).map_err(failure)?;
+    files::print_warnings(&config.data);
     output::confirm(&format!(
         "initialized server {} of cluster {} in {}",
         config.id,

@@ -217,8 +217,8 @@ fn log_verify_agrees_with_serve() {
     fs::set_permissions(data.join("met.json"), fs::Permissions::from_mode(0o666))
         .expect("set the permissions");
     let (code, stdout, _) = run(&mut raft_server(&["log", "verify", path]));
-    assert_eq!(code, Some(4), "{stdout}");
-    assert!(stdout.contains("a start would refuse"), "{stdout}");
+    assert_eq!(code, Some(0), "{stdout}");
+    assert!(stdout.contains("a start would succeed"), "{stdout}");
 }
 
 /// `raft-server … | head` must not end in a panic.

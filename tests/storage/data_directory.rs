@@ -285,9 +285,14 @@ fn an_old_copy_is_refused_however_often_it_restarts() {
     }
 }
 
-/// S47: startup refuses files that are writable by others, owned by another user, or read-only.
+/// S47: startup warns of files that others can write, and refuses a read-only directory.
 #[test]
-fn an_unsafe_directory_is_refused() {
+fn an_unsafe_directory_gets_a_warning_and_a_read_only_one_is_refused() {
+    let assert_warns = |path: &Path, name: &str| {
+        let warnings = directory::warnings(path);
+        DataDirectory::open(path, &expected()).expect("permissions do not stop a server");
+        assert!(matches!(&warnings[..], [only] if only.contains(name)), "{name:?}: {warnings:?}");
+    };
     for name in [
         "",
         "journal",
@@ -301,15 +306,16 @@ fn an_unsafe_directory_is_refused() {
         let (_parent, path) = initialized();
         fs::write(path.join("snapshots/1.snap"), "").expect("the test owns the directory");
         set_mode(&path.join("snapshots/1.snap"), 0o600);
+        assert_eq!(directory::warnings(&path), [""; 0]);
         let touched = path.join(name);
         let mode = touched.metadata().expect("it exists").permissions().mode();
         for others in [0o002, 0o020] {
             set_mode(&touched, mode | others);
-            assert!(matches!(start(&path), Err(DirectoryError::NotSafe { .. })), "{name:?}");
+            assert_warns(&path, name);
         }
         set_mode(&touched, mode);
         if std::os::unix::fs::chown(&touched, Some(12345), None).is_ok() {
-            assert!(matches!(start(&path), Err(DirectoryError::NotSafe { .. })), "{name:?}");
+            assert_warns(&path, name);
         }
     }
     let (parent, path) = initialized();
@@ -317,7 +323,7 @@ fn an_unsafe_directory_is_refused() {
     std::os::unix::fs::symlink(&path, &link).expect("the test owns the directory");
     start(&link).expect("links are followed");
     set_mode(&path, 0o777);
-    assert!(matches!(start(&link), Err(DirectoryError::NotSafe { .. })));
+    assert_warns(&link, "mode 777");
     // Read-only: root may write to everything, so for root the probe is made impossible otherwise.
     let (_parent, path) = initialized();
     set_mode(&path.join("tmp"), 0o500);

@@ -4,6 +4,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use crate::storage::directory::is_volume_entry;
 use crate::storage::snapshot::{entry_of_name, is_being_written};
 
 /// The server creates no deeper directories.
@@ -38,6 +39,9 @@ pub fn measure(data: &Path, quota_bytes: u64) -> io::Result<Usage> {
 /// Skips files and subdirectories that disappear in the meantime.
 fn add_files(directory: &Path, depth: u32, usage: &mut Usage) -> io::Result<()> {
     for entry in fs::read_dir(directory)?.flatten() {
+        if is_volume_entry(&entry.file_name()) {
+            continue;
+        }
         let Ok(metadata) = entry.metadata() else { continue };
         if metadata.is_dir() && depth > 0 {
             let _disappeared = add_files(&entry.path(), depth - 1, usage);

@@ -11,10 +11,10 @@
 
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::error::{DirectoryError, io_error};
-use super::fs::{check_permissions, create_directory, open_disk, sync_with_ancestors};
+use super::fs::{check_access, create_directory, entries, open_disk, sync_with_ancestors};
 use super::identity::{self, ExpectedIdentity, Identity, Origin, random_id};
 use super::known_peers;
 use super::layout::{
@@ -57,7 +57,7 @@ fn create<E: From<DirectoryError>>(
     write: impl FnOnce(RealDisk) -> Result<(), E>,
 ) -> Result<Identity, E> {
     create_directory(path)?;
-    check_permissions(path)?;
+    check_access(path)?;
     let origin = restored.as_ref();
     check_initializable(path, origin)?; // before creating a lock file in a foreign directory
     let _lock = lock(path)?;
@@ -128,8 +128,9 @@ pub fn write_files<D: Disk>(
     Ok(())
 }
 
-/// Fails if the directory holds anything but the remains of an interrupted `init`, above all a used
-/// journal. An unreadable file might be one, so every error is fatal.
+/// Fails if the directory holds anything but the volume's own entries and the remains of an
+/// interrupted `init`, above all a used journal. An unreadable file might be one, so every error
+/// is fatal.
 fn check_initializable(path: &Path, origin: Option<&Origin>) -> Result<(), DirectoryError> {
     for name in names(path)? {
         if name == IDENTITY {
@@ -191,7 +192,6 @@ fn not_empty(path: &Path, found: String) -> DirectoryError {
 }
 
 fn names(path: &Path) -> Result<Vec<String>, DirectoryError> {
-    let entries = fs::read_dir(path).map_err(io_error("listing", path))?;
-    let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
-    names.collect::<io::Result<_>>().map_err(io_error("listing", path))
+    let name = |path: &PathBuf| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    Ok(entries(path)?.iter().map(name).collect())
 }

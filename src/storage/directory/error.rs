@@ -64,10 +64,10 @@ pub enum DirectoryError {
         /// What to do.
         advice: &'static str,
     },
-    /// Another user owns the path or can write to it (exit code 4).
+    /// Another user owns the path, and its mode keeps this process out (exit code 4).
     #[error(
-        "{} {problem}: use chown, or chmod go-w (in Kubernetes: use a subdirectory of the volume, \
-         and `fsGroupChangePolicy: OnRootMismatch`)",
+        "{} {problem}: use chown -R, and run init and serve as the same user (in Kubernetes: set \
+         `fsGroup`)",
         path.display()
     )]
     NotSafe {

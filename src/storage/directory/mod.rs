@@ -26,6 +26,7 @@ mod known_peers;
 mod layout;
 mod lock;
 mod open;
+mod volume;
 
 pub use create::{init, restore, write_files, write_snapshot_and_files};
 pub use error::{DirectoryError, PeerIdentityError};
@@ -38,3 +39,5 @@ pub use layout::{
 };
 pub use lock::lock_holder;
 pub use open::{DataDirectory, check_layout};
+pub(crate) use volume::is_volume_entry;
+pub use volume::warnings;

@@ -6,14 +6,12 @@
 
 use std::fs::{self, File};
 use std::io::Write;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::error::{DirectoryError, PeerIdentityError, io_error};
 use super::fs::{
-    check_file_permissions, check_permissions, create_directory, open_disk, sync_files,
-    sync_with_ancestors,
+    check_access, create_directory, entries, open_disk, own_paths, sync_files, sync_with_ancestors,
 };
 use super::identity::{
     ExpectedIdentity, Identity, check_identity, check_membership, not_initialized,
@@ -24,6 +22,7 @@ use super::layout::{
     DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS, IDENTITY, IDENTITY_NEW, JOURNAL, SNAPSHOTS, TMP,
 };
 use super::lock::lock;
+use super::volume::warnings;
 use crate::storage::disk::RealDisk;
 use crate::storage::disk::replace::replace;
 
@@ -41,12 +40,12 @@ impl DataDirectory {
         let file = path.join(IDENTITY);
         let found = file.try_exists();
         if found.is_err() {
-            check_permissions(path)?; // probably another user owns it, which is a clearer error
+            check_access(path)?; // probably another user owns it, which is a clearer error
         }
         if !found.map_err(io_error("checking for", &file))? {
             return Err(not_initialized(path));
         }
-        check_permissions(path)?;
+        own_paths(path).iter().try_for_each(|path| check_access(path))?;
         let lock = lock(path)?;
         let (identity, has_checksum) = read_identity_file(path)?;
         check_identity(path, &identity, expected)?;
@@ -54,6 +53,7 @@ impl DataDirectory {
             check_membership(path, &identity, expected)?;
         }
         check_layout(path, &identity)?;
+        warnings(path).iter().for_each(|warning| log::warn!("{warning}"));
         create_directory(&path.join(TMP))?; // a copy of the directory may omit it
         if identity.format == DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS {
             create_directory(&path.join(SNAPSHOTS))?;
@@ -107,15 +107,13 @@ impl DataDirectory {
     }
 }
 
-/// Checks that all parts of the directory exist and that only its owner can write to them. Does not
-/// read the journal or the snapshots. Changes nothing and needs no lock.
+/// Checks that all parts of the directory exist. Does not read the journal or the snapshots.
+/// Changes nothing and needs no lock.
 pub fn check_layout(path: &Path, identity: &Identity) -> Result<(), DirectoryError> {
-    let owner = fs::metadata(path).map_err(io_error("inspecting", path))?.uid();
-    check_file_permissions(path, owner)?;
     for name in [JOURNAL, SNAPSHOTS] {
         let part = path.join(name);
         match fs::metadata(&part) {
-            Ok(_) => check_file_permissions(&part, owner)?,
+            Ok(_) => {}
             Err(_)
                 if name == SNAPSHOTS && identity.format == DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS => {}
             Err(source) => return Err(DirectoryError::Damaged { file: part, source }),
@@ -136,8 +134,7 @@ fn read_known_peers(path: &Path) -> Result<KnownPeers, DirectoryError> {
 fn clear_temporary(path: &Path) -> Result<(), DirectoryError> {
     let probe = path.join("probe");
     fs::write(&probe, b"").map_err(io_error("writing", &probe))?;
-    for entry in fs::read_dir(path).map_err(io_error("listing", path))? {
-        let file = entry.map_err(io_error("listing", path))?.path();
+    for file in entries(path)? {
         if !file.is_dir() {
             fs::remove_file(&file).map_err(io_error("removing", &file))?;
         }

@@ -51,8 +51,9 @@ impl Disk for RealDisk {
     fn create(&self, name: &str) -> io::Result<RealFile> {
         let options = OpenOptions::new().write(true).create_new(true).mode(0o600).to_owned();
         let file = options.open(self.path(name))?;
-        // The umask may have cleared bits of the mode (S97).
-        file.set_permissions(fs::Permissions::from_mode(0o600))?;
+        // The umask may have cleared bits of the mode (S97). Some network file systems refuse every
+        // chmod, which leaves the file no less private.
+        let _ = file.set_permissions(fs::Permissions::from_mode(0o600));
         Ok(RealFile { file })
     }
 

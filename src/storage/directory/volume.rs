@@ -1,0 +1,60 @@
+//! A data directory may be the root of a volume, whose contents and permissions the platform sets.
+//!
+//! Such a root holds entries of the file system, often belongs to root, and is writable by a group
+//! or by everybody. The operator may be unable to change any of that, so none of it stops a server.
+
+use std::ffi::OsStr;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use super::fs::own_paths;
+
+const LOST_AND_FOUND: &str = "lost+found";
+
+/// What file systems and storage appliances create, besides hidden names such as `.snapshot`.
+const VOLUME_ENTRIES: [&str; 10] = [
+    LOST_AND_FOUND,
+    "aquota.user",
+    "aquota.group",
+    "System Volume Information",
+    "$RECYCLE.BIN",
+    "#recycle",
+    "#snapshot",
+    "~snapshot",
+    "@eaDir",
+    "@Recycle",
+];
+
+/// Whether a name belongs to the volume. A server never reads, changes or counts such an entry.
+pub(crate) fn is_volume_entry(name: &OsStr) -> bool {
+    name.as_encoded_bytes().starts_with(b".") || VOLUME_ENTRIES.iter().any(|known| name == *known)
+}
+
+/// What an operator should know about a usable data directory, one line each (S47).
+pub fn warnings(path: &Path) -> Vec<String> {
+    let user = rustix::process::geteuid().as_raw();
+    let exposed = own_paths(path).into_iter().find_map(|path| {
+        let metadata = fs::metadata(&path).ok()?;
+        let (owner, mode) = (metadata.uid(), metadata.mode() & 0o7777);
+        // Root can write to every file anyway.
+        let is_exposed = mode & 0o022 != 0 || ![0, user].contains(&owner);
+        is_exposed.then(|| {
+            format!(
+                "{} can be written by other users (owner {owner}, mode {mode:03o}; the server runs \
+                 as user {user}): unless the volume is private to this server, use chown -R and \
+                 chmod -R go-w",
+                path.display()
+            )
+        })
+    });
+    let lost = path.join(LOST_AND_FOUND);
+    let recovered = fs::read_dir(&lost).is_ok_and(|mut entries| entries.next().is_some()).then(|| {
+        format!(
+            "{} is not empty: fsck has repaired this volume. A server that lost files there must \
+             be replaced by one with a new id",
+            lost.display()
+        )
+    });
+    exposed.into_iter().chain(recovered).collect()
+}
