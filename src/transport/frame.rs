@@ -4,6 +4,8 @@
 //! little-endian and the payload is postcard. The header has its own CRC because a corrupt length
 //! would otherwise be noticed only after up to 16 MiB of further traffic (S57).
 //!
+//! Since protocol version 7, the payload may instead be an empty [`Frame`] followed by a `Notice`.
+//!
 //! Frame boundaries carry no meaning: one frame's messages may be delivered in two, or two frames'
 //! in one. Only the order among Raft messages, and among gateway messages, is preserved.
 
@@ -15,6 +17,7 @@ use thiserror::Error;
 use crate::gateway::message::GatewayMessage;
 use crate::limits::{FRAME_BYTES_MAX, LINK_IDLE_BYTES_MAX};
 use crate::raft::message::{Malformed, Message};
+use crate::raft::types::EntryId;
 
 const HEADER_BYTES: usize = 12;
 
@@ -29,6 +32,35 @@ pub struct Frame {
     pub raft: Vec<Message>,
     /// Messages for the receiver's gateway.
     pub gateway: Vec<GatewayMessage>,
+}
+
+/// Traffic that is for neither the core nor the gateway. Add variants at the end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Notice {
+    /// The receiver is not a member at this committed entry.
+    Removed { committed: EntryId },
+}
+
+impl Notice {
+    /// The first protocol version that has notices.
+    pub(crate) const SINCE_VERSION: u32 = 7;
+
+    /// Appends a frame that holds only this notice.
+    pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {
+        let payload = postcard::to_stdvec(&(Frame::default(), self));
+        let payload = payload.expect("writing to memory cannot fail");
+        let mut header = [0; HEADER_BYTES];
+        write_header(&mut header, &payload);
+        buffer.extend(header.into_iter().chain(payload));
+    }
+}
+
+fn write_header(header: &mut [u8], payload: &[u8]) {
+    let length = u32::try_from(payload.len()).expect("FRAME_BYTES_MAX fits in 32 bits");
+    header[..4].copy_from_slice(&length.to_le_bytes());
+    header[4..8].copy_from_slice(&crc32fast::hash(payload).to_le_bytes());
+    let check = crc32fast::hash(&header[..8]);
+    header[8..].copy_from_slice(&check.to_le_bytes());
 }
 
 impl Frame {
@@ -56,11 +88,7 @@ impl Frame {
             first.encode(buffer);
             return second.encode(buffer);
         }
-        let length = u32::try_from(payload.len()).expect("FRAME_BYTES_MAX fits in 32 bits");
-        header[..4].copy_from_slice(&length.to_le_bytes());
-        header[4..8].copy_from_slice(&crc32fast::hash(payload).to_le_bytes());
-        let check = crc32fast::hash(&header[..8]);
-        header[8..].copy_from_slice(&check.to_le_bytes());
+        write_header(header, payload);
     }
 
     /// Splits the messages into two frames. The first is empty only if there is a single message.
@@ -103,6 +131,8 @@ pub struct FrameReader {
     buffer: Vec<u8>,
     start: usize,
     end: usize,
+    /// The newest notice that has not been taken.
+    pub(super) notice: Option<Notice>,
 }
 
 impl FrameReader {
@@ -142,9 +172,15 @@ impl FrameReader {
         }
         // The decoder does not trust element counts: a claimed 2^60 fails at the end of the
         // payload instead of exhausting memory.
-        let Ok((frame, [])) = postcard::take_from_bytes::<Frame>(payload) else {
+        let Ok((frame, rest)) = postcard::take_from_bytes::<Frame>(payload) else {
             return Err(FrameError::Undecodable(length));
         };
+        if !rest.is_empty() {
+            match postcard::take_from_bytes(rest) {
+                Ok((notice, [])) if frame.is_empty() => self.notice = Some(notice),
+                _ => return Err(FrameError::Undecodable(length)),
+            }
+        }
         frame.raft.iter().try_for_each(Message::check_shape)?;
         self.start += HEADER_BYTES + length;
         Ok(Some(frame))

@@ -16,7 +16,7 @@ use parking_lot::{Mutex, MutexGuard};
 #[doc(hidden)]
 pub use super::compat::link_names::*;
 use super::dial::Dialled;
-use super::frame::Frame;
+use super::frame::{Frame, Notice};
 use super::socket;
 use crate::limits::{LINK_IDLE_BYTES_MAX, LINK_SEND_MS_MAX};
 
@@ -107,6 +107,13 @@ impl LinkGuard<'_> {
     /// Sends, waiting for the socket up to a timeout. Requires that there is no remainder.
     pub fn send_blocking(&mut self, frame: &Frame) -> Sent {
         self.encode(frame);
+        self.finish_blocking()
+    }
+
+    /// Like `send_blocking`, for a notice.
+    pub(crate) fn send_notice(&mut self, notice: Notice) -> Sent {
+        assert!(!self.has_remainder(), "a remainder is sent before the next frame");
+        notice.encode(&mut self.state.bytes);
         self.finish_blocking()
     }
 

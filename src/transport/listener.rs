@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 use thiserror::Error;
 
-use super::frame::{Frame, FrameError, FrameReader};
-use super::handshake::{self, HANDSHAKE_TIMEOUT, HandshakeError, Identity, PeerHistory};
+use super::frame::{Frame, FrameError, FrameReader, Notice};
+use super::handshake::{self, HANDSHAKE_TIMEOUT, HandshakeError, Identity, PeerHistory, Standing};
 use super::socket;
 use crate::limits::ACCEPT_BACKOFF_MS;
 use crate::raft::types::ServerId;
@@ -181,6 +181,8 @@ pub struct Inbound {
     pub peer: Identity,
     /// The highest cluster version that the peer supports.
     pub cluster_version: u32,
+    /// What the peer has reported about its log.
+    pub standing: Option<Standing>,
     stream: Arc<TcpStream>,
     reader: FrameReader,
 }
@@ -209,10 +211,11 @@ pub fn accept_peer(
     let stream = stream.into();
     let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
     let report = handshake::accept_report(&stream, ours, peers, history, deadline)?;
-    let (peer, cluster_version) = (report.identity, report.cluster_version);
+    let (peer, cluster_version, standing) =
+        (report.identity, report.cluster_version, report.standing);
     stream.set_read_timeout(None)?;
     socket::prepare_for_peer(&stream)?;
-    Ok(Inbound { peer, cluster_version, stream, reader: FrameReader::default() })
+    Ok(Inbound { peer, cluster_version, standing, stream, reader: FrameReader::default() })
 }
 
 impl Inbound {
@@ -227,6 +230,11 @@ impl Inbound {
     pub fn receive_nonblocking(&mut self) -> Result<Option<Frame>, ReceiveError> {
         let read = self.reader.read_from(&mut socket::Nonblocking(&self.stream));
         self.take_frames(read)
+    }
+
+    /// The newest notice among the frames received since the last call.
+    pub(crate) fn take_notice(&mut self) -> Option<Notice> {
+        self.reader.notice.take()
     }
 
     fn take_frames(&mut self, read: io::Result<usize>) -> Result<Option<Frame>, ReceiveError> {

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::standing::{Standing, Verdict};
 use crate::raft::types::ServerId;
 
 /// One run of a server, from a start to the next crash or shutdown.
@@ -65,4 +66,13 @@ pub trait PeerHistory {
     fn cluster_versions(&self) -> ClusterVersions {
         ClusterVersions { supported: 1, required: 1 }
     }
+
+    /// What this server reports to `peer` about its log.
+    fn standing(&self, _peer: ServerId) -> Option<Standing> {
+        None
+    }
+
+    /// Called at the end of a handshake with a server of the same cluster id, with what that server
+    /// has reported.
+    fn observe(&self, _peer: ServerId, _verdict: Verdict, _theirs: Option<Standing>) {}
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::HandshakeError;
 use super::identity::{Identity, PeerHistory, Run};
+use super::standing::Standing;
 use crate::limits::CLUSTER_NAME_BYTES_MAX;
 use crate::raft::types::ServerId;
 
@@ -24,6 +25,7 @@ pub(in crate::transport) struct PeerReport {
     pub(super) last_seen: Option<Run>,
     /// The highest cluster version that the sender supports.
     pub(in crate::transport) cluster_version: u32,
+    pub(in crate::transport) standing: Option<Standing>,
 }
 
 /// The fields added in version 6.
@@ -40,12 +42,13 @@ struct Extension6 {
 struct Extension7 {
     /// The highest cluster version that the sender supports.
     cluster_version: u32,
+    standing: Option<Standing>,
 }
 
 /// What an older peer is taken to report.
 impl Default for Extension7 {
     fn default() -> Extension7 {
-        Extension7 { cluster_version: 1 }
+        Extension7 { cluster_version: 1, standing: None }
     }
 }
 
@@ -95,12 +98,12 @@ fn encode(
     }
     if version >= 7 {
         let cluster_version = history.cluster_versions().supported;
-        bytes.extend(to_bytes(&Extension7 { cluster_version }));
+        bytes.extend(to_bytes(&Extension7 { cluster_version, standing: history.standing(peer) }));
     }
     bytes
 }
 
-fn to_bytes(value: &impl Serialize) -> Vec<u8> {
+pub(super) fn to_bytes(value: &impl Serialize) -> Vec<u8> {
     postcard::to_stdvec(value).expect("writing to memory cannot fail")
 }
 
@@ -111,7 +114,7 @@ fn decode<R: DeserializeOwned>(
     let ((mut identity, receiver, directory), rest): ((Identity, R, _), _) =
         postcard::take_from_bytes(body).map_err(|_| undecodable())?;
     let (Extension6 { membership, last_seen }, rest) = take_extension(version >= 6, rest)?;
-    let (Extension7 { cluster_version }, rest) = take_extension(version >= 7, rest)?;
+    let (Extension7 { cluster_version, standing }, rest) = take_extension(version >= 7, rest)?;
     if !rest.is_empty() {
         return Err(undecodable());
     }
@@ -122,7 +125,7 @@ fn decode<R: DeserializeOwned>(
     identity.directory = directory;
     identity.membership = membership.into_iter().map(|id| ServerId(id.into())).collect();
     identity.has_joined = version >= 6 && identity.membership.is_empty();
-    Ok((PeerReport { identity, last_seen, cluster_version }, receiver))
+    Ok((PeerReport { identity, last_seen, cluster_version, standing }, receiver))
 }
 
 fn take_extension<E: DeserializeOwned + Default>(
@@ -135,6 +138,6 @@ fn take_extension<E: DeserializeOwned + Default>(
     }
 }
 
-fn undecodable() -> HandshakeError {
+pub(super) fn undecodable() -> HandshakeError {
     HandshakeError::Malformed("its body cannot be decoded")
 }

@@ -20,6 +20,7 @@ mod checks;
 mod error;
 mod identity;
 mod message;
+mod standing;
 mod wire;
 
 use std::net::TcpStream;
@@ -29,11 +30,13 @@ use crate::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX, HANDSHAKE_MS_MA
 use crate::raft::types::ServerId;
 use checks::{check_hello, check_version, check_welcome};
 use message::PeerReport;
-use wire::{HELLO, Packet, REFUSAL, WELCOME};
+use standing::RefusalReport;
+use wire::{HELLO, Packet, REFUSAL, REFUSAL_WITH_REPORT, WELCOME};
 
 pub use error::{HandshakeError, Refusal};
 pub use identity::{ClusterVersions, Identity, PeerHistory, Run};
 pub use message::{OLDEST_PEER_PROTOCOL_VERSION, PEER_PROTOCOL_VERSION};
+pub use standing::{LogState, Standing, Verdict};
 
 /// The time allowed for a whole handshake, during which the acceptor may sync a file.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(HANDSHAKE_MS_MAX);
@@ -56,14 +59,29 @@ pub fn initiate(
         if reply.version < version && check_version(reply.version).is_ok() {
             return Err(HandshakeError::Older(reply.version));
         }
-        return Err(HandshakeError::RefusedByPeer(escape(&String::from_utf8_lossy(&reply.body))));
+        let text = escape(&String::from_utf8_lossy(&reply.body));
+        if let Some(verdict) = Verdict::of_text(&text) {
+            history.observe(receiver, verdict, None);
+        }
+        return Err(HandshakeError::RefusedByPeer(text));
     }
     check_version(reply.version).map_err(HandshakeError::Refused)?;
+    if reply.kind == REFUSAL_WITH_REPORT {
+        let (RefusalReport { server, verdict, standing }, text) =
+            postcard::take_from_bytes(&reply.body).map_err(|_| message::undecodable())?;
+        history.observe(server, verdict, Some(standing));
+        return Err(HandshakeError::RefusedByPeer(escape(&String::from_utf8_lossy(text))));
+    }
     if reply.kind != WELCOME {
         return Err(HandshakeError::Malformed("neither a welcome nor a refusal"));
     }
     let peer = message::decode_welcome(version, &reply.body)?;
-    check_welcome(&peer, receiver, ours, history).map_err(HandshakeError::Refused)?;
+    let checked = check_welcome(&peer, receiver, ours, history);
+    if let Some(verdict) = checked.as_ref().map_or_else(Verdict::of, |()| Some(Verdict::Connected))
+    {
+        history.observe(peer.identity.server, verdict, peer.standing);
+    }
+    checked.map_err(HandshakeError::Refused)?;
     Ok(peer.identity)
 }
 
@@ -87,22 +105,38 @@ pub(super) fn accept_report(
     history: &dyn PeerHistory,
     deadline: Instant,
 ) -> Result<PeerReport, HandshakeError> {
-    let refuse = |refusal: Refusal| {
-        let mut body = refusal.to_string().into_bytes();
+    let refuse = |refusal: Refusal, report: Option<RefusalReport>| {
+        let kind = if report.is_some() { REFUSAL_WITH_REPORT } else { REFUSAL };
+        let mut body = report.as_ref().map_or(Vec::new(), message::to_bytes);
+        body.extend(refusal.to_string().into_bytes());
         body.truncate(HANDSHAKE_BYTES_MAX);
-        let packet = Packet { version: PEER_PROTOCOL_VERSION, kind: REFUSAL, body };
+        let packet = Packet { version: PEER_PROTOCOL_VERSION, kind, body };
         // Best effort: the caller logs the reason whether or not the dialler receives it.
         drop(wire::send(stream, &packet, deadline));
         HandshakeError::Refused(refusal)
     };
     let Packet { version, kind, body } = wire::receive(stream, deadline)?;
-    check_version(version).map_err(refuse)?;
+    check_version(version).map_err(|refusal| refuse(refusal, None))?;
     if kind != HELLO {
         return Err(HandshakeError::Malformed("not a hello"));
     }
     let (peer, receiver) = message::decode_hello(version, &body)?;
-    check_hello(&peer, receiver, ours, peers, history).map_err(refuse)?;
-    let body = message::encode_welcome(version, ours, peer.identity.server, history);
+    let (dialler, checked) =
+        (peer.identity.server, check_hello(&peer, receiver, ours, peers, history));
+    let verdict = checked.as_ref().map_or_else(Verdict::of, |()| Some(Verdict::Welcomed));
+    if let Some(verdict) = verdict {
+        history.observe(dialler, verdict, peer.standing);
+    }
+    if let Err(refusal) = checked {
+        let report = verdict.zip(peer.standing.and(history.standing(dialler)));
+        let report = report.map(|(verdict, standing)| RefusalReport {
+            server: ours.server,
+            verdict,
+            standing,
+        });
+        return Err(refuse(refusal, report));
+    }
+    let body = message::encode_welcome(version, ours, dialler, history);
     wire::send(stream, &Packet { version, kind: WELCOME, body }, deadline)?;
     Ok(peer)
 }

@@ -19,6 +19,8 @@ const CRC_BYTES: usize = 4;
 pub(super) const HELLO: u8 = 1;
 pub(super) const WELCOME: u8 = 2;
 pub(super) const REFUSAL: u8 = 3;
+/// A refusal whose text follows a `RefusalReport`. It answers only a hello that has a standing.
+pub(super) const REFUSAL_WITH_REPORT: u8 = 4;
 
 pub(super) struct Packet {
     pub(super) version: u32,

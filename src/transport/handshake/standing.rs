@@ -1,0 +1,82 @@
+//! What two servers with the same cluster id learn about each other's logs, even if one refuses the
+//! other.
+
+use serde::{Deserialize, Serialize};
+
+use super::error::Refusal;
+use crate::raft::types::{EntryId, ServerId};
+
+/// How far a server's log has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum LogState {
+    /// It is as `init` or `restore` left it.
+    Empty,
+    /// A leader has been elected.
+    Started,
+    /// It holds a client's write or a membership change, or has been compacted.
+    Used,
+}
+
+/// What a server reports to one peer about its place in the cluster, since protocol version 7.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Standing {
+    /// The sender's log.
+    pub log: LogState,
+    /// A committed entry at which the receiver is not a member.
+    pub removed_at: Option<EntryId>,
+}
+
+/// How a handshake with a server of the same cluster id has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Verdict {
+    /// This server dialled, and each side has accepted the other.
+    Connected,
+    /// This server has accepted the dialler, which may still refuse it.
+    Welcomed,
+    /// The identities agree, but the acceptor's `cluster.toml` does not name the dialler.
+    NotListed,
+    /// The two data directories cannot be part of one cluster.
+    Conflict,
+}
+
+impl Verdict {
+    /// `None` if the refusal concerns another cluster, or does not identify a peer.
+    pub(super) fn of(refusal: &Refusal) -> Option<Verdict> {
+        match refusal {
+            Refusal::Unknown { .. } => Some(Verdict::NotListed),
+            Refusal::Origin { .. }
+            | Refusal::Membership { .. }
+            | Refusal::Founder(_)
+            | Refusal::History(_) => Some(Verdict::Conflict),
+            Refusal::Version { .. }
+            | Refusal::Cluster { .. }
+            | Refusal::Server { .. }
+            | Refusal::Itself(_)
+            | Refusal::Twice { .. } => None,
+        }
+    }
+
+    /// The verdict of a peer older than version 7, whose refusal is only text.
+    pub(super) fn of_text(refusal: &str) -> Option<Verdict> {
+        const CONFLICTS: [&str; 6] = [
+            "do not begin with the same data",
+            "would count different majorities",
+            "is an initial member of the cluster",
+            "comes with another data directory",
+            "comes with incarnation",
+            "comes twice with incarnation",
+        ];
+        CONFLICTS.iter().any(|words| refusal.contains(words)).then_some(Verdict::Conflict)
+    }
+}
+
+/// What precedes the text of a refusal that has a verdict.
+#[derive(Serialize, Deserialize)]
+pub(super) struct RefusalReport {
+    pub(super) server: ServerId,
+    pub(super) verdict: Verdict,
+    pub(super) standing: Standing,
+}
