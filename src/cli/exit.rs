@@ -44,7 +44,6 @@ Exit codes:
    7  disk error: a write or sync failed
    8  disk full: not enough space to start
   10  refused, not executed: try again
-  11  unknown whether it was executed
   12  not found, or the condition is false";
 
 /// A one-line error message and its exit code.

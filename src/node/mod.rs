@@ -76,6 +76,7 @@ fn run(config: &Effective, logger: &Logger) -> Result<(), ServeError> {
     let (shutdown_sender, shutdown_reasons) = crossbeam_channel::bounded(4);
     let is_starting = Arc::new(AtomicBool::new(true));
     shutdown::exit_on_panic(logger.clone());
+    shutdown::forward_disk_failures(shutdown_sender.clone());
     shutdown::forward_signals(shutdown_sender.clone(), logger.clone(), Arc::clone(&is_starting))?;
 
     // Never dropped: the directory must stay locked for as long as any thread may write to it.
@@ -92,6 +93,10 @@ fn run(config: &Effective, logger: &Logger) -> Result<(), ServeError> {
     })?;
     spawn("startup-gate", move || refuser.refuse_requests())?;
     let (state, storage) = recovery::recover(config, &directory, &progress)?;
+    // Recovery carries on without what it can spare, but a failed disk must not serve.
+    if let Ok(ShutdownReason::Disk(error)) = shutdown_reasons.try_recv() {
+        return Err(error.into());
+    }
     is_starting.store(false, Ordering::Release);
 
     let node = start::start_threads(config, state, storage, peer_listener, shutdown_sender)?;

@@ -65,7 +65,8 @@ pub fn start_threads(
         let wakeups = log_writer_wakeups;
         let writer = LogWriter { node, wakeups, journal, format, segment_tasks, disk_monitor };
         let Err(error) = writer.run();
-        channels.shutdown.send(ShutdownReason::Disk(error)).expect("the main thread waits for it");
+        // The main thread may have stopped listening: the disk has reported the failure too.
+        drop(channels.shutdown.send(ShutdownReason::Disk(error)));
     })?;
     start(&node, "applier", move |node| applier::run(&node, &apply_batches))?;
     start(&node, "snapshotter", move |node| {

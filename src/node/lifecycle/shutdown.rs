@@ -17,6 +17,8 @@ use crate::observe::logger::Logger;
 use crate::raft::types::Term;
 use crate::raft::{Raft, RoleName};
 use crate::server::Server;
+use crate::storage::disk::failure;
+use crate::storage::journal::JournalError;
 
 /// How long the last log lines may take to be written.
 pub const LOG_FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
@@ -50,6 +52,15 @@ pub fn forward_signals(
             }
         }
     })
+}
+
+/// Turns a failed write or sync of any file, on any thread, into a [`ShutdownReason`].
+pub fn forward_disk_failures(shutdown: Sender<ShutdownReason>) {
+    failure::on_failure(move |doing, file, source| {
+        let error = JournalError::Io { doing, file: file.to_path_buf(), source };
+        // If the channel is full, the server is about to stop anyway.
+        drop(shutdown.try_send(ShutdownReason::Disk(error)));
+    });
 }
 
 /// Makes a panic in any thread end the process: a server that lacks one of its threads is worse
@@ -160,7 +171,6 @@ mod tests {
     use crate::gateway::{ClientId, Request, Slot};
     use crate::kv::command::Query;
     use crate::node::shared::testing::Harness;
-    use crate::storage::journal::JournalError;
 
     /// A requested shutdown must not hide the failure from the operator.
     #[test]

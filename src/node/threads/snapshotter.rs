@@ -1,7 +1,8 @@
 //! The snapshotter: writes this server's snapshots, and stores those that a leader sends (§7).
 //!
-//! Both take seconds for a large store, while the applier only makes a copy-on-write view. A
-//! failure here is not fatal: without a new snapshot the log just stays longer.
+//! Both take seconds for a large store, while the applier only makes a copy-on-write view. A full
+//! disk or a damaged snapshot is not fatal here: without a new snapshot the log just stays longer.
+//! A failed write or sync ends the server, as it does everywhere (`storage/disk/failure.rs`).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

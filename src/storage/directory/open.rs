@@ -5,7 +5,6 @@
 //! writes acknowledged since. So `open` first syncs every file, the directories, and their parents.
 
 use std::fs::{self, File};
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -23,8 +22,8 @@ use super::layout::{
 };
 use super::lock::lock;
 use super::volume::warnings;
-use crate::storage::disk::RealDisk;
 use crate::storage::disk::replace::replace;
+use crate::storage::disk::{Disk, DiskFile, RealDisk};
 
 /// An open data directory. Dropping it releases the lock.
 #[derive(Debug)]
@@ -92,10 +91,11 @@ impl DataDirectory {
 
     /// Times one sync of 4 KiB, a lower bound on the latency of every write.
     pub fn measure_sync_latency(&self) -> Result<Duration, DirectoryError> {
-        let path = self.path.join(TMP).join("sync-probe");
-        let mut file = File::create(&path).map_err(io_error("creating", &path))?;
+        let disk = open_disk(&self.path.join(TMP))?;
+        let path = disk.path("sync-probe");
+        let mut file = disk.create("sync-probe").map_err(io_error("creating", &path))?;
         let started = Instant::now();
-        let synced = file.write_all(&[0; 4096]).and_then(|()| file.sync_data());
+        let synced = file.write_at(0, &[0; 4096]).and_then(|()| file.sync());
         let latency = started.elapsed();
         synced.and_then(|()| fs::remove_file(&path)).map_err(io_error("writing", &path))?;
         Ok(latency)

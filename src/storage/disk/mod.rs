@@ -13,6 +13,7 @@
 //! [`RecordingDisk`] enumerates all of them. [`Throttle`] slows background I/O down.
 
 mod crash_states;
+pub(crate) mod failure;
 mod memory;
 pub(crate) mod model;
 mod real;

@@ -3,13 +3,14 @@
 //! All syncs go through `File::sync_data` and `File::sync_all`. On Linux these are `fdatasync` and
 //! `fsync`. On macOS, where `fsync` does not flush the drive's write cache, the standard library
 //! implements both with `F_FULLFSYNC`. Calling `fsync` directly would lose durability there.
+//! The result of every write and sync passes through `failure`.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use super::{Disk, DiskFile, DiskReader, Throttle};
+use super::{Disk, DiskFile, DiskReader, Throttle, failure};
 use crate::limits::TRUNCATE_STEP_BYTES;
 
 /// A directory of the operating system.
@@ -45,7 +46,7 @@ impl Disk for RealDisk {
     }
 
     fn open(&self, name: &str) -> io::Result<RealFile> {
-        Ok(RealFile { file: File::open(self.path(name))? })
+        Ok(RealFile { file: File::open(self.path(name))?, path: self.path(name) })
     }
 
     fn create(&self, name: &str) -> io::Result<RealFile> {
@@ -54,11 +55,12 @@ impl Disk for RealDisk {
         // The umask may have cleared bits of the mode (S97). Some network file systems refuse every
         // chmod, which leaves the file no less private.
         let _ = file.set_permissions(fs::Permissions::from_mode(0o600));
-        Ok(RealFile { file })
+        Ok(RealFile { file, path: self.path(name) })
     }
 
     fn reopen(&self, name: &str) -> io::Result<RealFile> {
-        Ok(RealFile { file: OpenOptions::new().write(true).open(self.path(name))? })
+        let path = self.path(name);
+        Ok(RealFile { file: OpenOptions::new().write(true).open(&path)?, path })
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -70,7 +72,7 @@ impl Disk for RealDisk {
     }
 
     fn remove_unread(&self, name: &str, throttle: &Throttle) -> io::Result<()> {
-        let opened = OpenOptions::new().write(true).open(self.path(name));
+        let opened = self.reopen(name);
         self.remove(name)?;
         // Otherwise a crash could bring the name back, with a truncated file behind it.
         self.sync_directory()?;
@@ -82,7 +84,7 @@ impl Disk for RealDisk {
     }
 
     fn sync_directory(&self) -> io::Result<()> {
-        self.handle.sync_all()
+        failure::synced(&self.directory, self.handle.sync_all())
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -93,13 +95,13 @@ impl Disk for RealDisk {
 /// Truncates a file to zero in steps. A file system frees all blocks of a file in one transaction,
 /// and if it is mounted with `discard`, the journal's syncs wait for that transaction. Syncing
 /// after each step splits it into short ones.
-fn free_in_steps(file: &File, throttle: &Throttle) -> io::Result<()> {
+fn free_in_steps(RealFile { file, path }: &RealFile, throttle: &Throttle) -> io::Result<()> {
     let mut length_bytes = file.metadata()?.len();
     while length_bytes > 0 {
         length_bytes = length_bytes.saturating_sub(TRUNCATE_STEP_BYTES);
         throttle.run(|| {
             file.set_len(length_bytes)?;
-            file.sync_all()
+            failure::synced(path, file.sync_all())
         })?;
     }
     Ok(())
@@ -109,15 +111,17 @@ fn free_in_steps(file: &File, throttle: &Throttle) -> io::Result<()> {
 #[derive(Debug)]
 pub struct RealFile {
     file: File,
+    /// The path under which it was opened.
+    path: PathBuf,
 }
 
 impl DiskFile for RealFile {
     fn write_at(&mut self, offset_bytes: u64, bytes: &[u8]) -> io::Result<()> {
-        self.file.write_all_at(bytes, offset_bytes)
+        failure::written(&self.path, self.file.write_all_at(bytes, offset_bytes))
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        self.file.sync_data() // includes the file length
+        failure::synced(&self.path, self.file.sync_data()) // includes the file length
     }
 }
 
