@@ -216,7 +216,7 @@ impl DiskMonitor {
             log::info!("starting a new segment to free the last one");
         }
         let Usage { used_bytes, limit_bytes, .. } = usage;
-        self.report(server, Space { level: decision.level, used_bytes, limit_bytes });
+        self.report(server, Space { level: decision.level, used_bytes, limit_bytes }, needs);
         if decision.wants_snapshot && !is_saving {
             self.request_snapshot(server, free.bytes >= needs.snapshot_bytes);
         }
@@ -282,20 +282,27 @@ impl DiskMonitor {
         }
     }
 
-    fn report(&mut self, server: &SharedServer, space: Space) {
+    fn report(&mut self, server: &SharedServer, space: Space, needs: Needs) {
         let Space { level, used_bytes: used, limit_bytes: limit } = space;
         let has_changed = mem::replace(&mut self.space, space).level != level;
+        let cause = match self.quota_bytes == limit {
+            true => "the limit is storage.quota_bytes",
+            false if self.is_refused => "the file system refuses to allocate more",
+            false => "the limit is the space on the file system",
+        };
+        let reserve = needs.snapshot_bytes + needs.reserve_bytes;
         match level {
             Level::Ample if !has_changed => return,
             _ if !has_changed => {}
             Level::Ample => log::info!("disk space is available again used={used} limit={limit}"),
             Level::Low => log::error!(
-                "disk full used={used} limit={limit}: writes that need space are refused; \
+                "disk full used={used} limit={limit} reserve={reserve}: {cause}, and the reserve \
+                 is kept for a snapshot and for deletions; writes that need space are refused; \
                  deletions and reads continue"
             ),
             Level::None => log::error!(
-                "disk full used={used} limit={limit}: only terms and votes are stored, and no \
-                 entry is acknowledged; reads continue"
+                "disk full used={used} limit={limit} reserve={reserve}: {cause}; only terms and \
+                 votes are stored, and no entry is acknowledged; reads continue"
             ),
         }
         server.update(|server| server.set_space(space));

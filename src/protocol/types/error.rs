@@ -356,14 +356,18 @@ impl fmt::Display for Refused {
             Refused::Busy(text) => formatter.write_str(text),
             Refused::NoSpace { server, used_bytes, limit_bytes } => write!(
                 formatter,
-                "{used_bytes}/{limit_bytes} bytes used on server {server}: the disk is full; \
-                 nothing was executed, reads still work, deletions free space"
+                "{used_bytes}/{limit_bytes} bytes used on server {server}, and the other {} are \
+                 the reserve for a snapshot and for deletions; the limit is the lower of \
+                 storage.quota_bytes and the space on its file system, and its log says which; \
+                 nothing was executed, reads still work, deletions free space",
+                limit_bytes.saturating_sub(*used_bytes)
             ),
             Refused::StoreFull { used_bytes, limit_bytes } => write!(
                 formatter,
                 "{used_bytes}/{limit_bytes} bytes of memory used by keys and values \
-                 (limits.store_bytes); nothing was executed, reads still work, deletions free \
-                 memory"
+                 (limits.store_bytes, by default a third of the memory: the rest is the reserve \
+                 for the log, snapshots and clients); nothing was executed, reads still work, \
+                 deletions free memory"
             ),
             Refused::Loading { doing, seconds } => write!(
                 formatter,
