@@ -1,5 +1,6 @@
 //! Tests of the whole state machine: against a reference model, and rule by rule.
 
+mod budget;
 mod changes;
 mod coalesce;
 mod expiry;
@@ -7,6 +8,7 @@ mod machine;
 mod model;
 mod model_agrees;
 mod once;
+mod range;
 mod scan;
 mod snapshot;
 pub(super) mod strategies;
@@ -28,6 +30,14 @@ struct Server {
 }
 
 impl Server {
+    fn at_version_2() -> Server {
+        use super::cluster::{ClusterVersion, Control};
+        let mut server = Server::default();
+        let raise = Control::RaiseVersion(ClusterVersion::V2);
+        server.machine.apply_control(1, 0, &raise, &mut server.changes);
+        server
+    }
+
     fn write(&mut self, write: impl Into<Write>) -> Outcome {
         self.now_ms += 1;
         let index = self.machine.applied_index() + 1;

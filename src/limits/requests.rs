@@ -58,10 +58,13 @@ pub const REPLY_BYTES_FLOOR: usize = 64 * 1024;
 /// clients may be waiting for.
 pub const REPLY_BYTES_CEILING: usize = 64 * 1024 * 1024;
 
-/// Maximum number of key-value pairs that RANGE and PREFIX return.
+/// Highest LIMIT of RANGE and PREFIX, and the default size of a page.
 pub const RANGE_PAIRS_MAX: usize = 1000;
 
-/// RANGE and PREFIX stop early once the keys and values of the reply reach this size.
+/// Maximum number of pairs that RANGE and PREFIX return without LIMIT or CURSOR. More are an error.
+pub const UNPAGED_RANGE_PAIRS_MAX: usize = 10_000;
+
+/// A page of RANGE or PREFIX ends early once its keys and values reach this size.
 pub const RANGE_BYTES_MAX: usize = 1024 * 1024;
 
 /// Maximum number of keys that SCAN visits for one page, whatever COUNT requests.

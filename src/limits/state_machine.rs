@@ -13,6 +13,14 @@ pub const QUERY_WORK_MAX: usize = 4096;
 /// move to another thread, so it blocks the applier while it runs.
 pub const TRANSACTION_WORK_MAX: usize = 10_000;
 
+/// Maximum number of bytes by which the APPENDs, SETRANGEs and COPYs of one transaction lengthen
+/// values in total.
+pub const TRANSACTION_CREATED_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// Maximum total size of the values that the APPENDs, SETRANGEs, COPYs and RENAMEs of one
+/// transaction write, and that its GETRANGEs return. Each is copied or hashed as a whole.
+pub const TRANSACTION_PROCESSED_BYTES_MAX: usize = 256 * 1024 * 1024;
+
 /// Maximum number of expired keys that an entry removes before its command runs. Removal delays the
 /// command, most of all just after a snapshot has started, when every modified node is copied.
 pub const EXPIRED_PER_ENTRY_MAX: usize = 256;

@@ -11,6 +11,8 @@ mod compaction;
 mod connections;
 mod data_model;
 mod drivers;
+#[cfg(target_os = "linux")]
+mod failed_syncs;
 mod failover;
 mod fault_injection;
 mod full_disk;
@@ -21,6 +23,7 @@ mod membership;
 mod memory;
 #[cfg(target_os = "linux")]
 mod overload;
+mod paging;
 #[cfg(target_os = "linux")]
 mod partitions;
 mod restore_crashes;

@@ -152,8 +152,8 @@ const INVALID_REQUESTS: &[(&str, &str, &str)] = &[
         "NOTINT the result would be out of range for a 64-bit integer; unchanged",
         "ERR increment or decrement would overflow",
     ),
-    ("PREFIX a LIMIT", "ERR PREFIX: expected LIMIT n, got LIMIT", SYNTAX),
-    ("RANGE a b COUNT 3", "ERR RANGE: expected LIMIT n, got COUNT", SYNTAX),
+    ("PREFIX a LIMIT", "ERR PREFIX: expected LIMIT n or CURSOR cursor, got LIMIT", SYNTAX),
+    ("RANGE a b COUNT 3", "ERR RANGE: expected LIMIT n or CURSOR cursor, got COUNT", SYNTAX),
     (
         "RANGE a b LIMIT 1001",
         "ERR RANGE: LIMIT takes a number from 1 to 1000",

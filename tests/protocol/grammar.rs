@@ -60,7 +60,9 @@ const REQUESTS: &[(&str, &str)] = &[
     ("EXPIRETIME k", "EXPIRETIME k"),
     ("PEXPIRETIME k", "PEXPIRETIME k"),
     ("RANGE a b LIMIT 5", "RANGE a b LIMIT 5"),
-    ("PREFIX ca", "RANGE ca cb LIMIT 1000"),
+    ("PREFIX ca", "RANGE ca cb"),
+    ("RANGE a LIMIT 5", "RANGE a LIMIT 5"),
+    ("PREFIX ca CURSOR k6361", "RANGE \"ca\\x00\" cb LIMIT 1000 CURSOR 0"),
     ("SCAN 0", "SCAN 0 COUNT 10"),
     (
         "SCAN 18446744073709551615 COUNT 99999 MATCH a* TYPE string",

@@ -13,6 +13,7 @@ mod compat;
 pub mod encoding;
 mod outcome;
 mod query;
+pub(crate) mod range;
 mod render;
 mod size;
 mod write;
@@ -24,6 +25,7 @@ pub use compat::*;
 pub(super) use outcome::QueryContext;
 pub use outcome::{DeferredQuery, Outcome};
 pub use query::{DeadlineFormat, Query};
+pub use range::RangeLimit;
 pub use write::{
     Command, Condition, Deadline, ExpireCondition, Expiry, Operation, RequestId, SetReply, Watch,
     Write,

@@ -63,13 +63,14 @@ pub enum Query {
         /// The keys.
         keys: Vec<Bytes>,
     },
-    /// RANGE from to [LIMIT n] and PREFIX p [LIMIT n] → `List`: key, value, key, value … in order.
+    /// RANGE and PREFIX → `List`: key, value, key, value … in order; or `TooMany` or `ReplyTooBig`
+    /// if they do not fit in a reply. With CURSOR → `List` of the next cursor and such a list.
     Range {
         /// The inclusive lower bound.
         from: Bytes,
         /// The exclusive upper bound, if any.
         to: Option<Bytes>,
-        /// Maximum number of pairs.
+        /// Maximum number of pairs, or another [`RangeLimit`](super::RangeLimit).
         pairs_max: usize,
     },
     /// SCAN cursor [MATCH glob] [COUNT n] → `List` of the next cursor, as a decimal `Value`, and a

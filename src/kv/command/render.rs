@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::{
     Bytes, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Operation, Query,
-    SetReply, Write,
+    RangeLimit, SetReply, Write,
 };
 
 /// Longer keys and values are truncated.
@@ -140,11 +140,14 @@ impl fmt::Display for Query {
             Query::Length { key } => write!(formatter, "STRLEN {}", Shown(key)),
             Query::GetEach { keys } => many(formatter, "GET", keys),
             Query::GetMany { keys } => many(formatter, "MGET", keys),
-            Query::Range { from, to: Some(to), pairs_max } => {
-                write!(formatter, "RANGE {} {} LIMIT {pairs_max}", Shown(from), Shown(to))
-            }
-            Query::Range { from, to: None, pairs_max } => {
-                write!(formatter, "RANGE {} (end) LIMIT {pairs_max}", Shown(from))
+            Query::Range { from, to, pairs_max } => {
+                write!(formatter, "RANGE {}", Shown(from))?;
+                to.iter().try_for_each(|to| write!(formatter, " {}", Shown(to)))?;
+                match RangeLimit::of(*pairs_max) {
+                    RangeLimit::All => Ok(()),
+                    RangeLimit::First(pairs) => write!(formatter, " LIMIT {pairs}"),
+                    RangeLimit::Page(pairs) => write!(formatter, " LIMIT {pairs} CURSOR 0"),
+                }
             }
             Query::Scan { cursor, pattern: None, count } => {
                 write!(formatter, "SCAN {cursor} COUNT {count}")

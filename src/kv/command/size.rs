@@ -1,6 +1,6 @@
 //! Size estimates, by which requests are admitted or refused before they execute.
 
-use super::{Bytes, Command, Condition, Operation, Query, Write};
+use super::{Bytes, Command, Condition, Operation, Query, RangeLimit, Write};
 use crate::limits::{KEY_BYTES_MAX, REPLY_BYTES_MAX, SCAN_KEYS_MAX, VALUE_BYTES_MAX};
 
 /// Estimated fixed size of a command or query, excluding its keys and values.
@@ -163,7 +163,9 @@ impl Query {
                 if is_known { bytes.min(VALUE_BYTES_MAX) } else { VALUE_BYTES_MAX }
             }
             Query::Keys { .. } => REPLY_BYTES_MAX,
-            Query::Range { pairs_max, .. } => pairs_max.saturating_mul(2 * ITEM_BYTES),
+            Query::Range { pairs_max, .. } => {
+                RangeLimit::of(*pairs_max).returned_max() * 2 * ITEM_BYTES
+            }
             Query::Scan { count, .. } => count.min(&SCAN_KEYS_MAX) * 2 * ITEM_BYTES,
             Query::GetMany { keys } => keys.len() * 2 * ITEM_BYTES,
             _ => 0,

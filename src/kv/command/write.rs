@@ -242,7 +242,9 @@ pub enum Write {
     /// deleted or has expired since WATCH, or if WATCH is too old to tell.
     ///
     /// The operations run in isolation, and a failing one does not roll back the others. An
-    /// operation whose outcome does not fit in the reply is not executed: `ReplyTooBig`.
+    /// operation whose outcome does not fit in the reply is not executed: `ReplyTooBig`. From
+    /// cluster version 2 on, a transaction that would create or process too many bytes is not
+    /// executed at all: `TooBig`.
     Transaction {
         /// The watched keys.
         watches: Vec<Watch>,

@@ -11,13 +11,15 @@
 //! | `mod.rs`, `query.rs` | dispatch of commands and of queries |
 //! | `strings.rs` | the string type; each data type has one file |
 //! | `keys.rs`, `expiry.rs` | commands on keys of any type, and on their deadlines |
-//! | `scan.rs`, `glob.rs` | queries over many keys, and their patterns |
-//! | `transaction.rs` | MULTI, EXEC and WATCH |
+//! | `range.rs`, `scan.rs`, `glob.rs` | queries over many keys, and their patterns |
+//! | `transaction.rs`, `budget.rs` | MULTI, EXEC and WATCH, and what a transaction may cost |
 
+mod budget;
 mod expiry;
 pub mod glob;
 mod keys;
 mod query;
+mod range;
 mod scan;
 mod strings;
 mod transaction;

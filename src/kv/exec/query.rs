@@ -6,7 +6,7 @@
 
 use super::integer;
 use super::strings::value_or_nothing;
-use crate::kv::command::{DeferredQuery, Outcome, Query, QueryContext};
+use crate::kv::command::{DeferredQuery, Outcome, Query, QueryContext, RangeLimit};
 use crate::kv::store::Store;
 
 impl DeferredQuery {
@@ -37,10 +37,11 @@ impl Store {
             // The reply limit applies to each GET separately.
             Query::GetEach { keys } => return self.get_each(keys, &context),
             Query::Keys { .. } => None,
-            // A RANGE is slow if it has to skip many expired keys.
+            // A RANGE is slow if it visits many keys. It applies the reply limit itself, but not to
+            // the cursor, or a pair that just fits could never be paged past.
             Query::Range { .. } => match self.evaluate(query, &mut context) {
                 Outcome::TooMany { .. } => None,
-                outcome => Some(outcome),
+                outcome => return outcome,
             },
             _ => Some(self.evaluate(query, &mut context)),
         };
@@ -69,7 +70,7 @@ impl Store {
                 Outcome::List(keys.iter().map(|key| value_or_nothing(self.get(key))).collect())
             }
             Query::Range { from, to, pairs_max } => {
-                self.range(from, to.as_ref(), *pairs_max, context)
+                self.range(from, to.as_ref(), RangeLimit::of(*pairs_max), context)
             }
             Query::Scan { cursor, pattern, count } => {
                 self.scan(*cursor, pattern.as_ref(), *count, context)

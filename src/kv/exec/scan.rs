@@ -1,4 +1,4 @@
-//! Queries over many keys: SCAN, KEYS, RANGE and PREFIX.
+//! Queries over many keys: SCAN and KEYS.
 //!
 //! Each charges the keys that it visits to the query's work budget. `store/scan_order.rs` explains
 //! SCAN's cursors.
@@ -6,9 +6,7 @@
 use super::glob;
 use crate::kv::command::{Bytes, Outcome, QueryContext};
 use crate::kv::store::Store;
-use crate::limits::{
-    QUERY_WORK_MAX, RANGE_BYTES_MAX, RANGE_PAIRS_MAX, SCAN_KEYS_MAX, TRANSACTION_WORK_MAX,
-};
+use crate::limits::{RANGE_PAIRS_MAX, SCAN_KEYS_MAX, TRANSACTION_WORK_MAX};
 
 /// The cost of visiting a key: 1, plus more if matching the pattern may be slow.
 fn work(key: &[u8], pattern: Option<&Bytes>) -> usize {
@@ -78,37 +76,5 @@ impl Store {
             }
         }
         Outcome::List(keys)
-    }
-
-    /// RANGE and PREFIX. An oversized range ends early and the client continues after the last key,
-    /// so at least one pair is returned if there is any.
-    pub(super) fn range(
-        &self,
-        from: &Bytes,
-        to: Option<&Bytes>,
-        pairs_max: usize,
-        context: &mut QueryContext,
-    ) -> Outcome {
-        let pairs_max = pairs_max.min(RANGE_PAIRS_MAX);
-        let bytes_max = RANGE_BYTES_MAX.min(context.reply_bytes_max);
-        let mut list = Vec::new();
-        let mut bytes = 0;
-        for (key, found) in self.iter_from(from) {
-            if list.len() == 2 * pairs_max || to.is_some_and(|to| key >= to) {
-                break;
-            }
-            if context.work_left == 0 {
-                return Outcome::TooMany { keys_max: QUERY_WORK_MAX };
-            }
-            context.work_left -= 1;
-            let Some(found) = found else { continue };
-            bytes += key.len() + found.value.len();
-            if bytes > bytes_max && !list.is_empty() {
-                break;
-            }
-            list.push(Outcome::Value(key.clone()));
-            list.push(Outcome::Value(found.value.clone()));
-        }
-        Outcome::List(list)
     }
 }

@@ -13,7 +13,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::kv::command::{Change, Command, Operation, Outcome, QueryContext, SetReply, Watch};
+use super::budget::Usage;
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::command::{
+    Change, Command, Operation, Outcome, Query, QueryContext, SetReply, Watch,
+};
 use crate::kv::store::{EntryContext, Store};
 use crate::limits::{REPLY_BYTES_MAX, TRANSACTION_WORK_MAX};
 
@@ -28,6 +32,27 @@ impl Store {
         if watches.iter().any(|watch| self.has_changed(watch)) {
             return Outcome::Aborted;
         }
+        if entry.version >= ClusterVersion::V2 && self.may_exceed_budget(&operations) {
+            let mut trial = EntryContext { changes: &mut Vec::new(), unreported: None, ..*entry };
+            let usage = Some(Usage::default());
+            let outcome = self.clone().run_operations(&mut trial, operations.clone(), usage);
+            if matches!(outcome, Outcome::TooBig { .. }) {
+                return outcome;
+            }
+        }
+        let outcome = self.run_operations(entry, operations, None);
+        self.report_changes(entry);
+        outcome
+    }
+
+    /// Returns the `List` of outcomes. With `usage`, it stops with `TooBig` at the first operation
+    /// that is over the budget.
+    fn run_operations(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        operations: Vec<Operation>,
+        mut usage: Option<Usage>,
+    ) -> Outcome {
         entry.unreported = Some(Vec::new());
         let applied_index = entry.index;
         let now_ms = self.clock_ms();
@@ -38,16 +63,31 @@ impl Store {
         let mut bytes_left = reply_bytes_max;
         let mut outcomes = Vec::with_capacity(operations.len());
         for operation in operations {
+            let charge = usage.as_mut().map(|usage| (usage, self.charge_for(&operation)));
+            let mut reply_bytes = None;
             let outcome = match operation {
                 // Check before executing, because GETDEL deletes the only copy of the value.
                 Operation::Command(command) if self.returned_bytes(&command) > bytes_left => {
                     Outcome::ReplyTooBig { bytes_max: reply_bytes_max }
                 }
                 Operation::Command(command) => self.execute(entry, command),
+                Operation::Query(Query::Range { from, to, pairs_max })
+                    if entry.version == ClusterVersion::V1 =>
+                {
+                    let (outcome, bytes) =
+                        self.range_at_version_1(&from, to.as_ref(), pairs_max, &mut context);
+                    reply_bytes = Some(bytes);
+                    outcome
+                }
                 Operation::Query(query) => self.evaluate(&query, &mut context),
             };
+            if let Some((usage, charge)) = charge
+                && let Err(too_big) = usage.add(charge, self, &outcome)
+            {
+                return too_big;
+            }
             // The outcome only references its values, so nothing large has been allocated yet.
-            outcomes.push(match bytes_left.checked_sub(outcome.bytes()) {
+            outcomes.push(match bytes_left.checked_sub(reply_bytes.unwrap_or(outcome.bytes())) {
                 Some(left) => {
                     bytes_left = left;
                     outcome
@@ -55,7 +95,6 @@ impl Store {
                 None => Outcome::ReplyTooBig { bytes_max: reply_bytes_max },
             });
         }
-        self.report_changes(entry);
         Outcome::List(outcomes)
     }
 

@@ -28,7 +28,6 @@ impl Change {
 pub(in crate::kv) struct EntryContext<'a> {
     pub(in crate::kv) index: u64,
     /// The cluster version, which decides the rules for this entry.
-    #[allow(dead_code)]
     pub(in crate::kv) version: ClusterVersion,
     pub(in crate::kv) changes: &'a mut Vec<Change>,
     /// `Some` during a transaction: the keys changed so far, which are reported when it ends.

@@ -3,7 +3,9 @@
 
 use crate::kv::command::*;
 use crate::kv::glob;
-use crate::limits::REPLY_BYTES_MAX;
+use crate::limits::{
+    REPLY_BYTES_MAX, TRANSACTION_CREATED_BYTES_MAX, TRANSACTION_PROCESSED_BYTES_MAX,
+};
 
 /// A key with its value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,6 +25,8 @@ pub(super) struct Model {
     answers: Vec<(Bytes, Outcome)>,
     clock_ms: i128,
     index: u64,
+    /// Transactions have a budget, as from cluster version 2 on.
+    pub(super) has_budgets: bool,
 }
 
 impl Model {
@@ -45,6 +49,11 @@ impl Model {
                 };
                 if watches.iter().any(has_changed) {
                     return Outcome::Aborted;
+                }
+                if self.has_budgets
+                    && let Some(too_big) = self.clone().exceeded_budget(operations)
+                {
+                    return too_big;
                 }
                 let mut bytes_left = REPLY_BYTES_MAX;
                 let each = |operation: &Operation| {
@@ -79,6 +88,42 @@ impl Model {
                 }
             }
         }
+    }
+
+    fn exceeded_budget(mut self, operations: &[Operation]) -> Option<Outcome> {
+        let (mut created, mut processed) = (0, 0);
+        for operation in operations {
+            let before = self.clone();
+            let length = |model: &Model, key| model.find(key).map_or(0, |pair| pair.value.len());
+            match operation {
+                Operation::Command(command) => drop(self.execute(command)),
+                Operation::Query(query @ Query::GetRange { .. }) => {
+                    processed += self.query(query, self.clock_ms).bytes();
+                }
+                Operation::Query(_) => {}
+            }
+            match operation {
+                Operation::Command(Command::Rename { new_key, .. }) => {
+                    processed += length(&self, new_key);
+                }
+                Operation::Command(
+                    Command::Append { key, .. }
+                    | Command::SetRange { key, .. }
+                    | Command::Copy { new_key: key, .. },
+                ) => {
+                    processed += length(&self, key);
+                    created += length(&self, key).saturating_sub(length(&before, key));
+                }
+                _ => {}
+            }
+            let budgets = [TRANSACTION_CREATED_BYTES_MAX, TRANSACTION_PROCESSED_BYTES_MAX];
+            for (bytes, bytes_max) in [created, processed].into_iter().zip(budgets) {
+                if bytes > bytes_max {
+                    return Some(Outcome::TooBig { bytes, bytes_max });
+                }
+            }
+        }
+        None
     }
 
     fn find(&self, key: &Bytes) -> Option<Pair> {

@@ -11,7 +11,7 @@ use crate::protocol::introspect::{explain, why};
 use crate::protocol::{Introspection, Reply};
 use crate::raft::types::{Entry, Index, Payload};
 
-/// Bytes of entries that one LOG command shows.
+/// Bytes of commands that one LOG decodes. Of later commands it shows only the size.
 const LOG_BYTES_MAX: usize = 1024 * 1024;
 
 /// Redis settings that clients query, with the values that describe this server: every write is
@@ -58,14 +58,22 @@ fn log_lines(node: &Node, from: u64, count: usize) -> Vec<String> {
         let log = server.raft().log();
         let first = log.base().index.next().max(Index(from));
         let last = log.last_index().min(Index(first.0.saturating_add(count as u64 - 1)));
-        let entries = (first <= last).then(|| log.slice_up_to(first, last, LOG_BYTES_MAX));
+        let entries = (first <= last).then(|| log.slice_up_to(first, last, usize::MAX));
         (entries.unwrap_or_default(), server.raft().commit_index())
     });
-    entries.iter().map(|entry| log_line(entry, commit_index)).collect()
+    let mut decoded_bytes = 0;
+    entries.iter().map(|entry| log_line(entry, commit_index, &mut decoded_bytes)).collect()
 }
 
-fn log_line(entry: &Entry, commit_index: Index) -> String {
+fn log_line(entry: &Entry, commit_index: Index, decoded_bytes: &mut usize) -> String {
+    let is_decoded = *decoded_bytes < LOG_BYTES_MAX;
+    if let Payload::Command(command) = &entry.payload {
+        *decoded_bytes += command.len();
+    }
     let text = match &entry.payload {
+        Payload::Command(command) if !is_decoded => {
+            format!("(a command of {} bytes: see LOG {})", command.len(), entry.id.index)
+        }
         Payload::Noop => "(no-op)".to_owned(),
         Payload::Membership(members) => format!("(members {members})"),
         Payload::Command(command) if let Some(control) = encoding::decode_control(&command.0) => {

@@ -97,21 +97,6 @@ impl<'a> Arguments<'a> {
         parse_integer(&self.argument_of(name)?).ok_or(InvalidRequest::NotInteger)
     }
 
-    /// Parses a final `[LIMIT n]`.
-    pub fn limit(mut self, max: usize) -> Result<usize, InvalidRequest> {
-        let Some(word) = self.next() else {
-            return Ok(max);
-        };
-        let number = self.next();
-        if !is(&word, "LIMIT") || number.is_none() || self.count() > 0 {
-            return Err(self.unexpected("LIMIT n", &word));
-        }
-        let number = number.and_then(|number| usize::try_from(parse_integer(&number)?).ok());
-        number.filter(|number| (1..=max).contains(number)).ok_or_else(|| {
-            InvalidRequest::Other(format!("{}: LIMIT takes a number from 1 to {max}", self.command))
-        })
-    }
-
     /// The error for an unknown option.
     pub fn unexpected(&self, expected: &str, got: &[u8]) -> InvalidRequest {
         InvalidRequest::Syntax(format!(

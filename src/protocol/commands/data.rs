@@ -1,7 +1,7 @@
-//! String and key commands, and range scans.
+//! String and key commands, SCAN and KEYS.
 
 use crate::kv::command::{Bytes, Command, DeadlineFormat, Query, Write, parse_integer};
-use crate::limits::{RANGE_PAIRS_MAX, SCAN_KEYS_MAX};
+use crate::limits::SCAN_KEYS_MAX;
 use crate::protocol::types::{Arity, ClientRequest, InvalidRequest};
 
 use super::Invocation;
@@ -178,29 +178,6 @@ pub fn flush(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest>
         }
         _ => write(Command::Flush),
     }
-}
-
-/// RANGE from to [LIMIT n]
-pub fn range(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let (from, to) = (arguments.bound()?, arguments.bound()?);
-    let pairs_max = arguments.limit(RANGE_PAIRS_MAX)?;
-    read(Query::Range { from, to: Some(to), pairs_max })
-}
-
-/// PREFIX prefix [LIMIT n]
-pub fn prefix(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let from = arguments.key()?;
-    let to = after_prefix(&from);
-    let pairs_max = arguments.limit(RANGE_PAIRS_MAX)?;
-    read(Query::Range { from, to, pairs_max })
-}
-
-/// The exclusive upper bound of a prefix: `ca` → `cb`, `c\xff` → `d`, and none for `\xff`.
-fn after_prefix(prefix: &[u8]) -> Option<Bytes> {
-    let last = prefix.iter().rposition(|byte| *byte != 0xff)?;
-    let mut next = prefix[..=last].to_vec();
-    next[last] += 1;
-    Some(Bytes::from(next))
 }
 
 /// SCAN cursor [MATCH glob] [COUNT n] [TYPE string]

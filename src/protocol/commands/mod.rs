@@ -18,6 +18,7 @@ mod docs;
 mod fault;
 pub mod help;
 mod options;
+mod range;
 mod scripts;
 mod server;
 mod suggest;

@@ -4,7 +4,7 @@ use crate::kv::command::{Command, DeadlineFormat, Query};
 use crate::protocol::types::{Arity, ClientRequest};
 
 use super::{Category, CommandSpec, Invocation, SessionCommand, compat};
-use super::{connection, data, fault, options, scripts, server};
+use super::{connection, data, fault, options, range, scripts, server};
 
 macro_rules! table {
     ($($name:literal $arguments:literal, $arity:expr, $category:ident, $writes:literal,
@@ -153,9 +153,9 @@ table! {
         Arity::at_least(1), Expiry, true, options::get_and_expire,
         "returns the key's value and changes its expiry";
 
-    "PREFIX" "prefix [LIMIT n]", Arity::at_least(1), Scan, false, data::prefix,
+    "PREFIX" "prefix [LIMIT n] [CURSOR cursor]", Arity::at_least(1), Scan, false, range::prefix,
         "returns the keys that start with the prefix, and their values, in order";
-    "RANGE" "from to [LIMIT n]", Arity::at_least(2), Scan, false, data::range,
+    "RANGE" "from [to] [LIMIT n] [CURSOR cursor]", Arity::at_least(1), Scan, false, range::range,
         "returns the keys and values from `from` up to but excluding `to`, in order";
     "SCAN" "cursor [MATCH glob] [COUNT n] [TYPE string]", Arity::at_least(1), Scan, false,
         data::scan,

@@ -4,6 +4,7 @@
 //! but done is an [`Error`], whose variant says which.
 
 use crate::kv::command::{Bytes, Change, Outcome};
+use crate::limits::{TRANSACTION_CREATED_BYTES_MAX, TRANSACTION_PROCESSED_BYTES_MAX};
 
 use super::error::{Error, InvalidRequest, Refused, Unknown};
 
@@ -71,7 +72,15 @@ impl Reply {
     /// TOOBIG: the reply would be longer than `bytes_max`.
     pub fn reply_too_big(bytes_max: usize) -> Reply {
         Reply::too_big_because(format!(
-            "the reply would exceed {bytes_max} bytes; ask for fewer keys at once"
+            "the reply would exceed {bytes_max} bytes; ask for fewer keys at once, or page through \
+             PREFIX and RANGE with CURSOR 0"
+        ))
+    }
+
+    fn over_budget(verb: &str, bytes_max: usize) -> Reply {
+        Reply::too_big_because(format!(
+            "the transaction would {verb} more than {bytes_max} bytes of values; nothing was \
+             executed, split it or send its commands without MULTI"
         ))
     }
 
@@ -157,13 +166,20 @@ impl From<Outcome> for Reply {
             Outcome::NotInteger => Reply::not_integer(),
             Outcome::Overflow => InvalidRequest::Overflow.into(),
             Outcome::BadDeadline => InvalidRequest::ExpireTime { command: None }.into(),
+            // Both budgets are above any limit on the length of a value.
+            Outcome::TooBig { bytes_max: TRANSACTION_CREATED_BYTES_MAX, .. } => {
+                Reply::over_budget("create", TRANSACTION_CREATED_BYTES_MAX)
+            }
+            Outcome::TooBig { bytes_max: TRANSACTION_PROCESSED_BYTES_MAX, .. } => {
+                Reply::over_budget("process", TRANSACTION_PROCESSED_BYTES_MAX)
+            }
             Outcome::TooBig { bytes, bytes_max } => {
                 Reply::too_big("bytes of the resulting value", bytes, bytes_max)
             }
             Outcome::ReplyTooBig { bytes_max } => Reply::reply_too_big(bytes_max),
             Outcome::TooMany { keys_max } => Reply::too_big_because(format!(
                 "more than {keys_max} keys at once; nothing was executed, process them in batches \
-                 with SCAN or PREFIX"
+                 with SCAN, or PREFIX or RANGE with CURSOR 0"
             )),
             // Not executed now, but an earlier attempt may have been, so this is not a refusal.
             Outcome::OnceUnknownClient => Reply::unknown(

@@ -1,0 +1,77 @@
+//! The three forms of RANGE and PREFIX, and the cursor of the paged one.
+
+use super::Bytes;
+use crate::limits::{RANGE_PAIRS_MAX, UNPAGED_RANGE_PAIRS_MAX};
+
+/// The `pairs_max` of a page is this plus its size.
+const PAGE_BASE: usize = 1 << 30;
+
+/// The cursor that starts an iteration, and that is returned when it is complete, as with SCAN.
+const END_CURSOR: &str = "0";
+
+/// Every other cursor is this, followed by the last key visited in hexadecimal.
+const CURSOR_PREFIX: &str = "k";
+
+/// What the `pairs_max` of a [`Query::Range`](super::Query::Range) requests.
+///
+/// The form is encoded in that number because a transaction puts its queries into the log, where
+/// servers of every version must be able to decode them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RangeLimit {
+    /// The first `n` pairs. Fewer are returned only if there are no more.
+    First(usize),
+    /// Every pair.
+    All,
+    /// A cursor, and as many pairs as fit in one page, at most `n`.
+    Page(usize),
+}
+
+impl RangeLimit {
+    /// Decodes a `pairs_max`.
+    pub fn of(pairs_max: usize) -> RangeLimit {
+        match pairs_max.checked_sub(PAGE_BASE) {
+            Some(pairs @ 1..=RANGE_PAIRS_MAX) => RangeLimit::Page(pairs),
+            _ if pairs_max <= UNPAGED_RANGE_PAIRS_MAX => RangeLimit::First(pairs_max),
+            _ => RangeLimit::All,
+        }
+    }
+
+    /// Encodes the limit as a `pairs_max`.
+    pub fn pairs_max(self) -> usize {
+        match self {
+            RangeLimit::First(pairs) if pairs <= UNPAGED_RANGE_PAIRS_MAX => pairs,
+            RangeLimit::First(_) | RangeLimit::All => usize::MAX,
+            RangeLimit::Page(pairs) => PAGE_BASE + pairs.clamp(1, RANGE_PAIRS_MAX),
+        }
+    }
+
+    /// The most pairs that the reply can hold.
+    pub(crate) fn returned_max(self) -> usize {
+        match self {
+            RangeLimit::First(pairs) | RangeLimit::Page(pairs) => pairs,
+            RangeLimit::All => UNPAGED_RANGE_PAIRS_MAX,
+        }
+    }
+}
+
+/// The cursor that continues after `key`, or the one that marks the end.
+pub(crate) fn cursor_after(key: Option<&Bytes>) -> Bytes {
+    let Some(key) = key else { return Bytes::from(END_CURSOR) };
+    let digits = key.iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
+    let digits = digits.map(|digit| b"0123456789abcdef"[usize::from(digit)]);
+    Bytes::from(CURSOR_PREFIX.bytes().chain(digits).collect::<Vec<u8>>())
+}
+
+/// The lowest key that the page at `cursor` may hold. `None` if it is not a cursor.
+pub(crate) fn cursor_start(cursor: &[u8]) -> Option<Bytes> {
+    if cursor == END_CURSOR.as_bytes() {
+        return Some(Bytes::default());
+    }
+    let digit = |byte: &u8| u8::try_from(char::from(*byte).to_digit(16)?).ok();
+    let key = cursor.strip_prefix(CURSOR_PREFIX.as_bytes())?.chunks(2).map(|pair| match pair {
+        [high, low] => Some(digit(high)? << 4 | digit(low)?),
+        _ => None,
+    });
+    key.chain([Some(0)]).collect::<Option<Vec<u8>>>().map(Bytes::from)
+}

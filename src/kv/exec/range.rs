@@ -1,0 +1,141 @@
+//! RANGE and PREFIX.
+//!
+//! A client must be able to tell a complete reply from one that a limit has cut short. So a reply
+//! without a cursor is complete or an error, and a page says in its cursor whether more may follow.
+
+use crate::kv::command::range::cursor_after;
+use crate::kv::command::{Bytes, Outcome, QueryContext, RangeLimit};
+use crate::kv::store::Store;
+use crate::limits::{RANGE_BYTES_MAX, RANGE_PAIRS_MAX, TRANSACTION_WORK_MAX};
+
+/// The start of a range.
+struct Collected {
+    /// Key, value, key, value …
+    list: Vec<Outcome>,
+    /// The last key that is in the list or was skipped as expired.
+    last_visited: Option<Bytes>,
+    /// The limit that was reached before the end of the range.
+    cut: Option<Cut>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cut {
+    Pairs(usize),
+    Bytes(usize),
+    Work,
+}
+
+impl Store {
+    pub(super) fn range(
+        &self,
+        from: &Bytes,
+        to: Option<&Bytes>,
+        limit: RangeLimit,
+        context: &mut QueryContext,
+    ) -> Outcome {
+        let (pairs_max, reply_bytes_max) = (limit.returned_max(), context.reply_bytes_max);
+        let collected = match limit {
+            RangeLimit::First(_) => self.collect(from, to, pairs_max, reply_bytes_max, context),
+            // Only one more pair proves that the range is too long: the next key may have expired.
+            RangeLimit::All => self.collect(from, to, pairs_max + 1, reply_bytes_max, context),
+            RangeLimit::Page(_) => {
+                self.collect(from, to, pairs_max, RANGE_BYTES_MAX.min(reply_bytes_max), context)
+            }
+        };
+        if collected.list.len() > 2 * pairs_max {
+            Outcome::TooMany { keys_max: pairs_max }
+        } else if collected.bytes() > reply_bytes_max {
+            Outcome::ReplyTooBig { bytes_max: reply_bytes_max }
+        } else {
+            collected.into_outcome(limit)
+        }
+    }
+
+    /// A range in a transaction at cluster version 1, and the size to charge for its reply.
+    ///
+    /// The work and size that a query uses up decide which later operations execute. So they are
+    /// those of version 1, which reads one page whatever the form, even if the reply is an error.
+    pub(super) fn range_at_version_1(
+        &self,
+        from: &Bytes,
+        to: Option<&Bytes>,
+        pairs_max: usize,
+        context: &mut QueryContext,
+    ) -> (Outcome, usize) {
+        let mut collected =
+            self.collect(from, to, pairs_max.min(RANGE_PAIRS_MAX), RANGE_BYTES_MAX, context);
+        if collected.cut == Some(Cut::Work) {
+            return (Outcome::TooMany { keys_max: TRANSACTION_WORK_MAX }, 0);
+        }
+        let (bytes, limit) = (collected.bytes(), RangeLimit::of(pairs_max));
+        collected.truncate(limit.returned_max());
+        (collected.into_outcome(limit), bytes)
+    }
+
+    /// Collects pairs until a limit is reached. The first pair is exempt from `bytes_max`, so that
+    /// paging always makes progress.
+    fn collect(
+        &self,
+        from: &Bytes,
+        to: Option<&Bytes>,
+        pairs_max: usize,
+        bytes_max: usize,
+        context: &mut QueryContext,
+    ) -> Collected {
+        let (mut list, mut bytes, mut last_visited, mut cut) = (Vec::new(), 0, None, None);
+        let range = self.iter_from(from).take_while(|(key, _)| to.is_none_or(|to| *key < to));
+        for (key, found) in range {
+            if list.len() == 2 * pairs_max {
+                cut = Some(Cut::Pairs(pairs_max));
+                break;
+            }
+            if context.work_left == 0 {
+                cut = Some(Cut::Work);
+                break;
+            }
+            context.work_left -= 1;
+            if let Some(found) = found {
+                bytes += key.len() + found.value.len();
+                if bytes > bytes_max && !list.is_empty() {
+                    cut = Some(Cut::Bytes(bytes_max));
+                    break;
+                }
+                list.extend([Outcome::Value(key.clone()), Outcome::Value(found.value.clone())]);
+            }
+            last_visited = Some(key);
+        }
+        Collected { list, last_visited: last_visited.cloned(), cut }
+    }
+}
+
+impl Collected {
+    fn bytes(&self) -> usize {
+        self.list.iter().map(Outcome::bytes).sum()
+    }
+
+    fn truncate(&mut self, pairs_max: usize) {
+        if self.list.len() > 2 * pairs_max {
+            self.list.truncate(2 * pairs_max);
+            self.cut = Some(Cut::Pairs(pairs_max));
+            if let [.., Outcome::Value(key), _] = &self.list[..] {
+                self.last_visited = Some(key.clone());
+            }
+        }
+    }
+
+    fn into_outcome(self, limit: RangeLimit) -> Outcome {
+        let Collected { list, last_visited, cut } = self;
+        match (limit, cut) {
+            (RangeLimit::Page(_), _) if cut.is_none() || last_visited.is_some() => {
+                let cursor = cursor_after(cut.and(last_visited.as_ref()));
+                Outcome::List(vec![Outcome::Value(cursor), Outcome::List(list)])
+            }
+            (_, None) => Outcome::List(list),
+            (RangeLimit::First(pairs), _) if list.len() == 2 * pairs => Outcome::List(list),
+            (_, Some(Cut::Pairs(keys_max))) => Outcome::TooMany { keys_max },
+            (_, Some(Cut::Bytes(bytes_max))) => Outcome::ReplyTooBig { bytes_max },
+            // Outside a transaction the query is then deferred, and runs without a work budget.
+            (_, Some(Cut::Work)) => Outcome::TooMany { keys_max: TRANSACTION_WORK_MAX },
+        }
+    }
+}

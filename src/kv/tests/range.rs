@@ -1,0 +1,131 @@
+//! RANGE and PREFIX: a reply that a limit has cut short never looks like a complete one.
+
+use super::*;
+use crate::kv::command::range::cursor_start;
+use crate::limits::{
+    QUERY_WORK_MAX, RANGE_BYTES_MAX, RANGE_PAIRS_MAX, TRANSACTION_WORK_MAX, UNPAGED_RANGE_PAIRS_MAX,
+};
+
+fn name(number: usize) -> Bytes {
+    bytes(&format!("k{number:05}"))
+}
+
+fn fill(mut server: Server, keys: usize, value_bytes: usize) -> Server {
+    let value = Bytes::from(vec![b'x'; value_bytes]);
+    let pairs = (0..keys).map(|number| (name(number), value.clone())).collect();
+    server.write(Command::SetMany { pairs, if_absent: false });
+    server
+}
+
+fn range(from: Bytes, limit: RangeLimit) -> Query {
+    Query::Range { from, to: None, pairs_max: limit.pairs_max() }
+}
+
+fn in_transaction(server: &mut Server, query: Query) -> Outcome {
+    let operations = vec![Operation::Query(query)];
+    match server.write(Write::Transaction { watches: Vec::new(), operations }) {
+        Outcome::List(mut outcomes) => outcomes.remove(0),
+        other => panic!("the transaction failed: {other:?}"),
+    }
+}
+
+/// The number of pairs in a reply without a cursor.
+fn pairs(outcome: Outcome) -> Result<usize, Outcome> {
+    match outcome {
+        Outcome::List(list) => Ok(list.len() / 2),
+        error => Err(error),
+    }
+}
+
+/// Follows the cursors to the end. Returns the keys, and the number of pages.
+fn follow(pairs_max: usize, mut run: impl FnMut(Query) -> Outcome) -> (Vec<Outcome>, usize) {
+    let (mut keys, mut pages, mut cursor) = (Vec::new(), 0, bytes("0"));
+    loop {
+        let from = cursor_start(&cursor).expect("a valid cursor");
+        let page = run(range(from, RangeLimit::Page(pairs_max)));
+        let Outcome::List(page) = page else { panic!("not a page: {page:?}") };
+        let [Outcome::Value(next), Outcome::List(list)] = &page[..] else { panic!("{page:?}") };
+        assert!(list.len() <= 2 * pairs_max);
+        keys.extend(list.iter().step_by(2).cloned());
+        (pages, cursor) = (pages + 1, next.clone());
+        if cursor == bytes("0") {
+            return (keys, pages);
+        }
+    }
+}
+
+#[test]
+fn a_reply_without_a_cursor_is_complete_or_an_error() {
+    type Run = fn(&mut Server, Query) -> Outcome;
+    for run in [Server::query as Run, in_transaction] {
+        let count = |server: &mut Server, limit| pairs(run(server, range(bytes(""), limit)));
+        let mut large = fill(Server::at_version_2(), 100, 50_000);
+        assert_eq!(count(&mut large, RangeLimit::First(50)), Ok(50));
+        let too_big = Err(Outcome::ReplyTooBig { bytes_max: REPLY_BYTES_MAX });
+        assert_eq!(count(&mut large, RangeLimit::First(90)), too_big);
+        assert_eq!(count(&mut large, RangeLimit::All), too_big);
+
+        let keys_max = UNPAGED_RANGE_PAIRS_MAX;
+        let mut many = fill(Server::at_version_2(), keys_max, 1);
+        assert_eq!(count(&mut many, RangeLimit::All), Ok(keys_max));
+        many.write(set("z", ""));
+        assert_eq!(count(&mut many, RangeLimit::All), Err(Outcome::TooMany { keys_max }));
+    }
+}
+
+#[test]
+fn cursors_visit_every_key_once_whichever_limit_ends_a_page() {
+    for (keys, value_bytes, pairs_max, pages) in [
+        (0, 1, 5, 1),
+        (10, 1, 5, 2),
+        (11, 1, 5, 3),
+        (RANGE_PAIRS_MAX + 1, 1, RANGE_PAIRS_MAX, 2),
+        (5, RANGE_BYTES_MAX / 3, 50, 3),
+        (2, RANGE_BYTES_MAX, 50, 2),
+    ] {
+        let expected = ((0..keys).map(name).map(Outcome::Value).collect(), pages);
+        for server in [Server::default(), Server::at_version_2()] {
+            let mut server = fill(server, keys, value_bytes);
+            assert_eq!(follow(pairs_max, |query| server.query(query)), expected);
+            assert_eq!(follow(pairs_max, |query| in_transaction(&mut server, query)), expected);
+        }
+    }
+}
+
+#[test]
+fn a_long_run_of_expired_keys_does_not_look_like_the_end() {
+    let mut server = Server::at_version_2();
+    let expiring = (0..TRANSACTION_WORK_MAX + QUERY_WORK_MAX).map(|it| format!("k{it:05}"));
+    let operations = expiring.map(|key| Operation::Command(set_for(&key, "", 5))).collect();
+    server.write(Write::Transaction { watches: Vec::new(), operations });
+    server.write(set("z", "v"));
+    server.now_ms += 10;
+    server.write(delete("absent")); // advances log time, and removes few of the expired keys
+
+    let all = || range(bytes(""), RangeLimit::All);
+    assert_eq!(pairs(server.query(all())), Ok(1));
+    let too_many = Outcome::TooMany { keys_max: TRANSACTION_WORK_MAX };
+    assert_eq!(in_transaction(&mut server, all()), too_many);
+    assert_eq!(follow(10, |query| server.query(query)), (vec![value("z")], 4));
+    assert_eq!(follow(10, |query| in_transaction(&mut server, query)), (vec![value("z")], 2));
+}
+
+/// Servers that support only version 1 charge a page of 1 MiB for each range, and so decide that
+/// the GETDEL does not fit in the reply.
+#[test]
+fn at_version_1_a_cut_range_is_an_error_but_uses_up_the_reply_as_before() {
+    for limit in [RangeLimit::All, RangeLimit::Page(1)] {
+        let mut server = fill(Server::default(), 30, 100_000);
+        let mut operations = vec![Operation::Query(range(bytes(""), limit)); 4];
+        operations
+            .extend([0, 1].map(|it| Operation::Command(Command::GetAndDelete { key: name(it) })));
+        let outcome = server.write(Write::Transaction { watches: Vec::new(), operations });
+        let Outcome::List(outcomes) = outcome else { panic!("{outcome:?}") };
+        let is_error = outcomes[0] == Outcome::ReplyTooBig { bytes_max: RANGE_BYTES_MAX };
+        assert_eq!(is_error, limit == RangeLimit::All);
+        assert_eq!(server.query(Query::Count), Outcome::Integer(29));
+    }
+    let mut server = fill(Server::default(), RANGE_PAIRS_MAX + 1, 1);
+    let outcome = in_transaction(&mut server, range(bytes(""), RangeLimit::All));
+    assert_eq!(outcome, Outcome::TooMany { keys_max: RANGE_PAIRS_MAX });
+}
