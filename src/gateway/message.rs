@@ -7,7 +7,7 @@ use super::Space;
 #[doc(hidden)]
 pub use super::compat::message::*;
 use crate::kv::encoding::{self, DecodeError};
-use crate::raft::types::{Command, Index, NUMBER_MAX, ServerId};
+use crate::raft::types::{Command, Index, NUMBER_MAX, ServerId, Term, Timestamp};
 
 /// Identifies a ReadIndex request among those of one server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -94,7 +94,26 @@ pub enum MalformedGatewayMessage {
     IndexTooLarge(Index),
 }
 
+/// Incarnations count from 1, so no server makes a request with this one.
+const LOG_TIME_INCARNATION: u64 = 0;
+
 impl GatewayMessage {
+    /// The sender's term and its estimate of log time, which accompany a vote or a read index.
+    ///
+    /// This enum cannot get new variants, so the message has the form of a reply to a request that
+    /// nobody has made. Every gateway ignores such a reply.
+    pub(crate) fn log_time(term: Term, time: Timestamp) -> GatewayMessage {
+        let question = ReadRequestId { incarnation: LOG_TIME_INCARNATION, serial: time.0 };
+        GatewayMessage::ReadAnswer { question, read_index: Index(term.0) }
+    }
+
+    /// The arguments of [`log_time`](Self::log_time), if that made this message.
+    pub(crate) fn as_log_time(&self) -> Option<(Term, Timestamp)> {
+        let GatewayMessage::ReadAnswer { question, read_index } = self else { return None };
+        let is_log_time = question.incarnation == LOG_TIME_INCARNATION;
+        is_log_time.then_some((Term(read_index.0), Timestamp(question.serial)))
+    }
+
     /// Validates everything that does not depend on the receiver's state, so that a peer's bytes
     /// never reach the state machine unchecked. Must succeed before the message is passed to
     /// `Server::step`.

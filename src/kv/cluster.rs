@@ -46,12 +46,15 @@ impl fmt::Display for ClusterVersion {
 pub enum Control {
     /// Raises the cluster version to this one, unless it is already as high.
     RaiseVersion(ClusterVersion),
+    /// Sets the time of day to log time plus this many milliseconds.
+    SetTimeOffset(i64),
 }
 
 impl fmt::Display for Control {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Control::RaiseVersion(version) => write!(out, "cluster version {version}"),
+            Control::SetTimeOffset(ms) => write!(out, "time of day is log time {ms:+} ms"),
         }
     }
 }
@@ -61,12 +64,18 @@ impl fmt::Display for Control {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ClusterState {
     version: ClusterVersion,
+    time_offset_ms: Option<i64>,
 }
 
 impl ClusterState {
     /// The cluster version.
     pub fn version(&self) -> ClusterVersion {
         self.version
+    }
+
+    /// The time of day minus log time, once a leader has set it.
+    pub fn time_offset_ms(&self) -> Option<i64> {
+        self.time_offset_ms
     }
 
     pub(super) fn apply(&mut self, control: &Control) {
@@ -78,6 +87,7 @@ impl ClusterState {
                 );
                 self.version = self.version.max(version);
             }
+            Control::SetTimeOffset(offset_ms) => self.time_offset_ms = Some(offset_ms),
         }
     }
 

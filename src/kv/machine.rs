@@ -80,7 +80,10 @@ impl StateMachine {
         control: &Control,
         changes: &mut Vec<Change>,
     ) {
-        self.apply_noop(index, timestamp_ms, changes);
+        let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_CLOCK_ENTRY_MAX, changes);
+        if let Control::SetTimeOffset(offset_ms) = *control {
+            self.store.set_time_offset(&mut entry, offset_ms);
+        }
         self.cluster.apply(control);
     }
 
@@ -107,8 +110,8 @@ impl StateMachine {
         self.store.clock_ms()
     }
 
-    /// The earliest deadline of any key in memory. It is in the past while expired keys await
-    /// removal.
+    /// The earliest deadline of any key in memory, in log time. It is in the past while expired
+    /// keys await removal.
     pub fn next_deadline_ms(&self) -> Option<u64> {
         self.store.next_deadline_ms()
     }

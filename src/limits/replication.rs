@@ -42,6 +42,13 @@ pub const CLOCK_ENTRY_MS_MIN: u64 = 100;
 /// behind when a recently restarted server becomes leader.
 pub const CLOCK_ENTRY_MS_MAX: u64 = 60_000;
 
+/// Replaces [`CLOCK_ENTRY_MS_MAX`] while any key has a deadline.
+pub const CLOCK_ENTRY_MS_EXPIRING: u64 = 1000;
+
+/// The leader corrects the replicated time of day once it is further than this from its wall clock.
+/// Rounding to milliseconds alone must not get it there.
+pub const TIME_OF_DAY_TOLERANCE_MS: u64 = 5;
+
 /// Servers exchange their state hash after the first entry in each period of this much log time.
 /// Log time comes from the entries, so all servers pick the same ones. While there are writes,
 /// divergence is detected within one period, at a cost that does not grow with the write rate.

@@ -10,19 +10,19 @@
 //!
 //! - never decreases, whichever server leads;
 //! - is the same on all servers, however far apart their wall clocks are;
-//! - continues while there is no leader, except while the next leader was not running. That makes
-//!   keys expire late, never early.
+//! - continues while there is no leader. If the next leader has restarted meanwhile, the election
+//!   decides how much time has passed (`downtime.rs`).
 //!
-//! A restarted server knows only the last timestamp in its log, and takes it for the present. To
-//! limit that error, the leader appends an entry with only a timestamp:
+//! An estimate is only as good as the last entry is recent. So the leader appends an entry with
+//! only a timestamp:
 //!
-//! - once a minute while idle. Otherwise, a server that restarts after fifty idle minutes and then
-//!   becomes leader would extend every TTL by fifty minutes, and EXAT would stay that late.
-//! - whenever a server rejoins after a restart or a pause. Otherwise that server would report TTLs
-//!   that are too long, and every rolling restart would set log time back.
+//! - once a second while idle, or once a minute if no key has a deadline. No more than that is lost
+//!   if the servers restart and their wall clocks have been set back.
+//! - whenever a server rejoins after a restart or a pause. It may have stored old entries just now,
+//!   and would set log time back if it became leader.
 //!
-//! Only a cluster's first entry is stamped from a wall clock. This aligns log time with the Unix
-//! epoch, which EXAT and PXAT refer to.
+//! A cluster's first entry is stamped from a wall clock, so log time starts out as the time of day.
+//! From then on, `time_of_day.rs` keeps track of the difference.
 
 use crate::raft::types::Timestamp;
 
@@ -70,6 +70,11 @@ impl LogClock {
     /// The timestamp for an entry appended now.
     pub fn now(&self) -> Timestamp {
         Timestamp(self.counted_from.0.saturating_add(self.now_ms - self.stored_at_ms))
+    }
+
+    /// The latest monotonic time.
+    pub(super) fn monotonic_ms(&self) -> u64 {
+        self.now_ms
     }
 
     /// The time since the last entry was stored.

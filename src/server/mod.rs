@@ -52,6 +52,7 @@ mod apply;
 pub mod clock;
 mod compat;
 pub mod divergence;
+mod downtime;
 mod handoff;
 mod health;
 mod inputs;
@@ -60,6 +61,7 @@ mod relay;
 mod space;
 mod store_stats;
 mod task;
+mod time_of_day;
 mod timestamps;
 mod upgrade;
 
@@ -70,12 +72,14 @@ use self::clock::LogClock;
 #[doc(hidden)]
 pub use self::compat::*;
 use self::divergence::Divergence;
+use self::downtime::Restart;
 pub use self::handoff::{LocalHandoff, SnapshotHandoff};
 use self::health::Health;
 pub use self::health::Unhealthy;
 pub use self::outputs::Work;
 pub use self::store_stats::StoreStats;
 pub use self::task::{Finished, Task};
+use self::time_of_day::TimeOfDay;
 use self::upgrade::Versions;
 use crate::gateway::message::GatewayMessage;
 use crate::gateway::{self, Gateway};
@@ -91,6 +95,9 @@ pub struct Server {
     raft: Raft,
     gateway: Gateway,
     clock: LogClock,
+    time_of_day: TimeOfDay,
+    /// Present until the log changes for the first time.
+    restart: Option<Restart>,
     /// Peers that have connected and not sent a message yet.
     newly_connected: BTreeSet<ServerId>,
     /// Each follower's match index at the time of its last disk usage report.
@@ -141,12 +148,15 @@ impl Server {
         versions.observe_entries(&recovered.entries);
         let raft = Raft::new(id, membership, raft_options, recovered, seed);
         let clock = LogClock::new(raft.last_timestamp());
+        let restart = Some(Restart::new(raft.log()));
         let gateway = Gateway::new(id, incarnation, gateway_options);
         let divergence = Divergence::default();
         Server {
             raft,
             gateway,
             clock,
+            time_of_day: TimeOfDay::default(),
+            restart,
             newly_connected: BTreeSet::new(),
             match_at_space_report: BTreeMap::new(),
             timestamp_due: false,
@@ -168,7 +178,7 @@ impl Server {
     /// may deliver the earlier ticks late, but must do so before any other input. Any input
     /// invalidates the result.
     pub fn ticks_until_due(&self, tick_ms: u64) -> u32 {
-        if !self.gateway.is_idle() {
+        if !self.gateway.is_idle() || self.raft.is_leader() && self.offset_due_ms().is_some() {
             return 1;
         }
         let until_timestamp =

@@ -74,7 +74,9 @@ impl Server {
         {
             gateway.push(GatewayMessage::StateHash { index, hash });
         }
-        Messages { raft: self.raft.take_messages(to), gateway }
+        let mut messages = Messages { raft: self.raft.take_messages(to), gateway };
+        self.attach_log_time(&mut messages);
+        messages
     }
 
     /// Whether `take_tasks` would return something.

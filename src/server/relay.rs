@@ -19,6 +19,7 @@ impl Server {
         self.gateway.observe_commit(self.raft.commit_index(), self.raft.leader_commit());
         self.observe_space();
         self.raise_version_if_supported();
+        self.correct_time_of_day();
         while let Some((sequence, command)) = self.gateway.next_proposal() {
             if self.raft.propose(command).is_err() {
                 break; // the backlog or the disk is full: the write stays at the head of the queue
@@ -39,7 +40,9 @@ impl Server {
 
     pub(super) fn read_done(&mut self, done: &ReadOutcome) {
         match *done {
-            ReadOutcome::Ready { read, index } => self.gateway.read_confirmed(read.0, index),
+            ReadOutcome::Ready { read, index } => {
+                self.gateway.read_confirmed(read.0, self.cover_time_offset(index));
+            }
             ReadOutcome::Failed { read } => self.gateway.read_failed(read.0),
         }
     }

@@ -3,7 +3,7 @@
 
 use super::Server;
 use super::clock::LogClock;
-use crate::limits::{CLOCK_ENTRY_MS_MAX, CLOCK_ENTRY_MS_MIN};
+use crate::limits::{CLOCK_ENTRY_MS_EXPIRING, CLOCK_ENTRY_MS_MAX, CLOCK_ENTRY_MS_MIN};
 use crate::raft::types::{Index, Timestamp};
 
 impl Server {
@@ -21,12 +21,17 @@ impl Server {
         if self.raft.log().last_index() > Index::ZERO {
             self.clock.observe(self.raft.last_timestamp());
         }
-        self.raft.set_log_time(self.clock.now());
+        self.restart.take_if(|restart| restart.last != self.raft.log().last());
+        self.publish_log_time();
     }
 
     pub(super) fn advance_clock(&mut self, now_ms: u64) {
         self.clock.advance(now_ms);
-        self.raft.set_log_time(self.clock.now());
+        self.publish_log_time();
+    }
+
+    pub(super) fn publish_log_time(&mut self) {
+        self.raft.set_log_time(self.next_timestamp());
     }
 
     /// The time until an idle leader appends a timestamp entry. One is due when a key expires or a
@@ -39,7 +44,16 @@ impl Server {
             None => u64::MAX,
         };
         let at_least = CLOCK_ENTRY_MS_MIN.saturating_sub(idle_ms);
-        until_due.max(at_least).min(CLOCK_ENTRY_MS_MAX.saturating_sub(idle_ms))
+        until_due.max(at_least).min(self.idle_ms_max().saturating_sub(idle_ms))
+    }
+
+    /// Servers that are short of space keep what is left for deletions.
+    fn idle_ms_max(&self) -> u64 {
+        let has_deadlines = self.store.expiring > 0 && self.wall_clock_ms().is_some();
+        match has_deadlines && self.gateway.all_have_space() {
+            true => CLOCK_ENTRY_MS_EXPIRING,
+            false => CLOCK_ENTRY_MS_MAX,
+        }
     }
 
     /// Appends a timestamp entry if one is due, unless a majority of the disks is full. There, the

@@ -1,9 +1,9 @@
 //! Commands on deadlines: EXPIRE, PERSIST, GETEX, TTL and their variants.
 //!
 //! No server consults its own clock to decide whether a key exists. The leader timestamps each
-//! entry, and deadlines are on that scale, *log time*. A relative deadline counts from the highest
-//! timestamp applied, including that of its own entry. So every server expires the same keys at the
-//! same entry, whatever its clock says.
+//! entry, and a relative deadline counts from the highest timestamp applied, including that of its
+//! own entry. An absolute one refers to the replicated time of day (`store/clock.rs`). So every
+//! server expires the same keys at the same entry, whatever its clock says.
 
 use crate::kv::command::{Bytes, Deadline, DeadlineFormat, ExpireCondition, Expiry, Outcome};
 use crate::kv::store::{EntryContext, Store};
@@ -22,15 +22,15 @@ pub(super) enum Lifetime {
 impl Store {
     /// Resolves a deadline. `None` if it is out of range.
     pub(super) fn lifetime(&self, deadline: Deadline) -> Option<Lifetime> {
-        let clock_ms = i64::try_from(self.clock_ms()).ok()?;
-        let at_ms = match deadline {
-            Deadline::In(span_ms) => clock_ms.checked_add(span_ms)?,
-            Deadline::At(at_ms) => at_ms,
+        let clock = self.clock();
+        let stored = match deadline {
+            Deadline::In(span_ms) => {
+                let at_ms = i64::try_from(clock.log_ms).ok()?.checked_add(span_ms)?;
+                at_ms.max(0).cast_unsigned()
+            }
+            Deadline::At(at_ms) => clock.deadline_at(at_ms.max(0).cast_unsigned()),
         };
-        if at_ms <= clock_ms {
-            return Some(Lifetime::Expired);
-        }
-        Some(Lifetime::Until(u64::try_from(at_ms).expect("a future time is positive")))
+        Some(if clock.has_reached(stored) { Lifetime::Expired } else { Lifetime::Until(stored) })
     }
 
     /// The lifetime of a key after a SET with this option.
@@ -54,11 +54,11 @@ impl Store {
     ) -> Outcome {
         let Some(lifetime) = self.lifetime(deadline) else { return Outcome::BadDeadline };
         let Some(found) = self.get(key) else { return Outcome::Integer(0) };
-        let current_ms = found.deadline_ms.unwrap_or(u64::MAX);
+        let current_ms = found.deadline_ms.map_or(u64::MAX, |at| self.clock().ms_until(at));
         // A deadline in the past compares as now, which is earlier than that of any existing key.
         let new_ms = match lifetime {
-            Lifetime::Until(deadline_ms) => deadline_ms,
-            Lifetime::Expired | Lifetime::Persistent => self.clock_ms(),
+            Lifetime::Until(deadline_ms) => self.clock().ms_until(deadline_ms),
+            Lifetime::Expired | Lifetime::Persistent => 0,
         };
         let holds = match condition {
             ExpireCondition::Always => true,
@@ -109,13 +109,14 @@ impl Store {
     pub(super) fn time_to_live(&self, key: &Bytes, format: DeadlineFormat, now_ms: u64) -> Outcome {
         let Some(found) = self.get(key) else { return Outcome::Integer(-2) };
         let Some(deadline_ms) = found.deadline_ms else { return Outcome::Integer(-1) };
-        let left_ms = deadline_ms.saturating_sub(now_ms.max(self.clock_ms()));
+        let clock = self.clock().advanced_to(now_ms);
+        let (left_ms, unix_ms) = (clock.ms_until(deadline_ms), clock.to_unix_ms(deadline_ms));
         let seconds = |ms: u64| ms / 1000 + u64::from(ms % 1000 >= 500);
         let number = match format {
             DeadlineFormat::Seconds => seconds(left_ms),
             DeadlineFormat::Milliseconds => left_ms,
-            DeadlineFormat::UnixSeconds => seconds(deadline_ms),
-            DeadlineFormat::UnixMilliseconds => deadline_ms,
+            DeadlineFormat::UnixSeconds => seconds(unix_ms),
+            DeadlineFormat::UnixMilliseconds => unix_ms,
         };
         Outcome::Integer(i64::try_from(number).expect("deadlines are 63-bit numbers"))
     }

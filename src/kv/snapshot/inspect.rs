@@ -5,6 +5,7 @@
 
 use super::record::{ByteSlice, Record, is_supported};
 use super::restore::RestoreError;
+use crate::kv::store::without_mark;
 
 /// A key-value pair, borrowed from its item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,7 +16,7 @@ pub struct Pair<'a> {
     pub value: &'a [u8],
     /// The log index of its last write.
     pub version: u64,
-    /// The log time at which it expires, if any.
+    /// When it expires, if ever: a time of day if it was given as one, and otherwise a log time.
     pub deadline_ms: Option<u64>,
 }
 
@@ -38,7 +39,7 @@ pub fn pairs<E: From<RestoreError>>(
                 return Err(RestoreError::Encoding { found }.into());
             }
             Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline_ms } => {
-                each(Pair { key, value, version, deadline_ms })?;
+                each(Pair { key, value, version, deadline_ms: deadline_ms.map(without_mark) })?;
             }
             _ => {}
         }

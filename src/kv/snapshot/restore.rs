@@ -136,6 +136,7 @@ impl Restore {
             }
             Record::Cluster(cluster) => {
                 self.begin(Stage::Header, Stage::Cluster)?;
+                self.store.time_offset(cluster.time_offset_ms());
                 self.cluster = cluster;
                 self.cluster.validate()
             }

@@ -13,6 +13,7 @@ use std::collections::VecDeque;
 
 use imbl::OrdSet;
 
+use super::clock::{Clock, is_time_of_day, without_mark};
 use super::key::{Key, KeyBytes};
 use super::{Store, Table, Tombstones, Versioned, scan_position};
 use crate::kv::bytes::Bytes;
@@ -23,7 +24,7 @@ use crate::kv::validate::{Validation, ensure};
 #[derive(Debug, Default)]
 pub(in crate::kv) struct Loader {
     applied_index: u64,
-    clock_ms: u64,
+    clock: Clock,
     /// The pairs so far, except those that `filler` is holding back.
     values: Table,
     filler: NodeFiller<(Key, Versioned)>,
@@ -41,7 +42,13 @@ impl Loader {
     /// Starts an empty store with the values from a snapshot's header.
     pub(in crate::kv) fn new(applied_index: u64, clock_ms: u64, horizon: u64) -> Loader {
         let tombstones = Tombstones::with_horizon(horizon);
-        Loader { applied_index, clock_ms, tombstones, ..Loader::default() }
+        let clock = Clock { log_ms: clock_ms, offset_ms: None };
+        Loader { applied_index, clock, tombstones, ..Loader::default() }
+    }
+
+    /// Sets the offset of the time of day. Must precede the pairs.
+    pub(in crate::kv) fn time_offset(&mut self, offset_ms: Option<i64>) {
+        self.clock.offset_ms = offset_ms;
     }
 
     /// Validates and adds the next pair.
@@ -55,8 +62,9 @@ impl Loader {
         let last = self.positions.last();
         ensure(last.is_none_or(|(_, last)| last[..] < *key), "keys are not in order")?;
         ensure(self.is_applied(version), "a key's version is out of range")?;
-        // Clients receive deadlines as signed integers, and 0 was never in the future.
-        let is_time = |at_ms: u64| at_ms > 0 && i64::try_from(at_ms).is_ok();
+        // 0 was never in the future.
+        let has_clock = |at_ms| !is_time_of_day(at_ms) || self.clock.offset_ms.is_some();
+        let is_time = |at_ms| without_mark(at_ms) > 0 && has_clock(at_ms);
         ensure(deadline_ms.is_none_or(is_time), "a deadline is out of range")?;
 
         let found = Versioned::new(key, Bytes::from(value), version, deadline_ms);
@@ -89,7 +97,7 @@ impl Loader {
         ensure(is_gone, "a key that exists has a tombstone")?;
 
         self.deadlines.sort_unstable();
-        let expired = self.deadlines.partition_point(|(at_ms, _)| *at_ms <= self.clock_ms);
+        let expired = self.deadlines.iter().filter(|(at, _)| self.clock.has_reached(*at)).count();
         Ok(Store {
             values: self.values,
             deadlines: build_set(self.deadlines),
@@ -101,7 +109,7 @@ impl Loader {
             bytes: self.bytes,
             sum: self.sum,
             tombstones: self.tombstones,
-            clock_ms: self.clock_ms,
+            clock: self.clock,
         })
     }
 

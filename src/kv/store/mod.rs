@@ -9,12 +9,14 @@
 //! path that it modifies. A snapshot or a slow query can therefore take a cheap copy-on-write view
 //! and read it while the store keeps changing.
 //!
-//! Expiry is lazy. A key has expired once its deadline is at or before `clock_ms`, the highest
-//! timestamp applied. From that entry on it is absent to every command and query, although it may
-//! still be in the maps. Each entry removes only a few expired keys, so that a million keys with
-//! the same deadline do not stall the server.
+//! Expiry is lazy. A key has expired once the replicated `clock` has reached its deadline. From
+//! that entry on it is absent to every command and query, although it may still be in the maps.
+//! Each entry removes only a few expired keys, so that a million keys with the same deadline do not
+//! stall the server.
 
 mod change;
+mod clock;
+mod deadlines;
 mod key;
 mod loader;
 mod rows;
@@ -34,6 +36,7 @@ use value::{finish_hash, pair_digest};
 
 pub use change::Change;
 pub(super) use change::EntryContext;
+pub(super) use clock::{Clock, without_mark};
 pub(super) use loader::Loader;
 pub(super) use scan_order::scan_position;
 pub use value::Versioned;
@@ -55,8 +58,7 @@ pub struct Store {
     /// Sum of the hashes of all key-value pairs.
     sum: Sum,
     tombstones: Tombstones,
-    /// Log time: the highest timestamp applied.
-    clock_ms: u64,
+    clock: Clock,
 }
 
 impl Store {
@@ -67,9 +69,9 @@ impl Store {
 
     /// Like `get`, but faster for the next key passed to `prefetch_gets`.
     pub(super) fn get_prefetched(&mut self, key: &[u8]) -> Option<&Versioned> {
-        let clock_ms = self.clock_ms;
+        let clock = self.clock;
         let found = self.values.get_prefetched(&Key::new(key))?;
-        Some(found).filter(|found| !found.is_expired(clock_ms))
+        Some(found).filter(|found| !found.is_expired(clock))
     }
 
     /// Prefetches the memory that GETs of these keys will read.
@@ -131,39 +133,6 @@ impl Store {
         }
     }
 
-    /// The log time, in milliseconds.
-    pub fn clock_ms(&self) -> u64 {
-        self.clock_ms
-    }
-
-    /// The earliest deadline of any key in memory, expired keys included.
-    pub fn next_deadline_ms(&self) -> Option<u64> {
-        self.deadlines.get_min().map(|(deadline_ms, _)| *deadline_ms)
-    }
-
-    /// Starts an entry: advances log time, then removes some expired keys and old tombstones.
-    pub(super) fn advance(
-        &mut self,
-        entry: &mut EntryContext<'_>,
-        timestamp_ms: u64,
-        removed_max: usize,
-    ) {
-        if timestamp_ms > self.clock_ms {
-            let since = (self.clock_ms + 1, KeyBytes::default());
-            let due = self.deadlines.range(since..).take_while(|(at_ms, _)| *at_ms <= timestamp_ms);
-            self.expired += due.count();
-            self.clock_ms = timestamp_ms;
-        }
-        for _ in 0..self.expired.min(removed_max) {
-            let (_, name) = self.deadlines.get_min().expect("an expired key has a deadline");
-            let name = KeyBytes::clone(name);
-            let (key, found) = self.unlink(&Key::new(&name)).expect("a deadline belongs to a key");
-            self.tombstones.record(key, found.version);
-            entry.record_change(KeyBytes::clone(&name), None);
-        }
-        self.tombstones.prune(entry.index);
-    }
-
     /// Sets a key's value and deadline. The deadline must be in the future.
     pub(super) fn put(
         &mut self,
@@ -208,7 +177,7 @@ impl Store {
             if old_ms != deadline_ms {
                 let name = KeyBytes::clone(name);
                 self.move_deadline(&name, old_ms, deadline_ms);
-                if old_ms.is_some_and(|old_ms| old_ms <= self.clock_ms) {
+                if old_ms.is_some_and(|old_ms| self.clock.has_reached(old_ms)) {
                     entry.record_change(name, None); // it had expired, and was not yet removed
                 }
             }
@@ -295,7 +264,7 @@ impl Store {
 
     /// The hash of the store. The secondary indexes are derived from the values and not hashed.
     pub(super) fn hash(&self) -> u64 {
-        let digest = Digest::of(Kind::Table).number(self.clock_ms).number(self.sum.value());
+        let digest = Digest::of(Kind::Table).number(self.clock.log_ms).number(self.sum.value());
         digest.number(self.values.len() as u64).number(self.tombstones.hash()).value()
     }
 
@@ -326,7 +295,7 @@ impl Store {
     }
 
     fn is_expired(&self, found: &Versioned) -> bool {
-        found.is_expired(self.clock_ms)
+        found.is_expired(self.clock)
     }
 
     fn unlink(&mut self, search_key: &Key<&[u8]>) -> Option<(Key, Versioned)> {
@@ -344,10 +313,10 @@ impl Store {
         }
         if let Some(old_ms) = old_ms {
             self.deadlines.remove(&(old_ms, KeyBytes::clone(name)));
-            self.expired -= usize::from(old_ms <= self.clock_ms);
+            self.expired -= usize::from(self.clock.has_reached(old_ms));
         }
         if let Some(new_ms) = new_ms {
-            assert!(new_ms > self.clock_ms, "a key never gets a deadline in the past");
+            assert!(!self.clock.has_reached(new_ms), "a key never gets a deadline in the past");
             self.deadlines.insert((new_ms, KeyBytes::clone(name)));
         }
     }

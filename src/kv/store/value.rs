@@ -1,5 +1,6 @@
 //! What the store holds under a key, and its hash.
 
+use super::clock::Clock;
 use crate::kv::bytes::Bytes;
 use crate::kv::digest::{Digest, Kind};
 
@@ -11,7 +12,7 @@ pub struct Versioned {
     /// The log index of the last entry that wrote the value or its deadline: the same on every
     /// server.
     pub version: u64,
-    /// The log time at which the key expires, if any.
+    /// When the key expires, if ever: a log time or, with the top bit set, a time of day.
     pub deadline_ms: Option<u64>,
     /// Cached digest of the key and the value. Replacing a value or changing its deadline needs the
     /// old hash, and recomputing that would read the whole old value.
@@ -29,8 +30,8 @@ impl Versioned {
         Versioned { value, version, deadline_ms, digest }
     }
 
-    pub(super) fn is_expired(&self, clock_ms: u64) -> bool {
-        self.deadline_ms.is_some_and(|deadline_ms| deadline_ms <= clock_ms)
+    pub(in crate::kv) fn is_expired(&self, clock: Clock) -> bool {
+        self.deadline_ms.is_some_and(|deadline_ms| clock.has_reached(deadline_ms))
     }
 
     /// The hash of the key, value, version and deadline.
@@ -59,6 +60,6 @@ pub(super) fn pair_digest(key: &[u8], value: &[u8]) -> Digest {
 }
 
 pub(super) fn finish_hash(digest: Digest, version: u64, deadline_ms: Option<u64>) -> u64 {
-    // `u64::MAX` is never a valid deadline.
+    // As a deadline, `u64::MAX` is the end of time, and so equivalent to none.
     digest.number(version).number(deadline_ms.unwrap_or(u64::MAX)).value()
 }

@@ -74,7 +74,9 @@ fn sections(node: &Node) -> [(&'static str, Vec<String>); 8] {
 fn server_section(node: &Node) -> Vec<String> {
     let uptime_s = node.started.elapsed().as_secs();
     let port = node.config.client_listen.rsplit(':').next().unwrap_or_default();
-    let log_time_ms = node.server.read(Server::log_time).0;
+    let time_of_day_ms = node.server.read(|server| {
+        server.log_time().0.saturating_add_signed(server.cluster().time_offset_ms().unwrap_or(0))
+    });
     vec![
         format!("redis_version:{REDIS_VERSION}"),
         "redis_mode:standalone".to_owned(),
@@ -83,8 +85,8 @@ fn server_section(node: &Node) -> Vec<String> {
         // A new run id tells clients that their cached scripts are gone.
         format!("run_id:{:040x}", node.peers.identity().run_id),
         format!("tcp_port:{port}"),
-        // Log time, because that decides what has expired.
-        format!("server_time_usec:{}", log_time_ms * 1000),
+        // The cluster's time and not the host's, because that decides what has expired.
+        format!("server_time_usec:{}", time_of_day_ms * 1000),
         format!("uptime_in_seconds:{uptime_s}"),
         format!("uptime_in_days:{}", uptime_s / (24 * 60 * 60)),
     ]

@@ -6,7 +6,7 @@
 //! peer or client delays only the thread that deals with it.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use crossbeam_channel::Sender;
 use parking_lot::{Mutex, MutexGuard};
@@ -78,13 +78,17 @@ struct State {
     is_applying: bool,
     /// The state machine is known to be wrong, and the process is about to exit.
     has_diverged: bool,
+    /// The monotonic time at which the wall clock was last reported.
+    wall_clock_read_at_ms: Option<u64>,
 }
 
 impl SharedServer {
     /// Puts `server` behind the mutex.
     pub fn new(server: Server, channels: Channels) -> SharedServer {
         let id = server.raft().id();
-        let state = Mutex::new(State { server, is_applying: false, has_diverged: false });
+        let state =
+            State { server, is_applying: false, has_diverged: false, wall_clock_read_at_ms: None };
+        let state = Mutex::new(state);
         SharedServer { id, state, started: Instant::now(), channels }
     }
 
@@ -152,7 +156,7 @@ impl SharedServer {
         state.server.finished(executed.finished, executed.store, executed.hash);
         // A hash that was just reported may prove these very answers wrong.
         let difference = state.take_difference();
-        let result = (state.take_answers(), state.server.log_time());
+        let result = (state.take_answers(), state.server.read_time());
         state.is_applying = !is_last;
         self.dispatch(self.unlock(state));
         difference.into_iter().for_each(|difference| self.report_difference(difference));
@@ -162,8 +166,24 @@ impl SharedServer {
     fn lock(&self) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
         // The clock is read after locking: the process may be paused while it waits for the lock.
-        state.server.set_time(self.now_ms());
+        let now_ms = self.now_ms();
+        state.server.set_time(now_ms);
+        if state.wall_clock_read_at_ms != Some(now_ms) {
+            self.report_wall_clock(&mut state);
+        }
         state
+    }
+
+    /// A pause between reading the two clocks would look like a step of the wall clock, so such a
+    /// reading is dropped.
+    fn report_wall_clock(&self, state: &mut State) {
+        let before_ms = self.now_ms();
+        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        if self.now_ms().saturating_sub(before_ms) <= 1 {
+            state.server.set_time(before_ms);
+            state.server.set_time_of_day(u64::try_from(since_epoch.as_millis()).unwrap_or(0));
+            state.wall_clock_read_at_ms = Some(before_ms);
+        }
     }
 
     fn unlock(&self, mut state: MutexGuard<'_, State>) -> Outputs {
@@ -211,7 +231,7 @@ impl State {
         self.is_applying.then(|| ApplyBatch {
             tasks,
             answers,
-            now: self.server.log_time(),
+            now: self.server.read_time(),
             compacted_index: self.server.raft().log().base().index,
         })
     }
