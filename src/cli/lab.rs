@@ -68,6 +68,7 @@ pub fn run(_: &LabCommand) -> Result<i32, Failure> {
     Err(Failure::usage(HOW_TO_BUILD))
 }
 
+#[cfg(not(feature = "lab"))]
 const HOW_TO_BUILD: &str = "this binary cannot run mutants. Build one that can: \
                             cargo run --profile lab --features lab -- lab list";
 
@@ -101,8 +102,6 @@ mod enabled {
                 describe(&mut io::stdout(), rule(name)?)?;
                 Ok(OK)
             }
-            // A failed assertion is a result here, so it must unwind instead of aborting.
-            _ if cfg!(panic = "abort") => Err(Failure::usage(super::HOW_TO_BUILD)),
             LabCommand::Run(arguments) => run_one(arguments),
             LabCommand::Measure(arguments) => measure(arguments),
         }

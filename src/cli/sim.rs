@@ -55,6 +55,9 @@ pub fn run(arguments: &SimArguments) -> Result<i32, Failure> {
         threads: if arguments.trace { 1 } else { usize::from(arguments.threads) },
         break_at: arguments.break_at,
     };
+    if options.first_seed.checked_add(options.seeds).is_none() {
+        return Err(Failure::usage(format!("--seed plus --seeds must be at most {}", u64::MAX)));
+    }
     let start = Instant::now();
     let mut last_progress = start;
     let report = sim::run_with_progress(&options, |so_far| {
@@ -65,8 +68,14 @@ pub fn run(arguments: &SimArguments) -> Result<i32, Failure> {
     });
     let seconds = start.elapsed().as_secs_f64();
     let rate = report.stats.steps as f64 / seconds;
-    output::print_lines(&[report.to_string(), format!("{seconds:.1} s, {rate:.0} steps/s")])?;
-    Ok(if report.failure.is_none() && report.is_conclusive() { OK } else { FAILED })
+    let printed =
+        output::print_lines(&[report.to_string(), format!("{seconds:.1} s, {rate:.0} steps/s")]);
+    // A closed pipe counts as success, so it must not hide a violation.
+    if report.failure.is_some() || !report.is_conclusive() {
+        return Ok(FAILED);
+    }
+    printed?;
+    Ok(OK)
 }
 
 fn print_progress(report: &Report, seeds: u64) {

@@ -43,4 +43,6 @@ rules! {
     OnlyWhatIsCoveredGoes SnapshotIsWholeWhenNamed SnapshotHasItsName SnapshotRaisesTerm
     FoundSuffixAgrees RenameIsMadeDurable FoundIsMadeDurable LifeIsRecorded QuietJournalIsSealed
     DamageIsNoTear BatchesAreChained PayloadIsChecked EntryReplacesWhatFollows
+    SnapshotHasMembersAtItsIndex CompactionKeepsCommittedMembers RestartKeepsCommittedMembers
+    InstallDiscardsUncommittedMembers TruncationIncludesItsFirstIndex
 }

@@ -85,8 +85,7 @@ fn the_report_is_independent_of_the_thread_count() {
     assert_eq!((one.seeds, one.stats), (three.seeds, three.stats));
 }
 
-/// A release build aborts on a failed assertion. Even then, the seed, the last events and the
-/// replay command must be printed first.
+/// `.ci/run` checks the same for a build in which panics abort.
 #[test]
 fn a_failed_assertion_is_reported_with_its_seed() {
     let arguments = ["sim", "--seed", "7", "--seeds", "3", "--break-at", "900"];
@@ -94,10 +93,33 @@ fn a_failed_assertion_is_reported_with_its_seed() {
         .args(arguments)
         .output()
         .expect("the binary starts");
-    assert!(!output.status.success(), "a violation must fail the command");
+    assert_eq!(output.status.code(), Some(1), "a violation must fail the command");
     let printed = [output.stdout, output.stderr].concat();
     let printed = String::from_utf8_lossy(&printed);
     for expected in ["--seed 7 ", "replay: raft-server sim", "on purpose", " → n"] {
         assert!(printed.contains(expected), "{expected:?} is missing from\n{printed}");
     }
+}
+
+#[test]
+fn a_closed_pipe_does_not_change_the_exit_code() {
+    for (extra, code) in [("--break-at=50", 1), ("--trace", 0)] {
+        let (reader, writer) = std::io::pipe().expect("a pipe");
+        drop(reader);
+        let status = std::process::Command::new(env!("CARGO_BIN_EXE_raft-server"))
+            .args(["sim", "--seed=7", "--steps=100", "--faults=none", extra])
+            .stdout(writer)
+            .status()
+            .expect("the binary starts");
+        assert_eq!(status.code(), Some(code), "{extra}");
+    }
+}
+
+#[test]
+fn a_range_of_seeds_that_overflows_is_a_usage_error() {
+    let output = std::process::Command::new(env!("CARGO_BIN_EXE_raft-server"))
+        .args(["sim", "--seed", &u64::MAX.to_string()])
+        .output()
+        .expect("the binary starts");
+    assert_eq!(output.status.code(), Some(2), "{output:?}");
 }

@@ -6,6 +6,7 @@ const FILES: &[(&str, &str)] = &[
     ("raft/election.diff", include_str!("raft/election.diff")),
     ("raft/follower.diff", include_str!("raft/follower.diff")),
     ("raft/membership.diff", include_str!("raft/membership.diff")),
+    ("raft/membership_snapshots.diff", include_str!("raft/membership_snapshots.diff")),
     ("raft/durability.diff", include_str!("raft/durability.diff")),
     ("raft/leader.diff", include_str!("raft/leader.diff")),
     ("raft/snapshot.diff", include_str!("raft/snapshot.diff")),

@@ -1,5 +1,7 @@
 //! The trace: one line for each event of a run.
 
+use std::io::{self, Write};
+
 use super::Micros;
 
 /// Records events from a given step on. Nothing is formatted before that step, so a passing run
@@ -38,7 +40,8 @@ impl Trace {
     pub fn record(&mut self, now: Micros, step: u64, line: String) {
         let line = format!("{:>12.6} {step:>7}  {line}", now as f64 / 1e6);
         if self.print {
-            println!("{line}");
+            // `println!` panics on a closed pipe, which would be reported as a failed assertion.
+            let _ = writeln!(io::stdout(), "{line}");
         } else {
             self.lines.push(line);
         }

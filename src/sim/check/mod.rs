@@ -3,8 +3,8 @@
 //! A checker observes the cluster and never changes it. It receives shared references to the
 //! servers, or a [`ClusterView`] of all of them, and keeps whatever record of the past it needs.
 //!
-//! - After every step, `safety` checks Figure 3 of the paper and durability, and `bounds` checks
-//!   that queues stay bounded.
+//! - After every step, `safety` checks Figure 3 of the paper and durability, `membership` checks
+//!   which voters each server and snapshot has, and `bounds` checks that queues stay bounded.
 //! - Many bugs cost availability and not data, so no log reveals them. `server` watches the
 //!   messages of each server and checks its timers, votes, heartbeats and forwarding.
 //! - After the faults stop, `liveness` and `expiry` require progress within a computed time.
@@ -17,6 +17,7 @@ mod durable;
 mod expiry;
 mod history;
 pub(super) mod liveness;
+mod membership;
 mod read_index;
 mod safety;
 mod server;
@@ -26,6 +27,7 @@ pub use durable::DurableState;
 pub(super) use expiry::ExpiryChecker;
 pub(super) use history::HistoryChecker;
 pub use history::ReferenceModel;
+pub(super) use membership::MembershipChecker;
 pub(super) use read_index::ReadIndexChecker;
 pub use safety::SafetyChecker;
 pub(super) use safety::check_no_divergence;

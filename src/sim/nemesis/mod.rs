@@ -6,12 +6,14 @@
 //!
 //! A crash at a random time rarely hits a leader between two steps of its work, yet the hard cases
 //! of the paper (Figure 8) consist of exactly such crashes. So some faults wait for a [`Trigger`]:
-//! a leader has just been elected, has synced, has sent entries, or has committed.
+//! a leader has just been elected, has synced, has sent entries, or has committed. Others
+//! are drawn when a leader appends a membership change (`interruption`).
 //!
 //! Invariant: no fault loses synced data. No protocol is safe on a disk that lies about `fsync`.
 
 mod duplicates;
 mod fault;
+mod interruption;
 mod kinds;
 mod operator;
 mod outage;
@@ -19,6 +21,7 @@ mod schedule;
 
 pub(super) use duplicates::{DelayedDuplicates, Duplicate};
 pub use fault::{CrashKind, Fault, FaultKind, LeaderFault, Trigger};
+pub(super) use interruption::{Interruption, PendingChange};
 pub use kinds::Kinds;
 pub(super) use operator::{AdminRequest, MembershipPlan};
 pub use outage::Outage;
@@ -31,6 +34,8 @@ pub(super) struct Nemesis {
     pub(super) stopped: bool,
     /// The minority outage in progress, if any.
     pub(super) outage: Option<Outage>,
+    /// The interruption of a membership change that is in progress, if any.
+    pub(super) interruption: Option<Interruption>,
     /// Faults that wait for their trigger, by position in the schedule, oldest first.
     armed: Vec<(Trigger, u16)>,
 }

@@ -16,18 +16,39 @@ pub struct MembershipPlan {
     initial: Membership,
     /// The probability, per tick, that a leader is asked to add or remove a server.
     change_rate: PerTenThousand,
+    /// The kinds of fault with which changes are interrupted, if they are.
+    interruptions: Option<Kinds>,
 }
 
 impl MembershipPlan {
-    /// One seed in four has membership changes.
-    pub(crate) fn draw(random: &mut Random, servers: usize, kinds: Kinds) -> MembershipPlan {
+    /// One seed in four has membership changes. Most of these interrupt them with any `allowed`
+    /// fault, even of a kind that the seed has not drawn.
+    pub(crate) fn draw(
+        random: &mut Random,
+        servers: usize,
+        kinds: Kinds,
+        allowed: Kinds,
+    ) -> MembershipPlan {
         let all = || (0..servers as HostId).map(id_of);
         if servers < 2 || kinds == Kinds::NONE || !random.chance(2_500) {
-            return MembershipPlan { initial: Membership::new(all()), change_rate: 0 };
+            let initial = Membership::new(all());
+            return MembershipPlan { initial, change_rate: 0, interruptions: None };
+        }
+        if allowed.partitions && servers >= 3 && random.chance(7_000) {
+            let initial = Membership::new(all().take(random.between(3, servers as u64) as usize));
+            return MembershipPlan { initial, change_rate: 1_000, interruptions: Some(allowed) };
         }
         let chosen: Vec<_> = all().filter(|_| random.chance(6_000)).collect();
         let initial = Membership::new(if chosen.is_empty() { vec![id_of(0)] } else { chosen });
-        MembershipPlan { initial, change_rate: random.pick(&[30, 200, 1_000]) }
+        MembershipPlan { initial, change_rate: random.pick(&[30, 200, 1_000]), interruptions: None }
+    }
+
+    pub(crate) fn initial(&self) -> &Membership {
+        &self.initial
+    }
+
+    pub(crate) fn interruptions(&self) -> Option<Kinds> {
+        self.interruptions
     }
 
     /// How many servers may have to be added before all are voters.
@@ -56,7 +77,9 @@ impl MembershipPlan {
     ) {
         if random.chance(self.change_rate) {
             let server = any_server(random, servers);
-            let add = random.chance(5_000);
+            // With fewer than three voters, no majority can replace a leader's change.
+            let is_too_small = leader.raft().membership().servers().count() < 3;
+            let add = random.chance(5_000) || (is_too_small && self.interruptions.is_some());
             let _refused =
                 if add { leader.add_server(server) } else { leader.remove_server(server) };
         }

@@ -83,8 +83,12 @@ impl Plan {
         let socket_max = random.pick(&[0, 30, 2_000]);
         let operator = Random::stream(seed, stream::OPERATOR).pick(&[0, 10, 100]);
         let faults = draw_schedule(&mut random, servers, kinds);
-        let members =
-            MembershipPlan::draw(&mut Random::stream(seed, stream::MEMBERSHIP), servers, kinds);
+        let members = MembershipPlan::draw(
+            &mut Random::stream(seed, stream::MEMBERSHIP),
+            servers,
+            kinds,
+            allowed,
+        );
         Plan {
             seed,
             servers,

@@ -4,21 +4,22 @@ use super::{Failure, Options, run_plan};
 use crate::sim::base::{Trace, Violation};
 use crate::sim::nemesis::Fault;
 use crate::sim::plan::Plan;
+use crate::sim::world::Progress;
 
 /// How many steps before a failure the trace starts.
-pub(super) const TRACED_STEPS: u64 = 150;
+const TRACED_STEPS: u64 = 150;
 
 /// Runs a failing seed again: first to minimize its faults, then with the trace on.
 pub(crate) fn explain(options: &Options, seed: u64, violation: Violation) -> Failure {
     let mut plan = Plan::draw(seed, options.servers, options.faults);
     plan.faults = shrink(options, &plan, &violation);
-    let (world, _) = run_plan(options, plan.clone(), Trace::off());
-    let from = world.stats().steps.saturating_sub(TRACED_STEPS);
-    let (world, result) = run_plan(options, plan.clone(), Trace::from(from));
+    let (progress, _) = run_plan(options, plan.clone(), Trace::off());
+    let from = progress.stats.steps.saturating_sub(TRACED_STEPS);
+    let (Progress { stats, faults, transcript }, result) =
+        run_plan(options, plan, Trace::from(from));
     let violation = result.err().unwrap_or(violation);
-    let (step, transcript) = (world.stats().steps, world.trace_lines().to_vec());
     let command = options.command(seed);
-    Failure { seed, violation, step, faults: world.started_faults(), transcript, command }
+    Failure { seed, violation, step: stats.steps, faults, transcript, command }
 }
 
 /// Removes ever smaller ranges of the schedule, as long as the same property still fails (delta

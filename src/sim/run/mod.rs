@@ -8,14 +8,13 @@ mod panics;
 mod report;
 
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc;
 
 pub(super) use minimize::explain;
 pub use report::{Failure, Report};
 
-use super::base::{ASSERTION, CheckResult, Stats, Trace, Violation};
+use super::base::{CheckResult, Stats, Trace};
 use super::nemesis::Kinds;
 use super::plan::Plan;
 use super::world::World;
@@ -119,33 +118,26 @@ pub fn run_with_progress(options: &Options, mut progress: impl FnMut(&Report)) -
 pub fn run_seed(options: &Options, seed: u64) -> (Stats, CheckResult) {
     let plan = Plan::draw(seed, options.servers, options.faults);
     let trace = if options.trace { Trace::printed(0) } else { Trace::off() };
-    let (world, result) = run_plan(options, plan, trace);
-    (*world.stats(), result)
+    let (progress, result) = run_plan(options, plan, trace);
+    (progress.stats, result)
 }
 
-fn run_plan(options: &Options, plan: Plan, trace: Trace) -> (World, CheckResult) {
-    panics::begin(options, plan.seed);
+fn run_plan(options: &Options, plan: Plan, trace: Trace) -> panics::Ending {
+    let options = options.clone();
+    panics::catch(move || simulate(&options, plan, trace))
+}
+
+fn simulate(options: &Options, plan: Plan, trace: Trace) -> CheckResult {
     let mut world = World::new(plan, trace);
-    let result = catch_unwind(AssertUnwindSafe(|| run_to_end(&mut world, options)));
-    panics::end();
-    let result = result.unwrap_or_else(|panic| {
-        let detail = match panic.downcast::<String>() {
-            Ok(text) => *text,
-            Err(other) => match other.downcast::<&str>() {
-                Ok(text) => (*text).to_owned(),
-                Err(_) => "a panic without a message".to_owned(),
-            },
-        };
-        Err(Violation { property: ASSERTION, detail })
-    });
-    (world, result)
+    let result = run_to_end(&mut world, options);
+    world.copy_stats();
+    result
 }
 
 /// The phases of a run: faults, recovery, expiry, and the check of the clients' history.
 fn run_to_end(world: &mut World, options: &Options) -> CheckResult {
     while world.stats().steps < options.steps {
         let step = world.stats().steps;
-        panics::at_step(step);
         assert!(options.break_at.is_none_or(|at| step < at), "an assertion broken on purpose");
         world.step()?;
     }

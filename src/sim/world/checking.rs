@@ -37,6 +37,7 @@ impl World {
     /// Ends a step of `host`: its workers run, and then the checkers.
     pub(super) fn finish_step(&mut self, host: HostId) -> CheckResult {
         self.stats.steps += 1;
+        self.copy_stats();
         self.run_workers(host)?;
         self.check_server(host)
     }
@@ -59,6 +60,7 @@ impl World {
                 |server, id| self.hosts[usize::from(host_of(server))].disk.durable().contains(id);
             self.safety.after_commit((host, self.stats.steps), raft, is_on_disk)?;
         }
+        self.memberships.after_step(host, machine.incarnation, raft)?;
         self.stats.mix(raft.commit_index().0 ^ raft.current_term().0 << 32);
         bounds::check_uncommitted(raft, self.plan.raft.backlog_bytes_max)?;
         bounds::check_pending(&process.server, self.plan.gateway.pending_bytes_max)

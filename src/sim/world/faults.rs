@@ -5,14 +5,9 @@ use std::cmp::Reverse;
 use super::World;
 use super::queue::Event;
 use crate::sim::base::{CheckResult, HostId};
-use crate::sim::nemesis::{AdminRequest, Fault, FaultKind, Trigger};
+use crate::sim::nemesis::{AdminRequest, FaultKind, Trigger};
 
 impl World {
-    /// The faults whose start time has passed. A leader fault that has fired names its victim.
-    pub(in crate::sim) fn started_faults(&self) -> Vec<Fault> {
-        self.plan.faults.iter().copied().filter(|fault| fault.at <= self.now).collect()
-    }
-
     /// The start time of a fault has come: injects it, or arms it if it has a trigger.
     pub(super) fn start_fault(&mut self, number: u16) {
         match self.plan.faults[usize::from(number)].kind {
@@ -46,6 +41,7 @@ impl World {
         let fault = self.plan.faults[usize::from(number)];
         self.trace(|| format!("FAULT: {}", fault.kind));
         self.stats.faults += 1;
+        self.copy_fault(fault);
         let until = self.now + fault.lasts;
         self.queue.push(until, Event::FaultEnds(number));
         match fault.kind {
@@ -123,8 +119,7 @@ impl World {
     /// Gives the operator a chance to send admin commands to a server that has just ticked.
     pub(super) fn run_operator(&mut self, host: HostId) {
         let (members, servers) = (&self.plan.members, self.plan.servers);
-        let process = self.hosts[usize::from(host)].running();
-        let server = &mut process.server;
+        let server = &mut self.hosts[usize::from(host)].running().server;
         let changes_members = members.may_change() && server.raft().is_leader();
         if self.nemesis.stopped {
             if changes_members {
@@ -135,10 +130,13 @@ impl World {
         if changes_members {
             members.change_at_random(server, servers, &mut self.random);
         }
+        self.interrupt_membership_change(host);
         let Some(request) = AdminRequest::draw(&mut self.random, self.plan.operator, servers)
         else {
             return;
         };
+        let process = self.hosts[usize::from(host)].running();
+        let server = &mut process.server;
         if request.step_down && server.request_step_down().is_ok() {
             process.checker.step_down.on_admin_request();
         } else if server.raft().is_leader() {

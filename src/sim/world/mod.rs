@@ -20,8 +20,10 @@ mod faults;
 mod files;
 mod host;
 mod inputs;
+mod interruption;
 mod log_writer;
 mod network;
+mod progress;
 mod queue;
 mod recovery;
 mod snapshotter;
@@ -35,8 +37,10 @@ pub use {
     queue::{Event, Queue, Worker},
 };
 
+pub(super) use progress::Progress;
+
 use super::base::{CheckResult, HostId, Micros, Random, Stats, Trace, stream};
-use super::check::{ReadIndexChecker, SafetyChecker};
+use super::check::{MembershipChecker, ReadIndexChecker, SafetyChecker};
 use super::nemesis::{Nemesis, Trigger};
 use super::plan::Plan;
 use super::workload::Clients;
@@ -60,6 +64,7 @@ pub struct World {
     /// The trigger that a leader has reached in the current step.
     trigger: Option<(HostId, Trigger)>,
     safety: SafetyChecker,
+    memberships: MembershipChecker,
     read_indexes: ReadIndexChecker,
     stats: Stats,
     trace: Trace,
@@ -89,6 +94,7 @@ impl World {
             nemesis: Nemesis::default(),
             trigger: None,
             safety: SafetyChecker::new(servers),
+            memberships: MembershipChecker::new(plan.members.initial().clone()),
             read_indexes: ReadIndexChecker::default(),
             stats: Stats::default(),
             trace,
@@ -114,10 +120,6 @@ impl World {
 
     pub(super) fn stats(&self) -> &Stats {
         &self.stats
-    }
-
-    pub(super) fn trace_lines(&self) -> &[String] {
-        self.trace.lines()
     }
 
     fn dispatch(&mut self, event: Event) -> CheckResult {
@@ -211,6 +213,7 @@ impl World {
     fn trace(&mut self, line: impl FnOnce() -> String) {
         if self.trace.is_on(self.stats.steps) {
             self.trace.record(self.now, self.stats.steps, line());
+            self.copy_last_trace_line();
         }
     }
 }

@@ -124,6 +124,7 @@ impl World {
             Ok(file) => {
                 self.trace(|| format!("{} saves snapshot {id}", id_of(host)));
                 self.stats.snapshots += 1;
+                self.memberships.check_snapshot(id_of(host), id.last, &file.header().membership)?;
                 let bytes = file.length_bytes();
                 self.server(host).snapshot_saved(id, bytes);
                 self.publish_snapshot(host, file);
@@ -182,11 +183,14 @@ impl World {
         self.safety.check_state(host, &state)?;
         self.trace(|| format!("{} installs snapshot {id}", id_of(host)));
         self.stats.installs += 1;
+        self.memberships.check_snapshot(id_of(host), id.last, &file.header().membership)?;
         let bytes = file.length_bytes();
         let process = self.process(host);
         process.handoff.restored.push((id, state));
         let members = Membership::new(file.header().membership.iter().copied());
-        if !process.server.snapshot_installed(transfer, id, members, bytes) {
+        if process.server.snapshot_installed(transfer, id, members, bytes) {
+            self.memberships.on_restore(host);
+        } else {
             process.handoff.discard_unused(id);
         }
         self.publish_snapshot(host, file);

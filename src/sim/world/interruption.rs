@@ -1,0 +1,133 @@
+//! Applies the fault injector's interruptions of membership changes.
+
+use super::World;
+use super::queue::Event;
+use crate::raft::Raft;
+use crate::sim::base::{HostId, TICK};
+use crate::sim::nemesis::{Interruption, PendingChange};
+
+impl World {
+    /// Starts or continues an interruption. `host` has just ticked and received the operator's
+    /// commands, so it has not yet sent a change that either of them caused.
+    pub(super) fn interrupt_membership_change(&mut self, host: HostId) {
+        let Some(kinds) = self.plan.members.interruptions() else { return };
+        let server = &mut self.hosts[usize::from(host)].running().server;
+        self.nemesis.interruption.take_if(|it| it.is_over(self.now));
+        if let Some(interruption) = &self.nemesis.interruption {
+            if interruption.wants_snapshot(host, &mut self.random) {
+                server.request_snapshot();
+            }
+            return;
+        }
+        let raft = server.raft();
+        if !raft.is_leader() || !has_uncommitted_change(raft) {
+            return;
+        }
+        let change = PendingChange {
+            leader: host,
+            previous: raft.log().membership_at(raft.commit_index()),
+            servers: self.plan.servers,
+            now: self.now,
+            election_timeout: u64::from(self.plan.raft.election_max_ticks) * TICK,
+        };
+        let Some(interruption) = Interruption::draw(&mut self.random, &change, kinds) else {
+            return;
+        };
+        for &fault in &interruption.faults {
+            let number = self.plan.faults.len() as u16;
+            self.plan.faults.push(fault);
+            if fault.at == self.now {
+                self.start_fault(number);
+            } else {
+                self.queue.push(fault.at, Event::Fault(number));
+            }
+        }
+        self.nemesis.interruption = Some(interruption);
+    }
+}
+
+fn has_uncommitted_change(raft: &Raft) -> bool {
+    raft.log().membership_index() > raft.commit_index()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::types::{EntryId, SnapshotId};
+    use crate::sim::base::{HOSTS_MAX, Trace};
+    use crate::sim::nemesis::Kinds;
+    use crate::sim::plan::Plan;
+
+    /// A membership entry in a server's log, and that server's state when the entry arrived.
+    #[derive(Clone, Copy)]
+    struct Held {
+        entry: EntryId,
+        incarnation: u32,
+        snapshot: SnapshotId,
+        has_restarted: bool,
+        has_new_snapshot: bool,
+    }
+
+    /// How often a membership entry was replaced, by circumstance.
+    #[derive(Debug, Default)]
+    struct Replaced {
+        after_snapshot: u32,
+        after_snapshot_and_restart: u32,
+        by_install: u32,
+        by_truncation: u32,
+    }
+
+    fn count_replaced_changes(plan: Plan, replaced: &mut Replaced) {
+        let seed = plan.seed;
+        let mut world = World::new(plan, Trace::off());
+        let mut held: [Option<Held>; HOSTS_MAX] = [None; HOSTS_MAX];
+        while world.stats.steps < 6_000 {
+            assert_eq!(world.step(), Ok(()), "seed {seed}");
+            for (host, held) in world.hosts.iter().zip(&mut held) {
+                let Some(process) = &host.process else { continue };
+                let (raft, incarnation) = (process.server.raft(), host.incarnation);
+                let (log, snapshot) = (raft.log(), raft.snapshots().newest());
+                let Some(it) = held else {
+                    *held = has_uncommitted_change(raft).then(|| Held {
+                        entry: log.id_at(log.membership_index()),
+                        incarnation,
+                        snapshot,
+                        has_restarted: false,
+                        has_new_snapshot: false,
+                    });
+                    continue;
+                };
+                let is_in_log = log.term_at(it.entry.index) == Some(it.entry.term);
+                if is_in_log && raft.commit_index() < it.entry.index {
+                    it.has_new_snapshot |= snapshot != it.snapshot;
+                    it.has_restarted |= it.has_new_snapshot && incarnation != it.incarnation;
+                    it.incarnation = incarnation;
+                    continue;
+                }
+                let mut committed = world.safety.committed().map(|entry| entry.id);
+                if !is_in_log && !committed.any(|id| id == it.entry) {
+                    let is_install = log.base().index >= it.entry.index;
+                    replaced.after_snapshot += u32::from(it.has_new_snapshot);
+                    replaced.after_snapshot_and_restart += u32::from(it.has_restarted);
+                    replaced.by_install += u32::from(is_install);
+                    replaced.by_truncation += u32::from(!is_install);
+                }
+                *held = None;
+            }
+        }
+    }
+
+    #[test]
+    fn changes_are_often_replaced_after_snapshots_and_restarts() {
+        let mut replaced = Replaced::default();
+        let plans = (0..80).map(|seed| Plan::draw(seed, None, Kinds::ALL));
+        for plan in plans.filter(|plan| plan.members.may_change()) {
+            count_replaced_changes(plan, &mut replaced);
+        }
+        let Replaced { after_snapshot, after_snapshot_and_restart, by_install, by_truncation } =
+            replaced;
+        let counts = [after_snapshot, after_snapshot_and_restart, by_install, by_truncation];
+        println!("{replaced:?}");
+        assert!(counts.iter().all(|count| *count >= 3), "{replaced:?}");
+    }
+}

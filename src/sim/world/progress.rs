@@ -1,0 +1,54 @@
+//! What a failure report needs from the world, and a per-thread copy of it.
+//!
+//! Where panics do not unwind, the panic hook is the last code to run on a failed run's thread, and
+//! it cannot reach the world. So the world keeps the copy up to date as it goes.
+
+use std::cell::RefCell;
+
+use super::World;
+use crate::sim::base::Stats;
+use crate::sim::nemesis::Fault;
+
+/// How far a run has come.
+#[derive(Debug, Default)]
+pub(in crate::sim) struct Progress {
+    pub(in crate::sim) stats: Stats,
+    /// The faults that were injected. One that was aimed at a leader names its victim.
+    pub(in crate::sim) faults: Vec<Fault>,
+    /// The lines that the trace has kept.
+    pub(in crate::sim) transcript: Vec<String>,
+}
+
+thread_local! {
+    static COPY: RefCell<Option<Progress>> = const { RefCell::new(None) };
+}
+
+impl Progress {
+    /// Starts to record the run on this thread.
+    pub(in crate::sim) fn begin() {
+        COPY.set(Some(Progress::default()));
+    }
+
+    /// Stops recording, and returns the record.
+    pub(in crate::sim) fn take() -> Progress {
+        COPY.take().unwrap_or_default()
+    }
+}
+
+impl World {
+    pub(in crate::sim) fn copy_stats(&self) {
+        update(|copy| copy.stats = self.stats);
+    }
+
+    pub(super) fn copy_fault(&self, fault: Fault) {
+        update(|copy| copy.faults.push(fault));
+    }
+
+    pub(super) fn copy_last_trace_line(&self) {
+        update(|copy| copy.transcript.extend(self.trace.lines().last().cloned()));
+    }
+}
+
+fn update(change: impl FnOnce(&mut Progress)) {
+    COPY.with_borrow_mut(|copy| copy.as_mut().map(change));
+}
