@@ -53,7 +53,9 @@ const REFUSED: [&[u8]; 8] = [
 impl ErrorClass {
     /// Classifies an error by its code, and by its text if the code is `ERR`.
     pub fn of(error: &[u8]) -> ErrorClass {
-        if error.starts_with(b"ERR too many connections") {
+        // The second is the text of version 0.1.
+        let too_many: [&[u8]; 2] = [b"ERR max number of clients", b"ERR too many connections"];
+        if too_many.iter().any(|text| error.starts_with(text)) {
             return ErrorClass::Refused;
         }
         let word = error.split(|byte| *byte == b' ').next().unwrap_or_default();
@@ -207,6 +209,7 @@ mod tests {
         assert_eq!(ErrorClass::of(b"CLUSTERDOWN No leader"), ErrorClass::Refused);
         assert_eq!(ErrorClass::of(b"UNKNOWN deadline"), ErrorClass::Unknown);
         assert_eq!(ErrorClass::of(b"ERR unknown command"), ErrorClass::InvalidRequest);
+        assert_eq!(ErrorClass::of(b"ERR max number of clients reached"), ErrorClass::Refused);
         assert_eq!(ErrorClass::of(b"ERR too many connections; a limit"), ErrorClass::Refused);
         assert_eq!(ErrorClass::of(b"NOLEADERS"), ErrorClass::InvalidRequest);
     }

@@ -28,18 +28,15 @@ impl Gateway {
         self.behind_since.is_some_and(|since| self.now - since >= self.options.deadline_ticks)
     }
 
-    /// The reason to refuse a request of `bytes` bytes, if there is one.
-    pub(super) fn refusal(&self, request: &Request, bytes: usize) -> Option<Refusal> {
+    /// The reason to refuse a request whatever its size, if there is one.
+    pub(super) fn refusal(&self, request: &Request) -> Option<Refusal> {
         let needs_leader = matches!(request, Request::Write(_) | Request::Read(_));
-        let limit_bytes = self.options.pending_bytes_max;
         if self.stopping {
             Some(Refusal::Stopping)
         } else if self.leader_wait_expired && needs_leader {
             Some(Refusal::NoLeader { last: self.previous_leader })
         } else if self.is_stuck() && needs_leader {
             Some(Refusal::Behind)
-        } else if self.pending_bytes + bytes > limit_bytes {
-            Some(Refusal::TooMuchPending { limit_bytes })
         } else {
             self.space_refusal(request)
         }

@@ -9,7 +9,11 @@ use crate::kv::command::Query;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Connection {
-    /// Requests that are accepted but not started, in order.
+    /// Requests that wait for capacity, in order. They follow those in `queue`.
+    pub(super) waiting: VecDeque<(Slot, Request)>,
+    /// The connection is in line for capacity.
+    pub(super) has_turn: bool,
+    /// Requests that are admitted but not started, in order.
     queue: VecDeque<(Slot, Request)>,
     /// All requests that are accepted and not answered. Deadlines increase with slots.
     pub(super) pending: SequenceMap<Slot, PendingRequest>,
@@ -21,8 +25,13 @@ pub(super) struct Connection {
     waits_started: usize,
     /// The sequence number of the last write started, or 0.
     last_write: u64,
-    /// Reads that wait only for an earlier write of this connection.
-    pub(super) blocked_reads: Vec<(Slot, Query)>,
+    /// Those of `reads_started` that have not been released for execution, in order. A read's query
+    /// is here once it waits only for earlier requests of this connection.
+    pub(super) unreleased_reads: VecDeque<(Slot, Option<Query>)>,
+    /// The client uses `Gateway::submit_pipelined`.
+    pub(super) is_pipelined: bool,
+    /// The refusal that extends to the rest of the current pipeline.
+    pub(super) refusal: Option<Refusal>,
     /// The client has hung up, so answers are discarded.
     closed: bool,
 }
@@ -30,12 +39,23 @@ pub(super) struct Connection {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PendingRequest {
     pub(super) accepted_at: u64,
-    bytes: usize,
+    /// Later than `accepted_at` if it has waited for capacity.
+    pub(super) admitted_at: u64,
+    /// Its share of `Gateway::pending_bytes`.
+    pub(super) bytes: usize,
     pub(super) stage: Stage,
+}
+
+impl PendingRequest {
+    pub(super) fn new(now: u64, bytes: usize, stage: Stage) -> PendingRequest {
+        PendingRequest { accepted_at: now, admitted_at: now, bytes, stage }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
+    /// Waiting for capacity.
+    Waiting,
     /// In the connection's queue.
     Queued,
     /// A write with this sequence number.
@@ -48,8 +68,8 @@ pub(super) enum Stage {
 
 /// What remains to be done after a request has completed.
 #[derive(Default)]
-struct Completion {
-    client_is_connected: bool,
+pub(super) struct Completion {
+    pub(super) client_is_connected: bool,
     /// The connection has no other pending request.
     was_last: bool,
     /// The connection has requests that have not started.
@@ -62,7 +82,7 @@ struct Completion {
 impl Connection {
     /// A write waits until the earlier reads are answered. Requests after a WAITINDEX wait for it,
     /// because they must see the entry that it waits for. A read can start despite earlier writes:
-    /// it waits for them later, just before it executes.
+    /// it waits for them, and for earlier reads, just before it executes.
     fn may_start(&self, request: &Request) -> bool {
         match request {
             Request::Wait { .. } => true,
@@ -71,21 +91,48 @@ impl Connection {
             Request::Read(_) | Request::StaleRead(_) => true,
         }
     }
+
+    /// Makes sure that no request from `first` on is started or released.
+    pub(super) fn discard_from(&mut self, first: Slot) {
+        self.waiting.retain(|(slot, _)| *slot < first);
+        self.queue.retain(|(slot, _)| *slot < first);
+        self.unreleased_reads.retain(|(slot, _)| *slot < first);
+    }
+}
+
+/// Removes `slot` from a queue in slot order, if it is there.
+fn remove_slot<T>(queue: &mut VecDeque<(Slot, T)>, slot: Slot) {
+    if let Ok(position) = queue.binary_search_by_key(&slot, |(slot, _)| *slot) {
+        queue.remove(position);
+    }
 }
 
 impl Gateway {
     /// Accepts a client's next request, or refuses it at once. A client's slots must increase.
+    ///
+    /// Each request is refused or not on its own. For a client that would send a whole pipeline
+    /// again after one refusal, use [`submit_pipelined`](Self::submit_pipelined).
     pub fn submit(&mut self, client: ClientId, slot: Slot, request: Request) {
         let bytes = request.bytes();
-        if let Some(refusal) = self.refusal(&request, bytes) {
-            self.answers.push(Answered { client, slot, answer: Answer::Refused(refusal) });
-            return;
+        let is_full = || (!self.has_capacity(bytes)).then(|| self.too_much_pending());
+        match self.refusal(&request).or_else(is_full) {
+            Some(refusal) => {
+                self.answers.push(Answered { client, slot, answer: Answer::Refused(refusal) });
+            }
+            None => self.accept(client, slot, request, bytes),
         }
+    }
+
+    pub(super) fn accept(&mut self, client: ClientId, slot: Slot, request: Request, bytes: usize) {
         self.pending_requests += 1;
         self.pending_bytes += bytes;
-        let pending = PendingRequest { accepted_at: self.now, bytes, stage: Stage::Queued };
-        let connection = self.connections.entry(client).or_default();
-        connection.pending.push(slot, pending);
+        let pending = PendingRequest::new(self.now, bytes, Stage::Queued);
+        self.connections.entry(client).or_default().pending.push(slot, pending);
+        self.start_or_queue(client, slot, request);
+    }
+
+    pub(super) fn start_or_queue(&mut self, client: ClientId, slot: Slot, request: Request) {
+        let connection = self.connections.get_mut(&client).expect("the request is pending");
         if connection.queue.is_empty() && connection.may_start(&request) {
             self.start(client, slot, request);
         } else {
@@ -99,8 +146,7 @@ impl Gateway {
     pub fn hang_up(&mut self, client: ClientId) {
         let Some(connection) = self.connections.get_mut(&client) else { return };
         connection.closed = true;
-        connection.queue.clear();
-        connection.blocked_reads.clear();
+        connection.discard_from(Slot(0));
         let mut dropped = Vec::new();
         for (slot, request) in connection.pending.iter() {
             match request.stage {
@@ -166,13 +212,31 @@ impl Gateway {
         };
         match pending.stage {
             Stage::Write(_) => connection.writes_started += 1,
-            Stage::Read | Stage::Wait => connection.reads_started += 1,
-            Stage::PiggybackedRead | Stage::Queued => {}
+            Stage::Read | Stage::Wait => {
+                connection.reads_started += 1;
+                connection.unreleased_reads.push_back((slot, None));
+            }
+            Stage::PiggybackedRead | Stage::Queued | Stage::Waiting => {}
         }
     }
 
-    /// Answers a request, and starts the requests that were waiting for it.
+    /// Answers a request, if it is still pending. A refusal may extend to the later requests of its
+    /// pipeline.
     pub(super) fn answer(&mut self, client: ClientId, slot: Slot, answer: Answer) {
+        let is_pipelined = |it: &Connection| it.is_pipelined && it.pending.get(slot).is_some();
+        match answer {
+            Answer::Refused(refusal)
+                if refusal.invites_retry()
+                    && self.connections.get(&client).is_some_and(is_pipelined) =>
+            {
+                self.refuse_pipeline(client, slot, refusal);
+            }
+            answer => self.answer_alone(client, slot, answer),
+        }
+    }
+
+    /// Answers one request, and starts the requests that were waiting for it.
+    pub(super) fn answer_alone(&mut self, client: ClientId, slot: Slot, answer: Answer) {
         let refusal = match &answer {
             Answer::Refused(refusal) => *refusal,
             _ => Refusal::NotInTime,
@@ -192,29 +256,28 @@ impl Gateway {
     }
 
     /// Removes a request that is answered or abandoned. Does nothing if it is no longer pending.
-    fn complete(&mut self, client: ClientId, slot: Slot) -> Completion {
+    pub(super) fn complete(&mut self, client: ClientId, slot: Slot) -> Completion {
         let mut completion = Completion::default();
         let Some(connection) = self.connections.get_mut(&client) else { return completion };
         let Some(request) = connection.pending.remove(slot) else { return completion };
         self.pending_requests -= 1;
         self.pending_bytes -= request.bytes;
         match request.stage {
-            Stage::Queued => connection.queue.retain(|(queued, _)| *queued != slot),
+            Stage::Waiting => remove_slot(&mut connection.waiting, slot),
+            Stage::Queued => remove_slot(&mut connection.queue, slot),
             Stage::PiggybackedRead => {}
             Stage::Write(sequence) => {
                 completion.orphaned_reads = self.writes.finish(sequence);
                 connection.writes_started -= 1;
-                if connection.writes_started == 0 {
-                    let reads = std::mem::take(&mut connection.blocked_reads);
-                    self.reads.unblock(client, reads);
-                }
+                self.backpressure.write_ticks = self.now - request.admitted_at;
             }
             Stage::Read | Stage::Wait => {
                 connection.waits_started -= usize::from(request.stage == Stage::Wait);
                 connection.reads_started -= 1;
-                connection.blocked_reads.retain(|(blocked, _)| *blocked != slot);
+                remove_slot(&mut connection.unreleased_reads, slot);
             }
         }
+        self.reads.release(client, connection);
         completion.client_is_connected = !connection.closed;
         completion.was_last = connection.pending.is_empty();
         completion.has_queue = !connection.queue.is_empty();
@@ -222,11 +285,13 @@ impl Gateway {
     }
 
     /// Shrinks a connection without pending requests, or removes it if its client has hung up.
-    fn release_if_idle(&mut self, client: ClientId) {
+    pub(super) fn release_if_idle(&mut self, client: ClientId) {
         if let Some(connection) = self.connections.get_mut(&client)
             && connection.pending.is_empty()
         {
             connection.queue.shrink_to(IDLE_CAPACITY);
+            connection.waiting.shrink_to_fit();
+            connection.unreleased_reads.shrink_to(IDLE_CAPACITY);
             if connection.closed {
                 self.connections.remove(&client);
             }

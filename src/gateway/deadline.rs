@@ -32,7 +32,8 @@ impl Gateway {
     /// Decides the answer to an expired request. A write that has been sent to a leader may still
     /// be executed, so it must not be reported as refused.
     fn time_out(&mut self, client: ClientId, slot: Slot, accepted_at: u64) -> Answer {
-        let stage = self.connections[&client].pending.get(slot).map(|request| request.stage);
+        let request = self.connections.get(&client).and_then(|it| it.pending.get(slot));
+        let stage = request.map(|request| request.stage);
         let no_leader = self.leader.is_none();
         if no_leader && self.leaderless_since <= accepted_at {
             self.leader_wait_expired = true;
@@ -43,6 +44,7 @@ impl Gateway {
                 Answer::Unknown
             }
             _ if no_leader => Answer::Refused(Refusal::NoLeader { last: self.previous_leader }),
+            Some(Stage::Waiting) => Answer::Refused(self.too_much_pending()),
             _ => Answer::Refused(Refusal::NotInTime),
         }
     }

@@ -27,7 +27,7 @@ pub enum Request {
     /// A linearizable read.
     Read(Query),
     /// A read of the local state, however old. It is the only read that is not linearizable, but it
-    /// still sees the earlier writes of its connection.
+    /// never sees an older state than an earlier request of its connection.
     StaleRead(Query),
     /// WAITINDEX: returns this server's applied index once that reaches `index`, or after a timeout
     /// of at most half the deadline.
@@ -70,7 +70,8 @@ pub enum Answer {
     Done(Outcome),
     /// The request was not executed and never will be.
     Refused(Refusal),
-    /// The write may have been executed, and may still be executed later.
+    /// The write may have been executed, and may still be executed later. A pipelined read gets
+    /// this answer instead of a refusal if a later write has already been sent.
     Unknown,
 }
 
@@ -126,7 +127,7 @@ pub struct Answered {
 /// The gateway's limits and timeouts. Each must be at least 1.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// The total size of pending requests above which new ones are refused.
+    /// The total size of pending requests above which new ones wait or are refused.
     pub pending_bytes_max: usize,
     /// Every request is answered within this time.
     pub deadline_ticks: u64,

@@ -13,7 +13,9 @@
 //! |---|---|
 //! | `interface` | requests, answers and options |
 //! | `admission` | which requests are refused on arrival |
+//! | `backpressure` | waiting for capacity, in turns |
 //! | `connection` | the order of one connection's requests |
+//! | `pipeline` | extending a refusal to the rest of its pipeline |
 //! | `writes` | request IDs, and sending writes to the leader |
 //! | `inbox` | the leader's side of forwarding |
 //! | `reads` | ReadIndex requests, and when a read may execute |
@@ -36,8 +38,8 @@
 //! # Order within a connection
 //!
 //! A connection's requests take effect in the order they were sent. Its writes enter the log in
-//! that order, a read executes after the earlier writes have been applied, and a write starts after
-//! the earlier reads have been answered.
+//! that order, a read executes after the earlier writes and reads, and a write starts after the
+//! earlier reads have been answered. So the answers never go back in time, even for stale reads.
 //!
 //! Under these rules alone, a pipeline that alternates reads and writes would advance one request
 //! per round trip. So a read *piggybacks* on the preceding write if that write has not been sent
@@ -46,12 +48,14 @@
 //! every write that completed before the read arrived.
 
 mod admission;
+mod backpressure;
 mod compat;
 mod connection;
 mod deadline;
 mod inbox;
 mod interface;
 pub mod message;
+mod pipeline;
 mod reads;
 mod sequence_map;
 mod space;
@@ -59,6 +63,7 @@ mod writes;
 
 use std::collections::BTreeMap;
 
+use self::backpressure::Backpressure;
 use self::connection::Connection;
 use self::inbox::Inbox;
 pub use self::interface::{
@@ -98,6 +103,7 @@ pub struct Gateway {
     next_deadline: u64,
     pending_requests: usize,
     pending_bytes: usize,
+    backpressure: Backpressure,
     writes: Writes,
     /// While we lead: what each peer has forwarded in this term.
     inboxes: BTreeMap<ServerId, Inbox>,
@@ -129,6 +135,7 @@ impl Gateway {
             next_deadline: 0,
             pending_requests: 0,
             pending_bytes: 0,
+            backpressure: Backpressure::default(),
             writes: Writes::default(),
             inboxes: BTreeMap::new(),
             reads: Reads::default(),
@@ -155,8 +162,8 @@ impl Gateway {
         !self.answers.is_empty()
     }
 
-    /// The size of all pending requests, including bookkeeping. At most
-    /// `Options::pending_bytes_max`.
+    /// The size of all pending requests, including bookkeeping, except those that wait for
+    /// capacity. At most `Options::pending_bytes_max`.
     pub fn pending_bytes(&self) -> usize {
         self.pending_bytes
     }
@@ -171,6 +178,7 @@ impl Gateway {
         self.now += 1;
         self.reads.expire_waits(self.now);
         self.expire_requests();
+        self.admit_waiting();
         self.drop_abandoned_reads();
         self.tick_space();
         self.writes.end_backoff(self.now);
@@ -192,7 +200,8 @@ impl Gateway {
     /// Whether ticks have no effect: no request is pending or awaits cleanup, and no server is low
     /// on disk space.
     pub fn is_idle(&self) -> bool {
-        self.pending_requests == 0 && !self.has_abandoned_reads && self.all_have_space()
+        let needs_cleanup = self.has_abandoned_reads || !self.backpressure.is_empty();
+        self.pending_requests == 0 && !needs_cleanup && self.all_have_space()
     }
 
     /// Updates the leader. A new leader, or the same one in a new term, is sent all pending

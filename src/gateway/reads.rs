@@ -8,9 +8,13 @@
 //! been sent: one in flight may have been answered before the read arrived, with an index that is
 //! too old. A reply therefore confirms the reads of its own request and of earlier ones, but never
 //! of later ones (S23).
+//!
+//! A connection's reads are released in the order they were sent, whichever is confirmed first.
+//! They all execute on the local state machine, so a later one never sees an older state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::connection::{Connection, Stage};
 use super::message::{GatewayMessage, ReadRequestId};
 use super::{Answer, ClientId, Gateway, PendingRead, Slot};
 use crate::kv::command::{Outcome, Query};
@@ -48,7 +52,7 @@ impl Reads {
     }
 
     /// A stale read needs no read index. It still goes through `confirmed`, so that it waits for
-    /// the earlier writes of its connection.
+    /// the earlier requests of its connection.
     pub(super) fn start_stale(&mut self, client: ClientId, slot: Slot, query: Query) {
         let read = PendingRead { client, slot, query };
         self.confirmed.entry(Index::ZERO).or_default().push(read);
@@ -131,10 +135,15 @@ impl Reads {
         self.confirmed.retain(|_, reads| !reads.is_empty());
     }
 
-    /// Releases reads whose connection has no more writes pending.
-    pub(super) fn unblock(&mut self, client: ClientId, reads: Vec<(Slot, Query)>) {
-        let pending = |(slot, query)| PendingRead { client, slot, query };
-        self.ready.extend(reads.into_iter().map(pending));
+    /// Releases the connection's reads that no earlier write or read holds back.
+    pub(super) fn release(&mut self, client: ClientId, connection: &mut Connection) {
+        if connection.writes_started > 0 {
+            return;
+        }
+        let reads = &mut connection.unreleased_reads;
+        while let Some((slot, Some(query))) = reads.pop_front_if(|(_, query)| query.is_some()) {
+            self.ready.push(PendingRead { client, slot, query });
+        }
     }
 
     /// Starts a ReadIndex request for all unsent reads, and returns its number.
@@ -232,6 +241,7 @@ impl Gateway {
     /// The state machine has executed a read.
     pub fn answered(&mut self, client: ClientId, slot: Slot, outcome: Outcome) {
         self.answer(client, slot, Answer::Done(outcome));
+        self.admit_waiting();
     }
 
     /// Confirms one of our requests and all earlier ones, whose replies may have been lost. That is
@@ -246,16 +256,23 @@ impl Gateway {
         }
     }
 
-    /// A read executes only after the earlier writes of its connection.
+    /// A read executes only after the earlier requests of its connection.
     fn release_or_block(&mut self, read: PendingRead) {
-        let Some(connection) = self.connections.get_mut(&read.client) else { return };
-        if connection.pending.get(read.slot).is_none() {
-            return; // it has timed out
-        }
-        if connection.writes_started > 0 {
-            connection.blocked_reads.push((read.slot, read.query));
-        } else {
+        let client = read.client;
+        let Some(connection) = self.connections.get_mut(&client) else { return };
+        let reads = &mut connection.unreleased_reads;
+        let Ok(position) = reads.binary_search_by_key(&read.slot, |(slot, _)| *slot) else {
+            return; // it has been refused
+        };
+        // Outside a pipeline, each WAITINDEX returns at its own timeout.
+        let is_wait =
+            || connection.pending.get(read.slot).is_some_and(|it| it.stage == Stage::Wait);
+        if !connection.is_pipelined && connection.writes_started == 0 && is_wait() {
+            reads.remove(position);
             self.reads.ready.push(read);
+        } else {
+            reads[position].1 = Some(read.query);
         }
+        self.reads.release(client, connection);
     }
 }

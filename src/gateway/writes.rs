@@ -258,6 +258,7 @@ impl Gateway {
         self.answer(client, slot, Answer::Done(outcome));
         // An abandoned write was answered earlier, so `answer` has not removed it.
         self.writes.remove(request.serial);
+        self.admit_waiting();
     }
 
     /// The state machine was restored from a snapshot. The pending writes that the snapshot covers

@@ -23,9 +23,16 @@ pub const PIPELINE_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// The server stops reading from a connection whose unread replies reach this size.
 pub const UNREAD_REPLY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Maximum total size of the requests pending in a gateway. Beyond it a request is refused with
-/// TRYAGAIN before any part of it is accepted.
+/// Maximum total size of the requests pending in a gateway. Beyond it a request waits, and is
+/// refused with TRYAGAIN if its turn does not come well before its deadline.
 pub const GATEWAY_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// A refused pipeline ends when its client has sent nothing for this long. That is longer than TCP
+/// takes to resend a lost segment on a local network.
+pub const REFUSED_PIPELINE_PAUSE_MS: u64 = 250;
+
+/// A connection is closed if its refused pipeline does not pause within this time.
+pub const REFUSED_PIPELINE_MS_MAX: u64 = 2000;
 
 /// Size of the change buffer, from which a FEED that lags or reconnects catches up. It covers every
 /// log entry still in memory, unless small entries produce large changes.

@@ -89,6 +89,23 @@ impl Server {
         self.relay();
     }
 
+    /// Like [`submit`](Self::submit), for clients that pipeline their requests. See
+    /// [`crate::gateway::Gateway::submit_pipelined`].
+    pub fn submit_pipelined(
+        &mut self,
+        requests: impl IntoIterator<Item = (ClientId, Slot, Request)>,
+    ) {
+        for (client, slot, request) in requests {
+            self.gateway.submit_pipelined(client, slot, request);
+        }
+        self.relay();
+    }
+
+    /// See [`crate::gateway::Gateway::end_pipeline`].
+    pub fn end_pipeline(&mut self, client: ClientId) {
+        self.gateway.end_pipeline(client);
+    }
+
     /// A client has disconnected. Its started writes continue, and their answers are discarded.
     pub fn hang_up(&mut self, client: ClientId) {
         self.gateway.hang_up(client);

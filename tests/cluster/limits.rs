@@ -35,7 +35,7 @@ fn connections_above_the_limit_are_refused() {
     });
     for _ in 0..32 {
         let mut above = Connection::open(&address);
-        assert_eq!(above.line(), "-ERR too many connections; limits.connections is reached");
+        assert_eq!(above.line(), "-ERR max number of clients reached");
         assert_eq!(above.line(), "", "the server closes");
     }
     let log = cluster.log_text(1);

@@ -26,6 +26,7 @@ mod overload;
 mod paging;
 #[cfg(target_os = "linux")]
 mod partitions;
+mod pipelines;
 mod restore_crashes;
 mod shutdown;
 mod startup;

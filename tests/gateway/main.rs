@@ -6,6 +6,7 @@ mod cluster;
 mod log_time;
 mod message_loss;
 mod ordering;
+mod pipelines;
 mod reads;
 mod space;
 mod support;

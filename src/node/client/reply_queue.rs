@@ -79,7 +79,7 @@ impl ReplyQueue {
 
     /// Adds the next request's place, and returns its slot.
     pub fn push(&mut self, place: Place) -> Slot {
-        let slot = Slot(self.first_slot + self.places.len() as u64);
+        let slot = self.next_slot();
         self.places_bytes += place.bytes;
         self.places.push_back(place);
         self.encode_ready();
@@ -110,6 +110,16 @@ impl ReplyQueue {
     /// Whether all replies before `slot` have been encoded.
     pub fn has_reached(&self, slot: Slot) -> bool {
         self.first_slot >= slot.0
+    }
+
+    /// The slot that the next request will get.
+    pub fn next_slot(&self) -> Slot {
+        Slot(self.first_slot + self.places.len() as u64)
+    }
+
+    /// Whether the next reply to be encoded is not known yet.
+    pub fn awaits_answer(&self) -> bool {
+        self.places.front().is_some_and(|place| place.response.is_none())
     }
 
     /// Encodes a message that answers no request, ahead of the replies that are still pending.

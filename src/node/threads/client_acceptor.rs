@@ -10,6 +10,9 @@ use crate::node::context::Node;
 use crate::transport::listener::{Accepted, Listener};
 use crate::transport::socket::prepare_for_client;
 
+/// The exact text of Redis. Clients compare all of it to decide whether to retry.
+const REFUSAL: &[u8] = b"-ERR max number of clients reached\r\n";
+
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The body of the thread. It runs from before recovery until the listener is closed.
@@ -30,24 +33,24 @@ pub fn admit(node: &Arc<Node>, socket: TcpStream, address: SocketAddr) {
     }
     let client = node.clients.create(socket, address);
     let refusal = if !node.clients.add(&client) {
-        "too many connections; limits.connections is reached"
+        "limits.connections is reached"
     } else if let Some(poller) = client_driver::poller_if_busy(node) {
         return client.use_polling_driver(poller);
     } else if client_reader::start(node, &client).is_err() {
         client_driver::close(node, &client);
-        "too many connections; the system allows no more threads"
+        "the system allows no more threads"
     } else {
         return;
     };
     if let Some(times) = node.client_warnings.count(refusal, Instant::now()) {
-        log::warn!("refusing client {address} times={times}: {refusal}");
+        log::warn!("refusing client {address} times={times}: too many connections; {refusal}");
     }
-    refuse(&client.socket, refusal);
+    refuse(&client.socket);
 }
 
 /// Errors are ignored: the client may already be gone.
-fn refuse(mut socket: &TcpStream, reason: &str) {
+fn refuse(mut socket: &TcpStream) {
     let _ = socket.set_write_timeout(Some(REFUSAL_TIMEOUT));
-    let _ = socket.write_all(format!("-ERR {reason}\r\n").as_bytes());
+    let _ = socket.write_all(REFUSAL);
     let _ = socket.shutdown(Shutdown::Write);
 }

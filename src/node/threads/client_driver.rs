@@ -56,6 +56,7 @@ pub fn advance(
         Action::Close => return Next::Close,
         Action::Continue => {}
         Action::Execute(command) => execute(node, client, *command),
+        Action::EndPipeline => node.server.update(|server| server.end_pipeline(client.id)),
         Action::ShutDownOutput => drop(client.socket.shutdown(Shutdown::Write)),
     }
     Next::Continue
@@ -84,7 +85,7 @@ fn execute(node: &Arc<Node>, client: &Arc<Client>, command: Command) {
 /// Submits requests to the server, with one lock for all of them.
 pub fn submit(node: &Node, requests: &mut Vec<Submission>) {
     if !requests.is_empty() {
-        fast_path::update(node, |server| server.submit(requests.drain(..)));
+        fast_path::update(node, |server| server.submit_pipelined(requests.drain(..)));
     }
 }
 

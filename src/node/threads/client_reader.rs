@@ -21,6 +21,10 @@ const STACK_BYTES: usize = 256 * 1024;
 
 const READ_BYTES: usize = 16 * 1024;
 
+/// A blocked read cannot be woken, but a refusal needs this thread to find the end of its pipeline.
+/// While one may arrive, no read blocks for longer than this.
+const REFUSAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
 /// Starts the blocking driver: this thread and the client's writer.
 pub fn start(node: &Arc<Node>, client: &Arc<Client>) -> io::Result<()> {
     let ((reader, reader_wakeups), (writer, writer_wakeups)) = (notifier(), notifier());
@@ -37,7 +41,7 @@ pub fn start(node: &Arc<Node>, client: &Arc<Client>) -> io::Result<()> {
 /// The body of the thread.
 fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
     let (mut received, mut requests) = (Vec::new(), Vec::new());
-    let mut input = Input { buffer: vec![0; READ_BYTES], timeout: None };
+    let mut input = Input { buffer: vec![0; READ_BYTES], timeout: None, is_checking: false };
     loop {
         let now = Instant::now();
         let next = client_driver::advance(node, client, &mut received, now, &mut requests);
@@ -61,6 +65,8 @@ struct Input {
     buffer: Vec<u8>,
     /// The socket's current read timeout.
     timeout: Option<Duration>,
+    /// See [`REFUSAL_CHECK_INTERVAL`].
+    is_checking: bool,
 }
 
 impl Input {
@@ -69,6 +75,10 @@ impl Input {
         // A zero timeout is not allowed, and bytes that have already arrived are not late.
         let until = |deadline: Instant| deadline.saturating_duration_since(Instant::now());
         let timeout = deadline.map(|deadline| until(deadline).max(Duration::from_millis(1)));
+        // Kept until a read times out, which saves a busy client a system call per request.
+        self.is_checking |= client.with_connection(|connection| connection.may_be_refused());
+        let timeout =
+            timeout.into_iter().chain(self.is_checking.then_some(REFUSAL_CHECK_INTERVAL)).min();
         if timeout != self.timeout && client.socket.set_read_timeout(timeout).is_ok() {
             self.timeout = timeout;
         }
@@ -77,6 +87,7 @@ impl Input {
             Ok(bytes) => received.extend_from_slice(&self.buffer[..bytes]),
             Err(ErrorKind::Interrupted) => {}
             Err(ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
+                self.is_checking = false;
                 if deadline.is_some_and(|deadline| until(deadline).is_zero()) {
                     client.with_connection(Connection::read_timed_out);
                 }

@@ -26,8 +26,8 @@ const CONCLUSION: &[&str] = &[
     "There are three kinds of error. The first word of an error says what to do:",
     "  invalid  ERR TOOBIG NOTINT NOPROTO NOPERM NOSCRIPT WRONGPASS EXECABORT:",
     "           not executed; correct the request",
-    "  refused  NOLEADER NOTLEADER TRYAGAIN NOSPACE LOADING SHUTDOWN, ERR too many connections:",
-    "           not executed; retry here or on another server",
+    "  refused  NOLEADER NOTLEADER TRYAGAIN NOSPACE LOADING SHUTDOWN,",
+    "           ERR max number of clients reached: not executed; retry here or on another server",
     "  unknown  UNKNOWN: may have been executed; read the key, or use ONCE and send it again",
 ];
 

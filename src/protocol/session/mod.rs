@@ -11,7 +11,7 @@ mod transaction;
 
 use std::sync::Arc;
 
-use crate::kv::command::Bytes;
+use crate::kv::command::{Bytes, Watch};
 use crate::protocol::commands::ScriptCache;
 use crate::protocol::types::{ClientRequest, Limits, Reply};
 use crate::protocol::wire::{CloseReason, Parser, Protocol};
@@ -136,9 +136,20 @@ impl Session {
 
     /// Records the result of the last [`ClientRequest::Watch`]: the applied index at which it read,
     /// and which of the keys existed. Call it before calling `next` again. `None` means that the
-    /// read failed, which makes the next EXEC abort.
+    /// read failed, which makes the next EXEC abort unless the keys are watched again.
     pub fn complete_watch(&mut self, seen: Option<(u64, Vec<bool>)>) {
         self.transaction.complete_watch(seen);
+    }
+
+    /// Records that an EXEC with these watches was refused. They also guard the next transaction,
+    /// because some clients retry from MULTI and not from WATCH.
+    pub(crate) fn restore_watches(&mut self, watches: Vec<Watch>) {
+        self.transaction.restore_watches(watches);
+    }
+
+    /// Whether the connection is between MULTI and EXEC.
+    pub(crate) fn is_in_transaction(&self) -> bool {
+        self.transaction.is_open()
     }
 
     /// Records that the last [`ClientRequest::Feed`] was refused, so all commands work again.

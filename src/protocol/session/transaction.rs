@@ -26,8 +26,12 @@ pub struct Transaction {
     watched_bytes: usize,
     /// The keys of a WATCH whose read is still in flight.
     pending_keys: Vec<Bytes>,
-    /// A WATCH could not read its keys, so the transaction that it guards must not execute.
+    /// The keys that a WATCH could not read. EXEC aborts unless a retry has read them.
+    unread_keys: Vec<Bytes>,
+    /// A WATCH has failed in a way that no retry mends, so the transaction must not execute.
     watch_failed: bool,
+    /// The watches of a refused EXEC, until the client starts over with WATCH.
+    restored: Vec<Watch>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -100,7 +104,9 @@ impl Transaction {
         if queue.poisoned {
             return Err(InvalidRequest::Discarded);
         }
-        if transaction.watch_failed || !transaction.pending_keys.is_empty() {
+        let has_read_all =
+            transaction.pending_keys.is_empty() && transaction.unread_keys.is_empty();
+        if transaction.watch_failed || !has_read_all {
             return Err(InvalidRequest::WatchFailed);
         }
         if queue.operations.is_empty() && transaction.watched.is_empty() {
@@ -109,7 +115,8 @@ impl Transaction {
         let watches = transaction.watched.into_iter();
         let watches =
             watches.map(|(key, Seen { at, existed })| Watch { key, seen_at: at, existed });
-        let (watches, operations) = (watches.collect(), queue.operations);
+        let (watches, operations) =
+            (watches.chain(transaction.restored).collect(), queue.operations);
         Ok(Some(Write::Transaction { watches, operations }))
     }
 
@@ -145,7 +152,13 @@ impl Transaction {
         // An earlier WATCH that was never completed counts as failed.
         self.watch_failed |= !self.pending_keys.is_empty();
         self.pending_keys = keys.to_vec();
+        self.restored = Vec::new();
         Ok(())
+    }
+
+    /// Makes the watches of a refused EXEC guard the next one.
+    pub fn restore_watches(&mut self, watches: Vec<Watch>) {
+        self.restored = watches;
     }
 
     /// Records a refused WATCH. A pipelining client may already have sent MULTI and EXEC, relying
@@ -168,16 +181,19 @@ impl Transaction {
                         Seen { at, existed }
                     });
                 }
+                self.unread_keys.retain(|key| !self.watched.contains_key(key));
             }
-            _ => self.watch_failed |= !pending_keys.is_empty(),
+            _ if self.unread_keys.is_empty() => self.unread_keys = pending_keys,
+            _ => self.watch_failed |= !pending_keys.is_empty() && pending_keys != self.unread_keys,
         }
     }
 
     /// The memory held, in bytes.
     pub fn held_bytes(&self) -> usize {
         let queued = self.queue.as_ref().map_or(0, |queue| queue.bytes);
-        let pending_keys: usize = self.pending_keys.iter().map(watched_key_bytes).sum();
-        queued + pending_keys + self.watched_bytes
+        let restored = self.restored.iter().map(|watch| &watch.key);
+        let other_keys = self.pending_keys.iter().chain(&self.unread_keys).chain(restored);
+        queued + other_keys.map(watched_key_bytes).sum::<usize>() + self.watched_bytes
     }
 }
 

@@ -2,10 +2,13 @@
 
 use std::collections::VecDeque;
 
+use super::pipelines::{CurrentPipeline, Pipelines};
 use super::stateful::ClientState;
 use super::{ClientProfile, ClientRequest, Counts, HistoryEntry, plain};
 use crate::gateway::{Answer, Answered, ClientId, Request, Slot};
-use crate::sim::base::{CheckResult, HostId, Micros, Random, Violation, ensure, stream};
+use crate::sim::base::{
+    CheckResult, HostId, Micros, PerTenThousand, Random, Violation, ensure, stream,
+};
 
 /// A reply may arrive this long after its deadline: only the next tick notices the deadline, and
 /// the worker that delivers the reply may wake up late.
@@ -17,6 +20,9 @@ const SERVED_MAX: u64 = 20;
 /// How long a client waits after a refusal.
 const BACKOFF: Micros = 100_000;
 
+/// The probability that more of a pipeline arrives after all its earlier requests were answered.
+const LATE_SEGMENT: PerTenThousand = 3_000;
+
 /// All clients of a run.
 #[derive(Debug)]
 pub struct Clients {
@@ -25,6 +31,7 @@ pub struct Clients {
     connections: u64,
     /// Every request sent so far, indexed by operation id.
     pub history: Vec<HistoryEntry>,
+    pub(crate) pipelines: Pipelines,
     /// Clients stop at `SERVED_MAX`. Under unlimited load, a lagging server whose disk is no faster
     /// than the leader's would never catch up.
     limited: bool,
@@ -54,6 +61,9 @@ struct Connection {
     next_position: u64,
     /// Requests without a reply, oldest first.
     in_flight: VecDeque<InFlight>,
+    pipeline: CurrentPipeline,
+    /// A pipeline has ended, and the server has not been told.
+    has_ended_pipeline: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -93,6 +103,7 @@ impl Clients {
             clients: (0..count).map(client).collect(),
             connections: 0,
             history: Vec::new(),
+            pipelines: Pipelines::default(),
             limited: false,
             quiet: false,
             counts: Counts::default(),
@@ -146,6 +157,8 @@ impl Clients {
                 incarnation,
                 next_position: 0,
                 in_flight: VecDeque::new(),
+                pipeline: CurrentPipeline::default(),
+                has_ended_pipeline: false,
             });
         }
         Ok(self.send(client_index, (now, step), profile, servers))
@@ -164,6 +177,10 @@ impl Clients {
         let capacity = profile.pipeline_max.saturating_sub(connection.in_flight.len());
         if capacity == 0 {
             return ClientAction::Wait;
+        }
+        let has_read_refusal = connection.pipeline.is_refused && connection.in_flight.is_empty();
+        if has_read_refusal && (self.limited || !self.random.chance(LATE_SEGMENT)) {
+            (connection.pipeline, connection.has_ended_pipeline) = (Default::default(), true);
         }
         let sent_tick = servers[usize::from(connection.host)].map_or(0, |(_, tick)| tick);
         // Recovery waits for a write and a read of every client, so make both likely.
@@ -188,6 +205,7 @@ impl Clients {
                 is_write,
             });
             requests.push((position, request.to_gateway()));
+            self.pipelines.on_send(&mut connection.pipeline);
             self.history.push(HistoryEntry {
                 client: u64::from(client_index),
                 connection: connection.id.0,
@@ -199,6 +217,12 @@ impl Clients {
             });
         }
         ClientAction::Submit(connection.host, connection.incarnation, connection.id, requests)
+    }
+
+    /// Whether the requests that the client has just drawn follow the end of a refused pipeline.
+    pub(crate) fn take_pipeline_end(&mut self, client_index: u16) -> bool {
+        let connection = self.clients[usize::from(client_index)].connection.as_mut();
+        connection.is_some_and(|connection| std::mem::take(&mut connection.has_ended_pipeline))
     }
 
     /// The number of clients. They are indexed from 0.
@@ -242,6 +266,7 @@ impl Clients {
         ensure(!overtakes, "A connection's requests are executed in order", || {
             format!("{reply:?} overtook the reply to an earlier request")
         })?;
+        self.pipelines.on_reply(&mut connection.pipeline, op_id, &reply.answer);
         let entry = &mut self.history[op_id];
         client.state.on_reply(op_id, &entry.asked, &reply.answer);
         match reply.answer {

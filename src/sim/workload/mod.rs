@@ -12,6 +12,7 @@
 
 mod clients;
 mod history;
+mod pipelines;
 mod plain;
 mod profile;
 mod stateful;
@@ -19,5 +20,6 @@ mod stateful;
 pub use clients::{ClientAction, Clients};
 pub(super) use history::op_id_of;
 pub use history::{ClientRequest, Counts, HistoryEntry};
+pub(super) use pipelines::Pipelines;
 pub use profile::ClientProfile;
 pub(super) use stateful::is_stateful_key;

@@ -16,6 +16,7 @@ impl World {
         self.stats.refused = self.clients.counts.refused;
         let checker = HistoryChecker::new(&self.safety, &self.clients.history);
         checker.check_outcomes()?;
+        checker.check_refused_pipelines(&self.clients.pipelines)?;
         let is_decided = checker.check_linearizable()?;
         self.stats.undecided += u64::from(!is_decided);
         checker.check_replay()

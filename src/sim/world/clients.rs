@@ -40,7 +40,7 @@ impl World {
                 add_to_batch(&mut batch, connection, requests);
                 self.add_other_clients(client, host, &mut batch)?;
                 self.advance_clock(host);
-                self.server(host).submit(batch);
+                self.server(host).submit_pipelined(batch);
                 self.finish_step(host)
             }
         }
@@ -77,13 +77,20 @@ impl World {
         for (id, host) in self.hosts.iter().enumerate().filter(|(id, _)| avoided & (1 << id) == 0) {
             servers[id] = host.process.as_ref().map(|process| (host.incarnation, process.ticks));
         }
-        self.clients.act(
+        let action = self.clients.act(
             client,
             (self.now, self.stats.steps),
             &self.plan.clients,
             &servers[..self.plan.servers],
             self.plan.gateway.deadline_ticks,
-        )
+        )?;
+        if let ClientAction::Submit(host, _, connection, _) = action
+            && self.clients.take_pipeline_end(client)
+        {
+            self.trace(|| format!("client {client} starts a new pipeline"));
+            self.server(host).end_pipeline(connection);
+        }
+        Ok(action)
     }
 
     fn disconnect_client(&mut self, client: u16, host: HostId, connection: ClientId) {

@@ -14,6 +14,7 @@
 
 mod feed;
 mod parse;
+mod pipeline;
 #[cfg(test)]
 mod tests;
 
@@ -21,6 +22,7 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use self::feed::Feed;
+use self::pipeline::Pipeline;
 use super::answer::to_reply;
 use super::reply_queue::{Place, ReplyQueue, Response};
 use crate::config::Limits;
@@ -34,7 +36,7 @@ use crate::protocol::{AdminCommand, Introspection, Protocol, Reply, Session};
 const LINGER: Duration = Duration::from_secs(1);
 const LINGER_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// A request as [`Server::submit`](crate::server::Server::submit) takes it.
+/// A request as [`Server::submit_pipelined`](crate::server::Server::submit_pipelined) takes it.
 pub type Submission = (ClientId, Slot, gateway::Request);
 
 /// What the driver must do next.
@@ -48,6 +50,8 @@ pub enum Action {
     Wait,
     /// Execute this command and pass its reply to `complete_command`.
     Execute(Box<Command>),
+    /// Tell the gateway that a refused pipeline has ended, then continue.
+    EndPipeline,
     /// Shut down the sending side of the socket, then continue.
     ShutDownOutput,
     /// The connection is over.
@@ -72,6 +76,7 @@ pub struct Connection {
     replies: ReplyQueue,
     phase: Phase,
     blocked: Option<Blocked>,
+    pipeline: Pipeline,
     feed: Option<Feed>,
     /// Queries too slow for the applier, each with its own view of the store.
     long_queries: VecDeque<(Slot, DeferredQuery)>,
@@ -123,6 +128,7 @@ impl Connection {
             replies: ReplyQueue::new(limits),
             phase: Phase::Open,
             blocked: None,
+            pipeline: Pipeline::default(),
             feed: None,
             long_queries: VecDeque::new(),
             is_running_queries: false,
@@ -175,7 +181,7 @@ impl Connection {
 
     /// The deadline of [`Action::Read`] has passed.
     pub fn read_timed_out(&mut self) {
-        if self.phase == Phase::Open {
+        if self.phase == Phase::Open && !self.end_pause() {
             let timeout_ms = self.request_timeout.as_millis();
             let error = Reply::err(format!("the request did not arrive within {timeout_ms} ms"));
             let response = Some(Response::Reply(error));
@@ -211,6 +217,7 @@ impl Connection {
         if self.is_closed() {
             return;
         }
+        self.settle_exec(slot, &answer);
         let mut watched = None;
         match answer {
             Answer::Done(Outcome::Frozen(query)) => self.long_queries.push_back((slot, *query)),
@@ -218,7 +225,7 @@ impl Connection {
                 watched = Some((seen_at, existed));
                 self.replies.complete(slot, Reply::Ok);
             }
-            answer => self.replies.complete(slot, to_reply(answer)),
+            answer => self.reply(slot, to_reply(answer)),
         }
         if matches!(self.blocked, Some(Blocked::Watch(watch)) if watch == slot) {
             self.blocked = None;
@@ -238,6 +245,11 @@ impl Connection {
         if matches!(reply, Reply::Error(_)) && self.feed.take().is_some() {
             self.session.cancel_feed();
         }
+        self.reply(slot, reply);
+    }
+
+    fn reply(&mut self, slot: Slot, reply: Reply) {
+        self.pipeline.observe_reply(&reply);
         self.replies.complete(slot, reply);
     }
 
@@ -259,7 +271,7 @@ impl Connection {
 
     /// The bytes that are ready to be sent.
     pub fn output(&self) -> &[u8] {
-        self.replies.output()
+        if self.is_withholding() { &[] } else { self.replies.output() }
     }
 
     /// Whether there are bytes to send, or changes to pull.
@@ -312,7 +324,7 @@ impl Connection {
     }
 
     fn is_drained(&self) -> bool {
-        self.replies.is_answered() && self.output().is_empty()
+        self.replies.is_answered() && self.replies.output().is_empty()
     }
 
     fn has_work_in_progress(&self) -> bool {

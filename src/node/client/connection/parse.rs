@@ -36,6 +36,9 @@ impl Connection {
         requests: &mut Vec<Submission>,
     ) -> Action {
         let mut turn = Turn { requests, last: None, reply_bytes: 0 };
+        if !received.is_empty() {
+            self.pipeline.observe_input(now);
+        }
         self.session.lend_buffer(received);
         let action = loop {
             if let Some(action) = self.obstacle(&turn) {
@@ -48,7 +51,7 @@ impl Connection {
         };
         self.session.reclaim_buffer(received);
         self.submit_last(&mut turn);
-        action
+        self.await_pause(action, now)
     }
 
     /// Reports a request that the end of the input has cut off.
@@ -62,6 +65,9 @@ impl Connection {
 
     /// What must happen before the next request is parsed, if anything.
     fn obstacle(&mut self, turn: &Turn<'_>) -> Option<Action> {
+        if self.pipeline.take_end() {
+            return Some(Action::EndPipeline);
+        }
         let is_ready = |blocked: &mut Blocked| match blocked {
             Blocked::EarlierReplies(slot, command) => {
                 self.replies.has_reached(*slot) || matches!(**command, Command::Subscribe { .. })
@@ -70,7 +76,11 @@ impl Connection {
         };
         if let Some(Blocked::EarlierReplies(slot, command)) = self.blocked.take_if(is_ready) {
             self.blocked = Some(Blocked::Command(slot));
-            Some(Action::Execute(command))
+            let Some(refusal) = self.refuse_command(&command) else {
+                return Some(Action::Execute(command));
+            };
+            self.complete_command(refusal);
+            Some(Action::Continue)
         } else if self.blocked.is_some() || !self.replies.has_capacity() {
             Some(Action::Wait)
         } else {
@@ -94,7 +104,10 @@ impl Connection {
         let place = Place { protocol, bytes, is_merged: false, response: None };
         self.requests_parsed += 1;
         match step {
-            Step::Execute(request) => self.route_request(request, place, turn),
+            Step::Execute(request) => match self.refuse_request(&request) {
+                Some(refusal) => self.respond(Response::Reply(refusal), place, turn),
+                None => self.route_request(request, place, turn),
+            },
             Step::Reply(reply) => self.respond(Response::Reply(reply), place, turn),
             Step::Close(reason) => {
                 self.protocol_error = Some(reason.to_string());
@@ -108,6 +121,7 @@ impl Connection {
         match request {
             ClientRequest::Write(write) => {
                 place.bytes += write.allocation_bytes();
+                self.pipeline.observe_write(self.replies.next_slot(), &write);
                 self.submit(Unsubmitted::Write(write), place, turn);
             }
             ClientRequest::Read(query) => {
@@ -144,6 +158,7 @@ impl Connection {
     fn respond(&mut self, response: Response, mut place: Place, turn: &mut Turn<'_>) {
         self.submit_last(turn); // only adjacent requests are merged
         if let Response::Reply(reply) = &response {
+            self.pipeline.observe_reply(reply);
             place.bytes += reply.bytes();
             turn.reply_bytes += reply.bytes().max(REPLY_BYTES_MIN);
         }

@@ -1,7 +1,8 @@
+mod pipeline;
+
 use std::sync::Arc;
 
 use super::*;
-use crate::gateway::Refusal;
 use crate::kv::StateMachine;
 use crate::kv::command::{Change, Query};
 use crate::node::client::Scripts;
@@ -71,7 +72,8 @@ fn nothing_is_parsed_until_a_watch_is_answered() {
     let mut driver = driver();
     assert_eq!(driver.receive("WATCH a\nINCR n\n"), Action::Wait);
     assert_eq!(driver.slots(), [0]);
-    driver.connection.complete(Slot(0), Answer::Refused(Refusal::NoLeader { last: None }));
+    let watched = Outcome::Watched { seen_at: 1, existed: vec![true] };
+    driver.connection.complete(Slot(0), Answer::Done(watched));
     assert_eq!(driver.receive(""), READ);
     assert_eq!(driver.slots(), [0, 1]);
 }
@@ -192,7 +194,7 @@ fn a_feed_that_has_fallen_behind_gets_an_error_and_is_closed() {
 fn a_refused_feed_leaves_the_connection_usable() {
     let mut driver = driver();
     assert!(matches!(driver.receive("FEED a\nINCR n\n"), Action::Execute(_)));
-    driver.connection.complete_command(Reply::busy("not now"));
+    driver.connection.complete_command(Reply::err("too old"));
     assert_eq!((driver.receive(""), driver.slots()), (READ, vec![1]));
     assert!(!driver.connection.wants_changes());
 }

@@ -1,12 +1,14 @@
-//! Checks the clients' history at the end of a run, in three independent ways.
+//! Checks the clients' history at the end of a run, in four independent ways.
 //!
 //! 1. Outcomes (this file): a refused write is not in the log, an acknowledged one is, and the
 //!    writes of one connection are in the order in which they were sent.
 //! 2. `linearizable`: one register per key explains the replies to plain requests.
 //! 3. `replay`: a reference model that executes the committed log produces the same replies.
+//! 4. `pipelines`: nothing is executed after a refusal, and replies never go back in time.
 
 mod linearizable;
 mod model;
+mod pipelines;
 mod replay;
 
 use std::collections::BTreeMap;

@@ -24,7 +24,7 @@ use crate::sim::check::SafetyChecker;
 use crate::sim::workload::{ClientRequest, HistoryEntry, op_id_of};
 
 /// The results of executing the committed log on the model.
-struct Replay {
+pub(super) struct Replay {
     model: ReferenceModel,
     /// The step at which each entry was committed.
     committed_at: Vec<u64>,
@@ -84,7 +84,7 @@ impl HistoryChecker<'_> {
                 }
             }
         }
-        Ok(())
+        self.check_monotonic(&replay)
     }
 }
 
@@ -143,13 +143,13 @@ impl Replay {
     }
 
     /// The number of entries committed by the end of `step`.
-    fn committed_by(&self, step: u64) -> u64 {
+    pub(super) fn committed_by(&self, step: u64) -> u64 {
         self.committed_at.partition_point(|at| *at <= step) as u64
     }
 
     /// The index of the entry that produced this reply, or a description of what was expected. Each
     /// attempt of a ONCE is a separate entry, and any that was committed during the call will do.
-    fn find_entry(
+    pub(super) fn find_entry(
         &self,
         op_id: usize,
         write: &Write,
@@ -175,7 +175,7 @@ impl Replay {
     }
 
     /// Whether a state machine that has applied `index` may return `reply`.
-    fn allows(&self, query: &Query, index: u64, reply: &Outcome) -> bool {
+    pub(super) fn allows(&self, query: &Query, index: u64, reply: &Outcome) -> bool {
         let outcome = self.model.answer(query, index);
         let counts_down =
             matches!(query, Query::TimeToLive { format: DeadlineFormat::Milliseconds, .. });

@@ -1,0 +1,80 @@
+//! Pipelines: after a refusal that invites a retry, nothing later in the pipeline is executed.
+//!
+//! Many clients look only at the first reply of a pipeline, and send all of it again if that is a
+//! refusal. A later command that had been executed would then be executed twice. So a refusal
+//! extends to all later requests of the connection, pending or yet to come, until the caller
+//! reports the end of the pipeline.
+//!
+//! Invariant: no request is refused for a retry once a later write of its connection has been sent.
+
+use super::connection::Stage;
+use super::{Answer, Answered, ClientId, Gateway, Refusal, Request, Slot};
+
+impl Refusal {
+    /// Whether the same request may succeed a moment later. A lack of space lasts until somebody
+    /// acts, and the deletions and reads behind the refused write must still work.
+    pub(crate) fn invites_retry(self) -> bool {
+        !matches!(self, Refusal::NoSpace { .. } | Refusal::StoreFull { .. })
+    }
+}
+
+impl Gateway {
+    /// Like [`submit`](Self::submit), for a client that may send requests before it has read the
+    /// answers to earlier ones. The differences are:
+    ///
+    /// - After a refusal other than for lack of space, the client's later requests are refused too,
+    ///   until [`end_pipeline`](Self::end_pipeline).
+    /// - A request beyond `Options::pending_bytes_max` waits for capacity. The caller must bound
+    ///   the total size of its unanswered requests.
+    /// - A WAITINDEX never returns before an earlier request, so its index is never older.
+    ///
+    /// Do not use both methods for one client.
+    pub fn submit_pipelined(&mut self, client: ClientId, slot: Slot, request: Request) {
+        let bytes = request.bytes();
+        let refusal = self.refusal(&request).or_else(|| self.size_refusal(bytes));
+        let connection = self.connections.entry(client).or_default();
+        connection.is_pipelined = true;
+        if let Some(refusal) = connection.refusal.or(refusal) {
+            connection.refusal = refusal.invites_retry().then_some(refusal);
+            self.answers.push(Answered { client, slot, answer: Answer::Refused(refusal) });
+        } else if self.backpressure.is_empty() && self.has_capacity(bytes) {
+            self.accept(client, slot, request, bytes);
+        } else {
+            self.wait_for_capacity(client, slot, request);
+        }
+    }
+
+    /// The client's further requests were sent in the knowledge of all its answers so far, so an
+    /// earlier refusal does not extend to them.
+    pub fn end_pipeline(&mut self, client: ClientId) {
+        if let Some(connection) = self.connections.get_mut(&client) {
+            connection.refusal = None;
+        }
+    }
+
+    /// Refuses a pending request and all later ones of its connection.
+    pub(super) fn refuse_pipeline(&mut self, client: ClientId, first: Slot, refusal: Refusal) {
+        if self.is_followed_by_sent_write(client, first) {
+            // Only a piggybacked read gets here. The write cannot be recalled, so the answer must
+            // not invite the client to send the pipeline again.
+            return self.answer_alone(client, first, Answer::Unknown);
+        }
+        let connection = self.connections.get_mut(&client).expect("the request is pending");
+        connection.refusal = Some(refusal);
+        connection.discard_from(first);
+        let slots = connection.pending.iter().map(|(slot, _)| slot);
+        let rest: Vec<Slot> = slots.filter(|slot| *slot >= first).collect();
+        for slot in rest {
+            if self.complete(client, slot).client_is_connected {
+                self.answers.push(Answered { client, slot, answer: Answer::Refused(refusal) });
+            }
+        }
+        self.has_abandoned_reads = true;
+        self.release_if_idle(client);
+    }
+
+    fn is_followed_by_sent_write(&self, client: ClientId, first: Slot) -> bool {
+        let mut later = self.connections[&client].pending.iter().filter(|(slot, _)| *slot > first);
+        later.any(|(_, it)| matches!(it.stage, Stage::Write(write) if self.writes.was_sent(write)))
+    }
+}

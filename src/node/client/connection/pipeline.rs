@@ -1,0 +1,160 @@
+//! Where a refused pipeline ends.
+//!
+//! After a refusal that invites a retry, nothing later in the pipeline may be executed, but the
+//! retry must be. The protocol does not mark the end of a pipeline, and the server cannot see what
+//! the client has read. It does know that a client cannot have read a reply that has not been sent.
+//!
+//! So the connection withholds its output and refuses what arrives, until the input has paused for
+//! [`PAUSE`]. Then it sends the replies, and what arrives next is a new pipeline. A pause within a
+//! request or within MULTI releases the replies but does not end the pipeline. A client that never
+//! pauses gets its replies after [`WITHHOLD_MAX`] and is disconnected.
+//!
+//! Commands that only describe the server or change the connection's own state are still answered,
+//! so the client and the server agree on whether a transaction is open.
+
+use std::time::{Duration, Instant};
+
+use super::{Action, Command, Connection, Phase};
+use crate::gateway::{Answer, Slot};
+use crate::kv::command::{Watch, Write};
+use crate::limits::{REFUSED_PIPELINE_MS_MAX, REFUSED_PIPELINE_PAUSE_MS};
+use crate::protocol::{ClientRequest, Error, Refused, Reply};
+
+pub(super) const PAUSE: Duration = Duration::from_millis(REFUSED_PIPELINE_PAUSE_MS);
+pub(super) const WITHHOLD_MAX: Duration = Duration::from_millis(REFUSED_PIPELINE_MS_MAX);
+
+/// The state of a connection's current pipeline.
+#[derive(Default)]
+pub(super) struct Pipeline {
+    /// The reply to the rest of the pipeline, once a request has been refused.
+    refusal: Option<Refused>,
+    is_withholding: bool,
+    last_input: Option<Instant>,
+    /// The deadline of the last [`Action::Read`] was the end of a pause.
+    is_timing_pause: bool,
+    /// When the connection is closed unless its input has paused.
+    close_at: Option<Instant>,
+    /// A refused pipeline has ended, and the gateway does not know yet.
+    has_ended: bool,
+    /// The pending EXEC that has watches. There is at most one, because the next WATCH is answered
+    /// after it.
+    guarded_exec: Option<(Slot, Vec<Watch>)>,
+}
+
+impl Pipeline {
+    pub(super) fn observe_input(&mut self, now: Instant) {
+        self.last_input = Some(now);
+        self.is_withholding = self.refusal.is_some();
+    }
+
+    /// Refuses the rest of the pipeline if this reply invites a retry.
+    pub(super) fn observe_reply(&mut self, reply: &Reply) {
+        let Reply::Error(Error::Refused(refused)) = reply else { return };
+        let refusal = match refused {
+            // Deletions and reads behind the refused write must still work.
+            Refused::NoSpace { .. } | Refused::StoreFull { .. } => return,
+            Refused::NoLeader(_) | Refused::Shutdown => refused.clone(),
+            _ => Refused::Busy(
+                "an earlier request of this pipeline was refused; nothing was executed, try again",
+            ),
+        };
+        self.refusal.get_or_insert(refusal);
+        self.is_withholding = true;
+    }
+
+    /// Remembers the watches of the write in `slot`, in case it is refused.
+    pub(super) fn observe_write(&mut self, slot: Slot, write: &Write) {
+        if let Write::Transaction { watches, .. } = write
+            && !watches.is_empty()
+        {
+            self.guarded_exec = Some((slot, watches.clone()));
+        }
+    }
+
+    /// Whether a refused pipeline has ended since the last call.
+    pub(super) fn take_end(&mut self) -> bool {
+        std::mem::take(&mut self.has_ended)
+    }
+}
+
+impl Connection {
+    /// The reply to `request`, if it must not be executed.
+    pub(super) fn refuse_request(&mut self, request: &ClientRequest) -> Option<Reply> {
+        let refusal = self.pipeline.refusal.as_ref()?;
+        match request {
+            ClientRequest::Introspect(_) | ClientRequest::Quit => return None,
+            ClientRequest::Watch { .. } => self.session.complete_watch(None),
+            ClientRequest::Feed { .. } => self.session.cancel_feed(),
+            ClientRequest::Write(Write::Transaction { watches, .. }) if !watches.is_empty() => {
+                self.session.restore_watches(watches.clone());
+            }
+            _ => {}
+        }
+        Some(Reply::from(refusal.clone()))
+    }
+
+    /// The same for a command that was parsed before the refusal was known.
+    pub(super) fn refuse_command(&self, command: &Command) -> Option<Reply> {
+        let refusal = self.pipeline.refusal.as_ref()?;
+        (!matches!(command, Command::Introspect(_))).then(|| Reply::from(refusal.clone()))
+    }
+
+    /// Gives a refused EXEC's watches back to the session.
+    pub(super) fn settle_exec(&mut self, slot: Slot, answer: &Answer) {
+        if let Some((_, watches)) = self.pipeline.guarded_exec.take_if(|(exec, _)| *exec == slot)
+            && matches!(answer, Answer::Refused(refusal) if refusal.invites_retry())
+        {
+            self.session.restore_watches(watches);
+        }
+    }
+
+    /// Whether no output may be sent now. No request can follow a FEED.
+    pub(super) fn is_withholding(&self) -> bool {
+        self.pipeline.is_withholding && self.phase == Phase::Open && self.feed.is_none()
+    }
+
+    /// Adjusts the result of parsing, so that a refused pipeline comes to an end.
+    pub(super) fn await_pause(&mut self, action: Action, now: Instant) -> Action {
+        let pipeline = &mut self.pipeline;
+        pipeline.is_timing_pause = false;
+        if !pipeline.is_withholding {
+            return action;
+        }
+        match action {
+            Action::Read { deadline } if self.replies.is_answered() => {
+                if now >= *pipeline.close_at.get_or_insert(now + WITHHOLD_MAX) {
+                    self.protocol_error = Some("a refused pipeline does not end".to_owned());
+                    self.phase = Phase::Draining { then_linger: true };
+                    return Action::Continue;
+                }
+                let pause_end = pipeline.last_input.unwrap_or(now) + PAUSE;
+                pipeline.is_timing_pause = deadline.is_none_or(|deadline| pause_end < deadline);
+                Action::Read { deadline: Some(deadline.map_or(pause_end, |it| it.min(pause_end))) }
+            }
+            // Only sending makes it possible to read on. The pipeline continues.
+            Action::Wait if !self.replies.awaits_answer() => {
+                pipeline.is_withholding = false;
+                action
+            }
+            _ => action,
+        }
+    }
+
+    /// A read has timed out. Returns whether that was the pause that `await_pause` asked for.
+    pub(super) fn end_pause(&mut self) -> bool {
+        let pipeline = &mut self.pipeline;
+        if !std::mem::take(&mut pipeline.is_timing_pause) {
+            return false;
+        }
+        (pipeline.is_withholding, pipeline.close_at) = (false, None);
+        if !self.session.has_partial_request() && !self.session.is_in_transaction() {
+            (pipeline.refusal, pipeline.has_ended) = (None, true);
+        }
+        true
+    }
+
+    /// Whether an answer may yet arrive, and with it a refusal that needs a call to `advance`.
+    pub fn may_be_refused(&self) -> bool {
+        self.replies.awaits_answer() || self.pipeline.is_withholding
+    }
+}
