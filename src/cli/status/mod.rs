@@ -6,7 +6,6 @@ mod render;
 #[cfg(test)]
 mod tests;
 
-use std::collections::VecDeque;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -15,7 +14,7 @@ use clap::Args;
 use super::exit::{self, Failure};
 use super::{client, output};
 use probe::Probe;
-use readiness::are_ready;
+use readiness::Readiness;
 use render::{to_json, to_table};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -23,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Args)]
 #[command(after_help = "\
 Exit codes: 0 all servers replied, 1 some cannot be reached, 2 usage error, 10 some refused,
-12 --wait-leader or --wait-ready timed out.")]
+12 --wait-leader, --wait-ready or --wait-serving timed out.")]
 pub struct StatusArguments {
     /// Client addresses of the servers, each as host:port
     #[arg(required = true, value_name = "ADDRESS")]
@@ -36,39 +35,44 @@ pub struct StatusArguments {
     #[arg(long, value_name = "SECONDS")]
     wait_leader: Option<u64>,
     /// Wait up to this long until the next server may be restarted: all are voters that the leader
-    /// reaches, have disk space, and lag by at most 0.2 s; otherwise exit 12
+    /// reaches, have disk space, and lag by at most 0.2 s; otherwise exit 12. Voters that are not
+    /// given are queried too, and may fail this only if a majority would survive the restart
     #[arg(long, value_name = "SECONDS", conflicts_with = "wait_leader")]
     wait_ready: Option<u64>,
+    /// Wait up to this long until each of them has caught up and serves linearizable reads, whatever
+    /// the state of other servers, as a readiness probe needs; otherwise exit 12
+    #[arg(long, value_name = "SECONDS", conflicts_with_all = ["wait_leader", "wait_ready"])]
+    wait_serving: Option<u64>,
 }
 
 pub fn run(arguments: &StatusArguments) -> Result<i32, Failure> {
-    let StatusArguments { addresses, json, wait_leader, wait_ready } = arguments;
+    let StatusArguments { addresses, json, wait_leader, wait_ready, wait_serving } = arguments;
     client::check_addresses(addresses)?;
     let start = Instant::now();
-    let limit = wait_leader.or(*wait_ready).map(Duration::from_secs);
-    let mut committed = VecDeque::new();
-    let (probes, is_satisfied) = loop {
-        let probes: Vec<Probe> = addresses.iter().map(|address| Probe::of(address)).collect();
-        let is_satisfied = match wait_ready {
-            Some(_) => are_ready(&probes, &mut committed, start.elapsed()),
-            None => probes.iter().any(Probe::is_serving_leader),
+    let limit = wait_leader.or(*wait_ready).or(*wait_serving).map(Duration::from_secs);
+    let mut readiness = Readiness::default();
+    let (probes, result) = loop {
+        let probes = Probe::of_all(addresses.iter().map(String::as_str));
+        let result = match (wait_leader, wait_ready, wait_serving) {
+            (Some(seconds), ..) if !probes.iter().any(Probe::is_serving_leader) => {
+                Err(format!("no leader with a committed entry within {seconds} s"))
+            }
+            (_, Some(seconds), _) => readiness
+                .poll(&probes, start.elapsed())
+                .map_err(|why| format!("not all servers were ready within {seconds} s: {why}")),
+            (.., Some(seconds)) => probe::confirm_all(probes.iter().map(|probe| probe.address))
+                .map_err(|why| format!("not all servers were serving within {seconds} s: {why}")),
+            _ => Ok(()),
         };
-        if is_satisfied || limit.is_none_or(|limit| start.elapsed() >= limit) {
-            break (probes, is_satisfied);
+        if result.is_ok() || limit.is_none_or(|limit| start.elapsed() >= limit) {
+            break (probes, result);
         }
         thread::sleep(POLL_INTERVAL);
     };
     let lines = if *json { to_json(&probes) } else { to_table(&probes) };
     output::print_lines(&lines)?;
-    let message = match (wait_leader, wait_ready) {
-        (None, None) => {
-            return Ok(probes.iter().map(|probe| probe.code).max().unwrap_or(exit::OK));
-        }
-        _ if is_satisfied => return Ok(exit::OK),
-        (Some(seconds), _) => {
-            format!("no leader with a committed entry within {seconds} s")
-        }
-        (_, Some(seconds)) => format!("not all servers were ready within {seconds} s"),
-    };
-    Err(Failure::new(exit::FALSE, message))
+    if limit.is_none() {
+        return Ok(probes.iter().map(|probe| probe.code).max().unwrap_or(exit::OK));
+    }
+    result.map(|()| exit::OK).map_err(|message| Failure::new(exit::FALSE, message))
 }

@@ -1,7 +1,7 @@
-//! Queries one server with STATUS.
+//! Queries servers with STATUS, and with a read.
 
-use std::io;
 use std::time::Duration;
+use std::{io, thread};
 
 use raft_server::protocol::introspect::{RoleName, StatusDetails, StatusReport};
 use serde::Serialize;
@@ -12,6 +12,9 @@ use crate::cli::exit;
 
 /// A server that takes longer counts as unreachable.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A server whose linearizable read takes longer is cut off or far behind.
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One server's report, or the reason why there is none.
 #[derive(Serialize)]
@@ -52,12 +55,52 @@ impl<'a> Probe<'a> {
         Probe { address, report: Some(report), details: Some(details), error: None, code: exit::OK }
     }
 
+    /// Queries all at once, so that the reports can be compared.
+    pub fn of_all(addresses: impl IntoIterator<Item = &'a str>) -> Vec<Probe<'a>> {
+        in_parallel(addresses, Probe::of)
+    }
+
+    /// The report, or else a message that names the address.
+    pub fn report(&self) -> Result<&StatusReport, String> {
+        let error = self.error.as_deref().unwrap_or_default();
+        self.report.as_ref().ok_or_else(|| format!("{} {error}", self.address))
+    }
+
     /// A leader can serve reads and writes once it has committed an entry of its own term (§8).
     pub fn is_serving_leader(&self) -> bool {
         let is_serving =
             |report: &StatusReport| report.role == RoleName::Leader && report.committed_in_term;
         self.report.as_ref().is_some_and(is_serving)
     }
+}
+
+/// Runs a linearizable read on each server. Its success proves that the server and a leader reach
+/// each other, that this leader has a majority, and that the server has applied every write that
+/// was acknowledged before.
+pub fn confirm_all<'a>(addresses: impl IntoIterator<Item = &'a str>) -> Result<(), String> {
+    let confirm = |address: &str| {
+        let read = || Connection::open(address)?.call_line("LASTINDEX", READ_TIMEOUT);
+        let problem = match read() {
+            Ok(Reply::Integer(_)) => return Ok(()),
+            Ok(Reply::Error(error)) => error,
+            Ok(other) => client::unexpected(&format!("{other:?}")).to_string(),
+            Err(error) => error.to_string(),
+        };
+        Err(format!("{address} does not serve reads: {problem}"))
+    };
+    in_parallel(addresses, confirm).into_iter().collect()
+}
+
+fn in_parallel<'a, T: Send>(
+    addresses: impl IntoIterator<Item = &'a str>,
+    call: impl Fn(&'a str) -> T + Sync,
+) -> Vec<T> {
+    let call = &call;
+    thread::scope(|scope| {
+        let threads: Vec<_> =
+            addresses.into_iter().map(|it| scope.spawn(move || call(it))).collect();
+        threads.into_iter().map(|thread| thread.join().expect("a query does not panic")).collect()
+    })
 }
 
 fn query(address: &str) -> Result<(StatusReport, StatusDetails), ProbeError> {

@@ -21,7 +21,7 @@ pub fn to_table(probes: &[Probe]) -> Vec<String> {
         "{:width$}  {:6}  {:13}  {:>6}  {:6}  {:>digits$}  {:>digits$}  peers",
         "address", "server", "role", "term", "leader", "commit", "applied"
     )];
-    for Probe { address, report, error, .. } in probes {
+    for Probe { address, report, details, error, .. } in probes {
         let Some(report) = report else {
             lines.push(format!("{address:width$}  {}", error.as_deref().unwrap_or_default()));
             continue;
@@ -37,6 +37,10 @@ pub fn to_table(probes: &[Probe]) -> Vec<String> {
         ));
         if !report.votes {
             lines.push(format!("{:width$}  {server:6}  not a voter", ""));
+        }
+        let health = details.as_ref().and_then(|details| details.health.as_deref());
+        if let Some(health) = health.filter(|health| *health != "ok") {
+            lines.push(format!("{:width$}  {server:6}  UNHEALTHY: {health}", ""));
         }
         for (is_full, what) in [(report.disk_full, "DISK"), (report.memory_full, "MEMORY")] {
             if is_full {

@@ -1,7 +1,7 @@
 use std::io::{Read, Write};
 use std::net::TcpListener;
 
-use raft_server::protocol::introspect::{PeerState, RoleName, StatusReport};
+use raft_server::protocol::introspect::StatusReport;
 
 use super::*;
 
@@ -32,69 +32,6 @@ fn a_leader_is_recognized_and_shown() {
     assert!(to_table(&probes)[1].contains("n2 stream match 3 9 ms ago"));
     let json = to_json(&probes).concat();
     assert!(json.contains("\"role\": \"leader\"") && json.contains("\"address\""), "{json}");
-}
-
-/// A restarted server follows the leader at once, but lacks the entries that it missed. The next
-/// restart must wait until it has those, and the ones written meanwhile.
-#[test]
-fn all_are_ready_when_none_is_far_behind() {
-    let healthy = Probe::of(&mock_server(LEADER)).report.expect("the mock replies");
-    let probes = |applied: [u64; 2], leader: Option<u32>| {
-        applied.map(|applied| {
-            let (commit, durable_index) = (applied, applied);
-            let report = StatusReport { applied, leader, commit, durable_index, ..healthy.clone() };
-            Probe {
-                address: "a:1",
-                details: None,
-                report: Some(report),
-                error: None,
-                code: exit::OK,
-            }
-        })
-    };
-    let mut committed = VecDeque::new();
-    let mut are_ready_after =
-        |ms, probes: &[Probe]| are_ready(probes, &mut committed, Duration::from_millis(ms));
-    assert!(!are_ready_after(0, &probes([9, 9], None)), "no leader");
-    assert!(!are_ready_after(10, &probes([1000, 3], Some(1))));
-    assert!(!are_ready_after(1000, &probes([2000, 999], Some(1))));
-    assert!(!are_ready_after(2000, &probes([3000, 1500], Some(1))), "it has missed more");
-    assert!(are_ready_after(2100, &probes([3100, 2900], Some(1))), "within the allowed lag");
-    let mut missing = probes([4000, 4000], Some(1));
-    missing[1].report = None;
-    assert!(!are_ready_after(2500, &missing));
-    assert!(!are_ready_after(60_000, &probes([9000, 3900], Some(1))), "it was down");
-    let mut committed = VecDeque::new();
-    assert!(are_ready(&probes([7, 7], Some(1)), &mut committed, Duration::ZERO), "at once");
-}
-
-/// Otherwise: server 2 applies entries that it cannot store, or the leader cannot reach it. Then
-/// server 3 is restarted, and nothing commits any more.
-#[test]
-fn a_server_that_cannot_join_a_majority_is_not_ready() {
-    let leader = Probe::of(&mock_server(LEADER)).report.expect("the mock replies");
-    let follower =
-        StatusReport { server: 2, role: RoleName::Follower, peers: Vec::new(), ..leader.clone() };
-    let are_ready = |leader: &StatusReport, follower: StatusReport| {
-        let probes = [leader.clone(), follower].map(|report| Probe {
-            address: "a:1",
-            details: None,
-            report: Some(report),
-            error: None,
-            code: exit::OK,
-        });
-        are_ready(&probes, &mut VecDeque::new(), Duration::ZERO)
-    };
-    assert!(are_ready(&leader, follower.clone()));
-    assert!(!are_ready(&leader, StatusReport { durable_index: 2, ..follower.clone() }));
-    assert!(!are_ready(&leader, StatusReport { disk_full: true, ..follower.clone() }));
-    let mut cut_off = leader.clone();
-    cut_off.peers[0].state = PeerState::Down;
-    assert!(!are_ready(&cut_off, follower.clone()));
-    assert!(
-        are_ready(&cut_off, StatusReport { server: 3, ..follower }),
-        "server 2 was not queried"
-    );
 }
 
 #[test]

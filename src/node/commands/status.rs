@@ -7,7 +7,7 @@ use crate::node::context::Node;
 use crate::protocol::introspect::{PeerReport, PeerState, RoleName, StatusDetails, StatusReport};
 use crate::raft::types::ServerId;
 use crate::raft::{self, Raft};
-use crate::server::Server;
+use crate::server::{Server, Unhealthy};
 
 /// The server's state at one moment.
 pub fn status(node: &Node) -> StatusReport {
@@ -18,8 +18,10 @@ pub fn status(node: &Node) -> StatusReport {
 /// The reply to STATUS. The peers stay at the end.
 pub fn status_lines(node: &Node) -> Vec<String> {
     let (cluster, connections) = (node.config.cluster.clone(), node.clients.count() as u64);
-    let (report, details) =
+    let (report, mut details) =
         node.server.read(|server| (report(server, cluster, connections), details(server)));
+    let members = node.peers.members().into_iter().chain([node.config.member().clone()]);
+    details.client_addresses = members.map(|member| (member.id, member.client)).collect();
     let mut lines = report.to_lines();
     let before_peers = lines.len() - report.peers.len();
     lines.splice(before_peers..before_peers, details.to_lines());
@@ -37,6 +39,8 @@ fn details(server: &Server) -> StatusDetails {
         cluster_version: version.0,
         cluster_version_max: ClusterVersion::LATEST.0,
         upgrade_waits_for: members.filter(is_awaited).map(|member| member.0).collect(),
+        health: Some(server.health().map_or_else(Unhealthy::name, |()| "ok").to_owned()),
+        ..StatusDetails::default()
     }
 }
 

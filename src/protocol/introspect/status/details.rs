@@ -1,6 +1,8 @@
 //! The lines of STATUS that are not in [`StatusReport`](super::StatusReport), whose fields are
 //! fixed because programs construct it. In JSON they are fields of the same object.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::{Fields, StatusError};
@@ -17,11 +19,21 @@ pub struct StatusDetails {
     /// The members that keep the cluster version below `cluster_version_max`, because they are
     /// older or not connected to this server.
     pub upgrade_waits_for: Vec<u32>,
+    /// `ok`, or why clients should use another server, such as `cut-off`, `behind` or `stopping`.
+    pub health: Option<String>,
+    /// The client address of each server in this server's `cluster.toml`, by id.
+    pub client_addresses: BTreeMap<u32, String>,
 }
 
 impl Default for StatusDetails {
     fn default() -> StatusDetails {
-        StatusDetails { cluster_version: 1, cluster_version_max: 1, upgrade_waits_for: Vec::new() }
+        StatusDetails {
+            cluster_version: 1,
+            cluster_version_max: 1,
+            upgrade_waits_for: Vec::new(),
+            health: None,
+            client_addresses: BTreeMap::new(),
+        }
     }
 }
 
@@ -36,6 +48,11 @@ impl StatusDetails {
             let servers: Vec<String> = self.upgrade_waits_for.iter().map(u32::to_string).collect();
             lines.push(format!("upgrade_waits_for: {}", servers.join(" ")));
         }
+        lines.extend(self.health.iter().map(|health| format!("health: {health}")));
+        if !self.client_addresses.is_empty() {
+            let pairs = self.client_addresses.iter().map(|(id, address)| format!("{id}={address}"));
+            lines.push(format!("client_addresses: {}", pairs.collect::<Vec<_>>().join(" ")));
+        }
         lines
     }
 
@@ -44,10 +61,17 @@ impl StatusDetails {
         let fields = Fields(lines);
         let number = |text: &str| text.parse().ok();
         let numbers = |text: &str| text.split(' ').map(number).collect();
+        let address = |pair: &str| {
+            let (id, address) = pair.split_once('=')?;
+            Some((id.parse().ok()?, address.to_owned()))
+        };
+        let addresses = |text: &str| text.split(' ').map(address).collect();
         Ok(StatusDetails {
             cluster_version: fields.or("cluster_version", 1, number)?,
             cluster_version_max: fields.or("cluster_version_max", 1, number)?,
             upgrade_waits_for: fields.or("upgrade_waits_for", Vec::new(), numbers)?,
+            health: fields.text("health").ok().map(str::to_owned),
+            client_addresses: fields.or("client_addresses", BTreeMap::new(), addresses)?,
         })
     }
 }
@@ -61,6 +85,8 @@ mod tests {
         let mut details = StatusDetails::default();
         assert_eq!(StatusDetails::parse_lines(&[]), Ok(details.clone()));
         (details.cluster_version_max, details.upgrade_waits_for) = (2, vec![2, 3]);
+        details.health = Some("cut-off".to_owned());
+        details.client_addresses = [(1, "a:1".to_owned()), (2, "[::1]:2".to_owned())].into();
         assert_eq!(StatusDetails::parse_lines(&details.to_lines()), Ok(details));
     }
 }

@@ -1,0 +1,140 @@
+use raft_server::protocol::introspect::{PeerReport, StatusDetails};
+
+use super::*;
+
+/// The reports of a healthy cluster that server 1 leads, all at `index`.
+fn cluster(size: u32, index: u64) -> Vec<StatusReport> {
+    let peer = |id| PeerReport {
+        id,
+        votes: true,
+        match_index: Some(index),
+        next_index: Some(index + 1),
+        last_contact_ms: Some(9),
+        state: PeerState::Stream,
+    };
+    let report = |server| StatusReport {
+        server,
+        cluster: "c".to_owned(),
+        version: String::new(),
+        role: if server == 1 { RoleName::Leader } else { RoleName::Follower },
+        votes: true,
+        term: 2,
+        leader: Some(1),
+        voted_for: None,
+        commit: index,
+        applied: index,
+        last_index: index,
+        durable_index: index,
+        first_index: 1,
+        snapshot: 0,
+        snapshot_bytes: 0,
+        disk_full: false,
+        memory_full: false,
+        committed_in_term: true,
+        connections: 1,
+        pending: 0,
+        pending_bytes: 0,
+        peers: (1..=size).filter(|id| *id != server).map(peer).collect(),
+    };
+    (1..=size).map(report).collect()
+}
+
+fn probe(report: &StatusReport) -> Probe<'static> {
+    Probe::answered("a:1", report.clone(), StatusDetails::default())
+}
+
+/// The servers in `given` are named by the operator, and all others are found.
+fn check_at(readiness: &mut Readiness, ms: u64, all: &[StatusReport], given: &[u32]) -> bool {
+    let others = (1..).zip(all).filter(|(id, _)| !given.contains(id));
+    let others = others.map(|(id, report)| (id, probe(report))).collect();
+    let given: Vec<Probe> = given.iter().map(|id| probe(&all[*id as usize - 1])).collect();
+    readiness.check_reports(&given, &others, Duration::from_millis(ms)).is_ok()
+}
+
+fn is_ready(all: &[StatusReport], given: &[u32]) -> bool {
+    check_at(&mut Readiness::default(), 0, all, given)
+}
+
+/// A restarted server follows the leader at once, but lacks the entries that it missed. The next
+/// restart must wait until it has those, and the ones written meanwhile.
+#[test]
+fn all_are_ready_when_none_is_far_behind() {
+    let mut readiness = Readiness::default();
+    let mut ready_after = |ms, commit, applied, leader| {
+        let mut all = cluster(2, commit);
+        all[1] = StatusReport { leader, ..cluster(2, applied).remove(1) };
+        check_at(&mut readiness, ms, &all, &[2])
+    };
+    assert!(!ready_after(0, 9, 9, None), "no leader");
+    assert!(!ready_after(10, 1000, 3, Some(1)));
+    assert!(!ready_after(1000, 2000, 999, Some(1)));
+    assert!(!ready_after(2000, 3000, 1500, Some(1)), "it has missed more");
+    assert!(ready_after(2100, 3100, 2900, Some(1)), "within the allowed lag");
+    assert!(!ready_after(2500, 4000, 4000, None));
+    assert!(!ready_after(60_000, 9000, 3900, Some(1)), "it was down");
+}
+
+/// Otherwise another server is restarted, and nothing commits any more.
+#[test]
+fn a_server_that_cannot_join_a_majority_is_noticed_whichever_addresses_are_given() {
+    let defects: [fn(&mut [StatusReport]); 10] = [
+        |all| all[1].applied = 2,
+        |all| all[1].durable_index = 2,
+        |all| all[1].disk_full = true,
+        |all| all[1].votes = false,
+        |all| all[1].term = 1,
+        |all| all[1].leader = None,
+        |all| all[1].cluster = "other".to_owned(),
+        |all| all[0].peers[0].state = PeerState::Down,
+        |all| all[0].peers[0].state = PeerState::Snapshot,
+        |all| all[0].committed_in_term = false,
+    ];
+    for given in [&[1, 2, 3][..], &[1], &[2], &[3], &[1, 3], &[3, 3, 3]] {
+        assert!(is_ready(&cluster(3, 7), given), "{given:?}");
+        for (number, defect) in defects.iter().enumerate() {
+            let mut all = cluster(3, 7);
+            defect(&mut all);
+            assert!(!is_ready(&all, given), "defect {number}, given {given:?}");
+        }
+    }
+}
+
+#[test]
+fn a_server_that_was_not_given_may_be_missing_if_a_majority_survives_the_restart() {
+    let mut all = cluster(5, 7);
+    all[4].applied = 0;
+    assert!(is_ready(&all, &[1, 2]));
+    assert!(!is_ready(&all, &[1, 5]));
+    all[3].applied = 0;
+    assert!(!is_ready(&all, &[1, 2]));
+    assert!(is_ready(&cluster(1, 7), &[1]), "nothing could make a single server more ready");
+}
+
+#[test]
+fn a_removed_server_is_not_ready_although_it_believes_that_it_votes() {
+    let mut all = cluster(3, 7);
+    all[0].peers[1].votes = false;
+    assert!(!is_ready(&all, &[3]));
+    assert!(is_ready(&all, &[1, 2]));
+}
+
+#[test]
+fn an_unhealthy_server_is_not_ready() {
+    let mut stopping = probe(&cluster(1, 7)[0]);
+    stopping.details.as_mut().expect("it has answered").health = Some("stopping".to_owned());
+    let checked = Readiness::default().check_reports(&[stopping], &BTreeMap::new(), Duration::ZERO);
+    assert_eq!(checked, Err("a:1 reports the health stopping".to_owned()));
+}
+
+#[test]
+fn servers_that_report_no_addresses_are_judged_by_their_leader() {
+    let is_ready = |report: &StatusReport| {
+        let mut readiness = Readiness::default();
+        readiness.check_reports(&[probe(report)], &BTreeMap::new(), Duration::ZERO).is_ok()
+    };
+    let mut all = cluster(3, 7);
+    assert!(is_ready(&all[0]));
+    assert!(!is_ready(&all[1]), "a follower cannot speak for the others");
+    all[0].peers[1].match_index = Some(6);
+    assert!(!is_ready(&all[0]));
+}
