@@ -8,6 +8,7 @@
 mod connection;
 mod election;
 mod forwarding;
+mod health;
 mod idle_tick;
 mod leadership;
 mod replication;
@@ -22,6 +23,7 @@ use crate::sim::base::{CheckResult, HostId, Violation, ensure, id_of};
 use connection::ConnectionChecker;
 use election::{ElectionChecker, ExpectedTerm};
 use forwarding::ForwardingChecker;
+use health::HealthChecker;
 use idle_tick::BeforeTick;
 use leadership::{QuorumChecker, StepDownChecker};
 use replication::{ExpectedReply, ReplicationChecker};
@@ -33,6 +35,7 @@ use timestamps::TimestampChecker;
 pub(crate) struct ServerChecker {
     election: ElectionChecker,
     quorum: QuorumChecker,
+    health: HealthChecker,
     pub(crate) step_down: StepDownChecker,
     pub(crate) replication: ReplicationChecker,
     pub(crate) forwarding: ForwardingChecker,
@@ -54,6 +57,7 @@ impl ServerChecker {
         ServerChecker {
             election: ElectionChecker::default(),
             quorum: QuorumChecker::default(),
+            health: HealthChecker::default(),
             step_down: StepDownChecker::default(),
             replication: ReplicationChecker::default(),
             forwarding: ForwardingChecker::default(),
@@ -81,6 +85,7 @@ impl ServerChecker {
         options: &Options,
     ) -> CheckResult {
         before.check(server)?;
+        self.health.after_tick(server)?;
         self.replication.after_tick(server.raft(), options, self.step_down.ticks_since_reply())?;
         self.quorum.after_tick(server.raft(), options)
     }
@@ -100,6 +105,7 @@ impl ServerChecker {
         if raft.knows(id_of(from)) {
             for message in &batch.raft {
                 self.election.on_receive(raft, from, message);
+                self.health.on_receive(raft, message);
                 self.step_down.on_receive(raft, from, message);
                 self.replication.on_receive(raft, from, message, &mut reply);
             }
@@ -110,6 +116,7 @@ impl ServerChecker {
     /// Part of a long message has arrived, which shows that its sender is alive.
     pub(crate) fn on_partial_message(&mut self, raft: &Raft, from: HostId) {
         self.quorum.on_receive(from);
+        self.health.on_partial_message();
         if raft.is_leader() {
             self.step_down.on_reply(from);
         } else if raft.leader() == Some(id_of(from)) {
