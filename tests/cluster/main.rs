@@ -31,3 +31,4 @@ mod restore_crashes;
 mod shutdown;
 mod startup;
 mod support;
+mod upgrade;

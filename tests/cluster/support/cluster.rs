@@ -181,7 +181,8 @@ impl Cluster {
         self.spawn(id, shell);
     }
 
-    fn spawn(&self, id: usize, mut command: Command) {
+    /// Like `serve`, but runs this command.
+    pub fn spawn(&self, id: usize, mut command: Command) {
         let mut servers = self.servers();
         let server = &mut servers[id - 1];
         assert!(server.child.is_none(), "server {id} is already running");
