@@ -190,3 +190,31 @@ impl FrameReader {
 fn read_u32(bytes: &[u8]) -> u32 {
     u32::from_le_bytes([bytes[0], bytes[1], bytes[2], bytes[3]])
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The other golden bytes are checked in `tests/storage/golden`, which cannot see [`Notice`].
+    #[test]
+    fn notices_keep_their_bytes() {
+        let golden = include_str!("../../tests/golden/messages.txt");
+        let prefix = golden.lines().find_map(|line| line.strip_prefix("notice-frame "));
+        let pins = golden.lines().filter(|line| line.starts_with("Notice::"));
+        for (number, pin) in pins.enumerate() {
+            let words: Vec<&str> = pin.splitn(3, ' ').collect();
+            let notice: Notice = serde_json::from_str(words[2]).expect("a notice in JSON");
+            let mut bytes = Vec::new();
+            notice.encode(&mut bytes);
+            let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+            let (written_prefix, body) = hex.split_at(2 * (HEADER_BYTES + 2));
+            assert_eq!(body, words[1]);
+            assert!(number > 0 || Some(written_prefix) == prefix, "{written_prefix}");
+
+            let mut reader = FrameReader::default();
+            reader.read_from(&mut &bytes[..]).expect("reading from memory cannot fail");
+            assert_eq!(reader.next_frame(), Ok(Some(Frame::default())));
+            assert_eq!(reader.notice, Some(notice));
+        }
+    }
+}

@@ -4,5 +4,6 @@ mod compaction;
 mod crash_states;
 mod data_directory;
 mod formats;
+mod golden;
 mod journal;
 mod snapshots;

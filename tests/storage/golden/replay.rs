@@ -1,0 +1,103 @@
+//! The meaning of a log: the outcome of each entry, the state hash after it, and the snapshot of
+//! the final state.
+
+use raft_server::kv::cluster::ClusterVersion;
+use raft_server::kv::command::{Bytes, Command, RequestId, Write};
+use raft_server::kv::snapshot::{self, Restore};
+use raft_server::kv::{StateMachine, encoding};
+use raft_server::limits::FLUSHED_KEYS_MAX;
+
+use super::{Differences, lines, pins};
+
+/// Applies the entries of a golden log, whose format `log_v1.txt` describes.
+pub fn replay(version: u32, differences: &mut Differences) -> StateMachine {
+    let mut machine = StateMachine::default();
+    for line in lines(&format!("log_v{version}.txt")) {
+        let (entry, pinned) = line.split_once(" => ").expect("an entry and its result");
+        let outcome = apply(&mut machine, entry);
+        let result = format!("{:016x} {outcome}", machine.state_hash());
+        if result != pinned {
+            differences.0.push(format!("{entry}\n  pinned  {pinned}\n  written {result}"));
+        }
+    }
+    machine
+}
+
+fn apply(machine: &mut StateMachine, entry: &str) -> String {
+    let words: Vec<&str> = entry.splitn(3, ' ').collect();
+    let (index, time_ms) = (machine.applied_index() + 1, words[0].parse().expect("a time"));
+    let command = match words[1..] {
+        ["no-op"] => {
+            machine.apply_noop(index, time_ms, &mut Vec::new());
+            return "-".to_owned();
+        }
+        ["control", json] => encoding::encode_control(&serde_json::from_str(json).expect(json)),
+        [header, json] => {
+            let numbers: Vec<u64> = header.split('/').flat_map(str::parse).collect();
+            let [server, incarnation, serial, low_water_mark] = numbers[..] else {
+                panic!("{header} is not four numbers")
+            };
+            let request = RequestId { server: server as u32, incarnation, serial };
+            let mut command = encoding::encode(&serde_json::from_str(json).expect(json));
+            encoding::tag(&mut command, request, low_water_mark);
+            command
+        }
+        _ => panic!("{entry} is not an entry"),
+    };
+    let outcome = machine.apply(index, time_ms, &command, &mut Vec::new()).outcome;
+    outcome.map_or("-".to_owned(), |outcome| format!("{outcome:?}"))
+}
+
+fn items(machine: &StateMachine) -> Vec<Vec<u8>> {
+    let mut items = Vec::new();
+    let written = snapshot::write(machine, &mut |item: &[u8]| {
+        items.push(item.to_vec());
+        Ok::<(), ()>(())
+    });
+    written.expect("writing to memory cannot fail");
+    items
+}
+
+fn restore(items: &[Vec<u8>]) -> StateMachine {
+    let mut restore = Restore::default();
+    items.iter().for_each(|item| restore.item(item).expect("a valid item"));
+    restore.finish().expect("a complete snapshot")
+}
+
+fn records(file: &str) -> Vec<u8> {
+    pins(file).into_iter().flat_map(|pin| pin.bytes).collect()
+}
+
+#[test]
+fn a_log_of_each_cluster_version_keeps_its_results_and_its_snapshot() {
+    let mut differences = Differences::default();
+    for version in 1..=ClusterVersion::LATEST.0 {
+        let machine = replay(version, &mut differences);
+        assert_eq!(machine.cluster().version().0, version);
+        let file = format!("snapshot_v{version}.txt");
+        if differences.compare(&file, &items(&machine).concat(), &records(&file)) {
+            assert_eq!(restore(&[records(&file)]), machine);
+        }
+    }
+    differences.assert_none();
+}
+
+/// This reply needs more keys than a golden log can hold, so only its record is pinned.
+#[test]
+fn the_cached_refusal_of_a_large_flush_keeps_its_bytes() {
+    let pair = |key: usize| (Bytes::from(key.to_string()), Bytes::from(""));
+    let fill =
+        Command::SetMany { pairs: (0..=FLUSHED_KEYS_MAX).map(pair).collect(), if_absent: false };
+    let mut machine = StateMachine::default();
+    for (serial, write) in (1..).zip([fill.into(), Write::once("c".into(), 1, Command::Flush)]) {
+        let mut command = encoding::encode(&write);
+        encoding::tag(&mut command, RequestId { server: 1, incarnation: 1, serial }, serial);
+        machine.apply(serial, 0, &command, &mut Vec::new());
+    }
+    let (items, records) = (items(&machine), records("snapshot_replies.txt"));
+    let all = items.concat();
+    let mut differences = Differences::default();
+    differences.compare("snapshot_replies.txt", &all[all.len() - records.len()..], &records);
+    differences.assert_none();
+    assert_eq!(restore(&items).state_hash(), machine.state_hash());
+}

@@ -1,0 +1,118 @@
+//! Commands, messages and journal records. Each line has a value in JSON, which goes by names, and
+//! its bytes in postcard, which goes by positions. So reordering fields or variants fails.
+
+use std::fmt::Debug;
+
+use raft_server::gateway::Level;
+use raft_server::gateway::message::GatewayMessage;
+use raft_server::kv::cluster::{ClusterState, Control};
+use raft_server::kv::command::{
+    Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Operation, Query,
+    RequestId, SetReply, Write,
+};
+use raft_server::kv::encoding;
+use raft_server::raft::message::Message;
+use raft_server::raft::types::Payload;
+use raft_server::storage::journal::record::Record;
+use raft_server::transport::frame::{Frame, FrameReader};
+use raft_server::transport::handshake::{LogState, Standing, Verdict};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::{Differences, Pin, pinned, pins};
+
+fn parse<T: DeserializeOwned>(pin: &Pin) -> T {
+    serde_json::from_str(&pin.json).unwrap_or_else(|error| panic!("{}: {error}", pin.json))
+}
+
+fn name(pin: &Pin) -> String {
+    format!("{} {}", pin.label, pin.json)
+}
+
+/// Checks that the value is encoded as the pinned bytes, and decoded from them.
+fn check<T>(pin: &Pin, differences: &mut Differences)
+where
+    T: Serialize + DeserializeOwned + PartialEq + Debug,
+{
+    let value: T = parse(pin);
+    let written = postcard::to_stdvec(&value).expect("writing to memory cannot fail");
+    if differences.compare(&name(pin), &written, &pin.bytes) {
+        assert_eq!(postcard::take_from_bytes(&pin.bytes), Ok((value, &[][..])), "{}", name(pin));
+    }
+}
+
+fn check_frame(pin: &Pin, differences: &mut Differences) {
+    let (frame, mut written) = (parse::<Frame>(pin), Vec::new());
+    frame.encode(&mut written);
+    if differences.compare(&name(pin), &written, &pin.bytes) {
+        let mut reader = FrameReader::default();
+        reader.read_from(&mut &pin.bytes[..]).expect("reading from memory cannot fail");
+        assert_eq!(reader.next_frame(), Ok(Some(frame)));
+    }
+}
+
+#[test]
+fn values_keep_their_bytes() {
+    let mut differences = Differences::default();
+    for pin in ["commands.txt", "messages.txt", "journal.txt"].into_iter().flat_map(pins) {
+        let check = match pin.label.split("::").next().unwrap_or_default() {
+            "Condition" => check::<Condition>,
+            "Deadline" => check::<Deadline>,
+            "Expiry" => check::<Expiry>,
+            "ExpireCondition" => check::<ExpireCondition>,
+            "SetReply" => check::<SetReply>,
+            "Command" => check::<Command>,
+            "DeadlineFormat" => check::<DeadlineFormat>,
+            "Query" => check::<Query>,
+            "Operation" => check::<Operation>,
+            "Write" => check::<Write>,
+            "Control" => check::<Control>,
+            "ClusterState" => check::<ClusterState>,
+            "Payload" => check::<Payload>,
+            "Message" => check::<Message>,
+            "Level" => check::<Level>,
+            "GatewayMessage" => check::<GatewayMessage>,
+            "LogState" => check::<LogState>,
+            "Standing" => check::<Standing>,
+            "Verdict" => check::<Verdict>,
+            "Record" => check::<Record>,
+            "Frame" => check_frame,
+            // Private, so `transport::frame` checks them.
+            "Notice" | "notice-frame" => continue,
+            // Checked below.
+            "request-header" | "control-header" => continue,
+            other => panic!("no test reads the type {other}"),
+        };
+        check(&pin, &mut differences);
+    }
+    differences.assert_none();
+}
+
+/// Entries have their own encoder and two decoders, which know some variant numbers.
+#[test]
+fn an_entry_is_a_header_followed_by_a_write() {
+    let request = RequestId { server: 0x0403_0201, incarnation: 0x0605, serial: 0x0908 };
+    let header = pinned("commands.txt", "request-header");
+    for pin in pins("commands.txt") {
+        let (write, variant): (Write, &[u8]) = match pin.label.split_once("::") {
+            Some(("Write", _)) => (parse(&pin), &[]),
+            Some(("Command", _)) => (Write::Command(parse(&pin)), &[0]),
+            _ => continue,
+        };
+        let mut entry = encoding::encode(&write);
+        encoding::tag(&mut entry, request, 0x0807);
+        assert_eq!(entry[..], [&header, variant, &pin.bytes].concat(), "{}", name(&pin));
+        assert_eq!(encoding::decode(&entry), Ok((request, 0x0807, write)));
+        assert_eq!(encoding::decode_shared(&entry), encoding::decode(&entry));
+    }
+}
+
+#[test]
+fn a_control_entry_is_a_fixed_header_followed_by_a_control() {
+    let header = pinned("commands.txt", "control-header");
+    for pin in pins("commands.txt").iter().filter(|pin| pin.label.starts_with("Control::")) {
+        let entry = [&header[..], &pin.bytes].concat();
+        assert_eq!(encoding::encode_control(&parse(pin))[..], entry, "{}", name(pin));
+        assert_eq!(encoding::decode_control(&entry), Some(parse(pin)));
+    }
+}
