@@ -244,9 +244,10 @@ fn a_reply_above_the_limit_is_an_error() {
     }
     assert_eq!(client.request("MGET a b").len(), 3);
     let too_big = "-TOOBIG the reply would exceed 65536 bytes; ask for fewer keys at once";
-    assert_eq!(client.call("MGET a c"), too_big);
+    assert!(client.call("MGET a c").starts_with(too_big));
     assert_eq!(client.request("PREFIX a").len(), 3);
-    assert_eq!(client.request("RANGE a d").len(), 3, "RANGE ends early instead");
+    assert!(client.call("RANGE a d").starts_with(too_big));
+    assert_eq!(client.request("RANGE a d CURSOR 0").len(), 5, "a page ends early instead");
     client.send("MULTI\nMGET a c\nEXEC\n");
     assert_eq!((client.line(), client.line()), ("+OK".to_owned(), "+QUEUED".to_owned()));
     assert_eq!(client.reply().len(), 4);

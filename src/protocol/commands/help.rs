@@ -131,11 +131,10 @@ fn details(name: &str) -> &'static [&'static str] {
         "ONCE" => &[
             "client is a name that you choose, and sequence numbers its commands from 1. If the",
             "reply was lost or UNKNOWN, send the same line again: a command that was already",
-            "executed is not repeated, and you get its original reply. Old replies and unused",
-            "names expire. After that, a retry is not executed and gets UNKNOWN immediately,",
-            "except for sequence 1, which looks like a new client and is executed. So keep using",
-            "a name for a long time. An error such as NOTINT counts as the command's reply: send",
-            "the corrected command with the next sequence number.",
+            "executed is not repeated, and you get its original reply. Old replies expire: a retry",
+            "is then not executed either, and gets UNKNOWN immediately. Never start a name at 1",
+            "again. An error such as NOTINT counts as the command's reply: send the corrected",
+            "command with the next sequence number.",
             "Example: ONCE till-7 1 INCRBY balance 10, then ONCE till-7 2 INCRBY balance 5",
         ],
         "EXPIRE" | "PEXPIRE" | "EXPIREAT" | "PEXPIREAT" => &[
@@ -144,9 +143,11 @@ fn details(name: &str) -> &'static [&'static str] {
             "Example: EXPIRE color 60",
         ],
         "PREFIX" | "RANGE" => &[
-            "Returns alternating keys and values, at most 1000 pairs and about 1 MiB. Continue",
-            "with RANGE from the last key plus \\0. PREFIX \"\" starts at the first key.",
-            "Example: PREFIX user: LIMIT 10",
+            "Returns alternating keys and values: all of them, or the first n. If they do not fit",
+            "in one reply, you get TOOBIG. With CURSOR 0 it returns the next cursor and one page:",
+            "repeat the command with that cursor until it is 0. A page may be short or empty.",
+            "RANGE without to has no upper bound. PREFIX \"\" starts at the first key.",
+            "Example: PREFIX user: LIMIT 100 CURSOR 0",
         ],
         "SCAN" => &[
             "Returns the next cursor and a list of keys. The list may be empty before the scan is",
