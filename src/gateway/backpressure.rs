@@ -1,4 +1,5 @@
-//! Backpressure: a pipelined request beyond `Options::pending_bytes_max` waits for capacity.
+//! Backpressure: a pipelined request beyond `Options::pending_bytes_max` waits for capacity,
+//! and so does a write beyond the window of `growth`.
 //!
 //! The waiting connections take turns, one request each, so a long pipeline does not delay a single
 //! request for long. No request passes one that is waiting, so small ones cannot starve a large
@@ -16,6 +17,8 @@ pub(super) struct Backpressure {
     turns: VecDeque<ClientId>,
     /// How long the last write took, not counting its wait for capacity.
     pub(super) write_ticks: u64,
+    /// The last request that had to wait did so for the growth window, and not for pending bytes.
+    waits_for_growth: bool,
 }
 
 impl Backpressure {
@@ -29,6 +32,34 @@ impl Gateway {
         self.pending_bytes + bytes <= self.options.pending_bytes_max
     }
 
+    /// Whether a request fits now. If not, records why.
+    pub(super) fn can_admit(&mut self, bytes: usize, growth_bytes: u64) -> bool {
+        let has_capacity = self.has_capacity(bytes);
+        let fits = has_capacity && self.fits_growth_window(growth_bytes);
+        if !fits {
+            self.backpressure.waits_for_growth = has_capacity;
+        }
+        fits
+    }
+
+    /// Whether a new request need not queue up. One that cannot grow the store takes nothing from
+    /// writes that wait for the growth window, so it passes those of other connections.
+    pub(super) fn has_next_turn(&self, client: ClientId, growth_bytes: u64) -> bool {
+        self.backpressure.is_empty()
+            || self.backpressure.waits_for_growth
+                && growth_bytes == 0
+                && self.connections[&client].waiting.is_empty()
+    }
+
+    /// The refusal of a request that has waited too long.
+    pub(super) fn wait_refusal(&self) -> Refusal {
+        if self.backpressure.waits_for_growth {
+            Refusal::NotInTime
+        } else {
+            self.too_much_pending()
+        }
+    }
+
     pub(super) fn too_much_pending(&self) -> Refusal {
         Refusal::TooMuchPending { limit_bytes: self.options.pending_bytes_max }
     }
@@ -38,10 +69,18 @@ impl Gateway {
         (bytes > self.options.pending_bytes_max).then(|| self.too_much_pending())
     }
 
-    pub(super) fn wait_for_capacity(&mut self, client: ClientId, slot: Slot, request: Request) {
+    pub(super) fn wait_for_capacity(
+        &mut self,
+        client: ClientId,
+        slot: Slot,
+        request: Request,
+        growth_bytes: u64,
+    ) {
         self.pending_requests += 1;
         let connection = self.connections.entry(client).or_default();
-        connection.pending.push(slot, PendingRequest::new(self.now, 0, Stage::Waiting));
+        connection
+            .pending
+            .push(slot, PendingRequest::new(self.now, 0, growth_bytes, Stage::Waiting));
         connection.waiting.push_back((slot, request));
         if !std::mem::replace(&mut connection.has_turn, true) {
             self.backpressure.turns.push_back(client);
@@ -51,8 +90,11 @@ impl Gateway {
     /// Admits waiting requests for as long as the next one fits.
     pub(super) fn admit_waiting(&mut self) {
         while let Some(&client) = self.backpressure.turns.front() {
-            let next = self.connections.get(&client).and_then(|it| it.waiting.front());
-            if next.is_some_and(|(_, request)| !self.has_capacity(request.bytes())) {
+            let needs = self.connections.get(&client).and_then(|connection| {
+                let (slot, request) = connection.waiting.front()?;
+                Some((request.bytes(), connection.pending.get(*slot)?.growth_bytes))
+            });
+            if needs.is_some_and(|(bytes, growth_bytes)| !self.can_admit(bytes, growth_bytes)) {
                 return;
             }
             self.backpressure.turns.pop_front();
@@ -75,12 +117,13 @@ impl Gateway {
         let pending = connection.pending.get_mut(slot).expect("a waiting request is pending");
         let is_late = self.now - pending.accepted_at > wait_ticks_max;
         if refusal.is_some() || is_late {
-            let refusal = refusal.unwrap_or(self.too_much_pending());
+            let refusal = refusal.unwrap_or(self.wait_refusal());
             return self.answer(client, slot, Answer::Refused(refusal));
         }
         (pending.bytes, pending.stage) = (request.bytes(), Stage::Queued);
         pending.admitted_at = self.now;
         self.pending_bytes += pending.bytes;
+        self.pending_growth_bytes += pending.growth_bytes;
         self.start_or_queue(client, slot, request);
     }
 

@@ -43,12 +43,14 @@ pub(super) struct PendingRequest {
     pub(super) admitted_at: u64,
     /// Its share of `Gateway::pending_bytes`.
     pub(super) bytes: usize,
+    /// Its share of `Gateway::pending_growth_bytes`, once it is admitted.
+    pub(super) growth_bytes: u64,
     pub(super) stage: Stage,
 }
 
 impl PendingRequest {
-    pub(super) fn new(now: u64, bytes: usize, stage: Stage) -> PendingRequest {
-        PendingRequest { accepted_at: now, admitted_at: now, bytes, stage }
+    pub(super) fn new(now: u64, bytes: usize, growth_bytes: u64, stage: Stage) -> PendingRequest {
+        PendingRequest { accepted_at: now, admitted_at: now, bytes, growth_bytes, stage }
     }
 }
 
@@ -119,14 +121,25 @@ impl Gateway {
             Some(refusal) => {
                 self.answers.push(Answered { client, slot, answer: Answer::Refused(refusal) });
             }
-            None => self.accept(client, slot, request, bytes),
+            None => {
+                let growth_bytes = request.growth_bytes();
+                self.accept(client, slot, request, bytes, growth_bytes);
+            }
         }
     }
 
-    pub(super) fn accept(&mut self, client: ClientId, slot: Slot, request: Request, bytes: usize) {
+    pub(super) fn accept(
+        &mut self,
+        client: ClientId,
+        slot: Slot,
+        request: Request,
+        bytes: usize,
+        growth_bytes: u64,
+    ) {
         self.pending_requests += 1;
+        self.pending_growth_bytes += growth_bytes;
         self.pending_bytes += bytes;
-        let pending = PendingRequest::new(self.now, bytes, Stage::Queued);
+        let pending = PendingRequest::new(self.now, bytes, growth_bytes, Stage::Queued);
         self.connections.entry(client).or_default().pending.push(slot, pending);
         self.start_or_queue(client, slot, request);
     }
@@ -262,6 +275,9 @@ impl Gateway {
         let Some(request) = connection.pending.remove(slot) else { return completion };
         self.pending_requests -= 1;
         self.pending_bytes -= request.bytes;
+        if request.stage != Stage::Waiting {
+            self.pending_growth_bytes -= request.growth_bytes;
+        }
         match request.stage {
             Stage::Waiting => remove_slot(&mut connection.waiting, slot),
             Stage::Queued => remove_slot(&mut connection.queue, slot),

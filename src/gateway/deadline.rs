@@ -44,7 +44,7 @@ impl Gateway {
                 Answer::Unknown
             }
             _ if no_leader => Answer::Refused(Refusal::NoLeader { last: self.previous_leader }),
-            Some(Stage::Waiting) => Answer::Refused(self.too_much_pending()),
+            Some(Stage::Waiting) => Answer::Refused(self.wait_refusal()),
             _ => Answer::Refused(Refusal::NotInTime),
         }
     }

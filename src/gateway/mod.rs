@@ -21,6 +21,7 @@
 //! | `reads` | ReadIndex requests, and when a read may execute |
 //! | `deadline` | answering requests that have timed out |
 //! | `space` | refusing writes when disks or memory are full |
+//! | `growth` | how much the writes in flight may add to the store |
 //! | `message` | messages between gateways |
 //! | `sequence_map` | a map for increasing keys |
 //!
@@ -52,6 +53,7 @@ mod backpressure;
 mod compat;
 mod connection;
 mod deadline;
+mod growth;
 mod inbox;
 mod interface;
 pub mod message;
@@ -103,6 +105,8 @@ pub struct Gateway {
     next_deadline: u64,
     pending_requests: usize,
     pending_bytes: usize,
+    /// The most that the admitted writes can add to the store.
+    pending_growth_bytes: u64,
     backpressure: Backpressure,
     writes: Writes,
     /// While we lead: what each peer has forwarded in this term.
@@ -135,6 +139,7 @@ impl Gateway {
             next_deadline: 0,
             pending_requests: 0,
             pending_bytes: 0,
+            pending_growth_bytes: 0,
             backpressure: Backpressure::default(),
             writes: Writes::default(),
             inboxes: BTreeMap::new(),

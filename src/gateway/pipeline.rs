@@ -30,17 +30,17 @@ impl Gateway {
     ///
     /// Do not use both methods for one client.
     pub fn submit_pipelined(&mut self, client: ClientId, slot: Slot, request: Request) {
-        let bytes = request.bytes();
+        let (bytes, growth_bytes) = (request.bytes(), request.growth_bytes());
         let refusal = self.refusal(&request).or_else(|| self.size_refusal(bytes));
         let connection = self.connections.entry(client).or_default();
         connection.is_pipelined = true;
         if let Some(refusal) = connection.refusal.or(refusal) {
             connection.refusal = refusal.invites_retry().then_some(refusal);
             self.answers.push(Answered { client, slot, answer: Answer::Refused(refusal) });
-        } else if self.backpressure.is_empty() && self.has_capacity(bytes) {
-            self.accept(client, slot, request, bytes);
+        } else if self.has_next_turn(client, growth_bytes) && self.can_admit(bytes, growth_bytes) {
+            self.accept(client, slot, request, bytes, growth_bytes);
         } else {
-            self.wait_for_capacity(client, slot, request);
+            self.wait_for_capacity(client, slot, request, growth_bytes);
         }
     }
 

@@ -11,7 +11,7 @@
 //!
 //! Memory needs no messages, because all servers hold the same store. Without a limit, the store
 //! would grow until the operating system killed every server, and again after every restart, so no
-//! client could delete anything. Pending requests have their own budget and do not count.
+//! client could delete anything. `growth` keeps the writes in flight from overshooting the limit.
 
 use std::collections::BTreeMap;
 
@@ -75,7 +75,7 @@ pub(super) struct ClusterSpace {
     /// The server whose lack of space causes writes to be refused.
     full_server: Option<(ServerId, Space)>,
     /// The memory that the local store uses.
-    store_bytes: u64,
+    pub(super) store_bytes: u64,
 }
 
 /// A server that is low on space repeats its report. After this many missed reports it is assumed

@@ -1,14 +1,11 @@
 //! What the applier reports about the store, so that the server never has to access it.
 
 use crate::kv::StateMachine;
+use crate::kv::encoding::growth::MEMORY_KEY_BYTES;
 use crate::raft::types::Timestamp;
 
 /// An upper bound on the per-key overhead in a snapshot.
 const SNAPSHOT_KEY_BYTES: u64 = 40;
-
-/// The approximate per-key overhead in memory: the key's row, its entries in the hash table and in
-/// two ordered indexes, and allocator rounding.
-const MEMORY_KEY_BYTES: u64 = 300;
 
 /// Statistics of the store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -17,6 +17,7 @@
 //! `0x7f` and the `Control`. No gateway can forward such a command, because [`check`] rejects it.
 
 mod compat;
+pub(crate) mod growth;
 
 use byteview::ByteView;
 use thiserror::Error;
