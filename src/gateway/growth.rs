@@ -16,6 +16,9 @@ const REMAINING_SPACE_DIVISOR: u64 = 8;
 /// and they should not have to go one at a time in a nearly full store.
 const LIMIT_DIVISOR: u64 = 64;
 
+/// The smallest window, so that writes are still batched under a tiny limit.
+const WINDOW_BYTES_MIN: u64 = 64 * 1024;
+
 impl Request {
     /// An estimate of the most that the request can add to the memory of the store.
     pub(super) fn growth_bytes(&self) -> u64 {
@@ -32,8 +35,9 @@ impl Gateway {
     pub(super) fn fits_growth_window(&self, growth_bytes: u64) -> bool {
         let limit_bytes = self.options.store_bytes_max;
         let remaining_bytes = limit_bytes.saturating_sub(self.space.store_bytes);
-        let window_bytes =
-            (remaining_bytes / REMAINING_SPACE_DIVISOR).max(limit_bytes / LIMIT_DIVISOR);
+        let window_bytes = (remaining_bytes / REMAINING_SPACE_DIVISOR)
+            .max(limit_bytes / LIMIT_DIVISOR)
+            .max(WINDOW_BYTES_MIN);
         self.pending_growth_bytes + growth_bytes <= window_bytes
             || growth_bytes == 0
             || self.pending_growth_bytes == 0
