@@ -6,10 +6,12 @@
 //! with a [`Control`] entry once every member supports the next one (`server/upgrade.rs`). Entries
 //! before that one keep their old meaning, however often they are replayed.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::dedup::Sessions;
 use super::digest::{Digest, Kind};
 use super::validate::{Validation, ensure};
 
@@ -48,15 +50,31 @@ pub enum Control {
     RaiseVersion(ClusterVersion),
     /// Sets the time of day to log time plus this many milliseconds.
     SetTimeOffset(i64),
+    /// Binds each server id to the id of its data directory, unless it is bound already.
+    RecordDirectories(Vec<(u32, u64)>),
 }
 
 impl fmt::Display for Control {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Control::RaiseVersion(version) => write!(out, "cluster version {version}"),
+            Control::RecordDirectories(directories) => {
+                out.write_str("data directories")?;
+                directories.iter().try_for_each(|(server, id)| write!(out, " n{server}={id:016x}"))
+            }
             Control::SetTimeOffset(ms) => write!(out, "time of day is log time {ms:+} ms"),
         }
     }
+}
+
+/// What the cluster remembers about a server id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum IdUse {
+    Unused,
+    /// It belongs to the data directory with this id.
+    Directory(u64),
+    /// It has a session, but its directory was not recorded, as before version 2.
+    UnknownDirectory,
 }
 
 /// The replicated facts about the cluster. At version 1 it is always the default, and is left out
@@ -65,6 +83,8 @@ impl fmt::Display for Control {
 pub struct ClusterState {
     version: ClusterVersion,
     time_offset_ms: Option<i64>,
+    /// Every server id that has been used, with the id of its data directory if that is known.
+    directories: BTreeMap<u32, Option<u64>>,
 }
 
 impl ClusterState {
@@ -78,14 +98,36 @@ impl ClusterState {
         self.time_offset_ms
     }
 
-    pub(super) fn apply(&mut self, control: &Control) {
+    pub(crate) fn id_use(&self, server: u32) -> IdUse {
+        match self.directories.get(&server) {
+            None => IdUse::Unused,
+            Some(&Some(directory)) => IdUse::Directory(directory),
+            Some(None) => IdUse::UnknownDirectory,
+        }
+    }
+
+    /// A restored cluster has new servers, which may use any id.
+    pub(super) fn forget_servers(&mut self) {
+        self.directories.clear();
+    }
+
+    pub(super) fn apply(&mut self, control: &Control, sessions: &Sessions) {
         match *control {
+            Control::RecordDirectories(ref directories) => {
+                for &(server, directory) in directories {
+                    self.directories.entry(server).or_default().get_or_insert(directory);
+                }
+            }
             Control::RaiseVersion(version) => {
                 assert!(
                     version <= ClusterVersion::LATEST,
                     "State Machine Safety: this build does not support cluster version {version}"
                 );
                 self.version = self.version.max(version);
+                // A session is the only trace of a server that was removed at version 1.
+                for (server, _) in sessions.iter().filter(|_| version >= ClusterVersion::V2) {
+                    self.directories.entry(server).or_default();
+                }
             }
             Control::SetTimeOffset(offset_ms) => self.time_offset_ms = Some(offset_ms),
         }

@@ -84,7 +84,7 @@ impl StateMachine {
         if let Control::SetTimeOffset(offset_ms) = *control {
             self.store.set_time_offset(&mut entry, offset_ms);
         }
-        self.cluster.apply(control);
+        self.cluster.apply(control, &self.sessions);
     }
 
     /// Runs a query against the state at `applied_index`. The caller must ensure that this is
@@ -169,7 +169,7 @@ impl StateMachine {
     }
 
     /// Turns a backup's state into the initial state of a new cluster. The ONCE table is kept, so
-    /// clients can still retry safely. Two things change.
+    /// clients can still retry safely. No server id is retired, and two more things change.
     ///
     /// The sessions are cleared, because new servers count incarnations from 1 again. If the old
     /// server 1 had reached incarnation 5, every write of the new server 1 would look stale and be
@@ -179,9 +179,18 @@ impl StateMachine {
     /// The applied index skips those that the old cluster may have used after the backup. Otherwise
     /// a client that saw version 1234 of a key in the old cluster could overwrite a different
     /// version 1234 with `SET … IFVER 1234`, and its `FEED … FROM 1234` would miss changes.
-    pub fn reset_for_new_cluster(&mut self) {
+    pub fn reset_for_new_cluster_at(&mut self, index: u64) {
+        assert!(index > self.applied_index, "a restored cluster reuses no index");
         self.sessions = Sessions::default();
-        self.applied_index += RESTORE_INDEX_GAP;
+        self.cluster.forget_servers();
+        self.applied_index = index;
+    }
+
+    /// Like [`reset_for_new_cluster_at`](Self::reset_for_new_cluster_at), with a fixed gap. Two
+    /// restores of one backup then use the same indexes, which
+    /// [`restore_index`](super::restore_index) avoids.
+    pub fn reset_for_new_cluster(&mut self) {
+        self.reset_for_new_cluster_at(self.applied_index + RESTORE_INDEX_GAP);
     }
 
     /// Starts an entry: advances log time and removes expired keys, old tombstones and idle

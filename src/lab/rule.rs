@@ -45,4 +45,5 @@ rules! {
     DamageIsNoTear BatchesAreChained PayloadIsChecked EntryReplacesWhatFollows
     SnapshotHasMembersAtItsIndex CompactionKeepsCommittedMembers RestartKeepsCommittedMembers
     InstallDiscardsUncommittedMembers TruncationIncludesItsFirstIndex
+    RemovalIsCommitted OutdatedNoticeIsIgnored LeaderContactEndsRemoval DirectoriesAreRecorded
 }

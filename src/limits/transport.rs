@@ -48,3 +48,9 @@ pub const LINK_SEND_MS_MAX: u64 = 500;
 /// How long an accept loop sleeps when it is out of file descriptors, its spare one included. Long
 /// enough to avoid spinning, short enough to go unnoticed.
 pub const ACCEPT_BACKOFF_MS: u64 = 50;
+
+/// How long a new server delays its first election while it has not reached all initial members.
+pub const FOUNDING_DELAY_MS: u64 = 2000;
+
+/// The interval at which a peer that is not a member is told so.
+pub const REMOVAL_NOTICE_EVERY_MS: u64 = 200;

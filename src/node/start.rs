@@ -14,6 +14,7 @@ use super::lifecycle::options;
 use super::lifecycle::recovery::{RecoveredState, Storage};
 use super::shared::change_buffer::ChangeBuffer;
 use super::shared::discovery::{Discovery, StartSender};
+use super::shared::founding::Founding;
 use super::shared::links::Links;
 use super::shared::notifier::notifier;
 use super::shared::peers::Peers;
@@ -108,14 +109,19 @@ fn build_node(
     poller: Option<PollQueue>,
     budget: Budget,
 ) -> Node {
-    let RecoveredState { mut server, state_machine, identity, known_peers, snapshot } = state;
+    let RecoveredState { mut server, state_machine, identity, known_peers, founding, snapshot } =
+        state;
     server.support_version(ClusterVersion::LATEST);
     server.observe_cluster(state_machine.cluster());
     server.finished(Vec::new(), StoreStats::of(&state_machine), None);
+    if let Some(directory) = identity.directory {
+        server.report_directory(identity.server, directory, true);
+    }
     let links = Arc::clone(&channels.links);
     let snapshot_handoff = SharedHandoff::new(channels.snapshotter.clone());
     let server = Arc::new(SharedServer::new(server, channels));
-    let peers = Arc::new(Peers::new(identity, known_peers, Arc::clone(&server)));
+    let founding = Founding::new(founding, Arc::clone(&server));
+    let peers = Arc::new(Peers::new(identity, known_peers, founding, Arc::clone(&server)));
     let snapshot_files = Arc::new(SnapshotFiles::default());
     snapshot.into_iter().for_each(|file| snapshot_files.add(file));
     let discovery = Discovery {

@@ -9,7 +9,7 @@
 
 use thiserror::Error;
 
-use super::Server;
+use super::{Exclusion, Server};
 use crate::raft::types::Index;
 use crate::raft::{Raft, Role};
 
@@ -30,6 +30,9 @@ pub enum Unhealthy {
     /// It has not applied an entry that it has known to be committed for the timeout.
     #[error("this server has fallen behind the leader")]
     Behind,
+    /// It is not part of the cluster.
+    #[error("{}", .0.explanation())]
+    Excluded(Exclusion),
 }
 
 impl Unhealthy {
@@ -39,6 +42,8 @@ impl Unhealthy {
             Unhealthy::Stopping => "stopping",
             Unhealthy::CutOff => "cut-off",
             Unhealthy::Behind => "behind",
+            Unhealthy::Excluded(Exclusion::Removed) => "removed",
+            Unhealthy::Excluded(Exclusion::ClusterExists) => "cluster-exists",
         }
     }
 }
@@ -84,6 +89,9 @@ impl Server {
         let (health, timeout_ticks) = (&self.health, self.health_timeout_ticks());
         if health.is_stopping {
             return Err(Unhealthy::Stopping);
+        }
+        if let Some(exclusion) = self.exclusion() {
+            return Err(Unhealthy::Excluded(exclusion));
         }
         if health.silent_ticks > timeout_ticks {
             return Err(Unhealthy::CutOff);

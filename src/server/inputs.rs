@@ -35,10 +35,15 @@ impl Server {
 
     /// Processes a peer's messages. Each must have passed its `check_shape`.
     pub fn step(&mut self, from: ServerId, incoming: Messages) {
+        if self.is_suspended {
+            return;
+        }
         // A peer has rejoined only once it sends a message. A rejected peer keeps reconnecting.
         let has_rejoined = self.newly_connected.remove(&from) || self.raft.is_silent(from);
+        self.observe_log_time_in(&incoming);
         for message in incoming.raft {
             self.observe_versions_in(&message);
+            self.observe_leader_contact(&message);
             self.raft.step(from, message);
         }
         self.timestamp_due |= has_rejoined && self.raft.is_leader() && !self.raft.is_silent(from);
@@ -134,6 +139,7 @@ impl Server {
         self.store = store;
         self.gateway.set_store_bytes(store.memory_bytes());
         if let Some(state) = hash {
+            self.time_of_day.reported_index = state.index;
             self.divergence.record_own(self.raft.id(), state, self.raft.membership());
         }
         for done in finished {
@@ -141,6 +147,7 @@ impl Server {
                 Finished::Restored { sessions } => {
                     self.gateway.restored(|request| sessions.contains(request));
                 }
+                Finished::Applied { request, .. } if self.take_if_foreign(request) => {}
                 Finished::Applied { request, outcome } => self.gateway.applied(request, outcome),
                 Finished::Answered { client, slot, outcome } => {
                     self.gateway.answered(client, slot, outcome);

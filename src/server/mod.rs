@@ -51,8 +51,11 @@
 mod apply;
 pub mod clock;
 mod compat;
+mod directories;
 pub mod divergence;
 mod downtime;
+mod exclusion;
+mod foreign;
 mod handoff;
 mod health;
 mod inputs;
@@ -71,8 +74,11 @@ pub use self::apply::{ApplyLimits, Executed, execute, execute_bounded};
 use self::clock::LogClock;
 #[doc(hidden)]
 pub use self::compat::*;
+use self::directories::Directories;
 use self::divergence::Divergence;
 use self::downtime::Restart;
+pub use self::exclusion::{Exclusion, RemovalNotice};
+use self::foreign::ForeignEntries;
 pub use self::handoff::{LocalHandoff, SnapshotHandoff};
 use self::health::Health;
 pub use self::health::Unhealthy;
@@ -111,6 +117,12 @@ pub struct Server {
     /// The applier's last report on the cluster.
     cluster: ClusterState,
     versions: Versions,
+    directories: Directories,
+    foreign: ForeignEntries,
+    /// A member has sent a [`RemovalNotice`], and no leader has sent entries since.
+    has_removal_notice: bool,
+    /// See [`Exclusion::ClusterExists`].
+    is_suspended: bool,
     /// Ticks until a full leader may try again to transfer leadership.
     transfer_backoff_ticks: u32,
 }
@@ -165,6 +177,10 @@ impl Server {
             store: StoreStats::default(),
             cluster: ClusterState::default(),
             versions,
+            directories: Directories::default(),
+            foreign: ForeignEntries::new(incarnation),
+            has_removal_notice: false,
+            is_suspended: false,
             transfer_backoff_ticks: 0,
         }
     }

@@ -18,7 +18,9 @@ impl Server {
         self.gateway.observe_leader(self.raft.leader(), self.raft.current_term());
         self.gateway.observe_commit(self.raft.commit_index(), self.raft.leader_commit());
         self.observe_space();
+        self.observe_first_contact();
         self.raise_version_if_supported();
+        self.record_directories();
         self.correct_time_of_day();
         while let Some((sequence, command)) = self.gateway.next_proposal() {
             if self.raft.propose(command).is_err() {

@@ -3,6 +3,7 @@
 
 mod admission;
 mod cluster;
+mod identity;
 mod log_time;
 mod message_loss;
 mod ordering;

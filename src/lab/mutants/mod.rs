@@ -12,6 +12,7 @@ const FILES: &[(&str, &str)] = &[
     ("raft/snapshot.diff", include_str!("raft/snapshot.diff")),
     ("raft/read.diff", include_str!("raft/read.diff")),
     ("server.diff", include_str!("server.diff")),
+    ("identity.diff", include_str!("identity.diff")),
     ("gateway.diff", include_str!("gateway.diff")),
     ("kv.diff", include_str!("kv.diff")),
     ("storage.diff", include_str!("storage.diff")),

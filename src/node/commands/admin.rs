@@ -58,6 +58,14 @@ fn add(node: &Node, id: ServerId) -> Reply {
     {
         return Reply::err(reason);
     }
+    if node.server.read(|server| server.raft().is_leader() && server.is_retired(id)) {
+        return Reply::err(format!(
+            "server id {0} is retired: it has been used in this cluster before. Give a new server \
+             an id that was never used. The old server {0} can be added again once it runs with \
+             its original data directory",
+            id.0
+        ));
+    }
     let (supported, required) =
         node.server.read(|server| (server.supported_version(id), server.required_version()));
     if let Some(supported) = supported.filter(|it| *it < required) {

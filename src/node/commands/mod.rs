@@ -8,6 +8,7 @@ mod status;
 
 use super::client::{Client, Command};
 use super::context::Node;
+use crate::limits::FEED_AHEAD_ENTRIES_MAX;
 use crate::protocol::{AdminCommand, Introspection, Reply};
 
 /// Whether the command can take long, and so must not run on a thread that serves other clients.
@@ -35,6 +36,9 @@ pub fn execute(node: &Node, client: &Client, command: &Command) -> Reply {
 
 /// FEED: replies with the first index that the feed covers.
 fn subscribe(node: &Node, client: &Client, prefix: &[u8], from: Option<u64>) -> Reply {
+    if let Some(refusal) = from.and_then(|from| refuse_foreign_index(node, from)) {
+        return refusal;
+    }
     let Some(from) = from.or_else(|| next_uncommitted_index(node)) else {
         return Reply::busy("this server does not know yet what is committed; try again");
     };
@@ -51,5 +55,21 @@ fn next_uncommitted_index(node: &Node) -> Option<u64> {
         let raft = server.raft();
         let is_known = raft.leader().is_some() && raft.status().committed_in_term;
         is_known.then(|| raft.leader_commit().0 + 1)
+    })
+}
+
+/// An index far beyond the log comes from another restore of the same backup. A feed that waited
+/// for it would stay silent forever.
+fn refuse_foreign_index(node: &Node, from: u64) -> Option<Reply> {
+    let committed = node.server.read(|server| server.raft().leader_commit().0);
+    if from.saturating_sub(committed) <= FEED_AHEAD_ENTRIES_MAX {
+        return None;
+    }
+    Some(match next_uncommitted_index(node) {
+        Some(next) if from.saturating_sub(next) > FEED_AHEAD_ENTRIES_MAX => Reply::err(format!(
+            "index {from} is not from this cluster, whose log has reached {next}; read the keys, \
+             then FEED again"
+        )),
+        _ => Reply::busy("this server does not know yet what is committed; try again"),
     })
 }

@@ -8,12 +8,13 @@ use super::progress::Progress;
 use crate::config::Effective;
 use crate::kv::StateMachine;
 use crate::node::error::ServeError;
+use crate::node::shared::founding::FoundingRecord;
 use crate::observe::logger;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{ServerId, SnapshotId};
 use crate::server::Server;
 use crate::storage::directory::{
-    DataDirectory, DirectoryError, FormatMarker, KnownPeers, random_id,
+    Conflicts, DataDirectory, DirectoryError, FormatMarker, KnownPeers, random_id,
 };
 use crate::storage::disk::RealDisk;
 use crate::storage::disk::{Throttle, Urgency};
@@ -38,6 +39,8 @@ pub struct RecoveredState {
     pub identity: Identity,
     /// The peers that it has seen.
     pub known_peers: KnownPeers,
+    /// Whether its cluster is still being founded.
+    pub founding: FoundingRecord,
     /// The newest snapshot.
     pub snapshot: Option<SnapshotFile<RealDisk>>,
 }
@@ -108,6 +111,7 @@ pub fn recover(
         has_joined: identity.membership.is_empty(),
     };
     let known_peers = directory.known_peers()?;
+    let founding = FoundingRecord::new(identity, &known_peers, Conflicts::open(&config.data)?);
     let members = snapshot.as_ref().map_or(&identity.membership, |it| &it.header().membership);
     let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::length_bytes);
     let server = build_server(config, members, log, snapshot_bytes, run_id);
@@ -116,7 +120,10 @@ pub fn recover(
     let format = FormatMarker::new(&config.data, identity)?;
     let storage = Storage { journal, format, journal_disk, snapshots, snapshot_urgency };
     let identity = handshake_identity;
-    Ok((RecoveredState { server, state_machine, identity, known_peers, snapshot }, storage))
+    Ok((
+        RecoveredState { server, state_machine, identity, known_peers, founding, snapshot },
+        storage,
+    ))
 }
 
 fn open_snapshots(

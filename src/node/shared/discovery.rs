@@ -17,7 +17,7 @@ use super::peers::Peers;
 use crate::config::{ClusterFile, Member};
 use crate::node::error::ServeError;
 use crate::raft::types::ServerId;
-use crate::transport::handshake::{ClusterVersions, Identity, PeerHistory, Run};
+use crate::transport::handshake::{ClusterVersions, Identity, PeerHistory, Run, Standing, Verdict};
 
 /// How long to wait for another thread that is reading the file. Without a timeout, a hung disk
 /// would block one more thread at each connection from an unknown server.
@@ -97,6 +97,14 @@ impl PeerHistory for Discovery {
 
     fn cluster_versions(&self) -> ClusterVersions {
         self.peers.cluster_versions()
+    }
+
+    fn standing(&self, peer: ServerId) -> Option<Standing> {
+        self.peers.standing(peer)
+    }
+
+    fn observe(&self, peer: ServerId, verdict: Verdict, theirs: Option<Standing>) {
+        self.peers.observe(peer, verdict, theirs);
     }
 
     fn has_become_a_peer(&self, server: ServerId) -> bool {

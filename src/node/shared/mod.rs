@@ -11,6 +11,7 @@ pub mod backups;
 pub mod change_buffer;
 pub mod discovery;
 pub mod faults;
+pub mod founding;
 pub mod links;
 pub mod log_sampler;
 pub mod notifier;

@@ -6,12 +6,15 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
 
+use super::founding::Founding;
 use super::server::SharedServer;
 use crate::config::Member;
 use crate::kv::cluster::ClusterVersion;
 use crate::raft::types::ServerId;
+use crate::server::RemovalNotice;
 use crate::storage::directory::{KnownPeers, PeerIncarnation};
-use crate::transport::handshake::{ClusterVersions, Identity, PeerHistory, Run};
+use crate::storage::journal::REPLACEMENT_ADVICE;
+use crate::transport::handshake::{ClusterVersions, Identity, PeerHistory, Run, Standing, Verdict};
 
 /// The other servers in `cluster.toml`.
 pub struct Peers {
@@ -22,13 +25,24 @@ pub struct Peers {
     source_addresses: Mutex<BTreeMap<ServerId, IpAddr>>,
     /// Backed by a file, and held while that file is written.
     known: Mutex<KnownPeers>,
+    founding: Founding,
 }
 
 impl Peers {
     /// No members yet. `identity` is this server's own.
-    pub fn new(identity: Identity, known: KnownPeers, server: Arc<SharedServer>) -> Peers {
+    pub fn new(
+        identity: Identity,
+        known: KnownPeers,
+        founding: Founding,
+        server: Arc<SharedServer>,
+    ) -> Peers {
         let (members, source_addresses) = (RwLock::default(), Mutex::default());
-        Peers { identity, server, members, source_addresses, known: Mutex::new(known) }
+        Peers { identity, server, members, source_addresses, known: Mutex::new(known), founding }
+    }
+
+    /// Whether the cluster is still being founded.
+    pub fn founding(&self) -> &Founding {
+        &self.founding
     }
 
     /// Adds a peer, or replaces its addresses.
@@ -96,13 +110,40 @@ impl PeerHistory for Peers {
     fn recognise(&self, theirs: &Identity, our_run: Option<Run>) -> Result<(), String> {
         let Identity { server, incarnation, run_id, .. } = self.identity;
         let our_run = our_run.map(|run| (run.incarnation, run.run_id));
+        let peer = theirs.server;
+        let is_other = |directory| self.server.read(|it| it.is_other_directory(peer, directory));
+        let is_other_directory = theirs.directory.is_some_and(is_other);
         let mut known = self.known.lock();
-        known
-            .check(theirs.server, incarnation_of(theirs))
-            .and_then(|()| {
-                known.check_own_history(server, (incarnation, run_id), theirs.server, our_run)
-            })
-            .map_err(|error| error.to_string())
+        known.check(peer, incarnation_of(theirs)).map_err(|error| error.to_string())?;
+        if is_other_directory {
+            return Err(format!(
+                "{peer} comes with another data directory than the cluster has recorded for that \
+                 id, and an id is never reused. Only the original may be used; if that is lost, \
+                 {REPLACEMENT_ADVICE}"
+            ));
+        }
+        let checked = known.check_own_history(server, (incarnation, run_id), peer, our_run);
+        checked.map_err(|error| error.to_string())
+    }
+
+    fn standing(&self, peer: ServerId) -> Option<Standing> {
+        self.server.read(|server| {
+            let removed_at = server.removal_notice(peer).map(|notice| notice.committed);
+            Some(Standing { log: self.founding.log_state(server), removed_at })
+        })
+    }
+
+    fn observe(&self, peer: ServerId, verdict: Verdict, theirs: Option<Standing>) {
+        // A peer that used to agree with this server has itself been replaced or rolled back.
+        if verdict != Verdict::Conflict || self.last_met(peer).is_none() {
+            self.founding.observe(peer, verdict, theirs.map(|it| it.log));
+        }
+        // A removed server that has also left `cluster.toml` gets no frames, only refusals.
+        if verdict == Verdict::NotListed
+            && let Some(committed) = theirs.and_then(|it| it.removed_at)
+        {
+            self.server.update(|it| it.step_removal_notice(peer, RemovalNotice { committed }));
+        }
     }
 
     fn cluster_versions(&self) -> ClusterVersions {

@@ -6,6 +6,7 @@
 //! peer or client delays only the thread that deals with it.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use crossbeam_channel::Sender;
@@ -20,13 +21,15 @@ use crate::node::error::{Diverged, ShutdownReason};
 use crate::observe::events::log_event;
 use crate::raft::types::{Index, ServerId, Timestamp};
 use crate::server::divergence::{Difference, StateHash};
-use crate::server::{Executed, Server, Task};
+use crate::server::{Exclusion, Executed, Server, Task};
 
 /// The server behind its mutex, and the channels to the threads that work for it.
 pub struct SharedServer {
     id: ServerId,
     state: Mutex<State>,
     started: Instant,
+    /// Whether the server has an [`Exclusion`], for threads that do not take the mutex.
+    is_excluded: AtomicBool,
     channels: Channels,
 }
 
@@ -89,7 +92,8 @@ impl SharedServer {
         let state =
             State { server, is_applying: false, has_diverged: false, wall_clock_read_at_ms: None };
         let state = Mutex::new(state);
-        SharedServer { id, state, started: Instant::now(), channels }
+        let is_excluded = AtomicBool::new(false);
+        SharedServer { id, state, is_excluded, started: Instant::now(), channels }
     }
 
     /// Gives the server an input and passes the resulting work to the other threads.
@@ -125,6 +129,11 @@ impl SharedServer {
     /// Reads the server's state.
     pub fn read<R>(&self, query: impl FnOnce(&Server) -> R) -> R {
         query(&self.state.lock().server)
+    }
+
+    /// Why the server turns its clients away. Takes the mutex only if it does.
+    pub fn exclusion(&self) -> Option<Exclusion> {
+        self.is_excluded.load(Ordering::Relaxed).then(|| self.read(Server::exclusion))?
     }
 
     /// Takes an output (`take_write`, `take_messages`). That creates no work for other threads, so
@@ -192,8 +201,18 @@ impl SharedServer {
         let work = state.server.work();
         let write = work.write || state.server.raft().wants_more_space();
         let events = state.server.take_events();
+        let exclusion = state.server.exclusion();
+        let has_changed = self.is_excluded.load(Ordering::Relaxed) != exclusion.is_some();
+        if has_changed {
+            self.is_excluded.store(exclusion.is_some(), Ordering::Relaxed);
+        }
         drop(state);
 
+        match exclusion {
+            Some(exclusion) if has_changed => log::error!("{}", exclusion.explanation()),
+            None if has_changed => log::info!("this server serves clients again"),
+            _ => {}
+        }
         events.iter().for_each(|event| log_event(self.id, event));
         difference.into_iter().for_each(|difference| self.report_difference(difference));
         Outputs { write, send: work.send, apply, snapshot: work.snapshot }

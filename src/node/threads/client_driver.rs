@@ -40,7 +40,9 @@ pub fn advance(
     now: Instant,
     requests: &mut Vec<Submission>,
 ) -> Next {
+    let exclusion = node.server.exclusion();
     let (action, parsed, error) = client.with_connection(|connection| {
+        connection.set_exclusion(exclusion);
         let action = connection.advance(received, now, requests);
         (action, connection.take_request_count(), connection.take_protocol_error())
     });

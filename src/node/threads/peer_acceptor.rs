@@ -16,6 +16,7 @@ use crate::node::context::Node;
 use crate::node::shared::log_sampler::LogSampler;
 use crate::raft::ConnectionId;
 use crate::raft::types::ServerId;
+use crate::transport::handshake::LogState;
 use crate::transport::listener::{Accepted, Inbound, Listener, accept_peer};
 
 /// The end of a connection that has lasted this long is always logged.
@@ -94,6 +95,10 @@ impl PeerAcceptor {
         let _looked_up_next_time = self.connected_peers.try_send(peer);
         node.server.update(|server| {
             server.report_version(peer, id, ClusterVersion(inbound.cluster_version));
+            if let Some(directory) = inbound.peer.directory {
+                let has_log = inbound.standing.is_some_and(|it| it.log > LogState::Empty);
+                server.report_directory(peer, directory, has_log);
+            }
             server.connected(peer, id);
         });
         node.links.to(peer).check();

@@ -4,7 +4,9 @@ use std::time::{Duration, Instant};
 
 use crate::node::context::Node;
 use crate::node::fast_path;
-use crate::server::Messages;
+use crate::raft::message::Message;
+use crate::server::{Messages, RemovalNotice};
+use crate::transport::frame::Notice;
 use crate::transport::listener::Inbound;
 
 /// The body of the thread, after the handshake. Returns why the connection has ended.
@@ -13,8 +15,16 @@ pub fn run(node: &Node, mut inbound: Inbound) -> String {
     let heartbeat = Duration::from_millis(node.config.raft.heartbeat_ms);
     let (mut is_recorded, mut progress_reported_at) = (false, Instant::now());
     loop {
-        let frame = match inbound.receive() {
+        let received = inbound.receive();
+        let notice = inbound.take_notice();
+        if let Some(Notice::Removed { committed }) = notice
+            && !node.faults.drops_message_from(peer)
+        {
+            node.server.update(|it| it.step_removal_notice(peer, RemovalNotice { committed }));
+        }
+        let mut frame = match received {
             Ok(Some(frame)) => frame,
+            Ok(None) if notice.is_some() => continue,
             // Part of a large frame. It counts as a heartbeat, since real ones queue behind it.
             Ok(None) => {
                 let is_due = progress_reported_at.elapsed() >= heartbeat;
@@ -36,6 +46,9 @@ pub fn run(node: &Node, mut inbound: Inbound) -> String {
         }
         if let Some(error) = frame.gateway.iter().find_map(|it| it.check_shape(peer).err()) {
             return format!("dropped: {error}");
+        }
+        if node.peers.founding().delays_election() {
+            frame.raft.retain(|message| !matches!(message, Message::PreVoteReply(_)));
         }
         let messages = Messages { raft: frame.raft, gateway: frame.gateway };
         fast_path::update(node, |server| server.step(peer, messages));

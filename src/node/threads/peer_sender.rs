@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::limits::REMOVAL_NOTICE_EVERY_MS;
 use crate::node::shared::SharedServer;
 use crate::node::shared::links::Links;
 use crate::node::shared::notifier::Wakeups;
@@ -17,12 +18,12 @@ use crate::raft::types::ServerId;
 use crate::transport::dial::{
     Backoff, CONNECT_TIMEOUT, DialError, Dialled, LONG_TIMEOUT_EVERY, connect_timeout, dial,
 };
-use crate::transport::frame::Frame;
+use crate::transport::frame::{Frame, Notice};
 use crate::transport::handshake::HandshakeError;
 use crate::transport::link::{LinkGuard, Sent};
 
-/// How often an idle sender checks that its connection is still open.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a sender checks that its connection is still open, and that its peer is a member.
+const CHECK_INTERVAL: Duration = Duration::from_millis(REMOVAL_NOTICE_EVERY_MS);
 
 /// A connection that ends sooner counts as a failed attempt, so that a peer which accepts and then
 /// drops connections is not redialled at full speed.
@@ -65,8 +66,9 @@ impl PeerSender {
             let connected_at = Instant::now();
             // Messages may have been lost with the old connection.
             self.server.update(|server| server.link_renewed(self.peer));
+            let mut notice_due = (connection.version >= Notice::SINCE_VERSION).then(Instant::now);
             self.links.to(self.peer).connection.install(connection);
-            while self.send_pending() {
+            while self.send_pending(&mut notice_due) {
                 self.send.wait_timeout(CHECK_INTERVAL);
             }
             if connected_at.elapsed() < STABLE_AFTER {
@@ -78,7 +80,7 @@ impl PeerSender {
     }
 
     /// Sends until nothing is pending. Returns `false` if the connection has ended.
-    fn send_pending(&self) -> bool {
+    fn send_pending(&self, notice_due: &mut Option<Instant>) -> bool {
         let connection = &self.links.to(self.peer).connection;
         if !connection.check_open() {
             return false;
@@ -89,6 +91,13 @@ impl PeerSender {
         while is_up && let Some(frame) = self.next_frame() {
             let sent = link.send_blocking(&frame);
             is_up = finish(&mut link, sent);
+        }
+        if is_up && notice_due.is_some_and(|due| Instant::now() >= due) {
+            *notice_due = Some(Instant::now() + CHECK_INTERVAL);
+            if let Some(notice) = self.server.read(|server| server.removal_notice(self.peer)) {
+                let sent = link.send_notice(Notice::Removed { committed: notice.committed });
+                is_up = finish(&mut link, sent);
+            }
         }
         is_up
     }

@@ -54,6 +54,8 @@ pub struct Session {
     select_failed: bool,
     /// How many of the next replies to suppress (CLIENT REPLY).
     suppressed_replies: u64,
+    /// Why the server is not part of the cluster, if it is not.
+    exclusion: Option<&'static str>,
 }
 
 /// One request from the client, parsed.
@@ -100,6 +102,7 @@ impl Session {
             has_feed: false,
             select_failed: false,
             suppressed_replies: 0,
+            exclusion: None,
         }
     }
 
@@ -155,6 +158,17 @@ impl Session {
     /// Records that the last [`ClientRequest::Feed`] was refused, so all commands work again.
     pub fn cancel_feed(&mut self) {
         self.has_feed = false;
+    }
+
+    /// Sets why the server is not part of the cluster. While it is not, PING fails, so that health
+    /// checks do.
+    pub(crate) fn set_exclusion(&mut self, explanation: Option<&'static str>) {
+        self.exclusion = explanation;
+    }
+
+    /// The reply to PING and to requests for data while the server is not part of the cluster.
+    pub(crate) fn exclusion_reply(&self) -> Option<Reply> {
+        self.exclusion.map(Reply::no_leader)
     }
 
     /// Whether a request is partly received. The caller puts a deadline on such a request.

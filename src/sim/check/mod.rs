@@ -16,6 +16,7 @@ pub(super) mod bounds;
 mod durable;
 mod expiry;
 mod history;
+pub(super) mod identity;
 pub(super) mod liveness;
 mod membership;
 mod read_index;

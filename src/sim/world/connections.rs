@@ -9,6 +9,7 @@ use super::queue::Event;
 use crate::kv::cluster::ClusterVersion;
 use crate::raft::ConnectionId;
 use crate::sim::base::{CheckResult, HostId, Micros, TICK, id_of};
+use crate::sim::check::identity::directory_of;
 
 impl World {
     pub(super) fn dial(&mut self, from: HostId, to: HostId) -> CheckResult {
@@ -30,6 +31,7 @@ impl World {
         receiver.checker.forwarding.on_reconnect(from);
         let id = ConnectionId(connection.into());
         receiver.server.report_version(id_of(from), id, ClusterVersion::LATEST);
+        receiver.server.report_directory(id_of(from), directory_of(id_of(from)), true);
         receiver.server.connected(id_of(from), id);
         self.finish_step(to)?;
 

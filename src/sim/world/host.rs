@@ -6,9 +6,10 @@ use super::queue::Event;
 use super::snapshotter::Snapshotter;
 use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterVersion;
-use crate::server::{LocalHandoff, Server, Task};
+use crate::server::{LocalHandoff, RemovalNotice, Server, Task};
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, TICK, Violation, id_of};
 use crate::sim::check::ServerChecker;
+use crate::sim::check::identity::directory_of;
 use crate::sim::nemesis::CrashKind;
 use crate::sim::plan::Plan;
 
@@ -47,6 +48,8 @@ pub(super) struct Process {
     pub(super) ticks: u64,
     /// When the socket to each peer accepts the next batch.
     pub(super) socket_free_at: [Micros; HOSTS_MAX],
+    /// The removal notice on its way to each peer.
+    pub(super) held_notices: [Option<RemovalNotice>; HOSTS_MAX],
 }
 
 impl Host {
@@ -87,6 +90,7 @@ impl World {
         );
         server.support_version(ClusterVersion::LATEST);
         server.observe_cluster(state.cluster());
+        server.report_directory(id_of(host), directory_of(id_of(host)), true);
         // Wall clocks differ between hosts. Only the cluster's first entry may depend on one.
         server.init_log_time(HOUR_MS * (u64::from(host) + 1));
         self.host_mut(host).process = Some(Process {
@@ -101,6 +105,7 @@ impl World {
             clock_synced_at: self.now,
             ticks: 0,
             socket_free_at: [0; HOSTS_MAX],
+            held_notices: [None; HOSTS_MAX],
         });
         self.report_free_space(host);
         self.trace(|| format!("{} starts, incarnation {incarnation}", id_of(host)));

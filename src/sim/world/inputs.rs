@@ -25,6 +25,7 @@ impl World {
         let before = process.checker.before_tick(&process.server, &self.plan.raft)?;
         process.server.tick(now_ms);
         process.checker.after_tick(before, &process.server, &self.plan.raft)?;
+        self.send_removal_notices(host)?;
         self.run_operator(host);
         self.finish_step(host)
     }

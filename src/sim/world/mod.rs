@@ -23,6 +23,7 @@ mod inputs;
 mod interruption;
 mod log_writer;
 mod network;
+mod notices;
 mod progress;
 mod queue;
 mod recovery;

@@ -5,7 +5,7 @@
 
 use super::World;
 use crate::sim::base::{CheckResult, Micros, Violation, hosts_in};
-use crate::sim::check::{ExpiryChecker, liveness};
+use crate::sim::check::{ExpiryChecker, identity, liveness};
 use crate::sim::nemesis::Outage;
 
 const POLL_INTERVAL: Micros = 20_000;
@@ -84,6 +84,7 @@ impl World {
             // of the faults: a leader whose disk still hangs is right to step down.
             let is_calm = self.nemesis.outage.is_none() || self.now >= faults_over;
             if self.clients.quiet && is_calm && liveness::has_converged(&self.view()) {
+                identity::check_identities(&self.view())?;
                 return self.check_states();
             }
             if self.now >= deadline {

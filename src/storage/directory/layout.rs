@@ -16,6 +16,8 @@ pub const SNAPSHOTS: &str = "snapshots";
 pub const KNOWN_PEERS: &str = "met.json";
 
 pub(super) const KNOWN_PEERS_NEW: &str = "met.json.new";
+pub(super) const CONFLICTS: &str = "conflicts.json";
+pub(super) const CONFLICTS_NEW: &str = "conflicts.json.new";
 pub(super) const IDENTITY: &str = "identity.json";
 pub(super) const IDENTITY_NEW: &str = "identity.json.new";
 pub(super) const README: &str = "README";

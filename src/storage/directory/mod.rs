@@ -17,6 +17,7 @@
 //! the configured server, and [`KnownPeers`] detects peers that run on a recreated, stale or cloned
 //! one.
 
+mod conflicts;
 mod create;
 mod error;
 mod format;
@@ -28,6 +29,7 @@ mod lock;
 mod open;
 mod volume;
 
+pub(crate) use conflicts::Conflicts;
 pub use create::{init, restore, write_files, write_snapshot_and_files};
 pub use error::{DirectoryError, PeerIdentityError};
 pub(crate) use format::FormatMarker;

@@ -19,6 +19,7 @@ use crate::gateway::{Answer, Slot};
 use crate::kv::command::{Watch, Write};
 use crate::limits::{REFUSED_PIPELINE_MS_MAX, REFUSED_PIPELINE_PAUSE_MS};
 use crate::protocol::{ClientRequest, Error, Refused, Reply};
+use crate::server::Exclusion;
 
 pub(super) const PAUSE: Duration = Duration::from_millis(REFUSED_PIPELINE_PAUSE_MS);
 pub(super) const WITHHOLD_MAX: Duration = Duration::from_millis(REFUSED_PIPELINE_MS_MAX);
@@ -78,9 +79,18 @@ impl Pipeline {
 }
 
 impl Connection {
+    /// Sets whether the server is part of the cluster. If not, requests for data are refused.
+    pub fn set_exclusion(&mut self, exclusion: Option<Exclusion>) {
+        self.session.set_exclusion(exclusion.map(Exclusion::explanation));
+    }
+
     /// The reply to `request`, if it must not be executed.
     pub(super) fn refuse_request(&mut self, request: &ClientRequest) -> Option<Reply> {
-        let refusal = self.pipeline.refusal.as_ref()?;
+        let refusal = match &self.pipeline.refusal {
+            Some(refusal) => Reply::from(refusal.clone()),
+            None if matches!(request, ClientRequest::Admin(_)) => return None,
+            None => self.session.exclusion_reply()?,
+        };
         match request {
             ClientRequest::Introspect(_) | ClientRequest::Quit => return None,
             ClientRequest::Watch { .. } => self.session.complete_watch(None),
@@ -90,7 +100,7 @@ impl Connection {
             }
             _ => {}
         }
-        Some(Reply::from(refusal.clone()))
+        Some(refusal)
     }
 
     /// The same for a command that was parsed before the refusal was known.

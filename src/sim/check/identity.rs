@@ -1,0 +1,61 @@
+//! Checks what servers believe about their own removal and about each other's data directories.
+
+use super::{ClusterView, SafetyChecker};
+use crate::kv::cluster::ClusterVersion;
+use crate::raft::quorum::Membership;
+use crate::raft::types::{Index, Payload, ServerId};
+use crate::server::Server;
+use crate::sim::base::{CheckResult, ensure};
+
+/// The id of a simulated server's data directory.
+pub(crate) fn directory_of(server: ServerId) -> u64 {
+    u64::from(server.0) << 32
+}
+
+/// A server that has just accepted a removal notice must be missing from a committed membership,
+/// and not only from one that it knows to have been superseded.
+pub(crate) fn check_removal(
+    server: &Server,
+    initial: &Membership,
+    safety: &SafetyChecker,
+) -> CheckResult {
+    let (id, known) = (server.raft().id(), server.raft().commit_index());
+    let mut is_member = initial.contains(id);
+    let mut is_out = known == Index::ZERO && !is_member;
+    for entry in safety.committed() {
+        if let Payload::Membership(members) = &entry.payload {
+            is_member = members.contains(id);
+        }
+        is_out |= entry.id.index >= known && !is_member;
+    }
+    ensure(is_out, "Only a committed removal ends a server", || {
+        format!("{id} believes that it was removed, but has been a voter since index {known}")
+    })
+}
+
+/// In a cluster that has converged, no member believes that it is out, and each knows the data
+/// directories of the leader's connected voters.
+pub(crate) fn check_identities(view: &ClusterView) -> CheckResult {
+    let Some(leader) = view.leader_with_quorum().and_then(|(host, _)| view.server(host)) else {
+        return Ok(());
+    };
+    let (members, index) = (leader.raft().membership(), leader.state.applied_index());
+    for (_, it) in view.running().filter(|(_, it)| it.state.applied_index() == index) {
+        let (server, id) = (it.server, it.raft().id());
+        let is_promoted = it.raft().log().membership_index() <= it.raft().commit_index();
+        let is_in = members.contains(id) && is_promoted;
+        ensure(!is_in || !server.is_removed(), "A member serves its clients", || {
+            format!("{id} is a voter, but believes that it was removed")
+        })?;
+        for member in members.servers().filter(|member| leader.raft().is_connected(*member)) {
+            let directory = directory_of(member);
+            let is_bound = !server.is_other_directory(member, directory)
+                && server.is_other_directory(member, directory + 1);
+            let is_required = server.cluster().version() >= ClusterVersion::V2;
+            ensure(is_bound || !is_required, "A server id belongs to one data directory", || {
+                format!("{id} would not tell {member} from a new server with that id")
+            })?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,40 @@
+//! Removal notices. Like a real peer sender, a server looks for one periodically.
+//!
+//! A notice is held until the next round, so that some arrive after the membership has changed
+//! again.
+
+use super::World;
+use crate::sim::base::{CheckResult, HostId, id_of};
+use crate::sim::check::identity::check_removal;
+
+const ROUND_TICKS: u64 = 8;
+
+impl World {
+    /// Call after each tick of `host`.
+    pub(super) fn send_removal_notices(&mut self, host: HostId) -> CheckResult {
+        let is_due = self.host(host).process.as_ref().is_some_and(|it| it.ticks % ROUND_TICKS == 0);
+        if !is_due || !self.plan.members.may_change() {
+            return Ok(());
+        }
+        for peer in self.host_ids().filter(|peer| *peer != host) {
+            let process = self.process(host);
+            let next = process.server.removal_notice(id_of(peer));
+            let held = std::mem::replace(&mut process.held_notices[usize::from(peer)], next);
+            let arrives = self.network.connection(host, peer).is_some()
+                && self.network.reaches(host, peer)
+                && self.frozen_until(peer).is_none();
+            let receiver = self.hosts[usize::from(peer)].process.as_mut().filter(|_| arrives);
+            let (Some(notice), Some(receiver)) = (held, receiver) else { continue };
+            let server = &mut receiver.server;
+            let was_removed = server.is_removed();
+            server.step_removal_notice(id_of(host), notice);
+            if server.is_removed() && !was_removed {
+                check_removal(server, &self.plan.members.initial_for(peer), &self.safety)?;
+                self.trace(|| {
+                    format!("{} tells {} that it is no member", id_of(host), id_of(peer))
+                });
+            }
+        }
+        Ok(())
+    }
+}
