@@ -46,4 +46,5 @@ rules! {
     SnapshotHasMembersAtItsIndex CompactionKeepsCommittedMembers RestartKeepsCommittedMembers
     InstallDiscardsUncommittedMembers TruncationIncludesItsFirstIndex
     RemovalIsCommitted OutdatedNoticeIsIgnored LeaderContactEndsRemoval DirectoriesAreRecorded
+    CutOffIsReported LagIsReported ElectionIsNoOutage
 }

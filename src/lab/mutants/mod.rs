@@ -14,6 +14,7 @@ const FILES: &[(&str, &str)] = &[
     ("server.diff", include_str!("server.diff")),
     ("identity.diff", include_str!("identity.diff")),
     ("gateway.diff", include_str!("gateway.diff")),
+    ("health.diff", include_str!("health.diff")),
     ("kv.diff", include_str!("kv.diff")),
     ("storage.diff", include_str!("storage.diff")),
 ];
