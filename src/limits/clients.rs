@@ -2,7 +2,7 @@
 
 /// Maximum number of client connections. When many are open one thread polls them, so an idle
 /// connection costs only its buffers.
-pub const CONNECTIONS_MAX: usize = 4096;
+pub const CONNECTIONS_MAX: usize = 16_384;
 
 /// How many of [`CONNECTIONS_MAX`] are reserved for connections from the server's own host.
 pub const CONNECTIONS_FOR_OPERATORS: usize = 4;
@@ -37,6 +37,9 @@ pub const REFUSED_PIPELINE_MS_MAX: u64 = 2000;
 /// Size of the change buffer, from which a FEED that lags or reconnects catches up. It covers every
 /// log entry still in memory, unless small entries produce large changes.
 pub const CHANGE_BUFFER_BYTES_MAX: usize = 192 * 1024 * 1024;
+
+/// The intervals that FEED's PROGRESS option accepts.
+pub(crate) const FEED_PROGRESS_MS: std::ops::RangeInclusive<u64> = 100..=3_600_000;
 
 /// Maximum number of concurrent backups per server. Each holds a snapshot file open, which keeps
 /// the file on disk even after a newer snapshot has replaced it.

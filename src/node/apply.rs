@@ -25,10 +25,11 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
         let mut executed =
             server::execute_bounded(&mut machine, &mut tasks, now, bounds, &mut handoff);
         let cluster = machine.cluster().clone();
+        let applied_index = machine.applied_index();
         drop(machine);
         let mut subscribers = executed.restored_at.map_or(Vec::new(), |at| node.changes.reset(at));
         let changes = std::mem::take(&mut executed.changes);
-        subscribers.extend(node.changes.append(changes, compacted_index.0));
+        subscribers.extend(node.changes.append(changes, applied_index, compacted_index.0));
 
         let answers;
         (answers, now) = node.server.report_executed(executed, &cluster, tasks.is_empty());

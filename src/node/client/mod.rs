@@ -10,6 +10,7 @@
 mod answer;
 mod coalesce;
 mod connection;
+mod half_close;
 mod handle;
 mod poll_queue;
 mod registry;

@@ -127,6 +127,11 @@ impl ReplyQueue {
         protocol.encode(message, &mut self.output);
     }
 
+    /// Encodes a feed's progress message, like [`push_unsolicited`](Self::push_unsolicited).
+    pub fn push_progress(&mut self, protocol: Protocol, resume_from: u64) {
+        protocol.encode_progress(resume_from, &mut self.output);
+    }
+
     /// Whether every request has been answered and its reply encoded.
     pub fn is_answered(&self) -> bool {
         self.places.is_empty()

@@ -8,8 +8,9 @@ mod status;
 
 use super::client::{Client, Command};
 use super::context::Node;
-use crate::limits::FEED_AHEAD_ENTRIES_MAX;
+use crate::limits::{FEED_AHEAD_ENTRIES_MAX, TICK_MS};
 use crate::protocol::{AdminCommand, Introspection, Reply};
+use crate::server::Unhealthy;
 
 /// Whether the command can take long, and so must not run on a thread that serves other clients.
 pub fn may_block(command: &Command) -> bool {
@@ -30,21 +31,47 @@ pub fn execute(node: &Node, client: &Client, command: &Command) -> Reply {
             if reply.bytes() > bytes_max { Reply::reply_too_big(bytes_max) } else { reply }
         }
         Command::Admin(command) => admin::execute(node, client, command),
-        Command::Subscribe { prefix, from } => subscribe(node, client, prefix, *from),
+        Command::Subscribe { prefix, from, progress_ms } => {
+            subscribe(node, client, prefix, *from, *progress_ms)
+        }
     }
 }
 
 /// FEED: replies with the first index that the feed covers.
-fn subscribe(node: &Node, client: &Client, prefix: &[u8], from: Option<u64>) -> Reply {
+fn subscribe(
+    node: &Node,
+    client: &Client,
+    prefix: &[u8],
+    from: Option<u64>,
+    progress_ms: Option<u64>,
+) -> Reply {
+    if let Err(unhealthy) = node.changes.health() {
+        return refuse_feed(unhealthy);
+    }
     if let Some(refusal) = from.and_then(|from| refuse_foreign_index(node, from)) {
         return refusal;
     }
     let Some(from) = from.or_else(|| next_uncommitted_index(node)) else {
         return Reply::busy("this server does not know yet what is committed; try again");
     };
-    match node.changes.subscribe(client.id, prefix, from) {
+    let progress_ticks = progress_ms.map(|ms| ms.div_ceil(TICK_MS));
+    match node.changes.subscribe(client.id, prefix, from, progress_ticks) {
         Ok(()) => Reply::Integer(i64::try_from(from).unwrap_or(i64::MAX)),
         Err(gone) => Reply::err(gone.to_string()),
+    }
+}
+
+fn refuse_feed(unhealthy: Unhealthy) -> Reply {
+    match unhealthy {
+        Unhealthy::Stopping => Reply::shutdown(),
+        Unhealthy::Excluded(exclusion) => Reply::no_leader(exclusion.explanation()),
+        Unhealthy::CutOff => Reply::busy(
+            "this server is cut off from the majority, and does not know yet what is committed; \
+             use another server",
+        ),
+        Unhealthy::Behind => {
+            Reply::busy("this server has fallen behind the leader; use another server")
+        }
     }
 }
 

@@ -26,6 +26,9 @@ pub const LOG_FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 /// The longest graceful shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(4500);
 
+/// If no feed ends for this long, the remaining ones are not being read.
+const FEED_END_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// How often a graceful shutdown checks its progress.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -131,6 +134,20 @@ impl Shutdown<'_> {
             match pending() {
                 0 => log::warn!("some clients have not read their last replies"),
                 requests => log::warn!("requests={requests} are left without an answer"),
+            }
+        }
+        self.wait_for_feeds(clients)
+    }
+
+    /// Lets feeds read their last changes, and the error that says where to resume.
+    fn wait_for_feeds(&self, clients: &Clients) -> Step {
+        let feeds =
+            || clients.all().iter().filter(|it| it.with_connection(|it| it.has_feed())).count();
+        while let before @ 1.. = feeds() {
+            let deadline = Instant::now() + FEED_END_TIMEOUT;
+            let has_time = self.wait_until(|| feeds() < before || Instant::now() > deadline)?;
+            if !has_time || feeds() >= before {
+                break;
             }
         }
         Step::Continue(())

@@ -1,20 +1,27 @@
 //! The most recent changes to the store, for clients that watch it with FEED.
 //!
 //! The applier appends changes, and each subscriber reads at its own pace. Nothing is queued per
-//! subscriber: a slow one only falls behind, and gets an error once its next change has been
-//! dropped. A subscriber that has caught up is indexed by its prefix, so that a write costs
-//! nothing for the subscribers that it does not concern.
+//! subscriber: a slow one only falls behind, and gets an error once a change that it wants has been
+//! dropped. Subscribers are grouped by prefix, so that a write costs nothing for those that it does
+//! not concern.
 //!
 //! A change is kept about as long as its entry stays in the in-memory log, whose memory the value
 //! shares. There is also a limit in bytes.
+//!
+//! Everything that a subscriber is told comes from `read`, under one lock. That is why a report of
+//! its progress can never overtake a change.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+mod prefix_map;
+
+use std::collections::{BTreeSet, HashMap, VecDeque};
 
 use parking_lot::Mutex;
 use thiserror::Error;
 
+use self::prefix_map::{PrefixMap, for_each_match};
 use crate::gateway::ClientId;
 use crate::kv::command::{Bytes, Change};
+use crate::server::Unhealthy;
 
 /// Changes scanned in one read. Bounds how long a subscriber can block the applier.
 const SCANNED_MAX: usize = 1000;
@@ -43,12 +50,18 @@ pub struct Gone {
 }
 
 /// The result of one read.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct Page {
     /// Matching changes in log order. May be empty even if the subscriber has not caught up.
     pub changes: Vec<Change>,
-    /// There is nothing more to read until `append` or `reset` returns this subscriber.
+    /// There is nothing more to read until `append`, `reset` or `tick` returns this subscriber.
     pub is_caught_up: bool,
+    /// With this page, the subscriber has read all of its changes before this log index.
+    pub resume_from: u64,
+    /// The subscriber has asked to be told `resume_from` periodically, and is due to be told.
+    pub is_progress_due: bool,
+    /// Why this is the last page.
+    pub end: Option<Unhealthy>,
 }
 
 /// Recent changes in log order, and their subscribers.
@@ -63,31 +76,59 @@ struct State {
     /// The position of `changes[0]`. Positions count all changes, including dropped ones.
     start: u64,
     bytes: usize,
-    /// All changes from this log index on are in `changes`.
+    /// All changes from this log index to `applied_index` are in `changes`.
     complete_from: u64,
+    applied_index: u64,
     subscribers: HashMap<ClientId, Subscriber>,
-    /// The subscribers that have caught up, by prefix length and then by prefix.
-    caught_up: BTreeMap<usize, HashMap<Vec<u8>, BTreeSet<ClientId>>>,
+    groups: PrefixMap<Group>,
+    /// The server's trouble, as of the last tick.
+    unhealthy: Option<Unhealthy>,
+    now_ticks: u64,
+    /// Each [`Progress::due_at`] that has not passed.
+    progress_timers: BTreeSet<(u64, ClientId)>,
 }
 
 struct Subscriber {
     prefix: Vec<u8>,
     /// The first log index to report. It may not have been applied here yet.
     from: u64,
-    /// Where to read next; `None` while the subscriber is in `caught_up`.
+    /// Where to read next; `None` while the subscriber is in [`Group::caught_up`].
     position: Option<u64>,
+    progress: Option<Progress>,
+}
+
+/// When a subscriber gets its periodic progress report.
+struct Progress {
+    interval_ticks: u64,
+    due_at: u64,
+}
+
+/// The subscribers of one prefix.
+#[derive(Default)]
+struct Group {
+    subscribers: usize,
+    caught_up: BTreeSet<ClientId>,
+    /// No change from this position on matches the prefix.
+    matches_end: u64,
+    /// The position and log index of the last matching change that was dropped.
+    last_dropped: Option<(u64, u64)>,
 }
 
 impl ChangeBuffer {
     /// An empty buffer for a store that has applied the log up to `applied_index`.
     pub fn new(applied_index: u64, bytes_max: usize) -> ChangeBuffer {
-        let state = State { complete_from: applied_index + 1, ..State::default() };
+        let state = State { complete_from: applied_index + 1, applied_index, ..State::default() };
         ChangeBuffer { state: Mutex::new(state), bytes_max }
     }
 
-    /// Appends changes, and drops old ones whose entries have been compacted. Returns the
-    /// subscribers that had caught up and now have something to read.
-    pub fn append(&self, changes: Vec<Change>, compacted_index: u64) -> Vec<ClientId> {
+    /// Appends the changes of the entries up to `applied_index`, and drops old ones whose entries
+    /// have been compacted. Returns the subscribers that had caught up and have something to read.
+    pub fn append(
+        &self,
+        changes: Vec<Change>,
+        applied_index: u64,
+        compacted_index: u64,
+    ) -> Vec<ClientId> {
         let dropped_max = DROPPED_MAX.max(2 * changes.len());
         let mut woken = Vec::new();
         let mut state = self.state.lock();
@@ -96,47 +137,91 @@ impl ChangeBuffer {
             state.bytes += weight(&change);
             state.changes.push_back(change);
         }
+        state.applied_index = applied_index;
         state.drop_old(compacted_index, dropped_max, self.bytes_max);
         woken
     }
 
     /// A snapshot has replaced the store, so the changes up to `applied_index` are unknown. Returns
-    /// all subscribers; their next read fails.
+    /// all subscribers. The next read fails for those that wanted any of these changes.
     pub fn reset(&self, applied_index: u64) -> Vec<ClientId> {
         let mut state = self.state.lock();
+        // The unknown changes count as one dropped change that matches every prefix.
         let end = state.end();
-        state.start = end + 1; // even a subscriber at the end has missed changes
+        state.start = end + 1;
         state.changes.clear();
         state.bytes = 0;
-        state.complete_from = applied_index + 1;
-        state.caught_up.clear();
+        (state.complete_from, state.applied_index) = (applied_index + 1, applied_index);
+        for group in state.groups.values_mut() {
+            group.caught_up.clear();
+            group.last_dropped = Some((end, applied_index));
+        }
         state.subscribers.values_mut().for_each(|subscriber| subscriber.position = Some(end));
         state.subscribers.keys().copied().collect()
     }
 
-    /// Subscribes to the changes of keys that start with `prefix`, from log index `from` on.
-    pub fn subscribe(&self, client: ClientId, prefix: &[u8], from: u64) -> Result<(), Gone> {
+    /// Advances time by one tick, and takes the server's health. Returns the subscribers that have
+    /// a progress report to read, or their last page.
+    pub fn tick(&self, health: Result<(), Unhealthy>) -> Vec<ClientId> {
+        let mut state = self.state.lock();
+        state.now_ticks += 1;
+        let mut woken = Vec::new();
+        while state.progress_timers.first().is_some_and(|(at, _)| *at <= state.now_ticks) {
+            woken.extend(state.progress_timers.pop_first().map(|(_, client)| client));
+        }
+        let was_healthy = std::mem::replace(&mut state.unhealthy, health.err()).is_none();
+        if was_healthy && health.is_err() {
+            return state.subscribers.keys().copied().collect();
+        }
+        woken
+    }
+
+    /// The server's health as of the last tick. A subscription ends at once unless it is good.
+    pub fn health(&self) -> Result<(), Unhealthy> {
+        self.state.lock().unhealthy.map_or(Ok(()), Err)
+    }
+
+    /// Subscribes to the changes of keys that start with `prefix`, from log index `from` on, and
+    /// optionally to a progress report every `progress_ticks`.
+    pub fn subscribe(
+        &self,
+        client: ClientId,
+        prefix: &[u8],
+        from: u64,
+        progress_ticks: Option<u64>,
+    ) -> Result<(), Gone> {
         let mut state = self.state.lock();
         if from < state.complete_from {
             return Err(Gone { complete_from: state.complete_from });
         }
         let skipped = state.changes.partition_point(|change| change.index < from) as u64;
-        let position = Some(state.start + skipped);
-        state.subscribers.insert(client, Subscriber { prefix: prefix.to_vec(), from, position });
+        let (position, matches_end) = (Some(state.start + skipped), state.end());
+        let group = state.groups.entry(prefix.to_vec());
+        group.or_insert_with(|| Group { matches_end, ..Group::default() }).subscribers += 1;
+        let progress = progress_ticks.map(|interval_ticks| Progress {
+            interval_ticks,
+            due_at: state.now_ticks + interval_ticks,
+        });
+        state.progress_timers.extend(progress.iter().map(|progress| (progress.due_at, client)));
+        let subscriber = Subscriber { prefix: prefix.to_vec(), from, position, progress };
+        state.subscribers.insert(client, subscriber);
         Ok(())
     }
 
     /// Ends the client's subscription, if it has one.
     pub fn unsubscribe(&self, client: ClientId) {
         let mut state = self.state.lock();
-        let Some(Subscriber { prefix, .. }) = state.subscribers.remove(&client) else { return };
-        if let Some(prefixes) = state.caught_up.get_mut(&prefix.len())
-            && let Some(clients) = prefixes.get_mut(&prefix)
-        {
-            clients.remove(&client);
-            if clients.is_empty() {
-                prefixes.remove(&prefix);
-            }
+        let Some(Subscriber { prefix, progress, .. }) = state.subscribers.remove(&client) else {
+            return;
+        };
+        if let Some(progress) = progress {
+            state.progress_timers.remove(&(progress.due_at, client));
+        }
+        let group = state.groups.get_mut(&prefix).expect("a subscriber has its group");
+        group.caught_up.remove(&client);
+        group.subscribers -= 1;
+        if group.subscribers == 0 {
+            state.groups.remove(&prefix);
         }
     }
 
@@ -159,13 +244,15 @@ impl State {
 
     /// Points the caught-up subscribers of `key` at the change that is about to be appended.
     fn wake_matching(&mut self, key: &[u8], woken: &mut Vec<ClientId>) {
-        let position = Some(self.end());
-        for (&length, prefixes) in self.caught_up.range_mut(..=key.len()) {
-            for client in prefixes.remove(&key[..length]).into_iter().flatten() {
-                self.subscribers.get_mut(&client).expect("it is subscribed").position = position;
+        let position = self.end();
+        for_each_match(&mut self.groups, key, |group| {
+            group.matches_end = position + 1;
+            for client in std::mem::take(&mut group.caught_up) {
+                let subscriber = self.subscribers.get_mut(&client).expect("it is subscribed");
+                subscriber.position = Some(position);
                 woken.push(client);
             }
-        }
+        });
     }
 
     fn drop_old(&mut self, compacted_index: u64, dropped_max: usize, bytes_max: usize) {
@@ -177,6 +264,8 @@ impl State {
                 let next = self.changes.iter().take(PREFETCHED_CHANGES);
                 Bytes::prefetch_ref_counts(next.filter_map(|change| change.value.as_ref()));
             }
+            let last_dropped = Some((self.start, oldest.index));
+            for_each_match(&mut self.groups, &oldest.key, |it| it.last_dropped = last_dropped);
             self.bytes -= weight(oldest);
             self.complete_from = oldest.index + 1;
             self.changes.pop_front();
@@ -186,35 +275,54 @@ impl State {
     }
 
     fn read(&mut self, client: ClientId) -> Result<Page, Gone> {
-        let end = self.end();
-        let subscriber = self.subscribers.get_mut(&client);
-        let Some((mut position, subscriber)) = subscriber.and_then(|it| Some((it.position?, it)))
-        else {
-            return Ok(Page { changes: Vec::new(), is_caught_up: true });
-        };
-        let Subscriber { prefix, from, .. } = subscriber;
-        let gone = Gone { complete_from: self.complete_from };
-        let skipped = position.checked_sub(self.start).ok_or(gone)?;
-        let skipped = usize::try_from(skipped).expect("a position is at most the end");
-        let (mut changes, mut bytes) = (Vec::new(), 0);
-        for change in self.changes.range(skipped..).take(SCANNED_MAX) {
-            if change.index >= *from && change.key.starts_with(prefix) {
-                bytes += weight(change);
-                if bytes > READ_BYTES_MAX && !changes.is_empty() {
-                    break;
-                }
-                changes.push(change.clone());
+        let mut page = self.read_changes(client)?;
+        page.end = self.unhealthy.filter(|_| page.is_caught_up);
+        let progress = self.subscribers.get_mut(&client).and_then(|it| it.progress.as_mut());
+        if let Some(progress) = progress
+            && (progress.due_at <= self.now_ticks || page.end.is_some())
+        {
+            // Restarted here and not in `tick`, so that reports do not pile up for a slow reader.
+            self.progress_timers.remove(&(progress.due_at, client));
+            progress.due_at = self.now_ticks + progress.interval_ticks;
+            self.progress_timers.insert((progress.due_at, client));
+            page.is_progress_due = true;
+        }
+        Ok(page)
+    }
+
+    fn read_changes(&mut self, client: ClientId) -> Result<Page, Gone> {
+        let mut page = Page { is_caught_up: true, ..Page::default() };
+        let Some(subscriber) = self.subscribers.get_mut(&client) else { return Ok(page) };
+        let Subscriber { ref prefix, from, .. } = *subscriber;
+        page.resume_from = from.max(self.applied_index + 1);
+        let Some(position) = subscriber.position else { return Ok(page) };
+        let group = self.groups.get_mut(prefix).expect("a subscriber has its group");
+        if group.last_dropped.is_some_and(|(at, index)| at >= position && index >= from) {
+            return Err(Gone { complete_from: self.complete_from });
+        }
+
+        let first = position.max(self.start);
+        let skipped = usize::try_from(first - self.start).expect("a position is at most the end");
+        let unread = (first..group.matches_end).zip(self.changes.range(skipped..));
+        let mut bytes = 0;
+        for (scanned, (position, change)) in unread.enumerate() {
+            let is_wanted = change.index >= from && change.key.starts_with(prefix);
+            bytes += if is_wanted { weight(change) } else { 0 };
+            if scanned == SCANNED_MAX || bytes > READ_BYTES_MAX && !page.changes.is_empty() {
+                subscriber.position = Some(position);
+                return Ok(Page {
+                    is_caught_up: false,
+                    resume_from: from.max(change.index),
+                    ..page
+                });
             }
-            position += 1;
+            if is_wanted {
+                page.changes.push(change.clone());
+            }
         }
-        let is_caught_up = position == end;
-        if is_caught_up {
-            self.caught_up.retain(|_, prefixes| !prefixes.is_empty());
-            let prefixes = self.caught_up.entry(prefix.len()).or_default();
-            prefixes.entry(prefix.clone()).or_default().insert(client);
-        }
-        subscriber.position = (!is_caught_up).then_some(position);
-        Ok(Page { changes, is_caught_up })
+        subscriber.position = None;
+        group.caught_up.insert(client);
+        Ok(page)
     }
 }
 
@@ -222,5 +330,7 @@ fn weight(change: &Change) -> usize {
     OVERHEAD_BYTES + change.key.len() + change.value.as_ref().map_or(0, |value| value.len())
 }
 
+#[cfg(test)]
+mod progress_tests;
 #[cfg(test)]
 mod tests;

@@ -85,7 +85,7 @@ impl Entry {
         received.reserve(READ_BYTES);
         let client = &self.client;
         match receive_more_nonblocking(&client.socket, received).map_err(|error| error.kind()) {
-            Ok(0) => client.with_connection(Connection::end_of_input),
+            Ok(0) => client.end_of_input(),
             Ok(_) => {
                 self.is_readable = self.is_read_closed || received.len() == received.capacity()
             }
@@ -158,6 +158,9 @@ impl Poller {
         for event in events {
             let id = ClientId(event.token().0 as u64);
             if let Some(entry) = self.entries.get_mut(&id) {
+                if event.is_error() {
+                    entry.client.abort_if_gone();
+                }
                 entry.is_read_closed |= event.is_read_closed() || event.is_error();
                 entry.is_readable |= event.is_readable() || entry.is_read_closed;
                 mark_runnable(entry, &mut self.runnable);

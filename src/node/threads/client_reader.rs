@@ -25,6 +25,9 @@ const READ_BYTES: usize = 16 * 1024;
 /// While one may arrive, no read blocks for longer than this.
 const REFUSAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
+/// How often the socket of a client that only listens to its feed is checked for an error.
+const HALF_CLOSED_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
 /// Starts the blocking driver: this thread and the client's writer.
 pub fn start(node: &Arc<Node>, client: &Arc<Client>) -> io::Result<()> {
     let ((reader, reader_wakeups), (writer, writer_wakeups)) = (notifier(), notifier());
@@ -55,6 +58,10 @@ fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
                 Some(poller) => return client.use_polling_driver(poller),
             },
             Next::Continue => {}
+            Next::Wait if client.outlives_input() => {
+                wakeups.wait_timeout(HALF_CLOSED_CHECK_INTERVAL);
+                client.abort_if_gone();
+            }
             Next::Wait => drop(wakeups.wait()),
             Next::Close => return client_driver::close(node, client),
         }
@@ -83,7 +90,7 @@ impl Input {
             self.timeout = timeout;
         }
         match (&client.socket).read(&mut self.buffer).map_err(|error| error.kind()) {
-            Ok(0) => client.with_connection(Connection::end_of_input),
+            Ok(0) => client.end_of_input(),
             Ok(bytes) => received.extend_from_slice(&self.buffer[..bytes]),
             Err(ErrorKind::Interrupted) => {}
             Err(ErrorKind::WouldBlock | ErrorKind::TimedOut) => {

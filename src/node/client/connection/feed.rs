@@ -1,7 +1,13 @@
 //! FEED on a [`Connection`]: pulls changes only as fast as the client reads them.
+//!
+//! LASTINDEX during a feed is a linearizable read like any other. Its reply is then held back until
+//! the changes up to that index have been sent, and names the index from which to resume.
+
+use std::collections::VecDeque;
 
 use super::{Connection, Phase};
 use crate::gateway::Slot;
+use crate::node::client::reply_queue::{Place, Response};
 use crate::node::shared::change_buffer::{Gone, Page};
 use crate::protocol::{Protocol, Reply};
 
@@ -13,18 +19,31 @@ pub(super) struct Feed {
     protocol: Protocol,
     /// The slot after the FEED request. Changes are sent only after that request's reply.
     start_slot: Slot,
-    /// The change buffer may hold changes for this connection.
+    /// The change buffer may have something for this connection.
     has_changes: bool,
+    /// The client has shut down its sending side without QUIT, as `nc -N` does.
+    is_half_closed: bool,
+    /// Each LASTINDEX that is held back, with the index that it has read.
+    held_replies: VecDeque<(Slot, u64)>,
+    /// The error that has ended the feed.
+    end: Option<Reply>,
 }
 
 impl Feed {
     pub(super) fn new(protocol: Protocol, request_slot: Slot) -> Feed {
-        Feed { protocol, start_slot: Slot(request_slot.0 + 1), has_changes: true }
+        Feed {
+            protocol,
+            start_slot: Slot(request_slot.0 + 1),
+            has_changes: true,
+            is_half_closed: false,
+            held_replies: VecDeque::new(),
+            end: None,
+        }
     }
 }
 
 impl Connection {
-    /// The change buffer has new changes for this connection.
+    /// The change buffer has something new for this connection.
     pub fn changes_available(&mut self) {
         if let Some(feed) = &mut self.feed {
             feed.has_changes = true;
@@ -33,28 +52,86 @@ impl Connection {
 
     /// Whether the driver should read the change buffer and call `push_changes`.
     pub fn wants_changes(&self) -> bool {
-        let is_ready = |feed: &Feed| feed.has_changes && self.replies.has_reached(feed.start_slot);
+        let is_ready = |feed: &Feed| {
+            (self.phase == Phase::Open || feed.is_half_closed || !feed.held_replies.is_empty())
+                && feed.has_changes
+                && feed.end.is_none()
+                && self.replies.has_reached(feed.start_slot)
+        };
         self.feed.as_ref().is_some_and(is_ready)
-            && self.phase == Phase::Open
+            && !self.is_closed()
             && self.output().len() <= UNSENT_BYTES_MAX
     }
 
-    /// Takes what the driver has read. A client that has fallen too far behind gets an error and is
-    /// disconnected, so that it never misses a change unknowingly.
+    /// Takes what the driver has read. A client that has fallen too far behind, or whose server
+    /// has, gets an error and is disconnected, so that it never misses a change unknowingly.
     pub fn push_changes(&mut self, page: Result<Page, Gone>) {
         let Some(feed) = &mut self.feed else { return };
-        match page {
-            Ok(Page { changes, is_caught_up }) => {
-                feed.has_changes = !is_caught_up;
-                for change in changes {
-                    self.replies.push_unsolicited(feed.protocol, &Reply::Change(change));
-                }
-            }
-            Err(gone) => {
-                let error = Reply::err(format!("this FEED has fallen too far behind: {gone}"));
-                self.replies.push_unsolicited(feed.protocol, &error);
-                self.phase = Phase::Draining { then_linger: false };
-            }
+        let Page { changes, is_caught_up, resume_from, is_progress_due, end } = match page {
+            Ok(page) => page,
+            Err(gone) => return self.end_feed(format!("has fallen too far behind: {gone}")),
+        };
+        feed.has_changes = !is_caught_up;
+        for change in changes {
+            self.replies.push_unsolicited(feed.protocol, &Reply::Change(change));
         }
+        if is_progress_due {
+            self.replies.push_progress(feed.protocol, resume_from);
+        }
+        while let Some((slot, _)) = feed.held_replies.pop_front_if(|(_, read)| *read < resume_from)
+        {
+            let index = i64::try_from(resume_from).unwrap_or(i64::MAX);
+            self.replies.complete(slot, Reply::Integer(index));
+        }
+        if let Some(why) = end {
+            self.end_feed(format!("has ended: {why}; resume at another server FROM {resume_from}"));
+        }
+    }
+
+    /// Whether the connection is open and has a feed, even one whose last error is still unsent.
+    pub fn has_feed(&self) -> bool {
+        self.feed.is_some() && !self.is_closed()
+    }
+
+    /// Whether only a feed keeps the connection open. The driver no longer reads the socket, and
+    /// must notice in another way that the client is gone.
+    pub fn outlives_input(&self) -> bool {
+        let is_running = |feed: &Feed| feed.is_half_closed && feed.end.is_none();
+        self.feed.as_ref().is_some_and(is_running) && !self.is_closed()
+    }
+
+    /// The input has ended. A feed goes on unless the session has been closed.
+    pub(super) fn keep_feed_after_input(&mut self) {
+        if let Some(feed) = &mut self.feed {
+            feed.is_half_closed = !self.session.is_closed();
+        }
+    }
+
+    /// Whether the request in `slot` came during a feed. Only LASTINDEX then reaches the gateway.
+    pub(super) fn is_during_feed(&self, slot: Slot) -> bool {
+        self.feed.as_ref().is_some_and(|feed| slot >= feed.start_slot)
+    }
+
+    /// Takes the index that a LASTINDEX has read. The change buffer has all changes up to there.
+    pub(super) fn hold_last_index(&mut self, slot: Slot, index: i64) {
+        let Some(feed) = &mut self.feed else { return };
+        match &feed.end {
+            Some(error) => self.replies.complete(slot, error.clone()),
+            None => feed.held_replies.push_back((slot, index.unsigned_abs())),
+        }
+        feed.has_changes = true;
+    }
+
+    /// The error follows all pending replies, so that the client does not take it for one of them.
+    fn end_feed(&mut self, what_happened: String) {
+        let Some(feed) = &mut self.feed else { return };
+        let error = Reply::err(format!("this FEED {what_happened}"));
+        for (slot, _) in feed.held_replies.drain(..) {
+            self.replies.complete(slot, error.clone());
+        }
+        feed.end = Some(error.clone());
+        let (protocol, response) = (feed.protocol, Some(Response::Reply(error)));
+        self.replies.push(Place { protocol, bytes: 0, is_merged: false, response });
+        self.phase = Phase::Draining { then_linger: false };
     }
 }

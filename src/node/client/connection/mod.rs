@@ -66,7 +66,7 @@ pub enum Command {
     /// RAFT, BACKUP or FAULT.
     Admin(AdminCommand),
     /// The start of a FEED.
-    Subscribe { prefix: Bytes, from: Option<u64> },
+    Subscribe { prefix: Bytes, from: Option<u64>, progress_ms: Option<u64> },
 }
 
 /// The state of one client connection.
@@ -168,10 +168,12 @@ impl Connection {
         action
     }
 
-    /// The client has shut down its sending side. Its pending requests are still answered.
+    /// The client has shut down its sending side. Its pending requests are still answered, and its
+    /// feed goes on.
     pub fn end_of_input(&mut self) {
         if self.phase == Phase::Open {
             self.parse_last();
+            self.keep_feed_after_input();
         }
         self.phase = match self.phase {
             Phase::Open | Phase::Draining { .. } => Phase::Draining { then_linger: false },
@@ -221,6 +223,9 @@ impl Connection {
         let mut watched = None;
         match answer {
             Answer::Done(Outcome::Frozen(query)) => self.long_queries.push_back((slot, *query)),
+            Answer::Done(Outcome::Integer(index)) if self.is_during_feed(slot) => {
+                self.hold_last_index(slot, index);
+            }
             Answer::Done(Outcome::Watched { seen_at, existed }) => {
                 watched = Some((seen_at, existed));
                 self.replies.complete(slot, Reply::Ok);
@@ -324,7 +329,7 @@ impl Connection {
     }
 
     fn is_drained(&self) -> bool {
-        self.replies.is_answered() && self.replies.output().is_empty()
+        self.replies.is_answered() && self.replies.output().is_empty() && !self.outlives_input()
     }
 
     fn has_work_in_progress(&self) -> bool {

@@ -140,8 +140,9 @@ impl Connection {
                 self.submit(Other(Request::Wait { index, ticks }), place, turn);
             }
             ClientRequest::Feed { prefix, from } => {
+                let progress_ms = None;
                 let protocol = place.protocol;
-                let slot = self.schedule(Command::Subscribe { prefix, from }, place);
+                let slot = self.schedule(Command::Subscribe { prefix, from, progress_ms }, place);
                 self.feed = Some(Feed::new(protocol, slot));
             }
             ClientRequest::Introspect(query) => {

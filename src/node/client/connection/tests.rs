@@ -175,7 +175,7 @@ fn a_feed_pulls_changes_only_as_fast_as_they_are_sent() {
     assert!(driver.connection.wants_changes());
     let change =
         Change { index: 7, key: Bytes::from("a"), value: Some(vec![b'x'; 1 << 20].into()) };
-    driver.connection.push_changes(Ok(Page { changes: vec![change], is_caught_up: false }));
+    driver.connection.push_changes(Ok(Page { changes: vec![change], ..Page::default() }));
     assert!(!driver.connection.wants_changes());
     assert!(driver.connection.is_idle(), "a stopping server does not wait for a feed");
     assert!(driver.send().starts_with(">7 SET a x"));

@@ -1,0 +1,55 @@
+//! A FEED whose client has stopped sending.
+//!
+//! A client that shuts down its sending side, as `nc -N` does, and one that closes its socket look
+//! the same: the input ends. The feed goes on for both, and only a later error on the socket shows
+//! that nobody is listening.
+
+use std::io;
+use std::time::Duration;
+
+use rustix::net::{SendFlags, send};
+use socket2::{SockRef, TcpKeepalive};
+
+use super::Client;
+
+/// The idle time before the first keepalive probe, and between probes.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
+
+impl Client {
+    /// The driver has read the end of the input.
+    pub fn end_of_input(&self) {
+        self.with_connection(|connection| connection.end_of_input());
+        if self.outlives_input() && self.probe().is_err() {
+            self.abort();
+        }
+    }
+
+    /// Whether only a feed keeps the connection open. The driver must then call `abort_if_gone`.
+    pub fn outlives_input(&self) -> bool {
+        self.with_connection(|connection| connection.outlives_input())
+    }
+
+    /// Closes such a connection if its socket has failed.
+    pub fn abort_if_gone(&self) {
+        if self.outlives_input() && !matches!(self.socket.take_error(), Ok(None)) {
+            self.abort();
+        }
+    }
+
+    /// Makes the socket fail soon if the client has closed it.
+    ///
+    /// Only data makes a closed socket answer with a reset at once. A keepalive probe does so when
+    /// the client's host has forgotten the socket, after about a minute. An urgent byte is data
+    /// that a reader never sees, but firewalls and proxies mishandle it, so only a client on this
+    /// host is sent one. Outside Linux that call could block.
+    fn probe(&self) -> io::Result<()> {
+        if self.is_local && cfg!(target_os = "linux") {
+            match send(&self.socket, b"\n", SendFlags::OOB | SendFlags::DONTWAIT) {
+                Ok(_) | Err(rustix::io::Errno::AGAIN) => {} // unsent output is a probe too
+                Err(error) => return Err(error.into()),
+            }
+        }
+        let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL);
+        SockRef::from(&self.socket).set_tcp_keepalive(&keepalive.with_interval(KEEPALIVE_INTERVAL))
+    }
+}
