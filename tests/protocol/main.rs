@@ -6,6 +6,7 @@ mod errors;
 mod grammar;
 mod peer;
 mod resp;
+mod saved_files;
 mod scripts;
 mod server;
 mod session;

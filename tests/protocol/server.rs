@@ -46,7 +46,8 @@ impl Server {
     }
 
     pub fn finish(&mut self) {
-        if let Some(incoming) = self.session.finish() {
+        for incoming in self.session.explain_partial_line().into_iter().chain(self.session.finish())
+        {
             self.handle(incoming);
         }
     }

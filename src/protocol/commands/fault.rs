@@ -40,6 +40,12 @@ pub fn fault(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest>
     admin(AdminCommand::Fault { fault, local_only })
 }
 
+/// Parses `2`, or `n2` as logs and replies print it.
+pub fn server_id(word: &[u8]) -> Option<u32> {
+    let digits = if let [b'n' | b'N', digits @ ..] = word { digits } else { word };
+    u32::try_from(parse_integer(digits)?).ok()
+}
+
 /// Parses `1,2 | 3`, with or without the spaces.
 fn groups(arguments: Arguments<'_>) -> Result<Vec<BTreeSet<u32>>, InvalidRequest> {
     let words: Vec<_> = arguments.into_words().collect();
@@ -54,7 +60,7 @@ fn groups(arguments: Arguments<'_>) -> Result<Vec<BTreeSet<u32>>, InvalidRequest
     let mut known = BTreeSet::new();
     for part in text.split(|byte| *byte == b'|') {
         let numbers = part.split(|byte| matches!(byte, b',' | b' ')).filter(|it| !it.is_empty());
-        let numbers = numbers.map(|it| u32::try_from(parse_integer(it)?).ok());
+        let numbers = numbers.map(server_id);
         let group = numbers.collect::<Option<BTreeSet<u32>>>().ok_or_else(invalid)?;
         if group.is_empty() || group.iter().any(|server| !known.insert(*server)) {
             return Err(invalid());

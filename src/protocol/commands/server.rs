@@ -1,12 +1,13 @@
 //! Introspection and admin commands, and FEED.
 
-use crate::kv::command::{Bytes, parse_integer};
+use crate::kv::command::parse_integer;
 use crate::limits::{BACKUP_READ_BYTES_MAX, LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX};
 use crate::protocol::types::{
     AdminCommand, Arity, ClientRequest, Introspection, InvalidRequest, Route, excerpt,
 };
 
 use super::arguments::{Arguments, is};
+use super::fault::server_id;
 use super::{Invocation, SessionCommand, build, docs, take_command};
 
 /// The default count of LOG.
@@ -113,8 +114,7 @@ pub fn raft(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
         None => Ok(()),
         Some(_) => Err(InvalidRequest::Arity { command, arity: Arity::exactly(0), got: 1 }),
     };
-    let number = |word: &Bytes| parse_integer(word).and_then(|id| u32::try_from(id).ok());
-    let id = server.as_ref().map(|word| number(word).ok_or(InvalidRequest::NotInteger));
+    let id = server.as_ref().map(|word| server_id(word).ok_or(InvalidRequest::NotInteger));
     let missing = |command| InvalidRequest::Arity { command, arity: Arity::exactly(1), got: 0 };
     let command = if is(&word, "TRANSFER") {
         AdminCommand::Transfer { to: id.transpose()? }

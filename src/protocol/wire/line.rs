@@ -7,6 +7,8 @@
 use crate::kv::command::Change;
 use crate::protocol::types::Reply;
 
+use super::text;
+
 /// A request's line ending, which its reply mirrors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LineEnd {
@@ -90,7 +92,8 @@ fn encode_change(change: &Change, out: &mut Vec<u8>) {
     for argument in [Some(key), value.as_ref()].into_iter().flatten() {
         out.push(b' ');
         let needs_quotes = |byte: &u8| matches!(byte, b' ' | b'\'');
-        if is_plain(argument) && !argument.iter().any(needs_quotes) {
+        if is_plain(argument) && !argument.iter().any(needs_quotes) && !text::needs_quotes(argument)
+        {
             out.extend_from_slice(argument);
         } else {
             encode_quoted(argument, out);

@@ -10,6 +10,7 @@ mod parser;
 mod protocol;
 pub mod quoting;
 pub mod resp;
+mod text;
 
 pub use close::{CloseReason, Malformed};
 pub use line::LineEnd;

@@ -6,7 +6,7 @@
 //! allocates nothing for lengths that a client merely declares (S88).
 //!
 //! The first byte determines the framing: `*` starts a RESP array (see `array`), and any byte that
-//! does not start another RESP type starts a line (see `quoting`).
+//! does not start another RESP type starts a line (see `quoting` and `text`).
 
 use memchr::memchr;
 
@@ -17,6 +17,7 @@ use super::array::{Array, Progress};
 use super::close::CloseReason;
 use super::line::LineEnd;
 use super::quoting::{self, QuotingError};
+use super::text::{self, BYTE_ORDER_MARK, Line};
 
 /// Buffer capacity that an idle parser keeps. A connection that once sent a huge request must not
 /// hold on to that memory.
@@ -38,6 +39,8 @@ pub struct Parser {
     closed: bool,
     /// `buffer` belongs to the caller and must be returned.
     is_lent: bool,
+    /// The cause of a line that is too long has been reported, and the close comes next.
+    has_explained: bool,
 }
 
 /// One result of the parser.
@@ -80,7 +83,16 @@ impl Parser {
     /// Creates a parser with an empty buffer.
     pub fn new(limits: Limits) -> Parser {
         let (buffer, array) = (Vec::new(), None);
-        Parser { limits, buffer, start: 0, searched: 0, array, closed: false, is_lent: false }
+        Parser {
+            limits,
+            buffer,
+            start: 0,
+            searched: 0,
+            array,
+            closed: false,
+            is_lent: false,
+            has_explained: false,
+        }
     }
 
     /// Appends received bytes. Call `next` until it returns `None` before pushing again.
@@ -120,7 +132,8 @@ impl Parser {
         lent.clear();
     }
 
-    /// The next result, or `None` until more bytes are pushed. Skips blank lines and empty arrays.
+    /// The next result, or `None` until more bytes are pushed. Skips blank lines, comments, byte
+    /// order marks and empty arrays.
     // Not an iterator: `None` does not mean the end.
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> Option<Decoded> {
@@ -130,6 +143,10 @@ impl Parser {
                 return None;
             };
             if self.array.is_none() {
+                if self.buffer[self.start..].starts_with(BYTE_ORDER_MARK) {
+                    self.start += BYTE_ORDER_MARK.len();
+                    continue;
+                }
                 if let Some((reason, form)) = reject_first_byte(*first) {
                     return Some(self.close(reason, form));
                 }
@@ -153,7 +170,20 @@ impl Parser {
     /// Signals the end of the input. Call it after `next` has returned `None`.
     pub fn finish(&mut self) -> Option<Decoded> {
         let form = if self.array.is_some() { Framing::Array } else { Framing::Line(LineEnd::Lf) };
+        if self.partial_line().is_some_and(|line| matches!(text::classify(line), Line::Comment)) {
+            self.stop();
+        }
         self.has_partial_request().then(|| self.close(CloseReason::Unterminated, form))
+    }
+
+    /// An error that says why the last line has no ending, if the format of the input explains it.
+    pub(crate) fn explain_partial_line(&self) -> Option<Decoded> {
+        let cause = text::missing_line_end(self.partial_line()?)?;
+        Some(refuse_line(cause, Framing::Line(LineEnd::Lf)))
+    }
+
+    fn partial_line(&self) -> Option<&[u8]> {
+        (self.has_partial_request() && self.array.is_none()).then(|| &self.buffer[self.start..])
     }
 
     /// Whether a request is partly received. The caller puts a deadline on such a request.
@@ -216,9 +246,17 @@ impl Parser {
             return self.line_too_long();
         }
         let form = Framing::Line(end);
-        let what = match detect_http(line) {
-            Some(reason) => return Attempt::Decoded(self.close(reason, form)),
-            None => split_line(line, self.limits.arguments),
+        let kind = text::classify(line);
+        let line =
+            if let Line::Command { indent_bytes } = kind { &line[indent_bytes..] } else { line };
+        let what = match (detect_http(line), kind) {
+            (Some(reason), _) => return Attempt::Decoded(self.close(reason, form)),
+            (None, Line::Command { .. }) => split_line(line, self.limits.arguments),
+            (None, Line::Comment) => None,
+            (None, Line::Refused(cause)) => Some(DecodedKind::Wrong {
+                wrong: InvalidRequest::Other(cause),
+                word: first_word(line),
+            }),
         };
         self.start = line_feed + 1;
         self.searched = self.start;
@@ -245,8 +283,16 @@ impl Parser {
 
     /// The request's line ending may be unknown, so the error uses CR LF, which all clients accept.
     fn line_too_long(&mut self) -> Attempt {
+        let form = Framing::Line(LineEnd::CrLf);
+        // Only this much of the line is certain to have arrived.
+        let line = &self.buffer[self.start..][..self.limits.line_bytes];
+        if !std::mem::replace(&mut self.has_explained, true)
+            && let Some(cause) = text::missing_line_end(line)
+        {
+            return Attempt::Decoded(refuse_line(cause, form));
+        }
         let reason = CloseReason::LineTooLong { bytes_max: self.limits.line_bytes };
-        Attempt::Decoded(self.close(reason, Framing::Line(LineEnd::CrLf)))
+        Attempt::Decoded(self.close(reason, form))
     }
 
     fn close(&mut self, reason: CloseReason, form: Framing) -> Decoded {
@@ -266,7 +312,7 @@ impl Parser {
 
 enum Attempt {
     Decoded(Decoded),
-    /// A blank line or an empty array was skipped.
+    /// A blank line, a comment or an empty array was skipped.
     Skipped,
     Incomplete,
 }
@@ -294,6 +340,11 @@ fn split_line(line: &[u8], arguments_max: usize) -> Option<DecodedKind> {
             word: first_word(line),
         }),
     }
+}
+
+fn refuse_line(cause: &str, form: Framing) -> Decoded {
+    let wrong = InvalidRequest::Other(cause.to_owned());
+    Decoded { what: DecodedKind::Wrong { wrong, word: Bytes::default() }, form, bytes: 0 }
 }
 
 fn first_word(line: &[u8]) -> Bytes {

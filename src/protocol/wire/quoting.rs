@@ -4,6 +4,8 @@
 //! escaping. Within double quotes a backslash starts an escape. Within single quotes it escapes
 //! only `'`.
 
+use std::ops::Range;
+
 use memchr::{memchr, memchr2};
 use thiserror::Error;
 
@@ -66,6 +68,24 @@ pub fn split(line: &[u8], arguments_max: usize) -> Result<Vec<Bytes>, QuotingErr
         arguments.push(argument);
         at = end;
     }
+}
+
+/// Where the unquoted arguments of a line are, up to the first invalid quoted one.
+pub(super) fn bare_words(line: &[u8]) -> impl Iterator<Item = Range<usize>> {
+    let mut at = 0;
+    std::iter::from_fn(move || {
+        loop {
+            let start = at + line[at..].iter().take_while(|byte| is_blank(**byte)).count();
+            at = match line.get(start)? {
+                b'"' => double_quoted(line, start).ok()?.1,
+                b'\'' => single_quoted(line, start).ok()?.1,
+                _ => {
+                    at = memchr2(b' ', b'\t', &line[start..]).map_or(line.len(), |end| start + end);
+                    return Some(start..at);
+                }
+            };
+        }
+    })
 }
 
 fn is_blank(byte: u8) -> bool {
