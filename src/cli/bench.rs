@@ -8,11 +8,12 @@ use std::time::Duration;
 use clap::builder::RangedU64ValueParser;
 use clap::{Args, ValueEnum};
 use raft_server::bench::{self, Options, Progress, Protocol, To, Until};
+use raft_server::config::parse_duration;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 
 use super::exit::{FAILED, Failure, OK};
-use super::{client, output};
+use super::{client, output, values};
 
 const CLIENTS: usize = 64;
 
@@ -69,8 +70,8 @@ pub struct BenchArguments {
     #[arg(long, value_name = "N", default_value_t = 100_000,
         value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
     keys: u64,
-    /// Length of each value
-    #[arg(long, value_name = "N", default_value = "256", value_parser = count(4 << 20))]
+    /// Length of each value, as in 256 or 4KiB
+    #[arg(long, value_name = "N", default_value = "256", value_parser = values::bytes(4 << 20))]
     value_bytes: usize,
     /// Duration of the measurement [default: 10, with --outage 30]
     #[arg(long, value_name = "S", value_parser = seconds)]
@@ -93,7 +94,7 @@ pub struct BenchArguments {
     #[arg(long, value_enum, default_value_t = ProtocolArgument::Resp)]
     protocol: ProtocolArgument,
     /// Abandon a request and its connection after this time [default: 10000, with --outage 500]
-    #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(1..=120_000))]
+    #[arg(long, value_name = "MS", value_parser = values::milliseconds(120_000))]
     timeout_ms: Option<u64>,
     /// Write continuously while you kill servers, and report the periods without a successful
     /// write: the longest, and all of at least --gap-ms
@@ -101,7 +102,7 @@ pub struct BenchArguments {
     outage: bool,
     /// Minimum length of a reported period
     #[arg(long, value_name = "MS", default_value_t = 50, requires = "outage",
-        value_parser = clap::value_parser!(u64).range(1..=120_000))]
+        value_parser = values::milliseconds(120_000))]
     gap_ms: u64,
     /// Print one JSON object
     #[arg(long)]
@@ -129,8 +130,10 @@ fn count(max: u64) -> RangedU64ValueParser<usize> {
 }
 
 fn seconds(text: &str) -> Result<Duration, String> {
-    let seconds: f64 = text.parse().map_err(|_| "not a number of seconds".to_owned())?;
-    let time = Duration::try_from_secs_f64(seconds).map_err(|error| error.to_string())?;
+    let time = match text.trim().replace('_', "").parse() {
+        Ok(seconds) => Duration::try_from_secs_f64(seconds).map_err(|error| error.to_string())?,
+        Err(_) => Duration::from_micros(parse_duration(text, Duration::from_micros(1))?),
+    };
     if time > Duration::from_secs(7 * 24 * 3600) {
         return Err("longer than a week".to_owned());
     }

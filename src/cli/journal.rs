@@ -4,6 +4,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use raft_server::config::is_standard_stream;
 use raft_server::kv::command::encoding;
 use raft_server::raft::types::{Command, SnapshotId};
 use raft_server::storage::directory::{self, DirectoryError};
@@ -13,11 +14,11 @@ use raft_server::storage::snapshot::{self, SnapshotError};
 use serde::Serialize;
 
 use super::exit::{DAMAGED, Failure, OK, failure, serve_exit_code};
-use super::{files, output};
+use super::{files, output, values};
 
 pub const EXIT_CODES: &str = "\
-Exit codes: 0 the server would start, 2 usage error, 4 not a data directory, or writable by other
-users, 5 the data is damaged and the server would not start, 7 the disk cannot be read.";
+Exit codes: 0 the server would start, 2 usage error, 4 not a data directory, 5 the data is damaged
+and the server would not start, 7 the disk cannot be read.";
 
 #[derive(Subcommand)]
 pub enum LogCommand {
@@ -32,6 +33,7 @@ pub enum LogCommand {
 #[derive(Args)]
 pub struct LogArguments {
     /// A server's data directory, as set by `data` or --data
+    #[arg(value_parser = values::path())]
     directory: PathBuf,
     /// Print JSON, one object per line
     #[arg(long)]
@@ -49,11 +51,16 @@ struct Summary {
 }
 
 pub fn run(command: LogCommand) -> Result<i32, Failure> {
-    let stdout = &mut io::stdout().lock();
+    let stdout = &mut output::Stdout::default();
     let (LogArguments { directory, json }, records): (_, &mut dyn Write) = match command {
         LogCommand::Dump(arguments) => (arguments, stdout),
         LogCommand::Verify(arguments) => (arguments, &mut io::sink()),
     };
+    if is_standard_stream(&directory) {
+        return Err(Failure::usage(
+            "a journal cannot be read from standard input: give a directory",
+        ));
+    }
     let format = if json { Format::Json } else { Format::Text };
     let (summary, code) = inspect(&directory, format, records)?;
     if json {

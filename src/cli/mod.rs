@@ -1,7 +1,8 @@
 //! The command line: one module per subcommand, with its arguments beside its code.
 //!
 //! Results go to stdout, everything else to stderr. If the reader closes stdout early (`| head`),
-//! the command still succeeds.
+//! the command still exits with the code of its result. Where a command takes a file, `-` is
+//! standard input or output, and then a closed pipe is a failure.
 
 mod backup;
 mod bench;
@@ -15,12 +16,15 @@ mod restore;
 mod serve;
 mod sim;
 mod snapshot;
+mod spool;
 mod status;
+mod values;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use raft_server::config::is_standard_stream;
 use raft_server::kv::cluster::ClusterVersion;
 use raft_server::storage::journal::batch::FORMAT_VERSION;
 use raft_server::transport::handshake::PEER_PROTOCOL_VERSION;
@@ -84,8 +88,8 @@ enum Command {
     /// committed or not.
     #[command(after_help = restore::EXIT_CODES)]
     Restore {
-        /// A backup file, or the data directory of a stopped server
-        #[arg(value_name = "FILE")]
+        /// A backup file, - for standard input, or the data directory of a stopped server
+        #[arg(value_name = "FILE", value_parser = values::path())]
         source: PathBuf,
         #[command(flatten)]
         server: ServerArguments,
@@ -109,13 +113,17 @@ enum Command {
 
 /// Parses the command line and runs the subcommand.
 pub fn run() -> ExitCode {
+    if let Err(failure) = values::check_dashes(std::env::args_os()) {
+        return failure.report();
+    }
     let arguments = match Arguments::try_parse() {
         Ok(arguments) => arguments,
         Err(error) => {
-            // `--help` goes to stdout with code 0, a usage error to stderr with code 2. A failure
-            // to print does not change the code.
-            let _ = error.print();
-            return exit::code(error.exit_code());
+            // `--help` goes to stdout with code 0, a usage error to stderr with code 2.
+            return match error.print() {
+                Err(failed) if !error.use_stderr() => Failure::from(failed).report(),
+                _ => exit::code(error.exit_code()),
+            };
         }
     };
     match dispatch(arguments) {
@@ -137,7 +145,13 @@ fn dispatch(arguments: Arguments) -> Result<i32, Failure> {
         Some(Command::Init { server, join }) => serve::init(&server.effective(false)?, join),
         Some(Command::Backup(arguments)) => backup::run(&arguments),
         Some(Command::Restore { source, server }) => {
-            restore::run(&source, &server.effective(false)?)
+            if is_standard_stream(&source) && server.reads_stdin()? {
+                return Err(Failure::usage(
+                    "the backup and --config cannot both be standard input",
+                ));
+            }
+            let config = server.effective(false)?;
+            restore::run(&source, &config).inspect(|_| files::print_warnings(&config.data))
         }
         Some(Command::Status(arguments)) => status::run(&arguments),
         Some(Command::Bench(arguments)) => bench::run(&arguments),

@@ -1,12 +1,56 @@
 //! Printing without `println!`, which panics when the reader has closed the pipe.
 
 use std::io::{self, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::Serialize;
 
+static IS_READER_REQUIRED: AtomicBool = AtomicBool::new(false);
+
+/// Makes a closed pipe an error. A command that is given `-` is one stage of a pipeline, whose next
+/// stage needs all of the output.
+pub fn require_reader() {
+    IS_READER_REQUIRED.store(true, Ordering::Relaxed);
+}
+
+/// Standard output. Once the reader has left (`| head`), the rest is discarded, so that the command
+/// runs to its end and its exit code still gives its result.
+#[derive(Default)]
+pub struct Stdout {
+    is_closed: bool,
+}
+
+impl Stdout {
+    fn attempt(&mut self, write: impl FnOnce(io::Stdout) -> io::Result<()>) -> io::Result<()> {
+        if self.is_closed {
+            return Ok(());
+        }
+        match write(io::stdout()) {
+            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error),
+            Err(error) if IS_READER_REQUIRED.load(Ordering::Relaxed) => {
+                Err(io::Error::other(error))
+            }
+            result => {
+                self.is_closed = result.is_err();
+                Ok(())
+            }
+        }
+    }
+}
+
+impl Write for Stdout {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.attempt(|mut stdout| stdout.write_all(bytes)).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.attempt(|mut stdout| stdout.flush())
+    }
+}
+
 /// Prints a command's result to stdout.
 pub fn print_lines(lines: &[String]) -> io::Result<()> {
-    let mut stdout = io::stdout().lock();
+    let mut stdout = Stdout::default();
     for line in lines {
         writeln!(stdout, "{line}")?;
     }

@@ -1,10 +1,9 @@
 //! `raft-server restore`: creates a server of a *new* cluster from a backup, or from the data
 //! directory of a server that survived the loss of its cluster.
 
-use std::io;
 use std::path::{Path, PathBuf};
 
-use raft_server::config::Effective;
+use raft_server::config::{Effective, is_standard_stream};
 use raft_server::kv::StateMachine;
 use raft_server::node::{self, ServeError};
 use raft_server::raft::types::{Entry, EntryId, Index, Payload, SnapshotId};
@@ -14,9 +13,10 @@ use raft_server::storage::directory::{
 };
 use raft_server::storage::disk::RealDisk;
 use raft_server::storage::journal::recovery;
-use raft_server::storage::snapshot::{self, Header, SnapshotError, SnapshotFile};
+use raft_server::storage::snapshot::{self, Header, SnapshotFile};
 
 use super::exit::{CONFIG, DAMAGED, FAILED, Failure, OK, failure};
+use super::spool::Spool;
 use super::{files, output};
 
 pub const EXIT_CODES: &str = "\
@@ -27,7 +27,8 @@ failure it is safe to run the same command again.";
 
 /// The source is read and verified in full before anything is created.
 pub fn run(source: &Path, config: &Effective) -> Result<i32, Failure> {
-    let (header, mut state) = match source.is_dir() {
+    let is_directory = !is_standard_stream(source) && source.is_dir();
+    let (header, mut state) = match is_directory {
         true => read_directory(source, config)?,
         false => read_backup(source, config)?,
     };
@@ -53,15 +54,14 @@ pub fn run(source: &Path, config: &Effective) -> Result<i32, Failure> {
         config.data.display(),
         header.keys,
         last.index,
-        if source.is_dir() { "directory" } else { "file" },
+        if is_directory { "directory" } else { "file" },
     ));
     Ok(OK)
 }
 
 fn read_backup(file: &Path, config: &Effective) -> Result<(Header, StateMachine), Failure> {
-    let (disk, name) = files::open_parent(file)?;
     // etcd users expect to restore from a snapshot file, but that would lose the log after it.
-    if let Some(directory) = directory_of(file) {
+    if let Some(directory) = directory_of(file).filter(|_| !is_standard_stream(file)) {
         let text = format!(
             "{} is part of the data directory {}, whose log has later writes: restore from that \
              directory; only if its journal is damaged, restore a copy of this file instead",
@@ -70,12 +70,8 @@ fn read_backup(file: &Path, config: &Effective) -> Result<(Header, StateMachine)
         );
         return Err(Failure::usage(text));
     }
-    let reader = snapshot::open(&disk, &name).map_err(|error| match error {
-        SnapshotError::Io { source, .. } if source.kind() == io::ErrorKind::NotFound => {
-            Failure::new(FAILED, format!("there is no backup {}", file.display()))
-        }
-        error => failure(error),
-    })?;
+    let spool = Spool::open(file)?;
+    let reader = spool.reader().map_err(failure)?;
     check_is_new(&reader.header().cluster_id, file, config)?;
     state_file::read_backup(reader).map_err(failure)
 }

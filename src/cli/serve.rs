@@ -35,14 +35,26 @@ pub struct ServerArguments {
 impl ServerArguments {
     /// Merges flags, environment and file. `sample_allowed` accepts the placeholder cluster id.
     pub fn effective(self, sample_allowed: bool) -> Result<Effective, Failure> {
-        let variables = env::vars_os().map(|(name, value)| {
-            (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())
-        });
-        let environment = Overrides::from_environment(variables)?;
+        if self.reads_stdin()? {
+            output::require_reader();
+        }
         let ServerArguments { config, id, data, client_listen, peer_listen } = self;
         let flags = Overrides { config, id, data, client_listen, peer_listen };
-        Ok(config::effective(&flags, &environment, sample_allowed)?)
+        Ok(config::effective(&flags, &environment()?, sample_allowed)?)
     }
+
+    /// Whether the configuration comes from standard input.
+    pub fn reads_stdin(&self) -> Result<bool, Failure> {
+        let file = self.config.clone().or(environment()?.config);
+        Ok(file.is_some_and(|file| config::is_standard_stream(&file)))
+    }
+}
+
+fn environment() -> Result<Overrides, Failure> {
+    let variables = env::vars_os().map(|(name, value)| {
+        (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())
+    });
+    Ok(Overrides::from_environment(variables)?)
 }
 
 /// Runs a server until it is stopped or fails.

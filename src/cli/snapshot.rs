@@ -5,16 +5,18 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use raft_server::config::is_standard_stream;
 use raft_server::kv::snapshot::{Pair, RestoreError, pairs};
 use raft_server::state_file::{self, StateFileError};
 use raft_server::storage::directory;
-use raft_server::storage::disk::{Disk, RealDisk};
+use raft_server::storage::disk::DiskReader;
 use raft_server::storage::snapshot::{self, Reader, SnapshotError, Summary, file_name};
 use serde::Serialize;
 
 use super::exit::{DAMAGED, DIRECTORY, Failure, OK, failure};
-use super::files;
-use super::output::write_json;
+use super::output::{self, write_json};
+use super::spool::Spool;
+use super::{files, values};
 
 pub const EXIT_CODES: &str = "\
 Exit codes: 0 all snapshots are intact, 2 usage error, 4 no such data directory or file, 5 a
@@ -38,7 +40,8 @@ pub enum SnapshotCommand {
 
 #[derive(Args)]
 pub struct SnapshotArguments {
-    /// A server's data directory, or a single backup or snapshot file
+    /// A server's data directory, or a single backup or snapshot file; - is standard input
+    #[arg(value_parser = values::path())]
     path: PathBuf,
     /// Print JSON, one object per line
     #[arg(long)]
@@ -104,15 +107,18 @@ pub fn run(command: SnapshotCommand) -> Result<i32, Failure> {
         SnapshotCommand::Dump { of, state: true } => (of, Detail::Keys),
         SnapshotCommand::Verify(of) => (of, Detail::Nothing),
     };
-    print(&path, Format { json, detail }, &mut BufWriter::new(io::stdout().lock()))
+    if is_standard_stream(&path) {
+        output::require_reader();
+    }
+    print(&path, Format { json, detail }, &mut BufWriter::new(output::Stdout::default()))
 }
 
 /// Prints and verifies the snapshots of a data directory, newest first, or a single file.
 fn print(path: &Path, format: Format, output: &mut impl Write) -> Result<i32, Failure> {
-    if path.is_file() {
-        let (disk, file) = files::open_parent(path)?;
-        let verify = || verify_file(&disk, &file);
-        let code = print_one(&disk, &file, format, verify, output)?;
+    if is_standard_stream(path) || path.exists() && !path.is_dir() {
+        let spool = Spool::open(path)?;
+        let file = path.file_name().unwrap_or_default().to_string_lossy();
+        let code = print_one(|| spool.reader(), &file, format, || verify_file(&spool), output)?;
         output.flush()?;
         return Ok(code);
     }
@@ -131,21 +137,22 @@ fn print(path: &Path, format: Format, output: &mut impl Write) -> Result<i32, Fa
     let mut code = OK;
     for last in listing.snapshots {
         let verify = || Ok(snapshot::verify(&disk, last, &owner.cluster_id)?);
-        code = code.max(print_one(&disk, &file_name(last), format, verify, output)?);
+        let file = file_name(last);
+        code = code.max(print_one(|| snapshot::open(&disk, &file), &file, format, verify, output)?);
     }
     output.flush()?;
     Ok(code)
 }
 
-fn print_one(
-    disk: &RealDisk,
+fn print_one<R: DiskReader>(
+    open: impl FnOnce() -> Result<Reader<R>, SnapshotError>,
     file: &str,
     Format { json, detail }: Format,
     verify: impl FnOnce() -> Result<Summary, StateFileError>,
     output: &mut impl Write,
 ) -> Result<i32, Failure> {
     // If the file is damaged, `verify` reports it below.
-    let reader = snapshot::open(disk, file).ok().filter(|_| detail != Detail::Nothing);
+    let reader = open().ok().filter(|_| detail != Detail::Nothing);
     let shown = match (reader, detail) {
         (Some(reader), Detail::Keys) => print_keys(reader, json, output),
         (Some(reader), _) => print_lengths(file, reader, json, output).map_err(PrintError::from),
@@ -177,9 +184,9 @@ fn print_one(
 
 /// Verifies a standalone file, whose name says nothing about its content: its checksums, and the
 /// hash of its state.
-fn verify_file(disk: &RealDisk, file: &str) -> Result<Summary, StateFileError> {
-    let summary = snapshot::open(disk, file)?.verify()?;
-    state_file::build(snapshot::open(disk, file)?)?;
+fn verify_file(spool: &Spool) -> Result<Summary, StateFileError> {
+    let summary = spool.reader()?.verify()?;
+    state_file::build(spool.reader()?)?;
     Ok(summary)
 }
 
@@ -211,7 +218,7 @@ impl From<RestoreError> for PrintError {
 
 fn print_lengths(
     file: &str,
-    mut reader: Reader<<RealDisk as Disk>::Reader>,
+    mut reader: Reader<impl DiskReader>,
     json: bool,
     output: &mut impl Write,
 ) -> io::Result<()> {
@@ -229,7 +236,7 @@ fn print_lengths(
 }
 
 fn print_keys(
-    mut reader: Reader<<RealDisk as Disk>::Reader>,
+    mut reader: Reader<impl DiskReader>,
     json: bool,
     output: &mut impl Write,
 ) -> Result<(), PrintError> {

@@ -7,10 +7,10 @@ use raft_server::limits::{BACKUP_READ_BYTES_MAX, BACKUP_WAIT_MS_MAX};
 use raft_server::state_file::{self, StateFileError};
 use raft_server::storage::snapshot::{Header, SnapshotError};
 
-use super::temp_file::TempFile;
 use crate::cli::client::{self, Connection, Reply};
 use crate::cli::exit::{DAMAGED, FAILED, Failure, REFUSED, USAGE, failure};
 use crate::cli::output;
+use crate::cli::spool::Spool;
 
 /// Longer than the server's own request deadline, so that its error reply arrives first.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -36,8 +36,8 @@ struct Announced {
     bytes: u64,
 }
 
-/// Fills `file` with a synced, verified snapshot that contains every write acknowledged so far.
-pub fn download(address: &str, file: &TempFile) -> Result<Header, DownloadError> {
+/// Fills `file` with a verified snapshot that contains every write acknowledged so far.
+pub fn download(address: &str, file: &Spool) -> Result<Header, DownloadError> {
     let mut server = Connection::open(address)?;
     let announced = begin(&mut server, address)?;
     file.clear()?;
@@ -47,7 +47,7 @@ pub fn download(address: &str, file: &TempFile) -> Result<Header, DownloadError>
         let request = ["BACKUP", "READ", &index, &offset.to_string(), &count];
         match server.call(&request, REPLY_TIMEOUT)? {
             Reply::Bulk(bytes) if !bytes.is_empty() => {
-                file.write_at(offset, &bytes)?;
+                file.append(offset, &bytes)?;
                 offset += bytes.len() as u64;
             }
             Reply::Bulk(_) => return Err(server_error(DAMAGED, "sent a truncated snapshot")),
@@ -55,7 +55,6 @@ pub fn download(address: &str, file: &TempFile) -> Result<Header, DownloadError>
         }
     }
     drop(server); // lets the server release the snapshot while we verify our copy
-    file.sync()?;
     verify(file, &announced)
 }
 
@@ -87,8 +86,8 @@ fn begin(server: &mut Connection, address: &str) -> Result<Announced, DownloadEr
 }
 
 /// Loads the file with the code that startup uses, which also checks the state's hash.
-fn verify(file: &TempFile, announced: &Announced) -> Result<Header, DownloadError> {
-    let reader = file.open_snapshot().map_err(unreadable)?;
+fn verify(file: &Spool, announced: &Announced) -> Result<Header, DownloadError> {
+    let reader = file.reader().map_err(unreadable)?;
     let header = reader.header().clone();
     let last = header.id.last;
     if (last.index.0, last.term.0) != (announced.index, announced.term) {

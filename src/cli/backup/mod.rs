@@ -1,21 +1,25 @@
 //! `raft-server backup`: saves a snapshot of a running cluster to a file.
 //!
 //! A backup is a byte-for-byte copy of a server's snapshot file. It is downloaded under a temporary
-//! name, synced, loaded and checked against its hash, and only then renamed. So a file with the
-//! requested name is always a complete backup.
+//! name, loaded, checked against its hash and synced, and only then renamed. So a file with the
+//! requested name is always a complete backup. Standard output likewise gets no byte before the
+//! whole backup is verified.
 
 mod download;
 mod temp_file;
 
+use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use clap::Args;
+use raft_server::config::is_standard_stream;
 use raft_server::storage::snapshot::Header;
 use serde::Serialize;
 
 use super::exit::{self, FAILED, Failure, REFUSED};
-use super::{client, output};
+use super::spool::Spool;
+use super::{client, output, values};
 use download::{DownloadError, download};
 use temp_file::TempFile;
 
@@ -23,13 +27,15 @@ use temp_file::TempFile;
 #[command(after_help = "\
 Exit codes: 0 the backup is written and verified, 1 no server could be reached, or FILE exists,
 2 usage error, or no ADDRESS is on this host, 5 the received data is damaged, 7 disk error,
-8 disk full, 10 refused: try again. With code 0, FILE is complete; otherwise it is untouched.")]
+8 disk full, 10 refused: try again. With code 0, FILE is complete; otherwise it is untouched.
+With --to -, any other code means that the output must be discarded.")]
 pub struct BackupArguments {
     /// Client addresses of servers on this host, tried in order
     #[arg(required = true, value_name = "ADDRESS")]
     addresses: Vec<String>,
-    /// The file to write; named FILE.new until it is complete
-    #[arg(long, value_name = "FILE")]
+    /// The file to write; named FILE.new until it is complete. With -, the backup goes to standard
+    /// output and the report to standard error
+    #[arg(long, value_name = "FILE", value_parser = values::path())]
     to: PathBuf,
     /// Replace FILE if it exists
     #[arg(long)]
@@ -57,27 +63,39 @@ pub fn run(arguments: &BackupArguments) -> Result<i32, Failure> {
     client::check_addresses(addresses)?;
     let start = Instant::now();
     check_destination(to, *force)?;
-    let mut temp_file = TempFile::create(to)?;
+    let (address, header, bytes) = if is_standard_stream(to) {
+        let spool = Spool::temporary("(temporary file in TMPDIR)");
+        let (address, header) = download_from_any(addresses, &spool)?;
+        (address, header, spool.copy_to_stdout()?)
+    } else {
+        let mut temp_file = TempFile::create(to)?;
+        let (address, header) = download_from_any(addresses, &temp_file.spool)?;
+        check_destination(to, *force)?;
+        (address, header, temp_file.publish()?)
+    };
+    let ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
+    let (index, term) = (header.id.last.index.0, header.id.last.term.0);
+    let Header { cluster_id: cluster, keys, .. } = header;
+    print(&Report { file: to, address, cluster, index, term, keys, bytes, ms }, *json)
+}
+
+/// Returns the address of the server that provided the backup, and the backup's header.
+fn download_from_any<'a>(
+    addresses: &'a [String],
+    spool: &Spool,
+) -> Result<(&'a str, Header), Failure> {
     let mut failures = Vec::new();
     for (number, address) in addresses.iter().enumerate() {
-        let header = match download(address, &temp_file) {
-            Ok(header) => header,
+        match download(address, spool) {
+            Ok(header) => return Ok((address, header)),
             Err(DownloadError::Local(failure)) => return Err(failure),
             Err(DownloadError::Server { code, text }) => {
                 if let Some(next) = addresses.get(number + 1) {
                     output::note(&format!("raft-server: {address} {text}; trying {next}"));
                 }
                 failures.push((code, format!("{address} {text}")));
-                continue;
             }
-        };
-        check_destination(to, *force)?;
-        let bytes = temp_file.publish()?;
-        let ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let (index, term) = (header.id.last.index.0, header.id.last.term.0);
-        let Header { cluster_id: cluster, keys, .. } = header;
-        let report = Report { file: to, address, cluster, index, term, keys, bytes, ms };
-        return print(&report, *json);
+        }
     }
     // A retryable error takes precedence, so that a script retries.
     let refused = failures.iter().any(|(code, _)| *code == REFUSED);
@@ -91,22 +109,32 @@ fn print(report: &Report<'_>, json: bool) -> Result<i32, Failure> {
         serde_json::to_string(report).expect("a report serializes to JSON")
     } else {
         let Report { file, address, cluster, index, term, keys, bytes, ms } = report;
+        let file = if is_standard_stream(file) { Path::new("standard output") } else { file };
         format!(
             "{} holds cluster {cluster} up to index {index}, term {term}: keys={keys} \
              bytes={bytes} ms={ms} from {address}, verified",
             file.display()
         )
     };
-    output::print_lines(&[line])?;
+    match is_standard_stream(report.file) {
+        true => output::note(&line),
+        false => output::print_lines(&[line])?,
+    }
     Ok(exit::OK)
 }
 
 /// Checks that `file` may be created or replaced. The rename would replace a device or a symlink
 /// instead of writing through it, so those are always refused.
 fn check_destination(file: &Path, force: bool) -> Result<(), Failure> {
+    if is_standard_stream(file) {
+        let text = "standard output is a terminal, but a backup is binary: use > FILE or a pipe";
+        return if io::stdout().is_terminal() { Err(Failure::usage(text)) } else { Ok(()) };
+    }
     let why = match file.symlink_metadata() {
         Err(_) => return Ok(()),
-        Ok(metadata) if !metadata.is_file() => "is not a regular file and will not be replaced",
+        Ok(metadata) if !metadata.is_file() => {
+            "is not a regular file and will not be replaced; for standard output, use --to -"
+        }
         Ok(_) if force => return Ok(()),
         Ok(_) => "already exists: use --force to replace it",
     };

@@ -2,17 +2,19 @@
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use raft_server::storage::disk::{Disk, RealDisk};
-use raft_server::storage::snapshot::{self, Reader, SnapshotError};
+use raft_server::storage::snapshot::SnapshotError;
 
 use crate::cli::exit::{FAILED, Failure, failure};
-use crate::cli::files;
+use crate::cli::spool::Spool;
+use crate::cli::{files, output};
 
 /// Locked while it exists, and removed on drop unless it was published.
 pub struct TempFile {
+    pub spool: Spool,
     file: File,
     directory: RealDisk,
     name: String,
@@ -46,24 +48,13 @@ impl TempFile {
         if fs::metadata(&path).map(inode).ok() != Some(ours) {
             return Err(busy());
         }
-        file.set_permissions(fs::Permissions::from_mode(0o600)).map_err(failed)?;
-        Ok(TempFile { file, directory, name, final_name, is_published: false })
-    }
-
-    pub fn clear(&self) -> Result<(), Failure> {
-        self.file.set_len(0).map_err(|source| self.failed("truncating", source))
-    }
-
-    pub fn write_at(&self, offset_bytes: u64, bytes: &[u8]) -> Result<(), Failure> {
-        self.file.write_all_at(bytes, offset_bytes).map_err(|source| self.failed("writing", source))
-    }
-
-    pub fn sync(&self) -> Result<(), Failure> {
-        self.file.sync_all().map_err(|source| self.failed("syncing", source))
-    }
-
-    pub fn open_snapshot(&self) -> Result<Reader<<RealDisk as Disk>::Reader>, SnapshotError> {
-        snapshot::open(&self.directory, &self.name)
+        // Some network file systems refuse every chmod.
+        if let Err(error) = file.set_permissions(fs::Permissions::from_mode(0o600)) {
+            let path = path.display();
+            output::note(&format!("raft-server: warning: cannot make {path} private: {error}"));
+        }
+        let spool = Spool::of(file.try_clone().map_err(failed)?, path.clone());
+        Ok(TempFile { spool, file, directory, name, final_name, is_published: false })
     }
 
     /// Durably renames the file to its final name, and returns its length in bytes.
@@ -73,14 +64,11 @@ impl TempFile {
             move |source| io_failure(doing, &path, source)
         };
         let bytes = self.file.metadata().map_err(failed("reading the length of"))?.len();
+        self.file.sync_all().map_err(failed("syncing"))?;
         self.directory.rename(&self.name, &self.final_name).map_err(failed("renaming"))?;
         self.is_published = true;
         self.directory.sync_directory().map_err(failed("syncing the directory of"))?;
         Ok(bytes)
-    }
-
-    fn failed(&self, doing: &'static str, source: io::Error) -> Failure {
-        io_failure(doing, &self.directory.path(&self.name), source)
     }
 }
 

@@ -1,0 +1,157 @@
+//! A backup that can be read more than once, wherever it comes from or goes to.
+//!
+//! A backup is verified in full before it is used or passed on, which a pipe does not allow. So a
+//! stream is first copied to an unnamed temporary file. A container may have no writable directory
+//! for one, and then the copy is kept in memory.
+
+use std::cell::RefCell;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, IsTerminal, Read, Write};
+use std::os::fd::AsFd;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use raft_server::config::is_standard_stream;
+use raft_server::storage::disk::{DiskReader, read_from};
+use raft_server::storage::snapshot::{Reader, SnapshotError};
+
+use super::exit::{FAILED, Failure, failure};
+
+/// Far more than a snapshot's header.
+const CHUNK_BYTES: u64 = 1 << 20;
+
+pub struct Spool {
+    store: Store,
+    /// For error messages.
+    name: PathBuf,
+}
+
+enum Store {
+    File(File),
+    Memory(RefCell<Vec<u8>>),
+}
+
+impl Spool {
+    pub fn of(file: File, name: PathBuf) -> Spool {
+        Spool { store: Store::File(file), name }
+    }
+
+    /// An empty spool that leaves nothing behind, even if the process is killed.
+    pub fn temporary(name: &str) -> Spool {
+        let path = std::env::temp_dir().join(format!("raft-server-{:016x}", fastrand::u64(..)));
+        let mut options = OpenOptions::new();
+        let created = options.read(true).write(true).create_new(true).mode(0o600).open(&path);
+        let store = match created.and_then(|file| fs::remove_file(&path).map(|()| file)) {
+            Ok(file) => Store::File(file),
+            Err(_) => Store::Memory(RefCell::default()),
+        };
+        Spool { store, name: name.into() }
+    }
+
+    /// Opens a file, or copies a pipe. `-` is standard input.
+    pub fn open(path: &Path) -> Result<Spool, Failure> {
+        let (opened, name) = match is_standard_stream(path) {
+            true => (duplicate(io::stdin()), "(standard input)".to_owned()),
+            false => (File::open(path), path.display().to_string()),
+        };
+        let file = opened.map_err(|source| match source.kind() {
+            io::ErrorKind::NotFound => Failure::new(FAILED, format!("there is no backup {name}")),
+            _ => failure(SnapshotError::Io { doing: "opening", file: path.into(), source }),
+        })?;
+        if file.is_terminal() {
+            let text =
+                format!("{name} is a terminal, but a backup is binary: use < FILE or a pipe");
+            return Err(Failure::usage(text));
+        }
+        if !is_standard_stream(path) && path.is_file() {
+            return Ok(Spool::of(file, path.into()));
+        }
+        let spool = Spool::temporary(&name);
+        spool.fill(&file)?;
+        Ok(spool)
+    }
+
+    fn fill(&self, source: &File) -> Result<(), Failure> {
+        let (mut chunk, mut offset_bytes) = (Vec::new(), 0);
+        loop {
+            chunk.clear();
+            let read = source.take(CHUNK_BYTES).read_to_end(&mut chunk);
+            read.map_err(|source| self.failed("reading", source))?;
+            let written = self.write(offset_bytes, &chunk);
+            written.map_err(|source| self.failed("writing to TMPDIR a copy of", source))?;
+            // An endless stream that is no backup must not fill the disk.
+            if chunk.is_empty() || offset_bytes == 0 && self.reader().is_err() {
+                return Ok(());
+            }
+            offset_bytes += chunk.len() as u64;
+        }
+    }
+
+    pub fn reader(&self) -> Result<Reader<&Spool>, SnapshotError> {
+        Reader::open(self, &self.name)
+    }
+
+    pub fn clear(&self) -> Result<(), Failure> {
+        match &self.store {
+            Store::File(file) => file.set_len(0).map_err(|it| self.failed("truncating", it))?,
+            Store::Memory(bytes) => bytes.borrow_mut().clear(),
+        }
+        Ok(())
+    }
+
+    /// Appends `bytes`. `offset_bytes` is the length so far.
+    pub fn append(&self, offset_bytes: u64, bytes: &[u8]) -> Result<(), Failure> {
+        self.write(offset_bytes, bytes).map_err(|source| self.failed("writing", source))
+    }
+
+    fn write(&self, offset_bytes: u64, bytes: &[u8]) -> io::Result<()> {
+        match &self.store {
+            Store::File(file) => file.write_all_at(bytes, offset_bytes),
+            Store::Memory(held) => held.borrow_mut().write_all(bytes),
+        }
+    }
+
+    /// Writes everything to standard output, durably if that is a file. Returns the length.
+    pub fn copy_to_stdout(&self) -> Result<u64, Failure> {
+        let copy = || {
+            // `io::Stdout` would report success for a descriptor that is not open for writing.
+            let mut stdout = duplicate(io::stdout())?;
+            let length_bytes = self.length_bytes()?;
+            for offset_bytes in (0..length_bytes).step_by(CHUNK_BYTES as usize) {
+                let mut chunk = vec![0; CHUNK_BYTES.min(length_bytes - offset_bytes) as usize];
+                self.read_at(offset_bytes, &mut chunk)?;
+                stdout.write_all(&chunk)?;
+            }
+            if stdout.metadata()?.is_file() {
+                stdout.sync_all()?;
+            }
+            Ok(length_bytes)
+        };
+        let file = "(standard output)".into();
+        copy().map_err(|source| failure(SnapshotError::Io { doing: "writing", file, source }))
+    }
+
+    fn failed(&self, doing: &'static str, source: io::Error) -> Failure {
+        failure(SnapshotError::Io { doing, file: self.name.clone(), source })
+    }
+}
+
+impl DiskReader for &Spool {
+    fn length_bytes(&self) -> io::Result<u64> {
+        match &self.store {
+            Store::File(file) => Ok(file.metadata()?.len()),
+            Store::Memory(held) => Ok(held.borrow().len() as u64),
+        }
+    }
+
+    fn read_at(&self, offset_bytes: u64, bytes: &mut [u8]) -> io::Result<()> {
+        match &self.store {
+            Store::File(file) => file.read_exact_at(bytes, offset_bytes),
+            Store::Memory(held) => read_from(&held.borrow(), offset_bytes, bytes),
+        }
+    }
+}
+
+fn duplicate(stream: impl AsFd) -> io::Result<File> {
+    stream.as_fd().try_clone_to_owned().map(File::from)
+}
