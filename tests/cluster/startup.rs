@@ -1,5 +1,7 @@
 //! Starting a server: slow recovery, and the data directories, ports and peers that it must refuse.
 
+mod volumes;
+
 use std::fs;
 use std::net::TcpListener;
 use std::process::Command;

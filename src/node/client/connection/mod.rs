@@ -184,6 +184,7 @@ impl Connection {
     /// The deadline of [`Action::Read`] has passed.
     pub fn read_timed_out(&mut self) {
         if self.phase == Phase::Open && !self.end_pause() {
+            self.explain_partial_line();
             let timeout_ms = self.request_timeout.as_millis();
             let error = Reply::err(format!("the request did not arrive within {timeout_ms} ms"));
             let response = Some(Response::Reply(error));

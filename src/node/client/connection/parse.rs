@@ -56,11 +56,23 @@ impl Connection {
 
     /// Reports a request that the end of the input has cut off.
     pub(super) fn parse_last(&mut self) {
+        self.explain_partial_line();
         if let Some(incoming) = self.session.finish() {
-            let mut turn = Turn { requests: &mut Vec::new(), last: None, reply_bytes: 0 };
-            self.route(incoming, &mut turn);
-            assert!(turn.last.is_none(), "an incomplete request is never executed");
+            self.report_incomplete(incoming);
         }
+    }
+
+    /// Says why a line has no ending, if the encoding or the line endings of the input explain it.
+    pub(super) fn explain_partial_line(&mut self) {
+        if let Some(incoming) = self.session.explain_partial_line() {
+            self.report_incomplete(incoming);
+        }
+    }
+
+    fn report_incomplete(&mut self, incoming: Incoming) {
+        let mut turn = Turn { requests: &mut Vec::new(), last: None, reply_bytes: 0 };
+        self.route(incoming, &mut turn);
+        assert!(turn.last.is_none(), "an incomplete request is never executed");
     }
 
     /// What must happen before the next request is parsed, if anything.
