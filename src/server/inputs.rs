@@ -67,7 +67,6 @@ impl Server {
     /// A connection from `peer` has closed.
     pub fn disconnected(&mut self, peer: ServerId, connection: ConnectionId) {
         self.raft.disconnected(peer, connection);
-        self.versions.disconnected(peer, connection);
         self.relay();
     }
 

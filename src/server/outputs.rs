@@ -45,7 +45,7 @@ impl Server {
 
     /// Whether `take_messages(to)` would return anything.
     pub fn has_messages(&self, to: ServerId) -> bool {
-        (self.raft.has_messages(to) || self.has_gateway_messages(to)) && !self.may_be_too_old(to)
+        (self.raft.has_messages(to) || self.has_gateway_messages(to)) && !self.is_too_old(to)
     }
 
     fn has_gateway_messages(&self, to: ServerId) -> bool {
@@ -60,7 +60,7 @@ impl Server {
     /// For a peer sender: the messages that are due, up to the size limits in the options. Call it
     /// until the result is empty.
     pub fn take_messages(&mut self, to: ServerId) -> Messages {
-        if self.may_be_too_old(to) {
+        if self.is_too_old(to) {
             return Messages::default();
         }
         let mut gateway = self.gateway.take_messages(to);

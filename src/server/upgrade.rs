@@ -13,9 +13,9 @@ use std::collections::BTreeMap;
 use super::Server;
 use crate::kv::cluster::{ClusterState, ClusterVersion, Control};
 use crate::kv::encoding;
+use crate::raft::Refused;
 use crate::raft::message::Message;
 use crate::raft::types::{Command, Entry, EntryId, Payload, ServerId};
-use crate::raft::{ConnectionId, Refused};
 
 /// What a server knows about cluster versions, other than the applied one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,8 +26,8 @@ pub(super) struct Versions {
     required: ClusterVersion,
     /// The last entry seen that raises the version to `required`.
     raised_by: Option<EntryId>,
-    /// Each peer's newest connection, and the version that it supports while that is open.
-    peers: BTreeMap<ServerId, (ConnectionId, Option<ClusterVersion>)>,
+    /// The highest that each peer supported in its last handshake.
+    peers: BTreeMap<ServerId, ClusterVersion>,
 }
 
 impl Versions {
@@ -41,14 +41,6 @@ impl Versions {
             }
         }
     }
-
-    pub(super) fn disconnected(&mut self, peer: ServerId, connection: ConnectionId) {
-        if let Some((newest, version)) = self.peers.get_mut(&peer)
-            && *newest == connection
-        {
-            *version = None;
-        }
-    }
 }
 
 impl Server {
@@ -59,17 +51,10 @@ impl Server {
         self.versions.supported = version;
     }
 
-    /// Reports the highest version that `peer` supports, from the handshake of a connection that it
-    /// has opened. Call it before `connected`.
-    pub fn report_version(
-        &mut self,
-        peer: ServerId,
-        connection: ConnectionId,
-        version: ClusterVersion,
-    ) {
-        if self.versions.peers.get(&peer).is_none_or(|(newest, _)| *newest < connection) {
-            self.versions.peers.insert(peer, (connection, Some(version)));
-        }
+    /// Reports the highest version that `peer` supports. Call it after every handshake, in either
+    /// direction, before the connection is used.
+    pub fn report_version(&mut self, peer: ServerId, version: ClusterVersion) {
+        self.versions.peers.insert(peer, version);
     }
 
     /// Reports the state machine's [`ClusterState`]: at the start, and before each `finished`.
@@ -96,14 +81,13 @@ impl Server {
         if server == self.raft.id() {
             return Some(self.versions.supported);
         }
-        self.versions.peers.get(&server).and_then(|(_, version)| *version)
+        self.versions.peers.get(&server).copied().filter(|_| self.raft.is_connected(server))
     }
 
-    /// Whether `peer` may be unable to execute this server's log. The handshake keeps such peers
-    /// out, but one may have connected before the version rose, while it was not a member.
-    pub(super) fn may_be_too_old(&self, peer: ServerId) -> bool {
-        let presumed = (self.raft.learner() == Some(peer)).then_some(ClusterVersion::V1);
-        self.supported_version(peer).or(presumed).is_some_and(|it| it < self.versions.required)
+    /// Whether `peer` cannot execute this server's log. The handshake keeps such peers out, but one
+    /// may have connected before the version rose, for example while it was not a member.
+    pub(crate) fn is_too_old(&self, peer: ServerId) -> bool {
+        self.versions.peers.get(&peer).is_some_and(|it| *it < self.versions.required)
     }
 
     /// Whether an entry that is appended now will execute at `version` or a higher one.

@@ -179,8 +179,6 @@ impl ListenerCloser {
 pub struct Inbound {
     /// The peer's identity.
     pub peer: Identity,
-    /// The highest cluster version that the peer supports.
-    pub cluster_version: u32,
     /// What the peer has reported about its log.
     pub standing: Option<Standing>,
     stream: Arc<TcpStream>,
@@ -211,11 +209,10 @@ pub fn accept_peer(
     let stream = stream.into();
     let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
     let report = handshake::accept_report(&stream, ours, peers, history, deadline)?;
-    let (peer, cluster_version, standing) =
-        (report.identity, report.cluster_version, report.standing);
+    let (peer, standing) = (report.identity, report.standing);
     stream.set_read_timeout(None)?;
     socket::prepare_for_peer(&stream)?;
-    Ok(Inbound { peer, cluster_version, standing, stream, reader: FrameReader::default() })
+    Ok(Inbound { peer, standing, stream, reader: FrameReader::default() })
 }
 
 impl Inbound {

@@ -66,12 +66,10 @@ fn add(node: &Node, id: ServerId) -> Reply {
             id.0
         ));
     }
-    let (supported, required) =
-        node.server.read(|server| (server.supported_version(id), server.required_version()));
-    if let Some(supported) = supported.filter(|it| *it < required) {
+    if let Some(required) = node.server.read(|it| it.is_too_old(id).then(|| it.required_version()))
+    {
         return Reply::err(format!(
-            "server {} supports only cluster version {supported}, and the cluster is at version \
-             {required}: upgrade that server first",
+            "server {} is too old for cluster version {required}: upgrade and start it first",
             id.0
         ));
     }

@@ -107,6 +107,10 @@ impl PeerHistory for Discovery {
         self.peers.observe(peer, verdict, theirs);
     }
 
+    fn note_cluster_version(&self, peer: ServerId, supported: u32) {
+        self.peers.note_cluster_version(peer, supported);
+    }
+
     fn has_become_a_peer(&self, server: ServerId) -> bool {
         let found = self.look_up(server);
         if let Err(reason) = &found

@@ -150,6 +150,10 @@ impl PeerHistory for Peers {
         let required = self.server.read(|server| server.required_version());
         ClusterVersions { supported: ClusterVersion::LATEST.0, required: required.0 }
     }
+
+    fn note_cluster_version(&self, peer: ServerId, supported: u32) {
+        self.server.update(|server| server.report_version(peer, ClusterVersion(supported)));
+    }
 }
 
 fn incarnation_of(identity: &Identity) -> PeerIncarnation {

@@ -11,7 +11,6 @@ use crossbeam_channel::Sender;
 use parking_lot::Mutex;
 
 use super::peer_receiver;
-use crate::kv::cluster::ClusterVersion;
 use crate::node::context::Node;
 use crate::node::shared::log_sampler::LogSampler;
 use crate::raft::ConnectionId;
@@ -94,7 +93,6 @@ impl PeerAcceptor {
         node.peers.set_source_address(peer, address.ip());
         let _looked_up_next_time = self.connected_peers.try_send(peer);
         node.server.update(|server| {
-            server.report_version(peer, id, ClusterVersion(inbound.cluster_version));
             if let Some(directory) = inbound.peer.directory {
                 let has_log = inbound.standing.is_some_and(|it| it.log > LogState::Empty);
                 server.report_directory(peer, directory, has_log);

@@ -30,7 +30,7 @@ impl World {
         receiver.checker.connections.on_accept(from, connection);
         receiver.checker.forwarding.on_reconnect(from);
         let id = ConnectionId(connection.into());
-        receiver.server.report_version(id_of(from), id, ClusterVersion::LATEST);
+        receiver.server.report_version(id_of(from), ClusterVersion::LATEST);
         receiver.server.report_directory(id_of(from), directory_of(id_of(from)), true);
         receiver.server.connected(id_of(from), id);
         self.finish_step(to)?;

@@ -45,7 +45,9 @@ pub(super) fn check_welcome(
 }
 
 fn check_history(peer: &PeerReport, history: &dyn PeerHistory) -> Result<(), Refusal> {
+    history.recognise(&peer.identity, peer.last_seen).map_err(Refusal::History)?;
     let (server, supported) = (peer.identity.server, peer.cluster_version);
+    history.note_cluster_version(server, supported);
     let required = history.cluster_versions().required;
     if supported < required {
         return Err(Refusal::History(format!(
@@ -53,7 +55,7 @@ fn check_history(peer: &PeerReport, history: &dyn PeerHistory) -> Result<(), Ref
              at version {required}. Upgrade {server}"
         )));
     }
-    history.recognise(&peer.identity, peer.last_seen).map_err(Refusal::History)
+    Ok(())
 }
 
 fn check_identity(theirs: &Identity, ours: &Identity) -> Result<(), Refusal> {

@@ -67,6 +67,10 @@ pub trait PeerHistory {
         ClusterVersions { supported: 1, required: 1 }
     }
 
+    /// Called with the highest cluster version that a recognized peer supports, even if it is then
+    /// refused as too old.
+    fn note_cluster_version(&self, _peer: ServerId, _supported: u32) {}
+
     /// What this server reports to `peer` about its log.
     fn standing(&self, _peer: ServerId) -> Option<Standing> {
         None
