@@ -23,8 +23,8 @@
 //!   in `tests/raft/scripts/membership/` runs this schedule.
 //! - **A leader never removes itself.** It transfers leadership first, so every leader is a voter.
 //!
-//! A removed server is not notified. It times out and requests pre-votes, but servers that have a
-//! live leader reject them, so it causes no disruption (S81). It should still be shut down.
+//! The core does not notify a removed server; `server/exclusion.rs` does. It times out and requests
+//! pre-votes, but servers that have a live leader reject them, so it causes no disruption (S81).
 
 #[doc(hidden)]
 pub use super::compat::membership::*;

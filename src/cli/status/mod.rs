@@ -21,8 +21,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Args)]
 #[command(after_help = "\
-Exit codes: 0 all servers replied, 1 some cannot be reached, 2 usage error, 10 some refused,
-12 --wait-leader, --wait-ready or --wait-serving timed out.")]
+Exit codes: 0 all servers replied, 1 some cannot be reached, 2 usage error, 10 some refused or
+are not part of the cluster, 12 --wait-leader, --wait-ready or --wait-serving timed out.")]
 pub struct StatusArguments {
     /// Client addresses of the servers, each as host:port
     #[arg(required = true, value_name = "ADDRESS")]

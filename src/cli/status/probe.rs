@@ -52,7 +52,10 @@ impl<'a> Probe<'a> {
     }
 
     pub fn answered(address: &'a str, report: StatusReport, details: StatusDetails) -> Probe<'a> {
-        Probe { address, report: Some(report), details: Some(details), error: None, code: exit::OK }
+        // Such a server refuses every request, and waiting does not change that.
+        let is_excluded = matches!(details.health.as_deref(), Some("removed" | "cluster-exists"));
+        let code = if is_excluded { exit::REFUSED } else { exit::OK };
+        Probe { address, report: Some(report), details: Some(details), error: None, code }
     }
 
     /// Queries all at once, so that the reports can be compared.

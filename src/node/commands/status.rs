@@ -65,7 +65,7 @@ fn report(server: &Server, cluster: String, connections: u64) -> StatusReport {
             raft::RoleName::Candidate => RoleName::Candidate,
             raft::RoleName::Leader => RoleName::Leader,
         },
-        votes: raft.membership().contains(raft.id()),
+        votes: raft.membership().contains(raft.id()) && server.exclusion().is_none(),
         term: status.term.0,
         leader: status.leader.map(|leader| leader.0),
         voted_for: status.voted_for.map(|candidate| candidate.0),
