@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use raft_server::config::{Effective, is_standard_stream};
-use raft_server::kv::StateMachine;
+use raft_server::kv::{StateMachine, restore_index};
 use raft_server::node::{self, ServeError};
 use raft_server::raft::types::{Entry, EntryId, Index, Payload, SnapshotId};
 use raft_server::state_file;
@@ -34,7 +34,7 @@ pub fn run(source: &Path, config: &Effective) -> Result<i32, Failure> {
     };
     let from = header.cluster_id.clone();
     let expected = node::expected(config);
-    state.reset_for_new_cluster();
+    state.reset_for_new_cluster_at(first_index(&header, config)?);
     let last = EntryId::new(header.id.last.term, Index(state.applied_index()));
     let id = SnapshotId { last, ..header.id };
     let origin = Origin { cluster_id: from.clone(), snapshot: id, state_hash: header.state_hash };
@@ -57,6 +57,32 @@ pub fn run(source: &Path, config: &Effective) -> Result<i32, Failure> {
         if is_directory { "directory" } else { "file" },
     ));
     Ok(OK)
+}
+
+/// The index after which the new cluster continues.
+///
+/// Its servers are restored separately and must all get the same index, so it follows from the
+/// backup and the new cluster's id and members. A single server needs no agreement, and gets a new
+/// index even if its cluster id has been used before.
+fn first_index(backup: &Header, config: &Effective) -> Result<u64, Failure> {
+    let members = node::expected(config).membership;
+    let mut seed = format!("{} {:016x}", config.cluster, backup.state_hash).into_bytes();
+    seed.extend(members.iter().flat_map(|member| member.0.to_le_bytes()));
+    if members.len() == 1 {
+        if let Some(index) = index_of_interrupted_restore(backup, config) {
+            return Ok(index);
+        }
+        seed.extend(directory::random_id().map_err(failure)?.to_le_bytes());
+    }
+    Ok(restore_index(backup.id.last.index.0, &seed))
+}
+
+/// A second attempt must write the same snapshot as the first, or it finds the directory occupied.
+fn index_of_interrupted_restore(backup: &Header, config: &Effective) -> Option<u64> {
+    let disk = RealDisk::open(&config.data.join(SNAPSHOTS)).ok()?;
+    let SnapshotId { last, stamp } = snapshot::discover(&disk, &config.cluster).ok()?.newest?.id();
+    let is_same = (last.term, stamp) == (backup.id.last.term, backup.id.stamp);
+    (is_same && last.index > backup.id.last.index).then_some(last.index.0)
 }
 
 fn read_backup(file: &Path, config: &Effective) -> Result<(Header, StateMachine), Failure> {

@@ -158,7 +158,9 @@ impl Session {
             SessionCommand::GetName => Reply::Value(self.name.clone()),
             SessionCommand::Id => Reply::Integer(self.id()),
             SessionCommand::Info => Reply::Lines(vec![self.client_info(framing)]),
-            SessionCommand::Ping { message } => message.map_or(Reply::Text("PONG"), Reply::Value),
+            SessionCommand::Ping { message } => self
+                .exclusion_reply()
+                .unwrap_or_else(|| message.map_or(Reply::Text("PONG"), Reply::Value)),
             SessionCommand::Echo { message } => Reply::Value(message),
             SessionCommand::Help { command } => help::help(command.as_ref()),
         };
