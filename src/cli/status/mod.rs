@@ -32,17 +32,22 @@ pub struct StatusArguments {
     json: bool,
     /// Wait up to this long for one of them to be the leader and commit an entry of its term;
     /// otherwise exit 12
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     wait_leader: Option<u64>,
     /// Wait up to this long until the next server may be restarted: all are voters that the leader
     /// reaches, have disk space, and lag by at most 0.2 s; otherwise exit 12. Voters that are not
     /// given are queried too, and may fail this only if a majority would survive the restart
-    #[arg(long, value_name = "SECONDS", conflicts_with = "wait_leader")]
+    #[arg(long, value_name = "SECONDS", value_parser = seconds, conflicts_with = "wait_leader")]
     wait_ready: Option<u64>,
-    /// Wait up to this long until each of them has caught up and serves linearizable reads, whatever
-    /// the state of other servers, as a readiness probe needs; otherwise exit 12
-    #[arg(long, value_name = "SECONDS", conflicts_with_all = ["wait_leader", "wait_ready"])]
+    /// Wait up to this long until each of them has caught up and serves linearizable reads,
+    /// whatever the state of other servers, as a readiness probe needs; otherwise exit 12
+    #[arg(long, value_name = "SECONDS", value_parser = seconds, conflicts_with_all = ["wait_leader", "wait_ready"])]
     wait_serving: Option<u64>,
+}
+
+/// Accepts `30`, `30s` or `2m`.
+fn seconds(text: &str) -> Result<u64, String> {
+    raft_server::config::parse_duration(text, Duration::from_secs(1))
 }
 
 pub fn run(arguments: &StatusArguments) -> Result<i32, Failure> {
