@@ -158,8 +158,10 @@ fn details(name: &str) -> &'static [&'static str] {
             "Replies, then sends one line per change: >15 SET color blue, >16 DEL color. The",
             "number is the log index. For a transaction it sends the final state of each key.",
             "After a disconnect, resume with FEED prefix FROM 16, using the last index you saw,",
-            "because several changes can share an index. During a feed only PING and QUIT are",
-            "accepted, and a client that reads too slowly is disconnected.",
+            "because several changes can share an index. LASTINDEX during a feed returns a newer",
+            "index to resume from, and PROGRESS 1000 sends one every second: >17 PROGRESS.",
+            "Otherwise only PING and QUIT are accepted. An error ends the feed if the client reads",
+            "too slowly, or if the server is cut off, falls behind or stops.",
             "Redis clients need RESP3: send HELLO 3 first.",
         ],
         "WHY" => &[

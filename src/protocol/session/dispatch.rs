@@ -199,7 +199,8 @@ fn is_watch(word: &[u8]) -> bool {
 fn is_allowed_during_feed(invocation: &Invocation) -> bool {
     matches!(
         invocation,
-        Invocation::Session(SessionCommand::Ping { .. }) | Invocation::Request(ClientRequest::Quit)
+        Invocation::Session(SessionCommand::Ping { .. })
+            | Invocation::Request(ClientRequest::Quit | ClientRequest::Read(Query::AppliedIndex))
     )
 }
 
