@@ -46,11 +46,20 @@ pub(super) struct PendingRequest {
     /// Its share of `Gateway::pending_growth_bytes`, once it is admitted.
     pub(super) growth_bytes: u64,
     pub(super) stage: Stage,
+    /// It is a read that need not be linearizable.
+    pub(super) is_stale: bool,
 }
 
 impl PendingRequest {
     pub(super) fn new(now: u64, bytes: usize, growth_bytes: u64, stage: Stage) -> PendingRequest {
-        PendingRequest { accepted_at: now, admitted_at: now, bytes, growth_bytes, stage }
+        PendingRequest {
+            accepted_at: now,
+            admitted_at: now,
+            bytes,
+            growth_bytes,
+            stage,
+            is_stale: false,
+        }
     }
 }
 
@@ -211,6 +220,7 @@ impl Gateway {
                 }
             }
             Request::StaleRead(query) => {
+                pending.is_stale = true;
                 self.reads.start_stale(client, slot, query);
                 Stage::Read
             }

@@ -19,6 +19,7 @@
 //! | `writes` | request IDs, and sending writes to the leader |
 //! | `inbox` | the leader's side of forwarding |
 //! | `reads` | ReadIndex requests, and when a read may execute |
+//! | `overdue` | reads that must wait for a key to expire |
 //! | `deadline` | answering requests that have timed out |
 //! | `space` | refusing writes when disks or memory are full |
 //! | `growth` | how much the writes in flight may add to the store |
@@ -57,6 +58,7 @@ mod growth;
 mod inbox;
 mod interface;
 pub mod message;
+mod overdue;
 mod pipeline;
 mod reads;
 mod sequence_map;

@@ -29,8 +29,10 @@ pub(super) struct Reads {
     in_flight: BTreeMap<u64, Vec<PendingRead>>,
     /// Waiting for the state machine to apply this index.
     confirmed: BTreeMap<Index, Vec<PendingRead>>,
-    /// The WAITINDEX requests in `confirmed`, by the tick at which they stop waiting.
+    /// The WAITINDEX requests and retries in `confirmed`, by the tick at which they stop waiting.
     waits: BTreeSet<(u64, Index, ClientId, Slot)>,
+    /// The index at which reads were last released.
+    applied: Index,
     /// May execute now.
     ready: Vec<PendingRead>,
     /// The number of the last ReadIndex request, whether our own or a peer's.
@@ -60,9 +62,17 @@ impl Reads {
 
     /// Starts a WAITINDEX: a read of the applied index that waits for `index` until tick `until`.
     pub(super) fn start_wait(&mut self, client: ClientId, slot: Slot, index: Index, until: u64) {
-        let read = PendingRead { client, slot, query: Query::AppliedIndex };
+        self.wait_for(index, PendingRead { client, slot, query: Query::AppliedIndex }, until);
+    }
+
+    /// Executes a read again after one more entry, or at tick `until`.
+    pub(super) fn await_next_entry(&mut self, read: PendingRead, until: u64) {
+        self.wait_for(self.applied.next(), read, until);
+    }
+
+    fn wait_for(&mut self, index: Index, read: PendingRead, until: u64) {
+        self.waits.insert((until, index, read.client, read.slot));
         self.confirmed.entry(index).or_default().push(read);
-        self.waits.insert((until, index, client, slot));
     }
 
     /// Releases the WAITINDEX requests that have timed out. Thousands can wait for the same index
@@ -228,6 +238,7 @@ impl Gateway {
 
     /// Takes the reads that may execute on a state machine that has applied index `applied`.
     pub fn take_queries(&mut self, applied: Index) -> Vec<PendingRead> {
+        self.reads.applied = applied;
         while let Some(entry) = self.reads.confirmed.first_entry()
             && *entry.key() <= applied
         {
@@ -240,7 +251,11 @@ impl Gateway {
 
     /// The state machine has executed a read.
     pub fn answered(&mut self, client: ClientId, slot: Slot, outcome: Outcome) {
-        self.answer(client, slot, Answer::Done(outcome));
+        let answer = match outcome {
+            Outcome::Frozen(deferred) => self.answer_or_retry(client, slot, deferred),
+            outcome => Some(Answer::Done(outcome)),
+        };
+        answer.into_iter().for_each(|answer| self.answer(client, slot, answer));
         self.admit_waiting();
     }
 

@@ -13,6 +13,7 @@ mod scan;
 mod snapshot;
 pub(super) mod strategies;
 mod strings;
+mod time_of_day;
 mod transactions;
 
 use byteview::ByteView;

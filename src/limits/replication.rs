@@ -45,6 +45,14 @@ pub const CLOCK_ENTRY_MS_MAX: u64 = 60_000;
 /// Replaces [`CLOCK_ENTRY_MS_MAX`] while any key has a deadline.
 pub const CLOCK_ENTRY_MS_EXPIRING: u64 = 1000;
 
+/// A linearizable read does not return a key that is further than this past its deadline. A healthy
+/// cluster expires keys well before.
+pub const OVERDUE_MS: u64 = 500;
+
+/// A scan looks at this many overdue keys to find out whether it would return one. If there are
+/// more, it assumes so.
+pub const OVERDUE_KEYS_MAX: usize = 1024;
+
 /// The leader corrects the replicated time of day once it is further than this from its wall clock.
 /// Rounding to milliseconds alone must not get it there.
 pub const TIME_OF_DAY_TOLERANCE_MS: u64 = 5;

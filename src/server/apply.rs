@@ -6,7 +6,7 @@ use std::iter;
 use super::divergence::StateHash;
 use super::{Finished, SnapshotHandoff, StoreStats, Task};
 use crate::gateway::PendingRead;
-use crate::kv::command::Change;
+use crate::kv::command::{Change, DeferredQuery};
 use crate::kv::{StateMachine, encoding};
 use crate::limits::{self, STATE_HASH_EVERY_MS};
 use crate::raft::types::{Entry, Index, Payload, Timestamp};
@@ -55,8 +55,8 @@ impl Default for ApplyLimits {
     }
 }
 
-/// Runs all tasks in order. `now` is the server's estimate of the log time, which TTL is computed
-/// from.
+/// Runs all tasks in order. `now` is the server's [`read_time`](super::Server::read_time), which
+/// only queries depend on.
 pub fn execute(
     machine: &mut StateMachine,
     tasks: Vec<Task>,
@@ -123,7 +123,10 @@ pub fn execute_bounded(
             Task::Query(PendingRead { client, slot, query }) => {
                 readers += usize::from(last_reader.replace(client) != Some(client));
                 answers += query.requests() - 1;
-                let outcome = machine.query(&query, now.0, limits.reply_bytes_max);
+                let mut outcome = machine.query(&query, now.0, limits.reply_bytes_max);
+                if machine.store().is_too_old_for(&query, now.0) {
+                    outcome = DeferredQuery::provisional(query, outcome);
+                }
                 Some(Finished::Answered { client, slot, outcome })
             }
         };

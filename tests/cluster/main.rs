@@ -31,4 +31,5 @@ mod restore_crashes;
 mod shutdown;
 mod startup;
 mod support;
+mod time;
 mod upgrade;

@@ -59,12 +59,16 @@ fn pure_modules_use_no_io_clock_or_random_order() {
     assert_none(&violations);
 }
 
-/// S63: the wall clock can jump. It is read only for a new cluster's first timestamp and for
-/// benchmark reports and log lines.
+/// S63: the wall clock can jump. It is read only to report it to the `Server`, and for benchmark
+/// reports and log lines.
 #[test]
 fn only_known_files_read_the_wall_clock() {
-    const ALLOWED_IN: [&str; 3] =
-        ["src/node/lifecycle/recovery.rs", "src/bench/stats.rs", "src/observe/logger.rs"];
+    const ALLOWED_IN: [&str; 4] = [
+        "src/node/shared/server.rs",
+        "src/node/lifecycle/recovery.rs",
+        "src/bench/stats.rs",
+        "src/observe/logger.rs",
+    ];
     let violations: Vec<String> = files("src", ".rs")
         .into_iter()
         .filter(|(_, text)| contains_word(&code(text), "SystemTime"))

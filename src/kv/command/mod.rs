@@ -16,6 +16,7 @@ mod query;
 pub(crate) mod range;
 mod render;
 mod size;
+mod time;
 mod write;
 
 pub use super::bytes::Bytes;

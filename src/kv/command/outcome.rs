@@ -120,6 +120,8 @@ pub struct DeferredQuery {
     pub(in crate::kv) store: Store,
     pub(in crate::kv) query: Query,
     pub(in crate::kv) context: QueryContext,
+    /// The outcome, if the query has run on a state that was too old for it (`exec/overdue.rs`).
+    pub(in crate::kv) provisional: Option<Outcome>,
 }
 
 /// The inputs of a query other than the store, and its limits.

@@ -140,6 +140,7 @@ impl fmt::Display for Query {
             Query::Length { key } => write!(formatter, "STRLEN {}", Shown(key)),
             Query::GetEach { keys } => many(formatter, "GET", keys),
             Query::GetMany { keys } => many(formatter, "MGET", keys),
+            Query::Range { .. } if self.is_time() => formatter.write_str("TIME"),
             Query::Range { from, to, pairs_max } => {
                 write!(formatter, "RANGE {}", Shown(from))?;
                 to.iter().try_for_each(|to| write!(formatter, " {}", Shown(to)))?;

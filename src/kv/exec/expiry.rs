@@ -1,4 +1,4 @@
-//! Commands on deadlines: EXPIRE, PERSIST, GETEX, TTL and their variants.
+//! Commands on deadlines: EXPIRE, PERSIST, GETEX, TTL and their variants; and TIME.
 //!
 //! No server consults its own clock to decide whether a key exists. The leader timestamps each
 //! entry, and a relative deadline counts from the highest timestamp applied, including that of its
@@ -119,6 +119,12 @@ impl Store {
             DeadlineFormat::UnixMilliseconds => unix_ms,
         };
         Outcome::Integer(i64::try_from(number).expect("deadlines are 63-bit numbers"))
+    }
+
+    /// TIME. `now_ms` is as for `time_to_live`.
+    pub(super) fn time(&self, now_ms: u64) -> Outcome {
+        let clock = self.clock().advanced_to(now_ms);
+        clock.offset_ms.map_or(Outcome::NO_TIME_OF_DAY, |_| Outcome::time(clock.unix_ms()))
     }
 
     fn set_lifetime(&mut self, entry: &mut EntryContext<'_>, key: &Bytes, lifetime: Lifetime) {

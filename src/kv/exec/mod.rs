@@ -11,6 +11,7 @@
 //! | `mod.rs`, `query.rs` | dispatch of commands and of queries |
 //! | `strings.rs` | the string type; each data type has one file |
 //! | `keys.rs`, `expiry.rs` | commands on keys of any type, and on their deadlines |
+//! | `overdue.rs` | reads that must wait for a key to expire |
 //! | `range.rs`, `scan.rs`, `glob.rs` | queries over many keys, and their patterns |
 //! | `transaction.rs`, `budget.rs` | MULTI, EXEC and WATCH, and what a transaction may cost |
 
@@ -18,6 +19,7 @@ mod budget;
 mod expiry;
 pub mod glob;
 mod keys;
+mod overdue;
 mod query;
 mod range;
 mod scan;

@@ -12,6 +12,11 @@ use crate::kv::store::Store;
 impl DeferredQuery {
     /// Runs the query to completion. Never returns [`Outcome::Frozen`].
     pub fn run(&self) -> Outcome {
+        match &self.provisional {
+            Some(Outcome::Frozen(slow)) => return slow.run(),
+            Some(outcome) => return outcome.clone(),
+            None => {}
+        }
         let mut context = self.context.clone();
         let outcome = self.store.evaluate(&self.query, &mut context);
         context.bounded(outcome)
@@ -50,7 +55,7 @@ impl Store {
         }
         context.work_left = usize::MAX;
         let (store, query) = (self.clone(), query.clone());
-        Outcome::Frozen(Box::new(DeferredQuery { store, query, context }))
+        Outcome::Frozen(Box::new(DeferredQuery { store, query, context, provisional: None }))
     }
 
     /// Evaluates a query. Returns `TooMany` if it exhausts its work budget.
@@ -69,6 +74,7 @@ impl Store {
             Query::GetMany { keys } | Query::GetEach { keys } => {
                 Outcome::List(keys.iter().map(|key| value_or_nothing(self.get(key))).collect())
             }
+            Query::Range { .. } if query.is_time() => self.time(context.now_ms),
             Query::Range { from, to, pairs_max } => {
                 self.range(from, to.as_ref(), RangeLimit::of(*pairs_max), context)
             }

@@ -25,8 +25,8 @@ fn refusal_to_reply(refusal: Refusal) -> Reply {
             Reply::try_again("bytes pending at this server (limits.gateway_bytes)", limit_bytes)
         }
         Refusal::NotInTime => Reply::busy(
-            "the leader was overloaded or did not answer before the deadline; nothing was \
-             executed, try again",
+            "the leader was overloaded or did not answer before the deadline, or cannot commit the \
+             expiry of a key to be read; nothing was executed, try again",
         ),
         Refusal::Behind => Reply::busy(
             "this server lacks committed entries: its disk is stalled or full, or it is receiving \

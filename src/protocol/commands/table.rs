@@ -152,6 +152,8 @@ table! {
     "GETEX" "key [PERSIST|EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds]",
         Arity::at_least(1), Expiry, true, options::get_and_expire,
         "returns the key's value and changes its expiry";
+    "TIME" "", Arity::exactly(0), Expiry, false, |_| data::read(Query::time()),
+        "returns the leader's time of day: Unix seconds, and microseconds";
 
     "PREFIX" "prefix [LIMIT n] [CURSOR cursor]", Arity::at_least(1), Scan, false, range::prefix,
         "returns the keys that start with the prefix, and their values, in order";

@@ -158,6 +158,7 @@ impl From<Outcome> for Reply {
             Outcome::Nothing => Reply::Nothing,
             Outcome::Integer(number) => Reply::Integer(number),
             Outcome::Value(value) => Reply::Value(value),
+            Outcome::Text(text) if outcome == Outcome::NO_TIME_OF_DAY => Reply::err(text),
             Outcome::Text(text) => Reply::Text(text),
             Outcome::List(items) => Reply::List(items.into_iter().map(Reply::from).collect()),
             Outcome::Aborted => Reply::NoList,
