@@ -15,6 +15,7 @@ mod drivers;
 mod failed_syncs;
 mod failover;
 mod fault_injection;
+mod feeds;
 mod full_disk;
 mod limits;
 mod many_clients;
@@ -27,6 +28,7 @@ mod paging;
 #[cfg(target_os = "linux")]
 mod partitions;
 mod pipelines;
+mod readiness;
 mod restore_crashes;
 mod shutdown;
 mod startup;

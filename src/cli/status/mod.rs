@@ -41,7 +41,8 @@ pub struct StatusArguments {
     wait_ready: Option<u64>,
     /// Wait up to this long until each of them has caught up and serves linearizable reads,
     /// whatever the state of other servers, as a readiness probe needs; otherwise exit 12
-    #[arg(long, value_name = "SECONDS", value_parser = seconds, conflicts_with_all = ["wait_leader", "wait_ready"])]
+    #[arg(long, value_name = "SECONDS", value_parser = seconds)]
+    #[arg(conflicts_with_all = ["wait_leader", "wait_ready"])]
     wait_serving: Option<u64>,
 }
 

@@ -166,7 +166,7 @@ table! {
         "returns the matching keys, unless there are too many";
     "DBSIZE" "", Arity::exactly(0), Scan, false, |_| data::read(Query::Count),
         "returns the number of keys";
-    "FEED" "prefix [FROM index]", Arity::between(1, 3), Scan, false, server::feed,
+    "FEED" "prefix [FROM index] [PROGRESS ms]", Arity::between(1, 5), Scan, false, server::feed,
         "streams every change to keys that start with the prefix";
 
     "STATUS" "", Arity::exactly(0), Server, false, server::status,

@@ -1,0 +1,223 @@
+//! FEED over time: progress, resuming elsewhere, servers in trouble, and many watchers.
+
+use rustix::process::Signal;
+
+use crate::support::{Cluster, Connection, Driver, REPLY_TIMEOUT, wait_for};
+
+/// Feeds end after 1.5 s of trouble, which is three election timeouts.
+fn cluster_with_faults() -> Cluster {
+    let cluster = Cluster::prepare(3);
+    cluster.set("teaching", "faults = true");
+    cluster.limit("request_deadline_ms = 1500");
+    cluster.start_all();
+    cluster
+}
+
+/// Repeats `request` until the server accepts it.
+fn watch(cluster: &Cluster, id: usize, request: &str) -> Connection {
+    let mut watcher = Connection::open(&cluster.address(id));
+    wait_for(request, REPLY_TIMEOUT, || {
+        let reply = watcher.call(request);
+        assert!(reply.starts_with(':') || reply.starts_with("-TRYAGAIN"), "{request}: {reply}");
+        reply.starts_with(':').then_some(())
+    });
+    watcher
+}
+
+/// Splits `>15 SET a 1` into 15 and the rest.
+fn push(line: &str) -> (i64, &str) {
+    let parts = line.strip_prefix('>').and_then(|rest| rest.split_once(' '));
+    let (index, text) = parts.unwrap_or_else(|| panic!("expected a push, got {line:?}"));
+    (index.parse().expect("an index"), text)
+}
+
+/// Reads to the end, which must be an error with `reason`. Returns the index to resume from.
+fn expect_end(watcher: &mut Connection, reason: &str) -> i64 {
+    let rest = watcher.read_to_end();
+    let last = rest.lines().last().unwrap_or_default();
+    assert!(last.starts_with("-ERR this FEED has ended") && last.contains(reason), "{last:.200}");
+    last.rsplit(' ').next().and_then(|index| index.parse().ok()).expect("an index")
+}
+
+fn fault(cluster: &Cluster, id: usize, fault: &str) {
+    let reply = Connection::open(&cluster.address(id)).request(&format!("FAULT {fault}"));
+    assert!(!reply[0].starts_with('-'), "{reply:?}");
+}
+
+fn connections(operator: &mut Connection) -> usize {
+    let status = operator.request("STATUS");
+    let count = status.iter().find_map(|line| line.strip_prefix("+connections: ")?.parse().ok());
+    count.expect("a line of STATUS")
+}
+
+#[test]
+fn a_quiet_feed_resumes_on_every_server_after_snapshots_and_restarts() {
+    let cluster = Cluster::start(3);
+    let mut writer = cluster.client(2);
+    let mut watcher = watch(&cluster, 1, "FEED config");
+    writer.retry("SET config 1");
+    writer.retry("SET other 1");
+    watcher.send("LASTINDEX\n");
+    assert_eq!(push(&watcher.line()).1, "SET config 1", "earlier writes precede the reply");
+    let learned = wait_for("the reply", REPLY_TIMEOUT, || {
+        watcher.line().strip_prefix(':')?.parse::<i64>().ok()
+    });
+    for id in 1..=3 {
+        cluster.client(id).retry("LASTINDEX");
+        cluster.client(id).retry("RAFT SNAPSHOT");
+        wait_for("a snapshot", REPLY_TIMEOUT, || cluster.status(id).filter(|it| it.snapshot > 0));
+    }
+    // An election on a busy machine appends an entry, which the snapshots may cover.
+    let resume_from = watcher.integer("LASTINDEX");
+    assert!(resume_from >= learned);
+    for id in 1..=3 {
+        cluster.signal(id, Signal::TERM);
+        assert!(cluster.wait_exit(id, REPLY_TIMEOUT).success());
+        cluster.serve(id);
+        cluster.client(id).retry("LASTINDEX");
+    }
+    assert!(expect_end(&mut watcher, "is stopping") >= resume_from);
+    cluster.client(2).retry("SET config 2");
+    for id in 1..=3 {
+        let mut resumed = watch(&cluster, id, &format!("FEED config FROM {resume_from}"));
+        assert_eq!(push(&resumed.line()).1, "SET config 2");
+    }
+}
+
+/// The watchers at the majority sit through an election, and through a transfer.
+#[test]
+fn a_feed_ends_where_the_server_is_cut_off_and_nowhere_else() {
+    let cluster = cluster_with_faults();
+    let old = cluster.leader();
+    let mut watchers: Vec<_> = (1..=3).map(|id| watch(&cluster, id, "FEED a")).collect();
+    let mut cut_off = watchers.remove(old - 1);
+    let other = old % 3 + 1;
+    fault(&cluster, old, &format!("PARTITION {old}"));
+    cluster.client(other).retry("SET a 1");
+    let resume_from = expect_end(&mut cut_off, "cut off");
+    let request = format!("FEED a FROM {resume_from}");
+    let refused = Connection::open(&cluster.address(old)).call(&request);
+    assert!(refused.starts_with("-TRYAGAIN") && refused.contains("cut off"), "{refused}");
+    assert!(cluster.client(old).retry("STATUS").contains("health: cut-off"));
+
+    fault(&cluster, old, "HEAL");
+    watchers.push(watch(&cluster, old, &request));
+    cluster.client(cluster.leader()).request("RAFT TRANSFER");
+    cluster.client(other).retry("SET a 2");
+    for watcher in &mut watchers {
+        assert_eq!(push(&watcher.line()).1, "SET a 1");
+        wait_for("the next change", REPLY_TIMEOUT, || {
+            (push(&watcher.line()).1 == "SET a 2").then_some(())
+        });
+    }
+}
+
+/// The follower hears every heartbeat. It gets no more entries once its window is full.
+#[test]
+fn a_feed_ends_where_the_server_is_stuck_behind() {
+    let cluster = cluster_with_faults();
+    let stuck = cluster.follower();
+    let mut watcher = watch(&cluster, stuck, "FEED a");
+    fault(&cluster, stuck, "DISK 60000");
+    let mut writer = cluster.client(cluster.leader());
+    let write = format!("SET other {}", "x".repeat(60_000));
+    for _ in 0..raft_server::limits::WINDOW_BYTES_MAX / 60_000 + 40 {
+        writer.retry(&write);
+    }
+    expect_end(&mut watcher, "fallen behind the leader");
+    let refused = Connection::open(&cluster.address(stuck)).call("FEED a");
+    assert!(refused.starts_with("-TRYAGAIN") && refused.contains("behind"), "{refused}");
+    fault(&cluster, stuck, "HEAL");
+    watch(&cluster, stuck, "FEED a");
+}
+
+#[test]
+fn a_feed_outlives_its_input_but_not_its_client() {
+    check_half_close(Driver::Blocking);
+}
+
+#[test]
+fn a_feed_outlives_its_input_but_not_its_client_when_polled() {
+    check_half_close(Driver::Polling);
+}
+
+fn check_half_close(driver: Driver) {
+    let cluster = Cluster::start(1);
+    let idle = driver.select(&cluster);
+    let mut writer = Connection::open(&cluster.address(1));
+    let wait_until_freed = |writer: &mut Connection| {
+        wait_for("the watcher is freed", REPLY_TIMEOUT, || {
+            assert_eq!(writer.call("SET a 1"), "+OK");
+            (connections(writer) == idle.len() + 1).then_some(())
+        });
+    };
+    let mut netcat = Connection::open(&cluster.address(1));
+    netcat.send("FEED a\n");
+    netcat.half_close();
+    netcat.read_integer();
+    for number in 0..3 {
+        assert_eq!(writer.call(&format!("SET a {number}")), "+OK");
+        assert_eq!(push(&netcat.line()).1, format!("SET a {number}"));
+    }
+    drop(netcat);
+    wait_until_freed(&mut writer);
+
+    // Elsewhere this takes until a keepalive probe fails.
+    if cfg!(target_os = "linux") {
+        drop(watch(&cluster, 1, "FEED never-written"));
+        wait_until_freed(&mut writer);
+    }
+
+    let mut quitter = Connection::open(&cluster.address(1));
+    quitter.send("FEED b\nLASTINDEX\nQUIT\n");
+    quitter.half_close();
+    let replies = quitter.read_to_end();
+    assert!(replies.lines().map(|line| &line[..1]).eq([":", ":", "+"]), "{replies}");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs more than 10,000 descriptors, and some seconds"]
+fn ten_thousand_watchers_cost_no_threads_little_memory_and_nothing_per_write() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+    const WATCHERS: usize = 10_000;
+    let hard = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: hard, maximum: hard }).expect("setrlimit");
+    assert!(crate::support::fast_paths(), "without fast paths every client has its threads");
+    let cluster = Cluster::start(1);
+    let mut writer = Connection::open(&cluster.address(1));
+    let mut cpu_ticks_of_writes = || {
+        let stat = format!("/proc/{}/stat", cluster.pid(1).as_raw_nonzero());
+        let cpu_ticks = || -> u64 {
+            let text = std::fs::read_to_string(&stat).expect("a running server");
+            let fields = text.rsplit(") ").next().expect("the fields").split(' ');
+            fields.skip(11).take(2).map(|it| it.parse::<u64>().expect("utime, stime")).sum()
+        };
+        let before = cpu_ticks();
+        (0..3000).for_each(|_| assert_eq!(writer.call("SET written 1"), "+OK"));
+        cpu_ticks() - before
+    };
+    let (alone, memory_kib) = (cpu_ticks_of_writes(), cluster.peak_memory_kib(1));
+
+    // The prefixes have hundreds of lengths.
+    let key = |number: usize| format!("w{number}:{}", "x".repeat(number % 500));
+    let watch = |number| watch(&cluster, 1, &format!("FEED {}", key(number)));
+    let mut watchers: Vec<Connection> = (0..WATCHERS).map(watch).collect();
+    let beside = cpu_ticks_of_writes();
+    let grown_kib = cluster.peak_memory_kib(1) - memory_kib;
+    println!("{alone} ticks alone, {beside} beside the watchers, which take {grown_kib} KiB");
+    assert!(beside <= 2 * alone + 5);
+    assert!(grown_kib < WATCHERS * 8);
+    assert!(cluster.threads(1) < 50);
+
+    let mut newcomer = Connection::open(&cluster.address(1));
+    for (number, watcher) in watchers.iter_mut().enumerate().step_by(10) {
+        assert_eq!(newcomer.call(&format!("SET {} 1", key(number))), "+OK");
+        assert_eq!(push(&watcher.line()).1, format!("SET {} 1", key(number)));
+    }
+    cluster.signal(1, Signal::TERM);
+    for watcher in &mut watchers {
+        expect_end(watcher, "is stopping");
+    }
+}
