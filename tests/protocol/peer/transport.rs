@@ -415,6 +415,51 @@ fn the_previous_version_is_supported() {
     assert_eq!(next(&mut inbound).expect("a frame"), frame(7));
 }
 
+/// A history that accepts all, in a cluster at version 2. It remembers what the peer supports.
+#[derive(Default)]
+struct Upgraded(std::sync::atomic::AtomicU32);
+
+impl PeerHistory for Upgraded {
+    fn last_met(&self, _: ServerId) -> Option<Run> {
+        None
+    }
+
+    fn recognise(&self, _: &Identity, _: Option<Run>) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn cluster_versions(&self) -> handshake::ClusterVersions {
+        handshake::ClusterVersions { supported: 2, required: 2 }
+    }
+
+    fn note_cluster_version(&self, _: ServerId, supported: u32) {
+        self.0.store(supported, std::sync::atomic::Ordering::Relaxed);
+    }
+}
+
+/// A server that could not execute the log is refused, whichever side dials.
+#[test]
+fn a_peer_below_the_cluster_version_is_refused() {
+    let (ours, theirs) = (identity("a", 1), identity("a", 2));
+    let dial_with = |at: &str, history: &dyn PeerHistory| {
+        dial(at, None, CONNECT_TIMEOUT, &ours, ServerId(2), history).map_err(|it| it.to_string())
+    };
+    let acceptor = Upgraded::default();
+    let (dialled, inbound) = connect_to(&theirs, &acceptor, |at| dial_with(at, &NoHistory));
+    let words = ["n1 is too old", "the cluster is at version 2"];
+    assert_names(&dialled.expect_err("refused"), &inbound.expect_err("refused"), &words);
+    assert_eq!(acceptor.0.into_inner(), 1);
+
+    let (dialled, _) = connect(|at| dial_with(at, &Upgraded::default()));
+    assert!(dialled.expect_err("refused").contains("n2 is too old"));
+
+    let acceptor = Upgraded::default();
+    let (dialled, inbound) =
+        connect_to(&theirs, &acceptor, |at| dial_with(at, &Upgraded::default()));
+    assert!(dialled.is_ok() && inbound.is_ok());
+    assert_eq!(acceptor.0.into_inner(), 2);
+}
+
 /// S57: a hello with any corrupt byte is refused without a panic.
 #[test]
 fn every_corrupt_hello_is_refused() {
