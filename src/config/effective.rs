@@ -11,8 +11,8 @@ use serde::Serialize;
 use super::paths::{data_directory, expand_home};
 use super::validate::check_address;
 use super::{
-    ClusterFile, ConfigError, Limits, Member, Overrides, PLACEHOLDER_CLUSTER, Storage, Teaching,
-    Timings, Tuning,
+    ClusterFile, ConfigError, ExtraLimits, Limits, Member, Overrides, PLACEHOLDER_CLUSTER, Storage,
+    Teaching, Timings, Tuning,
 };
 
 const DEFAULT_FILE: &str = "cluster.toml";
@@ -39,6 +39,8 @@ pub struct Effective {
     pub raft: Timings,
     /// `[limits]`.
     pub limits: Limits,
+    /// The rest of `[limits]`.
+    pub extra_limits: ExtraLimits,
     /// `[storage]`.
     pub storage: Storage,
     /// `[teaching]`.
@@ -163,6 +165,7 @@ impl Effective {
             data,
             raft: config.raft.clone(),
             limits: config.limits.clone(),
+            extra_limits: config.extra_limits.clone(),
             storage: config.storage.clone(),
             teaching: config.teaching.clone(),
             tuning: config.tuning.clone(),
@@ -236,6 +239,7 @@ impl Effective {
     pub fn settings(&self) -> Vec<(String, String, String)> {
         let mut settings = section_settings("raft", &self.raft);
         settings.extend(section_settings("limits", &self.limits));
+        settings.extend(section_settings("limits", &self.extra_limits));
         settings.extend(section_settings("storage", &self.storage));
         settings.extend(section_settings("teaching", &self.teaching));
         settings.extend(section_settings("tuning", &self.tuning));

@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use serde::Deserialize;
-use toml::de::{DeTable, DeValue};
+use toml::Spanned;
+use toml::de::{DeTable, DeValue, Deserializer};
 
-use super::sections::{Cluster, Limits, Server, Storage, Teaching, Timings, Tuning};
+use super::sections::{Cluster, ExtraLimits, Limits, Server, Storage, Teaching, Timings, Tuning};
 use super::text::{self, Problem, with_lookalike};
 use super::{ConfigError, is_standard_stream, suggest, values};
 
@@ -32,6 +33,9 @@ pub struct ClusterFile {
     /// `[limits]`: limits on a server's load.
     #[serde(default)]
     pub limits: Limits,
+    /// The rest of `[limits]`.
+    #[serde(skip)]
+    pub extra_limits: ExtraLimits,
     /// `[storage]`: the journal and snapshots.
     #[serde(default)]
     pub storage: Storage,
@@ -86,7 +90,7 @@ impl ClusterFile {
             let problem = "it is empty, or has only comments".to_owned();
             return Err(ConfigError::Invalid { file: path.to_owned(), problem });
         }
-        let mut file: ClusterFile = toml::from_str(&text).map_err(|it| explain(it, &text))?;
+        let mut file = deserialize(&text).map_err(|it| explain(it, &text))?;
         file.raw = toml::from_str(&text).map_err(|error| explain(error, &text))?;
         file.path = path.to_owned();
         file.validate()?;
@@ -108,6 +112,19 @@ pub(super) fn members(servers: &[Server]) -> Vec<Member> {
     let mut members: Vec<Member> = servers.iter().map(member).collect();
     members.sort_by_key(|member| member.id);
     members
+}
+
+/// Deserializes the file, dividing the keys of `[limits]` between its two structs.
+fn deserialize(text: &str) -> Result<ClusterFile, toml::de::Error> {
+    let mut document = DeTable::parse(text)?;
+    let mut extra = Spanned::new(document.span(), DeTable::new());
+    if let Some(DeValue::Table(limits)) = document.get_mut().get_mut("limits").map(Spanned::get_mut)
+    {
+        let entries = suggest::extra_limits().filter_map(|key| limits.remove_entry(key));
+        extra.get_mut().extend(entries);
+    }
+    let file = ClusterFile::deserialize(Deserializer::from(document))?;
+    Ok(ClusterFile { extra_limits: ExtraLimits::deserialize(Deserializer::from(extra))?, ..file })
 }
 
 /// A running server reads its file again to find new peers. Standard input can be read only once,

@@ -34,7 +34,7 @@ pub use error::ConfigError;
 pub use file::{ClusterFile, Member, PLACEHOLDER_CLUSTER};
 pub use overrides::{ENVIRONMENT_PREFIX, Overrides};
 pub use paths::{expand_home, is_standard_stream};
-pub use sections::{Cluster, Limits, Server, Storage, Teaching, Timings, Tuning};
+pub use sections::{Cluster, ExtraLimits, Limits, Server, Storage, Teaching, Timings, Tuning};
 pub use units::{parse_bytes, parse_duration, parse_server_id};
 
 #[cfg(test)]

@@ -59,7 +59,8 @@ pub struct Limits {
     pub reply_bytes: usize,
     /// Bytes of unread replies per connection at which the server stops reading from it.
     pub unread_reply_bytes: usize,
-    /// Total bytes of pending requests on one server. Further requests get `TRYAGAIN`.
+    /// Total bytes of pending requests on one server. Further requests wait their turn, and get
+    /// `TRYAGAIN` if it comes too late.
     pub gateway_bytes: usize,
     /// Bytes of log on the leader that may be unapplied or not yet durable.
     pub uncommitted_bytes: usize,
@@ -67,6 +68,17 @@ pub struct Limits {
     pub feed_history_bytes: usize,
     /// Approximate memory limit for keys and values, in bytes. 0 means a third of all memory.
     pub store_bytes: u64,
+}
+
+/// More keys of `[limits]`. Programs construct [`Limits`] by naming its fields, so it gets no new
+/// ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ExtraLimits {
+    /// Memory for the requests, transactions and replies of all connections together, in bytes.
+    /// 0 means an eighth of all memory, up to a default.
+    pub client_memory_bytes: usize,
 }
 
 /// `[storage]`.

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use serde::Serialize;
 
-use super::{Limits, Storage, Teaching, Timings, Tuning};
+use super::{ExtraLimits, Limits, Storage, Teaching, Timings, Tuning};
 
 /// The known word with the smallest edit distance to `word`, if it is close enough to be a typo.
 pub(super) fn nearest<'a>(word: &str, known: &[&'a str]) -> Option<&'a str> {
@@ -18,15 +18,26 @@ static DEFAULTS: LazyLock<toml::Table> = LazyLock::new(|| {
     fn table(section: impl Serialize) -> toml::Value {
         toml::Value::try_from(section).expect("every section serializes to a TOML table")
     }
+    let mut limits = table(Limits::default());
+    limits.as_table_mut().expect("it is a section").extend(EXTRA_LIMITS.clone());
     let sections = [
         ("raft", table(Timings::default())),
-        ("limits", table(Limits::default())),
+        ("limits", limits),
         ("storage", table(Storage::default())),
         ("teaching", table(Teaching::default())),
         ("tuning", table(Tuning::default())),
     ];
     sections.into_iter().map(|(name, section)| (name.to_owned(), section)).collect()
 });
+
+static EXTRA_LIMITS: LazyLock<toml::Table> = LazyLock::new(|| {
+    toml::Table::try_from(ExtraLimits::default()).expect("every section serializes to a TOML table")
+});
+
+/// The keys of `[limits]` that belong to [`ExtraLimits`].
+pub(super) fn extra_limits() -> impl Iterator<Item = &'static str> {
+    EXTRA_LIMITS.keys().map(String::as_str)
+}
 
 const SERVER_KEYS: [&str; 5] = ["client", "peer", "client_listen", "peer_listen", "data"];
 
@@ -55,6 +66,13 @@ fn all_keys() -> Vec<(&'static str, String)> {
 
 /// Explains a key that is not among the `valid` ones of the section that it is in.
 pub(super) fn unknown_key(key: &str, valid: &[&str]) -> String {
+    let mut valid = valid.to_vec();
+    if valid.first().is_some_and(|key| is_setting("limits", key)) {
+        for key in extra_limits() {
+            valid.push(key);
+        }
+    }
+    let valid = valid.as_slice();
     let all = all_keys();
     let section_of = |key: &str| all.iter().find(|(known, _)| *known == key).map(|(_, it)| it);
     if let Some(section) = section_of(key) {

@@ -198,6 +198,26 @@ fn the_printed_configuration_reads_back() {
 }
 
 #[test]
+fn an_extra_limit_is_read_like_any_other_key_of_its_section() {
+    let text = with("[limits]\nconnections = 9\nclient_memory_bytes = \"64MiB\"");
+    let (_directory, file) = file_with(&text);
+    let found = effective(&overrides(&file, 1), &Overrides::default(), false).expect("it is valid");
+    assert_eq!((found.limits.connections, found.extra_limits.client_memory_bytes), (9, 64 << 20));
+    assert_eq!(found.origin("limits.client_memory_bytes"), Some(Origin::File));
+    let again = parse(&found.to_lines().join("\n")).expect("it is a cluster.toml");
+    assert_eq!(again.extra_limits, found.extra_limits);
+    for (setting, expected) in [
+        ("[limits]\nclient_memory_bytes = 5", "one full request"),
+        ("[limits]\nclient_memory_bytes = true", "`client_memory_bytes`: invalid type"),
+        ("[limits]\nclient_memory_byte = 0", "did you mean `client_memory_bytes`?"),
+        ("[storage]\nclient_memory_bytes = 0", "it belongs in [limits]"),
+    ] {
+        let problem = problem(&with(setting));
+        assert!(problem.contains(expected), "{problem}");
+    }
+}
+
+#[test]
 fn fast_paths_are_on_unless_the_file_turns_them_off() {
     for (text, is_on, line) in [
         ("", true, "fast_paths = true # default"),

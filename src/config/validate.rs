@@ -106,6 +106,9 @@ impl ClusterFile {
         at_least("[limits] unread_reply_bytes", unread, one_reply, "one full reply")?;
         at_least("[limits] gateway_bytes", gateway, one_request, "one full request")?;
         at_least("[limits] uncommitted_bytes", uncommitted, one_request, "one full request")?;
+        if let memory @ 1.. = self.extra_limits.client_memory_bytes as u64 {
+            at_least("[limits] client_memory_bytes", memory, one_request, "one full request")?;
+        }
         self.check_request_limits()
     }
 

@@ -23,6 +23,9 @@ pub const PIPELINE_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// The server stops reading from a connection whose unread replies reach this size.
 pub const UNREAD_REPLY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
+/// The default memory budget of all connections together, on a machine with enough memory.
+pub(crate) const CLIENT_MEMORY_BYTES_MAX: usize = 128 * 1024 * 1024;
+
 /// Maximum total size of the requests pending in a gateway. Beyond it a request waits, and is
 /// refused with TRYAGAIN if its turn does not come well before its deadline.
 pub const GATEWAY_BYTES_MAX: usize = 64 * 1024 * 1024;

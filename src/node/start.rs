@@ -6,7 +6,7 @@ use std::time::Instant;
 use crossbeam_channel::{Sender, bounded};
 use parking_lot::Mutex;
 
-use super::client::{Clients, PollQueue};
+use super::client::{Clients, MemoryBudget, PollQueue};
 use super::context::Node;
 use super::error::{ServeError, ShutdownReason};
 use super::lifecycle::descriptors::Budget;
@@ -27,7 +27,7 @@ use super::threads::peer_acceptor::PeerAcceptor;
 use super::threads::peer_sender::PeerSender;
 use super::threads::segment_worker::SegmentWorker;
 use super::threads::snapshotter::Snapshotter;
-use super::threads::{applier, discovery, ticker};
+use super::threads::{applier, client_memory, discovery, ticker};
 use crate::config::Effective;
 use crate::kv::cluster::ClusterVersion;
 use crate::server::StoreStats;
@@ -45,6 +45,7 @@ pub fn start_threads(
     // The channels.
     let (log_writer, log_writer_wakeups) = notifier();
     let (snapshotter, snapshotter_wakeups) = notifier();
+    let (memory_monitor, memory_wakeups) = notifier();
     let (applier, apply_batches) = bounded(1);
     let (discovery, connected_peers) = bounded(config.members.len());
     let (poller, poll_queue) = create_poller(config)?.unzip();
@@ -53,7 +54,9 @@ pub fn start_threads(
 
     // The shared state, and what only one thread owns.
     let budget = Budget::new(config.limits.connections, config.members.len() - 1);
-    let node = Arc::new(build_node(config, state, channels.clone(), poll_queue, budget));
+    let memory = MemoryBudget::new(options::client_memory_bytes(config), memory_monitor);
+    let clients = Clients::new(config.limits.clone(), budget.clients, memory);
+    let node = Arc::new(build_node(config, state, channels.clone(), poll_queue, clients));
     let Storage { journal, format, journal_disk, snapshots, snapshot_urgency } = storage;
     let disk_monitor = options::disk_monitor(config, budget.recycled_segments, snapshot_urgency);
     let throttle = Throttle::Considerate(disk_monitor.space_urgency());
@@ -82,6 +85,7 @@ pub fn start_threads(
     start(&node, "peer-accept", move |node| {
         PeerAcceptor::new(node, budget.handshakes, discovery).run(peer_listener);
     })?;
+    start(&node, "client-memory", move |node| client_memory::run(&node, &memory_wakeups))?;
     if let Some(poller) = poller {
         start(&node, "client-poller", |node| poller.run(&node))?;
     }
@@ -107,7 +111,7 @@ fn build_node(
     state: RecoveredState,
     channels: Channels,
     poller: Option<PollQueue>,
-    budget: Budget,
+    clients: Clients,
 ) -> Node {
     let RecoveredState { mut server, state_machine, identity, known_peers, founding, snapshot } =
         state;
@@ -139,7 +143,7 @@ fn build_node(
         server,
         changes: ChangeBuffer::new(state_machine.applied_index(), config.limits.feed_history_bytes),
         state_machine: Mutex::new(state_machine),
-        clients: Clients::new(config.limits.clone(), budget.clients),
+        clients,
         poller: poller.map(Arc::new),
         peers,
         links,

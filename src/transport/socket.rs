@@ -86,6 +86,23 @@ pub fn receive_more_nonblocking(stream: &TcpStream, buffer: &mut Vec<u8>) -> io:
     Ok(retry_on_intr(|| recv(stream, spare_capacity(buffer), RecvFlags::DONTWAIT))?.1)
 }
 
+/// Like [`receive_nonblocking`], but appends up to `bytes_max` bytes to `buffer`.
+pub(crate) fn receive_at_most_nonblocking(
+    stream: &TcpStream,
+    buffer: &mut Vec<u8>,
+    bytes_max: usize,
+) -> io::Result<usize> {
+    let start = buffer.len();
+    buffer.reserve_exact(bytes_max);
+    if buffer.capacity() == start + bytes_max {
+        return receive_more_nonblocking(stream, buffer); // needs no zeroing
+    }
+    buffer.resize(start + bytes_max, 0);
+    let result = receive_nonblocking(stream, &mut buffer[start..]);
+    buffer.truncate(start + result.as_ref().map_or(0, |bytes| *bytes));
+    result
+}
+
 /// [`receive_nonblocking`] as an [`io::Read`].
 #[derive(Debug)]
 pub struct Nonblocking<'a>(pub &'a TcpStream);
@@ -96,11 +113,16 @@ impl io::Read for Nonblocking<'_> {
     }
 }
 
+/// Whether a read would return at once: with bytes, the end of the input or an error.
+pub(crate) fn has_input(stream: &TcpStream) -> bool {
+    let flags = RecvFlags::PEEK | RecvFlags::DONTWAIT;
+    !matches!(recv(stream, &mut [0_u8; 1], flags), Err(Errno::AGAIN | Errno::INTR))
+}
+
 /// Whether an outgoing peer connection is still open. The peer never writes on it, so anything
 /// readable is its end or an error.
 pub fn is_open(stream: &TcpStream) -> bool {
-    let flags = RecvFlags::PEEK | RecvFlags::DONTWAIT;
-    matches!(recv(stream, &mut [0_u8; 1], flags), Err(Errno::AGAIN | Errno::INTR))
+    !has_input(stream)
 }
 
 /// Shuts down both directions. An error only means that the connection had already ended.

@@ -1,6 +1,8 @@
 //! Clients that do not read their replies cannot exhaust a server's memory. These tests read
 //! `/proc`.
 
+mod budget;
+
 use std::time::{Duration, Instant};
 
 use crate::support::{Cluster, Connection, LEADER_TIMEOUT, wait_for};

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Resource, getrlimit};
 
-use crate::support::{Cluster, Connection, REPLY_TIMEOUT};
+use crate::support::{Cluster, Connection, REPLY_TIMEOUT, StopOnDrop};
 
 /// Three servers with long election and request timeouts. An election then means that heartbeats
 /// were starved for seconds, not that the machine stalled briefly.
@@ -107,9 +107,27 @@ fn closed_loop_clients(address: &str, during: Duration) -> Vec<Duration> {
     latencies
 }
 
-/// S87: 64 clients flood the leader. There is no election, each request is done or refused, and the
-/// followers' memory does not grow over time. The leader's memory fluctuates, because it retains
-/// the log for a lagging follower, so it is checked against a fixed bound.
+/// Watches a flooded server for `during`. Returns the most log that it has kept in memory, in KiB.
+fn peak_log_kib(server: &mut Connection, during: Duration) -> usize {
+    /// Three of the flood's SETs are merged into one entry.
+    const ENTRY_KIB: usize = 12;
+    let (started, mut entries_max) = (Instant::now(), 0);
+    while started.elapsed() < during {
+        let info = server.request("INFO raft");
+        let index = |name: &str| -> usize {
+            let value = info.iter().find_map(|line| line.strip_prefix(name)?.parse().ok());
+            value.unwrap_or_else(|| panic!("no {name} in {info:?}"))
+        };
+        let entries = index("+raft_last_index:").saturating_sub(index("+raft_first_index:"));
+        entries_max = entries_max.max(entries);
+        thread::sleep(Duration::from_millis(20));
+    }
+    entries_max * ENTRY_KIB
+}
+
+/// S87: 64 clients flood the leader. There is no election, each request is done or refused, and no
+/// server's memory grows over time. The leader retains the log for a lagging follower, so it may
+/// grow by as much as that log was seen to grow, within a fixed bound.
 #[test]
 #[ignore = "slow, and needs the whole machine"]
 fn memory_stays_bounded_under_overload() {
@@ -121,12 +139,14 @@ fn memory_stays_bounded_under_overload() {
     let (before, address) = (term(&cluster), cluster.address(leader));
     let peaks = || [1, 2, 3].map(|id| cluster.peak_memory_kib(id));
     let stop = AtomicBool::new(false);
-    let (halfway, replies) = thread::scope(|scope| {
+    let mut observer = Connection::open(&address);
+    let (halfway, log_growth_kib, replies) = thread::scope(|scope| {
         let clients: Vec<_> =
             (0..64).map(|_| scope.spawn(|| flood(&address, 4096, &stop))).collect();
-        thread::sleep(Duration::from_secs(15));
+        let _stop_on_panic = StopOnDrop(&stop);
+        let early_log_kib = peak_log_kib(&mut observer, Duration::from_secs(15));
         let halfway = peaks();
-        thread::sleep(Duration::from_secs(15));
+        let late_log_kib = peak_log_kib(&mut observer, Duration::from_secs(15));
         stop.store(true, Ordering::Relaxed);
         let mut all = BTreeMap::new();
         for (word, times) in
@@ -134,12 +154,13 @@ fn memory_stays_bounded_under_overload() {
         {
             *all.entry(word).or_default() += times;
         }
-        (halfway, all)
+        (halfway, late_log_kib.saturating_sub(early_log_kib), all)
     });
-    println!("{replies:?}; KiB: {halfway:?}, then {:?}", peaks());
+    println!("{replies:?}; KiB: {halfway:?}, then {:?}; log: +{log_growth_kib}", peaks());
     check(&replies);
     for (id, (half, whole)) in (1..).zip(halfway.into_iter().zip(peaks())) {
-        let limit = if id == leader { 512 * 1024 } else { half + 100 * 1024 };
+        let limit = half + 100 * 1024;
+        let limit = if id == leader { (limit + log_growth_kib).min(512 * 1024) } else { limit };
         assert!(whole < limit, "server {id}: {half} KiB, and {whole} later");
     }
     assert_eq!(term(&cluster), before, "no election");

@@ -4,6 +4,7 @@
 mod compat;
 mod errors;
 mod grammar;
+mod oversized;
 mod peer;
 mod resp;
 mod saved_files;

@@ -118,7 +118,7 @@ impl Command {
     }
 
     /// An estimate, not a bound: most values are shorter and some are longer.
-    fn allocation_bytes(&self) -> usize {
+    pub(crate) fn allocation_bytes(&self) -> usize {
         match self {
             Command::Append { .. }
             | Command::SetRange { .. }

@@ -15,6 +15,9 @@ use crate::node::shared::notifier::Notifier;
 /// The most that is passed to one write call.
 const WRITE_BYTES_MAX: usize = 256 * 1024;
 
+/// The same for a write that can block, and so keep its buffer, unless memory is plentiful.
+const BLOCKING_WRITE_BYTES_MAX: usize = 16 * 1024;
+
 /// An open client connection.
 pub struct Client {
     /// Never reused while the process runs.
@@ -71,7 +74,10 @@ impl Client {
 
     /// Locks the connection. `access` must not lock the server or do I/O.
     pub fn with_connection<R>(&self, access: impl FnOnce(&mut Connection) -> R) -> R {
-        access(&mut self.state.lock().connection)
+        let connection = &mut self.state.lock().connection;
+        let result = access(connection);
+        connection.charge_memory();
+        result
     }
 
     /// Takes the gateway's answers. The caller then wakes the driver.
@@ -122,19 +128,27 @@ impl Client {
         if state.is_writing {
             return Flushed::Done; // that thread will see the new output
         }
-        if state.connection.wants_changes() {
+        if state.connection.wants_changes() && state.connection.reserve_for_changes() {
             let page = changes.read(self.id);
             if page.is_err() {
                 log::warn!("closing client {}: it has fallen behind its feed", self.address);
             }
             state.connection.push_changes(page);
+            state.connection.release_reservation();
+            state.connection.charge_memory();
         }
-        let output = state.connection.output();
-        if output.is_empty() {
+        if state.connection.unsent_bytes() == 0 {
             return if state.connection.wants_changes() { Flushed::More } else { Flushed::Done };
         }
-        buffer.clear();
-        buffer.extend_from_slice(&output[..output.len().min(WRITE_BYTES_MAX)]);
+        let can_block = matches!(state.driver, Driver::Blocking { .. });
+        let connection = &mut state.connection;
+        let is_short = can_block && !connection.is_memory_plentiful();
+        connection
+            .copy_output(buffer, if is_short { BLOCKING_WRITE_BYTES_MAX } else { WRITE_BYTES_MAX });
+        if can_block {
+            connection.set_write_buffer_bytes(buffer.len());
+            connection.charge_memory();
+        }
         state.is_writing = true;
         drop(state);
         self.finish_write(write(&self.socket, buffer))
@@ -144,11 +158,19 @@ impl Client {
         let mut state = self.state.lock();
         state.is_writing = false;
         let connection = &mut state.connection;
-        match written.map_err(|error| error.kind()) {
-            Ok(0) | Err(ErrorKind::WouldBlock | ErrorKind::TimedOut) => return Flushed::Stalled,
+        let written = written.map_err(|error| error.kind());
+        let is_stalled =
+            matches!(written, Ok(0) | Err(ErrorKind::WouldBlock | ErrorKind::TimedOut));
+        match written {
+            _ if is_stalled => {}
             Ok(bytes) => connection.consume(bytes),
             Err(ErrorKind::Interrupted) => {}
             Err(_) => connection.abort(),
+        }
+        connection.set_write_buffer_bytes(0);
+        connection.charge_memory();
+        if is_stalled {
+            return Flushed::Stalled;
         }
         if connection.is_closed() {
             self.shut_down_socket();

@@ -5,20 +5,25 @@
 //! is a state of that machine, so waiting needs no thread.
 //!
 //! A [`Client`] joins a connection to its socket and to its driver, the threads that read and write
-//! that socket. [`Clients`] is the table in which an answer finds its client.
+//! that socket. [`Clients`] is the table in which an answer finds its client. All connections
+//! share one [`MemoryBudget`].
 
 mod answer;
 mod coalesce;
 mod connection;
+mod estimate;
 mod half_close;
 mod handle;
+mod memory;
+mod output;
 mod poll_queue;
 mod registry;
 mod reply_queue;
 mod scripts;
 
-pub use self::connection::{Action, Command, Connection, Submission};
+pub use self::connection::{Action, Command, Connection, Stall, Submission};
 pub use self::handle::{Client, Flushed, wake_all};
+pub use self::memory::MemoryBudget;
 pub use self::poll_queue::{PollEvent, PollQueue};
 pub use self::registry::Clients;
 pub use self::scripts::Scripts;

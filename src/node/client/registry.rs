@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::RwLock;
 
-use super::{Client, Connection, Scripts};
+use super::{Client, Connection, MemoryBudget, Scripts};
 use crate::config::Limits;
 use crate::gateway::{Answered, ClientId};
 use crate::limits::CONNECTIONS_FOR_OPERATORS;
@@ -18,6 +18,7 @@ pub struct Clients {
     open: RwLock<HashMap<ClientId, Arc<Client>>>,
     connections_max: usize,
     limits: Limits,
+    memory: Arc<MemoryBudget>,
     scripts: Arc<Scripts>,
     connections_total: AtomicU64,
     requests_total: AtomicU64,
@@ -25,11 +26,12 @@ pub struct Clients {
 
 impl Clients {
     /// An empty table. `connections_max` may be lower than configured, for lack of descriptors.
-    pub fn new(limits: Limits, connections_max: usize) -> Clients {
+    pub fn new(limits: Limits, connections_max: usize, memory: Arc<MemoryBudget>) -> Clients {
         Clients {
             open: RwLock::default(),
             connections_max,
             limits,
+            memory,
             scripts: Arc::default(),
             connections_total: AtomicU64::new(0),
             requests_total: AtomicU64::new(0),
@@ -41,7 +43,8 @@ impl Clients {
         let id = ClientId(self.connections_total.fetch_add(1, Ordering::Relaxed) + 1);
         let (limits, scripts) = (protocol_limits(&self.limits), Arc::clone(&self.scripts));
         let session = Session::new(id.0, address.to_string(), limits, scripts);
-        Arc::new(Client::new(id, address, socket, Connection::new(id, session, &self.limits)))
+        let connection = Connection::new(id, session, &self.limits, &self.memory);
+        Arc::new(Client::new(id, address, socket, connection))
     }
 
     /// Adds a client unless the table is full. The last few places are reserved for this host, so
@@ -85,7 +88,8 @@ impl Clients {
         clients
     }
 
-    fn get(&self, client: ClientId) -> Option<Arc<Client>> {
+    /// The client with this id, unless it has been closed.
+    pub fn get(&self, client: ClientId) -> Option<Arc<Client>> {
         self.open.read().get(&client).cloned()
     }
 
@@ -104,6 +108,11 @@ impl Clients {
     /// How many connections may be open.
     pub fn connections_max(&self) -> usize {
         self.connections_max
+    }
+
+    /// The memory budget of all connections.
+    pub fn memory(&self) -> &MemoryBudget {
+        &self.memory
     }
 
     /// Adds to the total of requests.

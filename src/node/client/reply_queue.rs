@@ -1,23 +1,25 @@
 //! One connection's replies, in the order of its requests.
 //!
-//! Each request reserves a place when it is parsed. Replies arrive in any order, and are encoded
-//! into the output buffer once all earlier ones have been.
-//!
-//! While the output buffer is over its limit, replies stay in their places. They take little memory
-//! there, because most only point to values in the store. The others are accounted for before they
-//! are executed (`Query::reply_bytes_max`).
+//! Each request reserves a place when it is parsed. Replies arrive in any order, and move to the
+//! [`Output`] once all earlier ones have. A large reply that must wait is encoded in its place, so
+//! that its memory is known and charged.
 
 use std::collections::VecDeque;
 use std::iter;
+use std::sync::Arc;
 
+use super::memory::MemoryBudget;
+use super::output::Output;
 use crate::config::Limits;
 use crate::gateway::Slot;
+use crate::protocol::wire::Sink;
 use crate::protocol::{CloseReason, Protocol, Reply};
 
-/// What an idle connection may keep allocated. Thousands of connections may each have had one large
-/// reply or one long pipeline.
-const IDLE_OUTPUT_BYTES_MAX: usize = 16 * 1024;
-const IDLE_PLACES_MAX: usize = 64;
+/// The places that an idle connection keeps allocated, as part of its fixed cost.
+const IDLE_PLACES_MAX: usize = 16;
+
+/// The memory of a request apart from its arguments: its place, a short reply, the gateway's state.
+const PLACE_BYTES: usize = 256;
 
 /// The replies that a client has not received yet.
 pub struct ReplyQueue {
@@ -26,9 +28,9 @@ pub struct ReplyQueue {
     places: VecDeque<Place>,
     /// The sum of `Place::bytes`.
     places_bytes: usize,
-    /// Encoded replies, of which the first `written` bytes have been sent.
-    output: Vec<u8>,
-    written: usize,
+    /// The sum of `Output::shared_bytes` in the places.
+    places_shared_bytes: usize,
+    output: Output,
     places_max: usize,
     places_bytes_max: usize,
     output_bytes_max: usize,
@@ -52,17 +54,19 @@ pub enum Response {
     Reply(Reply),
     /// The last message before the connection is closed.
     Close(CloseReason),
+    /// A large reply that waits for an earlier one.
+    Encoded(Box<Output>),
 }
 
 impl ReplyQueue {
     /// An empty queue.
-    pub fn new(limits: &Limits) -> ReplyQueue {
+    pub fn new(limits: &Limits, budget: &Arc<MemoryBudget>) -> ReplyQueue {
         ReplyQueue {
             first_slot: 0,
             places: VecDeque::new(),
             places_bytes: 0,
-            output: Vec::new(),
-            written: 0,
+            places_shared_bytes: 0,
+            output: Output::new(budget),
             places_max: limits.pipeline_commands,
             places_bytes_max: limits.pipeline_bytes,
             output_bytes_max: limits.unread_reply_bytes,
@@ -71,18 +75,20 @@ impl ReplyQueue {
 
     /// Whether another request may be parsed. This is the connection's backpressure.
     pub fn has_capacity(&self) -> bool {
-        let is_holding_back = self.places.front().is_some_and(|place| place.response.is_some());
         self.places.len() < self.places_max
             && self.places_bytes < self.places_bytes_max
-            && !is_holding_back
+            && self.output.unsent_bytes() <= self.output_bytes_max
     }
 
     /// Adds the next request's place, and returns its slot.
     pub fn push(&mut self, place: Place) -> Slot {
         let slot = self.next_slot();
         self.places_bytes += place.bytes;
+        let is_answered = place.response.is_some();
         self.places.push_back(place);
-        self.encode_ready();
+        if is_answered {
+            self.answered(self.places.len() - 1);
+        }
         slot
     }
 
@@ -90,7 +96,8 @@ impl ReplyQueue {
     /// list each, or else all the same reply.
     pub fn complete(&mut self, slot: Slot, reply: Reply) {
         let offset = slot.0.checked_sub(self.first_slot).and_then(|it| usize::try_from(it).ok());
-        let mut places = self.places.range_mut(offset.expect("a request is answered only once")..);
+        let offset = offset.expect("a request is answered only once");
+        let mut places = self.places.range_mut(offset..);
         let first = places.next().expect("a request has its place before it is submitted");
         let mut merged = places.take_while(|place| place.is_merged).peekable();
         match reply {
@@ -104,7 +111,28 @@ impl ReplyQueue {
                 first.response = Some(Response::Reply(reply));
             }
         }
-        self.encode_ready();
+        self.answered(offset);
+    }
+
+    /// The place at `offset` and those merged into it have got their responses.
+    fn answered(&mut self, offset: usize) {
+        if offset == 0 {
+            return self.encode_ready();
+        }
+        let places = self.places.range_mut(offset..).enumerate();
+        for (_, place) in places.take_while(|(number, place)| *number == 0 || place.is_merged) {
+            if let Some(Response::Reply(reply)) = &place.response
+                && reply.bytes() > PLACE_BYTES
+            {
+                let mut encoded = Box::new(self.output.empty());
+                place.protocol.encode_into(reply, &mut *encoded);
+                let unforeseen_bytes = encoded.held_bytes().saturating_sub(place.bytes);
+                place.bytes += unforeseen_bytes;
+                self.places_bytes += unforeseen_bytes;
+                self.places_shared_bytes += encoded.shared_bytes();
+                place.response = Some(Response::Encoded(encoded));
+            }
+        }
     }
 
     /// Whether all replies before `slot` have been encoded.
@@ -124,12 +152,12 @@ impl ReplyQueue {
 
     /// Encodes a message that answers no request, ahead of the replies that are still pending.
     pub fn push_unsolicited(&mut self, protocol: Protocol, message: &Reply) {
-        protocol.encode(message, &mut self.output);
+        protocol.encode_into(message, &mut self.output);
     }
 
     /// Encodes a feed's progress message, like [`push_unsolicited`](Self::push_unsolicited).
     pub fn push_progress(&mut self, protocol: Protocol, resume_from: u64) {
-        protocol.encode_progress(resume_from, &mut self.output);
+        protocol.encode_progress(resume_from, self.output.buffer());
     }
 
     /// Whether every request has been answered and its reply encoded.
@@ -137,43 +165,54 @@ impl ReplyQueue {
         self.places.is_empty()
     }
 
-    /// The bytes that are ready to be sent.
-    pub fn output(&self) -> &[u8] {
-        &self.output[self.written..]
+    /// About how many bytes are ready to be sent; 0 only if there are none.
+    pub fn unsent_bytes(&self) -> usize {
+        self.output.unsent_bytes()
     }
 
-    /// The first `bytes` of [`output`](Self::output) have been sent.
+    /// See [`Output::copy_to`].
+    pub fn copy_output(&mut self, out: &mut Vec<u8>, bytes_max: usize) {
+        self.output.copy_to(out, bytes_max);
+    }
+
+    /// The first `bytes` from [`copy_output`](Self::copy_output) have been sent.
     pub fn consume(&mut self, bytes: usize) {
-        self.written += bytes;
-        // Moving the rest only after half has been sent keeps the copying linear.
-        if self.written >= self.output.len() / 2 {
-            self.output.drain(..self.written);
-            self.written = 0;
-            self.encode_ready();
-        }
-        if self.output.is_empty() && self.places.is_empty() {
-            self.output.shrink_to(IDLE_OUTPUT_BYTES_MAX);
-            self.places.shrink_to(IDLE_PLACES_MAX);
-        }
+        self.output.consume(bytes);
+    }
+
+    /// The memory that must be charged to the connection.
+    pub fn held_bytes(&self) -> usize {
+        self.places_bytes + self.places.len() * PLACE_BYTES + self.output.held_bytes()
+    }
+
+    /// See [`Output::shared_bytes`].
+    pub fn shared_bytes(&self) -> usize {
+        self.places_shared_bytes + self.output.shared_bytes()
     }
 
     /// Drops all replies, because the client is gone.
     pub fn discard(&mut self) {
-        (self.places, self.places_bytes) = (VecDeque::new(), 0);
-        (self.output, self.written) = (Vec::new(), 0);
+        (self.places, self.places_bytes, self.places_shared_bytes) = (VecDeque::new(), 0, 0);
+        self.output = self.output.empty();
     }
 
     fn encode_ready(&mut self) {
-        while self.output.len() <= self.output_bytes_max
-            && let Some(Place { protocol, bytes, response: Some(response), .. }) =
-                self.places.pop_front_if(|place| place.response.is_some())
+        while let Some(Place { protocol, bytes, response: Some(response), .. }) =
+            self.places.pop_front_if(|place| place.response.is_some())
         {
             self.first_slot += 1;
             self.places_bytes -= bytes;
             match response {
-                Response::Reply(reply) => protocol.encode(&reply, &mut self.output),
-                Response::Close(reason) => reason.encode_message(protocol, &mut self.output),
+                Response::Reply(reply) => protocol.encode_into(&reply, &mut self.output),
+                Response::Close(reason) => reason.encode_message(protocol, self.output.buffer()),
+                Response::Encoded(encoded) => {
+                    self.places_shared_bytes -= encoded.shared_bytes();
+                    self.output.append(*encoded);
+                }
             }
+        }
+        if self.places.is_empty() {
+            self.places.shrink_to(IDLE_PLACES_MAX);
         }
     }
 }
@@ -183,19 +222,24 @@ mod tests {
     use super::*;
     use crate::kv::command::Bytes;
 
+    fn queue(limits: &Limits) -> ReplyQueue {
+        ReplyQueue::new(limits, &MemoryBudget::unlimited())
+    }
+
     fn reserve(queue: &mut ReplyQueue, is_merged: bool) -> Slot {
         queue.push(Place { protocol: Protocol::UNKNOWN, bytes: 1, is_merged, response: None })
     }
 
     fn take_output(queue: &mut ReplyQueue) -> String {
-        let output = String::from_utf8_lossy(queue.output()).into_owned();
+        let mut output = Vec::new();
+        queue.copy_output(&mut output, usize::MAX);
         queue.consume(output.len());
-        output
+        String::from_utf8_lossy(&output).into_owned()
     }
 
     #[test]
     fn replies_leave_in_the_order_of_their_requests() {
-        let mut queue = ReplyQueue::new(&Limits::default());
+        let mut queue = queue(&Limits::default());
         let [first, second] = [(); 2].map(|()| reserve(&mut queue, false));
         queue.complete(second, Reply::Integer(2));
         assert_eq!(take_output(&mut queue), "");
@@ -206,7 +250,7 @@ mod tests {
     /// A list that answers a single request, as for MGET, is not split.
     #[test]
     fn each_merged_request_gets_its_own_reply() {
-        let mut queue = ReplyQueue::new(&Limits::default());
+        let mut queue = queue(&Limits::default());
         for is_merged in [false, true, false, true, true, false, false] {
             reserve(&mut queue, is_merged);
         }
@@ -222,26 +266,40 @@ mod tests {
 
     #[test]
     fn unread_replies_stop_the_parsing_until_they_are_sent() {
-        let mut queue = ReplyQueue::new(&Limits { unread_reply_bytes: 4, ..Limits::default() });
+        let mut queue = queue(&Limits { unread_reply_bytes: 5, ..Limits::default() });
         for _ in 0..2 {
             assert!(queue.has_capacity());
             let slot = reserve(&mut queue, false);
             queue.complete(slot, Reply::Ok);
         }
         assert!(!queue.has_capacity());
-        assert_eq!(take_output(&mut queue), "+OK\r\n");
+        assert_eq!(take_output(&mut queue), "+OK\r\n+OK\r\n");
         assert!(queue.has_capacity());
-        assert_eq!(take_output(&mut queue), "+OK\r\n");
+    }
+
+    #[test]
+    fn a_reply_is_charged_while_it_waits_for_an_earlier_one() {
+        let budget = MemoryBudget::unlimited();
+        let mut queue = ReplyQueue::new(&Limits::default(), &budget);
+        let [first, second, _] = [false, false, true].map(|it| reserve(&mut queue, it));
+        let replies =
+            vec![Reply::Lines(vec!["x".repeat(50_000)]), Reply::Value(vec![1; 70_000].into())];
+        queue.complete(second, Reply::List(replies));
+        assert!(queue.held_bytes() > 50_000);
+        assert_eq!((queue.shared_bytes(), budget.used_bytes()), (70_000, 70_000));
+        queue.complete(first, Reply::Ok);
+        assert!(take_output(&mut queue).starts_with("+OK\r\n*1\r\n+xx"));
+        assert_eq!((queue.held_bytes(), queue.shared_bytes(), budget.used_bytes()), (0, 0, 0));
     }
 
     #[test]
     fn an_idle_connection_keeps_little_memory() {
-        let mut queue = ReplyQueue::new(&Limits::default());
+        let mut queue = queue(&Limits::default());
         let slots: Vec<Slot> = (0..1000).map(|_| reserve(&mut queue, false)).collect();
         let reply = Reply::Value(Bytes::from(vec![b'x'; 1000]));
         slots.into_iter().for_each(|slot| queue.complete(slot, reply.clone()));
         assert!(take_output(&mut queue).len() > 1_000_000);
-        assert!(queue.output.capacity() <= IDLE_OUTPUT_BYTES_MAX);
+        assert_eq!(queue.held_bytes(), 0);
         assert!(queue.places.capacity() <= IDLE_PLACES_MAX);
     }
 }

@@ -37,12 +37,16 @@ fn sections(node: &Node) -> [(&'static str, Vec<String>); 8] {
     let status = status(node);
     let store = node.server.read(Server::store);
     let (connections, requests) = node.clients.totals();
+    let client_memory = node.clients.memory();
     let clients = vec![
         format!("connected_clients:{}", status.connections),
         format!("maxclients:{}", node.clients.connections_max()),
         "blocked_clients:0".to_owned(),
         format!("pending_requests:{}", status.pending),
         format!("pending_bytes:{}", status.pending_bytes),
+        format!("client_memory_used:{}", client_memory.used_bytes()),
+        format!("client_memory_limit:{}", client_memory.limit_bytes()),
+        format!("clients_waiting_for_memory:{}", client_memory.waiting()),
     ];
     let memory = vec![
         format!("used_memory:{}", resident_bytes()),
@@ -52,6 +56,7 @@ fn sections(node: &Node) -> [(&'static str, Vec<String>); 8] {
     let stats = vec![
         format!("total_connections_received:{connections}"),
         format!("total_commands_processed:{requests}"),
+        format!("evicted_clients:{}", client_memory.evictions()),
     ];
     // Every server accepts writes, which is what clients mean by master.
     let replication = vec![

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::cgroup;
-use crate::config::{Effective, Member};
+use crate::config::{Effective, Limits, Member};
 use crate::limits::{self, TICK_MS};
 use crate::node::disk_monitor::DiskMonitor;
 use crate::raft::types::ServerId;
@@ -14,6 +14,9 @@ use crate::{gateway, raft};
 /// By default keys and values may take one part in this many of the memory. They exist twice while
 /// a snapshot is installed, or written under heavy overwriting, and the log needs memory too.
 const STORE_MEMORY_SHARE: u64 = 3;
+
+/// By default the client connections may take one part in this many of the memory.
+const CLIENT_MEMORY_SHARE: u64 = 8;
 
 /// The identity that the data directory must have according to the configuration.
 pub fn expected(config: &Effective) -> ExpectedIdentity {
@@ -86,6 +89,21 @@ fn snapshot_options(config: &Effective, memory_bytes: u64) -> raft::SnapshotOpti
     }
 }
 
+/// The memory budget of all client connections.
+pub fn client_memory_bytes(config: &Effective) -> usize {
+    match config.extra_limits.client_memory_bytes {
+        0 => default_client_memory_bytes(&config.limits, memory_bytes(config)),
+        configured => configured,
+    }
+}
+
+fn default_client_memory_bytes(limits: &Limits, memory_bytes: u64) -> usize {
+    let share = usize::try_from(memory_bytes / CLIENT_MEMORY_SHARE).unwrap_or(usize::MAX);
+    // Raised limits on requests or replies need room for a few of the largest at once.
+    let largest = limits.request_bytes.max(limits.reply_bytes);
+    share.min(limits::CLIENT_MEMORY_BYTES_MAX.max(4 * largest)).max(largest)
+}
+
 fn store_bytes_max(configured: u64, memory_bytes: u64) -> u64 {
     if configured > memory_bytes {
         log::warn!("limits.store_bytes is {configured}, which is more than the available memory");
@@ -108,4 +126,17 @@ fn memory_bytes(config: &Effective) -> u64 {
     let machine = Some(system.total_memory()).filter(|bytes| *bytes > 0);
     let limits = machine.into_iter().chain(cgroup::memory_limit_bytes(Path::new("/")));
     limits.min().map_or(u64::MAX, |bytes| bytes / servers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_client_memory_follows_the_machine_and_the_largest_reply() {
+        let mib = |limits: &Limits, memory: u64| default_client_memory_bytes(limits, memory) >> 20;
+        let memories = [16 << 20, 256 << 20, 64 << 30, u64::MAX];
+        assert_eq!(memories.map(|memory| mib(&Limits::default(), memory)), [4, 32, 128, 128]);
+        assert_eq!(mib(&Limits { reply_bytes: 64 << 20, ..Limits::default() }, 64 << 30), 256);
+    }
 }

@@ -187,6 +187,7 @@ mod tests {
     use crate::config::Limits;
     use crate::gateway::{ClientId, Request, Slot};
     use crate::kv::command::Query;
+    use crate::node::client::MemoryBudget;
     use crate::node::shared::testing::Harness;
 
     /// A requested shutdown must not hide the failure from the operator.
@@ -198,8 +199,8 @@ mod tests {
         let (shutdown, reasons) = bounded(1);
         shutdown.send(ShutdownReason::Disk(JournalError::Poisoned)).expect("the channel is empty");
         let start = Instant::now();
-        let result =
-            stop_gracefully(&harness.server, &Clients::new(Limits::default(), 1), &reasons);
+        let clients = Clients::new(Limits::default(), 1, MemoryBudget::unlimited());
+        let result = stop_gracefully(&harness.server, &clients, &reasons);
         assert!(matches!(result, Err(ServeError::Journal(JournalError::Poisoned))));
         assert!(start.elapsed() < SHUTDOWN_TIMEOUT);
     }

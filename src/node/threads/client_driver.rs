@@ -32,6 +32,12 @@ pub fn poller_if_busy(node: &Node) -> Option<&Arc<PollQueue>> {
     node.poller.as_ref().filter(|_| node.clients.count() > BLOCKING_CONNECTIONS_MAX)
 }
 
+/// A limit on the size of the next read from this client, while memory is scarce.
+pub fn read_bytes_max(node: &Node, client: &Client) -> Option<usize> {
+    let is_scarce = node.clients.memory().is_scarce(); // saves locking the connection
+    is_scarce.then(|| client.with_connection(|connection| connection.read_bytes_max()))?
+}
+
 /// Advances the connection with the `received` bytes, and collects its requests for [`submit`].
 pub fn advance(
     node: &Arc<Node>,

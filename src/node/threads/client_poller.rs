@@ -22,7 +22,7 @@ use super::client_driver::{self, Next};
 use crate::gateway::ClientId;
 use crate::node::client::{Client, Connection, Flushed, PollEvent, PollQueue, Submission};
 use crate::node::context::Node;
-use crate::transport::socket::{receive_more_nonblocking, send_nonblocking};
+use crate::transport::socket::{receive_at_most_nonblocking, send_nonblocking};
 
 /// Bytes read from one client per round.
 const READ_BYTES: usize = 64 * 1024;
@@ -76,19 +76,18 @@ impl Entry {
     }
 
     /// Reads once, or reports that the deadline has passed.
-    fn read(&mut self, received: &mut Vec<u8>, now: Instant) {
+    fn read(&mut self, node: &Node, received: &mut Vec<u8>, now: Instant) {
         let is_late = self.read_deadline().is_some_and(|deadline| deadline <= now);
         // Bytes that have already arrived are not late, even if this process was paused.
         if !self.can_read() && !is_late {
             return;
         }
-        received.reserve(READ_BYTES);
         let client = &self.client;
-        match receive_more_nonblocking(&client.socket, received).map_err(|error| error.kind()) {
+        let bytes_max = client_driver::read_bytes_max(node, client).unwrap_or(READ_BYTES);
+        let result = receive_at_most_nonblocking(&client.socket, received, bytes_max);
+        match result.map_err(|error| error.kind()) {
             Ok(0) => client.end_of_input(),
-            Ok(_) => {
-                self.is_readable = self.is_read_closed || received.len() == received.capacity()
-            }
+            Ok(bytes) => self.is_readable = self.is_read_closed || bytes >= bytes_max,
             Err(ErrorKind::WouldBlock) if is_late => {
                 client.with_connection(Connection::read_timed_out);
             }
@@ -230,7 +229,7 @@ impl Poller {
             self.deadlines.remove(&(deadline, id));
         }
         let (received, requests) = (&mut self.received, &mut self.requests);
-        entry.read(received, now);
+        entry.read(node, received, now);
         entry.next = client_driver::advance(node, &entry.client, received, now, requests);
         if entry.next == Next::Close {
             return self.close(node, id);

@@ -54,7 +54,7 @@ fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
         }
         match next {
             Next::Read { deadline } => match client_driver::poller_if_busy(node) {
-                None => input.read(client, deadline, &mut received),
+                None => input.read(node, client, deadline, &mut received),
                 Some(poller) => return client.use_polling_driver(poller),
             },
             Next::Continue => {}
@@ -78,7 +78,13 @@ struct Input {
 
 impl Input {
     /// Blocks until bytes arrive, the input ends, or the deadline passes.
-    fn read(&mut self, client: &Client, deadline: Option<Instant>, received: &mut Vec<u8>) {
+    fn read(
+        &mut self,
+        node: &Node,
+        client: &Client,
+        deadline: Option<Instant>,
+        received: &mut Vec<u8>,
+    ) {
         // A zero timeout is not allowed, and bytes that have already arrived are not late.
         let until = |deadline: Instant| deadline.saturating_duration_since(Instant::now());
         let timeout = deadline.map(|deadline| until(deadline).max(Duration::from_millis(1)));
@@ -89,7 +95,8 @@ impl Input {
         if timeout != self.timeout && client.socket.set_read_timeout(timeout).is_ok() {
             self.timeout = timeout;
         }
-        match (&client.socket).read(&mut self.buffer).map_err(|error| error.kind()) {
+        let bytes_max = client_driver::read_bytes_max(node, client).unwrap_or(READ_BYTES);
+        match (&client.socket).read(&mut self.buffer[..bytes_max]).map_err(|error| error.kind()) {
             Ok(0) => client.end_of_input(),
             Ok(bytes) => received.extend_from_slice(&self.buffer[..bytes]),
             Err(ErrorKind::Interrupted) => {}

@@ -60,6 +60,21 @@ fn info_of(spec: &CommandSpec) -> Reply {
     Reply::List(fields)
 }
 
+/// Whether the argument at `position` of a well-formed request with `count` arguments is a key.
+/// Both numbers include the command name.
+pub(in crate::protocol) fn is_key(name: &[u8], position: usize, count: usize) -> bool {
+    let Some(spec) = super::find(name).filter(|spec| spec.arity.allows(count - 1)) else {
+        return false;
+    };
+    let (first, last, step) = key_positions(spec.arguments);
+    let [position, count] = [position, count].map(|it| i64::try_from(it).unwrap_or(i64::MAX));
+    match last {
+        0 => false,
+        -1 => (count - first) % step == 0 && (position - first) % step == 0,
+        _ => (first..=last).contains(&position),
+    }
+}
+
 /// First key position, last key position and step. 0 means no keys, -1 the last argument.
 fn key_positions(usage: &str) -> (i64, i64, i64) {
     match usage {

@@ -31,6 +31,7 @@ pub use crate::protocol::types::Arity;
 use arguments::Arguments;
 #[doc(hidden)]
 pub use compat::*;
+pub(super) use docs::is_key;
 pub use scripts::{ScriptCache, ScriptKind};
 pub use table::COMMANDS;
 

@@ -12,7 +12,7 @@ mod transaction;
 use std::sync::Arc;
 
 use crate::kv::command::{Bytes, Watch};
-use crate::protocol::commands::ScriptCache;
+use crate::protocol::commands::{self, ScriptCache};
 use crate::protocol::types::{ClientRequest, Limits, Reply};
 use crate::protocol::wire::{CloseReason, Parser, Protocol};
 
@@ -91,7 +91,7 @@ impl Session {
         scripts: Arc<dyn ScriptCache>,
     ) -> Session {
         Session {
-            parser: Parser::new(limits.clone()),
+            parser: Parser::new(limits.clone()).checking_keys(commands::is_key),
             limits,
             scripts,
             client_id,
@@ -184,6 +184,29 @@ impl Session {
     /// The memory held for buffered input and for the transaction, in bytes.
     pub fn held_bytes(&self) -> usize {
         self.parser.held_bytes() + self.transaction.held_bytes()
+    }
+
+    /// The most that the session will hold when its current request and transaction are complete,
+    /// or 0 if neither holds more than `small_bytes` so far.
+    pub(crate) fn peak_bytes(&self, small_bytes: usize) -> usize {
+        let request_bytes = self.parser.peak_bytes(small_bytes);
+        let is_large = self.has_large_transaction(small_bytes);
+        if is_large || request_bytes > 0 && self.transaction.is_open() {
+            request_bytes + self.transaction.peak_bytes(&self.limits)
+        } else {
+            request_bytes
+        }
+    }
+
+    /// Whether the queued commands and watched keys take more than `small_bytes`.
+    pub(crate) fn has_large_transaction(&self, small_bytes: usize) -> bool {
+        self.transaction.held_bytes() > small_bytes
+    }
+
+    /// Ends the input, and frees the partial request and the transaction.
+    pub(crate) fn discard_input(&mut self) {
+        self.parser.stop();
+        self.transaction = Transaction::default();
     }
 
     /// The connection's name, or an empty slice if it has none.

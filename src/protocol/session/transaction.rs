@@ -188,9 +188,18 @@ impl Transaction {
         }
     }
 
+    /// The most that will be held at EXEC, in bytes.
+    pub fn peak_bytes(&self, limits: &Limits) -> usize {
+        let watched = if self.is_open() { self.watched_bytes } else { limits.transaction_bytes };
+        watched + limits.transaction_bytes + limits.transaction_commands * size_of::<Operation>()
+    }
+
     /// The memory held, in bytes.
     pub fn held_bytes(&self) -> usize {
-        let queued = self.queue.as_ref().map_or(0, |queue| queue.bytes);
+        let queued = self
+            .queue
+            .as_ref()
+            .map_or(0, |queue| queue.bytes + queue.operations.capacity() * size_of::<Operation>());
         let restored = self.restored.iter().map(|watch| &watch.key);
         let other_keys = self.pending_keys.iter().chain(&self.unread_keys).chain(restored);
         queued + other_keys.map(watched_key_bytes).sum::<usize>() + self.watched_bytes

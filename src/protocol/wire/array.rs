@@ -5,8 +5,8 @@
 //! argument. It does not recurse, and fragmentation does not affect it. A declared count or length
 //! reserves no memory: vectors grow only as bytes arrive.
 //!
-//! An array that exceeds a limit can be skipped, because its lengths say where it ends. The rest of
-//! it is dropped as it arrives, the client gets TOOBIG, and the connection stays open. Only
+//! An array that exceeds a limit gets TOOBIG as soon as a count or a length shows that. Its lengths
+//! say where it ends, so the rest is dropped as it arrives and the connection stays open. Only
 //! malformed arrays and absurdly large declared sizes close the connection.
 
 use crate::kv::command::{Bytes, parse_integer};
@@ -21,13 +21,20 @@ const NUMBER_LINE_BYTES_MAX: usize = 32;
 /// Longest command name that is kept from a refused request.
 const NAME_BYTES_MAX: usize = 32;
 
+/// Whether the argument at a position is a key, given the command name and the number of arguments.
+/// Both the position and the number count the name.
+pub type IsKey = fn(name: &[u8], position: usize, count: usize) -> bool;
+
 /// A partly received array.
 #[derive(Clone, Debug, Default)]
 pub struct Array {
+    is_key: Option<IsKey>,
     expected: Expected,
     /// Arguments not yet complete, including the current one.
     remaining: usize,
     arguments: Vec<Bytes>,
+    /// The total length of `arguments`.
+    arguments_bytes: usize,
     /// The sum of the declared argument lengths so far.
     declared_bytes: usize,
     consumed_bytes: usize,
@@ -35,6 +42,8 @@ pub struct Array {
     has_name: bool,
     /// The exceeded limit. Once it is set, arguments are dropped.
     too_big: Option<String>,
+    /// [`Progress::Refused`] has been returned.
+    is_reported: bool,
 }
 
 /// Which part of an array comes next.
@@ -57,17 +66,23 @@ enum Expected {
 pub enum Progress {
     /// More bytes are needed.
     Incomplete,
-    /// The array has no elements.
+    /// The array is complete, and has no elements or was refused earlier.
     Empty,
     /// The array is complete.
     Arguments(Vec<Bytes>),
-    /// The array is complete but exceeded a limit. Carries the command name if that was short.
+    /// The array exceeds a limit, and may not be complete yet. Carries the command name if that was
+    /// short.
     Refused(InvalidRequest, Bytes),
     /// The bytes are not a valid array.
     Malformed(Malformed),
 }
 
 impl Array {
+    /// An array of which nothing has been received. With `is_key` it enforces the limit on keys.
+    pub fn new(is_key: Option<IsKey>) -> Array {
+        Array { is_key, ..Array::default() }
+    }
+
     /// Consumes as much as possible from the front of `bytes`, and returns the number consumed.
     pub fn consume(&mut self, bytes: &[u8], limits: &Limits) -> (usize, Progress) {
         let mut used = 0;
@@ -77,6 +92,9 @@ impl Array {
                 Ok(Some(part_bytes)) => used += part_bytes,
                 Err(malformed) => return (used, Progress::Malformed(malformed)),
             }
+            if let Some(refused) = self.take_refusal() {
+                return (used, refused);
+            }
             if self.remaining == 0 {
                 return (used, self.take_result());
             }
@@ -85,8 +103,28 @@ impl Array {
 
     /// Memory that the array holds, in bytes.
     pub fn held_bytes(&self) -> usize {
-        let bodies: usize = self.arguments.iter().map(|argument| argument.len()).sum();
-        bodies + self.arguments.capacity() * size_of::<Bytes>()
+        self.arguments_bytes + self.arguments.capacity() * size_of::<Bytes>()
+    }
+
+    /// The most that the array will hold when it is complete, judging by its headers so far.
+    pub fn held_bytes_max(&self, limits: &Limits) -> usize {
+        if self.too_big.is_some() {
+            return self.held_bytes();
+        }
+        let undeclared = self.remaining - usize::from(self.body_bytes().is_some());
+        let bytes = undeclared.saturating_mul(limits.value_bytes);
+        let bytes = bytes.saturating_add(self.declared_bytes).min(limits.request_bytes);
+        bytes + 2 * (self.arguments.len() + self.remaining) * size_of::<Bytes>()
+    }
+
+    /// The length of the argument that is being received, including its CR LF.
+    pub fn body_bytes(&self) -> Option<usize> {
+        if let Expected::Body(length) = self.expected { Some(length + 2) } else { None }
+    }
+
+    /// Whether arguments are still to come.
+    pub fn has_remainder(&self) -> bool {
+        self.remaining > 0
     }
 
     /// Memory that the request occupies until it is answered, in bytes. 0 if it was dropped.
@@ -94,14 +132,21 @@ impl Array {
         if self.too_big.is_some() { 0 } else { self.consumed_bytes }
     }
 
+    /// Reports an exceeded limit once, as soon as the command name is known.
+    fn take_refusal(&mut self) -> Option<Progress> {
+        let text = self.too_big.as_ref()?;
+        if self.is_reported || !self.has_name || self.body_bytes().is_some() {
+            return None;
+        }
+        self.is_reported = true;
+        let name = self.arguments.pop().unwrap_or_default();
+        Some(Progress::Refused(InvalidRequest::TooBig(text.clone()), name))
+    }
+
     fn take_result(&mut self) -> Progress {
-        match &self.too_big {
-            Some(text) => {
-                let name = self.arguments.pop().unwrap_or_default();
-                Progress::Refused(InvalidRequest::TooBig(text.clone()), name)
-            }
-            None if self.arguments.is_empty() => Progress::Empty,
-            None => Progress::Arguments(std::mem::take(&mut self.arguments)),
+        match self.arguments.is_empty() {
+            true => Progress::Empty,
+            false => Progress::Arguments(std::mem::take(&mut self.arguments)),
         }
     }
 
@@ -163,6 +208,11 @@ impl Array {
         if length > limits.value_bytes {
             let max = limits.value_bytes;
             self.refuse(format!("bytes of an argument: {length}, the limit is {max}"));
+        } else if length > limits.key_bytes && self.expects_key() {
+            let max = limits.key_bytes;
+            self.refuse(format!(
+                "bytes of the key: {length}, the limit is {max} (limits.key_bytes)"
+            ));
         } else if self.declared_bytes > limits.request_bytes {
             let (bytes, max) = (self.declared_bytes, limits.request_bytes);
             self.refuse(format!("bytes of the request: {bytes} or more, the limit is {max}"));
@@ -175,6 +225,14 @@ impl Array {
         Ok(Some(consumed))
     }
 
+    fn expects_key(&self) -> bool {
+        let (Some(is_key), Some(name)) = (self.is_key, self.arguments.first()) else {
+            return false;
+        };
+        let position = self.arguments.len();
+        is_key(name, position, position + self.remaining)
+    }
+
     fn consume_body(&mut self, bytes: &[u8], length: usize) -> Result<Option<usize>, Malformed> {
         let Some(end) = bytes.get(length..length + 2) else {
             return Ok(None);
@@ -183,6 +241,7 @@ impl Array {
             return Err(Malformed::End);
         }
         self.arguments.push(Bytes::from(&bytes[..length]));
+        self.arguments_bytes += length;
         self.next_argument();
         Ok(Some(length + 2))
     }
@@ -208,6 +267,7 @@ impl Array {
         self.arguments.truncate(1);
         self.arguments.shrink_to_fit();
         self.arguments.retain(|name| name.len() <= NAME_BYTES_MAX);
+        self.arguments_bytes = 0;
     }
 }
 

@@ -67,7 +67,7 @@ pub fn encode(reply: &Reply, end: LineEnd, out: &mut Vec<u8>) {
     out.extend_from_slice(end.bytes());
 }
 
-fn encode_number(sigil: u8, number: impl itoa::Integer, out: &mut Vec<u8>) {
+pub(super) fn encode_number(sigil: u8, number: impl itoa::Integer, out: &mut Vec<u8>) {
     out.push(sigil);
     out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
 }
@@ -111,7 +111,7 @@ fn encode_text(text: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Whether the bytes can be printed without quotes.
-fn is_plain(text: &[u8]) -> bool {
+pub(super) fn is_plain(text: &[u8]) -> bool {
     let Some(first) = text.first() else { return false };
     *first != b'"' && (is_printable_ascii(text) || is_readable(text) && !has_ascii_control(text))
 }
@@ -127,7 +127,7 @@ fn has_ascii_control(text: &[u8]) -> bool {
 
 /// Whether this is UTF-8 whose non-ASCII characters can be printed unescaped: none is a line
 /// separator or a control character.
-fn is_readable(text: &[u8]) -> bool {
+pub(super) fn is_readable(text: &[u8]) -> bool {
     let is_control = |character: char| character.is_control() && !character.is_ascii();
     let ends_line = |character| matches!(character, '\u{2028}' | '\u{2029}');
     std::str::from_utf8(text).is_ok_and(|text| {
@@ -139,17 +139,25 @@ fn encode_quoted(text: &[u8], out: &mut Vec<u8>) {
     let is_readable = is_readable(text);
     out.push(b'"');
     for byte in text {
-        match byte {
-            b'"' | b'\\' => out.extend_from_slice(&[b'\\', *byte]),
-            b'\n' => out.extend_from_slice(b"\\n"),
-            b'\r' => out.extend_from_slice(b"\\r"),
-            b'\t' => out.extend_from_slice(b"\\t"),
-            0 => out.extend_from_slice(b"\\0"),
-            byte if byte.is_ascii_control() || !is_readable && !byte.is_ascii() => {
-                out.extend_from_slice(format!("\\x{byte:02x}").as_bytes());
-            }
-            _ => out.push(*byte),
-        }
+        let (sequence, length) = escape(*byte, is_readable);
+        out.extend_from_slice(&sequence[..length]);
     }
     out.push(b'"');
+}
+
+/// The bytes that stand for `byte` between quotes, and their number.
+pub(super) fn escape(byte: u8, is_readable: bool) -> ([u8; 4], usize) {
+    let hex = |digit: u8| b"0123456789abcdef"[usize::from(digit)];
+    let letter = match byte {
+        b'"' | b'\\' => byte,
+        b'\n' => b'n',
+        b'\r' => b'r',
+        b'\t' => b't',
+        0 => b'0',
+        _ if byte.is_ascii_control() || !is_readable && !byte.is_ascii() => {
+            return ([b'\\', b'x', hex(byte >> 4), hex(byte & 15)], 4);
+        }
+        _ => return ([byte; 4], 1),
+    };
+    ([b'\\', letter, 0, 0], 2)
 }

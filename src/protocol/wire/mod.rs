@@ -11,8 +11,10 @@ mod protocol;
 pub mod quoting;
 pub mod resp;
 mod text;
+mod value;
 
 pub use close::{CloseReason, Malformed};
 pub use line::LineEnd;
 pub use parser::{Decoded, DecodedKind, Framing, Parser};
 pub use protocol::Protocol;
+pub(crate) use value::{DeferredValue, Sink};

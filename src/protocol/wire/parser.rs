@@ -2,7 +2,7 @@
 //!
 //! The caller pushes the bytes it has read and pulls requests until there are none left. The result
 //! depends only on the bytes, never on how the network fragmented them, and only complete requests
-//! are returned. The parser buffers at most one request plus the bytes that arrived with it. It
+//! are accepted. The parser buffers at most one request plus the bytes that arrived with it. It
 //! allocates nothing for lengths that a client merely declares (S88).
 //!
 //! The first byte determines the framing: `*` starts a RESP array (see `array`), and any byte that
@@ -13,7 +13,7 @@ use memchr::memchr;
 use crate::kv::command::Bytes;
 use crate::protocol::types::{InvalidRequest, Limits};
 
-use super::array::{Array, Progress};
+use super::array::{Array, IsKey, Progress};
 use super::close::CloseReason;
 use super::line::LineEnd;
 use super::quoting::{self, QuotingError};
@@ -21,12 +21,13 @@ use super::text::{self, BYTE_ORDER_MARK, Line};
 
 /// Buffer capacity that an idle parser keeps. A connection that once sent a huge request must not
 /// hold on to that memory.
-const IDLE_BYTES_MAX: usize = 64 * 1024;
+const IDLE_BYTES_MAX: usize = 512;
 
 /// An incremental request parser.
 #[derive(Clone, Debug)]
 pub struct Parser {
     limits: Limits,
+    is_key: Option<IsKey>,
     buffer: Vec<u8>,
     /// Offset in `buffer` of the next request, or of the next part of an array.
     start: usize,
@@ -82,17 +83,22 @@ pub enum Framing {
 impl Parser {
     /// Creates a parser with an empty buffer.
     pub fn new(limits: Limits) -> Parser {
-        let (buffer, array) = (Vec::new(), None);
         Parser {
             limits,
-            buffer,
+            is_key: None,
+            buffer: Vec::new(),
             start: 0,
             searched: 0,
-            array,
+            array: None,
             closed: false,
             is_lent: false,
             has_explained: false,
         }
+    }
+
+    /// Makes the parser refuse an oversized key in an array from its length.
+    pub(crate) fn checking_keys(self, is_key: IsKey) -> Parser {
+        Parser { is_key: Some(is_key), ..self }
     }
 
     /// Appends received bytes. Call `next` until it returns `None` before pushing again.
@@ -100,9 +106,17 @@ impl Parser {
         if self.closed {
             return;
         }
-        self.buffer.drain(..self.start);
-        self.searched = self.searched.saturating_sub(self.start);
-        self.start = 0;
+        if bytes.is_empty() {
+            return;
+        }
+        self.drop_consumed();
+        // Doubling must not take the buffer far beyond the end of a long argument.
+        if let Some(body_bytes) = self.array.as_ref().and_then(Array::body_bytes)
+            && self.buffer.len() + bytes.len() > self.buffer.capacity()
+        {
+            let capacity = body_bytes.min(2 * self.buffer.capacity());
+            self.buffer.reserve_exact(capacity.saturating_sub(self.buffer.len()).max(bytes.len()));
+        }
         self.buffer.extend_from_slice(bytes);
     }
 
@@ -129,6 +143,10 @@ impl Parser {
             self.searched = self.searched.saturating_sub(self.start);
             self.start = 0;
         }
+        if self.buffer.capacity() > IDLE_BYTES_MAX.max(2 * self.unparsed_bytes()) {
+            self.drop_consumed();
+            self.buffer.shrink_to(IDLE_BYTES_MAX);
+        }
         lent.clear();
     }
 
@@ -151,7 +169,7 @@ impl Parser {
                     return Some(self.close(reason, form));
                 }
                 if *first == b'*' {
-                    self.array = Some(Array::default());
+                    self.array = Some(Array::new(self.is_key));
                 }
             }
             let progress = match &mut self.array {
@@ -198,7 +216,22 @@ impl Parser {
 
     /// The memory that the parser holds, in bytes.
     pub fn held_bytes(&self) -> usize {
-        self.buffer.capacity() + self.array.as_ref().map_or(0, Array::held_bytes)
+        let buffer_bytes =
+            if self.is_lent { self.unparsed_bytes() } else { self.buffer.capacity() };
+        buffer_bytes + self.array.as_ref().map_or(0, Array::held_bytes)
+    }
+
+    /// The most that the partly received request will hold when it is complete, or 0 if it holds no
+    /// more than `small_bytes` so far.
+    pub(crate) fn peak_bytes(&self, small_bytes: usize) -> usize {
+        let (held_bytes, peak_bytes) = match &self.array {
+            Some(array) => {
+                let body_bytes = array.body_bytes().unwrap_or(0).min(self.unparsed_bytes());
+                (array.held_bytes() + body_bytes, array.held_bytes_max(&self.limits))
+            }
+            None => (self.searched.saturating_sub(self.start), 2 * self.limits.line_bytes),
+        };
+        if held_bytes > small_bytes { peak_bytes } else { 0 }
     }
 
     /// Ends the input: drops the buffered bytes and ignores later ones.
@@ -206,6 +239,16 @@ impl Parser {
         self.closed = true;
         self.buffer = Vec::new();
         (self.start, self.searched, self.array) = (0, 0, None);
+    }
+
+    fn unparsed_bytes(&self) -> usize {
+        self.buffer.len() - self.start
+    }
+
+    fn drop_consumed(&mut self) {
+        self.buffer.drain(..self.start);
+        self.searched = self.searched.saturating_sub(self.start);
+        self.start = 0;
     }
 
     fn next_array(&mut self) -> Attempt {
@@ -229,7 +272,9 @@ impl Parser {
             Progress::Refused(wrong, word) => DecodedKind::Wrong { wrong, word },
         };
         let bytes = array.kept_bytes();
-        self.array = None;
+        if !array.has_remainder() {
+            self.array = None;
+        }
         Attempt::Decoded(Decoded { what, form: Framing::Array, bytes })
     }
 
@@ -304,7 +349,9 @@ impl Parser {
     fn shrink_if_idle(&mut self) {
         if self.start == self.buffer.len() {
             self.buffer.clear();
-            self.buffer.shrink_to(IDLE_BYTES_MAX);
+            if !self.is_lent {
+                self.buffer.shrink_to(IDLE_BYTES_MAX);
+            }
             (self.start, self.searched) = (0, 0);
         }
     }

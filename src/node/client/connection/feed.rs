@@ -60,7 +60,8 @@ impl Connection {
         };
         self.feed.as_ref().is_some_and(is_ready)
             && !self.is_closed()
-            && self.output().len() <= UNSENT_BYTES_MAX
+            && self.unsent_bytes() <= UNSENT_BYTES_MAX
+            && !self.memory.is_waiting()
     }
 
     /// Takes what the driver has read. A client that has fallen too far behind, or whose server

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!            advance                              complete
-//! bytes ──▶ [ parse ] ──▶ requests ··· answers ──▶ [ reply queue ] ──▶ output, consume
+//! bytes ──▶ [ parse ] ──▶ requests ··· answers ──▶ [ reply queue ] ──▶ copy_output, consume
 //! ```
 //!
 //! The driver calls [`Connection::advance`] with whatever it has read, submits the requests that
@@ -13,17 +13,22 @@
 //! ```
 
 mod feed;
+mod memory;
 mod parse;
 mod pipeline;
 #[cfg(test)]
 mod tests;
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use self::feed::Feed;
+use self::memory::Memory;
+pub use self::memory::Stall;
 use self::pipeline::Pipeline;
 use super::answer::to_reply;
+use super::memory::MemoryBudget;
 use super::reply_queue::{Place, ReplyQueue, Response};
 use crate::config::Limits;
 use crate::gateway::{self, Answer, ClientId, Slot};
@@ -46,7 +51,7 @@ pub enum Action {
     Read { deadline: Option<Instant> },
     /// Call `advance` again, after other connections have had their turn.
     Continue,
-    /// Do not read until an answer has arrived or output has been sent.
+    /// Do not read until an answer has arrived, output has been sent or memory has been granted.
     Wait,
     /// Execute this command and pass its reply to `complete_command`.
     Execute(Box<Command>),
@@ -74,6 +79,7 @@ pub struct Connection {
     id: ClientId,
     session: Session,
     replies: ReplyQueue,
+    memory: Memory,
     phase: Phase,
     blocked: Option<Blocked>,
     pipeline: Pipeline,
@@ -121,11 +127,17 @@ enum Blocked {
 
 impl Connection {
     /// A connection on which nothing has been received yet.
-    pub fn new(id: ClientId, session: Session, limits: &Limits) -> Connection {
+    pub fn new(
+        id: ClientId,
+        session: Session,
+        limits: &Limits,
+        budget: &Arc<MemoryBudget>,
+    ) -> Connection {
         Connection {
             id,
             session,
-            replies: ReplyQueue::new(limits),
+            replies: ReplyQueue::new(limits, budget),
+            memory: Memory::new(budget, id, limits),
             phase: Phase::Open,
             blocked: None,
             pipeline: Pipeline::default(),
@@ -151,6 +163,7 @@ impl Connection {
         requests: &mut Vec<Submission>,
     ) -> Action {
         let is_in_use = self.has_work_in_progress();
+        self.memory.count_transfer(received.len());
         let action = match &mut self.phase {
             Phase::Open => self.parse(received, now, requests),
             Phase::Draining { .. } => self.drain(now),
@@ -275,22 +288,36 @@ impl Connection {
 
     // ---- Bytes out. ----
 
-    /// The bytes that are ready to be sent.
-    pub fn output(&self) -> &[u8] {
-        if self.is_withholding() { &[] } else { self.replies.output() }
+    /// About how many bytes are ready to be sent; 0 only if there are none.
+    pub fn unsent_bytes(&self) -> usize {
+        if self.is_withholding() { 0 } else { self.replies.unsent_bytes() }
+    }
+
+    /// Replaces the contents of `out` with the next bytes to be sent, about `bytes_max` at most.
+    pub fn copy_output(&mut self, out: &mut Vec<u8>, bytes_max: usize) {
+        self.replies.copy_output(out, if self.is_withholding() { 0 } else { bytes_max });
+    }
+
+    /// All bytes that are ready to be sent.
+    #[cfg(test)]
+    pub fn output(&mut self) -> Vec<u8> {
+        let mut output = Vec::new();
+        self.copy_output(&mut output, usize::MAX);
+        output
     }
 
     /// Whether there are bytes to send, or changes to pull.
     pub fn has_output(&self) -> bool {
-        !self.output().is_empty() || self.wants_changes()
+        self.unsent_bytes() > 0 || self.wants_changes()
     }
 
-    /// The first `bytes` of [`output`](Self::output) have been sent.
+    /// The first `bytes` from [`copy_output`](Self::copy_output) have been sent.
     pub fn consume(&mut self, bytes: usize) {
         if self.is_closed() {
             return;
         }
         self.replies.consume(bytes);
+        self.memory.count_transfer(bytes);
         if self.phase == (Phase::Draining { then_linger: false }) && self.is_drained() {
             self.phase = Phase::Closed;
         }
@@ -330,7 +357,7 @@ impl Connection {
     }
 
     fn is_drained(&self) -> bool {
-        self.replies.is_answered() && self.replies.output().is_empty() && !self.outlives_input()
+        self.replies.is_answered() && self.replies.unsent_bytes() == 0 && !self.outlives_input()
     }
 
     fn has_work_in_progress(&self) -> bool {

@@ -4,6 +4,7 @@
 use std::time::Instant;
 
 use super::feed::Feed;
+use super::memory::Next;
 use super::{Action, Blocked, Command, Connection, Phase, Submission};
 use crate::gateway::{Request, Slot};
 use crate::kv::command::Query;
@@ -45,12 +46,20 @@ impl Connection {
                 self.request_deadline = None; // the delay is ours, not the client's
                 break action;
             }
-            let Some(incoming) = self.session.next() else { break self.read_more(now) };
+            let incoming = match self.next_request() {
+                Next::Request(incoming) => Some(incoming),
+                Next::NeedsInput => break self.read_more(now),
+                Next::NeedsMemory => None,
+            };
             self.request_deadline = None;
+            let Some(incoming) = incoming else { break Action::Wait };
             self.route(incoming, &mut turn);
         };
         self.session.reclaim_buffer(received);
         self.submit_last(&mut turn);
+        if !self.wants_changes() {
+            self.release_reservation();
+        }
         self.await_pause(action, now)
     }
 
@@ -128,16 +137,14 @@ impl Connection {
         }
     }
 
-    fn route_request(&mut self, request: ClientRequest, mut place: Place, turn: &mut Turn<'_>) {
+    fn route_request(&mut self, request: ClientRequest, place: Place, turn: &mut Turn<'_>) {
         use Unsubmitted::Other;
         match request {
             ClientRequest::Write(write) => {
-                place.bytes += write.allocation_bytes();
                 self.pipeline.observe_write(self.replies.next_slot(), &write);
                 self.submit(Unsubmitted::Write(write), place, turn);
             }
             ClientRequest::Read(query) => {
-                place.bytes += query.reply_bytes_max();
                 self.submit(Other(Request::Read(query)), place, turn);
             }
             ClientRequest::StaleRead(query) => {

@@ -22,7 +22,7 @@ impl Driver {
     fn new(limits: &Limits) -> Driver {
         let scripts = Arc::new(Scripts::default());
         let session = Session::new(1, "test".to_owned(), protocol::Limits::default(), scripts);
-        let connection = Connection::new(ClientId(1), session, limits);
+        let connection = Connection::new(ClientId(1), session, limits, &MemoryBudget::unlimited());
         Driver { connection, requests: Vec::new(), now: Instant::now() }
     }
 
@@ -39,7 +39,7 @@ impl Driver {
     }
 
     fn send(&mut self) -> String {
-        let output = String::from_utf8_lossy(self.connection.output()).into_owned();
+        let output = String::from_utf8_lossy(&self.connection.output()).into_owned();
         self.connection.consume(output.len());
         output
     }

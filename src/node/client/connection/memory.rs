@@ -1,0 +1,248 @@
+//! A [`Connection`] and the [memory budget](crate::node::client::memory): what it holds, when it
+//! must reserve more, and whether it makes progress.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::{Connection, Phase};
+use crate::config::Limits;
+use crate::gateway::ClientId;
+use crate::node::client::estimate::Estimator;
+use crate::node::client::memory::{Account, MemoryBudget};
+use crate::protocol::Incoming;
+
+/// A connection that holds no more than this, and has no unanswered request, never waits.
+const ALLOWANCE_BYTES: usize = 2 * 1024;
+
+/// The size of a read without a reservation while memory is scarce.
+const SCARCE_READ_BYTES: usize = 4 * 1024;
+
+/// Added to each reservation, so that it covers the next read and a number of small requests.
+const SLACK_BYTES: usize = 128 * 1024;
+
+/// Progress is the transfer of a sixteenth of what the connection holds, or of this many bytes. A
+/// client therefore cannot keep its memory by sending or reading a byte now and then.
+const PROGRESS_BYTES_MAX: usize = 256 * 1024;
+
+/// A connection's state with regard to memory.
+pub(super) struct Memory {
+    account: Account,
+    estimator: Estimator,
+    /// The reservation covers the rest of a large request or transaction, and lasts until its end.
+    /// Other reservations last for one call to `parse`, or one page of changes.
+    is_finishing: bool,
+    /// A parsed request that waits for a reservation, and the estimate for its execution.
+    paused: Option<Box<(Incoming, usize)>>,
+    /// The buffer of a write that blocks.
+    write_buffer_bytes: usize,
+    /// The most that one page of changes takes, apart from escapes.
+    page_bytes: usize,
+    /// Bytes received and sent since `stalled_since`.
+    transferred_bytes: usize,
+    /// When the connection was first seen waiting for its client, since it last made progress.
+    stalled_since: Option<Instant>,
+}
+
+impl Memory {
+    pub(super) fn new(budget: &Arc<MemoryBudget>, id: ClientId, limits: &Limits) -> Memory {
+        Memory {
+            account: Account::new(budget, id),
+            estimator: Estimator::new(limits),
+            is_finishing: false,
+            paused: None,
+            write_buffer_bytes: 0,
+            page_bytes: limits.key_bytes + limits.value_bytes + SLACK_BYTES,
+            transferred_bytes: 0,
+            stalled_since: None,
+        }
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        self.account.is_waiting()
+    }
+
+    pub(super) fn count_transfer(&mut self, bytes: usize) {
+        self.transferred_bytes = self.transferred_bytes.saturating_add(bytes);
+    }
+}
+
+/// The result of [`Connection::next_request`].
+pub(super) enum Next {
+    /// A request. Its `bytes` include the estimate for its execution.
+    Request(Incoming),
+    /// All received bytes have been parsed, and more may be read.
+    NeedsInput,
+    /// The connection waits for a reservation.
+    NeedsMemory,
+}
+
+/// A connection that holds memory and waits for its client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stall {
+    /// What it holds or has reserved, including values that other connections may share.
+    pub bytes: usize,
+    /// For how long it has been seen to make no progress.
+    pub duration: Duration,
+    /// It waits for the client to read, and not to send.
+    pub has_unread_replies: bool,
+}
+
+impl Connection {
+    /// Parses the next request, as far as the budget allows.
+    pub(super) fn next_request(&mut self) -> Next {
+        let (mut incoming, estimate) = match self.memory.paused.take() {
+            Some(paused) => *paused,
+            None if !self.may_take_input() => return Next::NeedsMemory,
+            None => match self.session.next() {
+                Some(mut incoming) => {
+                    let is_first = self.replies.is_answered();
+                    let estimate = self.memory.estimator.estimate(&mut incoming, is_first);
+                    (incoming, estimate)
+                }
+                None if self.may_take_input() => return Next::NeedsInput,
+                None => return Next::NeedsMemory,
+            },
+        };
+        if self.memory.is_finishing {
+            // The request is complete. Its reservation is kept if it covers the transaction.
+            let reserved_bytes = self.memory.account.reserved_bytes();
+            self.memory.is_finishing = self.session.has_large_transaction(ALLOWANCE_BYTES)
+                && self.session.peak_bytes(ALLOWANCE_BYTES) <= reserved_bytes;
+        }
+        if estimate > 0 && !self.may_grow(incoming.bytes + estimate) {
+            self.memory.paused = Some(Box::new((incoming, estimate)));
+            return Next::NeedsMemory;
+        }
+        incoming.bytes += estimate;
+        Next::Request(incoming)
+    }
+
+    /// Whether the bytes of a partial request may be parsed, and more of them read. Between
+    /// requests one read is always allowed, because only that shows whether the client needs more.
+    fn may_take_input(&mut self) -> bool {
+        if self.memory.account.budget().is_plentiful(0) {
+            self.memory.account.stop_waiting();
+            return true;
+        }
+        if !self.session.has_partial_request() {
+            return true;
+        }
+        let peak_bytes = self.session.peak_bytes(ALLOWANCE_BYTES);
+        let is_covered = self.memory.is_finishing || peak_bytes == 0;
+        if is_covered && self.has_room(0) {
+            return true;
+        }
+        let was_finishing = std::mem::replace(&mut self.memory.is_finishing, peak_bytes > 0);
+        let is_midway = was_finishing || self.session.has_large_transaction(SLACK_BYTES);
+        self.reserve(peak_bytes.saturating_sub(self.session.held_bytes()))
+            || is_midway && self.memory.account.extend_overdraft()
+    }
+
+    fn may_grow(&mut self, bytes: usize) -> bool {
+        if self.memory.account.budget().is_plentiful(bytes) {
+            self.memory.account.stop_waiting();
+            return true;
+        }
+        self.has_room(bytes) || self.reserve(bytes)
+    }
+
+    /// Whether `bytes` more are within the reservation or the allowance.
+    fn has_room(&mut self, bytes: usize) -> bool {
+        let total_bytes = self.held_bytes() + bytes;
+        let is_small = total_bytes + self.replies.shared_bytes() <= ALLOWANCE_BYTES;
+        let has_room = total_bytes < self.memory.account.reserved_bytes()
+            || is_small && self.replies.is_answered();
+        if has_room {
+            self.memory.account.stop_waiting();
+        }
+        has_room
+    }
+
+    fn reserve(&mut self, bytes: usize) -> bool {
+        let held_bytes = self.held_bytes();
+        self.memory.account.hold(held_bytes);
+        self.memory.account.reserve(held_bytes + bytes + SLACK_BYTES)
+    }
+
+    /// Ends a reservation that has served its purpose.
+    pub fn release_reservation(&mut self) {
+        if self.memory.account.reserved_bytes() > 0 && !self.memory.is_finishing {
+            self.memory.account.hold(self.held_bytes());
+            self.memory.account.release();
+        }
+    }
+
+    /// Whether a page of changes may be pulled now. If not, the connection waits.
+    pub fn reserve_for_changes(&mut self) -> bool {
+        self.may_grow(self.memory.page_bytes)
+    }
+
+    /// See [`Account::grant`]. The caller then wakes the driver.
+    pub fn grant_reservation(&mut self) -> bool {
+        self.memory.account.grant()
+    }
+
+    /// A limit on the size of the next read, if the budget requires one.
+    pub fn read_bytes_max(&self) -> Option<usize> {
+        let Memory { account, is_finishing, .. } = &self.memory;
+        let is_reserved = *is_finishing && account.reserved_bytes() > 0;
+        (!is_reserved && account.budget().is_scarce()).then_some(SCARCE_READ_BYTES)
+    }
+
+    /// Whether most of the budget is free.
+    pub fn is_memory_plentiful(&self) -> bool {
+        self.memory.account.budget().is_plentiful(0)
+    }
+
+    /// Charges a buffer that the driver holds for this connection while a write blocks.
+    pub fn set_write_buffer_bytes(&mut self, bytes: usize) {
+        self.memory.write_buffer_bytes = bytes;
+    }
+
+    /// Reports to the budget what the connection holds. Call it after each change.
+    pub fn charge_memory(&mut self) {
+        // A feed goes on after the end of the input, and still needs reservations.
+        if self.phase != Phase::Open && !self.has_feed() {
+            self.session.discard_input();
+            (self.memory.paused, self.memory.is_finishing) = (None, false);
+            self.memory.account.stop_waiting();
+            self.memory.account.release();
+        }
+        self.memory.account.hold(self.held_bytes());
+        if self.memory.account.has_overdraft()
+            && self.replies.is_answered()
+            && self.replies.unsent_bytes() == 0
+            && (self.memory.is_waiting() || !self.session.has_large_transaction(SLACK_BYTES))
+        {
+            self.memory.account.end_overdraft();
+        }
+    }
+
+    fn held_bytes(&self) -> usize {
+        let paused_bytes = self.memory.paused.as_ref().map_or(0, |paused| paused.0.bytes);
+        self.session.held_bytes()
+            + self.replies.held_bytes()
+            + paused_bytes
+            + self.memory.write_buffer_bytes
+    }
+
+    /// Samples the progress. `None` if the connection holds little, or waits for the server.
+    pub fn observe_stall(&mut self, now: Instant) -> Option<Stall> {
+        let own_bytes = self.held_bytes().max(self.memory.account.reserved_bytes());
+        let bytes = own_bytes + self.replies.shared_bytes();
+        let has_unread_replies = self.unsent_bytes() > 0;
+        let waits_for_input = !self.is_waiting && self.replies.is_answered();
+        let memory = &mut self.memory;
+        if bytes <= ALLOWANCE_BYTES + SCARCE_READ_BYTES || !(has_unread_replies || waits_for_input)
+        {
+            memory.stalled_since = None;
+            return None;
+        }
+        let has_progressed = memory.transferred_bytes >= PROGRESS_BYTES_MAX.min(bytes / 16);
+        if has_progressed || memory.stalled_since.is_none() {
+            (memory.stalled_since, memory.transferred_bytes) = (Some(now), 0);
+        }
+        let duration = now.saturating_duration_since(memory.stalled_since?);
+        Some(Stall { bytes, duration, has_unread_replies })
+    }
+}

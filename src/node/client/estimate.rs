@@ -1,0 +1,87 @@
+//! Estimates the memory that a request takes when it is executed, so that it can be reserved first.
+//!
+//! A reply that only refers to stored values needs next to none. The exception is a value that the
+//! pipeline itself creates: in `SETRANGE k 0 x`, `GET k`, repeated, each reply keeps another copy
+//! of a possibly large value alive.
+
+use crate::config::Limits;
+use crate::kv::command::{Command, Operation, Query, SetReply, Write};
+use crate::limits::{BACKUP_READ_BYTES_MAX, REPLY_BYTES_MAX};
+use crate::protocol::{AdminCommand, ClientRequest, Incoming, Introspection, Step};
+
+/// The estimates for the requests of one connection, in their order.
+pub struct Estimator {
+    value_bytes: usize,
+    reply_bytes: usize,
+    /// Values that unanswered writes derive from stored ones, and no later reply was charged for.
+    derived_values: usize,
+}
+
+impl Estimator {
+    /// The estimator for a new connection.
+    pub fn new(limits: &Limits) -> Estimator {
+        let reply_bytes = limits.reply_bytes.max(REPLY_BYTES_MAX);
+        Estimator { value_bytes: limits.value_bytes, reply_bytes, derived_values: 0 }
+    }
+
+    /// The memory needed beyond `incoming.bytes`, to which this adds the commands of an EXEC.
+    /// `is_first` says that all earlier requests have been answered.
+    pub fn estimate(&mut self, incoming: &mut Incoming, is_first: bool) -> usize {
+        if is_first {
+            self.derived_values = 0;
+        }
+        let Step::Execute(request) = &incoming.step else { return 0 };
+        let bytes = match request {
+            ClientRequest::Write(write @ Write::Transaction { operations, .. }) => {
+                incoming.bytes += write.bytes();
+                let estimates = operations.iter().map(|operation| match operation {
+                    Operation::Command(command) => self.command(command),
+                    Operation::Query(query) => self.query(query),
+                });
+                estimates.fold(0, usize::saturating_add)
+            }
+            ClientRequest::Write(Write::Command(command) | Write::Once { command, .. }) => {
+                self.command(command)
+            }
+            ClientRequest::Read(query) | ClientRequest::StaleRead(query) => self.query(query),
+            ClientRequest::Introspect(Introspection::Log { .. } | Introspection::ClientList) => {
+                self.reply_bytes
+            }
+            ClientRequest::Admin(AdminCommand::BackupRead { count_bytes, .. }) => {
+                BACKUP_READ_BYTES_MAX.min(*count_bytes)
+            }
+            _ => 0,
+        };
+        bytes.min(self.reply_bytes)
+    }
+
+    fn command(&mut self, command: &Command) -> usize {
+        match command {
+            Command::GetAndDelete { .. }
+            | Command::GetAndExpire { .. }
+            | Command::Set { answer: SetReply::Old, .. } => self.returned_values(1),
+            _ => {
+                let bytes = command.allocation_bytes();
+                self.derived_values += usize::from(bytes > 0);
+                bytes
+            }
+        }
+    }
+
+    fn query(&mut self, query: &Query) -> usize {
+        let values = match query {
+            Query::Get { .. } | Query::GetVersioned { .. } => 1,
+            Query::GetMany { keys } => keys.len(),
+            Query::Range { pairs_max, .. } => *pairs_max,
+            _ => 0,
+        };
+        query.reply_bytes_max().saturating_add(self.returned_values(values))
+    }
+
+    /// The memory of the derived values that a reply with `values` values may keep alive.
+    fn returned_values(&mut self, values: usize) -> usize {
+        let derived = values.min(self.derived_values);
+        self.derived_values -= derived;
+        derived.saturating_mul(self.value_bytes)
+    }
+}

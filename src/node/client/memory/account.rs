@@ -1,0 +1,166 @@
+//! One connection's part of the budget.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::waiters::{Ticket, Waiters};
+use super::{MemoryBudget, SMALL_RESERVATION_BYTES};
+use crate::gateway::ClientId;
+
+/// Charges are rounded down to a multiple of this, so ordinary requests write to no shared counter.
+/// The remainder is part of the fixed cost of a connection, which `limits.connections` bounds.
+const CHARGE_UNIT_BYTES: usize = 8 * 1024;
+
+/// What a connection holds or has reserved, whichever is more, is charged to the budget.
+pub struct Account {
+    budget: Arc<MemoryBudget>,
+    client: ClientId,
+    held_bytes: usize,
+    reserved_bytes: usize,
+    charged_bytes: usize,
+    /// While the connection waits: its place in the queue, and the reservation that it wants.
+    wanted: Option<(Ticket, usize)>,
+    has_overdraft: bool,
+}
+
+impl Account {
+    /// An account without charges.
+    pub fn new(budget: &Arc<MemoryBudget>, client: ClientId) -> Account {
+        Account {
+            budget: Arc::clone(budget),
+            client,
+            held_bytes: 0,
+            reserved_bytes: 0,
+            charged_bytes: 0,
+            wanted: None,
+            has_overdraft: false,
+        }
+    }
+
+    /// The budget that is charged.
+    pub fn budget(&self) -> &MemoryBudget {
+        &self.budget
+    }
+
+    /// What the connection may hold without another reservation.
+    pub fn reserved_bytes(&self) -> usize {
+        self.reserved_bytes
+    }
+
+    /// Whether the connection waits for a reservation.
+    pub fn is_waiting(&self) -> bool {
+        self.wanted.is_some()
+    }
+
+    /// Reports what the connection holds.
+    pub fn hold(&mut self, bytes: usize) {
+        self.held_bytes = bytes;
+        self.charge();
+    }
+
+    /// Replaces the reservation by one of `total_bytes`, which includes what is held. If that is
+    /// not possible now, the connection has no reservation and waits for [`grant`](Self::grant).
+    pub fn reserve(&mut self, total_bytes: usize) -> bool {
+        self.release();
+        let budget = Arc::clone(&self.budget);
+        let mut waiters = budget.waiters.lock();
+        let bytes = total_bytes.saturating_sub(self.charged_bytes);
+        if (bytes <= SMALL_RESERVATION_BYTES || waiters.len() == 0) && budget.fits(bytes) {
+            self.accept(total_bytes, &mut waiters);
+            return true;
+        }
+        let ticket = waiters.insert(self.wanted.map(|(ticket, _)| ticket), self.client, bytes);
+        self.wanted = Some((ticket, total_bytes));
+        if budget.waiting.swap(waiters.len(), Relaxed) == 0 {
+            budget.monitor.notify();
+        }
+        false
+    }
+
+    /// Makes the reservation that the connection waits for, if necessary as the overdraft. Returns
+    /// `false` if the connection must keep waiting.
+    pub fn grant(&mut self) -> bool {
+        let Some((_, total_bytes)) = self.wanted else { return true };
+        let budget = Arc::clone(&self.budget);
+        let mut waiters = budget.waiters.lock();
+        if !budget.fits(total_bytes.saturating_sub(self.charged_bytes)) {
+            if budget.is_overdrawn.swap(true, Relaxed) {
+                return false;
+            }
+            self.has_overdraft = true;
+        }
+        waiters.end_turn();
+        self.accept(total_bytes, &mut waiters);
+        true
+    }
+
+    /// Makes the reservation that the connection waits for, if it has the overdraft. Otherwise the
+    /// overdraft could pass from one connection to the next, each leaving more memory held.
+    pub fn extend_overdraft(&mut self) -> bool {
+        let Some((_, total_bytes)) = self.wanted.filter(|_| self.has_overdraft) else {
+            return false;
+        };
+        let budget = Arc::clone(&self.budget);
+        self.accept(total_bytes, &mut budget.waiters.lock());
+        true
+    }
+
+    /// Gives up the reservation. What is held stays charged.
+    pub fn release(&mut self) {
+        self.reserved_bytes = 0;
+        self.charge();
+    }
+
+    /// The connection does not need the reservation that it was waiting for.
+    pub fn stop_waiting(&mut self) {
+        if self.is_waiting() {
+            let budget = Arc::clone(&self.budget);
+            self.leave(&mut budget.waiters.lock());
+        }
+    }
+
+    /// Whether this is the one connection that may exceed the budget.
+    pub fn has_overdraft(&self) -> bool {
+        self.has_overdraft
+    }
+
+    /// Lets another connection have the overdraft, unless a reservation is still in use.
+    pub fn end_overdraft(&mut self) {
+        if self.has_overdraft && self.reserved_bytes == 0 {
+            self.has_overdraft = false;
+            self.budget.is_overdrawn.store(false, Relaxed);
+        }
+    }
+
+    fn accept(&mut self, total_bytes: usize, waiters: &mut Waiters) {
+        self.reserved_bytes = total_bytes;
+        self.charge();
+        self.leave(waiters);
+    }
+
+    fn leave(&mut self, waiters: &mut Waiters) {
+        if let Some((ticket, _)) = self.wanted.take() {
+            waiters.remove(ticket);
+            self.budget.waiting.store(waiters.len(), Relaxed);
+        }
+    }
+
+    fn charge(&mut self) {
+        let bytes = self.held_bytes.max(self.reserved_bytes);
+        let bytes = bytes - bytes % CHARGE_UNIT_BYTES;
+        if bytes != self.charged_bytes {
+            // Atomic addition wraps, so this also subtracts.
+            self.budget.used_bytes.fetch_add(bytes.wrapping_sub(self.charged_bytes), Relaxed);
+            self.charged_bytes = bytes;
+        }
+    }
+}
+
+impl Drop for Account {
+    fn drop(&mut self) {
+        self.stop_waiting();
+        self.held_bytes = 0;
+        self.release();
+        self.end_overdraft();
+    }
+}

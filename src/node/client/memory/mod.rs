@@ -1,0 +1,157 @@
+//! The one memory budget of all client connections (`limits.client_memory_bytes`).
+//!
+//! Each connection has an [`Account`], to which it charges what it holds: received bytes, queued
+//! transactions, unanswered requests and unsent replies.
+//!
+//! - While most of the budget is free, connections only report what they hold.
+//! - Beyond that, a connection reserves memory before it grows, and waits if there is none. A
+//!   reservation covers the whole request or transaction, so a connection that has one can finish
+//!   without waiting again. Small requests, one at a time, need no reservation.
+//! - The budget may be held by connections that all wait for more. One connection at a time may
+//!   therefore exceed it (the *overdraft*), until it has sent its replies.
+//! - The thread `client-memory` serves the waiting connections, and evicts those that hold memory
+//!   without making progress.
+//!
+//! A lack of memory never refuses a request. It delays the request, or closes the connection.
+
+mod account;
+#[cfg(test)]
+mod tests;
+mod waiters;
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+
+use parking_lot::Mutex;
+
+pub use self::account::Account;
+use self::waiters::Waiters;
+use crate::gateway::ClientId;
+use crate::kv::command::Bytes;
+use crate::node::shared::notifier::Notifier;
+
+/// A reservation up to this size overtakes larger ones, and may use the last eighth of the budget.
+const SMALL_RESERVATION_BYTES: usize = 512 * 1024;
+
+/// The memory of all client connections.
+pub struct MemoryBudget {
+    limit_bytes: usize,
+    used_bytes: AtomicUsize,
+    /// Locked after a connection, never before one.
+    waiters: Mutex<Waiters>,
+    /// The length of `waiters`, for reading without the lock.
+    waiting: AtomicUsize,
+    /// A connection has the overdraft.
+    is_overdrawn: AtomicBool,
+    /// How many [`ChargedValue`]s exist for each address and length.
+    values: Mutex<HashMap<(usize, usize), usize>>,
+    evictions: AtomicU64,
+    /// Wakes the thread `client-memory`.
+    monitor: Notifier,
+}
+
+impl MemoryBudget {
+    /// An unused budget. `monitor` is notified when a connection begins to wait.
+    pub fn new(limit_bytes: usize, monitor: Notifier) -> Arc<MemoryBudget> {
+        Arc::new(MemoryBudget {
+            limit_bytes,
+            used_bytes: AtomicUsize::new(0),
+            waiters: Mutex::default(),
+            waiting: AtomicUsize::new(0),
+            is_overdrawn: AtomicBool::new(false),
+            values: Mutex::default(),
+            evictions: AtomicU64::new(0),
+            monitor,
+        })
+    }
+
+    /// A budget for tests that do not concern memory.
+    #[cfg(test)]
+    pub fn unlimited() -> Arc<MemoryBudget> {
+        MemoryBudget::new(usize::MAX, crate::node::shared::notifier::notifier().0)
+    }
+
+    /// The size of the budget.
+    pub fn limit_bytes(&self) -> usize {
+        self.limit_bytes
+    }
+
+    /// What the connections hold or have reserved.
+    pub fn used_bytes(&self) -> usize {
+        self.used_bytes.load(Relaxed)
+    }
+
+    /// How many connections wait for a reservation.
+    pub fn waiting(&self) -> usize {
+        self.waiting.load(Relaxed)
+    }
+
+    /// Whether a connection may grow by `bytes` without a reservation.
+    pub fn is_plentiful(&self, bytes: usize) -> bool {
+        self.used_bytes().saturating_add(bytes) <= self.limit_bytes / 4
+    }
+
+    /// Whether a reservation may well fail, so that sockets must be read in small steps.
+    pub fn is_scarce(&self) -> bool {
+        self.used_bytes() > self.limit_bytes / 4 * 3 || self.waiting() > 0
+    }
+
+    /// Whether memory must be freed.
+    pub fn is_exhausted(&self) -> bool {
+        self.used_bytes() > self.limit_bytes || self.waiting() > 0
+    }
+
+    /// The connection whose [`Account::grant`] is next.
+    pub fn next_waiter(&self) -> Option<ClientId> {
+        self.waiters.lock().next()
+    }
+
+    /// Records that a connection was closed to free its memory.
+    pub fn count_eviction(&self) {
+        self.evictions.fetch_add(1, Relaxed);
+    }
+
+    /// The number of evictions since the start.
+    pub fn evictions(&self) -> u64 {
+        self.evictions.load(Relaxed)
+    }
+
+    /// Charges `value` until the result is dropped. All replies that refer to the same value share
+    /// one charge, as they share its memory.
+    pub fn charge_value(self: &Arc<Self>, value: &Bytes) -> ChargedValue {
+        let key = (value.as_ptr().addr(), value.len());
+        let mut values = self.values.lock();
+        let count = values.entry(key).or_default();
+        if *count == 0 {
+            self.used_bytes.fetch_add(value.len(), Relaxed);
+        }
+        *count += 1;
+        ChargedValue { budget: Arc::clone(self), key }
+    }
+
+    fn fits(&self, bytes: usize) -> bool {
+        let kept_free = if bytes <= SMALL_RESERVATION_BYTES { 0 } else { self.limit_bytes / 8 };
+        self.used_bytes().saturating_add(bytes) <= self.limit_bytes - kept_free
+    }
+}
+
+/// See [`MemoryBudget::charge_value`]. It must be dropped before its value.
+pub struct ChargedValue {
+    budget: Arc<MemoryBudget>,
+    key: (usize, usize),
+}
+
+impl Drop for ChargedValue {
+    fn drop(&mut self) {
+        if let Entry::Occupied(mut count) = self.budget.values.lock().entry(self.key) {
+            *count.get_mut() -= 1;
+            if *count.get() == 0 {
+                count.remove();
+                self.budget.used_bytes.fetch_sub(self.key.1, Relaxed);
+            }
+        }
+    }
+}

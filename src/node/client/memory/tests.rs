@@ -1,0 +1,75 @@
+use super::*;
+use crate::node::shared::notifier::notifier;
+
+const MIB: usize = 1024 * 1024;
+
+fn accounts<const N: usize>(limit_bytes: usize) -> (Arc<MemoryBudget>, [Account; N]) {
+    let budget = MemoryBudget::new(limit_bytes, notifier().0);
+    let accounts = std::array::from_fn(|id| Account::new(&budget, ClientId(id as u64)));
+    (budget, accounts)
+}
+
+#[test]
+fn the_larger_of_held_and_reserved_is_charged_until_the_account_is_dropped() {
+    let (budget, [mut account]) = accounts(16 * MIB);
+    account.hold(MIB);
+    assert!(account.reserve(3 * MIB));
+    assert_eq!(budget.used_bytes(), 3 * MIB);
+    account.hold(4 * MIB);
+    assert_eq!(budget.used_bytes(), 4 * MIB);
+    assert!(!account.reserve(20 * MIB));
+    drop(account);
+    assert_eq!((budget.used_bytes(), budget.next_waiter()), (0, None));
+}
+
+#[test]
+fn only_one_connection_at_a_time_exceeds_the_budget() {
+    let (_budget, [mut first, mut second]) = accounts(8 * MIB);
+    for account in [&mut first, &mut second] {
+        account.hold(4 * MIB);
+        assert!(!account.reserve(12 * MIB));
+    }
+    assert!(first.grant(), "both wait for the other, so one must be let through");
+    first.end_overdraft();
+    assert!(!second.grant(), "the first is still receiving");
+    first.release();
+    assert!(!second.grant(), "the first has not sent its reply");
+    first.end_overdraft();
+    assert!(second.grant());
+}
+
+#[test]
+fn a_small_reservation_overtakes_large_ones() {
+    let (_budget, [mut holder, mut large, mut medium, mut small]) = accounts(16 * MIB);
+    holder.hold(12 * MIB);
+    assert!(!large.reserve(4 * MIB));
+    assert!(!medium.reserve(MIB), "it would fit, but must queue");
+    assert!(small.reserve(MIB / 4));
+}
+
+#[test]
+fn turns_go_to_the_smallest_the_oldest_and_the_newest() {
+    let (budget, [mut waiting @ .., mut holder]) = accounts::<6>(32 * MIB);
+    holder.hold(32 * MIB);
+    for (account, mib) in waiting.iter_mut().zip([4, 1, 1, 4, 4]) {
+        assert!(!account.reserve(mib * MIB));
+    }
+    holder.hold(0);
+    let grant_next = || {
+        let id = usize::try_from(budget.next_waiter()?.0).expect("a small number");
+        waiting[id].grant().then_some(id)
+    };
+    assert_eq!(std::iter::from_fn(grant_next).collect::<Vec<_>>(), [2, 0, 4, 1, 3]);
+}
+
+#[test]
+fn a_value_is_charged_once_for_all_replies() {
+    let (budget, []) = accounts(16 * MIB);
+    let (value, equal) = (Bytes::from(vec![0; MIB]), Bytes::from(vec![0; MIB]));
+    let [first, second, third] = [&value, &value.clone(), &equal].map(|it| budget.charge_value(it));
+    assert_eq!(budget.used_bytes(), 2 * MIB);
+    drop((first, third));
+    assert_eq!(budget.used_bytes(), MIB);
+    drop(second);
+    assert_eq!(budget.used_bytes(), 0);
+}

@@ -1,0 +1,73 @@
+//! The order in which waiting connections get their reservations.
+//!
+//! In order of arrival, a new request would wait until thousands of stalled clients had each been
+//! admitted and evicted. So turns rotate. The smallest reservation and the newest one keep the
+//! server responsive, and the oldest lets none starve.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::gateway::ClientId;
+
+/// A place in the queue. Later tickets are higher.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Ticket(u64);
+
+/// The connections that wait for a reservation.
+#[derive(Default)]
+pub struct Waiters {
+    by_age: BTreeMap<Ticket, (ClientId, usize)>,
+    by_size: BTreeSet<(usize, Reverse<Ticket>)>,
+    tickets_issued: u64,
+    turn: Turn,
+}
+
+#[derive(Clone, Copy, Default)]
+enum Turn {
+    #[default]
+    Smallest,
+    Oldest,
+    Newest,
+}
+
+impl Waiters {
+    pub fn len(&self) -> usize {
+        self.by_age.len()
+    }
+
+    /// Adds a connection that needs `bytes`. With a `ticket`, updates its need and keeps its age.
+    pub fn insert(&mut self, ticket: Option<Ticket>, client: ClientId, bytes: usize) -> Ticket {
+        self.tickets_issued += 1;
+        let ticket = ticket.unwrap_or(Ticket(self.tickets_issued));
+        self.remove(ticket);
+        let size = bytes.next_power_of_two(); // similar sizes count as equal
+        self.by_age.insert(ticket, (client, size));
+        self.by_size.insert((size, Reverse(ticket)));
+        ticket
+    }
+
+    pub fn remove(&mut self, ticket: Ticket) {
+        if let Some((_, size)) = self.by_age.remove(&ticket) {
+            self.by_size.remove(&(size, Reverse(ticket)));
+        }
+    }
+
+    /// The connection whose turn it is.
+    pub fn next(&self) -> Option<ClientId> {
+        let waiter = match self.turn {
+            Turn::Smallest => self.by_age.get(&self.by_size.first()?.1.0),
+            Turn::Oldest => self.by_age.values().next(),
+            Turn::Newest => self.by_age.values().next_back(),
+        };
+        waiter.map(|(client, _)| *client)
+    }
+
+    /// A waiter has got its reservation.
+    pub fn end_turn(&mut self) {
+        self.turn = match self.turn {
+            Turn::Smallest => Turn::Oldest,
+            Turn::Oldest => Turn::Newest,
+            Turn::Newest => Turn::Smallest,
+        };
+    }
+}

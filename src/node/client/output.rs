@@ -1,0 +1,229 @@
+//! A connection's encoded replies that have not been sent.
+//!
+//! Long values are not copied here. The output refers to them, usually in the store, and they are
+//! copied only into the driver's buffer for one write. A thousand unread replies with the same
+//! value therefore take the memory of one.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::memory::{ChargedValue, MemoryBudget};
+use crate::protocol::wire::{DeferredValue, Sink};
+
+/// A shorter value is always copied, because a reference to it would save little.
+const DEFERRED_BYTES_MIN: usize = 128;
+
+/// Any value is copied while the buffer stays within this size, which is faster for short replies.
+const COPIED_BYTES_MAX: usize = 4096;
+
+/// From this length a value is charged once for all connections. That takes a lock, so shorter ones
+/// are charged to each connection.
+const SHARED_BYTES_MIN: usize = 4096;
+
+/// The buffer that an idle connection keeps, as part of its fixed cost.
+const IDLE_BYTES_MAX: usize = 2048;
+
+/// Encoded bytes, with values to be inserted between them.
+pub struct Output {
+    budget: Arc<MemoryBudget>,
+    /// The first `written` bytes have been sent.
+    buffer: Vec<u8>,
+    written: usize,
+    /// How many bytes have been removed from the front of `buffer`.
+    removed: u64,
+    values: VecDeque<Insertion>,
+    /// The total length of `values`, and of those among them that are charged on their own.
+    values_bytes: usize,
+    shared_bytes: usize,
+}
+
+struct Insertion {
+    /// The position in the buffer, counting the removed bytes.
+    at: u64,
+    /// Declared first, so that it is dropped before the value's address can be reused.
+    charge: Option<ChargedValue>,
+    value: DeferredValue,
+}
+
+impl Insertion {
+    fn bytes(&self) -> usize {
+        self.value.value().len()
+    }
+
+    fn shared_bytes(&self) -> usize {
+        if self.charge.is_some() { self.bytes() } else { 0 }
+    }
+
+    fn offset(&self, removed: u64) -> usize {
+        usize::try_from(self.at - removed).expect("an insertion lies within the buffer")
+    }
+}
+
+impl Output {
+    /// An empty output.
+    pub fn new(budget: &Arc<MemoryBudget>) -> Output {
+        Output {
+            budget: Arc::clone(budget),
+            buffer: Vec::new(),
+            written: 0,
+            removed: 0,
+            values: VecDeque::new(),
+            values_bytes: 0,
+            shared_bytes: 0,
+        }
+    }
+
+    /// Another empty output with the same budget.
+    pub fn empty(&self) -> Output {
+        Output::new(&self.budget)
+    }
+
+    /// The bytes to be sent. A value counts with its own length until all of it has been sent.
+    pub fn unsent_bytes(&self) -> usize {
+        self.buffer.len() - self.written + self.values_bytes
+    }
+
+    /// The memory that must be charged to the connection.
+    pub fn held_bytes(&self) -> usize {
+        let capacity = self.buffer.capacity();
+        let buffer_bytes = if capacity > IDLE_BYTES_MAX { capacity } else { self.buffer.len() };
+        let insertions_bytes = self.values.capacity() * size_of::<Insertion>();
+        buffer_bytes + insertions_bytes + self.values_bytes - self.shared_bytes
+    }
+
+    /// The memory of values that are charged once for all connections.
+    pub fn shared_bytes(&self) -> usize {
+        self.shared_bytes
+    }
+
+    /// Appends an output of which nothing has been sent.
+    pub fn append(&mut self, other: Output) {
+        let end = self.end();
+        self.buffer.extend_from_slice(&other.buffer);
+        self.values.extend(other.values.into_iter().map(|it| Insertion { at: end + it.at, ..it }));
+        self.values_bytes += other.values_bytes;
+        self.shared_bytes += other.shared_bytes;
+    }
+
+    /// Replaces the contents of `out` with the next bytes to be sent, about `bytes_max` at most.
+    pub fn copy_to(&mut self, out: &mut Vec<u8>, bytes_max: usize) {
+        out.clear();
+        out.reserve(self.unsent_bytes().min(bytes_max));
+        let copy = |bytes: &[u8], out: &mut Vec<u8>| {
+            let count = bytes.len().min(bytes_max.saturating_sub(out.len()));
+            out.extend_from_slice(&bytes[..count]);
+            count == bytes.len()
+        };
+        let mut start = self.written;
+        for insertion in &mut self.values {
+            let end = insertion.offset(self.removed);
+            if !copy(&self.buffer[start..end], out) || !insertion.value.copy_to(out, bytes_max) {
+                return;
+            }
+            start = end;
+        }
+        copy(&self.buffer[start..], out);
+    }
+
+    /// The first `sent` bytes from [`copy_to`](Self::copy_to) have been sent.
+    pub fn consume(&mut self, mut sent: usize) {
+        while let Some(insertion) = self.values.front_mut() {
+            let before = insertion.offset(self.removed) - self.written;
+            if sent <= before {
+                break;
+            }
+            self.written += before;
+            sent -= before;
+            if !insertion.value.consume(&mut sent) {
+                break;
+            }
+            self.values_bytes -= insertion.bytes();
+            self.shared_bytes -= insertion.shared_bytes();
+            self.values.pop_front();
+        }
+        self.written += sent;
+        // Moving the rest only after half has been sent keeps the copying linear.
+        if self.written >= self.buffer.len() / 2 {
+            self.buffer.drain(..self.written);
+            self.removed += std::mem::take(&mut self.written) as u64;
+            self.buffer.shrink_to(IDLE_BYTES_MAX.max(4 * self.buffer.len()));
+            self.values.shrink_to(4 * self.values.len());
+        }
+    }
+
+    fn end(&self) -> u64 {
+        self.removed + self.buffer.len() as u64
+    }
+}
+
+impl Sink for Output {
+    fn buffer(&mut self) -> &mut Vec<u8> {
+        &mut self.buffer
+    }
+
+    fn should_defer(&self, value_bytes: usize) -> bool {
+        value_bytes >= DEFERRED_BYTES_MIN && self.buffer.len() + value_bytes > COPIED_BYTES_MAX
+    }
+
+    fn defer(&mut self, value: DeferredValue) {
+        let is_shared = value.value().len() >= SHARED_BYTES_MIN;
+        let charge = is_shared.then(|| self.budget.charge_value(value.value()));
+        let insertion = Insertion { at: self.end(), charge, value };
+        self.values_bytes += insertion.bytes();
+        self.shared_bytes += insertion.shared_bytes();
+        self.values.push_back(insertion);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::protocol::wire::LineEnd;
+    use crate::protocol::{Protocol, Reply};
+
+    fn reply() -> impl Strategy<Value = Reply> {
+        let text = prop::sample::select(vec!["x", "é", "é\n", "\"\\"]).prop_map(Vec::from);
+        let piece = text.boxed().prop_union(vec(any::<u8>(), 1..4).boxed());
+        let value = (piece, prop_oneof![0..200_usize, 1000..5000_usize])
+            .prop_map(|(piece, times)| Reply::Value(piece.repeat(times).into()));
+        prop_oneof![Just(Reply::Ok), value.clone(), vec(value, 0..4).prop_map(Reply::List)]
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(48))]
+
+        #[test]
+        fn the_bytes_sent_are_the_encoding_however_writes_are_split(
+            replies in vec((reply(), any::<bool>(), any::<bool>()), 1..5),
+            writes in vec((1..600_usize, 0..5_usize), 1..8),
+        ) {
+            let budget = MemoryBudget::unlimited();
+            let mut output = Output::new(&budget);
+            let (mut expected, mut sent, mut chunk) = (Vec::new(), Vec::new(), Vec::new());
+            let mut writes = writes.into_iter().cycle();
+            let mut write = |output: &mut Output| {
+                let (accepted, beyond) = writes.next().expect("a cycle has no end");
+                output.copy_to(&mut chunk, accepted + beyond);
+                chunk.truncate(accepted);
+                output.consume(chunk.len());
+                sent.extend_from_slice(&chunk);
+            };
+            for (reply, is_line, is_appended) in replies {
+                let protocol = if is_line { Protocol::Line(LineEnd::Lf) } else { Protocol::Resp2 };
+                protocol.encode(&reply, &mut expected);
+                let mut other = output.empty();
+                protocol.encode_into(&reply, if is_appended { &mut other } else { &mut output });
+                output.append(other);
+                write(&mut output);
+            }
+            while output.unsent_bytes() > 0 {
+                write(&mut output);
+            }
+            prop_assert!(sent == expected);
+            prop_assert_eq!((output.held_bytes(), budget.used_bytes()), (0, 0));
+        }
+    }
+}

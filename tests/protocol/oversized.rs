@@ -1,0 +1,60 @@
+//! S88: an oversized request is refused from its headers, before its body has been sent.
+
+use crate::Server;
+
+/// Checks that `headers` alone get TOOBIG, and that the connection works again after `rest`.
+fn assert_refused_early(headers: &str, rest: &str, error: &str) {
+    let mut server = Server::default();
+    server.receive(headers.as_bytes());
+    let reply = String::from_utf8_lossy(&std::mem::take(&mut server.output)).into_owned();
+    assert!(reply.starts_with(&format!("-TOOBIG {error}")), "{headers:?}: {reply:?}");
+    for chunk in rest.as_bytes().chunks(500) {
+        server.receive(chunk);
+        assert!(server.session.held_bytes() < 2000, "the body is not buffered");
+    }
+    server.receive(b"DBSIZE\n");
+    assert_eq!(server.output, b":0\n", "one reply, and nothing is executed");
+}
+
+fn body(bytes: usize) -> String {
+    "x".repeat(bytes) + "\r\n"
+}
+
+#[test]
+fn an_oversized_value_is_refused_from_its_length() {
+    let headers = "*4\r\n$3\r\nSET\r\n$1\r\nk\r\n$1048577\r\n";
+    assert_refused_early(headers, &(body(1_048_577) + "$2\r\nNX\r\n"), "bytes of an argument");
+}
+
+#[test]
+fn an_oversized_key_is_refused_from_its_length() {
+    for (start, after) in [
+        ("*2\r\n$3\r\nget\r\n", ""),
+        ("*3\r\n$3\r\nSET\r\n", "$1\r\nv\r\n"),
+        ("*3\r\n$3\r\nDEL\r\n$1\r\na\r\n", ""),
+        ("*3\r\n$6\r\nRENAME\r\n$1\r\na\r\n", ""),
+        ("*5\r\n$4\r\nMSET\r\n$1\r\na\r\n$1\r\nv\r\n", "$1\r\nv\r\n"),
+    ] {
+        let rest = body(5000) + after;
+        assert_refused_early(&format!("{start}$5000\r\n"), &rest, "bytes of the key: 5000");
+    }
+}
+
+#[test]
+fn too_many_arguments_are_refused_once_the_command_is_known() {
+    assert_refused_early("*2000\r\n$3\r\nDEL\r\n", &"$1\r\nk\r\n".repeat(1999), "arguments: 2000");
+}
+
+#[test]
+fn a_long_argument_that_is_not_a_key_is_received() {
+    for (start, reply) in [
+        ("*3\r\n$4\r\nMSET\r\n$1\r\na\r\n", "+OK"),
+        ("*2\r\n$4\r\nECHO\r\n", "$5000"),
+        ("*2\r\n$3\r\nSET\r\n", "-ERR wrong number of arguments"),
+        ("*2\r\n$4\r\nNONE\r\n", "-ERR unknown command"),
+    ] {
+        let mut server = Server::default();
+        server.receive(format!("{start}$5000\r\n{}", body(5000)).as_bytes());
+        assert!(server.output.starts_with(reply.as_bytes()), "{start:?}");
+    }
+}
