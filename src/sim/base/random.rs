@@ -17,10 +17,12 @@ pub(crate) mod stream {
     pub(crate) const RESERVATION: u64 = 13;
     pub(crate) const MEMBERSHIP: u64 = 14;
     pub(crate) const COMMIT_NOTICES: u64 = 15;
+    pub(crate) const WALL_CLOCKS: u64 = 30;
     // One stream per host: add the host's number.
     pub(crate) const DISK: u64 = 100;
     pub(crate) const CORRUPTION: u64 = 200;
     pub(crate) const SEGMENT_WORKER: u64 = 300;
+    pub(crate) const WALL_CLOCK: u64 = 700;
 }
 
 /// SplitMix64 (Steele, Lea, Flood 2014): fast, and any seed is a good one.

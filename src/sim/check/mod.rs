@@ -5,6 +5,7 @@
 //!
 //! - After every step, `safety` checks Figure 3 of the paper and durability, `membership` checks
 //!   which voters each server and snapshot has, and `bounds` checks that queues stay bounded.
+//! - `true_time` compares every timestamp with the world's time.
 //! - Many bugs cost availability and not data, so no log reveals them. `server` watches the
 //!   messages of each server and checks its timers, votes, heartbeats and forwarding.
 //! - After the faults stop, `liveness` and `expiry` require progress within a computed time.
@@ -22,6 +23,7 @@ mod membership;
 mod read_index;
 mod safety;
 mod server;
+mod true_time;
 mod view;
 
 pub use durable::DurableState;
@@ -33,4 +35,5 @@ pub(super) use read_index::ReadIndexChecker;
 pub use safety::SafetyChecker;
 pub(super) use safety::check_no_divergence;
 pub(super) use server::{ServerChecker, check_forwarded, check_well_formed, forwarded_requests};
+pub(super) use true_time::TrueTimeChecker;
 pub(super) use view::{ClusterView, ServerView};

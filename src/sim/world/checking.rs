@@ -19,7 +19,7 @@ impl World {
         checker.check_refused_pipelines(&self.clients.pipelines)?;
         let is_decided = checker.check_linearizable()?;
         self.stats.undecided += u64::from(!is_decided);
-        checker.check_replay()
+        checker.check_replay(&self.true_time)
     }
 
     pub(super) fn view(&self) -> ClusterView<'_> {
@@ -51,6 +51,7 @@ impl World {
                 self.observe(host, &event)?;
             }
         }
+        self.check_true_time(host)?;
         let machine = &self.hosts[usize::from(host)];
         let Some(process) = &machine.process else { return Ok(()) };
         let raft = process.server.raft();
@@ -65,6 +66,15 @@ impl World {
         self.stats.mix(raft.commit_index().0 ^ raft.current_term().0 << 32);
         bounds::check_uncommitted(raft, self.plan.raft.backlog_bytes_max)?;
         bounds::check_pending(&process.server, self.plan.gateway.pending_bytes_max)
+    }
+
+    fn check_true_time(&mut self, host: HostId) -> CheckResult {
+        let mut checker = std::mem::take(&mut self.true_time); // the view borrows the whole world
+        let unix_ms = self.host(host).wall_clock.last_reading_ms();
+        let result =
+            checker.after_step((self.now, self.stats.steps), (host, unix_ms), &self.view());
+        self.true_time = checker;
+        result
     }
 
     /// Counts, checks and traces an event of the Raft core.

@@ -4,6 +4,7 @@ use super::World;
 use super::disk::{Disk, Startup};
 use super::queue::Event;
 use super::snapshotter::Snapshotter;
+use super::wall_clock::WallClock;
 use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterVersion;
 use crate::server::{LocalHandoff, RemovalNotice, Server, Task};
@@ -12,8 +13,6 @@ use crate::sim::check::ServerChecker;
 use crate::sim::check::identity::directory_of;
 use crate::sim::nemesis::CrashKind;
 use crate::sim::plan::Plan;
-
-const HOUR_MS: u64 = 3_600_000;
 
 /// A simulated machine. It survives the crashes of its process.
 #[derive(Debug)]
@@ -27,6 +26,7 @@ pub(super) struct Host {
     pub(super) frozen_until: Micros,
     /// The tick interval as a percentage of the nominal one.
     pub(super) tick_percent: u64,
+    pub(super) wall_clock: WallClock,
 }
 
 /// A running server: everything that a crash destroys.
@@ -61,6 +61,7 @@ impl Host {
             crash_faults: 0,
             frozen_until: 0,
             tick_percent: plan.tick_percent[usize::from(host)],
+            wall_clock: WallClock::new(plan.seed, host),
         }
     }
 
@@ -91,8 +92,10 @@ impl World {
         server.support_version(ClusterVersion::LATEST);
         server.observe_cluster(state.cluster());
         server.report_directory(id_of(host), directory_of(id_of(host)), true);
-        // Wall clocks differ between hosts. Only the cluster's first entry may depend on one.
-        server.init_log_time(HOUR_MS * (u64::from(host) + 1));
+        let unix_ms = self.read_wall_clock(host);
+        server.init_log_time(unix_ms);
+        server.set_time_of_day(unix_ms);
+        self.true_time.on_start(host, self.now, server.raft());
         self.host_mut(host).process = Some(Process {
             checker: ServerChecker::new(server.raft()),
             server,
@@ -166,11 +169,19 @@ impl World {
     /// milliseconds. The clock may drift, and keeps running while the process is frozen.
     pub(super) fn advance_clock(&mut self, host: HostId) -> u64 {
         let (now, percent) = (self.now, self.host(host).tick_percent);
+        let unix_ms = self.read_wall_clock(host);
         let process = self.process(host);
         process.clock += (now - process.clock_synced_at) * 100 / percent;
         process.clock_synced_at = now;
         let now_ms = process.clock / 1000;
         process.server.set_time(now_ms);
+        process.server.set_time_of_day(unix_ms);
         now_ms
+    }
+
+    /// Wall clocks stay wrong after the faults have stopped, but step no more.
+    fn read_wall_clock(&mut self, host: HostId) -> u64 {
+        let (now, may_step) = (self.now, !self.nemesis.stopped);
+        self.host_mut(host).wall_clock.read(now, may_step)
     }
 }

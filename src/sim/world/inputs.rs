@@ -62,7 +62,7 @@ impl World {
         let tasks = std::mem::take(&mut process.tasks);
         let mut indexes = tasks.iter().filter_map(command_index).collect::<Vec<_>>().into_iter();
         let applied_before = process.state.applied_index();
-        let now = process.server.log_time();
+        let now = process.server.read_time();
         let executed = execute(&mut process.state, tasks, now, &mut process.handoff);
         for finished in &executed.finished {
             if let Finished::Applied { request, outcome } = finished {

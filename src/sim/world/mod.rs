@@ -28,6 +28,7 @@ mod progress;
 mod queue;
 mod recovery;
 mod snapshotter;
+mod wall_clock;
 mod workers;
 
 #[doc(hidden)]
@@ -41,12 +42,13 @@ pub use {
 pub(super) use progress::Progress;
 
 use super::base::{CheckResult, HostId, Micros, Random, Stats, Trace, stream};
-use super::check::{MembershipChecker, ReadIndexChecker, SafetyChecker};
+use super::check::{MembershipChecker, ReadIndexChecker, SafetyChecker, TrueTimeChecker};
 use super::nemesis::{Nemesis, Trigger};
 use super::plan::Plan;
 use super::workload::Clients;
 use crate::server::Server;
 use host::{Host, Process};
+use wall_clock::WallClock;
 
 /// The id of every simulated cluster.
 const CLUSTER: &str = "simulated";
@@ -67,6 +69,7 @@ pub struct World {
     safety: SafetyChecker,
     memberships: MembershipChecker,
     read_indexes: ReadIndexChecker,
+    true_time: TrueTimeChecker,
     stats: Stats,
     trace: Trace,
 }
@@ -97,6 +100,7 @@ impl World {
             safety: SafetyChecker::new(servers),
             memberships: MembershipChecker::new(plan.members.initial().clone()),
             read_indexes: ReadIndexChecker::default(),
+            true_time: TrueTimeChecker::new(&plan, WallClock::are_all_right(plan.seed)),
             stats: Stats::default(),
             trace,
             plan,

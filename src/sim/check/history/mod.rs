@@ -1,15 +1,18 @@
-//! Checks the clients' history at the end of a run, in four independent ways.
+//! Checks the clients' history at the end of a run, in five independent ways.
 //!
 //! 1. Outcomes (this file): a refused write is not in the log, an acknowledged one is, and the
 //!    writes of one connection are in the order in which they were sent.
 //! 2. `linearizable`: one register per key explains the replies to plain requests.
 //! 3. `replay`: a reference model that executes the committed log produces the same replies.
 //! 4. `pipelines`: nothing is executed after a refusal, and replies never go back in time.
+//! 5. `lateness`: no read lags behind the true time.
 
+mod lateness;
 mod linearizable;
 mod model;
 mod pipelines;
 mod replay;
+mod timeline;
 
 use std::collections::BTreeMap;
 

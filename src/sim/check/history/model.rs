@@ -15,6 +15,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::timeline::{Due, Timeline};
 use crate::kv::command::{
     Bytes, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Operation,
     Outcome, Query, RequestId, SetReply, Watch, Write,
@@ -24,8 +25,7 @@ use crate::limits::ONCE_REPLIES_MAX;
 /// Every state that the store has had, up to some log index.
 #[derive(Clone, Debug, Default)]
 pub struct ReferenceModel {
-    /// The log time at each index, starting at index 1.
-    clock_ms: Vec<u64>,
+    timeline: Timeline,
     /// Each key's versions: the index that wrote it, and the record, or `None` if deleted.
     keys: BTreeMap<Bytes, Vec<(u64, Option<Record>)>>,
     /// The results of each ONCE client, by sequence number.
@@ -41,13 +41,24 @@ struct Record {
     value: Bytes,
     /// The index of the last write.
     version: u64,
-    deadline_ms: Option<i128>,
+    due: Option<Due>,
 }
 
 impl ReferenceModel {
     /// Appends a log entry with this timestamp.
     pub fn append(&mut self, timestamp_ms: u64) {
-        self.clock_ms.push(self.clock_at(self.index()).max(timestamp_ms));
+        self.timeline.append(timestamp_ms);
+    }
+
+    /// Makes the last entry one that sets the time of day to log time plus `offset_ms`.
+    pub fn set_time_offset(&mut self, offset_ms: i64) {
+        self.timeline.set_offset(offset_ms);
+    }
+
+    /// When the key expires, as of `index`. `None` also before the time of day is first set.
+    pub(super) fn deadline_in_log_time(&self, key: &Bytes, index: u64) -> Option<i128> {
+        let due = self.at(key, index)?.due.filter(|_| self.timeline.has_time_of_day(index))?;
+        Some(self.timeline.log_ms(index) + self.timeline.ms_until(due, index))
     }
 
     /// Whether the last entry's request is to be executed: it is not a duplicate, and not below its
@@ -105,10 +116,10 @@ impl ReferenceModel {
             Query::Count => count(self.keys.keys().filter(|key| get(key).is_some()).count()),
             Query::TimeToLive { key, format } => {
                 let Some(record) = get(key) else { return Outcome::Integer(-2) };
-                let Some(deadline_ms) = record.deadline_ms else { return Outcome::Integer(-1) };
+                let Some(due) = record.due else { return Outcome::Integer(-1) };
                 integer(match format {
-                    DeadlineFormat::Milliseconds => deadline_ms - i128::from(self.clock_at(index)),
-                    DeadlineFormat::UnixMilliseconds => deadline_ms,
+                    DeadlineFormat::Milliseconds => self.timeline.ms_until(due, index),
+                    DeadlineFormat::UnixMilliseconds => self.timeline.unix_ms_of(due, index),
                     _ => unreachable!("the workload never requests seconds"),
                 })
             }
@@ -122,13 +133,7 @@ impl ReferenceModel {
 
     /// The index of the last entry.
     fn index(&self) -> u64 {
-        self.clock_ms.len() as u64
-    }
-
-    /// The log time after the entry at `index`.
-    fn clock_at(&self, index: u64) -> u64 {
-        let before = usize::try_from(index).expect("the log is in memory");
-        before.checked_sub(1).map_or(0, |position| self.clock_ms[position])
+        self.timeline.last_index()
     }
 
     /// The key as it was after the entry at `index`, if it existed.
@@ -136,8 +141,8 @@ impl ReferenceModel {
         let versions = self.keys.get(key)?;
         let touches = versions.partition_point(|(touched, _)| *touched <= index);
         let record = versions[..touches].last()?.1.as_ref()?;
-        let clock_ms = i128::from(self.clock_at(index));
-        record.deadline_ms.is_none_or(|deadline_ms| deadline_ms > clock_ms).then_some(record)
+        let has_come = |due| self.timeline.has_come(due, record.version, index);
+        (!record.due.is_some_and(has_come)).then_some(record)
     }
 
     fn get(&self, key: &Bytes) -> Option<Record> {
@@ -145,9 +150,9 @@ impl ReferenceModel {
     }
 
     /// Records that the last entry wrote this value and deadline, or deleted the key.
-    fn touch(&mut self, key: &Bytes, left: Option<(Bytes, Option<i128>)>) {
+    fn touch(&mut self, key: &Bytes, left: Option<(Bytes, Option<Due>)>) {
         let version = self.index();
-        let record = left.map(|(value, deadline_ms)| Record { value, version, deadline_ms });
+        let record = left.map(|(value, due)| Record { value, version, due });
         self.keys.entry(key.clone()).or_default().push((version, record));
     }
 
@@ -219,7 +224,7 @@ impl ReferenceModel {
             }
             Command::Expire { key, deadline, condition } => self.expire(key, deadline, condition),
             Command::Persist { key } => {
-                let record = self.get(key).filter(|record| record.deadline_ms.is_some());
+                let record = self.get(key).filter(|record| record.due.is_some());
                 let had_one = record.is_some();
                 record.into_iter().for_each(|record| self.touch(key, Some((record.value, None))));
                 flag(had_one)
@@ -245,8 +250,8 @@ impl ReferenceModel {
             Condition::IfVersion(version) => old.as_ref().map_or(0, |it| it.version) == *version,
         };
         if holds {
-            let deadline_ms = self.deadline_after(expiry, old.as_ref());
-            self.touch(key, Some((value.clone(), deadline_ms)));
+            let due = self.deadline_after(expiry, old.as_ref());
+            self.touch(key, Some((value.clone(), due)));
         }
         match answer {
             SetReply::Done if holds => Outcome::Done,
@@ -282,8 +287,9 @@ impl ReferenceModel {
 
     fn expire(&mut self, key: &Bytes, deadline: &Deadline, condition: &ExpireCondition) -> Outcome {
         let Some(record) = self.get(key) else { return flag(false) };
-        let new_ms = self.time(deadline);
-        let old_ms = record.deadline_ms;
+        let due = self.time(deadline);
+        let ms_until = |due| self.timeline.ms_until(due, self.index());
+        let (new_ms, old_ms) = (ms_until(due), record.due.map(ms_until));
         let holds = match condition {
             ExpireCondition::Always => true,
             ExpireCondition::IfNone => old_ms.is_none(),
@@ -294,7 +300,7 @@ impl ReferenceModel {
             ExpireCondition::IfSooner => old_ms.is_none_or(|old_ms| new_ms < old_ms),
         };
         if holds {
-            self.touch(key, Some((record.value, Some(new_ms))));
+            self.touch(key, Some((record.value, Some(due))));
         }
         flag(holds)
     }
@@ -302,10 +308,10 @@ impl ReferenceModel {
     fn get_and_expire(&mut self, key: &Bytes, expiry: &Expiry) -> Outcome {
         let record = self.get(key);
         if let Some(record) = &record {
-            let new_ms = self.deadline_after(expiry, Some(record));
+            let due = self.deadline_after(expiry, Some(record));
             // PERSIST is a change only if there was a deadline.
-            if matches!(expiry, Expiry::Set(_)) || new_ms != record.deadline_ms {
-                self.touch(key, Some((record.value.clone(), new_ms)));
+            if matches!(expiry, Expiry::Set(_)) || due != record.due {
+                self.touch(key, Some((record.value.clone(), due)));
             }
         }
         value_of(record.as_ref())
@@ -319,21 +325,27 @@ impl ReferenceModel {
 
     /// Replaces the value; the deadline stays.
     fn replace(&mut self, key: &Bytes, value: Bytes) {
-        let deadline_ms = self.get(key).and_then(|record| record.deadline_ms);
-        self.touch(key, Some((value, deadline_ms)));
+        let due = self.get(key).and_then(|record| record.due);
+        self.touch(key, Some((value, due)));
     }
 
-    fn time(&self, deadline: &Deadline) -> i128 {
-        match deadline {
-            Deadline::In(span_ms) => i128::from(self.clock_at(self.index())) + i128::from(*span_ms),
-            Deadline::At(at_ms) => i128::from(*at_ms),
+    fn time(&self, deadline: &Deadline) -> Due {
+        let index = self.index();
+        match *deadline {
+            Deadline::In(span_ms) => {
+                Due::LogTime(self.timeline.log_ms(index) + i128::from(span_ms))
+            }
+            Deadline::At(at_ms) if self.timeline.has_time_of_day(index) => {
+                Due::TimeOfDay(at_ms.into())
+            }
+            Deadline::At(at_ms) => Due::LogTime(at_ms.into()),
         }
     }
 
-    fn deadline_after(&self, expiry: &Expiry, old: Option<&Record>) -> Option<i128> {
+    fn deadline_after(&self, expiry: &Expiry, old: Option<&Record>) -> Option<Due> {
         match expiry {
             Expiry::Never => None,
-            Expiry::Keep => old.and_then(|record| record.deadline_ms),
+            Expiry::Keep => old.and_then(|record| record.due),
             Expiry::Set(deadline) => Some(self.time(deadline)),
         }
     }

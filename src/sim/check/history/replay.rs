@@ -16,16 +16,17 @@
 use std::collections::BTreeMap;
 
 use super::{HistoryChecker, ReferenceModel};
+use crate::kv::cluster::Control;
 use crate::kv::command::{Bytes, DeadlineFormat, Outcome, Query, Write};
 use crate::kv::encoding;
 use crate::raft::types::{Index, Payload};
 use crate::sim::base::{CheckResult, Violation, ensure};
-use crate::sim::check::SafetyChecker;
+use crate::sim::check::{SafetyChecker, TrueTimeChecker};
 use crate::sim::workload::{ClientRequest, HistoryEntry, op_id_of};
 
 /// The results of executing the committed log on the model.
 pub(super) struct Replay {
-    model: ReferenceModel,
+    pub(super) model: ReferenceModel,
     /// The step at which each entry was committed.
     committed_at: Vec<u64>,
     /// The index and result of each write, by operation id.
@@ -36,7 +37,7 @@ pub(super) struct Replay {
 
 impl HistoryChecker<'_> {
     /// Compares every reply with the model.
-    pub(crate) fn check_replay(&self) -> CheckResult {
+    pub(crate) fn check_replay(&self, time: &TrueTimeChecker) -> CheckResult {
         let replay = Replay::of(self.log)?;
         // The index of the last acknowledged write on each connection.
         let mut own_write: BTreeMap<u64, u64> = BTreeMap::new();
@@ -84,6 +85,7 @@ impl HistoryChecker<'_> {
                 }
             }
         }
+        self.check_lateness(&replay, time)?;
         self.check_monotonic(&replay)
     }
 }
@@ -125,7 +127,10 @@ impl Replay {
     }
 
     fn execute(&mut self, index: u64, bytes: &[u8]) {
-        if encoding::decode_control(bytes).is_some() {
+        if let Some(control) = encoding::decode_control(bytes) {
+            if let Control::SetTimeOffset(offset_ms) = control {
+                self.model.set_time_offset(offset_ms);
+            }
             return;
         }
         let (request, low_water_mark, write) =

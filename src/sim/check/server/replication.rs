@@ -123,8 +123,11 @@ impl ReplicationChecker {
         raft: &Raft,
     ) -> CheckResult {
         match message {
+            _ if message.as_log_time().is_some() => Ok(()),
             GatewayMessage::ReadAnswer { read_index, .. } if raft.is_leader() => {
-                self.check_commit_sent(*read_index, raft, |peer| peer == id_of(to))
+                // A read index also covers a correction of the time of day that has yet to commit.
+                let committed = raft.commit_index().min(*read_index);
+                self.check_commit_sent(committed, raft, |peer| peer == id_of(to))
             }
             _ => Ok(()),
         }

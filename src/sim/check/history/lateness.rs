@@ -1,0 +1,46 @@
+//! Checks that reads do not lag behind the true time.
+//!
+//! The replay accepts any key that no timestamp has expired, however old the last timestamp is.
+//! Here a linearizable read must also agree with the time that had passed when it was sent.
+
+use super::HistoryChecker;
+use super::replay::Replay;
+use crate::kv::command::{DeadlineFormat, Outcome, Query};
+use crate::limits::OVERDUE_MS;
+use crate::sim::base::{CheckResult, ensure};
+use crate::sim::check::TrueTimeChecker;
+use crate::sim::workload::ClientRequest;
+
+impl HistoryChecker<'_> {
+    pub(super) fn check_lateness(&self, replay: &Replay, time: &TrueTimeChecker) -> CheckResult {
+        for entry in self.history {
+            let (ClientRequest::Read(query), Some(ret), Some(reply)) =
+                (&entry.asked, entry.ret, &entry.outcome)
+            else {
+                continue;
+            };
+            let Some(floor_ms) = time.log_time_floor_ms(entry.call, ret) else { continue };
+            let (property, key, left_ms_min) = match (query, reply) {
+                (
+                    Query::TimeToLive { key, format: DeadlineFormat::Milliseconds },
+                    Outcome::Integer(left_ms @ 1..),
+                ) => ("PTTL never overstates", key, i128::from(*left_ms)),
+                (Query::Get { key } | Query::GetVersioned { key }, _) => {
+                    ("No read returns an overdue key", key, -i128::from(OVERDUE_MS))
+                }
+                _ => continue,
+            };
+            let is_timely = |index| {
+                let deadline_ms = replay.model.deadline_in_log_time(key, index);
+                deadline_ms.is_none_or(|at_ms| at_ms - i128::from(floor_ms) >= left_ms_min)
+            };
+            let since = replay.committed_by(entry.call.saturating_sub(1));
+            let mut indexes = since..=replay.committed_by(ret);
+            let holds = indexes.any(|index| replay.allows(query, index, reply) && is_timely(index));
+            ensure(holds, property, || {
+                format!("{entry:?}\n    log time was at least {floor_ms} ms when it was sent")
+            })?;
+        }
+        Ok(())
+    }
+}
