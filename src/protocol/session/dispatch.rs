@@ -13,8 +13,8 @@ use super::transaction::Transaction;
 use super::{Incoming, REDIS_VERSION, Session, Step};
 
 impl Session {
-    /// An error reply that says why a partly received line has no ending, such as a file whose lines
-    /// end with CR alone. Call it before `finish`, or before closing after a timeout.
+    /// An error reply that says why a partly received line has no ending, such as a file whose
+    /// lines end with CR alone. Call it before `finish`, or before closing after a timeout.
     pub fn explain_partial_line(&mut self) -> Option<Incoming> {
         let decoded = self.parser.explain_partial_line()?;
         Some(self.handle(decoded))
