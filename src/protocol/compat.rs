@@ -239,7 +239,7 @@ impl Request {
             ClientRequest::StaleRead(query) => Request::StaleRead(query),
             ClientRequest::Watch { keys } => Request::Watch { keys },
             ClientRequest::WaitIndex { index, wait_ms } => Request::WaitIndex { index, wait_ms },
-            ClientRequest::Feed { prefix, from } => Request::Feed { prefix, from },
+            ClientRequest::Feed { prefix, from, .. } => Request::Feed { prefix, from },
             ClientRequest::Introspect(it) => Request::Local(Local::Insight(insight(it))),
             ClientRequest::Admin(command) => Request::Local(Local::Admin(admin(command))),
             ClientRequest::Quit => Request::Local(Local::Quit),

@@ -84,6 +84,30 @@ fn a_quiet_feed_resumes_on_every_server_after_snapshots_and_restarts() {
     }
 }
 
+#[test]
+fn progress_is_pushed_in_both_protocols_and_only_on_request() {
+    let cluster = Cluster::start(1);
+    let mut plain = watch(&cluster, 1, "FEED a");
+    let mut line = watch(&cluster, 1, "FEED a PROGRESS 100");
+    let mut resp = Connection::open(&cluster.address(1));
+    resp.send("HELLO 3\r\nFEED a PROGRESS 100 FROM 1\r\n");
+    let mut writer = Connection::open(&cluster.address(1));
+    assert_eq!(writer.call("SET other 1"), "+OK");
+    let written = writer.integer("LASTINDEX");
+    wait_for("progress", REPLY_TIMEOUT, || {
+        let message = line.line();
+        assert_eq!(push(&message).1, "PROGRESS");
+        (push(&message).0 > written).then_some(())
+    });
+    while resp.line() != ">2" {}
+    assert_eq!([resp.line(), resp.line()], ["$8", "progress"]);
+    assert!(resp.read_integer() >= 1);
+    assert_eq!(plain.call("PING"), "+PONG");
+    for bad in ["PROGRESS 99", "PROGRESS", "PROGRESS x", "PROGRESS 100 PROGRESS 100"] {
+        assert!(!writer.call(&format!("FEED a {bad}")).starts_with(':'), "{bad}");
+    }
+}
+
 /// The watchers at the majority sit through an election, and through a transfer.
 #[test]
 fn a_feed_ends_where_the_server_is_cut_off_and_nowhere_else() {

@@ -286,7 +286,7 @@ fn after_feed_only_ping_and_quit_are_accepted() {
 
     let refused = "-ERR FEED needs RESP3, which has push messages: send HELLO 3 first\r\n:0\r\n";
     assert_eq!(replies([words("FEED x"), words("DBSIZE")].concat()), refused);
-    let feed = ClientRequest::Feed { prefix: bytes("x"), from: None };
+    let feed = ClientRequest::Feed { prefix: bytes("x"), from: None, progress_ms: None };
     let result = steps([words("HELLO 3"), words("FEED x")].concat());
     assert_eq!(result[1], Step::Execute(feed));
 }

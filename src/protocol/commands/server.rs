@@ -1,7 +1,9 @@
 //! Introspection and admin commands, and FEED.
 
 use crate::kv::command::parse_integer;
-use crate::limits::{BACKUP_READ_BYTES_MAX, LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX};
+use crate::limits::{
+    BACKUP_READ_BYTES_MAX, FEED_PROGRESS_MS, LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX,
+};
 use crate::protocol::types::{
     AdminCommand, Arity, ClientRequest, Introspection, InvalidRequest, Route, excerpt,
 };
@@ -160,15 +162,27 @@ pub fn backup(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest
     admin(command)
 }
 
-/// FEED prefix [FROM index]
+/// FEED prefix [FROM index] [PROGRESS ms]
 pub fn feed(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let prefix = arguments.key()?;
-    let from = match arguments.next() {
-        None => None,
-        Some(word) if is(&word, "FROM") && arguments.count() == 1 => Some(arguments.position(1)?),
-        Some(word) => return Err(arguments.unexpected("FROM index", &word)),
-    };
-    Ok(Invocation::Request(ClientRequest::Feed { prefix, from }))
+    let (mut from, mut progress_ms) = (None, None);
+    while let Some(word) = arguments.next() {
+        let has_argument = arguments.count() > 0;
+        if is(&word, "FROM") && has_argument && from.is_none() {
+            from = Some(arguments.position(1)?);
+        } else if is(&word, "PROGRESS") && has_argument && progress_ms.is_none() {
+            progress_ms = Some(arguments.position(0)?);
+        } else {
+            let expected =
+                if is(&word, "FROM") { "FROM index" } else { "FROM index or PROGRESS ms" };
+            return Err(arguments.unexpected(expected, &word));
+        }
+    }
+    if progress_ms.is_some_and(|ms| !FEED_PROGRESS_MS.contains(&ms)) {
+        let (min, max) = FEED_PROGRESS_MS.into_inner();
+        return Err(InvalidRequest::Other(format!("FEED: PROGRESS takes from {min} to {max} ms")));
+    }
+    Ok(Invocation::Request(ClientRequest::Feed { prefix, from, progress_ms }))
 }
 
 /// COMMAND [COUNT|LIST|INFO [name…]|DOCS [name…]]

@@ -27,12 +27,14 @@ pub enum ClientRequest {
         /// The timeout, in milliseconds.
         wait_ms: u64,
     },
-    /// FEED prefix [FROM index]: subscribes to changes of keys.
+    /// FEED prefix [FROM index] [PROGRESS ms]: subscribes to changes of keys.
     Feed {
         /// The key prefix.
         prefix: Bytes,
         /// The log index of the first change to send, or `None` for future changes only.
         from: Option<u64>,
+        /// The interval between progress messages, or `None` for no such messages.
+        progress_ms: Option<u64>,
     },
     /// A request for this server's own state.
     Introspect(Introspection),

@@ -158,8 +158,7 @@ impl Connection {
                 let (index, ticks) = (Index(index), wait_ms.div_ceil(TICK_MS));
                 self.submit(Other(Request::Wait { index, ticks }), place, turn);
             }
-            ClientRequest::Feed { prefix, from } => {
-                let progress_ms = None;
+            ClientRequest::Feed { prefix, from, progress_ms } => {
                 let protocol = place.protocol;
                 let slot = self.schedule(Command::Subscribe { prefix, from, progress_ms }, place);
                 self.feed = Some(Feed::new(protocol, slot));
