@@ -207,7 +207,7 @@ impl StateMachine {
         let version = self.cluster.version();
         let mut entry = EntryContext { index, version, changes, unreported: None };
         self.store.advance(&mut entry, timestamp_ms, expired_max);
-        self.once.evict_idle(self.store.clock_ms());
+        self.once.evict_idle(self.store.clock_ms(), entry.version);
         entry
     }
 
@@ -235,7 +235,7 @@ impl StateMachine {
             return cached;
         }
         let outcome = self.store.execute(entry, command);
-        self.once.record(entry.index, clock_ms, client, &outcome);
+        self.once.record(entry.index, clock_ms, entry.version, (client, sequence), &outcome);
         outcome
     }
 }

@@ -47,4 +47,5 @@ rules! {
     InstallDiscardsUncommittedMembers TruncationIncludesItsFirstIndex
     RemovalIsCommitted OutdatedNoticeIsIgnored LeaderContactEndsRemoval DirectoriesAreRecorded
     CutOffIsReported LagIsReported ElectionIsNoOutage
+    EvictedOnceIsRemembered
 }

@@ -68,6 +68,12 @@ pub const ONCE_REPLIES_MAX: usize = 16;
 /// Maximum size of the replies cached per ONCE client. The newest reply is always cached.
 pub const ONCE_REPLIES_BYTES_MAX: usize = 64 * 1024;
 
-/// An idle ONCE client is evicted after this much log time, one day. A later retry is refused as
-/// coming from an unknown client.
+/// Number of evicted ONCE clients that are kept together, and dropped together.
+pub const ONCE_GENERATION_CLIENTS: usize = 65_536;
+
+/// Number of full generations of evicted ONCE clients that are kept, at 1 MiB each. A retry is
+/// recognized until the clients of this many newer generations have been evicted.
+pub const ONCE_GENERATIONS_MAX: usize = 64;
+
+/// An idle ONCE client is evicted after this much log time, one day.
 pub const ONCE_IDLE_MS_MAX: u64 = 24 * 60 * 60 * 1000;

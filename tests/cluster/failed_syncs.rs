@@ -118,9 +118,9 @@ fn every_failed_sync_ends_init_backup_and_restore() {
 #[test]
 fn every_failed_sync_ends_a_starting_server() {
     let cluster = Cluster::prepare(1);
-    cluster.init(1);
     let sync = FailingSync::build(cluster.path());
     for nth in 1.. {
+        cluster.init(1);
         sync.arm(nth, "/");
         sync.serve(&cluster, 1);
         let is_leader = || cluster.status(1).is_some_and(|status| status.committed_in_term);
@@ -131,6 +131,8 @@ fn every_failed_sync_ends_a_starting_server() {
             return assert!(nth > 10, "startup syncs every file");
         }
         assert_disk_error(&cluster, 1);
+        // What a failed start leaves behind would shift the numbers of the later syncs.
+        fs::remove_dir_all(cluster.data(1)).expect("the directory exists");
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod admission;
 mod cluster;
+mod growth;
 mod identity;
 mod log_time;
 mod message_loss;

@@ -10,6 +10,7 @@
 //!
 //! Both tables are part of the replicated state, so every server ignores the same entries.
 
+mod evicted;
 mod once;
 mod session;
 

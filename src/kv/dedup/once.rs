@@ -7,11 +7,10 @@
 //! cached reply to a retry instead of executing it again.
 //!
 //! Memory is bounded. A client is evicted after a day of log time without use, and the least
-//! recently used one is evicted when there are too many clients or bytes. An evicted client that
-//! continues its sequence gets an error, because its command may already have been executed.
-//! Sequence number 1 from an unknown client must execute, however, or there could be no new
-//! clients. So a retry of command 1 after an eviction executes twice. That is why clients should
-//! keep their names for a long time, and why the limits are far above a day's normal use.
+//! recently used one is evicted when there are too many clients or bytes. Its replies are then
+//! gone, but from cluster version 2 on its last sequence number is kept far longer (`evicted.rs`),
+//! so a retry is still not executed. A client of which nothing remains is unknown. Its sequence
+//! number 1 must execute, or there could be no new clients, and any other gets an error.
 //!
 //! The table depends only on the entries and their timestamps, and is part of the replicated state.
 
@@ -19,6 +18,8 @@ use std::collections::VecDeque;
 
 use imbl::OrdMap;
 
+use super::evicted::EvictedClients;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Bytes, Outcome};
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
@@ -39,6 +40,7 @@ pub(in crate::kv) struct OnceTable {
     bytes: usize,
     /// Sum of the hashes of all clients.
     sum: Sum,
+    pub(in crate::kv) evicted: EvictedClients,
 }
 
 /// The state kept for one client.
@@ -94,7 +96,7 @@ impl OnceTable {
         sequence: u64,
     ) -> Option<Outcome> {
         let Some(client) = self.clients.get_mut(name) else {
-            return (sequence != 1).then_some(Outcome::OnceUnknownClient);
+            return self.lookup_evicted(name, sequence);
         };
         self.by_last_use.remove(&client.used_at);
         self.by_last_use.insert(index, name.clone());
@@ -114,16 +116,28 @@ impl OnceTable {
         Some(cached.unwrap_or(Outcome::OnceForgotten { last: client.last }))
     }
 
+    /// Like `lookup`, for a client that is not in the table.
+    fn lookup_evicted(&self, name: &Bytes, sequence: u64) -> Option<Outcome> {
+        let Some(last) = self.evicted.last_sequence(name) else {
+            return (sequence != 1).then_some(Outcome::OnceUnknownClient);
+        };
+        if sequence <= last {
+            return Some(Outcome::OnceForgotten { last });
+        }
+        (sequence != last + 1).then_some(Outcome::OnceGap { expected: last + 1 })
+    }
+
     /// Caches the reply to a client's next sequence number.
     pub(in crate::kv) fn record(
         &mut self,
         index: u64,
         clock_ms: u64,
-        name: Bytes,
+        version: ClusterVersion,
+        (name, sequence): (Bytes, u64),
         reply: &Outcome,
     ) {
         let known = self.remove(&name);
-        let mut client = known.unwrap_or_else(|| Client::new(&name, 0, index, clock_ms));
+        let mut client = known.unwrap_or_else(|| Client::new(&name, sequence - 1, index, clock_ms));
         client.last += 1;
         client.sum.add(reply_hash(client.last, reply));
         client.bytes += OVERHEAD_BYTES + reply.bytes();
@@ -140,24 +154,24 @@ impl OnceTable {
         self.by_last_use.insert(client.used_at, name.clone());
         self.clients.insert(name, client);
         while self.is_over_limit() {
-            self.evict_least_recent();
+            self.evict_least_recent(version);
         }
     }
 
     /// Evicts every client that has been idle for too long. The work is amortized, because adding
     /// each one took an entry.
-    pub(in crate::kv) fn evict_idle(&mut self, clock_ms: u64) {
+    pub(in crate::kv) fn evict_idle(&mut self, clock_ms: u64, version: ClusterVersion) {
         while let Some((_, name)) = self.by_last_use.get_min()
             && let Some(client) = self.clients.get(name)
             && client.used_ms.saturating_add(ONCE_IDLE_MS_MAX) <= clock_ms
         {
-            self.evict_least_recent();
+            self.evict_least_recent(version);
         }
     }
 
     pub(in crate::kv) fn hash(&self) -> u64 {
         let digest = Digest::of(Kind::Table).number(self.sum.value());
-        digest.number(self.clients.len() as u64).value()
+        self.evicted.mix_into(digest.number(self.clients.len() as u64)).value()
     }
 
     /// Every client in name order, for a snapshot.
@@ -228,12 +242,14 @@ impl OnceTable {
         });
         self.clients = clients.collect();
         self.sum = self.clients.iter().map(|(name, client)| client.hash(name)).collect();
+        self.evicted.recompute_sums();
     }
 
-    fn evict_least_recent(&mut self) {
-        if let Some((_, name)) = self.by_last_use.get_min() {
-            let name = name.clone();
-            self.remove(&name);
+    fn evict_least_recent(&mut self, version: ClusterVersion) {
+        let Some((_, name)) = self.by_last_use.get_min().cloned() else { return };
+        let client = self.remove(&name).expect("every name belongs to a client");
+        if version >= ClusterVersion::V2 {
+            self.evicted.insert(&name, client.last);
         }
     }
 

@@ -16,7 +16,8 @@
 //! 4. A `Tombstone` per tombstone, in key order.
 //! 5. A `Server` per session, in server order, each followed by its `Range`s, ascending.
 //! 6. A `Client` per ONCE client, in name order, each followed by its cached `Reply`s, oldest
-//!    first.
+//!    first. From cluster version 2 on, an `EvictedClient` follows for each that is remembered,
+//!    by generation and fingerprint.
 //! 7. `End`: marks the snapshot complete and holds the state hash.
 //!
 //! Secondary indexes, sums and counts are derived from these. Content determines every order, so

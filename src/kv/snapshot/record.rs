@@ -54,6 +54,11 @@ pub(in crate::kv) enum Record<'a> {
         hash: u64,
     },
     Cluster(ClusterState),
+    EvictedClient {
+        /// Little-endian. As a variable-length integer it would be longer.
+        fingerprint: [u8; 8],
+        last: u64,
+    },
 }
 
 /// The outcomes that a single command can have, and that ONCE can therefore cache.

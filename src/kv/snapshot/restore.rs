@@ -72,6 +72,7 @@ enum Stage {
     Tombstones,
     Sessions,
     Clients,
+    EvictedClients,
     Complete,
 }
 
@@ -165,6 +166,13 @@ impl Restore {
             Record::Reply(reply) => {
                 self.advance(Stage::Clients)?;
                 self.once.load_reply(reply.into())
+            }
+            Record::EvictedClient { fingerprint, last } => {
+                self.advance(Stage::EvictedClients)?;
+                ensure(self.encoding > 1, "encoding 1 has no evicted clients")?;
+                let is_possible = (1..=self.applied_index).contains(&last);
+                ensure(is_possible, "a client's sequence number is out of range")?;
+                self.once.evicted.load(u64::from_le_bytes(fingerprint), last)
             }
             Record::End { hash } => {
                 self.advance(Stage::Complete)?;

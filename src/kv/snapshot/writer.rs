@@ -76,6 +76,11 @@ fn records(machine: &StateMachine) -> impl Iterator<Item = Record<'_>> {
         let replies = client.replies.iter().map(|reply| Record::Reply(reply.into()));
         iter::once(Record::Client { name: ByteSlice(name), last, used_at, used_ms }).chain(replies)
     });
+    let evicted = machine.once.evicted.iter();
+    let evicted = evicted.map(|(fingerprint, last)| Record::EvictedClient {
+        fingerprint: fingerprint.to_le_bytes(),
+        last,
+    });
     let version = machine.cluster.version();
     let cluster = (version > ClusterVersion::V1).then(|| Record::Cluster(machine.cluster.clone()));
     [Record::Encoding(version.0), header]
@@ -85,4 +90,5 @@ fn records(machine: &StateMachine) -> impl Iterator<Item = Record<'_>> {
         .chain(tombstones)
         .chain(sessions)
         .chain(clients)
+        .chain(evicted)
 }

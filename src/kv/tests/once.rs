@@ -1,6 +1,9 @@
 //! ONCE: deduplication of client retries.
 
+mod evicted;
+
 use super::*;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::dedup::OnceTable;
 use crate::limits::{
     ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, ONCE_REPLIES_BYTES_MAX, ONCE_REPLIES_MAX,
@@ -74,7 +77,7 @@ fn a_full_table_evicts_the_least_recently_used_client() {
         index += 1;
         let found = table.lookup(index, 0, &bytes(name), sequence);
         if found.is_none() {
-            table.record(index, 0, bytes(name), reply);
+            table.record(index, 0, ClusterVersion::V1, (bytes(name), sequence), reply);
         }
         found
     };

@@ -1,0 +1,78 @@
+//! ONCE: what an evicted client gets, from cluster version 2 on.
+
+use super::*;
+use crate::kv::snapshot::{self, Restore};
+use crate::limits::{ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, VALUE_BYTES_MAX};
+
+fn count(server: &mut Server, client: &str, sequence: u64) -> Outcome {
+    server.write(Write::once(bytes(client), sequence, increment(client)))
+}
+
+fn evict_by_time(server: &mut Server) {
+    server.tick(server.now_ms + ONCE_IDLE_MS_MAX);
+}
+
+fn evict_by_clients(server: &mut Server) {
+    for number in 0..ONCE_CLIENTS_MAX {
+        let outcome = server.write(Write::once(bytes(&number.to_string()), 1, delete("absent")));
+        assert_eq!(outcome, Outcome::Integer(0));
+    }
+}
+
+fn evict_by_bytes(server: &mut Server) {
+    server.write(set("large", &"x".repeat(VALUE_BYTES_MAX)));
+    for number in 0..ONCE_BYTES_MAX / VALUE_BYTES_MAX {
+        let read = Command::GetAndExpire { key: bytes("large"), expiry: Expiry::Keep };
+        server.write(Write::once(bytes(&number.to_string()), 1, read));
+    }
+}
+
+fn restart_from_snapshot(server: &mut Server) {
+    let mut restore = Restore::default();
+    snapshot::write(&server.machine, &mut |item| restore.item(item)).expect("valid items");
+    let restored = restore.finish().expect("a valid snapshot");
+    assert!(restored.once == server.machine.once);
+    server.machine = restored;
+}
+
+#[test]
+fn an_evicted_client_repeats_nothing_and_can_continue() {
+    for evict in [evict_by_time, evict_by_clients, evict_by_bytes] {
+        let mut server = Server::at_version_2();
+        (1..=3).for_each(|sequence| drop(count(&mut server, "ana", sequence)));
+        evict(&mut server);
+        restart_from_snapshot(&mut server);
+        for sequence in 1..=3 {
+            assert_eq!(count(&mut server, "ana", sequence), Outcome::OnceForgotten { last: 3 });
+        }
+        assert_eq!(count(&mut server, "ana", 5), Outcome::OnceGap { expected: 4 });
+        assert_eq!(count(&mut server, "bob", 2), Outcome::OnceUnknownClient);
+        assert_eq!(count(&mut server, "bob", 1), Outcome::Integer(1));
+        for _ in 0..2 {
+            assert_eq!(count(&mut server, "ana", 4), Outcome::Integer(4));
+            assert_eq!(count(&mut server, "ana", 1), Outcome::OnceForgotten { last: 4 });
+        }
+        evict_by_time(&mut server);
+        assert_eq!(count(&mut server, "ana", 4), Outcome::OnceForgotten { last: 4 });
+    }
+}
+
+#[test]
+fn evicted_clients_are_part_of_the_state_hash() {
+    let hashes = ["ana", "bob"].map(|client| {
+        let mut server = Server::at_version_2();
+        server.write(Write::once(bytes(client), 1, delete("absent")));
+        evict_by_time(&mut server);
+        server.machine.state_hash()
+    });
+    assert_ne!(hashes[0], hashes[1]);
+}
+
+/// Servers that support only version 1 keep nothing, and all servers must agree.
+#[test]
+fn at_version_1_an_evicted_client_looks_new() {
+    let mut server = Server::default();
+    count(&mut server, "ana", 1);
+    evict_by_time(&mut server);
+    assert_eq!(count(&mut server, "ana", 1), Outcome::Integer(2));
+}

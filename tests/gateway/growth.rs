@@ -1,0 +1,106 @@
+//! Writes in flight cannot take the store far beyond its limit.
+
+use raft_server::gateway::{Answer, ClientId, Gateway, Options, Refusal, Request, Slot};
+use raft_server::kv::command::{Bytes, Command, Condition, Operation, Query, Write};
+use raft_server::kv::{StateMachine, encoding};
+use raft_server::raft::types::{self, Term};
+use raft_server::server::StoreStats;
+
+use crate::support::{ALICE, BOB, INCARNATION, US};
+
+const MIB: u64 = 1024 * 1024;
+const LIMIT_BYTES: u64 = 8 * MIB;
+
+fn leader() -> Gateway {
+    let options = Options { store_bytes_max: LIMIT_BYTES, ..Options::default() };
+    let mut gateway = Gateway::new(US, INCARNATION, options);
+    gateway.observe_leader(Some(US), Term(1));
+    gateway
+}
+
+fn key(number: u64) -> Bytes {
+    Bytes::from(number.to_string())
+}
+
+fn request(write: impl Into<Write>) -> Request {
+    Request::Write(types::Command(encoding::encode(&write.into())))
+}
+
+fn extend(number: u64) -> Command {
+    let value = Bytes::from("x");
+    Command::SetRange { key: key(number), offset: MIB / 2, value, value_bytes_max: MIB }
+}
+
+/// Applies everything that is in flight at once, and only then reports the size of the store.
+fn apply_all(gateway: &mut Gateway, machine: &mut StateMachine) {
+    let mut batch = Vec::new();
+    while let Some((sequence, command)) = gateway.next_proposal() {
+        gateway.proposed(sequence);
+        batch.push(machine.apply(machine.applied_index() + 1, 0, &command.0, &mut Vec::new()));
+    }
+    assert!(!batch.is_empty(), "requests are pending, but none is in flight");
+    gateway.set_store_bytes(StoreStats::of(machine).memory_bytes());
+    batch.into_iter().for_each(|applied| gateway.applied(applied.request, applied.outcome));
+}
+
+#[test]
+fn short_writes_that_arrive_together_stop_near_the_limit() {
+    let kinds: [fn(u64) -> Write; 5] = [
+        |number| extend(number).into(),
+        |number| Command::Copy { key: key(0), new_key: key(number), replace: false }.into(),
+        |number| Write::once(key(number), 1, extend(number)),
+        |number| {
+            let operations = vec![Operation::Command(extend(number))];
+            Write::Transaction { watches: Vec::new(), operations }
+        },
+        |number| {
+            let pairs = (0..500).map(|it| (key(500 * number + it), Bytes::default())).collect();
+            Command::SetMany { pairs, if_absent: false }.into()
+        },
+    ];
+    for kind in kinds {
+        let (mut gateway, mut machine) = (leader(), StateMachine::default());
+        gateway.submit_pipelined(ClientId(0), Slot(0), request(extend(0)));
+        for number in 1..100 {
+            gateway.submit_pipelined(ClientId(number % 4), Slot(number), request(kind(number)));
+        }
+        let delete = Command::Delete { keys: vec![Bytes::from("absent")] };
+        gateway.submit_pipelined(ClientId(0), Slot(100), request(delete));
+        while gateway.pending_requests() > 0 {
+            apply_all(&mut gateway, &mut machine);
+        }
+        let bytes = StoreStats::of(&machine).memory_bytes();
+        assert!((LIMIT_BYTES..LIMIT_BYTES + MIB).contains(&bytes), "{bytes} bytes");
+        for answered in gateway.take_answers() {
+            match answered.answer {
+                Answer::Done(_) => {}
+                Answer::Refused(Refusal::StoreFull { .. }) => assert_ne!(answered.slot, Slot(100)),
+                other => panic!("{other:?}"),
+            }
+        }
+    }
+}
+
+#[test]
+fn reads_and_deletions_of_other_clients_pass_a_write_that_waits_for_the_window() {
+    let mut gateway = leader();
+    (0..4).for_each(|slot| gateway.submit_pipelined(ALICE, Slot(slot), request(extend(slot))));
+    gateway.submit_pipelined(BOB, Slot(0), request(Command::Delete { keys: vec![key(0)] }));
+    gateway.submit_pipelined(BOB, Slot(1), Request::StaleRead(Query::Count));
+    gateway.submit_pipelined(ALICE, Slot(4), request(Command::Delete { keys: vec![key(3)] }));
+    apply_all(&mut gateway, &mut StateMachine::default());
+    let answered: Vec<_> = gateway.take_answers().iter().map(|it| (it.client, it.slot.0)).collect();
+    assert_eq!(answered, [(ALICE, 0), (BOB, 0)]);
+}
+
+#[test]
+fn ordinary_writes_do_not_wait_even_in_a_nearly_full_store() {
+    let mut gateway = leader();
+    gateway.set_store_bytes(LIMIT_BYTES - 1);
+    for slot in 0..200 {
+        let set = Command::set(key(slot), Bytes::from(&[0; 100]), Condition::Always);
+        gateway.submit_pipelined(ALICE, Slot(slot), request(set));
+    }
+    apply_all(&mut gateway, &mut StateMachine::default());
+    assert_eq!(gateway.pending_requests(), 0);
+}
