@@ -59,7 +59,7 @@ pub enum Outcome {
         /// The maximum number of keys.
         keys_max: usize,
     },
-    /// Not executed: ONCE with a sequence number other than 1 from an unknown or evicted client.
+    /// Not executed: ONCE with a sequence number other than 1 from an unknown client.
     OnceUnknownClient,
     /// Not executed: the sequence number of ONCE skips ahead.
     OnceGap {
