@@ -32,6 +32,7 @@ mod readiness;
 mod restore_crashes;
 mod shutdown;
 mod startup;
+mod store_limit;
 mod support;
 mod time;
 mod upgrade;

@@ -1,0 +1,45 @@
+//! Short commands that create long values do not take the store far beyond `limits.store_bytes`.
+
+use std::thread;
+
+use crate::support::{Cluster, Connection, LEADER_TIMEOUT, wait_for};
+
+const MIB: i64 = 1024 * 1024;
+const LIMIT_MIB: i64 = 16;
+
+#[test]
+fn transactions_and_pipelines_of_short_commands_stop_near_the_limit() {
+    let cluster = Cluster::prepare(3);
+    cluster.limit(&format!("store_bytes = {}", LIMIT_MIB * MIB));
+    cluster.start_all();
+    let mut client = cluster.client(1);
+    client.retry(&format!("SETRANGE large {} x", MIB - 1));
+    wait_for("the cluster has version 2", LEADER_TIMEOUT, || {
+        let status = Connection::open(&cluster.address(1)).request("STATUS");
+        status.iter().any(|line| line.ends_with("cluster_version: 2")).then_some(())
+    });
+
+    let mut connection = Connection::open(&cluster.address(1));
+    let copies: String = (0..100).map(|number| format!("COPY large copy{number}\n")).collect();
+    connection.send(&format!("MULTI\n{copies}EXEC\n"));
+    let reply = (0..102).map(|_| connection.line()).last().expect("there are replies");
+    assert!(reply.starts_with("-TOOBIG the transaction would create"), "{reply}");
+    assert_eq!(client.retry("DBSIZE"), ":1");
+
+    thread::scope(|scope| {
+        for number in 0..6 {
+            let mut connection = Connection::open(&cluster.address(number % 3 + 1));
+            let command = move |it: usize| match number % 2 {
+                0 => format!("SETRANGE {number}:{it} {} x\n", MIB - 1),
+                _ => format!("COPY large {number}:{it}\n"),
+            };
+            scope.spawn(move || {
+                connection.send(&(0..100).map(command).collect::<String>());
+                (0..100).for_each(|_| drop(connection.line()));
+            });
+        }
+    });
+    let keys = connection.integer("DBSIZE");
+    assert!(keys <= LIMIT_MIB + 6, "{keys} values of 1 MiB");
+    assert_eq!(client.retry("FLUSHALL"), "+OK");
+}
