@@ -8,7 +8,7 @@ mod mixed;
 use std::sync::atomic::Ordering;
 use std::thread;
 
-use crate::support::{Load, StopOnDrop, output_within, text};
+use crate::support::{Answer, Load, StopOnDrop, output_within, text};
 use counter::Counter;
 use mixed::Build::{New, Old};
 use mixed::{JOINER, MEMBERS, MixedCluster, TIMEOUT, files_in};
@@ -102,6 +102,17 @@ fn an_old_member_holds_the_version_down(mixed: &MixedCluster) {
 fn assert_version_1(mixed: &MixedCluster, id: usize) {
     assert_eq!(mixed.number(id, "cluster_version"), 1);
     assert_eq!(mixed.number(id, "cluster_version_max"), 2);
+    let mut client = mixed.cluster.client(id);
+    let refusal = "-ERR TIME needs cluster version 2, and the cluster is at version 1";
+    let reply = client.retry("TIME");
+    assert!(reply.starts_with(refusal), "{reply}");
+    // A transaction goes through the log, so the old servers execute it too.
+    let transaction = ["MULTI", "TIME", "EXEC"].map(String::from);
+    mixed.wait_until("a transaction with TIME is answered", &[id], || {
+        let Answer::Done(reply) = client.pipeline(&transaction) else { return false };
+        assert!(reply.contains(refusal), "{reply}");
+        true
+    });
 }
 
 fn the_last_upgrade_raises_the_version(mixed: &MixedCluster) {
@@ -111,6 +122,9 @@ fn the_last_upgrade_raises_the_version(mixed: &MixedCluster) {
     });
     let table = mixed.status_table();
     assert!(table.contains("cluster version 2\n"), "{table}");
+    mixed.wait_until("TIME works", &MEMBERS, || {
+        MEMBERS.iter().all(|id| mixed.cluster.client(*id).retry("TIME").starts_with("*2\n"))
+    });
     mixed.restart_from_snapshot(1, New, 3);
     assert_eq!(mixed.number(1, "cluster_version"), 2);
 }
