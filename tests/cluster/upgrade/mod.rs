@@ -140,7 +140,12 @@ fn an_old_server_cannot_join(mixed: &MixedCluster) {
     mixed.wait_until("the old server logs the refusal", &all, || {
         cluster.log_text(JOINER).contains(reason)
     });
-    println!("RAFT ADD of an old server: {:?}", add());
+    let refusal = "-ERR server 4 is too old for cluster version 2";
+    mixed.wait_until(
+        "the leader refuses to add the old server",
+        &all,
+        || matches!(add(), Answer::Done(reply) if reply.starts_with(refusal)),
+    );
     mixed.wait_for_compaction(cluster.leader());
     assert_eq!(mixed.number(JOINER, "last_index"), 0);
     assert_eq!(cluster.status(cluster.leader()).expect("a running server").voters, 3);
