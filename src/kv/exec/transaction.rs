@@ -71,13 +71,13 @@ impl Store {
                     Outcome::ReplyTooBig { bytes_max: reply_bytes_max }
                 }
                 Operation::Command(command) => self.execute(entry, command),
-                Operation::Query(Query::Range { from, to, pairs_max })
+                Operation::Query(ref query @ Query::Range { ref from, ref to, pairs_max })
                     if entry.version == ClusterVersion::V1 =>
                 {
                     let (outcome, bytes) =
-                        self.range_at_version_1(&from, to.as_ref(), pairs_max, &mut context);
+                        self.range_at_version_1(from, to.as_ref(), pairs_max, &mut context);
                     reply_bytes = Some(bytes);
-                    outcome
+                    if query.is_time() { Outcome::NO_TIME_OF_DAY } else { outcome }
                 }
                 Operation::Query(query) => self.evaluate(&query, &mut context),
             };
