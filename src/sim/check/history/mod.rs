@@ -7,6 +7,7 @@
 //! 4. `pipelines`: nothing is executed after a refusal, and replies never go back in time.
 //! 5. `lateness`: no read lags behind the true time.
 
+mod evicted;
 mod lateness;
 mod linearizable;
 mod model;

@@ -11,7 +11,8 @@
 //!   the stored results.
 //!
 //! The model can answer a read at any past index. It omits the limits that no simulated run
-//! reaches: the age of a WATCH, the number of ONCE clients, and the size of a reply.
+//! reaches: the age of a WATCH, the eviction of ONCE clients (see `evicted.rs`), the size of a
+//! reply, and the budget of a transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,0 +1,67 @@
+//! Checks that a ONCE is not executed again after its client has been evicted.
+//!
+//! No run lasts the day after which a client is evicted. So the check continues the run: a state
+//! machine applies the committed log, lets a day pass, and is restored from its snapshot. Then the
+//! clients repeat every ONCE that they know was executed.
+
+use super::HistoryChecker;
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::command::{Outcome, RequestId, Write};
+use crate::kv::snapshot::{self, Restore};
+use crate::kv::{StateMachine, encoding};
+use crate::limits::ONCE_IDLE_MS_MAX;
+use crate::raft::types::Payload;
+use crate::sim::base::{CheckResult, ensure};
+use crate::sim::workload::{ClientRequest, HistoryEntry};
+
+impl HistoryChecker<'_> {
+    pub(super) fn check_evicted_clients(&self) -> CheckResult {
+        let mut executed = self.history.iter().filter_map(executed_once).peekable();
+        if executed.peek().is_none() {
+            return Ok(());
+        }
+        let mut machine = self.state_a_day_later();
+        if machine.cluster().version() < ClusterVersion::V2 {
+            return Ok(());
+        }
+        for (serial, write) in (1..).zip(executed) {
+            let mut command = encoding::encode(write);
+            let request = RequestId { server: u32::MAX, incarnation: 1, serial };
+            encoding::tag(&mut command, request, serial);
+            let (index, now_ms) = (machine.applied_index() + 1, machine.clock_ms());
+            let outcome = machine.apply(index, now_ms, &command, &mut Vec::new()).outcome;
+            let is_unknown = matches!(outcome, Some(Outcome::OnceForgotten { .. }));
+            ensure(is_unknown, "ONCE is executed once", || {
+                format!("repeated after its client was evicted, {write} returns {outcome:?}")
+            })?;
+        }
+        Ok(())
+    }
+
+    fn state_a_day_later(&self) -> StateMachine {
+        let (mut machine, mut changes) = (StateMachine::default(), Vec::new());
+        for entry in self.log.committed() {
+            let (index, timestamp_ms) = (entry.id.index.0, entry.stamp.0);
+            match &entry.payload {
+                Payload::Command(it) => {
+                    drop(machine.apply(index, timestamp_ms, &it.0, &mut changes))
+                }
+                _ => machine.apply_noop(index, timestamp_ms, &mut changes),
+            }
+            changes.clear();
+        }
+        let later_ms = machine.clock_ms() + ONCE_IDLE_MS_MAX;
+        machine.apply_noop(machine.applied_index() + 1, later_ms, &mut changes);
+        let mut restore = Restore::default();
+        let written = snapshot::write(&machine, &mut |item| restore.item(item));
+        written.and_then(|()| restore.finish()).expect("a state is restored from its snapshot")
+    }
+}
+
+/// The request, if it is a ONCE whose reply shows that it was executed.
+fn executed_once(entry: &HistoryEntry) -> Option<&Write> {
+    let ClientRequest::Write(write @ Write::Once { .. }) = &entry.asked else { return None };
+    let is_rejected =
+        matches!(entry.outcome.as_ref()?, Outcome::OnceUnknownClient | Outcome::OnceGap { .. });
+    (!is_rejected).then_some(write)
+}
