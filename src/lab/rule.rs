@@ -48,4 +48,6 @@ rules! {
     RemovalIsCommitted OutdatedNoticeIsIgnored LeaderContactEndsRemoval DirectoriesAreRecorded
     CutOffIsReported LagIsReported ElectionIsNoOutage
     EvictedOnceIsRemembered
+    LogTimeIsMonotonicTime WallClockStampsNothing VotersBoundDowntime DowntimeCounts
+    TimeOfDayFollowsLeader ReadsUseLeadersTime OverdueKeyIsNotRead
 }

@@ -12,4 +12,5 @@ mod pipelines;
 mod reads;
 mod space;
 mod support;
+mod wall_clocks;
 mod writes;

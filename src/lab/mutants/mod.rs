@@ -13,6 +13,7 @@ const FILES: &[(&str, &str)] = &[
     ("raft/read.diff", include_str!("raft/read.diff")),
     ("server.diff", include_str!("server.diff")),
     ("identity.diff", include_str!("identity.diff")),
+    ("time.diff", include_str!("time.diff")),
     ("gateway.diff", include_str!("gateway.diff")),
     ("health.diff", include_str!("health.diff")),
     ("kv.diff", include_str!("kv.diff")),
