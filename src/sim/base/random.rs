@@ -17,6 +17,7 @@ pub(crate) mod stream {
     pub(crate) const RESERVATION: u64 = 13;
     pub(crate) const MEMBERSHIP: u64 = 14;
     pub(crate) const COMMIT_NOTICES: u64 = 15;
+    pub(crate) const ROLLOUT: u64 = 29;
     pub(crate) const WALL_CLOCKS: u64 = 30;
     // One stream per host: add the host's number.
     pub(crate) const DISK: u64 = 100;

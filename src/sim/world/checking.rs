@@ -39,6 +39,7 @@ impl World {
     pub(super) fn finish_step(&mut self, host: HostId) -> CheckResult {
         self.stats.steps += 1;
         self.copy_stats();
+        self.check_version_rise(host)?;
         self.run_workers(host)?;
         self.check_server(host)
     }

@@ -6,7 +6,6 @@
 
 use super::World;
 use super::queue::Event;
-use crate::kv::cluster::ClusterVersion;
 use crate::raft::ConnectionId;
 use crate::sim::base::{CheckResult, HostId, Micros, TICK, id_of};
 use crate::sim::check::identity::directory_of;
@@ -26,11 +25,11 @@ impl World {
         let connection = self.network.connect(from, to);
         self.trace(|| format!("{} connects to {}", id_of(from), id_of(to)));
 
+        self.exchange_versions(from, to);
         let receiver = self.process(to);
         receiver.checker.connections.on_accept(from, connection);
         receiver.checker.forwarding.on_reconnect(from);
         let id = ConnectionId(connection.into());
-        receiver.server.report_version(id_of(from), ClusterVersion::LATEST);
         receiver.server.report_directory(id_of(from), directory_of(id_of(from)), true);
         receiver.server.connected(id_of(from), id);
         self.finish_step(to)?;

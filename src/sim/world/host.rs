@@ -6,7 +6,6 @@ use super::queue::Event;
 use super::snapshotter::Snapshotter;
 use super::wall_clock::WallClock;
 use crate::kv::StateMachine;
-use crate::kv::cluster::ClusterVersion;
 use crate::server::{LocalHandoff, RemovalNotice, Server, Task};
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, TICK, Violation, id_of};
 use crate::sim::check::ServerChecker;
@@ -89,7 +88,7 @@ impl World {
             incarnation,
             self.random.bits(),
         );
-        server.support_version(ClusterVersion::LATEST);
+        server.support_version(self.rollout.start(host));
         server.observe_cluster(state.cluster());
         server.report_directory(id_of(host), directory_of(id_of(host)), true);
         let unix_ms = self.read_wall_clock(host);

@@ -16,7 +16,7 @@ impl World {
     pub(super) fn tick(&mut self, host: HostId) -> CheckResult {
         let interval = TICK * self.host(host).tick_percent / 100 + self.random.below(200);
         self.queue.push(self.now + interval, Event::Tick(host, self.host(host).incarnation));
-        if !self.maintain_journal(host)? {
+        if self.upgrade_if_left_behind(host) || !self.maintain_journal(host)? {
             return Ok(());
         }
         let now_ms = self.advance_clock(host);
@@ -40,6 +40,7 @@ impl World {
         self.stats.messages += 1;
         self.trace(|| format!("{} → {}  {}", id_of(from), id_of(to), describe::messages(&batch)));
         check_well_formed(from, &batch)?;
+        self.check_supported(to, &batch)?;
         self.advance_clock(to);
         let forwarded = forwarded_requests(&batch.gateway);
         let process = self.hosts[usize::from(to)].running();

@@ -27,6 +27,7 @@ mod notices;
 mod progress;
 mod queue;
 mod recovery;
+mod rollout;
 mod snapshotter;
 mod wall_clock;
 mod workers;
@@ -48,6 +49,7 @@ use super::plan::Plan;
 use super::workload::Clients;
 use crate::server::Server;
 use host::{Host, Process};
+use rollout::Rollout;
 use wall_clock::WallClock;
 
 /// The id of every simulated cluster.
@@ -64,6 +66,7 @@ pub struct World {
     network: Network,
     clients: Clients,
     nemesis: Nemesis,
+    rollout: Rollout,
     /// The trigger that a leader has reached in the current step.
     trigger: Option<(HostId, Trigger)>,
     safety: SafetyChecker,
@@ -96,6 +99,7 @@ impl World {
             network: Network::new(servers, plan.seed),
             clients: Clients::new(plan.seed, plan.clients.count),
             nemesis: Nemesis::default(),
+            rollout: Rollout::new(&plan),
             trigger: None,
             safety: SafetyChecker::new(servers),
             memberships: MembershipChecker::new(plan.members.initial().clone()),

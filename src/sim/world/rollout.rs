@@ -1,0 +1,131 @@
+//! Rolling upgrades: which binary a host starts, and the checks on the cluster version.
+//!
+//! In most runs every server supports the latest cluster version. In the others, each start is
+//! with the old binary or the new one at random, so servers are upgraded and rolled back, until a
+//! leader raises the version. No handshake keeps an old server out here, which leaves the server's
+//! own rules as the only protection.
+
+use super::World;
+use super::queue::Event;
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::encoding;
+use crate::raft::message::Message;
+use crate::raft::types::{Entry, Payload};
+use crate::server::Messages;
+use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Random, ensure, host_of, id_of, stream};
+use crate::sim::nemesis::CrashKind;
+use crate::sim::plan::Plan;
+
+/// How long the operator takes to upgrade a server that the cluster has left behind.
+const UPGRADE_AFTER_TICKS: u32 = 20;
+
+/// The binaries of a run.
+#[derive(Debug)]
+pub(super) struct Rollout {
+    random: Random,
+    /// Whether a host may still start the old binary.
+    is_under_way: bool,
+    is_raised: bool,
+    hosts: [Binary; HOSTS_MAX],
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Binary {
+    /// The version that the running or last process supports.
+    version: ClusterVersion,
+    /// The hosts that have had a handshake with that process, one bit each.
+    met: u32,
+    was_ever_new: bool,
+    ticks_left_behind: u32,
+}
+
+impl Rollout {
+    pub(super) fn new(plan: &Plan) -> Rollout {
+        let mut random = Random::stream(plan.seed, stream::ROLLOUT);
+        let is_under_way = random.chance(2_000) && !plan.faults.is_empty();
+        Rollout { random, is_under_way, is_raised: false, hosts: Default::default() }
+    }
+
+    /// Chooses the binary for a process that is starting.
+    pub(super) fn start(&mut self, host: HostId) -> ClusterVersion {
+        let is_old = self.is_under_way && self.random.chance(3_000);
+        let version = if is_old { ClusterVersion::V1 } else { ClusterVersion::LATEST };
+        let binary = &mut self.hosts[usize::from(host)];
+        let was_ever_new = binary.was_ever_new || !is_old;
+        *binary = Binary { version, was_ever_new, ..Binary::default() };
+        version
+    }
+
+    fn binary(&self, host: HostId) -> Binary {
+        self.hosts[usize::from(host)]
+    }
+}
+
+impl World {
+    /// Each end of a new connection learns what the other supports.
+    pub(super) fn exchange_versions(&mut self, one: HostId, other: HostId) {
+        for (host, peer) in [(one, other), (other, one)] {
+            let binary = &mut self.rollout.hosts[usize::from(peer)];
+            binary.met |= 1 << host;
+            let version = binary.version;
+            self.server(host).report_version(id_of(peer), version);
+        }
+    }
+
+    /// Checks the first server that requires the new version, which is the leader that raises it.
+    /// That leader cannot know of a rollback that it has not been told about.
+    pub(super) fn check_version_rise(&mut self, host: HostId) -> CheckResult {
+        let required = self.host(host).process.as_ref().map(|it| it.server.required_version());
+        if self.rollout.is_raised || required.unwrap_or_default() == ClusterVersion::V1 {
+            return Ok(());
+        }
+        (self.rollout.is_raised, self.rollout.is_under_way) = (true, false);
+        let raft = self.server(host).raft();
+        let members: Vec<_> = raft.membership().servers().chain(raft.learner()).collect();
+        members.into_iter().try_for_each(|member| {
+            let Binary { version, met, was_ever_new, .. } = self.rollout.binary(host_of(member));
+            let is_known_old = version == ClusterVersion::V1 && met & (1 << host) != 0;
+            ensure(was_ever_new && !is_known_old, "The version rises only with all members", || {
+                format!("{} raises the cluster version, but {member} is not upgraded", id_of(host))
+            })
+        })
+    }
+
+    /// Checks that an old server gets no entry that it cannot execute.
+    pub(super) fn check_supported(&self, to: HostId, batch: &Messages) -> CheckResult {
+        let is_control = |entry: &Entry| match &entry.payload {
+            Payload::Command(command) => encoding::decode_control(&command.0).is_some(),
+            _ => false,
+        };
+        let is_too_new = |message: &Message| match message {
+            Message::AppendEntries(append) => append.entries.iter().any(is_control),
+            _ => false,
+        };
+        let is_new = self.rollout.binary(to).version > ClusterVersion::V1;
+        ensure(
+            is_new || !batch.raft.iter().any(is_too_new),
+            "No server is sent too new an entry",
+            || {
+                format!(
+                    "{} supports only cluster version 1, and is sent a control entry",
+                    id_of(to)
+                )
+            },
+        )
+    }
+
+    /// Restarts an old server with the new binary, some time after the version has risen. Returns
+    /// whether it has stopped the server.
+    pub(super) fn upgrade_if_left_behind(&mut self, host: HostId) -> bool {
+        let binary = &mut self.rollout.hosts[usize::from(host)];
+        binary.ticks_left_behind +=
+            u32::from(self.rollout.is_raised && binary.version == ClusterVersion::V1);
+        let is_due = binary.ticks_left_behind > UPGRADE_AFTER_TICKS;
+        if is_due {
+            self.trace(|| format!("{} is upgraded", id_of(host)));
+            self.crash(host, CrashKind::Killed);
+            self.queue.push(self.now + 1, Event::Restart(host));
+        }
+        is_due
+    }
+}
