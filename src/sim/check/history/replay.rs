@@ -86,7 +86,8 @@ impl HistoryChecker<'_> {
             }
         }
         self.check_lateness(&replay, time)?;
-        self.check_monotonic(&replay)
+        self.check_monotonic(&replay)?;
+        self.check_evicted_clients()
     }
 }
 
