@@ -50,4 +50,6 @@ rules! {
     EvictedOnceIsRemembered
     LogTimeIsMonotonicTime WallClockStampsNothing VotersBoundDowntime DowntimeCounts
     TimeOfDayFollowsLeader ReadsUseLeadersTime OverdueKeyIsNotRead
+    RefusalExtendsToPending RefusalExtendsToLateRequests ReadFollowsReads WaitingRequestsGoFirst
+    ResendStartsAtOldest
 }

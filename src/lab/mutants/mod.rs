@@ -16,6 +16,7 @@ const FILES: &[(&str, &str)] = &[
     ("time.diff", include_str!("time.diff")),
     ("gateway.diff", include_str!("gateway.diff")),
     ("health.diff", include_str!("health.diff")),
+    ("pipelines.diff", include_str!("pipelines.diff")),
     ("kv.diff", include_str!("kv.diff")),
     ("storage.diff", include_str!("storage.diff")),
 ];
