@@ -52,4 +52,5 @@ rules! {
     TimeOfDayFollowsLeader ReadsUseLeadersTime OverdueKeyIsNotRead
     RefusalExtendsToPending RefusalExtendsToLateRequests ReadFollowsReads WaitingRequestsGoFirst
     ResendStartsAtOldest
+    VersionWaitsForAll OldPeersGetNothing VersionWaitsForMembership
 }

@@ -5,8 +5,15 @@
 //!
 //! - The leader appends the entry that raises the version only while every voter and the learner
 //!   is connected and has reported support. A server that is down may come back with an old binary.
+//!   A removal that is not committed may be undone, so the leader waits for that too.
 //! - A server that has seen that entry, committed or not, *requires* the version of its peers. It
 //!   refuses their connections otherwise, and sends nothing on those that are open already.
+//!
+//! | method | says that the entry which raises the version is | used to |
+//! |---|---|---|
+//! | `required_version` | known here, even if it was overwritten since | keep old peers out |
+//! | `log_has_version` | in this server's log, committed or not | append entries that need it |
+//! | `cluster().version()` | applied here | execute entries and reads |
 
 use std::collections::BTreeMap;
 
@@ -35,7 +42,7 @@ impl Versions {
         for entry in entries {
             if let Payload::Command(command) = &entry.payload
                 && let Some(Control::RaiseVersion(version)) = encoding::decode_control(&command.0)
-                && version >= self.required
+                && (self.required..=ClusterVersion::LATEST).contains(&version)
             {
                 (self.required, self.raised_by) = (version, Some(entry.id));
             }
@@ -119,6 +126,7 @@ impl Server {
         let version = self.version_of_all_members();
         if !self.log_has_version(version)
             && version >= self.versions.required
+            && self.raft.log().membership_index() <= self.raft.commit_index()
             && self.majority_can_write()
             && let Ok(entry) = self.propose_control(&Control::RaiseVersion(version))
         {

@@ -7,6 +7,7 @@
 
 mod backup;
 mod bench;
+mod cluster_version;
 mod compaction;
 mod connections;
 mod data_model;
@@ -17,6 +18,7 @@ mod failover;
 mod fault_injection;
 mod feeds;
 mod full_disk;
+mod identity;
 mod limits;
 mod many_clients;
 mod membership;
@@ -29,6 +31,7 @@ mod paging;
 mod partitions;
 mod pipelines;
 mod readiness;
+mod repeated_restores;
 mod restore_crashes;
 mod shutdown;
 mod startup;

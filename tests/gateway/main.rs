@@ -12,5 +12,6 @@ mod pipelines;
 mod reads;
 mod space;
 mod support;
+mod upgrade;
 mod wall_clocks;
 mod writes;

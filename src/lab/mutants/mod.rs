@@ -17,6 +17,7 @@ const FILES: &[(&str, &str)] = &[
     ("gateway.diff", include_str!("gateway.diff")),
     ("health.diff", include_str!("health.diff")),
     ("pipelines.diff", include_str!("pipelines.diff")),
+    ("upgrade.diff", include_str!("upgrade.diff")),
     ("kv.diff", include_str!("kv.diff")),
     ("storage.diff", include_str!("storage.diff")),
 ];

@@ -81,7 +81,9 @@ impl World {
         }
         (self.rollout.is_raised, self.rollout.is_under_way) = (true, false);
         let raft = self.server(host).raft();
-        let members: Vec<_> = raft.membership().servers().chain(raft.learner()).collect();
+        let committed = raft.log().membership_at(raft.commit_index().max(raft.log().base().index));
+        let voters = raft.membership().servers().chain(committed.servers());
+        let members: Vec<_> = voters.chain(raft.learner()).collect();
         members.into_iter().try_for_each(|member| {
             let Binary { version, met, was_ever_new, .. } = self.rollout.binary(host_of(member));
             let is_known_old = version == ClusterVersion::V1 && met & (1 << host) != 0;

@@ -1,0 +1,74 @@
+//! The cluster version with real processes, and a data directory that it has left behind. The
+//! upgrade from the released binary is in `upgrade`.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use raft_server::storage::directory::read_identity;
+
+use crate::support::{BINARY, Cluster, Connection, REPLY_TIMEOUT, wait_for};
+
+fn last_status_line(cluster: &Cluster, id: usize) -> String {
+    let output = Command::new(BINARY).args(["status", &cluster.address(id)]).output();
+    let output = String::from_utf8(output.expect("start the binary").stdout).expect("text");
+    output.lines().last().unwrap_or_default().to_owned()
+}
+
+fn directory_format(cluster: &Cluster, id: usize) -> u32 {
+    read_identity(&cluster.data(id)).expect("an intact directory").format
+}
+
+#[test]
+fn the_version_waits_for_a_member_that_has_never_run() {
+    let cluster = Cluster::prepare(3);
+    (1..=3).for_each(|id| cluster.init(id));
+    (1..=2).for_each(|id| cluster.serve(id));
+    let leader = cluster.leader();
+    let mut client = Connection::open(&cluster.address(leader));
+    assert_eq!(client.call("SET key value"), "+OK");
+    assert!(client.call("TIME").starts_with("-ERR TIME needs cluster version 2"));
+    let waiting = "cluster version 1; 2 waits for n3 (older, or down)";
+    assert_eq!(last_status_line(&cluster, leader), waiting);
+    assert_eq!(directory_format(&cluster, leader), 2, "an older binary may still open it");
+
+    cluster.serve(3);
+    for id in 1..=3 {
+        wait_for("the version rises, and older binaries are kept out", REPLY_TIMEOUT, || {
+            let is_raised = last_status_line(&cluster, id) == "cluster version 2";
+            (is_raised && directory_format(&cluster, id) == 3).then_some(())
+        });
+    }
+    assert_eq!(client.request("TIME").len(), 3, "a list of seconds and microseconds");
+}
+
+fn copy(from: &Path, to: &Path) {
+    fs::create_dir(to).expect("a writable directory");
+    for entry in fs::read_dir(from).expect("the fixture") {
+        let path = entry.expect("a directory entry").path();
+        let copied = to.join(path.file_name().expect("a name"));
+        if path.is_dir() {
+            copy(&path, &copied);
+        } else {
+            fs::copy(&path, &copied).expect("a writable directory");
+        }
+    }
+}
+
+/// `tests/formats/README` lists the commands that filled it.
+#[test]
+fn a_directory_of_cluster_version_2_is_served_whole() {
+    let cluster = Cluster::prepare(1);
+    let config = fs::read_to_string(cluster.config()).expect("read cluster.toml");
+    fs::write(cluster.config(), config.replace(&cluster.id, "formats")).expect("write it");
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/cluster-2");
+    copy(&fixture, &cluster.data(1));
+    cluster.serve(1);
+    let mut client = Connection::open(&cluster.address(cluster.leader()));
+    assert_eq!(last_status_line(&cluster, 1), "cluster version 2");
+    assert_eq!(client.request("MGET before gone after"), ["*3", "+snapshot", "_", "+log"]);
+    assert_eq!(client.integer("EXPIRETIME timed"), 4_102_444_800);
+    assert_eq!(client.integer("ONCE till 1 INCRBY count 5"), 5);
+    assert_eq!(client.integer("ONCE till 2 INCRBY count 5"), 10);
+    assert_eq!(client.call("GET count"), "+10");
+}

@@ -1,0 +1,141 @@
+//! The cluster version: when a leader raises it, and whom it then leaves out.
+
+use raft_server::kv::cluster::{ClusterVersion, Control};
+use raft_server::kv::{StateMachine, encoding, snapshot};
+use raft_server::raft::message::{AppendEntriesReply, HeartbeatSeq, Message};
+use raft_server::raft::types::{Index, Payload, ServerId};
+use raft_server::raft::{ConnectionId, Recovered};
+use raft_server::server::{Messages, Server};
+
+use crate::support::{LEADER, NEXT_LEADER, US, drain, leader_of_three, server_with, single_leader};
+
+const V1: ClusterVersion = ClusterVersion::V1;
+const V2: ClusterVersion = ClusterVersion::V2;
+
+/// The number of entries in the log that raise the version.
+fn raises(server: &Server) -> usize {
+    let entries = server.raft().log().slice(Index(1), usize::MAX);
+    let is_raise = |payload: &Payload| {
+        matches!(payload, Payload::Command(command)
+            if encoding::decode_control(&command.0) == Some(Control::RaiseVersion(V2)))
+    };
+    entries.iter().filter(|entry| is_raise(&entry.payload)).count()
+}
+
+fn connect(server: &mut Server, peer: ServerId, connection: u64, version: ClusterVersion) {
+    server.report_version(peer, version);
+    server.connected(peer, ConnectionId(connection));
+}
+
+fn upgraded_leader_of_three() -> Server {
+    let mut leader = leader_of_three();
+    leader.support_version(V2);
+    leader
+}
+
+#[test]
+fn a_majority_is_not_enough_to_raise_the_version() {
+    let mut leader = upgraded_leader_of_three();
+    connect(&mut leader, LEADER, 10, V2);
+    assert_eq!(raises(&leader), 0, "one member has not reported");
+    connect(&mut leader, NEXT_LEADER, 11, V1);
+    assert_eq!((raises(&leader), leader.required_version()), (0, V1));
+    connect(&mut leader, NEXT_LEADER, 12, V2);
+    leader.tick(0);
+    assert_eq!((raises(&leader), leader.required_version()), (1, V2));
+}
+
+/// It may have been stopped to be rolled back.
+#[test]
+fn a_member_that_is_down_keeps_the_version_from_rising() {
+    let mut leader = upgraded_leader_of_three();
+    connect(&mut leader, LEADER, 10, V2);
+    leader.disconnected(LEADER, ConnectionId(10));
+    connect(&mut leader, NEXT_LEADER, 11, V2);
+    assert_eq!(raises(&leader), 0);
+    connect(&mut leader, LEADER, 12, V2);
+    assert_eq!(raises(&leader), 1);
+}
+
+/// The removed server is a voter again if the entry is overwritten, and could then lead.
+#[test]
+fn an_uncommitted_removal_does_not_raise_the_version() {
+    let mut leader = upgraded_leader_of_three();
+    let acknowledge_all = |leader: &mut Server| {
+        let write = leader.take_write(usize::MAX).expect("a new entry");
+        leader.persisted(write.ticket);
+        let reply = AppendEntriesReply {
+            term: leader.raft().current_term(),
+            round: HeartbeatSeq(0),
+            match_index: leader.raft().log().last_index(),
+            mismatch: None,
+        };
+        let raft = vec![Message::AppendEntriesReply(reply)];
+        leader.step(LEADER, Messages { raft, gateway: Vec::new() });
+    };
+    connect(&mut leader, LEADER, 10, V2);
+    connect(&mut leader, NEXT_LEADER, 11, V1);
+    acknowledge_all(&mut leader);
+    leader.remove_server(NEXT_LEADER).expect("the no-op is committed");
+    assert_eq!(raises(&leader), 0);
+    acknowledge_all(&mut leader);
+    assert_eq!(raises(&leader), 1);
+}
+
+#[test]
+fn an_old_server_that_is_connected_already_is_sent_nothing() {
+    let (mut leader, mut machine) = single_leader();
+    connect(&mut leader, LEADER, 1, V1);
+    leader.support_version(V2);
+    leader.tick(0);
+    drain(&mut leader, &mut machine);
+    assert_eq!(machine.cluster().version(), V2, "a server that is not a member does not count");
+    leader.add_server(LEADER).expect("no other change is under way");
+    (0..5).for_each(|_| leader.tick(0));
+    assert!(!leader.has_messages(LEADER) && leader.take_messages(LEADER).is_empty());
+    connect(&mut leader, LEADER, 2, V2);
+    assert!(!leader.take_messages(LEADER).is_empty());
+}
+
+#[test]
+fn a_restarted_server_requires_the_version_before_it_has_applied_its_log() {
+    let (mut leader, mut machine) = single_leader();
+    leader.support_version(V2);
+    leader.tick(0);
+    drain(&mut leader, &mut machine);
+    let mut recovered = Recovered::default();
+    recovered.hard_state.current_term = leader.raft().current_term();
+    recovered.entries = leader.raft().log().slice(Index(1), usize::MAX);
+
+    let (mut restarted, mut machine) = (server_with(US, 1, recovered), StateMachine::default());
+    restarted.support_version(V2);
+    assert_eq!((restarted.cluster().version(), restarted.required_version()), (V1, V2));
+    while !restarted.raft().is_leader() {
+        restarted.tick(0);
+        drain(&mut restarted, &mut machine);
+    }
+    assert_eq!(raises(&restarted), 1, "the entry is not appended again");
+}
+
+#[test]
+fn a_snapshot_keeps_the_version_and_names_it_as_its_encoding() {
+    for version in [V1, V2] {
+        let mut machine = StateMachine::default();
+        machine.apply_control(1, 1, &Control::RaiseVersion(version), &mut Vec::new());
+        let mut restore = snapshot::Restore::default();
+        let mut first = None;
+        snapshot::write(&machine, &mut |item: &[u8]| {
+            first.get_or_insert([item[0], item[1]]);
+            restore.item(item)
+        })
+        .expect("the items are valid");
+        assert_eq!(first, Some([0, version.0 as u8]));
+        assert_eq!(restore.finish().expect("it is complete").cluster().version(), version);
+    }
+}
+
+/// A peer could otherwise raise the version by forwarding the entry as a client's write.
+#[test]
+fn a_control_entry_is_not_a_valid_request() {
+    assert!(encoding::check(&encoding::encode_control(&Control::RaiseVersion(V2))).is_err());
+}
