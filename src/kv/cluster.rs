@@ -11,7 +11,6 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::dedup::Sessions;
 use super::digest::{Digest, Kind};
 use super::validate::{Validation, ensure};
 
@@ -111,7 +110,8 @@ impl ClusterState {
         self.directories.clear();
     }
 
-    pub(super) fn apply(&mut self, control: &Control, sessions: &Sessions) {
+    /// `with_session` are the servers that have had a command applied.
+    pub(super) fn apply(&mut self, control: &Control, with_session: impl Iterator<Item = u32>) {
         match *control {
             Control::RecordDirectories(ref directories) => {
                 for &(server, directory) in directories {
@@ -125,7 +125,7 @@ impl ClusterState {
                 );
                 self.version = self.version.max(version);
                 // A session is the only trace of a server that was removed at version 1.
-                for (server, _) in sessions.iter().filter(|_| version >= ClusterVersion::V2) {
+                for server in with_session.filter(|_| version >= ClusterVersion::V2) {
                     self.directories.entry(server).or_default();
                 }
             }

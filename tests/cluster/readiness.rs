@@ -1,4 +1,4 @@
-//! `status --wait-ready` and `--wait-serving` keep their promises, whichever addresses they get.
+//! `status --wait-ready` keeps its promise, whichever addresses it gets.
 
 use std::process::Command;
 use std::time::Duration;
@@ -21,7 +21,7 @@ fn by_role(cluster: &Cluster) -> [(usize, String); 3] {
 }
 
 #[test]
-fn no_address_is_ready_for_a_restart_while_a_voter_is_down() {
+fn a_voter_that_is_down_fails_only_the_checks_that_name_it() {
     let cluster = Cluster::start(3);
     let [(_, leader), (_, follower), (down, down_address)] = &by_role(&cluster);
     let subsets = [&[leader][..], &[follower], &[leader, follower], &[leader, follower, follower]];
@@ -30,13 +30,12 @@ fn no_address_is_ready_for_a_restart_while_a_voter_is_down() {
     }
     cluster.kill(*down);
     for addresses in subsets {
-        status("--wait-serving", 30, addresses, 0);
-        let printed = status("--wait-ready", 0, addresses, 12);
-        assert!(printed.contains("not all servers were ready"), "{printed}");
+        status("--wait-ready", 30, addresses, 0);
     }
-    status("--wait-serving", 0, &[leader, down_address], 12);
+    let printed = status("--wait-ready", 0, &[leader, down_address], 12);
+    assert!(printed.contains("not all servers were ready"), "{printed}");
     cluster.serve(*down);
-    status("--wait-ready", 30, &[follower], 0);
+    status("--wait-ready", 30, &[down_address], 0);
 }
 
 /// Until their election timeouts pass, all three report that all is well.
@@ -49,7 +48,7 @@ fn a_leader_that_has_just_been_cut_off_is_not_ready() {
     status("--wait-ready", 30, &[leader, follower, other], 0);
     cluster.client(*id).retry(&format!("FAULT PARTITION {id}"));
     status("--wait-ready", 0, &[leader, follower, other], 12);
-    status("--wait-serving", 0, &[leader], 12);
+    status("--wait-ready", 0, &[leader], 12);
 }
 
 #[test]

@@ -172,6 +172,7 @@ fn a_stopping_server_refuses_only_new_requests() {
 #[test]
 fn an_idle_connection_is_removed_when_its_client_hangs_up() {
     let mut gateway = follower();
+    assert_eq!(gateway.take_queries(Index(1)), []); // the gateway remembers the applied index
     let before = gateway.clone();
     gateway.submit(ALICE, Slot(0), Request::StaleRead(Query::Count));
     let [read] = &gateway.take_queries(Index(1))[..] else { panic!("one read") };

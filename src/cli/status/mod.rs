@@ -22,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Args)]
 #[command(after_help = "\
 Exit codes: 0 all servers replied, 1 some cannot be reached, 2 usage error, 10 some refused or
-are not part of the cluster, 12 --wait-leader, --wait-ready or --wait-serving timed out.")]
+are not part of the cluster, 12 --wait-leader or --wait-ready timed out.")]
 pub struct StatusArguments {
     /// Client addresses of the servers, each as host:port
     #[arg(required = true, value_name = "ADDRESS")]
@@ -34,16 +34,11 @@ pub struct StatusArguments {
     /// otherwise exit 12
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     wait_leader: Option<u64>,
-    /// Wait up to this long until the next server may be restarted: all are voters that the leader
-    /// reaches, have disk space, and lag by at most 0.2 s; otherwise exit 12. Voters that are not
-    /// given are queried too, and may fail this only if a majority would survive the restart
+    /// Wait up to this long until each of them is a voter that serves reads, has disk space, and
+    /// lags by at most 0.2 s; otherwise exit 12. Give one address for a readiness probe. Give all
+    /// to learn that the next server may be restarted
     #[arg(long, value_name = "SECONDS", value_parser = seconds, conflicts_with = "wait_leader")]
     wait_ready: Option<u64>,
-    /// Wait up to this long until each of them has caught up and serves linearizable reads,
-    /// whatever the state of other servers, as a readiness probe needs; otherwise exit 12
-    #[arg(long, value_name = "SECONDS", value_parser = seconds)]
-    #[arg(conflicts_with_all = ["wait_leader", "wait_ready"])]
-    wait_serving: Option<u64>,
 }
 
 /// Accepts `30`, `30s` or `2m`.
@@ -52,22 +47,20 @@ fn seconds(text: &str) -> Result<u64, String> {
 }
 
 pub fn run(arguments: &StatusArguments) -> Result<i32, Failure> {
-    let StatusArguments { addresses, json, wait_leader, wait_ready, wait_serving } = arguments;
+    let StatusArguments { addresses, json, wait_leader, wait_ready } = arguments;
     client::check_addresses(addresses)?;
     let start = Instant::now();
-    let limit = wait_leader.or(*wait_ready).or(*wait_serving).map(Duration::from_secs);
+    let limit = wait_leader.or(*wait_ready).map(Duration::from_secs);
     let mut readiness = Readiness::default();
     let (probes, result) = loop {
         let probes = Probe::of_all(addresses.iter().map(String::as_str));
-        let result = match (wait_leader, wait_ready, wait_serving) {
-            (Some(seconds), ..) if !probes.iter().any(Probe::is_serving_leader) => {
+        let result = match (wait_leader, wait_ready) {
+            (Some(seconds), _) if !probes.iter().any(Probe::is_serving_leader) => {
                 Err(format!("no leader with a committed entry within {seconds} s"))
             }
-            (_, Some(seconds), _) => readiness
+            (_, Some(seconds)) => readiness
                 .poll(&probes, start.elapsed())
                 .map_err(|why| format!("not all servers were ready within {seconds} s: {why}")),
-            (.., Some(seconds)) => probe::confirm_all(probes.iter().map(|probe| probe.address))
-                .map_err(|why| format!("not all servers were serving within {seconds} s: {why}")),
             _ => Ok(()),
         };
         if result.is_ok() || limit.is_none_or(|limit| start.elapsed() >= limit) {

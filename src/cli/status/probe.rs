@@ -13,9 +13,6 @@ use crate::cli::exit;
 /// A server that takes longer counts as unreachable.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A server whose linearizable read takes longer is cut off or far behind.
-const READ_TIMEOUT: Duration = Duration::from_secs(1);
-
 /// One server's report, or the reason why there is none.
 #[derive(Serialize)]
 pub struct Probe<'a> {
@@ -80,9 +77,12 @@ impl<'a> Probe<'a> {
 /// Runs a linearizable read on each server. Its success proves that the server and a leader reach
 /// each other, that this leader has a majority, and that the server has applied every write that
 /// was acknowledged before.
-pub fn confirm_all<'a>(addresses: impl IntoIterator<Item = &'a str>) -> Result<(), String> {
+pub fn confirm_all<'a>(
+    addresses: impl IntoIterator<Item = &'a str>,
+    timeout: Duration,
+) -> Result<(), String> {
     let confirm = |address: &str| {
-        let read = || Connection::open(address)?.call_line("LASTINDEX", READ_TIMEOUT);
+        let read = || Connection::open(address)?.call_line("LASTINDEX", timeout);
         let problem = match read() {
             Ok(Reply::Integer(_)) => return Ok(()),
             Ok(Reply::Error(error)) => error,

@@ -1,11 +1,11 @@
-//! `--wait-ready`: decides when the next server of a rolling restart may be stopped.
+//! `--wait-ready`: decides whether the given servers have caught up and could be in a majority.
 //!
-//! That depends on all voters, so those that were not given are queried too, at the addresses that
-//! the given ones report. A report alone proves little: a follower does not know how far behind it
-//! is, nor a leader that it has just been cut off. So every report is compared with the leader's,
-//! and every server that counts must then complete a linearizable read.
+//! A report alone proves little: a follower does not know how far behind it is, nor a leader that
+//! it has just been cut off. So every report is compared with the leader's, which is queried even
+//! if it was not given, and every server must then complete a linearizable read. The other servers
+//! do not matter, or one that is down would fail the readiness probes of all.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use raft_server::protocol::introspect::{PeerState, RoleName, StatusReport};
@@ -15,9 +15,8 @@ use super::probe::{self, Probe};
 /// A server that lags more is not ready: if another one stops, writes wait until it catches up.
 const LAG_MAX: Duration = Duration::from_millis(200);
 
-/// The leader has lost touch with a server that has been silent for longer. Needed only for a voter
-/// that cannot be queried.
-const SILENCE_MS_MAX: u64 = 1000;
+/// A server whose linearizable read takes longer is cut off or far behind.
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What successive polls remember: the leader's commit indexes, with their times.
 ///
@@ -31,43 +30,31 @@ pub struct Readiness {
 impl Readiness {
     /// One poll. The error says what is not ready.
     pub fn poll(&mut self, given: &[Probe], now: Duration) -> Result<(), String> {
-        let addresses = other_voters(given);
-        let others = addresses.keys().copied().zip(Probe::of_all(addresses.values().copied()));
-        let others = others.collect();
-        let ready = self.check_reports(given, &others, now)?;
-        probe::confirm_all(ready).inspect_err(|_| self.committed.clear())
+        let found = address_of_missing_leader(given).map(Probe::of);
+        let read_timeout = self.check_reports(given, found.as_ref(), now)?;
+        let addresses = given.iter().map(|probe| probe.address);
+        probe::confirm_all(addresses, read_timeout).inspect_err(|_| self.committed.clear())
     }
 
-    /// Returns the addresses of the servers that look ready, if they are enough.
-    pub fn check_reports<'a>(
+    /// `found` is the answer at the leader's address, if that was not given. Returns the time that
+    /// the reads may take.
+    pub fn check_reports(
         &mut self,
-        given: &[Probe<'a>],
-        others: &BTreeMap<u32, Probe<'a>>,
+        given: &[Probe],
+        found: Option<&Probe>,
         now: Duration,
-    ) -> Result<Vec<&'a str>, String> {
+    ) -> Result<Duration, String> {
         // After a failure, earlier samples would be too old by the next successful poll.
-        let leader = find_leader(given, others).inspect_err(|_| self.committed.clear())?;
-        let cluster = Cluster { leader, needed: self.needed_index(leader.commit, now) };
-        given.iter().try_for_each(|probe| cluster.check(probe, None))?;
-
-        let mut addresses: Vec<&str> = given.iter().map(|probe| probe.address).collect();
-        let given: BTreeSet<u32> = reports(given).map(|report| report.server).collect();
-        let mut problems = Vec::new();
-        for id in voters(leader).filter(|id| !given.contains(id)) {
-            let checked = match others.get(&id) {
-                Some(probe) => {
-                    cluster.check(probe, Some(id)).map(|()| addresses.push(probe.address))
-                }
-                None => cluster.check_at_leader(id),
-            };
-            problems.extend(checked.err());
-        }
-        let voters = voters(leader).count();
-        let is_one_spare = voters - problems.len() > voters / 2 + 1;
-        if problems.is_empty() || is_one_spare {
-            return Ok(addresses);
-        }
-        Err(format!("a restart would leave no majority: {}", problems.join("; ")))
+        let leader = find_leader(given, found).inspect_err(|_| self.committed.clear())?;
+        let Some(leader) = leader else {
+            // Without the leader's report, only the duration of the read bounds the lag.
+            return given.iter().try_for_each(check_alone).map(|()| LAG_MAX);
+        };
+        let needed = self.needed_index(leader.commit, now);
+        given.iter().try_for_each(|probe| {
+            check_alone(probe).and_then(|()| compare(probe, leader, needed))
+        })?;
+        Ok(READ_TIMEOUT)
     }
 
     /// What was committed `LAG_MAX` ago.
@@ -81,56 +68,44 @@ impl Readiness {
     }
 }
 
-/// What each server is compared with.
-struct Cluster<'a> {
-    leader: &'a StatusReport,
-    /// The index that a server must have stored and applied.
-    needed: u64,
+/// Checks what a server knows about itself.
+fn check_alone(probe: &Probe) -> Result<(), String> {
+    let report = probe.report()?;
+    let health = probe.details.as_ref().and_then(|details| details.health.as_deref());
+    let problem = match health {
+        Some(health) if health != "ok" => format!("reports the health {health}"),
+        _ if !report.votes => "is not a voter".to_owned(),
+        _ if report.disk_full => "has a full disk".to_owned(),
+        _ => return Ok(()),
+    };
+    Err(format!("{} {problem}", probe.address))
 }
 
-impl Cluster<'_> {
-    /// Whether the server could be part of the next majority.
-    fn check(&self, probe: &Probe, expected_id: Option<u32>) -> Result<(), String> {
-        let (report, leader) = (probe.report()?, self.leader);
-        let (id, reached) = (report.server, report.applied.min(report.durable_index));
-        let health = probe.details.as_ref().and_then(|details| details.health.as_deref());
-        let problem = if report.cluster != leader.cluster || expected_id.is_some_and(|it| it != id)
-        {
-            format!("is n{id} of the cluster {}", report.cluster)
-        } else if let Some(health) = health.filter(|health| *health != "ok") {
-            format!("reports the health {health}")
-        } else if !report.votes || voters(leader).all(|voter| voter != id) {
-            "is not a voter".to_owned()
-        } else if (report.term, report.leader) != (leader.term, Some(leader.server)) {
-            format!("does not follow n{} in term {}", leader.server, leader.term)
-        } else if report.disk_full {
-            "has a full disk".to_owned()
-        } else if reached < self.needed {
-            format!("is at index {reached} of {}", self.needed)
-        } else if leader.peers.iter().any(|it| it.id == id && it.state != PeerState::Stream) {
-            "does not get the leader's new entries".to_owned()
-        } else {
-            return Ok(());
-        };
-        Err(format!("{} {problem}", probe.address))
-    }
-
-    /// For a voter without a known address, as when the given servers are too old to report them.
-    fn check_at_leader(&self, id: u32) -> Result<(), String> {
-        let is_ready = self.leader.peers.iter().any(|peer| {
-            (peer.id, peer.state) == (id, PeerState::Stream)
-                && peer.match_index.is_some_and(|index| index >= self.needed)
-                && peer.last_contact_ms.is_some_and(|ms| ms <= SILENCE_MS_MAX)
-        });
-        if is_ready { Ok(()) } else { Err(format!("the leader reports n{id} as down or behind")) }
-    }
+/// Compares a server with its leader. It must have stored and applied the index `needed`.
+fn compare(probe: &Probe, leader: &StatusReport, needed: u64) -> Result<(), String> {
+    let report = probe.report()?;
+    let reached = report.applied.min(report.durable_index);
+    let as_peer = leader.peers.iter().find(|peer| peer.id == report.server && peer.votes);
+    let problem = if report.server != leader.server && as_peer.is_none() {
+        "is not a voter".to_owned()
+    } else if (report.term, report.leader) != (leader.term, Some(leader.server)) {
+        format!("does not follow n{} in term {}", leader.server, leader.term)
+    } else if reached < needed {
+        format!("is at index {reached} of {needed}")
+    } else if as_peer.is_some_and(|peer| peer.state != PeerState::Stream) {
+        "does not get the leader's new entries".to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(format!("{} {problem}", probe.address))
 }
 
-/// The report of the leader of the given servers, which must all belong to one cluster.
+/// The report of the leader of the given servers, which must all belong to one cluster. `None` if
+/// the leader cannot be queried from here, as behind a forwarded port.
 fn find_leader<'a>(
     given: &'a [Probe],
-    others: &'a BTreeMap<u32, Probe>,
-) -> Result<&'a StatusReport, String> {
+    found: Option<&'a Probe>,
+) -> Result<Option<&'a StatusReport>, String> {
     let first = given[0].report()?;
     for probe in given {
         if probe.report()?.cluster != first.cluster || have_no_address_in_common(&given[0], probe) {
@@ -139,13 +114,13 @@ fn find_leader<'a>(
         }
     }
     let id = first.leader.ok_or_else(|| format!("{} knows no leader", given[0].address))?;
-    let leader = match (reports(given).find(|report| report.server == id), others.get(&id)) {
-        (Some(report), _) => report,
-        (None, Some(probe)) => probe.report().map_err(|error| format!("the leader {error}"))?,
-        (None, None) => return Err(format!("the address of the leader n{id} must be given too")),
-    };
-    let leads = leader.role == RoleName::Leader && leader.committed_in_term;
-    leads.then_some(leader).ok_or_else(|| format!("n{id} does not lead yet, or no longer"))
+    let mut reports = given.iter().chain(found).filter_map(|probe| probe.report.as_ref());
+    match reports.find(|report| report.server == id && report.cluster == first.cluster) {
+        Some(leader) if leader.role != RoleName::Leader || !leader.committed_in_term => {
+            Err(format!("n{id} does not lead yet, or no longer"))
+        }
+        leader => Ok(leader),
+    }
 }
 
 /// Tells apart two clusters that have the same id, such as a restored copy and its original.
@@ -157,22 +132,12 @@ fn have_no_address_in_common(one: &Probe, other: &Probe) -> bool {
     !one.is_empty() && !other.is_empty() && one.is_disjoint(&other)
 }
 
-/// The client addresses of the voters that were not given, by id.
-fn other_voters<'a>(given: &'a [Probe]) -> BTreeMap<u32, &'a str> {
-    let mut missing: BTreeSet<u32> = reports(given).flat_map(voters).collect();
-    missing.retain(|id| reports(given).all(|report| report.server != *id));
-    let details = given.iter().filter_map(|probe| probe.details.as_ref());
-    let addresses = details.flat_map(|details| &details.client_addresses);
-    addresses.filter(|(id, _)| missing.contains(id)).map(|(id, at)| (*id, at.as_str())).collect()
-}
-
-fn reports<'a>(probes: &'a [Probe]) -> impl Iterator<Item = &'a StatusReport> {
-    probes.iter().filter_map(|probe| probe.report.as_ref())
-}
-
-fn voters(report: &StatusReport) -> impl Iterator<Item = u32> {
-    let peers = report.peers.iter().filter(|peer| peer.votes).map(|peer| peer.id);
-    report.votes.then_some(report.server).into_iter().chain(peers)
+/// The client address that the first server has for its leader, unless that leader was given.
+fn address_of_missing_leader<'a>(given: &'a [Probe]) -> Option<&'a str> {
+    let id = given[0].report.as_ref()?.leader?;
+    let is_given = given.iter().flat_map(|probe| &probe.report).any(|report| report.server == id);
+    let address = given[0].details.as_ref()?.client_addresses.get(&id);
+    address.filter(|_| !is_given).map(String::as_str)
 }
 
 #[cfg(test)]

@@ -43,12 +43,11 @@ fn probe(report: &StatusReport) -> Probe<'static> {
     Probe::answered("a:1", report.clone(), StatusDetails::default())
 }
 
-/// The servers in `given` are named by the operator, and all others are found.
+/// The servers in `given` are named by the operator, and the leader is found.
 fn check_at(readiness: &mut Readiness, ms: u64, all: &[StatusReport], given: &[u32]) -> bool {
-    let others = (1..).zip(all).filter(|(id, _)| !given.contains(id));
-    let others = others.map(|(id, report)| (id, probe(report))).collect();
+    let found = (!given.contains(&1)).then(|| probe(&all[0]));
     let given: Vec<Probe> = given.iter().map(|id| probe(&all[*id as usize - 1])).collect();
-    readiness.check_reports(&given, &others, Duration::from_millis(ms)).is_ok()
+    readiness.check_reports(&given, found.as_ref(), Duration::from_millis(ms)).is_ok()
 }
 
 fn is_ready(all: &[StatusReport], given: &[u32]) -> bool {
@@ -76,20 +75,19 @@ fn all_are_ready_when_none_is_far_behind() {
 
 /// Otherwise another server is restarted, and nothing commits any more.
 #[test]
-fn a_server_that_cannot_join_a_majority_is_noticed_whichever_addresses_are_given() {
-    let defects: [fn(&mut [StatusReport]); 10] = [
+fn a_server_that_cannot_join_a_majority_is_noticed_with_or_without_its_leader() {
+    let defects: [fn(&mut [StatusReport]); 9] = [
         |all| all[1].applied = 2,
         |all| all[1].durable_index = 2,
         |all| all[1].disk_full = true,
         |all| all[1].votes = false,
         |all| all[1].term = 1,
         |all| all[1].leader = None,
-        |all| all[1].cluster = "other".to_owned(),
         |all| all[0].peers[0].state = PeerState::Down,
         |all| all[0].peers[0].state = PeerState::Snapshot,
         |all| all[0].committed_in_term = false,
     ];
-    for given in [&[1, 2, 3][..], &[1], &[2], &[3], &[1, 3], &[3, 3, 3]] {
+    for given in [&[1, 2, 3][..], &[2], &[1, 2], &[3, 2], &[2, 2, 2]] {
         assert!(is_ready(&cluster(3, 7), given), "{given:?}");
         for (number, defect) in defects.iter().enumerate() {
             let mut all = cluster(3, 7);
@@ -100,14 +98,17 @@ fn a_server_that_cannot_join_a_majority_is_noticed_whichever_addresses_are_given
 }
 
 #[test]
-fn a_server_that_was_not_given_may_be_missing_if_a_majority_survives_the_restart() {
-    let mut all = cluster(5, 7);
-    all[4].applied = 0;
-    assert!(is_ready(&all, &[1, 2]));
-    assert!(!is_ready(&all, &[1, 5]));
-    all[3].applied = 0;
-    assert!(!is_ready(&all, &[1, 2]));
-    assert!(is_ready(&cluster(1, 7), &[1]), "nothing could make a single server more ready");
+fn a_server_that_was_not_given_does_not_matter() {
+    let mut all = cluster(3, 7);
+    all[0].peers[1].state = PeerState::Down;
+    assert!(is_ready(&all, &[1]) && is_ready(&all, &[2]) && !is_ready(&all, &[2, 3]));
+}
+
+#[test]
+fn servers_of_two_clusters_are_not_ready() {
+    let mut all = cluster(3, 7);
+    all[1].cluster = "other".to_owned();
+    assert!(!is_ready(&all, &[1, 2]) && !is_ready(&all, &[3, 2]));
 }
 
 #[test]
@@ -122,19 +123,18 @@ fn a_removed_server_is_not_ready_although_it_believes_that_it_votes() {
 fn an_unhealthy_server_is_not_ready() {
     let mut stopping = probe(&cluster(1, 7)[0]);
     stopping.details.as_mut().expect("it has answered").health = Some("stopping".to_owned());
-    let checked = Readiness::default().check_reports(&[stopping], &BTreeMap::new(), Duration::ZERO);
+    let checked = Readiness::default().check_reports(&[stopping], None, Duration::ZERO);
     assert_eq!(checked, Err("a:1 reports the health stopping".to_owned()));
 }
 
 #[test]
-fn servers_that_report_no_addresses_are_judged_by_their_leader() {
-    let is_ready = |report: &StatusReport| {
-        let mut readiness = Readiness::default();
-        readiness.check_reports(&[probe(report)], &BTreeMap::new(), Duration::ZERO).is_ok()
+fn without_the_leaders_report_the_read_must_be_as_quick_as_the_allowed_lag() {
+    let all = cluster(3, 7);
+    let read_timeout = |found: Option<&Probe>| {
+        Readiness::default().check_reports(&[probe(&all[1])], found, Duration::ZERO)
     };
-    let mut all = cluster(3, 7);
-    assert!(is_ready(&all[0]));
-    assert!(!is_ready(&all[1]), "a follower cannot speak for the others");
-    all[0].peers[1].match_index = Some(6);
-    assert!(!is_ready(&all[0]));
+    assert_eq!(read_timeout(Some(&probe(&all[0]))), Ok(READ_TIMEOUT));
+    assert_eq!(read_timeout(None), Ok(LAG_MAX));
+    let stranger = StatusReport { cluster: "other".to_owned(), ..all[0].clone() };
+    assert_eq!(read_timeout(Some(&probe(&stranger))), Ok(LAG_MAX));
 }
