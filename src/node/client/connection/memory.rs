@@ -92,7 +92,7 @@ impl Connection {
     pub(super) fn next_request(&mut self) -> Next {
         let (mut incoming, estimate) = match self.memory.paused.take() {
             Some(paused) => *paused,
-            None if !self.may_take_input() => return Next::NeedsMemory,
+            None if !self.may_parse() => return Next::NeedsMemory,
             None => match self.session.next() {
                 Some(mut incoming) => {
                     let is_first = self.replies.is_answered();
@@ -115,6 +115,17 @@ impl Connection {
         }
         incoming.bytes += estimate;
         Next::Request(incoming)
+    }
+
+    /// Without replies outstanding, the start of a request is parsed at once. Its bytes are held
+    /// already, and only they show how much must be reserved.
+    fn may_parse(&mut self) -> bool {
+        self.has_no_replies() && self.session.peak_bytes(ALLOWANCE_BYTES) == 0
+            || self.may_take_input()
+    }
+
+    fn has_no_replies(&self) -> bool {
+        self.replies.is_answered() && self.replies.unsent_bytes() == 0
     }
 
     /// Whether the bytes of a partial request may be parsed, and more of them read. Between
@@ -161,7 +172,7 @@ impl Connection {
     fn reserve(&mut self, bytes: usize) -> bool {
         let held_bytes = self.held_bytes();
         self.memory.account.hold(held_bytes);
-        self.memory.account.reserve(held_bytes + bytes + SLACK_BYTES)
+        self.memory.account.reserve(held_bytes + bytes + SLACK_BYTES, self.has_no_replies())
     }
 
     /// Ends a reservation that has served its purpose.
@@ -210,8 +221,7 @@ impl Connection {
         }
         self.memory.account.hold(self.held_bytes());
         if self.memory.account.has_overdraft()
-            && self.replies.is_answered()
-            && self.replies.unsent_bytes() == 0
+            && self.has_no_replies()
             && (self.memory.is_waiting() || !self.session.has_large_transaction(SLACK_BYTES))
         {
             self.memory.account.end_overdraft();

@@ -60,7 +60,8 @@ impl Account {
 
     /// Replaces the reservation by one of `total_bytes`, which includes what is held. If that is
     /// not possible now, the connection has no reservation and waits for [`grant`](Self::grant).
-    pub fn reserve(&mut self, total_bytes: usize) -> bool {
+    /// `is_new` says that it has no replies outstanding.
+    pub fn reserve(&mut self, total_bytes: usize, is_new: bool) -> bool {
         self.release();
         let budget = Arc::clone(&self.budget);
         let mut waiters = budget.waiters.lock();
@@ -70,6 +71,9 @@ impl Account {
             return true;
         }
         let ticket = waiters.insert(self.wanted.map(|(ticket, _)| ticket), self.client, bytes);
+        if is_new && self.wanted.is_none() {
+            waiters.add_newcomer(ticket);
+        }
         self.wanted = Some((ticket, total_bytes));
         if budget.waiting.swap(waiters.len(), Relaxed) == 0 {
             budget.monitor.notify();

@@ -13,11 +13,11 @@ fn accounts<const N: usize>(limit_bytes: usize) -> (Arc<MemoryBudget>, [Account;
 fn the_larger_of_held_and_reserved_is_charged_until_the_account_is_dropped() {
     let (budget, [mut account]) = accounts(16 * MIB);
     account.hold(MIB);
-    assert!(account.reserve(3 * MIB));
+    assert!(account.reserve(3 * MIB, true));
     assert_eq!(budget.used_bytes(), 3 * MIB);
     account.hold(4 * MIB);
     assert_eq!(budget.used_bytes(), 4 * MIB);
-    assert!(!account.reserve(20 * MIB));
+    assert!(!account.reserve(20 * MIB, true));
     drop(account);
     assert_eq!((budget.used_bytes(), budget.next_waiter()), (0, None));
 }
@@ -27,7 +27,7 @@ fn only_one_connection_at_a_time_exceeds_the_budget() {
     let (_budget, [mut first, mut second]) = accounts(8 * MIB);
     for account in [&mut first, &mut second] {
         account.hold(4 * MIB);
-        assert!(!account.reserve(12 * MIB));
+        assert!(!account.reserve(12 * MIB, true));
     }
     assert!(first.grant(), "both wait for the other, so one must be let through");
     first.end_overdraft();
@@ -42,9 +42,9 @@ fn only_one_connection_at_a_time_exceeds_the_budget() {
 fn a_small_reservation_overtakes_large_ones() {
     let (_budget, [mut holder, mut large, mut medium, mut small]) = accounts(16 * MIB);
     holder.hold(12 * MIB);
-    assert!(!large.reserve(4 * MIB));
-    assert!(!medium.reserve(MIB), "it would fit, but must queue");
-    assert!(small.reserve(MIB / 4));
+    assert!(!large.reserve(4 * MIB, true));
+    assert!(!medium.reserve(MIB, true), "it would fit, but must queue");
+    assert!(small.reserve(MIB / 4, true));
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn turns_go_to_the_smallest_the_oldest_and_the_newest() {
     let (budget, [mut waiting @ .., mut holder]) = accounts::<6>(32 * MIB);
     holder.hold(32 * MIB);
     for (account, mib) in waiting.iter_mut().zip([4, 1, 1, 4, 4]) {
-        assert!(!account.reserve(mib * MIB));
+        assert!(!account.reserve(mib * MIB, true));
     }
     holder.hold(0);
     let grant_next = || {
@@ -60,6 +60,22 @@ fn turns_go_to_the_smallest_the_oldest_and_the_newest() {
         waiting[id].grant().then_some(id)
     };
     assert_eq!(std::iter::from_fn(grant_next).collect::<Vec<_>>(), [2, 0, 4, 1, 3]);
+}
+
+#[test]
+fn pipelines_that_queue_again_do_not_bury_a_new_request() {
+    let (budget, [mut new, mut pipelines @ .., mut holder]) = accounts::<8>(32 * MIB);
+    holder.hold(32 * MIB);
+    let (earlier, later) = pipelines.split_at_mut(3);
+    earlier.iter_mut().for_each(|account| assert!(!account.reserve(MIB, false)));
+    assert!(!new.reserve(4 * MIB, true));
+    later.iter_mut().for_each(|account| assert!(!account.reserve(MIB, false)));
+    holder.hold(0);
+    for _ in 0..2 {
+        let id = usize::try_from(budget.next_waiter().expect("some wait").0);
+        assert!(pipelines[id.expect("a small number") - 1].grant());
+    }
+    assert_eq!(budget.next_waiter(), Some(ClientId(0)));
 }
 
 #[test]

@@ -2,7 +2,8 @@
 //!
 //! In order of arrival, a new request would wait until thousands of stalled clients had each been
 //! admitted and evicted. So turns rotate. The smallest reservation and the newest one keep the
-//! server responsive, and the oldest lets none starve.
+//! server responsive, and the oldest lets none starve. A connection that queues again in the middle
+//! of its pipeline does not count as new.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +19,8 @@ pub struct Ticket(u64);
 pub struct Waiters {
     by_age: BTreeMap<Ticket, (ClientId, usize)>,
     by_size: BTreeSet<(usize, Reverse<Ticket>)>,
+    /// Those that had no replies outstanding when they began to wait.
+    newcomers: BTreeSet<Ticket>,
     tickets_issued: u64,
     turn: Turn,
 }
@@ -39,14 +42,21 @@ impl Waiters {
     pub fn insert(&mut self, ticket: Option<Ticket>, client: ClientId, bytes: usize) -> Ticket {
         self.tickets_issued += 1;
         let ticket = ticket.unwrap_or(Ticket(self.tickets_issued));
-        self.remove(ticket);
+        if let Some((_, size)) = self.by_age.get(&ticket) {
+            self.by_size.remove(&(*size, Reverse(ticket)));
+        }
         let size = bytes.next_power_of_two(); // similar sizes count as equal
         self.by_age.insert(ticket, (client, size));
         self.by_size.insert((size, Reverse(ticket)));
         ticket
     }
 
+    pub fn add_newcomer(&mut self, ticket: Ticket) {
+        self.newcomers.insert(ticket);
+    }
+
     pub fn remove(&mut self, ticket: Ticket) {
+        self.newcomers.remove(&ticket);
         if let Some((_, size)) = self.by_age.remove(&ticket) {
             self.by_size.remove(&(size, Reverse(ticket)));
         }
@@ -57,7 +67,10 @@ impl Waiters {
         let waiter = match self.turn {
             Turn::Smallest => self.by_age.get(&self.by_size.first()?.1.0),
             Turn::Oldest => self.by_age.values().next(),
-            Turn::Newest => self.by_age.values().next_back(),
+            Turn::Newest => match self.newcomers.last() {
+                Some(ticket) => self.by_age.get(ticket),
+                None => self.by_age.values().next(),
+            },
         };
         waiter.map(|(client, _)| *client)
     }
