@@ -21,8 +21,9 @@ const GRANT_INTERVAL: Duration = Duration::from_millis(2);
 /// How often the progress of all connections is sampled, unless most of the budget is free.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long a connection may stall. The timeout is halved, down to the minimum, for as long as
-/// evictions do not suffice: thousands of stalled clients can be admitted only a few at a time.
+/// How long a connection may stall. For the largest ones the timeout is halved, down to the
+/// minimum, while evictions do not suffice: thousands of stalled clients are admitted only a few at
+/// a time.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 const STALL_TIMEOUT_MIN: Duration = Duration::from_millis(250);
 
@@ -71,12 +72,13 @@ fn evict_stalled(node: &Node, now: Instant, timeout: Duration) -> bool {
     };
     let mut stalled: Vec<_> = node.clients.all().into_iter().filter_map(sample).collect();
     stalled.sort_by_key(|(_, stall)| Reverse(stall.bytes));
-    let bytes_min = stalled.first().map_or(0, |(_, stall)| stall.bytes / SIZE_RATIO_MAX);
+    let largest_bytes = stalled.first().map_or(0, |(_, stall)| stall.bytes);
     let evictions = budget.evictions();
     for (client, stall) in stalled {
-        if !budget.is_exhausted() || stall.bytes < bytes_min {
+        if !budget.is_exhausted() || stall.bytes < largest_bytes / SIZE_RATIO_MAX {
             break;
         }
+        let timeout = if stall.bytes >= largest_bytes / 2 { timeout } else { STALL_TIMEOUT };
         if stall.duration >= timeout && is_caused_by_client(node, &client, stall, now) {
             evict(node, &client, stall, now);
             grant_reservations(node);
