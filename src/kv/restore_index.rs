@@ -16,7 +16,7 @@ const EXACT_IN_A_DOUBLE: u64 = 1 << 53;
 ///
 /// The range shrinks as indexes approach 2^53, so that long chains of restores stay below it.
 pub fn restore_index(backup_index: u64, seed: &[u8]) -> u64 {
-    // Earlier versions continued after one gap, and those clusters need room too.
+    // Earlier versions continued after one gap, so those clusters have used the next.
     let lowest = backup_index + 2 * RESTORE_INDEX_GAP;
     let span = (EXACT_IN_A_DOUBLE.saturating_sub(lowest) / 32)
         .clamp(RESTORE_INDEX_SPAN_MIN, RESTORE_INDEX_SPAN_MAX);

@@ -27,7 +27,8 @@ use temp_file::TempFile;
 #[command(after_help = "\
 Exit codes: 0 the backup is written and verified, 1 no server could be reached, or FILE exists,
 2 usage error, or no ADDRESS is on this host, 5 the received data is damaged, 7 disk error,
-8 disk full, 10 refused: try again. With code 0, FILE is complete; otherwise it is untouched.
+8 disk full, 10 refused: try again. With code 0, FILE is complete; otherwise it is untouched,
+or complete but perhaps not durable (7).
 With --to -, any other code means that the output must be discarded.")]
 pub struct BackupArguments {
     /// Client addresses of servers on this host, tried in order

@@ -99,7 +99,7 @@ pub fn client_memory_bytes(config: &Effective) -> usize {
 
 fn default_client_memory_bytes(limits: &Limits, memory_bytes: u64) -> usize {
     let share = usize::try_from(memory_bytes / CLIENT_MEMORY_SHARE).unwrap_or(usize::MAX);
-    // Raised limits on requests or replies need room for a few of the largest at once.
+    // Raised limits on requests or replies need memory for a few of the largest at once.
     let largest = limits.request_bytes.max(limits.reply_bytes);
     share.min(limits::CLIENT_MEMORY_BYTES_MAX.max(4 * largest)).max(largest)
 }

@@ -135,6 +135,6 @@ fn without_the_leaders_report_the_read_must_be_as_quick_as_the_allowed_lag() {
     };
     assert_eq!(read_timeout(Some(&probe(&all[0]))), Ok(READ_TIMEOUT));
     assert_eq!(read_timeout(None), Ok(LAG_MAX));
-    let stranger = StatusReport { cluster: "other".to_owned(), ..all[0].clone() };
-    assert_eq!(read_timeout(Some(&probe(&stranger))), Ok(LAG_MAX));
+    let foreign = StatusReport { cluster: "other".to_owned(), ..all[0].clone() };
+    assert_eq!(read_timeout(Some(&probe(&foreign))), Ok(LAG_MAX));
 }
