@@ -182,6 +182,66 @@ fn a_stale_server_does_not_stop_a_cluster_that_has_data() {
     assert_eq!(site.client(3).retry("INCR n"), ":2");
 }
 
+#[test]
+fn restored_servers_form_no_second_cluster_beside_one_from_the_same_backup() {
+    let old = Site::start(1, &[1]);
+    let file = old.path().join("backup");
+    let mut backup = Command::new(BINARY);
+    backup.args(["backup", &old.address(1), "--to"]).arg(&file);
+    assert!(output_within(backup, LEADER_TIMEOUT).status.success());
+    let site = Site::prepare(3);
+    let restore_and_serve = |id| {
+        let output = site.command("restore", id, &site.data(id)).arg(&file).output();
+        assert!(output.expect("start the binary").status.success());
+        site.serve(id);
+    };
+    site.list(&[1]);
+    restore_and_serve(1);
+    assert_eq!(site.client(1).retry("SET lock restored"), "+OK");
+    site.list(&[1, 2, 3]);
+    [2, 3].into_iter().for_each(restore_and_serve);
+    [2, 3].into_iter().for_each(|id| site.assert_forms_no_cluster(id));
+    assert_eq!(site.client(1).retry("GET lock"), "+restored");
+}
+
+/// Leaves the last of `count` servers running with the old data, and recreates server 1 for a
+/// cluster of 1 and 2. The old server dials it, and it suspends itself.
+fn recreate_beside_a_stale_server(count: usize) -> Site {
+    let all: Vec<usize> = (1..=count).collect();
+    let site = Site::start(count, &all);
+    assert_eq!(site.client(count).retry("GET lock"), "+first");
+    (1..count).for_each(|id| site.wipe(id));
+    site.list(&[1, 2]);
+    site.init_and_serve(1);
+    site.assert_forms_no_cluster(1);
+    site.kill(count);
+    site.restart(1);
+    site.init_and_serve(2);
+    site
+}
+
+#[test]
+fn a_stale_server_does_not_stop_new_servers_that_have_replaced_its_majority() {
+    let site = recreate_beside_a_stale_server(3);
+    site.await_ping(1, "PONG");
+    assert_eq!(site.client(1).retry("SET lock second NX"), "+OK");
+}
+
+/// For all that the new servers know, servers 3, 4 and 5 still serve.
+#[test]
+fn only_the_operator_resumes_new_servers_beside_a_cluster_that_may_have_a_majority() {
+    let site = recreate_beside_a_stale_server(5);
+    site.await_log(1, "all initial members agree, but");
+    site.assert_forms_no_cluster(1);
+
+    let file = site.data(1).join("conflicts.json");
+    site.await_log(1, &format!("delete {}", file.display()));
+    site.kill(1);
+    fs::remove_file(file).expect("a writable directory");
+    site.serve(1);
+    assert_eq!(site.client(1).retry("SET lock second NX"), "+OK");
+}
+
 /// Server 3 never meets the first server 1, and learns of it only from a snapshot.
 #[test]
 fn a_retired_id_is_refused_by_a_server_that_has_never_met_it() {

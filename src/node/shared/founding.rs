@@ -1,17 +1,13 @@
 //! Keeps new servers from founding a cluster that exists already.
 //!
-//! Servers made with `init` instead of `init --join` refuse the running cluster and are refused by
-//! it. If they are a majority of their own list, they could elect a second leader. So a server that
-//! meets a conflicting peer with a log suspends itself, durably.
-//!
-//! The conflict may just as well be the peer's fault, and a stale server must not stop a cluster.
-//! So a server yields only while its own cluster is not *established*: no client has written to it,
-//! and some initial member has not been seen to agree. Until then, yielding loses nothing.
-//!
-//! The server resumes once each of those peers has been recreated and accepts it, or when an
-//! agreeing peer shows that the cluster is established after all.
+//! Servers made with `init` or `restore` instead of `init --join` refuse the running cluster and
+//! are refused by it. If they are a majority of their own list, they could elect a second leader.
+//! So a server that meets a conflicting peer may suspend itself, durably. [`rule`] says when, and
+//! this module supplies the facts and acts on the answer.
 
-use std::collections::BTreeSet;
+mod rule;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -19,35 +15,45 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::server::SharedServer;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::Control;
 use crate::kv::encoding;
 use crate::limits::FOUNDING_DELAY_MS;
+use crate::raft::quorum::Membership;
 use crate::raft::types::{Index, Payload, ServerId};
 use crate::server::Server;
 use crate::storage::directory::{Conflicts, Identity, KnownPeers};
-use crate::transport::handshake::{LogState, Verdict};
+use crate::transport::handshake::{LogState, Standing};
+use rule::{Conflict, Founder, Stage, suspends};
 
 /// What the data directory says about the founding of the cluster.
 pub struct FoundingRecord {
+    /// In order, and empty if the server has joined a running cluster.
+    initial_members: Vec<ServerId>,
+    /// The end of the log as `restore` left it.
+    restored_at: Option<Index>,
+    progress: Progress,
+}
+
+/// What the handshakes have shown so far.
+struct Progress {
     /// The other initial members that have not been seen to agree with this server.
     unseen: BTreeSet<ServerId>,
-    /// The server has joined a running cluster, or holds restored data.
-    is_established: bool,
-    /// The end of the log as `init` or `restore` left it.
-    initial_index: Index,
+    /// An agreeing peer has reported a log that is `Used`.
+    has_used_peer: bool,
+    /// The server is suspended while there are any.
     conflicts: Conflicts,
 }
 
 impl FoundingRecord {
     /// Collects the record from the files of a data directory.
     pub fn new(identity: &Identity, known: &KnownPeers, conflicts: Conflicts) -> FoundingRecord {
+        let members: BTreeSet<ServerId> = identity.membership.iter().copied().collect();
         let is_unseen = |id: &ServerId| *id != identity.server_id && known.last_seen(*id).is_none();
-        let restored_at = identity.restored.as_ref().map(|origin| origin.snapshot.last.index);
+        let unseen = members.iter().copied().filter(is_unseen).collect();
         FoundingRecord {
-            unseen: identity.membership.iter().copied().filter(is_unseen).collect(),
-            is_established: identity.membership.is_empty() || restored_at.is_some(),
-            initial_index: restored_at.unwrap_or(Index::ZERO),
-            conflicts,
+            initial_members: members.into_iter().collect(),
+            restored_at: identity.restored.as_ref().map(|origin| origin.snapshot.last.index),
+            progress: Progress { unseen, has_used_peer: false, conflicts },
         }
     }
 }
@@ -55,96 +61,145 @@ impl FoundingRecord {
 /// Suspends and resumes the server according to its handshakes.
 pub struct Founding {
     server: Arc<SharedServer>,
-    initial_index: Index,
+    initial_members: Vec<ServerId>,
+    restored_at: Option<Index>,
     /// Held while `conflicts.json` is written, and locked before the server.
-    record: Mutex<FoundingRecord>,
+    progress: Mutex<Progress>,
     started: Instant,
     /// The log was empty at the start, and some initial member has not been reached since.
-    is_incomplete: AtomicBool,
+    awaits_members: AtomicBool,
 }
 
 impl Founding {
     /// Suspends the server if it was suspended before its restart.
     pub fn new(record: FoundingRecord, server: Arc<SharedServer>) -> Founding {
-        let is_new = server.read(|it| it.raft().log().last_index() == Index::ZERO);
-        let is_incomplete = AtomicBool::new(is_new && !record.unseen.is_empty());
-        record.conflicts.peers().iter().for_each(|peer| log_conflict(*peer));
-        server.update(|it| it.set_suspended(!record.conflicts.peers().is_empty()));
-        let (initial_index, record) = (record.initial_index, Mutex::new(record));
-        Founding { server, initial_index, record, started: Instant::now(), is_incomplete }
+        let FoundingRecord { initial_members, restored_at, progress } = record;
+        let last_index = server.read(|it| it.raft().log().last_index());
+        let is_new = last_index == restored_at.unwrap_or(Index::ZERO);
+        let conflicts = &progress.conflicts;
+        conflicts.peers().keys().for_each(|peer| log_conflict(*peer, conflicts));
+        server.update(|it| it.set_suspended(!conflicts.peers().is_empty()));
+        Founding {
+            server,
+            initial_members,
+            restored_at,
+            awaits_members: AtomicBool::new(is_new && !progress.unseen.is_empty()),
+            progress: Mutex::new(progress),
+            started: Instant::now(),
+        }
     }
 
     /// Whether this server must not win a pre-vote yet. An initial member that it has not reached
     /// may be the existing cluster, so the first election waits a moment for it.
     pub fn delays_election(&self) -> bool {
-        self.is_incomplete.load(Ordering::Relaxed)
+        self.awaits_members.load(Ordering::Relaxed)
             && self.started.elapsed() < Duration::from_millis(FOUNDING_DELAY_MS)
     }
 
-    /// How far the log of `server`, which is this one, has come.
-    pub fn log_state(&self, server: &Server) -> LogState {
-        let log = server.raft().log();
-        let is_use = |index| match log.payload_at(Index(index)) {
-            Payload::Noop => false,
-            Payload::Membership(_) => true,
-            Payload::Command(command) => encoding::decode_control(&command.0).is_none(),
-        };
-        let (base, last) = (log.base().index, log.last_index());
-        if last == self.initial_index {
-            LogState::Empty
-        } else if base > self.initial_index || (base.0 + 1..=last.0).any(is_use) {
-            LogState::Used
-        } else {
-            LogState::Started
+    /// What `server`, which is this one, reports to `peer`.
+    pub fn standing(&self, server: &Server, peer: ServerId) -> Standing {
+        Standing {
+            log: self.log_state(server),
+            removed_at: server.removal_notice(peer).map(|notice| notice.committed),
+            voters: server.raft().membership().clone(),
+            began_empty: self.restored_at.is_none() && !self.initial_members.is_empty(),
         }
     }
 
-    /// Takes the result of a handshake. `log` is `None` for a peer too old to report it, which may
-    /// well have one.
-    pub fn observe(&self, peer: ServerId, verdict: Verdict, log: Option<LogState>) {
-        let mut record = self.record.lock();
-        let mut peers = record.conflicts.peers().clone();
-        match verdict {
-            Verdict::Connected => {
-                record.unseen.remove(&peer);
-                self.is_incomplete.fetch_and(!record.unseen.is_empty(), Ordering::Relaxed);
-                peers.remove(&peer);
-                if log == Some(LogState::Used) {
-                    record.is_established = true;
-                    peers.clear();
-                }
-            }
-            Verdict::Conflict if log != Some(LogState::Empty) && !self.is_established(&record) => {
-                if peers.insert(peer) {
-                    log_conflict(peer);
-                }
-            }
-            _ => {}
+    /// Takes a handshake in which each side has accepted the other. That may resume the server.
+    pub fn observe_agreement(&self, peer: ServerId, theirs: Option<&Standing>) {
+        let mut progress = self.progress.lock();
+        let was_last = progress.unseen.remove(&peer) && progress.unseen.is_empty();
+        self.awaits_members.fetch_and(!progress.unseen.is_empty(), Ordering::Relaxed);
+        progress.has_used_peer |= theirs.is_some_and(|it| it.log == LogState::Used);
+        let mut peers = progress.conflicts.peers().clone();
+        if peers.is_empty() {
+            return;
         }
-        if peers != *record.conflicts.peers() {
+        let ours = self.founder(&progress);
+        peers.retain(|id, voters| *id != peer && suspends(ours, Conflict::Recorded { voters }));
+        if peers.is_empty() {
+            log::info!("no conflicting peer remains, so this server resumes");
+        } else if was_last {
+            log::warn!("all initial members agree, but the other cluster may still be running");
+        }
+        self.record(&mut progress.conflicts, peers);
+    }
+
+    /// Takes a handshake with a conflicting peer. That may suspend the server.
+    pub fn observe_conflict(&self, peer: ServerId, theirs: Option<&Standing>, used_to_agree: bool) {
+        let mut progress = self.progress.lock();
+        if suspends(self.founder(&progress), Conflict::New { standing: theirs, used_to_agree }) {
+            let mut peers = progress.conflicts.peers().clone();
+            let voters = theirs.map(|it| it.voters.clone()).unwrap_or_default();
+            if peers.insert(peer, voters).is_none() {
+                log_conflict(peer, &progress.conflicts);
+            }
+            self.record(&mut progress.conflicts, peers);
+        }
+    }
+
+    fn record(&self, conflicts: &mut Conflicts, peers: BTreeMap<ServerId, Membership>) {
+        if peers != *conflicts.peers() {
             self.server.update(|server| server.set_suspended(!peers.is_empty()));
-            if let Err(error) = record.conflicts.set(peers) {
+            if let Err(error) = conflicts.set(peers) {
                 log::error!("{error}");
             }
         }
     }
 
-    /// The cluster version rises only while all members are connected to the leader.
-    fn is_established(&self, record: &FoundingRecord) -> bool {
-        record.is_established
-            || record.unseen.is_empty()
-            || self.server.read(|server| {
-                self.log_state(server) == LogState::Used
-                    || server.log_has_version(ClusterVersion::V2)
-            })
+    fn founder(&self, progress: &Progress) -> Founder<'_> {
+        let has_joined = self.initial_members.is_empty();
+        let stage = self.server.read(|server| {
+            if has_joined || progress.has_used_peer || self.log_state(server) == LogState::Used {
+                Stage::Used
+            } else if progress.unseen.is_empty() || has_raised_version(server) {
+                Stage::Complete
+            } else {
+                Stage::Incomplete
+            }
+        });
+        let is_restored = self.restored_at.is_some();
+        Founder { stage, initial_members: &self.initial_members, is_restored }
+    }
+
+    fn log_state(&self, server: &Server) -> LogState {
+        let is_use = |payload: &Payload| match payload {
+            Payload::Noop => false,
+            Payload::Membership(_) => true,
+            Payload::Command(command) => encoding::decode_control(&command.0).is_none(),
+        };
+        let (log, initial_index) = (server.raft().log(), self.restored_at.unwrap_or(Index::ZERO));
+        if log.last_index() == initial_index {
+            LogState::Empty
+        } else if log.base().index > initial_index || has_entry(server, is_use) {
+            LogState::Used
+        } else {
+            LogState::Started
+        }
     }
 }
 
-fn log_conflict(peer: ServerId) {
+/// A leader raises the cluster version only while all members are connected to it. A version that
+/// came with a backup proves nothing about these members, so only the log counts.
+fn has_raised_version(server: &Server) -> bool {
+    has_entry(server, |payload| {
+        let Payload::Command(command) = payload else { return false };
+        matches!(encoding::decode_control(&command.0), Some(Control::RaiseVersion(_)))
+    })
+}
+
+fn has_entry(server: &Server, matches: impl Fn(&Payload) -> bool) -> bool {
+    let log = server.raft().log();
+    (log.base().index.0 + 1..=log.last_index().0).any(|at| matches(&log.payload_at(Index(at))))
+}
+
+fn log_conflict(peer: ServerId, conflicts: &Conflicts) {
     log::error!(
         "{peer} already has a log of this cluster and does not match this server, which will not \
          form a second cluster. To join, recreate this server in an empty directory with `init \
-         --join` and an unused id. If instead {peer} is obsolete, recreate {peer}, or stop it and \
-         recreate this server"
+         --join` and an unused id. If instead {peer} is obsolete, stop it and the rest of its \
+         cluster for good; then stop this server, delete {} and start it again",
+        conflicts.path().display()
     );
 }

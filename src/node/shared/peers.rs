@@ -127,22 +127,24 @@ impl PeerHistory for Peers {
     }
 
     fn standing(&self, peer: ServerId) -> Option<Standing> {
-        self.server.read(|server| {
-            let removed_at = server.removal_notice(peer).map(|notice| notice.committed);
-            Some(Standing { log: self.founding.log_state(server), removed_at })
-        })
+        Some(self.server.read(|server| self.founding.standing(server, peer)))
     }
 
     fn observe(&self, peer: ServerId, verdict: Verdict, theirs: Option<Standing>) {
-        // A peer that used to agree with this server has itself been replaced or rolled back.
-        if verdict != Verdict::Conflict || self.last_met(peer).is_none() {
-            self.founding.observe(peer, verdict, theirs.map(|it| it.log));
-        }
-        // A removed server that has also left `cluster.toml` gets no frames, only refusals.
-        if verdict == Verdict::NotListed
-            && let Some(committed) = theirs.and_then(|it| it.removed_at)
-        {
-            self.server.update(|it| it.step_removal_notice(peer, RemovalNotice { committed }));
+        let theirs = theirs.as_ref();
+        match verdict {
+            Verdict::Connected => self.founding.observe_agreement(peer, theirs),
+            Verdict::Conflict => {
+                self.founding.observe_conflict(peer, theirs, self.last_met(peer).is_some());
+            }
+            // A removed server that has also left `cluster.toml` gets no frames, only refusals.
+            Verdict::NotListed => {
+                if let Some(committed) = theirs.and_then(|it| it.removed_at) {
+                    let notice = RemovalNotice { committed };
+                    self.server.update(|it| it.step_removal_notice(peer, notice));
+                }
+            }
+            Verdict::Welcomed => {}
         }
     }
 

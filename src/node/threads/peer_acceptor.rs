@@ -94,7 +94,7 @@ impl PeerAcceptor {
         let _looked_up_next_time = self.connected_peers.try_send(peer);
         node.server.update(|server| {
             if let Some(directory) = inbound.peer.directory {
-                let has_log = inbound.standing.is_some_and(|it| it.log > LogState::Empty);
+                let has_log = inbound.standing.as_ref().is_some_and(|it| it.log > LogState::Empty);
                 server.report_directory(peer, directory, has_log);
             }
             server.connected(peer, id);

@@ -3,22 +3,23 @@
 //! The file exists only while there are such peers. Without it, the server could be restarted while
 //! they are unreachable, and found a second cluster after all.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::error::{DirectoryError, io_error};
 use super::fs::open_disk;
 use super::layout::{CONFLICTS, CONFLICTS_NEW};
+use crate::raft::quorum::Membership;
 use crate::raft::types::ServerId;
 use crate::storage::disk::replace::replace;
 use crate::storage::disk::{Disk, RealDisk};
 
-/// The conflicting peers of one data directory.
+/// The conflicting peers of one data directory, each with the voters that it has reported.
 #[derive(Debug)]
 pub(crate) struct Conflicts {
     disk: RealDisk,
-    peers: BTreeSet<ServerId>,
+    peers: BTreeMap<ServerId, Membership>,
 }
 
 impl Conflicts {
@@ -29,18 +30,25 @@ impl Conflicts {
         let peers = match disk.read(CONFLICTS) {
             Ok(bytes) => serde_json::from_slice(&bytes)
                 .map_err(|error| DirectoryError::Damaged { file, source: error.into() })?,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => BTreeSet::new(),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => BTreeMap::new(),
             Err(error) => return Err(io_error("reading", &file)(error)),
         };
         Ok(Conflicts { disk, peers })
     }
 
-    pub(crate) fn peers(&self) -> &BTreeSet<ServerId> {
+    pub(crate) fn path(&self) -> PathBuf {
+        self.disk.path(CONFLICTS)
+    }
+
+    pub(crate) fn peers(&self) -> &BTreeMap<ServerId, Membership> {
         &self.peers
     }
 
-    /// Replaces the set. It changes in memory even if it cannot be written.
-    pub(crate) fn set(&mut self, peers: BTreeSet<ServerId>) -> Result<(), DirectoryError> {
+    /// Replaces the peers. They change in memory even if they cannot be written.
+    pub(crate) fn set(
+        &mut self,
+        peers: BTreeMap<ServerId, Membership>,
+    ) -> Result<(), DirectoryError> {
         self.peers = peers;
         let written = if self.peers.is_empty() {
             self.disk.remove(CONFLICTS).and_then(|()| self.disk.sync_directory())
@@ -48,6 +56,6 @@ impl Conflicts {
             let bytes = serde_json::to_vec(&self.peers).expect("numbers serialize to JSON");
             replace(&self.disk, CONFLICTS_NEW, CONFLICTS, &bytes)
         };
-        written.map_err(io_error("writing", &self.disk.path(CONFLICTS)))
+        written.map_err(io_error("writing", &self.path()))
     }
 }

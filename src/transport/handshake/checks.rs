@@ -3,6 +3,7 @@
 use super::error::Refusal;
 use super::identity::{Identity, PeerHistory};
 use super::message::{OLDEST_PEER_PROTOCOL_VERSION, PEER_PROTOCOL_VERSION, PeerReport};
+use super::standing::Verdict;
 use crate::raft::types::ServerId;
 
 pub(super) fn check_version(theirs: u32) -> Result<(), Refusal> {
@@ -45,7 +46,25 @@ pub(super) fn check_welcome(
 }
 
 fn check_history(peer: &PeerReport, history: &dyn PeerHistory) -> Result<(), Refusal> {
-    history.recognise(&peer.identity, peer.last_seen).map_err(Refusal::History)?;
+    history.recognise(&peer.identity, peer.last_seen).map_err(Refusal::History)
+}
+
+/// Follows `check_hello` or `check_welcome` with the last check, and adds the verdict. A peer that
+/// is only too old gets none: it needs an upgrade, and nothing is wrong with either directory.
+pub(super) fn conclude(
+    checked: Result<(), Refusal>,
+    success: Verdict,
+    peer: &PeerReport,
+    history: &dyn PeerHistory,
+) -> (Option<Verdict>, Result<(), Refusal>) {
+    if let Err(refusal) = &checked {
+        return (Verdict::of(refusal, peer.standing.as_ref()), checked);
+    }
+    let checked = check_cluster_version(peer, history);
+    (checked.is_ok().then_some(success), checked)
+}
+
+fn check_cluster_version(peer: &PeerReport, history: &dyn PeerHistory) -> Result<(), Refusal> {
     let (server, supported) = (peer.identity.server, peer.cluster_version);
     history.note_cluster_version(server, supported);
     let required = history.cluster_versions().required;

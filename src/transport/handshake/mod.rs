@@ -28,7 +28,7 @@ use std::time::{Duration, Instant};
 
 use crate::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX, HANDSHAKE_MS_MAX};
 use crate::raft::types::ServerId;
-use checks::{check_hello, check_version, check_welcome};
+use checks::{check_hello, check_version, check_welcome, conclude};
 use message::PeerReport;
 use standing::RefusalReport;
 use wire::{HELLO, Packet, REFUSAL, REFUSAL_WITH_REPORT, WELCOME};
@@ -77,8 +77,8 @@ pub fn initiate(
     }
     let peer = message::decode_welcome(version, &reply.body)?;
     let checked = check_welcome(&peer, receiver, ours, history);
-    if let Some(verdict) = checked.as_ref().map_or_else(Verdict::of, |()| Some(Verdict::Connected))
-    {
+    let (verdict, checked) = conclude(checked, Verdict::Connected, &peer, history);
+    if let Some(verdict) = verdict {
         history.observe(peer.identity.server, verdict, peer.standing);
     }
     checked.map_err(HandshakeError::Refused)?;
@@ -123,9 +123,9 @@ pub(super) fn accept_report(
     let (peer, receiver) = message::decode_hello(version, &body)?;
     let (dialler, checked) =
         (peer.identity.server, check_hello(&peer, receiver, ours, peers, history));
-    let verdict = checked.as_ref().map_or_else(Verdict::of, |()| Some(Verdict::Welcomed));
+    let (verdict, checked) = conclude(checked, Verdict::Welcomed, &peer, history);
     if let Some(verdict) = verdict {
-        history.observe(dialler, verdict, peer.standing);
+        history.observe(dialler, verdict, peer.standing.clone());
     }
     if let Err(refusal) = checked {
         let report = verdict.zip(peer.standing.and(history.standing(dialler)));

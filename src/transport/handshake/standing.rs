@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::error::Refusal;
+use crate::raft::quorum::Membership;
 use crate::raft::types::{EntryId, ServerId};
 
 /// How far a server's log has come.
@@ -19,13 +20,17 @@ pub enum LogState {
 }
 
 /// What a server reports to one peer about its place in the cluster, since protocol version 7.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Standing {
     /// The sender's log.
     pub log: LogState,
     /// A committed entry at which the receiver is not a member.
     pub removed_at: Option<EntryId>,
+    /// The latest membership in the sender's log.
+    pub voters: Membership,
+    /// Whether the sender is an initial member that was not restored from a backup.
+    pub began_empty: bool,
 }
 
 /// How a handshake with a server of the same cluster id has ended.
@@ -44,8 +49,10 @@ pub enum Verdict {
 
 impl Verdict {
     /// `None` if the refusal concerns another cluster, or does not identify a peer.
-    pub(super) fn of(refusal: &Refusal) -> Option<Verdict> {
+    pub(super) fn of(refusal: &Refusal, theirs: Option<&Standing>) -> Option<Verdict> {
         match refusal {
+            // A server made with `--join` cannot begin a log, and this one reports none.
+            Refusal::Founder(_) if theirs.is_none() => None,
             Refusal::Unknown { .. } => Some(Verdict::NotListed),
             Refusal::Origin { .. }
             | Refusal::Membership { .. }
@@ -59,12 +66,12 @@ impl Verdict {
         }
     }
 
-    /// The verdict of a peer older than version 7, whose refusal is only text.
+    /// The verdict of a peer older than version 7, whose refusal is only text. It agrees with
+    /// [`Verdict::of`] for a peer without a standing.
     pub(super) fn of_text(refusal: &str) -> Option<Verdict> {
-        const CONFLICTS: [&str; 6] = [
+        const CONFLICTS: [&str; 5] = [
             "do not begin with the same data",
             "would count different majorities",
-            "is an initial member of the cluster",
             "comes with another data directory",
             "comes with incarnation",
             "comes twice with incarnation",

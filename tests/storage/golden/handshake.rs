@@ -39,7 +39,9 @@ fn received(version: u32, server: ServerId) -> Identity {
 const LAST_MET: Run = Run { incarnation: 0x41, run_id: 0x42 };
 
 fn standing() -> Standing {
-    serde_json::from_str(r#"{"log":"Used","removed_at":{"term":5,"index":6}}"#).expect("valid JSON")
+    let json =
+        r#"{"log":"Used","removed_at":{"term":5,"index":6},"voters":[7,8],"began_empty":true}"#;
+    serde_json::from_str(json).expect("valid JSON")
 }
 
 /// Reports fixed facts, and records those of the peer.
@@ -124,7 +126,7 @@ fn hellos_and_welcomes_keep_their_bytes() {
         assert_eq!(accepted.expect("a valid hello"), received(version, DIALLER));
         for history in [dialler, acceptor] {
             assert_eq!(history.met_us.get(), (version >= 6).then_some(LAST_MET));
-            let (_, _, theirs) = history.observed.get().expect("a completed handshake");
+            let (_, _, theirs) = history.observed.take().expect("a completed handshake");
             assert_eq!(theirs, (version >= 7).then(standing));
         }
     }
@@ -141,7 +143,7 @@ fn refusals_keep_their_bytes() {
         if differences.compare(label, &refusal, &pinned(FILE, label)) {
             assert!(matches!(outcome, Err(HandshakeError::RefusedByPeer(text)) if text == "no"));
             let report = (ACCEPTOR, Verdict::Conflict, Some(standing()));
-            assert_eq!(dialler.observed.get(), (version >= 7).then_some(report));
+            assert_eq!(dialler.observed.take(), (version >= 7).then_some(report));
         }
     }
     differences.assert_none();
