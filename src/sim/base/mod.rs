@@ -12,6 +12,7 @@ pub(super) use hosts::{HOSTS_MAX, HostSet, all_hosts, host_of, hosts_in, id_of};
 pub(super) use random::stream;
 pub use random::{PerTenThousand, Random};
 pub use stats::Stats;
+pub(crate) use time::START_UNIX_MS;
 pub use time::{Micros, TICK};
 pub use trace::Trace;
 pub(super) use violation::ASSERTION;

@@ -19,6 +19,7 @@ pub(crate) mod stream {
     pub(crate) const COMMIT_NOTICES: u64 = 15;
     pub(crate) const ROLLOUT: u64 = 29;
     pub(crate) const WALL_CLOCKS: u64 = 30;
+    pub(crate) const TIME_TRIAL: u64 = 31;
     // One stream per host: add the host's number.
     pub(crate) const DISK: u64 = 100;
     pub(crate) const CORRUPTION: u64 = 200;

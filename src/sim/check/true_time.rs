@@ -14,7 +14,9 @@ use crate::kv::encoding;
 use crate::limits::TIME_OF_DAY_TOLERANCE_MS;
 use crate::raft::Raft;
 use crate::raft::types::{Entry, EntryId, Payload, Term};
-use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, ensure, host_of, id_of};
+use crate::sim::base::{
+    CheckResult, HOSTS_MAX, HostId, Micros, START_UNIX_MS, ensure, host_of, id_of,
+};
 use crate::sim::nemesis::{FaultKind, LeaderFault};
 use crate::sim::plan::Plan;
 
@@ -28,6 +30,9 @@ pub(crate) struct TrueTimeChecker {
     /// The tick intervals of the fastest and the slowest clock, in percent.
     tick_percents: (u64, u64),
     are_wall_clocks_right: bool,
+    /// An unordered network separates a vote or a read index from the log time that accompanies it,
+    /// which no real frame does. Time may then be late, though still never early.
+    keeps_frames_whole: bool,
     appended: BTreeMap<EntryId, Appended>,
     /// The last entry of the highest term.
     newest: Option<(Term, Appended)>,
@@ -43,7 +48,8 @@ pub(crate) struct TrueTimeChecker {
 struct Appended {
     at: Micros,
     timestamp_ms: i64,
-    is_write: bool,
+    /// The time of day at this entry is the true one.
+    has_true_time: bool,
     /// How far later timestamps may be ahead of the fastest clock, if no key that was written up to
     /// this entry is to expire early.
     ahead_ms_max: i64,
@@ -61,7 +67,18 @@ impl TrueTimeChecker {
         });
         let all = plan.tick_percent[..plan.servers].iter().copied().chain(of_faults);
         let tick_percents = all.fold((100, 100), |(low, high), it| (it.min(low), it.max(high)));
-        TrueTimeChecker { tick_percents, are_wall_clocks_right, ..TrueTimeChecker::default() }
+        let keeps_frames_whole = plan.network.ordered;
+        TrueTimeChecker {
+            tick_percents,
+            are_wall_clocks_right,
+            keeps_frames_whole,
+            ..TrueTimeChecker::default()
+        }
+    }
+
+    /// From now on every majority has a right wall clock, and no clock is behind.
+    pub(crate) fn expect_right_majorities(&mut self) {
+        self.are_wall_clocks_right = true;
     }
 
     pub(crate) fn on_start(&mut self, host: HostId, now: Micros, raft: &Raft) {
@@ -99,7 +116,7 @@ impl TrueTimeChecker {
     pub(crate) fn log_time_floor_ms(&self, call: u64, ret: u64) -> Option<i64> {
         let at = |step| *self.floors.get(usize::try_from(step).ok()?)?;
         let ((term, floor_ms), (later_term, _)) = (at(call)?, at(ret)?);
-        (term == later_term).then_some(floor_ms)
+        (term == later_term && self.keeps_frames_whole).then_some(floor_ms)
     }
 
     fn on_append(
@@ -114,7 +131,7 @@ impl TrueTimeChecker {
         let previous = self.appended.get(&previous_id).copied();
         let mut ahead_ms_max = previous.map_or(i64::MAX, |it| it.ahead_ms_max);
         if let Some(previous) = previous.filter(|_| id.term > previous_id.term) {
-            self.check_downtime_counts(now, (previous_id, previous), entry, view)?;
+            self.check_downtime_counts((previous_id, previous), entry, view)?;
             ahead_ms_max = match self.may_trust_wrong_clocks(host, previous_id, view) {
                 true => i64::MAX,
                 false => ahead_ms_max.saturating_add(ROUNDING_MS),
@@ -142,7 +159,10 @@ impl TrueTimeChecker {
                 format!("at {id} it is {error_ms:+} ms from the wall clock of {}", id_of(host))
             })?;
         }
-        let appended = Appended { at: now, timestamp_ms, is_write, ahead_ms_max, offset_ms };
+        let true_ms = (START_UNIX_MS + now / 1000).cast_signed();
+        let has_true_time =
+            offset_ms.is_some_and(|ms| (timestamp_ms + ms - true_ms).abs() <= TOLERANCE_MS);
+        let appended = Appended { at: now, timestamp_ms, has_true_time, ahead_ms_max, offset_ms };
         self.appended.insert(id, appended);
         if self.newest.is_none_or(|(term, _)| term <= id.term) {
             self.newest = Some((id.term, appended));
@@ -163,11 +183,11 @@ impl TrueTimeChecker {
         !self.are_wall_clocks_right && self.restarted_at(leader, last).is_some() && is_majority
     }
 
-    /// If all servers have restarted after the same write, and their wall clocks are right, the
-    /// next leader's first entry accounts for all the time since.
+    /// If all servers have restarted after the same entry, and their wall clocks are right, the
+    /// next leader's first entry accounts for all the time until the election began. The time that
+    /// a vote takes to arrive may be lost.
     fn check_downtime_counts(
         &self,
-        now: Micros,
         (last_id, last): (EntryId, Appended),
         entry: &Entry,
         view: &ClusterView,
@@ -179,8 +199,9 @@ impl TrueTimeChecker {
                 && self.restarted_at(host, last_id).is_some_and(|at| at < elected_from)
         };
         let all_restarted = (0..view.plan.servers as HostId).all(has_restarted);
-        let applies = self.are_wall_clocks_right && last.is_write && last.offset_ms.is_some();
-        let lost_ms = last.timestamp_ms + ms_at(now - last.at, 100) - entry.stamp.0.cast_signed();
+        let applies = self.are_wall_clocks_right && self.keeps_frames_whole && last.has_true_time;
+        let lost_ms = last.timestamp_ms + ms_at(elected_from.saturating_sub(last.at), 100)
+            - entry.stamp.0.cast_signed();
         let is_kept = lost_ms <= 2 * TOLERANCE_MS || !(applies && all_restarted);
         ensure(is_kept, "A restart gives no key its time back", || {
             format!("log time lost {lost_ms} ms between {last_id} and {}", entry.id)

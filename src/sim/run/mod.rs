@@ -143,5 +143,6 @@ fn run_to_end(world: &mut World, options: &Options) -> CheckResult {
     }
     world.recover()?;
     world.run_until_keys_expire()?;
+    world.run_time_trial()?;
     world.check_history()
 }

@@ -29,6 +29,7 @@ mod queue;
 mod recovery;
 mod rollout;
 mod snapshotter;
+mod time_trials;
 mod wall_clock;
 mod workers;
 
@@ -47,6 +48,7 @@ use super::check::{MembershipChecker, ReadIndexChecker, SafetyChecker, TrueTimeC
 use super::nemesis::{Nemesis, Trigger};
 use super::plan::Plan;
 use super::workload::Clients;
+use crate::gateway::Answered;
 use crate::server::Server;
 use host::{Host, Process};
 use rollout::Rollout;
@@ -73,6 +75,8 @@ pub struct World {
     memberships: MembershipChecker,
     read_indexes: ReadIndexChecker,
     true_time: TrueTimeChecker,
+    /// The last reply to the client of `time_trials`.
+    trial_reply: Option<Answered>,
     stats: Stats,
     trace: Trace,
 }
@@ -105,6 +109,7 @@ impl World {
             memberships: MembershipChecker::new(plan.members.initial().clone()),
             read_indexes: ReadIndexChecker::default(),
             true_time: TrueTimeChecker::new(&plan, WallClock::are_all_right(plan.seed)),
+            trial_reply: None,
             stats: Stats::default(),
             trace,
             plan,

@@ -53,7 +53,7 @@ impl World {
         self.heal_hosts()
     }
 
-    fn run_until(&mut self, time: Micros) -> CheckResult {
+    pub(super) fn run_until(&mut self, time: Micros) -> CheckResult {
         while self.now < time {
             self.step()?;
         }
@@ -61,7 +61,7 @@ impl World {
     }
 
     /// Runs until the available servers have served every client and applied the same log.
-    fn run_until_converged(&mut self) -> CheckResult {
+    pub(super) fn run_until_converged(&mut self) -> CheckResult {
         let faults_over = self.last_fault_effect();
         let mut deadline = faults_over + liveness::recovery_time_max(&self.view());
         self.clients.expect_service();

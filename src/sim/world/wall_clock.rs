@@ -1,9 +1,6 @@
 //! A host's wall clock. In most runs it is wrong, and steps forward and back.
 
-use crate::sim::base::{HostId, Micros, Random, stream};
-
-/// The true time of day at which every run starts.
-const START_UNIX_MS: u64 = 1_800_000_000_000;
+use crate::sim::base::{HostId, Micros, Random, START_UNIX_MS, stream};
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -38,6 +35,10 @@ impl WallClock {
         }
         self.last_reading_ms = (START_UNIX_MS + now / 1000).saturating_add_signed(self.error_ms);
         self.last_reading_ms
+    }
+
+    pub(super) fn set_error(&mut self, error_ms: i64) {
+        self.error_ms = error_ms;
     }
 
     pub(super) fn last_reading_ms(&self) -> u64 {

@@ -10,6 +10,7 @@
 use super::World;
 use super::network::Sent;
 use super::queue::{Event, Worker};
+use super::time_trials::TRIAL_CLIENT;
 use crate::limits::APPLY_BYTES_MAX;
 use crate::raft::message::Message;
 use crate::server::Messages;
@@ -147,6 +148,10 @@ impl World {
         let took = !replies.is_empty();
         for reply in replies {
             self.trace(|| format!("{} replies {reply:?}", id_of(host)));
+            if reply.client == TRIAL_CLIENT {
+                self.trial_reply = Some(reply);
+                continue;
+            }
             self.clients.on_reply((self.now, self.stats.steps), host, reply)?;
         }
         Ok(took)

@@ -1,0 +1,112 @@
+//! The last phase of some runs: situations that test time, and that random faults rarely produce.
+//!
+//! They need an idle cluster, or a client that only reads, so they start from the recovered one.
+
+use super::World;
+use crate::gateway::{Answer, ClientId, Request, Slot};
+use crate::kv::command::{
+    Bytes, Command, Condition, Deadline, DeadlineFormat, Expiry, Outcome, Query, SetReply,
+};
+use crate::kv::encoding;
+use crate::limits::OVERDUE_MS;
+use crate::raft::types;
+use crate::sim::base::{CheckResult, HostId, Micros, Random, Violation, ensure, id_of, stream};
+use crate::sim::nemesis::CrashKind;
+
+/// The connection of the trials' own client, whose requests are not part of the history.
+pub(super) const TRIAL_CLIENT: ClientId = ClientId(u64::MAX);
+
+const LOCK_MS: u64 = 300;
+
+/// What rounding to milliseconds can add to a TTL.
+const ROUNDING_MS: u64 = 3;
+
+const HOUR_MS: i64 = 3_600_000;
+
+impl World {
+    pub(in crate::sim) fn run_time_trial(&mut self) -> CheckResult {
+        let mut random = Random::stream(self.plan.seed, stream::TIME_TRIAL);
+        let host = random.position(self.plan.servers) as HostId;
+        match random.below(6) {
+            0 => self.restart_all_with_one_clock_ahead(host, random.between(0, 500_000)),
+            // On an unordered network, the leader's time may arrive after its read index.
+            1 | 2 if self.plan.network.ordered => self.watch_lock_from(host),
+            _ => Ok(()),
+        }
+    }
+
+    /// The true-time checker then requires log time to advance by exactly the downtime.
+    fn restart_all_with_one_clock_ahead(&mut self, ahead: HostId, downtime: Micros) -> CheckResult {
+        self.hosts.iter_mut().for_each(|host| host.wall_clock.set_error(0));
+        self.run_until_converged()?;
+        self.trace(|| format!("TRIAL: all servers restart, {} an hour ahead", id_of(ahead)));
+        if self.server(ahead).raft().membership().servers().count() > 1 {
+            self.host_mut(ahead).wall_clock.set_error(HOUR_MS);
+        }
+        self.true_time.expect_right_majorities();
+        self.host_ids().for_each(|host| self.crash(host, CrashKind::PowerLost));
+        self.run_until(self.now + downtime)?;
+        self.heal_hosts()?;
+        self.run_until_converged()
+    }
+
+    /// `reader` learns of a lock late. Then all disks hang until the lock is long overdue.
+    fn watch_lock_from(&mut self, reader: HostId) -> CheckResult {
+        let Some((leader, _)) = self.view().leader_with_quorum() else { return Ok(()) };
+        self.trace(|| format!("TRIAL: {} reads a lock", id_of(reader)));
+        let (term, key) = (self.view().highest_term(), Bytes::from("lock"));
+        let pause = if reader == leader { 0 } else { 60_000 };
+        let resumes_at = self.host(reader).frozen_until.max(self.now + pause);
+        self.host_mut(reader).frozen_until = resumes_at;
+        if self.call(leader, lock(key.clone()))? != Some(Outcome::Done) {
+            return Ok(());
+        }
+        let ends_by = self.now + LOCK_MS * 1000;
+        self.run_until(resumes_at)?;
+
+        let left_ms_max = ends_by.saturating_sub(self.now) / 1000 + ROUNDING_MS;
+        let ttl = Query::TimeToLive { key: key.clone(), format: DeadlineFormat::Milliseconds };
+        let left = self.call(reader, Request::Read(ttl))?;
+        let overstates = matches!(left, Some(Outcome::Integer(ms)) if ms > left_ms_max as i64);
+        // An election may lose the time that the last entry took to arrive.
+        ensure(!overstates || self.view().highest_term() != term, "PTTL never overstates", || {
+            format!("{} returns {left:?}, but at most {left_ms_max} ms were left", id_of(reader))
+        })?;
+
+        let overdue_at = ends_by + (OVERDUE_MS + ROUNDING_MS) * 1000;
+        self.hosts.iter_mut().for_each(|host| host.disk.hangs_until = overdue_at + 100_000);
+        self.run_until(overdue_at)?;
+        let is_read = matches!(
+            self.call(reader, Request::Read(Query::Get { key }))?,
+            Some(Outcome::Value(_))
+        );
+        ensure(
+            !is_read || self.view().highest_term() != term,
+            "No read returns an overdue key",
+            || format!("{} returns the lock {OVERDUE_MS} ms after its end", id_of(reader)),
+        )
+    }
+
+    /// Sends a request and runs until it is answered. `None` if it has no outcome.
+    fn call(&mut self, host: HostId, request: Request) -> Result<Option<Outcome>, Violation> {
+        let (slot, gives_up_at) = (Slot(self.stats.steps), self.now + self.plan.clients.timeout());
+        self.advance_clock(host);
+        self.server(host).submit([(TRIAL_CLIENT, slot, request)]);
+        self.finish_step(host)?;
+        while self.now < gives_up_at {
+            match self.trial_reply.take_if(|reply| reply.slot == slot).map(|reply| reply.answer) {
+                Some(Answer::Done(outcome)) => return Ok(Some(outcome)),
+                Some(_) => break,
+                None => self.step()?,
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn lock(key: Bytes) -> Request {
+    let expiry = Expiry::Set(Deadline::In(LOCK_MS.cast_signed()));
+    let (value, condition, answer) = (Bytes::from("held"), Condition::Always, SetReply::Done);
+    let set = Command::Set { key, value, condition, expiry, answer };
+    Request::Write(types::Command(encoding::encode(&set.into())))
+}
