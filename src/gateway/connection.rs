@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use super::sequence_map::{IDLE_CAPACITY, SequenceMap};
 use super::{Answer, Answered, ClientId, Gateway, Refusal, Request, Slot};
-use crate::kv::command::Query;
+use crate::kv::command::{Query, ReadClock};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Connection {
@@ -28,6 +28,9 @@ pub(super) struct Connection {
     /// Those of `reads_started` that have not been released for execution, in order. A read's query
     /// is here once it waits only for earlier requests of this connection.
     pub(super) unreleased_reads: VecDeque<(Slot, Option<Query>)>,
+    /// Copies of the reads that were released before an earlier one was answered, in order. They
+    /// must execute again if that one does.
+    pub(super) released_reads: VecDeque<(Slot, Query)>,
     /// The client uses `Gateway::submit_pipelined`.
     pub(super) is_pipelined: bool,
     /// The refusal that extends to the rest of the current pipeline.
@@ -48,6 +51,8 @@ pub(super) struct PendingRequest {
     pub(super) stage: Stage,
     /// It is a read that need not be linearizable.
     pub(super) is_stale: bool,
+    /// For a read that executes again, the clock at its first execution. Boxed because it is rare.
+    pub(super) first_clock: Option<Box<ReadClock>>,
 }
 
 impl PendingRequest {
@@ -59,6 +64,7 @@ impl PendingRequest {
             growth_bytes,
             stage,
             is_stale: false,
+            first_clock: None,
         }
     }
 }
@@ -101,6 +107,11 @@ impl Connection {
             Request::Write(_) => self.reads_started == 0,
             Request::Read(_) | Request::StaleRead(_) => true,
         }
+    }
+
+    /// The number of reads that have been released and not answered.
+    pub(super) fn reads_executing(&self) -> usize {
+        self.reads_started - self.unreleased_reads.len()
     }
 
     /// Makes sure that no request from `first` on is started or released.
@@ -301,6 +312,7 @@ impl Gateway {
                 connection.waits_started -= usize::from(request.stage == Stage::Wait);
                 connection.reads_started -= 1;
                 remove_slot(&mut connection.unreleased_reads, slot);
+                remove_slot(&mut connection.released_reads, slot);
             }
         }
         self.reads.release(client, connection);
@@ -318,6 +330,7 @@ impl Gateway {
             connection.queue.shrink_to(IDLE_CAPACITY);
             connection.waiting.shrink_to_fit();
             connection.unreleased_reads.shrink_to(IDLE_CAPACITY);
+            connection.released_reads.shrink_to(IDLE_CAPACITY);
             if connection.closed {
                 self.connections.remove(&client);
             }

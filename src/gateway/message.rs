@@ -97,6 +97,9 @@ pub enum MalformedGatewayMessage {
 /// Incarnations count from 1, so no server makes a request with this one.
 const LOG_TIME_INCARNATION: u64 = 0;
 
+/// No server is started this often.
+const CORRECTION_INCARNATION: u64 = u64::MAX;
+
 impl GatewayMessage {
     /// The sender's term and its estimate of log time, which accompany a vote or a read index.
     ///
@@ -112,6 +115,20 @@ impl GatewayMessage {
         let GatewayMessage::ReadAnswer { question, read_index } = self else { return None };
         let is_log_time = question.incarnation == LOG_TIME_INCARNATION;
         is_log_time.then_some((Term(read_index.0), Timestamp(question.serial)))
+    }
+
+    /// The leader's term and the index of its latest correction of the time of day, which accompany
+    /// a lower read index. The message has the same form as [`log_time`](Self::log_time).
+    pub(crate) fn correction(term: Term, index: Index) -> GatewayMessage {
+        let question = ReadRequestId { incarnation: CORRECTION_INCARNATION, serial: term.0 };
+        GatewayMessage::ReadAnswer { question, read_index: index }
+    }
+
+    /// The arguments of [`correction`](Self::correction), if that made this message.
+    pub(crate) fn as_correction(&self) -> Option<(Term, Index)> {
+        let GatewayMessage::ReadAnswer { question, read_index } = self else { return None };
+        let is_correction = question.incarnation == CORRECTION_INCARNATION;
+        is_correction.then_some((Term(question.serial), *read_index))
     }
 
     /// Validates everything that does not depend on the receiver's state, so that a peer's bytes

@@ -19,7 +19,7 @@
 //! | `writes` | request IDs, and sending writes to the leader |
 //! | `inbox` | the leader's side of forwarding |
 //! | `reads` | ReadIndex requests, and when a read may execute |
-//! | `overdue` | reads that must wait for a key to expire |
+//! | `overdue` | retrying reads that found the state too old |
 //! | `deadline` | answering requests that have timed out |
 //! | `space` | refusing writes when disks or memory are full |
 //! | `growth` | how much the writes in flight may add to the store |

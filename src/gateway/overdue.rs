@@ -1,50 +1,92 @@
-//! Reads that found the state too old: they would have returned a key that is long past its
-//! deadline, because the entry that expires it has not been applied (`kv/exec/overdue.rs`).
+//! Reads that found the state too old: they need an entry that expires a key or corrects the time
+//! of day, and that has not been applied (`kv/exec/overdue.rs`).
 //!
 //! After a pause or on a slow disk that entry is on its way, so a linearizable read executes again
-//! after the next one. If nothing commits, the read is refused.
+//! after each further one. It needs only what was due at its first execution. Otherwise it would
+//! never catch up with keys that keep expiring. If nothing commits, the read is refused.
+//!
+//! The later reads of its connection may have been released already, and would see an older state
+//! than the retry. Their outcomes are discarded, and they execute again behind it.
 
-use super::connection::{Connection, Stage};
+use super::connection::Stage;
 use super::{Answer, ClientId, Gateway, PendingRead, Refusal, Slot};
-use crate::kv::command::{DeferredQuery, Outcome};
+use crate::kv::command::{Outcome, ReadClock, TooOld};
+use crate::raft::types::Index;
 
-/// A read is retried during this fraction of its deadline.
-const DEADLINE_DIVISOR: u64 = 4;
+/// A read is retried for at least this fraction of its deadline.
+const RETRY_DIVISOR: u64 = 4;
+
+/// If no entry is applied for this fraction of the deadline, writes time out too.
+const STALL_DIVISOR: u64 = 2;
 
 impl Gateway {
-    /// The answer to a read that returned a deferred query, or `None` if it will execute again.
+    /// Reports the clock, which must not be older than the executions that are reported next.
+    pub(crate) fn observe_read_clock(&mut self, clock: ReadClock) {
+        self.reads.clock = clock;
+    }
+
+    /// The answer to a read that has executed, or `None` if it will execute again.
     pub(super) fn answer_or_retry(
         &mut self,
         client: ClientId,
         slot: Slot,
-        deferred: Box<DeferredQuery>,
+        outcome: Outcome,
     ) -> Option<Answer> {
-        let connection = self.connections.get_mut(&client)?;
-        let request = connection.pending.get(slot)?;
-        // A piggybacked read follows an entry that was stamped after the read arrived.
-        let must_be_current = request.stage == Stage::Read && !request.is_stale;
-        let Some(query) = deferred.too_early().filter(|_| must_be_current) else {
-            return Some(Answer::Done(deferred.into_provisional()));
-        };
-        let until = request.admitted_at + self.options.deadline_ticks / DEADLINE_DIVISOR;
-        if self.now < until && !connection.has_released_read_after(slot) {
-            connection.unreleased_reads.push_front((slot, None));
-            self.reads.await_next_entry(PendingRead { client, slot, query: query.clone() }, until);
+        if let Some(read) = self.reads.superseded.remove(&(client, slot)) {
+            let request = self.connections.get_mut(&client)?.pending.get_mut(slot)?;
+            request.first_clock.get_or_insert_with(|| Box::new(self.reads.clock));
+            self.release_or_block(read);
             return None;
         }
-        Some(match query.is_time() {
-            true => Answer::Done(Outcome::NO_TIME_OF_DAY),
-            false => Answer::Refused(Refusal::NotInTime),
-        })
+        match outcome.unless_too_old() {
+            Ok(outcome) => Some(Answer::Done(outcome)),
+            Err(too_old) => self.retry_if_required(client, slot, *too_old),
+        }
     }
-}
 
-impl Connection {
-    /// Such a read would see an older state than a retry of the read in `slot`.
-    fn has_released_read_after(&self, slot: Slot) -> bool {
-        self.pending.first_from(Slot(slot.0 + 1)).is_some_and(|(next, request)| {
-            let is_held = self.unreleased_reads.front().is_some_and(|(first, _)| *first == next);
-            matches!(request.stage, Stage::Read | Stage::Wait) && !is_held
-        })
+    fn retry_if_required(
+        &mut self,
+        client: ClientId,
+        slot: Slot,
+        too_old: TooOld,
+    ) -> Option<Answer> {
+        let request = self.connections.get_mut(&client)?.pending.get_mut(slot)?;
+        // A piggybacked read follows an entry that was stamped after the read arrived.
+        if request.stage != Stage::Read || request.is_stale {
+            return Some(Answer::Done(too_old.outcome));
+        }
+        let first_clock = **request.first_clock.get_or_insert_with(|| Box::new(too_old.clock));
+        if too_old.suffices_at(first_clock) {
+            return Some(Answer::Done(too_old.outcome));
+        }
+        let deadline_ticks = self.options.deadline_ticks;
+        let mut until = request.admitted_at + deadline_ticks / RETRY_DIVISOR;
+        // At cluster version 1 there is no time of day, however many entries are applied.
+        if !too_old.lacks_time_of_day {
+            until = until.max(self.reads.applied_at + deadline_ticks / STALL_DIVISOR);
+        }
+        if self.now >= until {
+            return Some(match too_old.lacks_time_of_day {
+                true => Answer::Done(too_old.outcome),
+                false => Answer::Refused(Refusal::NotInTime),
+            });
+        }
+        self.hold_back_from(client, slot);
+        let read = PendingRead { client, slot, query: too_old.query };
+        self.reads.wait_for(Index(too_old.applied_index).next(), read, until);
+        None
+    }
+
+    /// Marks the read in `slot` and the later ones of its connection as not released.
+    fn hold_back_from(&mut self, client: ClientId, slot: Slot) {
+        let connection = self.connections.get_mut(&client).expect("the read is pending");
+        while let Some((later, query)) = connection.released_reads.pop_back_if(|it| it.0 >= slot) {
+            if later != slot {
+                connection.unreleased_reads.push_front((later, None));
+                let read = PendingRead { client, slot: later, query };
+                self.reads.superseded.insert((client, later), read);
+            }
+        }
+        connection.unreleased_reads.push_front((slot, None));
     }
 }

@@ -16,8 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::connection::{Connection, Stage};
 use super::message::{GatewayMessage, ReadRequestId};
-use super::{Answer, ClientId, Gateway, PendingRead, Slot};
-use crate::kv::command::{Outcome, Query};
+use super::{ClientId, Gateway, PendingRead, Slot};
+use crate::kv::command::{Outcome, Query, ReadClock};
 use crate::raft::types::{Index, ServerId};
 
 /// The reads that have started and not been handed to the state machine.
@@ -33,6 +33,12 @@ pub(super) struct Reads {
     waits: BTreeSet<(u64, Index, ClientId, Slot)>,
     /// The index at which reads were last released.
     applied: Index,
+    /// The tick at which `applied` last rose.
+    pub(super) applied_at: u64,
+    /// The server's last report of the time.
+    pub(super) clock: ReadClock,
+    /// Released reads whose outcome will be discarded, because an earlier read executes again.
+    pub(super) superseded: BTreeMap<(ClientId, Slot), PendingRead>,
     /// May execute now.
     ready: Vec<PendingRead>,
     /// The number of the last ReadIndex request, whether our own or a peer's.
@@ -65,12 +71,8 @@ impl Reads {
         self.wait_for(index, PendingRead { client, slot, query: Query::AppliedIndex }, until);
     }
 
-    /// Executes a read again after one more entry, or at tick `until`.
-    pub(super) fn await_next_entry(&mut self, read: PendingRead, until: u64) {
-        self.wait_for(self.applied.next(), read, until);
-    }
-
-    fn wait_for(&mut self, index: Index, read: PendingRead, until: u64) {
+    /// Executes a read once `index` is applied, or at tick `until`.
+    pub(super) fn wait_for(&mut self, index: Index, read: PendingRead, until: u64) {
         self.waits.insert((until, index, read.client, read.slot));
         self.confirmed.entry(index).or_default().push(read);
     }
@@ -138,6 +140,7 @@ impl Reads {
     pub(super) fn retain(&mut self, keep: impl Fn(&PendingRead) -> bool) {
         self.unsent.retain(&keep);
         self.ready.retain(&keep);
+        self.superseded.retain(|_, read| keep(read));
         for reads in self.in_flight.values_mut().chain(self.confirmed.values_mut()) {
             reads.retain(&keep);
         }
@@ -150,8 +153,12 @@ impl Reads {
         if connection.writes_started > 0 {
             return;
         }
-        let reads = &mut connection.unreleased_reads;
-        while let Some((slot, Some(query))) = reads.pop_front_if(|(_, query)| query.is_some()) {
+        while let Some((slot, Some(query))) =
+            connection.unreleased_reads.pop_front_if(|(_, query)| query.is_some())
+        {
+            if connection.reads_executing() > 1 {
+                connection.released_reads.push_back((slot, query.clone()));
+            }
             self.ready.push(PendingRead { client, slot, query });
         }
     }
@@ -238,7 +245,9 @@ impl Gateway {
 
     /// Takes the reads that may execute on a state machine that has applied index `applied`.
     pub fn take_queries(&mut self, applied: Index) -> Vec<PendingRead> {
-        self.reads.applied = applied;
+        if applied > self.reads.applied {
+            (self.reads.applied, self.reads.applied_at) = (applied, self.now);
+        }
         while let Some(entry) = self.reads.confirmed.first_entry()
             && *entry.key() <= applied
         {
@@ -251,11 +260,9 @@ impl Gateway {
 
     /// The state machine has executed a read.
     pub fn answered(&mut self, client: ClientId, slot: Slot, outcome: Outcome) {
-        let answer = match outcome {
-            Outcome::Frozen(deferred) => self.answer_or_retry(client, slot, deferred),
-            outcome => Some(Answer::Done(outcome)),
-        };
-        answer.into_iter().for_each(|answer| self.answer(client, slot, answer));
+        if let Some(answer) = self.answer_or_retry(client, slot, outcome) {
+            self.answer(client, slot, answer);
+        }
         self.admit_waiting();
     }
 
@@ -272,7 +279,7 @@ impl Gateway {
     }
 
     /// A read executes only after the earlier requests of its connection.
-    fn release_or_block(&mut self, read: PendingRead) {
+    pub(super) fn release_or_block(&mut self, read: PendingRead) {
         let client = read.client;
         let Some(connection) = self.connections.get_mut(&client) else { return };
         let reads = &mut connection.unreleased_reads;

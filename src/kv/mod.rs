@@ -38,7 +38,7 @@ mod validate;
 mod tests;
 
 pub use command::encoding::{DecodeError, check};
-pub use command::{DeferredQuery, encoding};
+pub use command::{DeferredQuery, ReadClock, encoding};
 #[doc(hidden)]
 pub use compat::*;
 pub use exec::glob;

@@ -49,9 +49,13 @@ pub const CLOCK_ENTRY_MS_EXPIRING: u64 = 1000;
 /// cluster expires keys well before.
 pub const OVERDUE_MS: u64 = 500;
 
-/// A scan looks at this many overdue keys to find out whether it would return one. If there are
-/// more, it assumes so.
+/// A scan looks at this many overdue keys to find out whether one is in its range. If there are
+/// more, it checks the keys that it returns.
 pub const OVERDUE_KEYS_MAX: usize = 1024;
+
+/// For that check, a deferred query runs on the applier and visits up to this many keys. If that is
+/// not enough, it assumes that it returns an overdue key.
+pub const OVERDUE_WORK_MAX: usize = 65_536;
 
 /// The leader corrects the replicated time of day once it is further than this from its wall clock.
 /// Rounding to milliseconds alone must not get it there.

@@ -15,7 +15,7 @@ use crate::server::{self, ApplyLimits};
 /// A large batch is executed in parts. That bounds the memory of the answers, and lets the first
 /// clients continue while the rest is executed.
 pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
-    let ApplyBatch { tasks, answers, mut now, compacted_index } = batch;
+    let ApplyBatch { tasks, answers, mut clock, compacted_index } = batch;
     let reply_bytes_max = node.config.limits.reply_bytes;
     let bounds = ApplyLimits { reply_bytes_max, ..ApplyLimits::default() };
     let mut tasks = VecDeque::from(tasks);
@@ -23,7 +23,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
     loop {
         let (mut machine, mut handoff) = (node.state_machine.lock(), &node.snapshot_handoff);
         let mut executed =
-            server::execute_bounded(&mut machine, &mut tasks, now, bounds, &mut handoff);
+            server::execute_bounded_at(&mut machine, &mut tasks, clock, bounds, &mut handoff);
         let cluster = machine.cluster().clone();
         let applied_index = machine.applied_index();
         drop(machine);
@@ -32,7 +32,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
         subscribers.extend(node.changes.append(changes, applied_index, compacted_index.0));
 
         let answers;
-        (answers, now) = node.server.report_executed(executed, &cluster, tasks.is_empty());
+        (answers, clock) = node.server.report_executed(executed, &cluster, tasks.is_empty());
         let mut clients = node.clients.complete(answers);
         clients.extend(node.clients.announce_changes(subscribers));
         wake(&clients);

@@ -6,8 +6,8 @@ use std::iter;
 use super::divergence::StateHash;
 use super::{Finished, SnapshotHandoff, StoreStats, Task};
 use crate::gateway::PendingRead;
-use crate::kv::command::{Change, DeferredQuery};
-use crate::kv::{StateMachine, encoding};
+use crate::kv::command::Change;
+use crate::kv::{ReadClock, StateMachine, encoding};
 use crate::limits::{self, STATE_HASH_EVERY_MS};
 use crate::raft::types::{Entry, Index, Payload, Timestamp};
 
@@ -56,11 +56,22 @@ impl Default for ApplyLimits {
 }
 
 /// Runs all tasks in order. `now` is the server's [`read_time`](super::Server::read_time), which
-/// only queries depend on.
+/// only queries depend on. Unlike in [`execute_at`], they never wait for a correction of the time
+/// of day.
 pub fn execute(
     machine: &mut StateMachine,
     tasks: Vec<Task>,
     now: Timestamp,
+    handoff: &mut impl SnapshotHandoff,
+) -> Executed {
+    execute_at(machine, tasks, ReadClock { now_ms: now.0, correction_index: 0 }, handoff)
+}
+
+/// Like [`execute`], with the server's [`read_clock`](super::Server::read_clock).
+pub fn execute_at(
+    machine: &mut StateMachine,
+    tasks: Vec<Task>,
+    clock: ReadClock,
     handoff: &mut impl SnapshotHandoff,
 ) -> Executed {
     let limits = ApplyLimits {
@@ -69,7 +80,7 @@ pub fn execute(
         outcome_bytes_max: usize::MAX,
         ..ApplyLimits::default()
     };
-    execute_bounded(machine, &mut VecDeque::from(tasks), now, limits, handoff)
+    execute_bounded_at(machine, &mut VecDeque::from(tasks), clock, limits, handoff)
 }
 
 /// Runs tasks in order until a limit is reached, but at least one, and leaves the rest in `tasks`.
@@ -80,6 +91,18 @@ pub fn execute_bounded(
     machine: &mut StateMachine,
     tasks: &mut VecDeque<Task>,
     now: Timestamp,
+    limits: ApplyLimits,
+    handoff: &mut impl SnapshotHandoff,
+) -> Executed {
+    let clock = ReadClock { now_ms: now.0, correction_index: 0 };
+    execute_bounded_at(machine, tasks, clock, limits, handoff)
+}
+
+/// Like [`execute_bounded`], with the server's [`read_clock`](super::Server::read_clock).
+pub fn execute_bounded_at(
+    machine: &mut StateMachine,
+    tasks: &mut VecDeque<Task>,
+    clock: ReadClock,
     limits: ApplyLimits,
     handoff: &mut impl SnapshotHandoff,
 ) -> Executed {
@@ -123,10 +146,9 @@ pub fn execute_bounded(
             Task::Query(PendingRead { client, slot, query }) => {
                 readers += usize::from(last_reader.replace(client) != Some(client));
                 answers += query.requests() - 1;
-                let mut outcome = machine.query(&query, now.0, limits.reply_bytes_max);
-                if machine.store().is_too_old_for(&query, now.0) {
-                    outcome = DeferredQuery::provisional(query, outcome);
-                }
+                let outcome = machine.query(&query, clock.now_ms, limits.reply_bytes_max);
+                let (store, applied_index) = (machine.store(), machine.applied_index());
+                let outcome = store.mark_if_too_old(query, outcome, clock, applied_index);
                 Some(Finished::Answered { client, slot, outcome })
             }
         };

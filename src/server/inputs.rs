@@ -141,6 +141,7 @@ impl Server {
             self.time_of_day.reported_index = state.index;
             self.divergence.record_own(self.raft.id(), state, self.raft.membership());
         }
+        self.gateway.observe_read_clock(self.read_clock());
         for done in finished {
             match done {
                 Finished::Restored { sessions } => {

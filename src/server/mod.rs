@@ -70,7 +70,9 @@ mod upgrade;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use self::apply::{ApplyLimits, Executed, execute, execute_bounded};
+pub use self::apply::{
+    ApplyLimits, Executed, execute, execute_at, execute_bounded, execute_bounded_at,
+};
 use self::clock::LogClock;
 #[doc(hidden)]
 pub use self::compat::*;

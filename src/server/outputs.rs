@@ -64,6 +64,7 @@ impl Server {
             return Messages::default();
         }
         let mut gateway = self.gateway.take_messages(to);
+        self.attach_correction(&mut gateway);
         for message in &gateway {
             if let GatewayMessage::ReadAnswer { read_index, .. } = message {
                 self.raft.await_commit(to, *read_index);

@@ -42,14 +42,15 @@ impl Server {
 
     pub(super) fn read_done(&mut self, done: &ReadOutcome) {
         match *done {
-            ReadOutcome::Ready { read, index } => {
-                self.gateway.read_confirmed(read.0, self.cover_time_offset(index));
-            }
+            ReadOutcome::Ready { read, index } => self.gateway.read_confirmed(read.0, index),
             ReadOutcome::Failed { read } => self.gateway.read_failed(read.0),
         }
     }
 
     pub(super) fn step_gateway(&mut self, from: ServerId, message: GatewayMessage) {
+        if let Some((term, index)) = message.as_correction() {
+            return self.observe_correction(term, index);
+        }
         match message {
             GatewayMessage::Forward { incarnation, attempt, part, commands } => {
                 if self.gateway.accepts_forward(from, incarnation, attempt, part)

@@ -3,15 +3,17 @@
 //! The time of day is [log time](super::clock) plus an offset. A leader that finds the offset wrong
 //! appends a [`Control`] entry with the right one. That happens after its wall clock has stepped,
 //! and after an election if the previous leader's was different. The entry precedes the writes that
-//! the leader accepts from then on, and reads wait for it.
+//! the leader accepts from then on. Of the reads, only those that depend on the time of day wait
+//! for it, so that the others continue while it cannot commit.
 //!
 //! A follower's estimate of log time lags by the time that its last entry took to arrive, which is
 //! long after a restart or a pause. So the leader sends its log time along with each read index,
 //! and the follower computes TTL and TIME from that.
 
 use super::Server;
+use crate::gateway::message::GatewayMessage;
 use crate::kv::cluster::{ClusterVersion, Control};
-use crate::kv::encoding;
+use crate::kv::{ReadClock, encoding};
 use crate::limits::TIME_OF_DAY_TOLERANCE_MS;
 use crate::raft::log::Log;
 use crate::raft::types::{Index, Payload, Term, Timestamp};
@@ -27,6 +29,8 @@ pub(super) struct TimeOfDay {
     pub(super) reported_index: Index,
     /// The latest log time that came with a read index, and its sender's term.
     leader_time: Option<(Term, Timestamp)>,
+    /// The latest correction that came with a read index, and its sender's term.
+    leader_correction: Option<(Term, Index)>,
 }
 
 /// An entry that sets the offset.
@@ -113,9 +117,32 @@ impl Server {
         }
     }
 
-    /// Raises a read index so that the read sees the leader's latest correction.
-    pub(super) fn cover_time_offset(&self, read_index: Index) -> Index {
-        self.logged_offset().map_or(read_index, |logged| logged.index.max(read_index))
+    /// The clock to execute queries with: [`read_time`](Self::read_time), and the leader's latest
+    /// correction of the time of day.
+    pub fn read_clock(&self) -> ReadClock {
+        let own = self.time_of_day.logged.and_then(|(term, logged)| Some((term, logged?.index)));
+        // A later leader may have overwritten the entry.
+        let is_current = |(term, _): &(Term, Index)| *term >= self.raft.log().last().term;
+        let latest = own.max(self.time_of_day.leader_correction).filter(is_current);
+        let correction_index = latest.map_or(0, |(_, index)| index.0);
+        ReadClock { now_ms: self.read_time().0, correction_index }
+    }
+
+    /// Adds the latest correction to read indexes that do not cover it.
+    pub(super) fn attach_correction(&self, outgoing: &mut Vec<GatewayMessage>) {
+        let Some(LoggedOffset { index, .. }) = self.logged_offset() else { return };
+        let is_lower = |message: &GatewayMessage| match message {
+            GatewayMessage::ReadAnswer { read_index, .. } => *read_index < index,
+            _ => false,
+        };
+        if outgoing.iter().any(is_lower) {
+            outgoing.push(GatewayMessage::correction(self.raft.current_term(), index));
+        }
+    }
+
+    pub(super) fn observe_correction(&mut self, term: Term, index: Index) {
+        let latest = &mut self.time_of_day.leader_correction;
+        *latest = (*latest).max(Some((term, index)));
     }
 
     fn logged_offset(&self) -> Option<LoggedOffset> {

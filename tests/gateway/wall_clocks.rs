@@ -1,5 +1,7 @@
 //! Clusters whose wall clocks are wrong, step, or are all that tells the time after a restart.
 
+mod old_state;
+
 use raft_server::gateway::{self, Answer, ClientId, Refusal, Request, Slot};
 use raft_server::kv::cluster::ClusterVersion;
 use raft_server::kv::command::{
@@ -125,8 +127,8 @@ impl Cluster {
                 is_busy = true;
             }
             is_busy |= server.has_tasks();
-            let (tasks, now) = (server.take_tasks(usize::MAX), server.read_time());
-            let executed = server::execute(machine, tasks, now, &mut LocalHandoff::default());
+            let (tasks, clock) = (server.take_tasks(usize::MAX), server.read_clock());
+            let executed = server::execute_at(machine, tasks, clock, &mut LocalHandoff::default());
             server.observe_cluster(machine.cluster());
             server.finished(executed.finished, executed.store, executed.hash);
             for to in (0..self.hosts.len()).filter(|to| *to != at) {
@@ -211,7 +213,9 @@ impl Cluster {
         let answer = self.ask(at, Request::Read(Query::time()));
         let Answer::Done(Outcome::List(parts)) = &answer else { panic!("{answer:?}") };
         let number = |part: &Outcome| match part {
-            Outcome::Value(digits) => str::from_utf8(digits).unwrap().parse::<i64>().unwrap(),
+            Outcome::Value(digits) => {
+                String::from_utf8_lossy(digits).parse::<i64>().expect("digits")
+            }
             other => panic!("{other:?}"),
         };
         let found_ms = number(&parts[0]) * 1000 + number(&parts[1]) / 1000 - self.now_ms;

@@ -23,8 +23,9 @@ pub use super::bytes::Bytes;
 pub use super::store::Change;
 #[doc(hidden)]
 pub use compat::*;
-pub(super) use outcome::QueryContext;
-pub use outcome::{DeferredQuery, Outcome};
+pub(crate) use outcome::TooOld;
+pub(super) use outcome::{Deferral, QueryContext, SlowQuery};
+pub use outcome::{DeferredQuery, Outcome, ReadClock};
 pub use query::{DeadlineFormat, Query};
 pub use range::RangeLimit;
 pub use write::{

@@ -6,6 +6,7 @@
 use super::{Bytes, Query};
 use crate::kv::digest::{Digest, Kind};
 use crate::kv::store::Store;
+use crate::limits::OVERDUE_MS;
 
 /// The result of a command or a query.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -32,7 +33,8 @@ pub enum Outcome {
         existed: Vec<bool>,
     },
     /// Not a result yet: a slow query, deferred so that another thread can call
-    /// [`DeferredQuery::run`].
+    /// [`DeferredQuery::run`]. On its way from the applier to the gateway, it can also be an
+    /// outcome on a state that is too old for a linearizable read.
     Frozen(Box<DeferredQuery>),
     /// Not executed: RENAME of a key that does not exist.
     NoSuchKey,
@@ -113,15 +115,26 @@ impl Outcome {
     }
 }
 
-/// A slow query together with a copy-on-write view of the store as of its arrival, so that it can
-/// run on another thread without blocking the applier.
+/// A query whose outcome cannot be sent to the client yet.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct DeferredQuery {
+pub struct DeferredQuery(pub(in crate::kv) Deferral);
+
+/// Why a query is deferred. The reasons are unrelated, and share [`Outcome::Frozen`] only because
+/// `Outcome` cannot get new variants. `Outcome::unless_too_old` tells them apart.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(in crate::kv) enum Deferral {
+    /// It has not run, because it would block the applier. The client's thread runs it.
+    Slow(Box<SlowQuery>),
+    /// It has run, but may have to run again. The gateway decides, and never passes this on.
+    TooOld(Box<TooOld>),
+}
+
+/// A query together with a copy-on-write view of the store as of its arrival.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(in crate::kv) struct SlowQuery {
     pub(in crate::kv) store: Store,
     pub(in crate::kv) query: Query,
     pub(in crate::kv) context: QueryContext,
-    /// The outcome, if the query has run on a state that was too old for it (`exec/overdue.rs`).
-    pub(in crate::kv) provisional: Option<Outcome>,
 }
 
 /// The inputs of a query other than the store, and its limits.
@@ -134,4 +147,53 @@ pub(in crate::kv) struct QueryContext {
     pub(in crate::kv) work_left: usize,
     /// Maximum size of the keys and values in the outcome.
     pub(in crate::kv) reply_bytes_max: usize,
+}
+
+/// What a server knows about the time beyond the entries that it has applied.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct ReadClock {
+    /// The estimated log time.
+    pub(crate) now_ms: u64,
+    /// The index of the leader's latest correction of the time of day, or 0.
+    pub(crate) correction_index: u64,
+}
+
+/// The execution of a query on a state that is too old for a linearizable read.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct TooOld {
+    pub(crate) query: Query,
+    /// The outcome on that state. It may be a slow query that has yet to run.
+    pub(crate) outcome: Outcome,
+    /// The clock at the execution.
+    pub(crate) clock: ReadClock,
+    /// The last entry in that state.
+    pub(crate) applied_index: u64,
+    /// The log time of that state, if the query has read an overdue key.
+    pub(in crate::kv) overdue_at_ms: Option<u64>,
+    /// The query depends on the time of day, of which that state lacks a correction.
+    pub(in crate::kv) lacks_correction: bool,
+    /// The query is TIME, and no entry has set the time of day yet.
+    pub(crate) lacks_time_of_day: bool,
+}
+
+impl TooOld {
+    /// Whether the state is recent enough for a read that arrived by the `earlier` clock reading.
+    pub(crate) fn suffices_at(&self, earlier: ReadClock) -> bool {
+        let cutoff_ms = earlier.now_ms.saturating_sub(OVERDUE_MS);
+        !self.lacks_time_of_day
+            && self.overdue_at_ms.is_none_or(|log_ms| log_ms >= cutoff_ms)
+            && (!self.lacks_correction || self.applied_index >= earlier.correction_index)
+    }
+}
+
+impl Outcome {
+    /// Tells the two meanings of [`Outcome::Frozen`] apart. Returns an error if the state was too
+    /// old for the query. A query that is only slow counts as executed.
+    pub(crate) fn unless_too_old(self) -> Result<Outcome, Box<TooOld>> {
+        let Outcome::Frozen(deferred) = self else { return Ok(self) };
+        match deferred.0 {
+            Deferral::TooOld(too_old) => Err(too_old),
+            Deferral::Slow(_) => Ok(Outcome::Frozen(deferred)),
+        }
+    }
 }

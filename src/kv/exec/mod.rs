@@ -11,7 +11,7 @@
 //! | `mod.rs`, `query.rs` | dispatch of commands and of queries |
 //! | `strings.rs` | the string type; each data type has one file |
 //! | `keys.rs`, `expiry.rs` | commands on keys of any type, and on their deadlines |
-//! | `overdue.rs` | reads that must wait for a key to expire |
+//! | `overdue.rs` | reads that the state is too old for |
 //! | `range.rs`, `scan.rs`, `glob.rs` | queries over many keys, and their patterns |
 //! | `transaction.rs`, `budget.rs` | MULTI, EXEC and WATCH, and what a transaction may cost |
 

@@ -3,31 +3,78 @@
 //! A key expires when an entry says so. While nothing can commit, it outlives its deadline: it is
 //! *overdue*. A linearizable read may not return such a key. Nor may it report the key absent,
 //! because an earlier entry that extends the deadline may still commit. The read has to wait.
+//!
+//! So does a read that depends on the time of day, if the leader has appended a correction of it.
 
 use super::glob;
-use crate::kv::command::{Bytes, DeferredQuery, Outcome, Query, QueryContext};
-use crate::kv::store::Store;
-use crate::limits::{OVERDUE_KEYS_MAX, OVERDUE_MS};
+use crate::kv::command::{
+    Bytes, DeadlineFormat, Deferral, DeferredQuery, Outcome, Query, QueryContext, ReadClock, TooOld,
+};
+use crate::kv::store::{Store, is_time_of_day};
+use crate::limits::{OVERDUE_KEYS_MAX, OVERDUE_MS, OVERDUE_WORK_MAX};
 
 impl Store {
-    /// Whether the result of `query` at log time `now_ms` depends on an entry that is still to
-    /// come: one that expires an overdue key, or that sets the time of day for the first time.
-    pub(crate) fn is_too_old_for(&self, query: &Query, now_ms: u64) -> bool {
-        if query.is_time() {
-            return self.clock().offset_ms.is_none();
+    /// Wraps the outcome of `query` in a [`TooOld`] if it depends on an entry that is still to
+    /// come. Only the gateway knows whether the read must be linearizable.
+    pub(crate) fn mark_if_too_old(
+        &self,
+        query: Query,
+        outcome: Outcome,
+        clock: ReadClock,
+        applied_index: u64,
+    ) -> Outcome {
+        let is_overdue = self.reads_overdue_key(&query, &outcome, clock.now_ms);
+        let lacks_correction =
+            applied_index < clock.correction_index && self.reads_time_of_day(&query, &outcome);
+        let lacks_time_of_day = query.is_time() && self.clock().offset_ms.is_none();
+        if !(is_overdue || lacks_correction || lacks_time_of_day) {
+            return outcome;
         }
-        let cutoff = self.clock().advanced_to(now_ms.saturating_sub(OVERDUE_MS));
-        if cutoff == self.clock() {
-            return false;
-        }
-        let is_overdue = |key: &Bytes| self.get(key).is_some_and(|it| it.is_expired(cutoff));
-        let any_overdue = |is_read: &dyn Fn(&Bytes) -> bool| {
-            let mut overdue = self.keys_due_until(cutoff).enumerate();
-            overdue.any(|(checked, key)| checked == OVERDUE_KEYS_MAX || is_read(key))
+        let too_old = TooOld {
+            query,
+            outcome,
+            clock,
+            applied_index,
+            overdue_at_ms: is_overdue.then(|| self.clock_ms()),
+            lacks_correction,
+            lacks_time_of_day,
         };
-        let any_overdue_like = |pattern: &Bytes| {
-            let prefix = glob::literal_prefix(pattern);
-            any_overdue(&|key| key.starts_with(&prefix))
+        Outcome::Frozen(Box::new(DeferredQuery(Deferral::TooOld(Box::new(too_old)))))
+    }
+
+    fn reads_overdue_key(&self, query: &Query, outcome: &Outcome, now_ms: u64) -> bool {
+        let cutoff = self.clock().advanced_to(now_ms.saturating_sub(OVERDUE_MS));
+        let is_overdue = |deadline| cutoff.has_reached(deadline);
+        cutoff != self.clock()
+            && self.reads_any(query, outcome, self.keys_due_until(cutoff), is_overdue)
+    }
+
+    fn reads_time_of_day(&self, query: &Query, outcome: &Outcome) -> bool {
+        match query {
+            Query::TimeToLive {
+                key,
+                format: DeadlineFormat::UnixSeconds | DeadlineFormat::UnixMilliseconds,
+            } => self.get(key).is_some_and(|found| found.deadline_ms.is_some()),
+            _ if query.is_time() => true,
+            _ => self.reads_any(query, outcome, self.keys_due_by_time_of_day(), is_time_of_day),
+        }
+    }
+
+    /// Whether the outcome depends on one of the `affected` keys, which are those whose deadline
+    /// satisfies `is_affected`.
+    fn reads_any<'a>(
+        &self,
+        query: &Query,
+        outcome: &Outcome,
+        affected: impl Iterator<Item = &'a Bytes>,
+        is_affected: impl Fn(u64) -> bool,
+    ) -> bool {
+        let is_affected = |key: &Bytes| {
+            self.get(key).and_then(|found| found.deadline_ms).is_some_and(&is_affected)
+        };
+        // A few affected keys are quicker to rule out than the keys that a scan returns.
+        let scans = |is_in_range: &dyn Fn(&Bytes) -> bool| {
+            affected.enumerate().any(|(seen, key)| seen == OVERDUE_KEYS_MAX || is_in_range(key))
         };
         match query {
             Query::Get { key }
@@ -35,41 +82,53 @@ impl Store {
             | Query::GetRange { key, .. }
             | Query::Type { key }
             | Query::Length { key }
-            | Query::TimeToLive { key, .. } => is_overdue(key),
+            | Query::TimeToLive { key, .. } => is_affected(key),
             Query::Exists { keys }
             | Query::GetMany { keys }
             | Query::GetEach { keys }
-            | Query::Watch { keys } => keys.iter().any(is_overdue),
+            | Query::Watch { keys } => keys.iter().any(is_affected),
+            Query::Range { .. } if query.is_time() => false,
             Query::Range { from, to, .. } => {
-                any_overdue(&|key| key >= from && to.as_ref().is_none_or(|to| key < to))
+                scans(&|key| key >= from && to.as_ref().is_none_or(|to| key < to))
+                    && self.may_return(query, outcome, &is_affected)
             }
             Query::Keys { pattern } | Query::Scan { pattern: Some(pattern), .. } => {
-                any_overdue_like(pattern)
+                let prefix = glob::literal_prefix(pattern);
+                scans(&|key| key.starts_with(&prefix))
+                    && self.may_return(query, outcome, &is_affected)
             }
-            Query::Scan { pattern: None, .. } | Query::Count => any_overdue(&|_| true),
+            Query::Scan { pattern: None, .. } => {
+                scans(&|_| true) && self.may_return(query, outcome, &is_affected)
+            }
+            Query::Count => scans(&|_| true),
             Query::AppliedIndex | Query::Echo { .. } | Query::Acknowledge => false,
         }
     }
-}
 
-impl DeferredQuery {
-    /// Marks the outcome of `query` on a state that was too old for it. Only the gateway knows
-    /// whether the read must be linearizable.
-    pub(crate) fn provisional(query: Query, outcome: Outcome) -> Outcome {
-        let context =
-            QueryContext { applied_index: 0, now_ms: 0, work_left: 0, reply_bytes_max: 0 };
-        let (store, provisional) = (Store::default(), Some(outcome));
-        Outcome::Frozen(Box::new(DeferredQuery { store, query, context, provisional }))
-    }
-
-    /// The query, if it was deferred because the state was too old for it. Running it then returns
-    /// its outcome on that state.
-    pub(crate) fn too_early(&self) -> Option<&Query> {
-        self.provisional.is_some().then_some(&self.query)
-    }
-
-    /// The outcome on the state that was too old, which may itself be deferred.
-    pub(crate) fn into_provisional(mut self: Box<Self>) -> Outcome {
-        self.provisional.take().unwrap_or(Outcome::Frozen(self))
+    /// Whether a RANGE, SCAN or KEYS returns an affected key. Assumes so after an error, because
+    /// the reply might fit without those keys, and if finding out takes too long.
+    fn may_return(
+        &self,
+        query: &Query,
+        outcome: &Outcome,
+        is_affected: &dyn Fn(&Bytes) -> bool,
+    ) -> bool {
+        let returned = match outcome {
+            Outcome::Frozen(_) => {
+                let (work_left, reply_bytes_max) = (OVERDUE_WORK_MAX, usize::MAX);
+                let mut context =
+                    QueryContext { applied_index: 0, now_ms: 0, work_left, reply_bytes_max };
+                let outcome = self.evaluate(query, &mut context);
+                return context.work_left == 0 || self.may_return(query, &outcome, is_affected);
+            }
+            Outcome::List(list) => match &list[..] {
+                [_cursor, Outcome::List(page)] => page,
+                _ => list,
+            },
+            _ => return true,
+        };
+        let items_per_key = if matches!(query, Query::Range { .. }) { 2 } else { 1 };
+        let mut keys = returned.iter().step_by(items_per_key);
+        keys.any(|key| matches!(key, Outcome::Value(key) if is_affected(key)))
     }
 }

@@ -6,20 +6,25 @@
 
 use super::integer;
 use super::strings::value_or_nothing;
-use crate::kv::command::{DeferredQuery, Outcome, Query, QueryContext, RangeLimit};
+use crate::kv::command::{
+    Deferral, DeferredQuery, Outcome, Query, QueryContext, RangeLimit, SlowQuery,
+};
 use crate::kv::store::Store;
 
 impl DeferredQuery {
     /// Runs the query to completion. Never returns [`Outcome::Frozen`].
     pub fn run(&self) -> Outcome {
-        match &self.provisional {
-            Some(Outcome::Frozen(slow)) => return slow.run(),
-            Some(outcome) => return outcome.clone(),
-            None => {}
+        match &self.0 {
+            Deferral::Slow(slow) => {
+                let mut context = slow.context.clone();
+                let outcome = slow.store.evaluate(&slow.query, &mut context);
+                context.bounded(outcome)
+            }
+            Deferral::TooOld(too_old) => match &too_old.outcome {
+                Outcome::Frozen(slow) => slow.run(),
+                outcome => outcome.clone(),
+            },
         }
-        let mut context = self.context.clone();
-        let outcome = self.store.evaluate(&self.query, &mut context);
-        context.bounded(outcome)
     }
 }
 
@@ -54,8 +59,8 @@ impl Store {
             return context.bounded(outcome);
         }
         context.work_left = usize::MAX;
-        let (store, query) = (self.clone(), query.clone());
-        Outcome::Frozen(Box::new(DeferredQuery { store, query, context, provisional: None }))
+        let slow = Box::new(SlowQuery { store: self.clone(), query: query.clone(), context });
+        Outcome::Frozen(Box::new(DeferredQuery(Deferral::Slow(slow))))
     }
 
     /// Evaluates a query. Returns `TooMany` if it exhausts its work budget.

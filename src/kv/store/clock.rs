@@ -79,7 +79,7 @@ impl Clock {
 /// The lowest stored deadline that is a time of day.
 pub(super) const FIRST_TIME_OF_DAY: u64 = TIME_OF_DAY;
 
-pub(super) fn is_time_of_day(deadline: u64) -> bool {
+pub(in crate::kv) fn is_time_of_day(deadline: u64) -> bool {
     deadline >= TIME_OF_DAY
 }
 

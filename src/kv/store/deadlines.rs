@@ -28,6 +28,12 @@ impl Store {
         })
     }
 
+    /// The keys that exist and have an absolute deadline.
+    pub(in crate::kv) fn keys_due_by_time_of_day(&self) -> impl Iterator<Item = &Bytes> {
+        let first = (FIRST_TIME_OF_DAY + self.clock.unix_ms()).saturating_add(1);
+        self.deadlines.range((first, KeyBytes::default())..).map(|(_, name)| name)
+    }
+
     /// Starts an entry: advances log time, then removes some expired keys and old tombstones.
     pub(in crate::kv) fn advance(
         &mut self,

@@ -36,7 +36,7 @@ use value::{finish_hash, pair_digest};
 
 pub use change::Change;
 pub(super) use change::EntryContext;
-pub(super) use clock::{Clock, without_mark};
+pub(super) use clock::{Clock, is_time_of_day, without_mark};
 pub(super) use loader::Loader;
 pub(super) use scan_order::scan_position;
 pub use value::Versioned;

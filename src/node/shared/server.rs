@@ -15,11 +15,12 @@ use parking_lot::{Mutex, MutexGuard};
 use super::links::Links;
 use super::notifier::Notifier;
 use crate::gateway::Answered;
+use crate::kv::ReadClock;
 use crate::kv::cluster::ClusterState;
 use crate::limits::APPLY_BYTES_MAX;
 use crate::node::error::{Diverged, ShutdownReason};
 use crate::observe::events::log_event;
-use crate::raft::types::{Index, ServerId, Timestamp};
+use crate::raft::types::{Index, ServerId};
 use crate::server::divergence::{Difference, StateHash};
 use crate::server::{Exclusion, Executed, Server, Task};
 
@@ -68,8 +69,8 @@ pub struct ApplyBatch {
     pub tasks: Vec<Task>,
     /// Answers that need no execution: refusals and timeouts.
     pub answers: Vec<Answered>,
-    /// The current log time, from which TTL queries count.
-    pub now: Timestamp,
+    /// The time at which the queries execute.
+    pub clock: ReadClock,
     /// The log has been compacted up to this index.
     pub compacted_index: Index,
 }
@@ -159,13 +160,13 @@ impl SharedServer {
         executed: Executed,
         cluster: &ClusterState,
         is_last: bool,
-    ) -> (Vec<Answered>, Timestamp) {
+    ) -> (Vec<Answered>, ReadClock) {
         let mut state = self.lock();
         state.server.observe_cluster(cluster);
         state.server.finished(executed.finished, executed.store, executed.hash);
         // A hash that was just reported may prove these very answers wrong.
         let difference = state.take_difference();
-        let result = (state.take_answers(), state.server.read_time());
+        let result = (state.take_answers(), state.server.read_clock());
         state.is_applying = !is_last;
         self.dispatch(self.unlock(state));
         difference.into_iter().for_each(|difference| self.report_difference(difference));
@@ -250,7 +251,7 @@ impl State {
         self.is_applying.then(|| ApplyBatch {
             tasks,
             answers,
-            now: self.server.read_time(),
+            clock: self.server.read_clock(),
             compacted_index: self.server.raft().log().base().index,
         })
     }

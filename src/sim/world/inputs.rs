@@ -4,7 +4,7 @@ use super::queue::Event;
 use super::{World, describe};
 use crate::kv::encoding;
 use crate::raft::types::{Entry, Payload};
-use crate::server::{Finished, Task, execute};
+use crate::server::{Finished, Task, execute_at};
 use crate::sim::base::{CheckResult, HostId, TICK, id_of};
 use crate::sim::check::{check_forwarded, check_well_formed, forwarded_requests};
 
@@ -63,8 +63,8 @@ impl World {
         let tasks = std::mem::take(&mut process.tasks);
         let mut indexes = tasks.iter().filter_map(command_index).collect::<Vec<_>>().into_iter();
         let applied_before = process.state.applied_index();
-        let now = process.server.read_time();
-        let executed = execute(&mut process.state, tasks, now, &mut process.handoff);
+        let clock = process.server.read_clock();
+        let executed = execute_at(&mut process.state, tasks, clock, &mut process.handoff);
         for finished in &executed.finished {
             if let Finished::Applied { request, outcome } = finished {
                 let index = indexes.next().expect("each command has one result");

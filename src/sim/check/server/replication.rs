@@ -125,7 +125,7 @@ impl ReplicationChecker {
         match message {
             _ if message.as_log_time().is_some() => Ok(()),
             GatewayMessage::ReadAnswer { read_index, .. } if raft.is_leader() => {
-                // A read index also covers a correction of the time of day that has yet to commit.
+                // A correction of the time of day has the same form, and may have yet to commit.
                 let committed = raft.commit_index().min(*read_index);
                 self.check_commit_sent(committed, raft, |peer| peer == id_of(to))
             }
