@@ -107,8 +107,8 @@ impl<const SIZE: usize, const COUNT: usize> EvictedClients<SIZE, COUNT> {
     pub(in crate::kv) fn load(&mut self, fingerprint: u64, last: u64) -> Validation {
         let is_ascending = self.newest.get_max().is_none_or(|(before, _)| *before < fingerprint);
         ensure(is_ascending, "evicted clients are not in order")?;
-        let has_room = self.full.len() < COUNT || self.newest.len() + 1 < SIZE;
-        ensure(has_room, "too many evicted clients")?;
+        let fits = self.full.len() < COUNT || self.newest.len() + 1 < SIZE;
+        ensure(fits, "too many evicted clients")?;
         self.insert_fingerprint(fingerprint, last);
         Ok(())
     }
