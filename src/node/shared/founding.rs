@@ -191,7 +191,7 @@ fn has_raised_version(server: &Server) -> bool {
 
 fn has_entry(server: &Server, matches: impl Fn(&Payload) -> bool) -> bool {
     let log = server.raft().log();
-    (log.base().index.0 + 1..=log.last_index().0).any(|at| matches(&log.payload_at(Index(at))))
+    (log.base().index.0 + 1..=log.last_index().0).any(|at| matches(log.payload_at(Index(at))))
 }
 
 fn log_conflict(peer: ServerId, conflicts: &Conflicts) {
