@@ -53,4 +53,5 @@ rules! {
     RefusalExtendsToPending RefusalExtendsToLateRequests ReadFollowsReads WaitingRequestsGoFirst
     ResendStartsAtOldest
     VersionWaitsForAll OldPeersGetNothing VersionWaitsForMembership
+    DowntimeUsesOneClock DeadlineResetsLateness
 }

@@ -57,7 +57,7 @@ pub fn start_threads(
     let memory = MemoryBudget::new(options::client_memory_bytes(config), memory_monitor);
     let clients = Clients::new(config.limits.clone(), budget.clients, memory);
     let node = Arc::new(build_node(config, state, channels.clone(), poll_queue, clients));
-    let Storage { journal, format, journal_disk, snapshots, snapshot_urgency } = storage;
+    let Storage { journal, format, clock, journal_disk, snapshots, snapshot_urgency } = storage;
     let disk_monitor = options::disk_monitor(config, budget.recycled_segments, snapshot_urgency);
     let throttle = Throttle::Considerate(disk_monitor.space_urgency());
     let (segment_worker, segment_tasks) =
@@ -67,7 +67,8 @@ pub fn start_threads(
     start(&node, "ticker", |node| ticker::run(&node))?;
     start(&node, "log-writer", move |node| {
         let wakeups = log_writer_wakeups;
-        let writer = LogWriter { node, wakeups, journal, format, segment_tasks, disk_monitor };
+        let writer =
+            LogWriter { node, wakeups, journal, format, clock, segment_tasks, disk_monitor };
         let Err(error) = writer.run();
         // The main thread may have stopped listening: the disk has reported the failure too.
         drop(channels.shutdown.send(ShutdownReason::Disk(error)));

@@ -23,6 +23,23 @@
 //!
 //! A cluster's first entry is stamped from a wall clock, so log time starts out as the time of day.
 //! From then on, `time_of_day.rs` keeps track of the difference.
+//!
+//! # Which "now"
+//!
+//! The true log time is what the leader's [`LogClock`] reads. All else is an estimate of it. What
+//! can expire a key must be a *lower* bound, so that no key expires early. A TTL needs an *upper*
+//! bound on the time at which its read arrived, so that it never overstates.
+//!
+//! | value | computed as | bound | used for |
+//! |---|---|---|---|
+//! | [`LogClock::now`] | last timestamp + time since it was stored | lower | all of the below |
+//! | `running_estimate` | that + how late the entry arrived | lower, closer | the clock offset |
+//! | `own_estimate` | that + downtime by the wall clock | lower, unless that clock stepped | votes |
+//! | `next_timestamp` | that, limited by the voters' estimates | lower | new entries |
+//! | `read_time` | at least the leader's time at the read index | upper | TTL, TIME |
+//!
+//! On a leader that has appended its no-op, all five are equal. "Lower" holds up to the drift of a
+//! monotonic clock since the last deadline was set.
 
 use crate::raft::types::Timestamp;
 

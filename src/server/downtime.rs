@@ -1,29 +1,26 @@
 //! Counts the time for which servers were down toward [log time](super::clock).
 //!
 //! A monotonic clock does not survive a restart. Until a restarted server stores a new entry, it
-//! can tell how old its last one is only by its wall clock: log time is the time of day minus the
-//! [replicated offset](super::time_of_day). If that server is elected, and its wall clock is ahead,
-//! this estimate would expire every lock.
+//! can tell how old its last one is only by its wall clock: log time is that clock minus the
+//! [offset that it recorded](super::clock_offset). If that server is elected, and its wall clock
+//! has stepped forward since, this estimate would expire every lock.
 //!
 //! So each vote carries the voter's estimate, and the new leader continues from the lowest one,
 //! its own included. A voter that kept running estimates by its monotonic clock. Log time can thus
-//! get ahead only if the clocks of a whole majority are ahead, the new leader's after a restart.
+//! get ahead only if a whole majority has restarted, and all of its clocks have stepped forward.
 
-use super::time_of_day::LoggedOffset;
 use super::{Messages, Server};
 use crate::gateway::message::GatewayMessage;
 use crate::limits::TIME_OF_DAY_TOLERANCE_MS;
 use crate::raft::log::Log;
 use crate::raft::message::{Message, RequestVoteReply};
-use crate::raft::types::{EntryId, Index, Term, Timestamp};
+use crate::raft::types::{EntryId, Term, Timestamp};
 
 /// What a server keeps from its start until its log changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Restart {
     /// The last entry of the recovered log.
     pub(super) last: EntryId,
-    /// The last offset in that log.
-    offset_ms: Option<i64>,
     /// The latest term in which this server received votes, and the least by which a voter's
     /// estimate was ahead of this server's log clock.
     votes: Option<(Term, u64)>,
@@ -31,14 +28,18 @@ pub(super) struct Restart {
 
 impl Restart {
     pub(super) fn new(log: &Log) -> Restart {
-        let offset_ms = LoggedOffset::last_in(log, Index::ZERO).map(|logged| logged.offset_ms);
-        Restart { last: log.last(), offset_ms, votes: None }
+        Restart { last: log.last(), votes: None }
     }
 }
 
 impl Server {
     /// The timestamp for an entry appended now, or for the no-op if this server is elected.
     pub(super) fn next_timestamp(&self) -> Timestamp {
+        self.running_estimate().max(self.agreed_estimate())
+    }
+
+    /// The log clock, plus as much downtime as this server and all its voters have measured.
+    fn agreed_estimate(&self) -> Timestamp {
         let Some(restart) = &self.restart else { return self.clock.now() };
         let downtime_ms = match restart.votes {
             Some((term, ms)) if term == self.raft.current_term() => self.downtime_ms().min(ms),
@@ -50,13 +51,23 @@ impl Server {
         Timestamp(self.clock.now().0.saturating_add(downtime_ms))
     }
 
+    /// The best lower bound on log time that the monotonic clock alone provides.
+    pub(super) fn running_estimate(&self) -> Timestamp {
+        Timestamp(self.clock.now().0.saturating_add(self.lateness.late_ms))
+    }
+
+    /// This server's estimate of log time, including its downtime.
+    fn own_estimate(&self) -> Timestamp {
+        Timestamp(self.running_estimate().0.saturating_add(self.downtime_ms()))
+    }
+
     /// The time that the log clock has missed, according to the wall clock.
     fn downtime_ms(&self) -> u64 {
         let by_wall_clock = || {
-            let offset_ms = self.restart.as_ref()?.offset_ms.or(self.cluster.time_offset_ms())?;
-            self.wall_clock_ms()?.checked_sub_signed(offset_ms)
+            let recorded = self.restart.as_ref().and(self.recorded_offset)?;
+            self.wall_clock_ms()?.checked_sub_signed(recorded.offset_ms)
         };
-        // The offset may be wrong by the tolerance, and no key may expire early.
+        // Rounding must not make a key expire early.
         let earliest_ms = by_wall_clock().unwrap_or(0).saturating_sub(TIME_OF_DAY_TOLERANCE_MS);
         earliest_ms.saturating_sub(self.clock.now().0)
     }
@@ -66,7 +77,7 @@ impl Server {
         let is_read_index = |it: &_| matches!(it, GatewayMessage::ReadAnswer { .. });
         let is_wanted = outgoing.gateway.iter().any(is_read_index) || vote_in(outgoing).is_some();
         if is_wanted && self.wall_clock_ms().is_some() {
-            let time = Timestamp(self.clock.now().0.saturating_add(self.downtime_ms()));
+            let time = self.own_estimate();
             outgoing.gateway.push(GatewayMessage::log_time(self.raft.current_term(), time));
         }
     }

@@ -11,7 +11,7 @@
 //! | ticker | | `tick` |
 //! | peer receiver | | `step` |
 //! | peer sender | `take_messages` | |
-//! | log writer | `take_write` | `persisted` |
+//! | log writer | `take_write`, `take_clock_offset` | `persisted` |
 //! | applier | `take_answers` | `finished` |
 //!
 //! The state machine is not part of a `Server`. The applier is sent the results of `take_tasks`
@@ -50,6 +50,7 @@
 
 mod apply;
 pub mod clock;
+mod clock_offset;
 mod compat;
 mod directories;
 pub mod divergence;
@@ -59,6 +60,7 @@ mod foreign;
 mod handoff;
 mod health;
 mod inputs;
+mod late_entries;
 mod outputs;
 mod relay;
 mod space;
@@ -74,6 +76,8 @@ pub use self::apply::{
     ApplyLimits, Executed, execute, execute_at, execute_bounded, execute_bounded_at,
 };
 use self::clock::LogClock;
+pub(crate) use self::clock_offset::CLOCK_OFFSET_EXCESS_MS_MAX;
+use self::clock_offset::RecordedOffset;
 #[doc(hidden)]
 pub use self::compat::*;
 use self::directories::Directories;
@@ -84,6 +88,8 @@ use self::foreign::ForeignEntries;
 pub use self::handoff::{LocalHandoff, SnapshotHandoff};
 use self::health::Health;
 pub use self::health::Unhealthy;
+use self::late_entries::Lateness;
+pub(crate) use self::late_entries::may_set_deadline;
 pub use self::outputs::Work;
 pub use self::store_stats::StoreStats;
 pub use self::task::{Finished, Task};
@@ -103,7 +109,9 @@ pub struct Server {
     raft: Raft,
     gateway: Gateway,
     clock: LogClock,
+    lateness: Lateness,
     time_of_day: TimeOfDay,
+    recorded_offset: Option<RecordedOffset>,
     /// Present until the log changes for the first time.
     restart: Option<Restart>,
     /// Peers that have connected and not sent a message yet.
@@ -163,13 +171,16 @@ impl Server {
         let raft = Raft::new(id, membership, raft_options, recovered, seed);
         let clock = LogClock::new(raft.last_timestamp());
         let restart = Some(Restart::new(raft.log()));
+        let lateness = Lateness::new(raft.log());
         let gateway = Gateway::new(id, incarnation, gateway_options);
         let divergence = Divergence::default();
         Server {
             raft,
             gateway,
             clock,
+            lateness,
             time_of_day: TimeOfDay::default(),
+            recorded_offset: None,
             restart,
             newly_connected: BTreeSet::new(),
             match_at_space_report: BTreeMap::new(),

@@ -19,7 +19,9 @@ impl Server {
     /// a timestamp, so any delay would be lost from log time.
     pub(super) fn observe_timestamps(&mut self) {
         if self.raft.log().last_index() > Index::ZERO {
+            let before = self.clock.now();
             self.clock.observe(self.raft.last_timestamp());
+            self.observe_lateness(before);
         }
         self.restart.take_if(|restart| restart.last != self.raft.log().last());
         self.publish_log_time();

@@ -59,6 +59,21 @@ fn deadlines_and_time_are_right_after_downtime() {
 }
 
 #[test]
+fn a_damaged_clock_file_expires_no_key_and_is_replaced() {
+    let cluster = Cluster::start(1);
+    let file = cluster.data(1).join("clock.json");
+    let read = || std::fs::read_to_string(&file).ok().filter(|it| it.ends_with(" \n"));
+    wait_for("the offset is recorded", REPLY_TIMEOUT, read);
+    assert_eq!(cluster.client(1).retry("SET lock v PX 100000"), "+OK");
+    cluster.kill(1);
+    std::fs::write(&file, r#"{"offset_ms":-3600000,"crc32":1}"#).expect("a writable directory");
+    cluster.serve(1);
+    assert_eq!(cluster.client(1).retry("GET lock"), "+v");
+    assert!(cluster.log_text(1).contains("clock.json: its checksum is wrong"));
+    wait_for("the file is replaced", REPLY_TIMEOUT, read);
+}
+
+#[test]
 fn an_overdue_key_is_not_read_while_the_disks_hang() {
     let cluster = Cluster::prepare(1);
     cluster.set("teaching", "faults = true");

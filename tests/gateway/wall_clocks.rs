@@ -28,6 +28,8 @@ struct Host {
     error_ms: i64,
     is_up: bool,
     disk_hangs: bool,
+    /// The clock offset on disk.
+    offset_ms: Option<i64>,
 }
 
 struct Cluster {
@@ -52,6 +54,7 @@ impl Cluster {
             error_ms: 0,
             is_up: false,
             disk_hangs: false,
+            offset_ms: None,
         };
         let hosts = (0..size).map(host).collect();
         let mut cluster = Cluster { hosts, now_ms: 1_800_000_000_000, counter: 0, version };
@@ -76,6 +79,9 @@ impl Cluster {
         host.server =
             Server::new(id(at), members, options, gateway, recovered, incarnation, incarnation);
         host.server.support_version(self.version);
+        if let Some(offset_ms) = host.offset_ms {
+            host.server.restore_clock_offset(offset_ms);
+        }
         host.server.init_log_time((self.now_ms + host.error_ms) as u64);
         (host.machine, host.started_ms, host.is_up) = (StateMachine::default(), self.now_ms, true);
         for peer in (0..self.hosts.len()).filter(|peer| *peer != at) {
@@ -119,13 +125,16 @@ impl Cluster {
     fn work(&mut self) -> bool {
         let mut is_busy = false;
         for at in 0..self.hosts.len() {
-            let Host { server, machine, is_up: true, disk_hangs, .. } = &mut self.hosts[at] else {
+            let Host { server, machine, is_up: true, disk_hangs, offset_ms, .. } =
+                &mut self.hosts[at]
+            else {
                 continue;
             };
             if !*disk_hangs && let Some(write) = server.take_write(usize::MAX) {
                 server.persisted(write.ticket);
                 is_busy = true;
             }
+            *offset_ms = server.take_clock_offset().or(*offset_ms);
             is_busy |= server.has_tasks();
             let (tasks, clock) = (server.take_tasks(usize::MAX), server.read_clock());
             let executed = server::execute_at(machine, tasks, clock, &mut LocalHandoff::default());
@@ -328,6 +337,85 @@ fn idle_time_and_downtime_count() {
         cluster.assert_lock_ends(0, end_ms, SLACK_MS);
         cluster.assert_time_is_off_by(0, 0);
     }
+}
+
+#[test]
+fn skew_between_hosts_does_not_count_as_downtime() {
+    for error_ms in [-HOUR_MS, HOUR_MS] {
+        let mut cluster = Cluster::new(3);
+        let leader = cluster.leader();
+        cluster.hosts[leader].error_ms = error_ms;
+        let end_ms = cluster.lock(600_000);
+        cluster.restart_all(5000);
+        cluster.hosts[leader].is_up = false;
+        let successor = cluster.leader();
+        cluster.assert_lock_ends(successor, end_ms, SLACK_MS);
+    }
+}
+
+#[test]
+fn a_step_before_a_crash_does_not_count_as_downtime() {
+    for error_ms in [-HOUR_MS, HOUR_MS] {
+        let mut cluster = Cluster::new(3);
+        let end_ms = cluster.lock(600_000);
+        cluster.set_all_errors(error_ms);
+        cluster.run(10);
+        cluster.restart_all(5000);
+        cluster.assert_lock_ends(0, end_ms, SLACK_MS);
+    }
+}
+
+#[test]
+fn without_a_recorded_offset_no_downtime_counts() {
+    let mut cluster = Cluster::new(1);
+    let end_ms = cluster.lock(60_000);
+    (cluster.hosts[0].offset_ms, cluster.hosts[0].error_ms) = (None, HOUR_MS);
+    cluster.restart_all(5000);
+    cluster.assert_lock_ends(0, end_ms + 5000, SLACK_MS);
+}
+
+#[test]
+fn steady_clocks_need_no_new_offset() {
+    let mut cluster = Cluster::new(3);
+    cluster.lock(60_000);
+    cluster.hosts.iter_mut().for_each(|host| host.offset_ms = None);
+    cluster.run(5000);
+    assert!(cluster.hosts.iter().all(|host| host.offset_ms.is_none()));
+}
+
+#[test]
+fn an_entry_that_waited_in_a_socket_gives_no_key_its_time_back() {
+    let mut cluster = Cluster::new(3);
+    let (end_ms, leader) = (cluster.lock(60_000), cluster.leader());
+    let followers = [(leader + 1) % 3, (leader + 2) % 3];
+    cluster.run(50);
+    let write = Command::Increment { key: "n".into(), delta: 1 };
+    let write = Request::Write(types::Command(encoding::encode(&write.into())));
+    cluster.hosts[leader].server.submit([(ClientId(2), Slot(0), write)]);
+    let waiting = followers.map(|at| (at, cluster.hosts[leader].server.take_messages(id(at))));
+    cluster.hosts[leader].is_up = false;
+    cluster.now_ms += 6000;
+    cluster.report_clocks();
+    for (at, messages) in waiting {
+        cluster.hosts[at].server.step(id(leader), messages);
+    }
+    let successor = cluster.leader();
+    let last = cluster.hosts[leader].server.raft().log().last();
+    assert!(cluster.hosts[successor].server.raft().log().contains(last));
+    cluster.assert_lock_ends(successor, end_ms, SLACK_MS);
+}
+
+/// A follower's clock gains 10 s, which looks as if the lock's entry were that late.
+#[test]
+fn drift_from_before_a_lock_was_taken_does_not_shorten_it() {
+    let mut cluster = Cluster::new(3);
+    let follower = (cluster.leader() + 1) % 3;
+    cluster.set(0, "k", Expiry::Never);
+    cluster.run(50);
+    cluster.hosts[follower].started_ms -= 10_000;
+    let end_ms = cluster.lock(60_000);
+    cluster.transfer_to(follower);
+    cluster.assert_lock_ends(follower, end_ms, SLACK_MS);
 }
 
 #[test]

@@ -14,6 +14,7 @@ const FILES: &[(&str, &str)] = &[
     ("server.diff", include_str!("server.diff")),
     ("identity.diff", include_str!("identity.diff")),
     ("time.diff", include_str!("time.diff")),
+    ("clock_offset.diff", include_str!("clock_offset.diff")),
     ("gateway.diff", include_str!("gateway.diff")),
     ("health.diff", include_str!("health.diff")),
     ("pipelines.diff", include_str!("pipelines.diff")),

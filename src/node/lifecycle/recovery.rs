@@ -14,7 +14,7 @@ use crate::raft::quorum::Membership;
 use crate::raft::types::{ServerId, SnapshotId};
 use crate::server::Server;
 use crate::storage::directory::{
-    Conflicts, DataDirectory, DirectoryError, FormatMarker, KnownPeers, random_id,
+    ClockFile, Conflicts, DataDirectory, DirectoryError, FormatMarker, KnownPeers, random_id,
 };
 use crate::storage::disk::RealDisk;
 use crate::storage::disk::{Throttle, Urgency};
@@ -51,6 +51,8 @@ pub struct Storage {
     pub journal: Journal<RealDisk>,
     /// Also for the log writer.
     pub format: FormatMarker,
+    /// Also for the log writer.
+    pub clock: ClockFile,
     /// The journal's directory, for the segment worker.
     pub journal_disk: RealDisk,
     /// For the snapshotter.
@@ -114,11 +116,12 @@ pub fn recover(
     let founding = FoundingRecord::new(identity, &known_peers, Conflicts::open(&config.data)?);
     let members = snapshot.as_ref().map_or(&identity.membership, |it| &it.header().membership);
     let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::length_bytes);
-    let server = build_server(config, members, log, snapshot_bytes, run_id);
+    let mut server = build_server(config, members, log, snapshot_bytes, run_id);
+    let clock = open_clock(config, directory, &mut server, &state_machine)?;
     log_membership(config, server.raft().membership());
     let journal_disk = directory.journal_disk()?;
     let format = FormatMarker::new(&config.data, identity)?;
-    let storage = Storage { journal, format, journal_disk, snapshots, snapshot_urgency };
+    let storage = Storage { journal, format, clock, journal_disk, snapshots, snapshot_urgency };
     let identity = handshake_identity;
     Ok((
         RecoveredState { server, state_machine, identity, known_peers, founding, snapshot },
@@ -211,6 +214,28 @@ fn build_server(
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     server.init_log_time(u64::try_from(since_epoch.as_millis()).unwrap_or_default());
     server
+}
+
+/// Gives the server its recorded clock offset. A backup comes without one, so a freshly restored
+/// server assumes that its wall clock agrees with that of the backup's leader.
+fn open_clock(
+    config: &Effective,
+    directory: &DataDirectory,
+    server: &mut Server,
+    state_machine: &StateMachine,
+) -> Result<ClockFile, ServeError> {
+    let mut file = ClockFile::open(&config.data)?;
+    let origin = directory.identity().restored.as_ref();
+    let is_fresh = origin.is_some_and(|it| it.snapshot.last == server.raft().log().last());
+    let mut offset_ms = file.read();
+    if offset_ms.is_none() && is_fresh {
+        offset_ms = state_machine.cluster().time_offset_ms();
+        file.record(offset_ms)?;
+    }
+    if let Some(offset_ms) = offset_ms {
+        server.restore_clock_offset(offset_ms);
+    }
+    Ok(file)
 }
 
 fn warn_of_unknown_files(directory: &str, names: &[String]) {

@@ -16,7 +16,8 @@ use crate::node::disk_monitor::{CHECK_INTERVAL, DiskMonitor};
 use crate::node::fast_path;
 use crate::node::shared::notifier::Wakeups;
 use crate::raft::durability::Write;
-use crate::storage::directory::{DIRECTORY_FORMAT_MAX, FormatMarker};
+use crate::server::Server;
+use crate::storage::directory::{ClockFile, DIRECTORY_FORMAT_MAX, FormatMarker};
 use crate::storage::disk::RealDisk;
 use crate::storage::journal::Journal;
 use crate::storage::journal::JournalError;
@@ -40,6 +41,8 @@ pub struct LogWriter {
     pub journal: Journal<RealDisk>,
     /// Keeps older binaries from opening a log that they cannot execute.
     pub format: FormatMarker,
+    /// Lets the server measure its downtime at the next start.
+    pub clock: ClockFile,
     /// The channels to the segment worker.
     pub segment_tasks: SegmentTasks,
     /// Reserves disk space ahead of the writes.
@@ -52,8 +55,9 @@ impl LogWriter {
     pub fn run(mut self) -> Result<Infallible, JournalError> {
         self.disk_monitor.start(&self.node.server, &mut self.journal)?;
         loop {
-            while let Some((write, version)) = self.take_write() {
+            while let Some((write, version, clock_offset_ms)) = self.take_write() {
                 self.format.raise_for(version.0)?;
+                self.clock.record(clock_offset_ms)?;
                 self.append_and_sync(&write)?;
                 let available_bytes = self.journal.available_bytes();
                 fast_path::update(&self.node, |server| {
@@ -62,14 +66,17 @@ impl LogWriter {
                 });
                 self.maintain_files()?;
             }
+            self.clock.record(self.node.server.take(Server::take_clock_offset))?;
             self.wait()?;
             self.maintain_files()?;
         }
     }
 
-    /// The next write, and the highest cluster version that it may contain.
-    fn take_write(&self) -> Option<(Write, ClusterVersion)> {
-        self.node.server.take(|it| Some((it.take_write(WRITE_BYTES_MAX)?, it.required_version())))
+    /// The next write, the highest cluster version that it may contain, and a new clock offset.
+    fn take_write(&self) -> Option<(Write, ClusterVersion, Option<i64>)> {
+        self.node.server.take(|it| {
+            Some((it.take_write(WRITE_BYTES_MAX)?, it.required_version(), it.take_clock_offset()))
+        })
     }
 
     fn wait(&mut self) -> Result<(), JournalError> {

@@ -14,9 +14,8 @@ use crate::kv::encoding;
 use crate::limits::TIME_OF_DAY_TOLERANCE_MS;
 use crate::raft::Raft;
 use crate::raft::types::{Entry, EntryId, Payload, Term};
-use crate::sim::base::{
-    CheckResult, HOSTS_MAX, HostId, Micros, START_UNIX_MS, ensure, host_of, id_of,
-};
+use crate::server::{CLOCK_OFFSET_EXCESS_MS_MAX, may_set_deadline};
+use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, ensure, host_of, id_of};
 use crate::sim::nemesis::{FaultKind, LeaderFault};
 use crate::sim::plan::Plan;
 
@@ -29,7 +28,9 @@ const TOLERANCE_MS: i64 = TIME_OF_DAY_TOLERANCE_MS.cast_signed() + ROUNDING_MS;
 pub(crate) struct TrueTimeChecker {
     /// The tick intervals of the fastest and the slowest clock, in percent.
     tick_percents: (u64, u64),
-    are_wall_clocks_right: bool,
+    records: [Option<Record>; HOSTS_MAX],
+    /// The same as of each server's last start.
+    recovered: [Option<Record>; HOSTS_MAX],
     /// An unordered network separates a vote or a read index from the log time that accompanies it,
     /// which no real frame does. Time may then be late, though still never early.
     keeps_frames_whole: bool,
@@ -44,21 +45,34 @@ pub(crate) struct TrueTimeChecker {
     floors: Vec<Option<(Term, i64)>>,
 }
 
+/// A server's last opportunity to record its clock offset.
+#[derive(Clone, Copy, Debug)]
+struct Record {
+    at: Micros,
+    /// Its last entry, and the time of the first such opportunity with that entry.
+    last: (EntryId, Micros),
+    is_durable: bool,
+    /// The error of its wall clock.
+    error_ms: i64,
+    has_stepped_forward: bool,
+    has_stepped_back: bool,
+}
+
 #[derive(Clone, Copy, Debug)]
 struct Appended {
     at: Micros,
     timestamp_ms: i64,
-    /// The time of day at this entry is the true one.
-    has_true_time: bool,
     /// How far later timestamps may be ahead of the fastest clock, if no key that was written up to
     /// this entry is to expire early.
     ahead_ms_max: i64,
+    /// The same for only the writes that may set a deadline. A new leader must respect no others.
+    deadlines_ahead_ms_max: i64,
     /// The last offset of the time of day up to this entry.
     offset_ms: Option<i64>,
 }
 
 impl TrueTimeChecker {
-    pub(crate) fn new(plan: &Plan, are_wall_clocks_right: bool) -> TrueTimeChecker {
+    pub(crate) fn new(plan: &Plan) -> TrueTimeChecker {
         let of_faults = plan.faults.iter().filter_map(|fault| match fault.kind {
             FaultKind::Clock(_, percent) | FaultKind::Leader(_, LeaderFault::Clock(percent)) => {
                 Some(percent.into())
@@ -68,21 +82,38 @@ impl TrueTimeChecker {
         let all = plan.tick_percent[..plan.servers].iter().copied().chain(of_faults);
         let tick_percents = all.fold((100, 100), |(low, high), it| (it.min(low), it.max(high)));
         let keeps_frames_whole = plan.network.ordered;
-        TrueTimeChecker {
-            tick_percents,
-            are_wall_clocks_right,
-            keeps_frames_whole,
-            ..TrueTimeChecker::default()
-        }
+        TrueTimeChecker { tick_percents, keeps_frames_whole, ..TrueTimeChecker::default() }
     }
 
-    /// From now on every majority has a right wall clock, and no clock is behind.
-    pub(crate) fn expect_right_majorities(&mut self) {
-        self.are_wall_clocks_right = true;
+    /// Call whenever `host` has been asked for its clock offset.
+    pub(crate) fn on_record(&mut self, host: HostId, now: Micros, error_ms: i64, raft: &Raft) {
+        let id = raft.log().last();
+        if self.restarted_at(host, id).is_some() {
+            return;
+        }
+        let record = &mut self.records[usize::from(host)];
+        *record = Some(Record {
+            at: now,
+            last: record.map(|it| it.last).filter(|(it, _)| *it == id).unwrap_or((id, now)),
+            is_durable: raft.durable().index() == id.index,
+            error_ms,
+            has_stepped_forward: false,
+            has_stepped_back: false,
+        });
+    }
+
+    /// Call after every step of `host`, with its wall clock minus the true time.
+    pub(crate) fn on_wall_clock(&mut self, host: HostId, error_ms: i64) {
+        let host = usize::from(host);
+        for record in self.records[host].iter_mut().chain(&mut self.recovered[host]) {
+            record.has_stepped_forward |= error_ms > record.error_ms;
+            record.has_stepped_back |= error_ms < record.error_ms;
+        }
     }
 
     pub(crate) fn on_start(&mut self, host: HostId, now: Micros, raft: &Raft) {
         self.starts[usize::from(host)] = Some((now, raft.log().last()));
+        self.recovered[usize::from(host)] = self.records[usize::from(host)];
     }
 
     /// Call after every step of `host`, with the last reading of its wall clock.
@@ -130,12 +161,14 @@ impl TrueTimeChecker {
         let (id, timestamp_ms) = (entry.id, entry.stamp.0.cast_signed());
         let previous = self.appended.get(&previous_id).copied();
         let mut ahead_ms_max = previous.map_or(i64::MAX, |it| it.ahead_ms_max);
+        let mut deadlines_ahead_ms_max = previous.map_or(i64::MAX, |it| it.deadlines_ahead_ms_max);
         if let Some(previous) = previous.filter(|_| id.term > previous_id.term) {
             self.check_downtime_counts((previous_id, previous), entry, view)?;
             ahead_ms_max = match self.may_trust_wrong_clocks(host, previous_id, view) {
                 true => i64::MAX,
-                false => ahead_ms_max.saturating_add(ROUNDING_MS),
+                false => deadlines_ahead_ms_max.saturating_add(ROUNDING_MS),
             };
+            deadlines_ahead_ms_max = ahead_ms_max;
         }
         let ahead_ms = timestamp_ms - ms_at(now, self.tick_percents.0);
         ensure(ahead_ms <= ahead_ms_max, "No key expires early", || {
@@ -149,6 +182,9 @@ impl TrueTimeChecker {
                 control => is_write = control.is_none(),
             }
         }
+        if may_set_deadline(&entry.payload) {
+            deadlines_ahead_ms_max = deadlines_ahead_ms_max.min(ahead_ms + ROUNDING_MS);
+        }
         if is_write {
             ahead_ms_max = ahead_ms_max.min(ahead_ms + ROUNDING_MS);
             let has_space =
@@ -159,10 +195,8 @@ impl TrueTimeChecker {
                 format!("at {id} it is {error_ms:+} ms from the wall clock of {}", id_of(host))
             })?;
         }
-        let true_ms = (START_UNIX_MS + now / 1000).cast_signed();
-        let has_true_time =
-            offset_ms.is_some_and(|ms| (timestamp_ms + ms - true_ms).abs() <= TOLERANCE_MS);
-        let appended = Appended { at: now, timestamp_ms, has_true_time, ahead_ms_max, offset_ms };
+        let appended =
+            Appended { at: now, timestamp_ms, ahead_ms_max, deadlines_ahead_ms_max, offset_ms };
         self.appended.insert(id, appended);
         if self.newest.is_none_or(|(term, _)| term <= id.term) {
             self.newest = Some((id.term, appended));
@@ -170,22 +204,25 @@ impl TrueTimeChecker {
         Ok(())
     }
 
-    /// Whether `leader` has restarted, and may have been elected without any server that has
-    /// measured the age of its last entry on a monotonic clock.
+    /// Whether `leader` may have been elected without any server that has measured the age of its
+    /// last entry, on a monotonic clock or on a wall clock that has not stepped forward.
     fn may_trust_wrong_clocks(&self, leader: HostId, last: EntryId, view: &ClusterView) -> bool {
+        let is_misled = |host| {
+            self.restarted_at(host, last).is_some()
+                && self.recovered[usize::from(host)].is_some_and(|it| it.has_stepped_forward)
+        };
         let has_measured = |host| {
-            let has_it = view.server(host).is_some_and(|it| it.raft().log().last() == last);
-            has_it && self.restarted_at(host, last).is_none()
+            view.server(host).is_some_and(|it| it.raft().log().last() == last) && !is_misled(host)
         };
         let is_majority = view.server(leader).is_some_and(|it| {
             it.raft().log().membership_at(last.index).has_majority(|id| !has_measured(host_of(id)))
         });
-        !self.are_wall_clocks_right && self.restarted_at(leader, last).is_some() && is_majority
+        is_misled(leader) && is_majority
     }
 
-    /// If all servers have restarted after the same entry, and their wall clocks are right, the
-    /// next leader's first entry accounts for all the time until the election began. The time that
-    /// a vote takes to arrive may be lost.
+    /// If all servers have restarted after the same entry, and no wall clock has stepped back, the
+    /// next leader's first entry accounts for all the time from that entry's arrival until the
+    /// election began. The time that a vote takes to arrive may be lost.
     fn check_downtime_counts(
         &self,
         (last_id, last): (EntryId, Appended),
@@ -199,10 +236,22 @@ impl TrueTimeChecker {
                 && self.restarted_at(host, last_id).is_some_and(|at| at < elected_from)
         };
         let all_restarted = (0..view.plan.servers as HostId).all(has_restarted);
-        let applies = self.are_wall_clocks_right && self.keeps_frames_whole && last.has_true_time;
-        let lost_ms = last.timestamp_ms + ms_at(elected_from.saturating_sub(last.at), 100)
-            - entry.stamp.0.cast_signed();
-        let is_kept = lost_ms <= 2 * TOLERANCE_MS || !(applies && all_restarted);
+        let measured_ms = |host: HostId| {
+            let record = self.recovered[usize::from(host)]?;
+            let (id, stored_at) = record.last;
+            let is_usable = id == last_id && record.is_durable && !record.has_stepped_back;
+            let running_ms = ms_at(record.at - stored_at, self.tick_percents.1);
+            is_usable.then(|| running_ms + ms_at(elected_from.saturating_sub(record.at), 100))
+        };
+        // Without a time of day, the cluster is at version 1.
+        let applies = all_restarted && self.keeps_frames_whole && last.offset_ms.is_some();
+        // `None` is the minimum.
+        let passed_ms = (0..view.plan.servers as HostId).map(measured_ms).min().flatten();
+        let Some(passed_ms) = passed_ms.filter(|_| applies) else {
+            return Ok(());
+        };
+        let lost_ms = last.timestamp_ms + passed_ms - entry.stamp.0.cast_signed();
+        let is_kept = lost_ms <= CLOCK_OFFSET_EXCESS_MS_MAX + 2 * TOLERANCE_MS;
         ensure(is_kept, "A restart gives no key its time back", || {
             format!("log time lost {lost_ms} ms between {last_id} and {}", entry.id)
         })

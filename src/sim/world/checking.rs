@@ -72,6 +72,7 @@ impl World {
     fn check_true_time(&mut self, host: HostId) -> CheckResult {
         let mut checker = std::mem::take(&mut self.true_time); // the view borrows the whole world
         let unix_ms = self.host(host).wall_clock.last_reading_ms();
+        checker.on_wall_clock(host, self.host(host).wall_clock.error_ms());
         let result =
             checker.after_step((self.now, self.stats.steps), (host, unix_ms), &self.view());
         self.true_time = checker;

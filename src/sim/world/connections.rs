@@ -25,6 +25,8 @@ impl World {
         let connection = self.network.connect(from, to);
         self.trace(|| format!("{} connects to {}", id_of(from), id_of(to)));
 
+        self.advance_clock(from);
+        self.advance_clock(to);
         self.exchange_versions(from, to);
         let receiver = self.process(to);
         receiver.checker.connections.on_accept(from, connection);
@@ -67,6 +69,7 @@ impl World {
         connection: u32,
     ) -> CheckResult {
         self.trace(|| format!("{} loses a connection from {}", id_of(host), id_of(from)));
+        self.advance_clock(host);
         let process = self.process(host);
         let before =
             process.checker.connections.before_close(process.server.raft(), from, connection);
@@ -89,6 +92,7 @@ impl World {
     }
 
     pub(super) fn deliver_part(&mut self, host: HostId, from: HostId) -> CheckResult {
+        self.advance_clock(host);
         let process = self.process(host);
         process.checker.on_partial_message(process.server.raft(), from);
         process.server.part_arrived(id_of(from));

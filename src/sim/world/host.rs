@@ -26,6 +26,8 @@ pub(super) struct Host {
     /// The tick interval as a percentage of the nominal one.
     pub(super) tick_percent: u64,
     pub(super) wall_clock: WallClock,
+    /// The last result of `take_clock_offset`.
+    pub(super) clock_offset_ms: Option<i64>,
 }
 
 /// A running server: everything that a crash destroys.
@@ -61,6 +63,7 @@ impl Host {
             frozen_until: 0,
             tick_percent: plan.tick_percent[usize::from(host)],
             wall_clock: WallClock::new(plan.seed, host),
+            clock_offset_ms: None,
         }
     }
 
@@ -94,6 +97,9 @@ impl World {
         let unix_ms = self.read_wall_clock(host);
         server.init_log_time(unix_ms);
         server.set_time_of_day(unix_ms);
+        if let Some(offset_ms) = self.host(host).clock_offset_ms {
+            server.restore_clock_offset(offset_ms);
+        }
         self.true_time.on_start(host, self.now, server.raft());
         self.host_mut(host).process = Some(Process {
             checker: ServerChecker::new(server.raft()),

@@ -30,6 +30,7 @@ impl World {
         self.advance_clock(host);
         self.report_free_space(host);
         self.server(host).persisted(write.ticket);
+        self.record_clock_offset(host);
         let raft = self.server(host).raft();
         if raft.is_leader() && raft.commit_index() < raft.log().last_index() {
             self.trigger = Some((host, Trigger::Synced));
@@ -52,8 +53,17 @@ impl World {
         }
         self.advance_clock(host);
         self.report_free_space(host);
+        self.record_clock_offset(host);
         self.finish_step(host)?;
         Ok(true)
+    }
+
+    /// The offset is durable at once, which is no later than the write that follows it.
+    pub(super) fn record_clock_offset(&mut self, host: HostId) {
+        let machine = &mut self.hosts[usize::from(host)];
+        let server = &mut machine.process.as_mut().expect("the server is running").server;
+        machine.clock_offset_ms = server.take_clock_offset().or(machine.clock_offset_ms);
+        self.true_time.on_record(host, self.now, machine.wall_clock.error_ms(), server.raft());
     }
 
     pub(super) fn report_free_space(&mut self, host: HostId) {

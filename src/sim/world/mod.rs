@@ -52,7 +52,6 @@ use crate::gateway::Answered;
 use crate::server::Server;
 use host::{Host, Process};
 use rollout::Rollout;
-use wall_clock::WallClock;
 
 /// The id of every simulated cluster.
 const CLUSTER: &str = "simulated";
@@ -108,7 +107,7 @@ impl World {
             safety: SafetyChecker::new(servers),
             memberships: MembershipChecker::new(plan.members.initial().clone()),
             read_indexes: ReadIndexChecker::default(),
-            true_time: TrueTimeChecker::new(&plan, WallClock::are_all_right(plan.seed)),
+            true_time: TrueTimeChecker::new(&plan),
             trial_reply: None,
             stats: Stats::default(),
             trace,

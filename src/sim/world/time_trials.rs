@@ -35,16 +35,11 @@ impl World {
         }
     }
 
-    /// The true-time checker then requires log time to advance by exactly the downtime.
+    /// The true-time checker then requires log time to advance by the downtime, whatever the skew.
     fn restart_all_with_one_clock_ahead(&mut self, ahead: HostId, downtime: Micros) -> CheckResult {
-        self.hosts.iter_mut().for_each(|host| host.wall_clock.set_error(0));
-        self.run_until_converged()?;
         self.trace(|| format!("TRIAL: all servers restart, {} an hour ahead", id_of(ahead)));
-        if self.server(ahead).raft().membership().servers().count() > 1 {
-            self.host_mut(ahead).wall_clock.set_error(HOUR_MS);
-        }
-        self.true_time.expect_right_majorities();
         self.host_ids().for_each(|host| self.crash(host, CrashKind::PowerLost));
+        self.host_mut(ahead).wall_clock.step(HOUR_MS);
         self.run_until(self.now + downtime)?;
         self.heal_hosts()?;
         self.run_until_converged()

@@ -17,7 +17,7 @@ pub(super) struct WallClock {
 
 impl WallClock {
     /// Whether every wall clock shows the true time throughout the run with this seed.
-    pub(super) fn are_all_right(seed: u64) -> bool {
+    fn are_all_right(seed: u64) -> bool {
         Random::stream(seed, stream::WALL_CLOCKS).chance(3_000)
     }
 
@@ -37,8 +37,12 @@ impl WallClock {
         self.last_reading_ms
     }
 
-    pub(super) fn set_error(&mut self, error_ms: i64) {
-        self.error_ms = error_ms;
+    pub(super) fn step(&mut self, by_ms: i64) {
+        self.error_ms += by_ms;
+    }
+
+    pub(super) fn error_ms(&self) -> i64 {
+        self.error_ms
     }
 
     pub(super) fn last_reading_ms(&self) -> u64 {

@@ -119,6 +119,7 @@ impl World {
         bounds::check_batch(&write.entries, bytes_max)?;
         bounds::check_write_fits(&write, free_bytes, server.raft().log())?;
         self.stats.writes += 1;
+        self.record_clock_offset(host);
         let machine = &mut self.hosts[usize::from(host)];
         let synced_at = machine.disk.begin(self.now, &self.plan.disk, write);
         self.queue.push(synced_at, Event::Synced(host, machine.incarnation));

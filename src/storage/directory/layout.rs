@@ -16,6 +16,7 @@ pub const SNAPSHOTS: &str = "snapshots";
 pub const KNOWN_PEERS: &str = "met.json";
 
 pub(super) const KNOWN_PEERS_NEW: &str = "met.json.new";
+pub(super) const CLOCK: &str = "clock.json";
 pub(super) const CONFLICTS: &str = "conflicts.json";
 pub(super) const CONFLICTS_NEW: &str = "conflicts.json.new";
 pub(super) const IDENTITY: &str = "identity.json";
@@ -33,6 +34,7 @@ acknowledged writes.
 LOCK           held by the running server
 identity.json  the cluster and server that own this directory
 met.json       the latest incarnation seen of each peer (met.json.new: a copy)
+clock.json     the wall clock minus log time, for measuring downtime
 journal/       term, vote and log; see `raft-server log dump`
 snapshots/     the state at some log index; see `raft-server snapshot dump`
 tmp/           cleared at each start

@@ -6,6 +6,7 @@
 //! identity.json   format, cluster id, server id, initial membership, journal id
 //! met.json        the latest incarnation seen of each peer
 //! met.json.new    a copy, which reserves space for the next version
+//! clock.json      the wall clock minus log time
 //! journal/        term, vote and log
 //! snapshots/      the state machine at some index
 //! tmp/            cleared at each start
@@ -17,6 +18,7 @@
 //! the configured server, and [`KnownPeers`] detects peers that run on a recreated, stale or cloned
 //! one.
 
+mod clock;
 mod conflicts;
 mod create;
 mod error;
@@ -29,6 +31,7 @@ mod lock;
 mod open;
 mod volume;
 
+pub(crate) use clock::ClockFile;
 pub(crate) use conflicts::Conflicts;
 pub use create::{init, restore, write_files, write_snapshot_and_files};
 pub use error::{DirectoryError, PeerIdentityError};
