@@ -4,6 +4,7 @@
 
 use super::World;
 use crate::gateway::{Answer, ClientId, Request, Slot};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{
     Bytes, Command, Condition, Deadline, DeadlineFormat, Expiry, Outcome, Query, SetReply,
 };
@@ -48,6 +49,10 @@ impl World {
     /// `reader` learns of a lock late. Then all disks hang until the lock is long overdue.
     fn watch_lock_from(&mut self, reader: HostId) -> CheckResult {
         let Some((leader, _)) = self.view().leader_with_quorum() else { return Ok(()) };
+        // A leader sends its log time with a read index only from version 2 on.
+        if self.server(leader).cluster().version() < ClusterVersion::V2 {
+            return Ok(());
+        }
         self.trace(|| format!("TRIAL: {} reads a lock", id_of(reader)));
         let (term, key) = (self.view().highest_term(), Bytes::from("lock"));
         let pause = if reader == leader { 0 } else { 60_000 };
