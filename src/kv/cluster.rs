@@ -82,6 +82,8 @@ pub(crate) enum IdUse {
 pub struct ClusterState {
     version: ClusterVersion,
     time_offset_ms: Option<i64>,
+    /// The index of the entry that first set the offset.
+    time_offset_since: Option<u64>,
     /// Every server id that has been used, with the id of its data directory if that is known.
     directories: BTreeMap<u32, Option<u64>>,
 }
@@ -95,6 +97,10 @@ impl ClusterState {
     /// The time of day minus log time, once a leader has set it.
     pub fn time_offset_ms(&self) -> Option<i64> {
         self.time_offset_ms
+    }
+
+    pub(super) fn time_offset_since(&self) -> Option<u64> {
+        self.time_offset_since
     }
 
     pub(crate) fn id_use(&self, server: u32) -> IdUse {
@@ -111,7 +117,12 @@ impl ClusterState {
     }
 
     /// `with_session` are the servers that have had a command applied.
-    pub(super) fn apply(&mut self, control: &Control, with_session: impl Iterator<Item = u32>) {
+    pub(super) fn apply(
+        &mut self,
+        index: u64,
+        control: &Control,
+        with_session: impl Iterator<Item = u32>,
+    ) {
         match *control {
             Control::RecordDirectories(ref directories) => {
                 for &(server, directory) in directories {
@@ -129,7 +140,10 @@ impl ClusterState {
                     self.directories.entry(server).or_default();
                 }
             }
-            Control::SetTimeOffset(offset_ms) => self.time_offset_ms = Some(offset_ms),
+            Control::SetTimeOffset(offset_ms) => {
+                self.time_offset_ms = Some(offset_ms);
+                self.time_offset_since.get_or_insert(index);
+            }
         }
     }
 

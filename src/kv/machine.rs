@@ -84,7 +84,7 @@ impl StateMachine {
         if let Control::SetTimeOffset(offset_ms) = *control {
             self.store.set_time_offset(&mut entry, offset_ms);
         }
-        self.cluster.apply(control, self.sessions.iter().map(|(server, _)| server));
+        self.cluster.apply(index, control, self.sessions.iter().map(|(server, _)| server));
     }
 
     /// Runs a query against the state at `applied_index`. The caller must ensure that this is

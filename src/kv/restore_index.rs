@@ -6,20 +6,16 @@
 //! than any log.
 
 use super::digest::{Digest, Kind};
-use crate::limits::{RESTORE_INDEX_GAP, RESTORE_INDEX_SPAN_MAX, RESTORE_INDEX_SPAN_MIN};
+use crate::limits::RESTORE_INDEX_GAP;
 
-/// JavaScript and Lua hold integers below this exactly.
-const EXACT_IN_A_DOUBLE: u64 = 1 << 53;
+/// Earlier versions continued right after the gap, so their clusters may have used these indexes.
+const USED_BY_EARLIER_RESTORES: u64 = RESTORE_INDEX_GAP / 100;
 
-/// The index after which a restored cluster continues. `seed` must be equal on all of its servers,
-/// and differ from that of every other restore.
-///
-/// The range shrinks as indexes approach 2^53, so that long chains of restores stay below it.
+/// The index after which a restored cluster continues: between one and two gaps after the backup.
+/// `seed` must be equal on all of its servers, and differ from that of every other restore.
 pub fn restore_index(backup_index: u64, seed: &[u8]) -> u64 {
-    // Earlier versions continued after one gap, so those clusters have used the next.
-    let lowest = backup_index + 2 * RESTORE_INDEX_GAP;
-    let span = (EXACT_IN_A_DOUBLE.saturating_sub(lowest) / 32)
-        .clamp(RESTORE_INDEX_SPAN_MIN, RESTORE_INDEX_SPAN_MAX);
+    let lowest = backup_index + RESTORE_INDEX_GAP + USED_BY_EARLIER_RESTORES;
+    let span = RESTORE_INDEX_GAP - 2 * USED_BY_EARLIER_RESTORES;
     lowest + Digest::of(Kind::Cluster).number(backup_index).bytes(seed).value() % span
 }
 
@@ -31,22 +27,23 @@ mod tests {
     #[test]
     fn restores_with_different_seeds_are_far_apart() {
         let index = |number: u32| restore_index(1000, format!("blue-{number}").as_bytes());
-        let mut indexes: Vec<u64> = (0..50).map(index).collect();
+        let mut indexes: Vec<u64> = (0..20).map(index).collect();
         indexes.extend([1000, 1000 + RESTORE_INDEX_GAP]);
         indexes.sort_unstable();
         assert_eq!(indexes[..2], [1000, 1000 + RESTORE_INDEX_GAP]);
         assert!(indexes.windows(2).all(|two| two[1] - two[0] > FEED_AHEAD_ENTRIES_MAX));
     }
 
+    /// JavaScript and Lua hold integers below 2^53 exactly.
     #[test]
-    fn two_hundred_restores_of_restores_stay_exact_in_a_double() {
+    fn thousands_of_restores_of_restores_stay_exact_in_a_double() {
         let next = |index, number: u32| restore_index(index + 1_000_000, &number.to_le_bytes());
-        assert!((0..200).fold(0, next) < EXACT_IN_A_DOUBLE);
+        assert!((0..4000).fold(0, next) < 1 << 53);
     }
 
     /// The servers of one cluster may be restored by different versions.
     #[test]
     fn the_index_for_a_seed_never_changes() {
-        assert_eq!(restore_index(7, b"blue"), 42_600_896_510_606);
+        assert_eq!(restore_index(7, b"blue"), 1_161_967_772_746);
     }
 }

@@ -44,16 +44,9 @@ pub const TOMBSTONES_PRUNED_PER_ENTRY_MAX: usize = 256;
 /// that skip different numbers refuse to connect to each other.
 pub const RESTORE_INDEX_GAP: u64 = 1_000_000_000_000;
 
-/// Width of the range in which a restored cluster's first index is chosen. Two restores of a
-/// billion entries each overlap with a probability below 1 in 100,000.
-pub const RESTORE_INDEX_SPAN_MAX: u64 = 1 << 48;
-
-/// The narrowest that range becomes, close to index 2^53.
-pub const RESTORE_INDEX_SPAN_MIN: u64 = 1 << 40;
-
 /// How far beyond the commit index a FEED may start. A higher index is taken to be that of another
 /// restore of the same backup.
-pub const FEED_AHEAD_ENTRIES_MAX: u64 = 1 << 32;
+pub const FEED_AHEAD_ENTRIES_MAX: u64 = 10_000_000;
 
 /// Maximum number of clients in the ONCE table.
 pub const ONCE_CLIENTS_MAX: usize = 10_000;

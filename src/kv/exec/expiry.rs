@@ -110,7 +110,8 @@ impl Store {
         let Some(found) = self.get(key) else { return Outcome::Integer(-2) };
         let Some(deadline_ms) = found.deadline_ms else { return Outcome::Integer(-1) };
         let clock = self.clock().advanced_to(now_ms);
-        let (left_ms, unix_ms) = (clock.ms_until(deadline_ms), clock.to_unix_ms(deadline_ms));
+        let left_ms = clock.ms_until(deadline_ms);
+        let unix_ms = clock.expire_time_ms(deadline_ms, found.version);
         let seconds = |ms: u64| ms / 1000 + u64::from(ms % 1000 >= 500);
         let number = match format {
             DeadlineFormat::Seconds => seconds(left_ms),

@@ -137,7 +137,7 @@ impl Restore {
             }
             Record::Cluster(cluster) => {
                 self.begin(Stage::Header, Stage::Cluster)?;
-                self.store.time_offset(cluster.time_offset_ms());
+                self.store.time_offset(cluster.time_offset_ms(), cluster.time_offset_since());
                 self.cluster = cluster;
                 self.cluster.validate()
             }

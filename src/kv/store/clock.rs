@@ -19,6 +19,8 @@ pub(in crate::kv) struct Clock {
     pub(in crate::kv) log_ms: u64,
     /// The time of day minus log time.
     pub(in crate::kv) offset_ms: Option<i64>,
+    /// The index of the entry that first set the offset.
+    pub(in crate::kv) offset_since: Option<u64>,
 }
 
 impl Clock {
@@ -51,8 +53,15 @@ impl Clock {
         without_mark(deadline).saturating_sub(now_ms)
     }
 
+    /// What EXPIRETIME returns for a key of this version. Before there was an offset, log time
+    /// stood for the time of day, and a key from then keeps the deadline that its writer gave it.
+    pub(in crate::kv) fn expire_time_ms(self, deadline: u64, version: u64) -> u64 {
+        let is_older = self.offset_since.is_some_and(|since| version < since);
+        if is_older { without_mark(deadline) } else { self.to_unix_ms(deadline) }
+    }
+
     /// The deadline as a time of day.
-    pub(in crate::kv) fn to_unix_ms(self, deadline: u64) -> u64 {
+    fn to_unix_ms(self, deadline: u64) -> u64 {
         match is_time_of_day(deadline) {
             true => without_mark(deadline),
             false => clamp(deadline.saturating_add_signed(self.offset_ms.unwrap_or(0))),

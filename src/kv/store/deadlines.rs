@@ -55,7 +55,8 @@ impl Store {
     /// Steps the time of day. Before a step back, all keys that it has expired are removed, or they
     /// would exist again.
     pub(in crate::kv) fn set_time_offset(&mut self, entry: &mut EntryContext<'_>, offset_ms: i64) {
-        let clock = Clock { offset_ms: Some(offset_ms), ..self.clock };
+        let offset_since = self.clock.offset_since.or(Some(entry.index));
+        let clock = Clock { offset_ms: Some(offset_ms), offset_since, ..self.clock };
         while clock.unix_ms() < self.clock.unix_ms()
             && let Some((deadline, name)) = self.first_time_of_day()
             && self.clock.has_reached(*deadline)

@@ -42,13 +42,13 @@ impl Loader {
     /// Starts an empty store with the values from a snapshot's header.
     pub(in crate::kv) fn new(applied_index: u64, clock_ms: u64, horizon: u64) -> Loader {
         let tombstones = Tombstones::with_horizon(horizon);
-        let clock = Clock { log_ms: clock_ms, offset_ms: None };
+        let clock = Clock { log_ms: clock_ms, ..Clock::default() };
         Loader { applied_index, clock, tombstones, ..Loader::default() }
     }
 
     /// Sets the offset of the time of day. Must precede the pairs.
-    pub(in crate::kv) fn time_offset(&mut self, offset_ms: Option<i64>) {
-        self.clock.offset_ms = offset_ms;
+    pub(in crate::kv) fn time_offset(&mut self, offset_ms: Option<i64>, since: Option<u64>) {
+        (self.clock.offset_ms, self.clock.offset_since) = (offset_ms, since);
     }
 
     /// Validates and adds the next pair.

@@ -114,5 +114,7 @@ fn deadlines_from_before_the_first_offset_stay_in_log_time() {
     assert_eq!(server.query(Query::time()), Outcome::NO_TIME_OF_DAY);
     server.write(set_until("k", 1001));
     server.set_offset(9000);
-    assert_eq!(server.deadline("k"), [1000, 10_001]);
+    server.set_offset(9500);
+    assert_eq!(server.deadline("k"), [1000, 1001], "EXPIRETIME returns what the writer gave");
+    assert_eq!(round_trip(&server.machine), server.machine);
 }

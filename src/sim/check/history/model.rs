@@ -120,7 +120,10 @@ impl ReferenceModel {
                 let Some(due) = record.due else { return Outcome::Integer(-1) };
                 integer(match format {
                     DeadlineFormat::Milliseconds => self.timeline.ms_until(due, index),
-                    DeadlineFormat::UnixMilliseconds => self.timeline.unix_ms_of(due, index),
+                    DeadlineFormat::UnixMilliseconds => {
+                        let has_offset = self.timeline.has_time_of_day(record.version);
+                        self.timeline.unix_ms_of(due, if has_offset { index } else { 0 })
+                    }
                     _ => unreachable!("the workload never requests seconds"),
                 })
             }
