@@ -34,7 +34,7 @@
 //! |---|---|---|---|
 //! | [`LogClock::now`] | last timestamp + time since it was stored | lower | all of the below |
 //! | `running_estimate` | that + how late the entry arrived | lower, closer | the clock offset |
-//! | `own_estimate` | that + downtime by the wall clock | lower, unless that clock stepped | votes |
+//! | `own_estimate` | that + downtime by the wall clock | lower, unless it stepped | votes |
 //! | `next_timestamp` | that, limited by the voters' estimates | lower | new entries |
 //! | `read_time` | at least the leader's time at the read index | upper | TTL, TIME |
 //!

@@ -23,7 +23,7 @@ impl Server {
         self.record_directories();
         self.correct_time_of_day();
         while let Some((sequence, command)) = self.gateway.next_proposal() {
-            if self.raft.propose(command).is_err() {
+            if self.propose_write(command).is_err() {
                 break; // the backlog or the disk is full: the write stays at the head of the queue
             }
             self.gateway.proposed(sequence);
@@ -94,7 +94,7 @@ impl Server {
             if self.gateway.has_appended(from, request) {
                 continue;
             }
-            if self.raft.propose(command).is_err() {
+            if self.propose_write(command).is_err() {
                 return false;
             }
             self.gateway.appended(from, request);

@@ -15,8 +15,9 @@ use crate::gateway::message::GatewayMessage;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::{ReadClock, encoding};
 use crate::limits::TIME_OF_DAY_TOLERANCE_MS;
+use crate::raft::Refused;
 use crate::raft::log::Log;
-use crate::raft::types::{Index, Payload, Term, Timestamp};
+use crate::raft::types::{Command, EntryId, Index, Payload, Term, Timestamp};
 
 /// A server's wall clock, and what it knows of the replicated one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -108,13 +109,25 @@ impl Server {
             let unapplied = LoggedOffset::last_in(self.raft.log(), self.time_of_day.reported_index);
             self.time_of_day.logged = Some((term, unapplied));
         }
-        if let Some(offset_ms) = self.offset_due_ms()
-            && self.majority_can_write()
-            && let Ok(entry) = self.propose_control(&Control::SetTimeOffset(offset_ms))
-        {
-            let logged = LoggedOffset { index: entry.index, offset_ms };
-            self.time_of_day.logged = Some((term, Some(logged)));
+        if self.majority_can_write() {
+            let _retried_at_the_next_input = self.propose_offset_if_due();
         }
+    }
+
+    /// Proposes a client's write. A correction that was put off, because a majority of the disks
+    /// was full, goes first: the write may hold an absolute deadline.
+    pub(super) fn propose_write(&mut self, command: Command) -> Result<EntryId, Refused> {
+        self.propose_offset_if_due()?;
+        self.raft.propose(command)
+    }
+
+    fn propose_offset_if_due(&mut self) -> Result<(), Refused> {
+        if let Some(offset_ms) = self.offset_due_ms() {
+            let entry = self.propose_control(&Control::SetTimeOffset(offset_ms))?;
+            let logged = LoggedOffset { index: entry.index, offset_ms };
+            self.time_of_day.logged = Some((entry.term, Some(logged)));
+        }
+        Ok(())
     }
 
     /// The clock to execute queries with: [`read_time`](Self::read_time), and the leader's latest

@@ -18,7 +18,6 @@ use super::server::SharedServer;
 use crate::kv::cluster::Control;
 use crate::kv::encoding;
 use crate::limits::FOUNDING_DELAY_MS;
-use crate::raft::quorum::Membership;
 use crate::raft::types::{Index, Payload, ServerId};
 use crate::server::Server;
 use crate::storage::directory::{Conflicts, Identity, KnownPeers};
@@ -101,7 +100,7 @@ impl Founding {
         Standing {
             log: self.log_state(server),
             removed_at: server.removal_notice(peer).map(|notice| notice.committed),
-            voters: server.raft().membership().clone(),
+            voters: server.raft().membership().servers().collect(),
             began_empty: self.restored_at.is_none() && !self.initial_members.is_empty(),
         }
     }
@@ -139,7 +138,7 @@ impl Founding {
         }
     }
 
-    fn record(&self, conflicts: &mut Conflicts, peers: BTreeMap<ServerId, Membership>) {
+    fn record(&self, conflicts: &mut Conflicts, peers: BTreeMap<ServerId, BTreeSet<ServerId>>) {
         if peers != *conflicts.peers() {
             self.server.update(|server| server.set_suspended(!peers.is_empty()));
             if let Err(error) = conflicts.set(peers) {

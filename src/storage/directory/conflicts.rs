@@ -3,14 +3,13 @@
 //! The file exists only while there are such peers. Without it, the server could be restarted while
 //! they are unreachable, and found a second cluster after all.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
 use super::error::{DirectoryError, io_error};
 use super::fs::open_disk;
 use super::layout::{CONFLICTS, CONFLICTS_NEW};
-use crate::raft::quorum::Membership;
 use crate::raft::types::ServerId;
 use crate::storage::disk::replace::replace;
 use crate::storage::disk::{Disk, RealDisk};
@@ -19,7 +18,7 @@ use crate::storage::disk::{Disk, RealDisk};
 #[derive(Debug)]
 pub(crate) struct Conflicts {
     disk: RealDisk,
-    peers: BTreeMap<ServerId, Membership>,
+    peers: BTreeMap<ServerId, BTreeSet<ServerId>>,
 }
 
 impl Conflicts {
@@ -40,14 +39,14 @@ impl Conflicts {
         self.disk.path(CONFLICTS)
     }
 
-    pub(crate) fn peers(&self) -> &BTreeMap<ServerId, Membership> {
+    pub(crate) fn peers(&self) -> &BTreeMap<ServerId, BTreeSet<ServerId>> {
         &self.peers
     }
 
     /// Replaces the peers. They change in memory even if they cannot be written.
     pub(crate) fn set(
         &mut self,
-        peers: BTreeMap<ServerId, Membership>,
+        peers: BTreeMap<ServerId, BTreeSet<ServerId>>,
     ) -> Result<(), DirectoryError> {
         self.peers = peers;
         let written = if self.peers.is_empty() {

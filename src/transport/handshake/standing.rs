@@ -1,10 +1,11 @@
 //! What two servers with the same cluster id learn about each other's logs, even if one refuses the
 //! other.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::error::Refusal;
-use crate::raft::quorum::Membership;
 use crate::raft::types::{EntryId, ServerId};
 
 /// How far a server's log has come.
@@ -28,7 +29,7 @@ pub struct Standing {
     /// A committed entry at which the receiver is not a member.
     pub removed_at: Option<EntryId>,
     /// The latest membership in the sender's log.
-    pub voters: Membership,
+    pub voters: BTreeSet<ServerId>,
     /// Whether the sender is an initial member that was not restored from a backup.
     pub began_empty: bool,
 }

@@ -14,6 +14,8 @@
 //! | All agree, and without them the peer's voters have no majority | no |
 //! | All agree, and the peer's cluster may still have a majority | yes |
 
+use std::collections::BTreeSet;
+
 use crate::raft::quorum::Membership;
 use crate::raft::types::ServerId;
 use crate::transport::handshake::{LogState, Standing};
@@ -43,14 +45,14 @@ pub(super) enum Conflict<'a> {
     /// Found in a handshake. A peer that is too old to send its standing may well have a log.
     New { standing: Option<&'a Standing>, used_to_agree: bool },
     /// It has suspended this server. Its voters are unknown if it is too old to report them.
-    Recorded { voters: &'a Membership },
+    Recorded { voters: &'a BTreeSet<ServerId> },
 }
 
 /// The table above.
 pub(super) fn suspends(ours: Founder, conflict: Conflict) -> bool {
     let is_ours = |server| ours.initial_members.contains(&server);
     let lacks_our_backup = |peer: &Standing| {
-        let has_our_members = peer.voters.servers().eq(ours.initial_members.iter().copied());
+        let has_our_members = peer.voters.iter().eq(ours.initial_members);
         ours.is_restored && peer.began_empty && has_our_members
     };
     match (ours.stage, conflict) {
@@ -61,7 +63,8 @@ pub(super) fn suspends(ours: Founder, conflict: Conflict) -> bool {
         (Stage::Incomplete, _) => true,
         (Stage::Complete, Conflict::New { .. }) => false,
         (Stage::Complete, Conflict::Recorded { voters }) => {
-            voters.is_unknown() || voters.has_majority(|server| !is_ours(server))
+            voters.is_empty()
+                || Membership::new(voters.clone()).has_majority(|server| !is_ours(server))
         }
     }
 }
@@ -72,8 +75,8 @@ mod tests {
 
     const MEMBERS: [ServerId; 3] = [ServerId(1), ServerId(2), ServerId(3)];
 
-    fn voters(ids: &[u32]) -> Membership {
-        Membership::new(ids.iter().copied().map(ServerId))
+    fn voters(ids: &[u32]) -> BTreeSet<ServerId> {
+        ids.iter().copied().map(ServerId).collect()
     }
 
     fn peer(log: LogState, ids: &[u32], began_empty: bool) -> Standing {
@@ -113,6 +116,6 @@ mod tests {
         check(Conflict::Recorded { voters: &voters(&[2, 3, 4, 5]) }, [true, true, false]);
         check(Conflict::Recorded { voters: &voters(&[3, 4, 5]) }, [true, true, true]);
         check(Conflict::Recorded { voters: &voters(&[4, 5, 6]) }, [true, true, true]);
-        check(Conflict::Recorded { voters: &Membership::default() }, [true, true, true]);
+        check(Conflict::Recorded { voters: &BTreeSet::new() }, [true, true, true]);
     }
 }
