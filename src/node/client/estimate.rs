@@ -1,11 +1,13 @@
 //! Estimates the memory that a request takes when it is executed, so that it can be reserved first.
 //!
-//! A reply that only refers to stored values needs next to none. The exception is a value that the
-//! pipeline itself creates: in `SETRANGE k 0 x`, `GET k`, repeated, each reply keeps another copy
-//! of a possibly large value alive.
+//! A reply that only refers to stored values needs next to none, and is limited by the
+//! [read window](super::read_window) instead. The exception is a value that the pipeline itself
+//! creates: in `SETRANGE k 0 x`, `GET k`, repeated, each reply keeps another copy of a possibly
+//! large value alive.
 
+use super::read_window::{returns_old_value, values_max};
 use crate::config::Limits;
-use crate::kv::command::{Command, Operation, Query, SetReply, Write};
+use crate::kv::command::{Command, Operation, Query, Write};
 use crate::limits::{BACKUP_READ_BYTES_MAX, REPLY_BYTES_MAX};
 use crate::protocol::{AdminCommand, ClientRequest, Incoming, Introspection, Step};
 
@@ -56,26 +58,16 @@ impl Estimator {
     }
 
     fn command(&mut self, command: &Command) -> usize {
-        match command {
-            Command::GetAndDelete { .. }
-            | Command::GetAndExpire { .. }
-            | Command::Set { answer: SetReply::Old, .. } => self.returned_values(1),
-            _ => {
-                let bytes = command.allocation_bytes();
-                self.derived_values += usize::from(bytes > 0);
-                bytes
-            }
+        if returns_old_value(command) {
+            return self.returned_values(1);
         }
+        let bytes = command.allocation_bytes();
+        self.derived_values += usize::from(bytes > 0);
+        bytes
     }
 
     fn query(&mut self, query: &Query) -> usize {
-        let values = match query {
-            Query::Get { .. } | Query::GetVersioned { .. } => 1,
-            Query::GetMany { keys } => keys.len(),
-            Query::Range { pairs_max, .. } => *pairs_max,
-            _ => 0,
-        };
-        query.reply_bytes_max().saturating_add(self.returned_values(values))
+        query.reply_bytes_max().saturating_add(self.returned_values(values_max(query)))
     }
 
     /// The memory of the derived values that a reply with `values` values may keep alive.

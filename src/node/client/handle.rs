@@ -128,8 +128,8 @@ impl Client {
         if state.is_writing {
             return Flushed::Done; // that thread will see the new output
         }
-        if state.connection.wants_changes() && state.connection.reserve_for_changes() {
-            let page = changes.read(self.id);
+        if state.connection.wants_changes() {
+            let page = changes.read_if(self.id, |bytes| state.connection.may_grow(bytes));
             if page.is_err() {
                 log::warn!("closing client {}: it has fallen behind its feed", self.address);
             }

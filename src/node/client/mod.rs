@@ -17,6 +17,7 @@ mod handle;
 mod memory;
 mod output;
 mod poll_queue;
+mod read_window;
 mod registry;
 mod reply_queue;
 mod scripts;

@@ -78,6 +78,11 @@ impl Output {
         Output::new(&self.budget)
     }
 
+    /// The budget to which values are charged.
+    pub fn budget(&self) -> &MemoryBudget {
+        &self.budget
+    }
+
     /// The bytes to be sent. A value counts with its own length until all of it has been sent.
     pub fn unsent_bytes(&self) -> usize {
         self.buffer.len() - self.written + self.values_bytes

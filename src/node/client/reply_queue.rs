@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use super::memory::MemoryBudget;
 use super::output::Output;
+use super::read_window::ReadWindow;
 use crate::config::Limits;
 use crate::gateway::Slot;
 use crate::protocol::wire::Sink;
@@ -31,6 +32,7 @@ pub struct ReplyQueue {
     /// The sum of `Output::shared_bytes` in the places.
     places_shared_bytes: usize,
     output: Output,
+    window: ReadWindow,
     places_max: usize,
     places_bytes_max: usize,
     output_bytes_max: usize,
@@ -44,8 +46,17 @@ pub struct Place {
     pub bytes: usize,
     /// The request was merged into the one before it, and is answered with it.
     pub is_merged: bool,
+    /// The request counts against the [`ReadWindow`].
+    pub returns_values: bool,
     /// `None` until the reply is known.
     pub response: Option<Response>,
+}
+
+impl Place {
+    /// The place of a request that is not merged and returns no stored values.
+    pub fn new(protocol: Protocol, bytes: usize, response: Option<Response>) -> Place {
+        Place { protocol, bytes, is_merged: false, returns_values: false, response }
+    }
 }
 
 /// What is sent for a request.
@@ -67,6 +78,7 @@ impl ReplyQueue {
             places_bytes: 0,
             places_shared_bytes: 0,
             output: Output::new(budget),
+            window: ReadWindow::new(),
             places_max: limits.pipeline_commands,
             places_bytes_max: limits.pipeline_bytes,
             output_bytes_max: limits.unread_reply_bytes,
@@ -78,12 +90,16 @@ impl ReplyQueue {
         self.places.len() < self.places_max
             && self.places_bytes < self.places_bytes_max
             && self.output.unsent_bytes() <= self.output_bytes_max
+            && self.window.is_open(self.output.budget())
     }
 
     /// Adds the next request's place, and returns its slot.
     pub fn push(&mut self, place: Place) -> Slot {
         let slot = self.next_slot();
         self.places_bytes += place.bytes;
+        if place.returns_values {
+            self.window.begin_read();
+        }
         let is_answered = place.response.is_some();
         self.places.push_back(place);
         if is_answered {
@@ -197,11 +213,13 @@ impl ReplyQueue {
     }
 
     fn encode_ready(&mut self) {
-        while let Some(Place { protocol, bytes, response: Some(response), .. }) =
-            self.places.pop_front_if(|place| place.response.is_some())
+        while let Some(Place {
+            protocol, bytes, returns_values, response: Some(response), ..
+        }) = self.places.pop_front_if(|place| place.response.is_some())
         {
             self.first_slot += 1;
             self.places_bytes -= bytes;
+            let earlier_bytes = self.output.unsent_bytes();
             match response {
                 Response::Reply(reply) => protocol.encode_into(&reply, &mut self.output),
                 Response::Close(reason) => reason.encode_message(protocol, self.output.buffer()),
@@ -209,6 +227,9 @@ impl ReplyQueue {
                     self.places_shared_bytes -= encoded.shared_bytes();
                     self.output.append(*encoded);
                 }
+            }
+            if returns_values {
+                self.window.end_read(self.output.unsent_bytes() - earlier_bytes);
             }
         }
         if self.places.is_empty() {
@@ -227,7 +248,7 @@ mod tests {
     }
 
     fn reserve(queue: &mut ReplyQueue, is_merged: bool) -> Slot {
-        queue.push(Place { protocol: Protocol::UNKNOWN, bytes: 1, is_merged, response: None })
+        queue.push(Place { is_merged, ..Place::new(Protocol::UNKNOWN, 1, None) })
     }
 
     fn take_output(queue: &mut ReplyQueue) -> String {

@@ -8,8 +8,8 @@
 //! A change is kept about as long as its entry stays in the in-memory log, whose memory the value
 //! shares. There is also a limit in bytes.
 //!
-//! Everything that a subscriber is told comes from `read`, under one lock. That is why a report of
-//! its progress can never overtake a change.
+//! Everything that a subscriber is told comes from `read_if`, under one lock. That is why a report
+//! of its progress can never overtake a change.
 
 mod prefix_map;
 
@@ -56,6 +56,8 @@ pub struct Page {
     pub changes: Vec<Change>,
     /// There is nothing more to read until `append`, `reset` or `tick` returns this subscriber.
     pub is_caught_up: bool,
+    /// There are changes, but the subscriber has no memory for them. They remain to be read.
+    pub is_postponed: bool,
     /// With this page, the subscriber has read all of its changes before this log index.
     pub resume_from: u64,
     /// The subscriber has asked to be told `resume_from` periodically, and is due to be told.
@@ -225,9 +227,20 @@ impl ChangeBuffer {
         }
     }
 
-    /// Reads the subscriber's next changes. Never waits.
+    /// [`read_if`](Self::read_if) with unlimited memory.
+    #[cfg(test)]
     pub fn read(&self, client: ClientId) -> Result<Page, Gone> {
-        let mut page = self.state.lock().read(client)?;
+        self.read_if(client, |_| true)
+    }
+
+    /// Reads the subscriber's next changes, if it `has_memory` for their size in bytes. Its
+    /// progress and its end are reported either way. Never waits.
+    pub fn read_if(
+        &self,
+        client: ClientId,
+        has_memory: impl FnOnce(usize) -> bool,
+    ) -> Result<Page, Gone> {
+        let mut page = self.state.lock().read(client, has_memory)?;
         // Copy, or a slow client would keep whole log entries alive after their compaction.
         for Change { key, value, .. } in &mut page.changes {
             *key = Bytes::from(&key[..]);
@@ -274,9 +287,13 @@ impl State {
         }
     }
 
-    fn read(&mut self, client: ClientId) -> Result<Page, Gone> {
-        let mut page = self.read_changes(client)?;
-        page.end = self.unhealthy.filter(|_| page.is_caught_up);
+    fn read(
+        &mut self,
+        client: ClientId,
+        has_memory: impl FnOnce(usize) -> bool,
+    ) -> Result<Page, Gone> {
+        let mut page = self.read_changes(client, has_memory)?;
+        page.end = self.unhealthy.filter(|_| page.is_caught_up || page.is_postponed);
         let progress = self.subscribers.get_mut(&client).and_then(|it| it.progress.as_mut());
         if let Some(progress) = progress
             && (progress.due_at <= self.now_ticks || page.end.is_some())
@@ -290,7 +307,11 @@ impl State {
         Ok(page)
     }
 
-    fn read_changes(&mut self, client: ClientId) -> Result<Page, Gone> {
+    fn read_changes(
+        &mut self,
+        client: ClientId,
+        has_memory: impl FnOnce(usize) -> bool,
+    ) -> Result<Page, Gone> {
         let mut page = Page { is_caught_up: true, ..Page::default() };
         let Some(subscriber) = self.subscribers.get_mut(&client) else { return Ok(page) };
         let Subscriber { ref prefix, from, .. } = *subscriber;
@@ -304,24 +325,29 @@ impl State {
         let first = position.max(self.start);
         let skipped = usize::try_from(first - self.start).expect("a position is at most the end");
         let unread = (first..group.matches_end).zip(self.changes.range(skipped..));
-        let mut bytes = 0;
+        let (mut bytes, mut next_position) = (0, None);
         for (scanned, (position, change)) in unread.enumerate() {
             let is_wanted = change.index >= from && change.key.starts_with(prefix);
-            bytes += if is_wanted { weight(change) } else { 0 };
-            if scanned == SCANNED_MAX || bytes > READ_BYTES_MAX && !page.changes.is_empty() {
-                subscriber.position = Some(position);
-                return Ok(Page {
-                    is_caught_up: false,
-                    resume_from: from.max(change.index),
-                    ..page
-                });
+            let more_bytes = if is_wanted { weight(change) } else { 0 };
+            if scanned == SCANNED_MAX || bytes > 0 && bytes + more_bytes > READ_BYTES_MAX {
+                (page.is_caught_up, page.resume_from) = (false, from.max(change.index));
+                next_position = Some(position);
+                break;
             }
             if is_wanted {
                 page.changes.push(change.clone());
+                bytes += more_bytes;
             }
         }
-        subscriber.position = None;
-        group.caught_up.insert(client);
+        if let Some(Change { index, .. }) = page.changes.first()
+            && !has_memory(bytes)
+        {
+            return Ok(Page { is_postponed: true, resume_from: *index, ..Page::default() });
+        }
+        subscriber.position = next_position;
+        if page.is_caught_up {
+            group.caught_up.insert(client);
+        }
         Ok(page)
     }
 }

@@ -1,15 +1,16 @@
 //! The thread that enforces the [memory budget](crate::node::client::MemoryBudget) of the client
 //! connections: it gives freed memory to those that wait, and evicts stalled ones.
 //!
-//! A connection is evicted only while the budget is exhausted, and only if it is its client that
-//! makes no progress. The largest go first. Eviction closes the socket without an error reply,
-//! because some of the connection's requests may have been executed.
+//! A connection is evicted only if it is its client that makes no progress, other connections need
+//! memory, and the eviction helps them. The largest go first. Eviction closes the socket without an
+//! error reply, because some of the connection's requests may have been executed.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::node::client::{Client, Connection, Stall};
+use crate::gateway::ClientId;
+use crate::node::client::{Client, Connection, MemoryBudget, Stall};
 use crate::node::context::Node;
 use crate::node::shared::notifier::Wakeups;
 use crate::transport::socket::{has_input, send_nonblocking};
@@ -55,28 +56,44 @@ pub fn run(node: &Node, wakeups: &Wakeups) {
 fn grant_reservations(node: &Node) {
     let budget = node.clients.memory();
     // Only as many as wait now: a connection may be back in the queue at once.
-    for _ in 0..budget.waiting() {
-        match budget.next_waiter().and_then(|id| node.clients.get(id)) {
-            Some(client) if client.with_connection(Connection::grant_reservation) => client.wake(),
-            _ => return,
+    let serve = |next: fn(&MemoryBudget) -> Option<ClientId>,
+                 grant: fn(&mut Connection) -> bool| {
+        for _ in 0..budget.waiting() {
+            match next(budget).and_then(|id| node.clients.get(id)) {
+                Some(client) if client.with_connection(grant) => client.wake(),
+                _ => return,
+            }
         }
-    }
+    };
+    serve(MemoryBudget::next_waiter, Connection::grant_reservation);
+    serve(MemoryBudget::small_waiter, Connection::grant_free_reservation);
 }
 
-/// Samples all connections, and evicts as many as necessary. Returns whether it evicted any.
+/// Samples all connections, wakes those with an overdue request, and evicts as many as necessary.
+/// Returns whether it evicted any.
 fn evict_stalled(node: &Node, now: Instant, timeout: Duration) -> bool {
     let budget = node.clients.memory();
     let sample = |client: Arc<Client>| {
-        let stall = client.with_connection(|connection| connection.observe_stall(now))?;
+        let (stall, is_overdue) =
+            client.with_connection(|it| (it.observe_stall(now), it.is_overdue(now)));
+        if is_overdue {
+            client.wake();
+        }
+        let stall = stall?;
         (!stall.duration.is_zero()).then_some((client, stall))
     };
     let mut stalled: Vec<_> = node.clients.all().into_iter().filter_map(sample).collect();
     stalled.sort_by_key(|(_, stall)| Reverse(stall.bytes));
     let largest_bytes = stalled.first().map_or(0, |(_, stall)| stall.bytes);
     let evictions = budget.evictions();
+    let mut remaining_bytes: usize = stalled.iter().map(|(_, stall)| stall.bytes).sum();
     for (client, stall) in stalled {
-        if !budget.is_exhausted() || stall.bytes < largest_bytes / SIZE_RATIO_MAX {
-            break;
+        // Otherwise it is not stalled connections that the others wait for.
+        let helps = stall.bytes >= largest_bytes / SIZE_RATIO_MAX
+            && remaining_bytes >= budget.small_share_bytes() / 2;
+        remaining_bytes -= stall.bytes;
+        if !(helps || stall.has_overdraft) || !do_others_need_memory(budget, stall) {
+            continue;
         }
         let timeout = if stall.bytes >= largest_bytes / 2 { timeout } else { STALL_TIMEOUT };
         if stall.duration >= timeout && is_caused_by_client(node, &client, stall, now) {
@@ -85,6 +102,13 @@ fn evict_stalled(node: &Node, now: Instant, timeout: Duration) -> bool {
         }
     }
     budget.evictions() > evictions
+}
+
+/// Whether another connection waits, or the others alone exceed the budget. They can do so without
+/// waiting, because a single GET needs no reservation.
+fn do_others_need_memory(budget: &MemoryBudget, stall: Stall) -> bool {
+    budget.waiting() > usize::from(stall.is_waiting)
+        || budget.used_bytes().saturating_sub(stall.bytes) > budget.limit_bytes()
 }
 
 /// Checks the socket. On a busy server, a connection also stalls while it waits for its driver.

@@ -4,25 +4,35 @@
 
 use std::io::Write;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::client_driver;
 use crate::node::client::{Client, Flushed};
 use crate::node::context::Node;
 use crate::node::shared::notifier::Wakeups;
 
+/// A blocked write is woken only when a large part of the socket's buffer is free. Retrying this
+/// often shows the progress of a slow reader, which would otherwise be evicted as stalled.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
 /// The body of the thread. It ends when the connection closes or moves to the polling thread.
 pub fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
     let timeout = Duration::from_millis(node.config.limits.request_arrival_ms);
-    if client.socket.set_write_timeout(Some(timeout)).is_err() {
+    if client.socket.set_write_timeout(Some(timeout.min(RETRY_INTERVAL))).is_err() {
         return client.abort();
     }
+    let mut stalled_since = None;
     while wakeups.wait() {
-        match client.flush(&node.changes, &mut Vec::new(), |mut socket, bytes| socket.write(bytes))
-        {
+        let started = Instant::now();
+        let flushed =
+            client.flush(&node.changes, &mut Vec::new(), |mut socket, bytes| socket.write(bytes));
+        stalled_since = (flushed == Flushed::Stalled).then(|| stalled_since.unwrap_or(started));
+        match flushed {
             Flushed::Done => {}
-            Flushed::More => client.wake(),
-            Flushed::Stalled => client_driver::abort_stalled(client),
+            _ if stalled_since.is_some_and(|since| since.elapsed() >= timeout) => {
+                client_driver::abort_stalled(client);
+            }
+            Flushed::More | Flushed::Stalled => client.wake(),
         }
     }
 }

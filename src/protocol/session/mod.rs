@@ -198,6 +198,11 @@ impl Session {
         }
     }
 
+    /// The size of the transaction, and of the current request as far as its headers show.
+    pub(crate) fn announced_bytes(&self) -> usize {
+        self.parser.announced_bytes() + self.transaction.held_bytes()
+    }
+
     /// Whether the queued commands and watched keys take more than `small_bytes`.
     pub(crate) fn has_large_transaction(&self, small_bytes: usize) -> bool {
         self.transaction.held_bytes() > small_bytes

@@ -234,6 +234,14 @@ impl Parser {
         if held_bytes > small_bytes { peak_bytes } else { 0 }
     }
 
+    /// The size of the partly received request, up to the end of its current argument.
+    pub(crate) fn announced_bytes(&self) -> usize {
+        match &self.array {
+            Some(array) => array.held_bytes() + array.body_bytes().unwrap_or(0),
+            None => self.searched.saturating_sub(self.start),
+        }
+    }
+
     /// Ends the input: drops the buffered bytes and ignores later ones.
     pub fn stop(&mut self) {
         self.closed = true;

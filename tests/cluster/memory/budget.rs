@@ -1,6 +1,8 @@
 //! One budget bounds the memory of all connections together. Stalled clients are evicted, and
 //! clients that make progress are only slowed down. These tests read `/proc`.
 
+mod pressure;
+
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::thread;
@@ -24,10 +26,14 @@ struct Server {
 
 impl Server {
     fn start() -> Server {
+        Server::with_limits("request_deadline_ms = 60000")
+    }
+
+    fn with_limits(limits: &str) -> Server {
         let cluster = Cluster::prepare(1);
         // No other timeout may close a connection in the meantime.
-        let timeouts = "request_arrival_ms = 600000\nrequest_deadline_ms = 60000";
-        cluster.limit(&format!("client_memory_bytes = {BUDGET_BYTES}\n{timeouts}"));
+        let timeout = "request_arrival_ms = 600000";
+        cluster.limit(&format!("client_memory_bytes = {BUDGET_BYTES}\n{timeout}\n{limits}"));
         cluster.start_all();
         let (client, baseline_kib) = (open(&cluster), cluster.peak_memory_kib(1));
         Server { cluster, client, baseline_kib }

@@ -21,6 +21,8 @@ pub(super) struct Feed {
     start_slot: Slot,
     /// The change buffer may have something for this connection.
     has_changes: bool,
+    /// The last page was left in the change buffer for lack of memory.
+    is_postponed: bool,
     /// The client has shut down its sending side without QUIT, as `nc -N` does.
     is_half_closed: bool,
     /// Each LASTINDEX that is held back, with the index that it has read.
@@ -35,6 +37,7 @@ impl Feed {
             protocol,
             start_slot: Slot(request_slot.0 + 1),
             has_changes: true,
+            is_postponed: false,
             is_half_closed: false,
             held_replies: VecDeque::new(),
             end: None,
@@ -54,25 +57,32 @@ impl Connection {
     pub fn wants_changes(&self) -> bool {
         let is_ready = |feed: &Feed| {
             (self.phase == Phase::Open || feed.is_half_closed || !feed.held_replies.is_empty())
-                && feed.has_changes
+                && (feed.has_changes || feed.is_postponed && !self.memory.is_waiting())
                 && feed.end.is_none()
                 && self.replies.has_reached(feed.start_slot)
         };
         self.feed.as_ref().is_some_and(is_ready)
             && !self.is_closed()
             && self.unsent_bytes() <= UNSENT_BYTES_MAX
-            && !self.memory.is_waiting()
+    }
+
+    /// With its output sent, a postponed feed needs a smaller reservation than it is waiting for.
+    pub(super) fn retry_postponed_changes(&mut self) {
+        if let Some(feed) = &mut self.feed {
+            feed.has_changes |= feed.is_postponed && self.replies.unsent_bytes() == 0;
+        }
     }
 
     /// Takes what the driver has read. A client that has fallen too far behind, or whose server
     /// has, gets an error and is disconnected, so that it never misses a change unknowingly.
     pub fn push_changes(&mut self, page: Result<Page, Gone>) {
         let Some(feed) = &mut self.feed else { return };
-        let Page { changes, is_caught_up, resume_from, is_progress_due, end } = match page {
-            Ok(page) => page,
-            Err(gone) => return self.end_feed(format!("has fallen too far behind: {gone}")),
-        };
-        feed.has_changes = !is_caught_up;
+        let Page { changes, is_caught_up, is_postponed, resume_from, is_progress_due, end } =
+            match page {
+                Ok(page) => page,
+                Err(gone) => return self.end_feed(format!("has fallen too far behind: {gone}")),
+            };
+        (feed.has_changes, feed.is_postponed) = (!is_caught_up && !is_postponed, is_postponed);
         for change in changes {
             self.replies.push_unsolicited(feed.protocol, &Reply::Change(change));
         }
@@ -131,8 +141,7 @@ impl Connection {
             self.replies.complete(slot, error.clone());
         }
         feed.end = Some(error.clone());
-        let (protocol, response) = (feed.protocol, Some(Response::Reply(error)));
-        self.replies.push(Place { protocol, bytes: 0, is_merged: false, response });
+        self.replies.push(Place::new(feed.protocol, 0, Some(Response::Reply(error))));
         self.phase = Phase::Draining { then_linger: false };
     }
 }

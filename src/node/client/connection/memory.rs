@@ -9,10 +9,14 @@ use crate::config::Limits;
 use crate::gateway::ClientId;
 use crate::node::client::estimate::Estimator;
 use crate::node::client::memory::{Account, MemoryBudget};
-use crate::protocol::Incoming;
+use crate::protocol::{Incoming, Reply};
 
 /// A connection that holds no more than this, and has no unanswered request, never waits.
 const ALLOWANCE_BYTES: usize = 2 * 1024;
+
+/// A request or transaction up to this size reserves for one read at a time. Reserving the most
+/// that it might still grow to would make its connection large.
+const STEPWISE_BYTES_MAX: usize = 32 * 1024;
 
 /// The size of a read without a reservation while memory is scarce.
 const SCARCE_READ_BYTES: usize = 4 * 1024;
@@ -35,8 +39,10 @@ pub(super) struct Memory {
     paused: Option<Box<(Incoming, usize)>>,
     /// The buffer of a write that blocks.
     write_buffer_bytes: usize,
-    /// The most that one page of changes takes, apart from escapes.
-    page_bytes: usize,
+    /// When the waiting request is refused. The time runs while no replies are outstanding, because
+    /// until then it may be the client that delays the request.
+    refuse_at: Option<Instant>,
+    wait_max: Duration,
     /// Bytes received and sent since `stalled_since`.
     transferred_bytes: usize,
     /// When the connection was first seen waiting for its client, since it last made progress.
@@ -51,7 +57,9 @@ impl Memory {
             is_finishing: false,
             paused: None,
             write_buffer_bytes: 0,
-            page_bytes: limits.key_bytes + limits.value_bytes + SLACK_BYTES,
+            refuse_at: None,
+            // The rest is a margin, in which the refusal is noticed and sent.
+            wait_max: Duration::from_millis(limits.request_deadline_ms) / 5 * 4,
             transferred_bytes: 0,
             stalled_since: None,
         }
@@ -74,6 +82,8 @@ pub(super) enum Next {
     NeedsInput,
     /// The connection waits for a reservation.
     NeedsMemory,
+    /// A partly received request has waited too long, and its refusal ends the connection.
+    Closing,
 }
 
 /// A connection that holds memory and waits for its client.
@@ -85,11 +95,46 @@ pub struct Stall {
     pub duration: Duration,
     /// It waits for the client to read, and not to send.
     pub has_unread_replies: bool,
+    /// It also waits for a reservation.
+    pub is_waiting: bool,
+    /// It keeps other connections from getting the overdraft.
+    pub has_overdraft: bool,
 }
 
 impl Connection {
-    /// Parses the next request, as far as the budget allows.
-    pub(super) fn next_request(&mut self) -> Next {
+    /// Parses the next request, as far as the budget allows. Refuses one that has waited too long.
+    pub(super) fn next_request(&mut self, now: Instant) -> Next {
+        let next = self.admit_next();
+        if !matches!(next, Next::NeedsMemory) || !self.has_no_replies() {
+            self.memory.refuse_at = None;
+            return next;
+        }
+        self.memory.refuse_at.get_or_insert(now + self.memory.wait_max);
+        if self.is_overdue(now) { self.refuse_waiting_request() } else { next }
+    }
+
+    /// Whether a request has waited too long for memory. The driver must then call `advance`.
+    pub fn is_overdue(&self, now: Instant) -> bool {
+        self.memory.refuse_at.is_some_and(|at| at <= now)
+    }
+
+    fn refuse_waiting_request(&mut self) -> Next {
+        let refusal = Reply::busy(
+            "the memory for clients (limits.client_memory_bytes) is used up; nothing was executed, \
+             try again",
+        );
+        self.memory.refuse_at = None;
+        self.memory.account.stop_waiting();
+        let Some(paused) = self.memory.paused.take() else {
+            self.close_with(refusal);
+            return Next::Closing;
+        };
+        let (mut incoming, _) = *paused;
+        self.refuse_step(&mut incoming.step, refusal);
+        Next::Request(incoming)
+    }
+
+    fn admit_next(&mut self) -> Next {
         let (mut incoming, estimate) = match self.memory.paused.take() {
             Some(paused) => *paused,
             None if !self.may_parse() => return Next::NeedsMemory,
@@ -108,6 +153,10 @@ impl Connection {
             let reserved_bytes = self.memory.account.reserved_bytes();
             self.memory.is_finishing = self.session.has_large_transaction(ALLOWANCE_BYTES)
                 && self.session.peak_bytes(ALLOWANCE_BYTES) <= reserved_bytes;
+        }
+        if self.pipeline.refuses(&incoming.step) {
+            self.memory.account.stop_waiting();
+            return Next::Request(incoming);
         }
         if estimate > 0 && !self.may_grow(incoming.bytes + estimate) {
             self.memory.paused = Some(Box::new((incoming, estimate)));
@@ -138,18 +187,19 @@ impl Connection {
         if !self.session.has_partial_request() {
             return true;
         }
-        let peak_bytes = self.session.peak_bytes(ALLOWANCE_BYTES);
+        let is_stepwise = self.session.announced_bytes() <= STEPWISE_BYTES_MAX;
+        let peak_bytes = if is_stepwise { 0 } else { self.session.peak_bytes(ALLOWANCE_BYTES) };
         let is_covered = self.memory.is_finishing || peak_bytes == 0;
         if is_covered && self.has_room(0) {
             return true;
         }
-        let was_finishing = std::mem::replace(&mut self.memory.is_finishing, peak_bytes > 0);
-        let is_midway = was_finishing || self.session.has_large_transaction(SLACK_BYTES);
+        self.memory.is_finishing = peak_bytes > 0;
         self.reserve(peak_bytes.saturating_sub(self.session.held_bytes()))
-            || is_midway && self.memory.account.extend_overdraft()
+            || self.memory.is_finishing && self.memory.account.extend_overdraft()
     }
 
-    fn may_grow(&mut self, bytes: usize) -> bool {
+    /// Whether the connection may take `bytes` more now. If not, it waits for a reservation.
+    pub fn may_grow(&mut self, bytes: usize) -> bool {
         if self.memory.account.budget().is_plentiful(bytes) {
             self.memory.account.stop_waiting();
             return true;
@@ -170,22 +220,25 @@ impl Connection {
     }
 
     fn reserve(&mut self, bytes: usize) -> bool {
-        let held_bytes = self.held_bytes();
-        self.memory.account.hold(held_bytes);
-        self.memory.account.reserve(held_bytes + bytes + SLACK_BYTES, self.has_no_replies())
+        self.report_held();
+        self.memory.account.reserve(self.held_bytes() + bytes + SLACK_BYTES, self.has_no_replies())
+    }
+
+    fn report_held(&mut self) {
+        self.memory.account.hold(self.held_bytes(), self.replies.shared_bytes());
     }
 
     /// Ends a reservation that has served its purpose.
     pub fn release_reservation(&mut self) {
         if self.memory.account.reserved_bytes() > 0 && !self.memory.is_finishing {
-            self.memory.account.hold(self.held_bytes());
+            self.report_held();
             self.memory.account.release();
         }
     }
 
-    /// Whether a page of changes may be pulled now. If not, the connection waits.
-    pub fn reserve_for_changes(&mut self) -> bool {
-        self.may_grow(self.memory.page_bytes)
+    /// See [`Account::grant_if_free`]. The caller then wakes the driver.
+    pub fn grant_free_reservation(&mut self) -> bool {
+        self.memory.account.grant_if_free()
     }
 
     /// See [`Account::grant`]. The caller then wakes the driver.
@@ -215,17 +268,22 @@ impl Connection {
         // A feed goes on after the end of the input, and still needs reservations.
         if self.phase != Phase::Open && !self.has_feed() {
             self.session.discard_input();
-            (self.memory.paused, self.memory.is_finishing) = (None, false);
+            (self.memory.paused, self.memory.refuse_at) = (None, None);
+            self.memory.is_finishing = false;
             self.memory.account.stop_waiting();
             self.memory.account.release();
         }
-        self.memory.account.hold(self.held_bytes());
-        if self.memory.account.has_overdraft()
-            && self.has_no_replies()
-            && (self.memory.is_waiting() || !self.session.has_large_transaction(SLACK_BYTES))
-        {
+        self.report_held();
+        if self.memory.account.has_overdraft() && self.has_repaid_overdraft() {
             self.memory.account.end_overdraft();
         }
+    }
+
+    /// See [`Account::grant`]. A holder that waits lets go, or its own grant could never come.
+    fn has_repaid_overdraft(&self) -> bool {
+        let continues_transaction =
+            self.session.has_large_transaction(SLACK_BYTES) && !self.memory.is_waiting();
+        self.has_no_replies() && !continues_transaction
     }
 
     fn held_bytes(&self) -> usize {
@@ -253,6 +311,7 @@ impl Connection {
             (memory.stalled_since, memory.transferred_bytes) = (Some(now), 0);
         }
         let duration = now.saturating_duration_since(memory.stalled_since?);
-        Some(Stall { bytes, duration, has_unread_replies })
+        let (is_waiting, has_overdraft) = (memory.is_waiting(), memory.account.has_overdraft());
+        Some(Stall { bytes, duration, has_unread_replies, is_waiting, has_overdraft })
     }
 }

@@ -200,11 +200,14 @@ impl Connection {
             self.explain_partial_line();
             let timeout_ms = self.request_timeout.as_millis();
             let error = Reply::err(format!("the request did not arrive within {timeout_ms} ms"));
-            let response = Some(Response::Reply(error));
-            let protocol = Protocol::UNKNOWN;
-            self.replies.push(Place { protocol, bytes: 0, is_merged: false, response });
-            self.phase = Phase::Draining { then_linger: true };
+            self.close_with(error);
         }
+    }
+
+    /// Answers the request that has not been received in full. Nothing can be parsed after it.
+    fn close_with(&mut self, error: Reply) {
+        self.replies.push(Place::new(Protocol::UNKNOWN, 0, Some(Response::Reply(error))));
+        self.phase = Phase::Draining { then_linger: true };
     }
 
     /// The socket has failed. All replies are dropped.
@@ -318,6 +321,7 @@ impl Connection {
         }
         self.replies.consume(bytes);
         self.memory.count_transfer(bytes);
+        self.retry_postponed_changes();
         if self.phase == (Phase::Draining { then_linger: false }) && self.is_drained() {
             self.phase = Phase::Closed;
         }

@@ -10,6 +10,7 @@ use crate::gateway::{Request, Slot};
 use crate::kv::command::Query;
 use crate::limits::TICK_MS;
 use crate::node::client::coalesce::Unsubmitted;
+use crate::node::client::read_window::returns_values;
 use crate::node::client::reply_queue::{Place, Response};
 use crate::protocol::{ClientRequest, Incoming, Reply, Step};
 use crate::raft::types::Index;
@@ -46,14 +47,16 @@ impl Connection {
                 self.request_deadline = None; // the delay is ours, not the client's
                 break action;
             }
-            let incoming = match self.next_request() {
-                Next::Request(incoming) => Some(incoming),
+            let next = self.next_request(now);
+            if !matches!(next, Next::NeedsInput) {
+                self.request_deadline = None;
+            }
+            match next {
+                Next::Request(incoming) => self.route(incoming, &mut turn),
                 Next::NeedsInput => break self.read_more(now),
-                Next::NeedsMemory => None,
-            };
-            self.request_deadline = None;
-            let Some(incoming) = incoming else { break Action::Wait };
-            self.route(incoming, &mut turn);
+                Next::NeedsMemory => break Action::Wait,
+                Next::Closing => break Action::Continue,
+            }
         };
         self.session.reclaim_buffer(received);
         self.submit_last(&mut turn);
@@ -122,12 +125,15 @@ impl Connection {
 
     fn route(&mut self, incoming: Incoming, turn: &mut Turn<'_>) {
         let Incoming { step, protocol, bytes } = incoming;
-        let place = Place { protocol, bytes, is_merged: false, response: None };
+        let place = Place::new(protocol, bytes, None);
         self.requests_parsed += 1;
         match step {
             Step::Execute(request) => match self.refuse_request(&request) {
                 Some(refusal) => self.respond(Response::Reply(refusal), place, turn),
-                None => self.route_request(request, place, turn),
+                None => {
+                    let place = Place { returns_values: returns_values(&request), ..place };
+                    self.route_request(request, place, turn);
+                }
             },
             Step::Reply(reply) => self.respond(Response::Reply(reply), place, turn),
             Step::Close(reason) => {

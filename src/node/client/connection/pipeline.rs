@@ -18,7 +18,7 @@ use super::{Action, Command, Connection, Phase};
 use crate::gateway::{Answer, Slot};
 use crate::kv::command::{Watch, Write};
 use crate::limits::{REFUSED_PIPELINE_MS_MAX, REFUSED_PIPELINE_PAUSE_MS};
-use crate::protocol::{ClientRequest, Error, Refused, Reply};
+use crate::protocol::{ClientRequest, Error, Refused, Reply, Step};
 use crate::server::Exclusion;
 
 pub(super) const PAUSE: Duration = Duration::from_millis(REFUSED_PIPELINE_PAUSE_MS);
@@ -72,6 +72,11 @@ impl Pipeline {
         }
     }
 
+    /// Whether `step` is a request for data in a refused pipeline.
+    pub(super) fn refuses(&self, step: &Step) -> bool {
+        self.refusal.is_some() && !matches!(step, Step::Execute(ClientRequest::Introspect(_)))
+    }
+
     /// Whether a refused pipeline has ended since the last call.
     pub(super) fn take_end(&mut self) -> bool {
         std::mem::take(&mut self.has_ended)
@@ -103,7 +108,16 @@ impl Connection {
         Some(refusal)
     }
 
-    /// The same for a command that was parsed before the refusal was known.
+    /// Refuses a parsed request, and with it the rest of its pipeline.
+    pub(super) fn refuse_step(&mut self, step: &mut Step, refusal: Reply) {
+        self.pipeline.observe_reply(&refusal);
+        if let Step::Execute(request) = step {
+            self.refuse_request(request); // keeps the watches of an EXEC
+            *step = Step::Reply(refusal);
+        }
+    }
+
+    /// The reply to a command that was parsed before the refusal of its pipeline was known.
     pub(super) fn refuse_command(&self, command: &Command) -> Option<Reply> {
         let refusal = self.pipeline.refusal.as_ref()?;
         (!matches!(command, Command::Introspect(_))).then(|| Reply::from(refusal.clone()))

@@ -1,10 +1,11 @@
 //! One connection's part of the budget.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::waiters::{Ticket, Waiters};
-use super::{MemoryBudget, SMALL_RESERVATION_BYTES};
+use super::{MemoryBudget, SMALL_CONNECTION_BYTES};
 use crate::gateway::ClientId;
 
 /// Charges are rounded down to a multiple of this, so ordinary requests write to no shared counter.
@@ -17,7 +18,11 @@ pub struct Account {
     client: ClientId,
     held_bytes: usize,
     reserved_bytes: usize,
+    /// The values in its replies. They are charged on their own, but can make the connection large.
+    shared_bytes: usize,
     charged_bytes: usize,
+    /// `charged_bytes` if the connection is small, and otherwise 0.
+    small_bytes: usize,
     /// While the connection waits: its place in the queue, and the reservation that it wants.
     wanted: Option<(Ticket, usize)>,
     has_overdraft: bool,
@@ -31,7 +36,9 @@ impl Account {
             client,
             held_bytes: 0,
             reserved_bytes: 0,
+            shared_bytes: 0,
             charged_bytes: 0,
+            small_bytes: 0,
             wanted: None,
             has_overdraft: false,
         }
@@ -52,9 +59,9 @@ impl Account {
         self.wanted.is_some()
     }
 
-    /// Reports what the connection holds.
-    pub fn hold(&mut self, bytes: usize) {
-        self.held_bytes = bytes;
+    /// Reports what the connection holds: memory of its own, and values that others may share.
+    pub fn hold(&mut self, bytes: usize, shared_bytes: usize) {
+        (self.held_bytes, self.shared_bytes) = (bytes, shared_bytes);
         self.charge();
     }
 
@@ -65,11 +72,11 @@ impl Account {
         self.release();
         let budget = Arc::clone(&self.budget);
         let mut waiters = budget.waiters.lock();
-        let bytes = total_bytes.saturating_sub(self.charged_bytes);
-        if (bytes <= SMALL_RESERVATION_BYTES || waiters.len() == 0) && budget.fits(bytes) {
+        if (self.is_small(total_bytes) || waiters.len() == 0) && self.fits(total_bytes) {
             self.accept(total_bytes, &mut waiters);
             return true;
         }
+        let bytes = total_bytes + self.shared_bytes;
         let ticket = waiters.insert(self.wanted.map(|(ticket, _)| ticket), self.client, bytes);
         if is_new && self.wanted.is_none() {
             waiters.add_newcomer(ticket);
@@ -81,13 +88,36 @@ impl Account {
         false
     }
 
+    /// Makes the reservation that the connection waits for, if it fits. Takes no turn.
+    pub fn grant_if_free(&mut self) -> bool {
+        let Some((_, total_bytes)) = self.wanted else { return true };
+        let budget = Arc::clone(&self.budget);
+        let mut waiters = budget.waiters.lock();
+        let fits = self.fits(total_bytes);
+        if fits {
+            self.accept(total_bytes, &mut waiters);
+        }
+        fits
+    }
+
     /// Makes the reservation that the connection waits for, if necessary as the overdraft. Returns
     /// `false` if the connection must keep waiting.
+    ///
+    /// The lifetime of the overdraft:
+    ///
+    /// 1. It begins here, if the reservation does not fit and no connection has the overdraft.
+    /// 2. Its holder does not wait for the rest of a large request or transaction
+    ///    ([`extend_overdraft`](Self::extend_overdraft)). For anything else it waits like others.
+    /// 3. It ends when the holder has no reservation, and has given back what it took: its replies
+    ///    are sent, and its transaction is over ([`end_overdraft`](Self::end_overdraft)).
+    ///
+    /// If it ended sooner, it would pass from one connection to the next, each leaving more memory
+    /// held. A holder that stalls is evicted.
     pub fn grant(&mut self) -> bool {
         let Some((_, total_bytes)) = self.wanted else { return true };
         let budget = Arc::clone(&self.budget);
         let mut waiters = budget.waiters.lock();
-        if !budget.fits(total_bytes.saturating_sub(self.charged_bytes)) {
+        if !self.fits(total_bytes) {
             if budget.is_overdrawn.swap(true, Relaxed) {
                 return false;
             }
@@ -98,8 +128,7 @@ impl Account {
         true
     }
 
-    /// Makes the reservation that the connection waits for, if it has the overdraft. Otherwise the
-    /// overdraft could pass from one connection to the next, each leaving more memory held.
+    /// Makes the reservation that the connection waits for, if it has the overdraft.
     pub fn extend_overdraft(&mut self) -> bool {
         let Some((_, total_bytes)) = self.wanted.filter(|_| self.has_overdraft) else {
             return false;
@@ -136,6 +165,19 @@ impl Account {
         }
     }
 
+    fn is_small(&self, own_bytes: usize) -> bool {
+        own_bytes + self.shared_bytes < SMALL_CONNECTION_BYTES
+    }
+
+    fn fits(&self, total_bytes: usize) -> bool {
+        let bytes = total_bytes.saturating_sub(self.charged_bytes);
+        if self.is_small(total_bytes) {
+            self.budget.fits_small(bytes)
+        } else {
+            self.budget.fits_large(bytes)
+        }
+    }
+
     fn accept(&mut self, total_bytes: usize, waiters: &mut Waiters) {
         self.reserved_bytes = total_bytes;
         self.charge();
@@ -152,11 +194,17 @@ impl Account {
     fn charge(&mut self) {
         let bytes = self.held_bytes.max(self.reserved_bytes);
         let bytes = bytes - bytes % CHARGE_UNIT_BYTES;
-        if bytes != self.charged_bytes {
-            // Atomic addition wraps, so this also subtracts.
-            self.budget.used_bytes.fetch_add(bytes.wrapping_sub(self.charged_bytes), Relaxed);
-            self.charged_bytes = bytes;
-        }
+        let small_bytes = if self.is_small(bytes) { bytes } else { 0 };
+        replace_charge(&self.budget.used_bytes, &mut self.charged_bytes, bytes);
+        replace_charge(&self.budget.small_bytes, &mut self.small_bytes, small_bytes);
+    }
+}
+
+fn replace_charge(total: &AtomicUsize, charged_bytes: &mut usize, bytes: usize) {
+    if bytes != *charged_bytes {
+        // Atomic addition wraps, so this also subtracts.
+        total.fetch_add(bytes.wrapping_sub(*charged_bytes), Relaxed);
+        *charged_bytes = bytes;
     }
 }
 

@@ -7,12 +7,16 @@
 //! - Beyond that, a connection reserves memory before it grows, and waits if there is none. A
 //!   reservation covers the whole request or transaction, so a connection that has one can finish
 //!   without waiting again. Small requests, one at a time, need no reservation.
+//! - An eighth of the budget is the *small share*, for connections that need little. It is counted
+//!   separately, so it stays available when large connections have exceeded the budget.
 //! - The budget may be held by connections that all wait for more. One connection at a time may
-//!   therefore exceed it (the *overdraft*), until it has sent its replies.
+//!   therefore exceed it (the *overdraft*; see [`Account::grant`] for how long).
+//! - Stored values in replies are charged when they arrive, without a reservation. The
+//!   [read window](super::read_window) limits how many arrive at once.
 //! - The thread `client-memory` serves the waiting connections, and evicts those that hold memory
 //!   without making progress.
 //!
-//! A lack of memory never refuses a request. It delays the request, or closes the connection.
+//! A request that gets no memory before its deadline is refused.
 
 mod account;
 #[cfg(test)]
@@ -33,14 +37,17 @@ use crate::gateway::ClientId;
 use crate::kv::command::Bytes;
 use crate::node::shared::notifier::Notifier;
 
-/// A reservation up to this size overtakes larger ones, and may use the last eighth of the budget.
-const SMALL_RESERVATION_BYTES: usize = 512 * 1024;
+/// A connection is small if its reservation and the values in its replies are below this size. That
+/// includes the estimate for a PREFIX without a limit.
+const SMALL_CONNECTION_BYTES: usize = 1024 * 1024;
 
 /// The memory of all client connections.
 pub struct MemoryBudget {
     limit_bytes: usize,
     used_bytes: AtomicUsize,
-    /// Locked after a connection, never before one.
+    /// The part of `used_bytes` that is charged to small connections.
+    small_bytes: AtomicUsize,
+    /// Locked after a connection and the change buffer, never before them.
     waiters: Mutex<Waiters>,
     /// The length of `waiters`, for reading without the lock.
     waiting: AtomicUsize,
@@ -59,6 +66,7 @@ impl MemoryBudget {
         Arc::new(MemoryBudget {
             limit_bytes,
             used_bytes: AtomicUsize::new(0),
+            small_bytes: AtomicUsize::new(0),
             waiters: Mutex::default(),
             waiting: AtomicUsize::new(0),
             is_overdrawn: AtomicBool::new(false),
@@ -77,6 +85,11 @@ impl MemoryBudget {
     /// The size of the budget.
     pub fn limit_bytes(&self) -> usize {
         self.limit_bytes
+    }
+
+    /// The part of the budget that large connections cannot reserve.
+    pub fn small_share_bytes(&self) -> usize {
+        self.limit_bytes / 8
     }
 
     /// What the connections hold or have reserved.
@@ -109,6 +122,12 @@ impl MemoryBudget {
         self.waiters.lock().next()
     }
 
+    /// The connection that waits for the least, if it is small. It need not wait for its turn.
+    pub fn small_waiter(&self) -> Option<ClientId> {
+        let (client, bytes) = self.waiters.lock().smallest()?;
+        (bytes <= SMALL_CONNECTION_BYTES).then_some(client)
+    }
+
     /// Records that a connection was closed to free its memory.
     pub fn count_eviction(&self) {
         self.evictions.fetch_add(1, Relaxed);
@@ -132,9 +151,13 @@ impl MemoryBudget {
         ChargedValue { budget: Arc::clone(self), key }
     }
 
-    fn fits(&self, bytes: usize) -> bool {
-        let kept_free = if bytes <= SMALL_RESERVATION_BYTES { 0 } else { self.limit_bytes / 8 };
-        self.used_bytes().saturating_add(bytes) <= self.limit_bytes - kept_free
+    fn fits_large(&self, bytes: usize) -> bool {
+        self.used_bytes().saturating_add(bytes) <= self.limit_bytes - self.small_share_bytes()
+    }
+
+    fn fits_small(&self, bytes: usize) -> bool {
+        self.small_bytes.load(Relaxed) + bytes <= self.small_share_bytes()
+            || self.used_bytes() + bytes <= self.limit_bytes
     }
 }
 

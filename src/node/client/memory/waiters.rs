@@ -62,17 +62,22 @@ impl Waiters {
         }
     }
 
+    /// The connection that needs the least, and its need rounded up to a power of two.
+    pub fn smallest(&self) -> Option<(ClientId, usize)> {
+        self.by_age.get(&self.by_size.first()?.1.0).copied()
+    }
+
     /// The connection whose turn it is.
     pub fn next(&self) -> Option<ClientId> {
         let waiter = match self.turn {
-            Turn::Smallest => self.by_age.get(&self.by_size.first()?.1.0),
-            Turn::Oldest => self.by_age.values().next(),
+            Turn::Smallest => self.smallest(),
+            Turn::Oldest => self.by_age.values().next().copied(),
             Turn::Newest => match self.newcomers.last() {
-                Some(ticket) => self.by_age.get(ticket),
-                None => self.by_age.values().next(),
+                Some(ticket) => self.by_age.get(ticket).copied(),
+                None => self.by_age.values().next().copied(),
             },
         };
-        waiter.map(|(client, _)| *client)
+        waiter.map(|(client, _)| client)
     }
 
     /// A waiter has got its reservation.
