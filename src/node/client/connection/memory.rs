@@ -190,7 +190,7 @@ impl Connection {
         let is_stepwise = self.session.announced_bytes() <= STEPWISE_BYTES_MAX;
         let peak_bytes = if is_stepwise { 0 } else { self.session.peak_bytes(ALLOWANCE_BYTES) };
         let is_covered = self.memory.is_finishing || peak_bytes == 0;
-        if is_covered && self.has_room(0) {
+        if is_covered && self.fits(0) {
             return true;
         }
         self.memory.is_finishing = peak_bytes > 0;
@@ -204,19 +204,19 @@ impl Connection {
             self.memory.account.stop_waiting();
             return true;
         }
-        self.has_room(bytes) || self.reserve(bytes)
+        self.fits(bytes) || self.reserve(bytes)
     }
 
     /// Whether `bytes` more are within the reservation or the allowance.
-    fn has_room(&mut self, bytes: usize) -> bool {
+    fn fits(&mut self, bytes: usize) -> bool {
         let total_bytes = self.held_bytes() + bytes;
         let is_small = total_bytes + self.replies.shared_bytes() <= ALLOWANCE_BYTES;
-        let has_room = total_bytes < self.memory.account.reserved_bytes()
+        let fits = total_bytes < self.memory.account.reserved_bytes()
             || is_small && self.replies.is_answered();
-        if has_room {
+        if fits {
             self.memory.account.stop_waiting();
         }
-        has_room
+        fits
     }
 
     fn reserve(&mut self, bytes: usize) -> bool {
