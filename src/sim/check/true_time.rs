@@ -91,13 +91,18 @@ impl TrueTimeChecker {
         if self.restarted_at(host, id).is_some() {
             return;
         }
+        // A step that misled this start misleads the next one too, until a new entry is durable.
+        let durable = raft.durable().index();
+        let is_disk_unchanged =
+            self.starts[usize::from(host)].is_some_and(|(_, last)| durable <= last.index);
+        let was_misled = self.recovered[usize::from(host)].is_some_and(|it| it.has_stepped_forward);
         let record = &mut self.records[usize::from(host)];
         *record = Some(Record {
             at: now,
             last: record.map(|it| it.last).filter(|(it, _)| *it == id).unwrap_or((id, now)),
             is_durable: raft.durable().index() == id.index,
             error_ms,
-            has_stepped_forward: false,
+            has_stepped_forward: was_misled && is_disk_unchanged,
             has_stepped_back: false,
         });
     }

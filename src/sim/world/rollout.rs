@@ -2,8 +2,10 @@
 //!
 //! In most runs every server supports the latest cluster version. In the others, each start is
 //! with the old binary or the new one at random, so servers are upgraded and rolled back, until a
-//! leader raises the version. No handshake keeps an old server out here, which leaves the server's
-//! own rules as the only protection.
+//! leader raises the version. Where the membership changes, one host instead keeps the old binary,
+//! so that the version rises when it is removed, and it is too old when it is added again. No
+//! handshake keeps an old server out here, which leaves the server's own rules as the only
+//! protection.
 
 use super::World;
 use super::queue::Event;
@@ -16,7 +18,7 @@ use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Random, ensure, host_of, 
 use crate::sim::nemesis::CrashKind;
 use crate::sim::plan::Plan;
 
-/// How long the operator takes to upgrade a server that the cluster has left behind.
+/// How long the operator takes to upgrade a member that the cluster has left behind.
 const UPGRADE_AFTER_TICKS: u32 = 20;
 
 /// The binaries of a run.
@@ -25,6 +27,8 @@ pub(super) struct Rollout {
     random: Random,
     /// Whether a host may still start the old binary.
     is_under_way: bool,
+    /// The only host that does so, always.
+    last_to_upgrade: Option<usize>,
     is_raised: bool,
     hosts: [Binary; HOSTS_MAX],
 }
@@ -42,13 +46,25 @@ struct Binary {
 impl Rollout {
     pub(super) fn new(plan: &Plan) -> Rollout {
         let mut random = Random::stream(plan.seed, stream::ROLLOUT);
-        let is_under_way = random.chance(2_000) && !plan.faults.is_empty();
-        Rollout { random, is_under_way, is_raised: false, hosts: Default::default() }
+        let is_under_way = random.chance(if plan.members.may_change() { 3_500 } else { 2_000 })
+            && !plan.faults.is_empty();
+        let last_to_upgrade = plan.members.may_change().then(|| random.position(plan.servers));
+        Rollout {
+            random,
+            is_under_way,
+            last_to_upgrade,
+            is_raised: false,
+            hosts: Default::default(),
+        }
     }
 
     /// Chooses the binary for a process that is starting.
     pub(super) fn start(&mut self, host: HostId) -> ClusterVersion {
-        let is_old = self.is_under_way && self.random.chance(3_000);
+        let is_old = self.is_under_way
+            && match self.last_to_upgrade {
+                Some(last) => last == usize::from(host),
+                None => self.random.chance(3_000),
+            };
         let version = if is_old { ClusterVersion::V1 } else { ClusterVersion::LATEST };
         let binary = &mut self.hosts[usize::from(host)];
         let was_ever_new = binary.was_ever_new || !is_old;
@@ -116,12 +132,19 @@ impl World {
         )
     }
 
-    /// Restarts an old server with the new binary, some time after the version has risen. Returns
-    /// whether it has stopped the server.
+    /// Restarts an old server with the new binary, some time after a server that requires the new
+    /// version has counted it as a member. Returns whether it has stopped the server.
     pub(super) fn upgrade_if_left_behind(&mut self, host: HostId) -> bool {
+        if self.rollout.binary(host).version > ClusterVersion::V1 {
+            return false;
+        }
+        let is_needed = self.hosts.iter().flat_map(|it| &it.process).any(|process| {
+            let (raft, id) = (process.server.raft(), id_of(host));
+            process.server.required_version() > ClusterVersion::V1
+                && (raft.membership().contains(id) || raft.learner() == Some(id))
+        });
         let binary = &mut self.rollout.hosts[usize::from(host)];
-        binary.ticks_left_behind +=
-            u32::from(self.rollout.is_raised && binary.version == ClusterVersion::V1);
+        binary.ticks_left_behind += u32::from(is_needed);
         let is_due = binary.ticks_left_behind > UPGRADE_AFTER_TICKS;
         if is_due {
             self.trace(|| format!("{} is upgraded", id_of(host)));
