@@ -15,7 +15,7 @@
 //! | `log_has_version` | in this server's log, committed or not | append entries that need it |
 //! | `cluster().version()` | applied here | execute entries and reads |
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Server;
 use crate::kv::cluster::{ClusterState, ClusterVersion, Control};
@@ -31,8 +31,9 @@ pub(super) struct Versions {
     supported: ClusterVersion,
     /// The highest in any entry or snapshot that this server has seen.
     required: ClusterVersion,
-    /// The last entry seen that raises the version to `required`.
-    raised_by: Option<EntryId>,
+    /// The entries seen that raise the version to `required`. Several leaders may each have
+    /// appended one, and any of them may be in this server's log.
+    raised_by: BTreeSet<EntryId>,
     /// The highest that each peer supported in its last handshake.
     peers: BTreeMap<ServerId, ClusterVersion>,
 }
@@ -44,9 +45,16 @@ impl Versions {
                 && let Some(Control::RaiseVersion(version)) = encoding::decode_control(&command.0)
                 && (self.required..=ClusterVersion::LATEST).contains(&version)
             {
-                (self.required, self.raised_by) = (version, Some(entry.id));
+                self.observe_raise(version, entry.id);
             }
         }
+    }
+
+    fn observe_raise(&mut self, version: ClusterVersion, entry: EntryId) {
+        if version > self.required {
+            (self.required, self.raised_by) = (version, BTreeSet::new());
+        }
+        self.raised_by.insert(entry);
     }
 }
 
@@ -99,9 +107,9 @@ impl Server {
 
     /// Whether an entry that is appended now will execute at `version` or a higher one.
     pub fn log_has_version(&self, version: ClusterVersion) -> bool {
-        let is_in_log = |entry: EntryId| self.raft.log().contains(entry);
+        let is_in_log = |entry: &EntryId| self.raft.log().contains(*entry);
         self.cluster.version() >= version
-            || self.versions.required >= version && self.versions.raised_by.is_some_and(is_in_log)
+            || self.versions.required >= version && self.versions.raised_by.iter().any(is_in_log)
     }
 
     /// On the leader, appends a control entry. Check `log_has_version` first.
@@ -114,6 +122,7 @@ impl Server {
         if self.cluster.version() < self.versions.supported
             && let Message::AppendEntries(request) = message
         {
+            self.versions.raised_by.retain(|entry| self.raft.log().contains(*entry));
             self.versions.observe_entries(&request.entries);
         }
     }
@@ -130,7 +139,7 @@ impl Server {
             && self.majority_can_write()
             && let Ok(entry) = self.propose_control(&Control::RaiseVersion(version))
         {
-            (self.versions.required, self.versions.raised_by) = (version, Some(entry));
+            self.versions.observe_raise(version, entry);
         }
     }
 

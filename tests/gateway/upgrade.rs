@@ -2,12 +2,16 @@
 
 use raft_server::kv::cluster::{ClusterVersion, Control};
 use raft_server::kv::{StateMachine, encoding, snapshot};
-use raft_server::raft::message::{AppendEntriesReply, HeartbeatSeq, Message};
-use raft_server::raft::types::{Index, Payload, ServerId};
+use raft_server::raft::message::{AppendEntries, AppendEntriesReply, HeartbeatSeq, Message};
+use raft_server::raft::types::{
+    Command, Entry, EntryId, Index, Payload, ServerId, Term, Timestamp,
+};
 use raft_server::raft::{ConnectionId, Recovered};
 use raft_server::server::{Messages, Server};
 
-use crate::support::{LEADER, NEXT_LEADER, US, drain, leader_of_three, server_with, single_leader};
+use crate::support::{
+    LEADER, NEXT_LEADER, US, drain, follower_of_three, leader_of_three, server_with, single_leader,
+};
 
 const V1: ClusterVersion = ClusterVersion::V1;
 const V2: ClusterVersion = ClusterVersion::V2;
@@ -115,6 +119,24 @@ fn a_restarted_server_requires_the_version_before_it_has_applied_its_log() {
         drain(&mut restarted, &mut machine);
     }
     assert_eq!(raises(&restarted), 1, "the entry is not appended again");
+}
+
+/// The second entry arrives in a request that fails the consistency check.
+#[test]
+fn a_raise_that_is_not_stored_does_not_hide_the_one_in_the_log() {
+    let mut follower = follower_of_three();
+    follower.support_version(V2);
+    for (term, prev) in [(1, EntryId::ZERO), (2, EntryId::new(Term(2), Index(5)))] {
+        let payload =
+            Payload::Command(Command(encoding::encode_control(&Control::RaiseVersion(V2))));
+        let id = EntryId::new(Term(term), prev.index.next());
+        let entries = vec![Entry { id, stamp: Timestamp(1), payload }];
+        let (term, leader_commit, round) = (id.term, Index::ZERO, HeartbeatSeq(0));
+        let request = AppendEntries { term, prev, leader_commit, round, entries };
+        let raft = vec![Message::AppendEntries(request)];
+        follower.step(LEADER, Messages { raft, gateway: Vec::new() });
+        assert!(follower.log_has_version(V2), "in term {term}");
+    }
 }
 
 #[test]
