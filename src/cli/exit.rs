@@ -44,6 +44,7 @@ Exit codes:
    7  disk error: a write or sync failed
    8  disk full: not enough space to start
   10  refused, not executed: try again
+  11  reserved: no command returns it
   12  not found, or the condition is false";
 
 /// A one-line error message and its exit code.

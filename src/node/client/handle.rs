@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::thread;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
@@ -36,6 +37,8 @@ struct State {
     driver: Driver,
     /// A thread is writing output to the socket, outside the lock.
     is_writing: bool,
+    /// Since when every write has found the socket full, whichever thread tried.
+    stalled_since: Option<Instant>,
 }
 
 /// The threads that serve the socket.
@@ -68,7 +71,12 @@ impl Client {
         let ip = address.ip().to_canonical();
         let is_local =
             ip.is_loopback() || socket.local_addr().is_ok_and(|it| it.ip().to_canonical() == ip);
-        let state = Mutex::new(State { connection, driver: Driver::None, is_writing: false });
+        let state = Mutex::new(State {
+            connection,
+            driver: Driver::None,
+            is_writing: false,
+            stalled_since: None,
+        });
         Client { id, address, is_local, socket, state }
     }
 
@@ -154,6 +162,11 @@ impl Client {
         self.finish_write(write(&self.socket, buffer))
     }
 
+    /// For how long the socket has accepted no output.
+    pub fn stalled_for(&self) -> Duration {
+        self.state.lock().stalled_since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
     fn finish_write(&self, written: io::Result<usize>) -> Flushed {
         let mut state = self.state.lock();
         state.is_writing = false;
@@ -170,8 +183,11 @@ impl Client {
         connection.set_write_buffer_bytes(0);
         connection.charge_memory();
         if is_stalled {
+            state.stalled_since.get_or_insert_with(Instant::now);
             return Flushed::Stalled;
         }
+        state.stalled_since = None;
+        let connection = &state.connection;
         if connection.is_closed() {
             self.shut_down_socket();
             return Flushed::More;
@@ -237,7 +253,7 @@ pub fn wake_all<'a>(clients: impl IntoIterator<Item = &'a Client>) {
     let mut poller = None;
     for client in clients {
         let mut state = client.state.lock();
-        let State { connection, driver, is_writing } = &mut *state;
+        let State { connection, driver, is_writing, .. } = &mut *state;
         match driver {
             Driver::Blocking { reader, writer } => {
                 let reader = connection.is_waiting().then(|| reader.clone());

@@ -4,7 +4,7 @@
 
 use std::io::Write;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::client_driver;
 use crate::node::client::{Client, Flushed};
@@ -21,15 +21,12 @@ pub fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
     if client.socket.set_write_timeout(Some(timeout.min(RETRY_INTERVAL))).is_err() {
         return client.abort();
     }
-    let mut stalled_since = None;
     while wakeups.wait() {
-        let started = Instant::now();
         let flushed =
             client.flush(&node.changes, &mut Vec::new(), |mut socket, bytes| socket.write(bytes));
-        stalled_since = (flushed == Flushed::Stalled).then(|| stalled_since.unwrap_or(started));
         match flushed {
             Flushed::Done => {}
-            _ if stalled_since.is_some_and(|since| since.elapsed() >= timeout) => {
+            Flushed::Stalled if client.stalled_for() >= timeout => {
                 client_driver::abort_stalled(client);
             }
             Flushed::More | Flushed::Stalled => client.wake(),
