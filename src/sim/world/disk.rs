@@ -3,6 +3,7 @@
 use super::CLUSTER;
 use super::files::{Directory, OpenFile};
 use super::snapshotter::Snapshotter;
+use super::stale_bytes::check_stale_batch_is_ignored;
 use crate::kv::StateMachine;
 use crate::raft::Recovered;
 use crate::raft::durability::Write;
@@ -294,6 +295,7 @@ impl Disk {
         if !self.corruption_random.chance(CORRUPTION_CHECK_RATE) {
             return Ok(());
         }
+        check_stale_batch_is_ignored(&self.directory, journal_id)?;
         let copy = self.directory.copy();
         let Ok((intact, batches)) = read_journal(&copy, journal_id) else { return Ok(()) };
         copy.flip_bit(&mut self.corruption_random);

@@ -29,6 +29,7 @@ mod queue;
 mod recovery;
 mod rollout;
 mod snapshotter;
+mod stale_bytes;
 mod time_trials;
 mod wall_clock;
 mod workers;
