@@ -7,7 +7,7 @@ use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::thread;
 
-use crate::support::{Cluster, Connection, Protocol, REPLY_TIMEOUT, wait_for};
+use crate::support::{Cluster, Connection, Protocol, REPLY_TIMEOUT, fast_paths, wait_for};
 
 const MIB: usize = 1024 * 1024;
 
@@ -179,7 +179,11 @@ fn unread_replies_with_the_same_value_take_its_memory_once() {
     for client in &mut clients {
         assert_eq!(client.line(), format!("${MIB}"));
     }
-    assert!((MIB..2 * MIB).contains(&server.info("client_memory_used")));
+    // Without the polling thread, each blocked write also holds a buffer: a large one until a
+    // quarter of the budget is in use, and then 16 KiB.
+    let buffers_bytes = if fast_paths() { 0 } else { BUDGET_BYTES / 4 + clients.len() * 16 * 1024 };
+    let used_bytes = server.info("client_memory_used");
+    assert!((MIB..2 * MIB + buffers_bytes).contains(&used_bytes), "{used_bytes} bytes");
     server.assert_bounded();
     let rest = (GETS * (MIB + 2) + (GETS - 1) * format!("${MIB}\r\n").len()) as u64;
     let received = io::copy(&mut (&mut clients[0].stream).take(rest), &mut io::sink());
@@ -191,6 +195,12 @@ fn unread_replies_with_the_same_value_take_its_memory_once() {
 #[test]
 fn idle_connections_keep_nothing_of_a_large_request() {
     let mut server = Server::start();
+    // glibc keeps a few MiB of freed memory in each arena, and has eight arenas per core.
+    server.cluster.kill(1);
+    server.cluster.serve_after(1, "export MALLOC_ARENA_MAX=1");
+    server.cluster.leader();
+    (server.client, server.baseline_kib) =
+        (open(&server.cluster), server.cluster.peak_memory_kib(1));
     let mut clients: Vec<Connection> = (0..80).map(|_| open(&server.cluster)).collect();
     let request = resp(&format!("ECHO {}", "v".repeat(MIB)));
     for client in &mut clients {
