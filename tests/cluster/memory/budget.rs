@@ -7,7 +7,7 @@ use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::thread;
 
-use crate::support::{Cluster, Connection, Protocol, REPLY_TIMEOUT, fast_paths, wait_for};
+use crate::support::{Cluster, Connection, Protocol, REPLY_TIMEOUT, wait_for};
 
 const MIB: usize = 1024 * 1024;
 
@@ -179,9 +179,9 @@ fn unread_replies_with_the_same_value_take_its_memory_once() {
     for client in &mut clients {
         assert_eq!(client.line(), format!("${MIB}"));
     }
-    // Without the polling thread, each blocked write also holds a buffer: a large one until a
-    // quarter of the budget is in use, and then 16 KiB.
-    let buffers_bytes = if fast_paths() { 0 } else { BUDGET_BYTES / 4 + clients.len() * 16 * 1024 };
+    // A blocked write on the blocking driver, which serves the first connections in any mode, also
+    // holds a buffer: a large one until a quarter of the budget is in use, and then 16 KiB.
+    let buffers_bytes = BUDGET_BYTES / 4 + clients.len() * 16 * 1024;
     let used_bytes = server.info("client_memory_used");
     assert!((MIB..2 * MIB + buffers_bytes).contains(&used_bytes), "{used_bytes} bytes");
     server.assert_bounded();
