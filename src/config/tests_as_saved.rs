@@ -146,10 +146,10 @@ fn a_mistake_is_refused_with_its_cause() {
 fn a_tilde_is_the_home_directory_unless_data_is_stored_under_that_name() {
     let base = tempfile::tempdir().expect("a temporary directory");
     let base = base.path();
-    let at_home = |path: &str| resolve(base, Path::new(path), Some("/home/ada".into()));
-    assert_eq!(at_home("~/raft"), Ok("/home/ada/raft".into()));
+    let at_home = |path: &str| resolve(base, Path::new(path), Some(base.join("home")));
+    assert_eq!(at_home("~/raft"), Ok(base.join("home/raft")));
     assert_eq!(at_home("a/~"), Ok(base.join("a/~")));
-    assert!(at_home("~bob/raft").is_err_and(|why| why.contains("~user")));
+    assert!(at_home("~other/raft").is_err_and(|why| why.contains("~user")));
     assert!(at_home("$HOME/raft").is_err_and(|why| why.contains("not expanded")));
     assert!(resolve(base, Path::new("~/raft"), None).is_err_and(|why| why.contains("no home")));
     fs::create_dir_all(base.join("~/raft")).expect("a directory");

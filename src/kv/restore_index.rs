@@ -2,8 +2,8 @@
 //!
 //! Versions are log indexes, and clients may remember those of the backup's cluster, and of any
 //! lost cluster that was restored from the same backup before. A restore cannot know which indexes
-//! those have used. So it skips a fixed gap, and then a pseudo-random distance that is far larger
-//! than any log.
+//! those have used. So it skips a fixed gap, and then a pseudo-random part of another, which makes
+//! an overlap with an earlier restore unlikely.
 
 use super::digest::{Digest, Kind};
 use crate::limits::RESTORE_INDEX_GAP;

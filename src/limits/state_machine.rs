@@ -39,9 +39,9 @@ pub const TOMBSTONES_MAX: usize = 65_536;
 /// Maximum number of old tombstones that one entry prunes, more than most entries create.
 pub const TOMBSTONES_PRUNED_PER_ENTRY_MAX: usize = 256;
 
-/// Number of indexes that a cluster restored from a backup skips, so that it reuses none that the
-/// old cluster has assigned since. At 100,000 entries per second the gap lasts 115 days. Servers
-/// that skip different numbers refuse to connect to each other.
+/// The least number of indexes that a cluster restored from a backup skips, so that it reuses none
+/// that the old cluster has assigned since. At 100,000 entries per second the gap lasts 115 days.
+/// Servers that skip different numbers refuse to connect to each other.
 pub const RESTORE_INDEX_GAP: u64 = 1_000_000_000_000;
 
 /// How far beyond the commit index a FEED may start. A higher index is taken to be that of another

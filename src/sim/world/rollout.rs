@@ -27,7 +27,7 @@ pub(super) struct Rollout {
     random: Random,
     /// Whether a host may still start the old binary.
     is_under_way: bool,
-    /// The only host that does so, always.
+    /// If set, this host always starts the old binary until the version rises, and no other does.
     last_to_upgrade: Option<usize>,
     is_raised: bool,
     hosts: [Binary; HOSTS_MAX],
