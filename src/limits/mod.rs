@@ -12,8 +12,12 @@
 //! | `transport.rs` | frames, handshakes and timeouts between servers |
 //! | `storage.rs` | journal segments, snapshot files, background disk work |
 //! | `state_machine.rs` | the work of one entry or query, tombstones, ONCE |
+//! | `tls.rs` | certificates and TLS handshakes |
+//! | `users.rs` | users and their rules |
+//! | `authentication.rs` | passwords, failed attempts, connections before they authenticate |
 //! | `logging.rs` | log lines |
 
+mod authentication;
 mod clients;
 mod compat;
 mod logging;
@@ -21,8 +25,11 @@ mod replication;
 mod requests;
 mod state_machine;
 mod storage;
+mod tls;
 mod transport;
+mod users;
 
+pub use authentication::*;
 pub use clients::*;
 #[doc(hidden)]
 pub use compat::*;
@@ -31,7 +38,9 @@ pub use replication::*;
 pub use requests::*;
 pub use state_machine::*;
 pub use storage::*;
+pub use tls::*;
 pub use transport::*;
+pub use users::*;
 
 /// Length of one tick. Every timeout of the core and the gateway is a multiple of it.
 pub const TICK_MS: u64 = 10;

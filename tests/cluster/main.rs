@@ -33,6 +33,7 @@ mod pipelines;
 mod readiness;
 mod repeated_restores;
 mod restore_crashes;
+mod security;
 mod shutdown;
 mod startup;
 mod store_limit;

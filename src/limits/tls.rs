@@ -1,0 +1,1 @@
+//! Limits on certificates and TLS handshakes.

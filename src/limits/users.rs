@@ -1,0 +1,1 @@
+//! Limits on users and their rules. They affect the result of an entry.

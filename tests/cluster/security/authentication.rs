@@ -1,0 +1,1 @@
+//! AUTH, and the commands that show and change users.

@@ -1,0 +1,7 @@
+//! TLS, users and their rights.
+
+mod authentication;
+mod client_tls;
+mod peer_tls;
+mod rights;
+mod tools;

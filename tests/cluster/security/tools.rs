@@ -1,0 +1,1 @@
+//! `certs`, and the other subcommands against a secure cluster.
