@@ -1,7 +1,6 @@
 //! A single connection: pipelining, half-close, and clients that stall.
 
 use std::io::{BufRead, Write};
-use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
 use crate::support::{Cluster, Connection, Driver, Protocol, REPLY_TIMEOUT, wait_for};
@@ -40,11 +39,11 @@ fn check_long_pipeline(driver: Driver) {
     let cluster = Cluster::start(3);
     let _idle = driver.select(&cluster);
     let mut connection = Connection::open(&cluster.address(cluster.follower()));
-    let mut writer = connection.socket().try_clone().expect("clone the socket");
+    let mut writer = connection.clone_stream();
     let sender = std::thread::spawn(move || {
         let lines: String = (0..10_000).map(|_| "INCR lines\n").collect();
         writer.write_all(lines.as_bytes()).expect("send");
-        writer.shutdown(Shutdown::Write).expect("half-close");
+        writer.half_close().expect("half-close");
     });
     let replies = connection.read_to_end();
     sender.join().expect("join the sender");

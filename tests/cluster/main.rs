@@ -3,6 +3,7 @@
 //! `RAFT_TEST_FAST_PATHS=false` runs every server with `[tuning] fast_paths = false`, and the tests
 //! must pass in both modes. Tests that need root or a long time are `#[ignore]`d; `.ci/soak` runs
 //! them. A test whose name ends in `_when_polled` repeats another with the polling client driver.
+//! `RAFT_TEST_SECURE=true` gives every cluster TLS on both ports and a password.
 //! Numbers such as S59 are rows of `tests/scenarios.md`.
 
 mod backup;

@@ -44,7 +44,7 @@ fn exclusive() -> MutexGuard<'static, ()> {
 fn flood(address: &str, value_bytes: usize, stop: &AtomicBool) -> BTreeMap<String, usize> {
     const AT_ONCE: usize = 64;
     let mut client = Connection::open(address);
-    let mut socket = client.socket().try_clone().expect("clone the socket");
+    let mut socket = client.clone_stream();
     let value = "v".repeat(value_bytes);
     let lines: String = (0..AT_ONCE).map(|key| format!("SET flood{key} {value}\n")).collect();
     thread::scope(|scope| {
@@ -53,7 +53,7 @@ fn flood(address: &str, value_bytes: usize, stop: &AtomicBool) -> BTreeMap<Strin
             while !stop.load(Ordering::Relaxed) && socket.write_all(lines.as_bytes()).is_ok() {
                 sent += AT_ONCE;
             }
-            let _maybe_closed = socket.shutdown(Shutdown::Write);
+            let _maybe_closed = socket.half_close();
             sent
         });
         let mut replies = BTreeMap::new();

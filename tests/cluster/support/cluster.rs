@@ -7,12 +7,16 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::Mutex;
 use std::time::Duration;
 
+use raft_server::protocol::introspect::StatusReport;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tempfile::TempDir;
 
+use super::access::Access;
 use super::client::Client;
+use super::connection::{Connection, Protocol};
+use super::security::Security;
 use super::system::{free_ports, output_within, raise_descriptor_limit, text};
-use super::{BINARY, LEADER_TIMEOUT, fast_paths, wait_for};
+use super::{BINARY, LEADER_TIMEOUT, fast_paths, secure, wait_for};
 
 /// The output of `raft-server status` for one server.
 #[derive(Clone, Debug, Default)]
@@ -44,6 +48,7 @@ pub struct Cluster {
     dir: TempDir,
     pub id: String,
     servers: Mutex<Vec<Server>>,
+    pub(super) security: Security,
 }
 
 impl Cluster {
@@ -98,7 +103,13 @@ impl Cluster {
             servers.push(Server { child: None, client_address, peer_address, log, namespace });
         }
         fs::write(dir.path().join("cluster.toml"), text).expect("a writable directory");
-        Cluster { dir, id, servers: Mutex::new(servers) }
+        let security = Security::default();
+        let cluster = Cluster { dir, id, servers: Mutex::new(servers), security };
+        if secure() {
+            cluster.enable_tls("");
+            cluster.enable_password("");
+        }
+        cluster
     }
 
     fn servers(&self) -> std::sync::MutexGuard<'_, Vec<Server>> {
@@ -183,6 +194,7 @@ impl Cluster {
 
     /// Like `serve`, but runs this command.
     pub fn spawn(&self, id: usize, mut command: Command) {
+        self.record_access(id);
         let mut servers = self.servers();
         let server = &mut servers[id - 1];
         assert!(server.child.is_none(), "server {id} is already running");
@@ -271,14 +283,7 @@ impl Cluster {
 
     /// Returns `None` if the server does not respond.
     pub fn status(&self, id: usize) -> Option<Status> {
-        let mut command = Command::new(BINARY);
-        command.args(["status", &self.address(id), "--json"]);
-        let output = output_within(command, Duration::from_secs(5));
-        let json: serde_json::Value = serde_json::from_slice(&output.stdout).ok()?;
-        let json = match &json {
-            serde_json::Value::Array(all) => all.first()?.clone(),
-            _ => json,
-        };
+        let json = self.status_json(id)?;
         let number = |name: &str| json[name].as_u64().unwrap_or_default();
         let votes = |server: &serde_json::Value| usize::from(server["votes"] == true);
         Some(Status {
@@ -291,6 +296,22 @@ impl Cluster {
             voters: votes(&json) + json["peers"].as_array()?.iter().map(votes).sum::<usize>(),
             committed_in_term: json["committed_in_term"].as_bool().unwrap_or_default(),
         })
+    }
+
+    fn status_json(&self, id: usize) -> Option<serde_json::Value> {
+        let (address, access) = (self.address(id), self.access(id));
+        if access.ca_file.is_none() && access.login.is_none() {
+            let mut command = Command::new(BINARY);
+            command.args(["status", &address, "--json"]);
+            let output = output_within(command, Duration::from_secs(5));
+            return serde_json::from_slice(&output.stdout).ok();
+        }
+        let timeout = Duration::from_secs(2);
+        let mut connection = Connection::try_open(&address, Protocol::Line, timeout).ok()?;
+        connection.try_send("STATUS\n").ok()?;
+        let reply = connection.try_reply().ok()?;
+        let lines = reply.iter().filter_map(|line| line.strip_prefix('+').map(String::from));
+        serde_json::to_value(StatusReport::parse_lines(&lines.collect::<Vec<_>>()).ok()?).ok()
     }
 
     /// Waits for a leader that has committed an entry of its term. The highest term wins.
@@ -368,6 +389,7 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         let mut servers = self.servers();
         for server in servers.iter_mut() {
+            Access::forget(&server.client_address);
             if let Some(child) = &mut server.child {
                 // SIGKILL also ends a stopped process. An error means that it has already exited.
                 let _ = child.kill();

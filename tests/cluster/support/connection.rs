@@ -1,8 +1,11 @@
 //! The tests' protocol client: one TCP connection that speaks the line protocol or RESP.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
+
+use super::access::Access;
+use super::stream::Stream;
 
 /// Longer than any reply takes.
 pub const REPLY_TIMEOUT: Duration = Duration::from_secs(15);
@@ -34,14 +37,19 @@ impl Protocol {
 
 /// A connection to one server. Methods that do not return a `Result` fail the test on an I/O error.
 pub struct Connection {
-    pub stream: BufReader<TcpStream>,
+    pub stream: BufReader<Stream>,
     protocol: Protocol,
 }
 
 impl Connection {
-    /// Connects with the line protocol, as netcat would.
+    /// Connects with the line protocol, as netcat would, and with TLS and AUTH if the server
+    /// requires them.
     pub fn open(address: &str) -> Connection {
-        Connection::try_open(address, Protocol::Line, REPLY_TIMEOUT)
+        Connection::open_with(address, &Access::of(address))
+    }
+
+    pub fn open_with(address: &str, access: &Access) -> Connection {
+        Connection::try_open_with(address, access, Protocol::Line, REPLY_TIMEOUT)
             .unwrap_or_else(|error| panic!("connect to {address}: {error}"))
     }
 
@@ -50,15 +58,48 @@ impl Connection {
         protocol: Protocol,
         read_timeout: Duration,
     ) -> io::Result<Connection> {
+        Connection::try_open_with(address, &Access::of(address), protocol, read_timeout)
+    }
+
+    /// Fails if the handshake does. If AUTH fails, the error's text is the server's reply.
+    pub fn try_open_with(
+        address: &str,
+        access: &Access,
+        protocol: Protocol,
+        read_timeout: Duration,
+    ) -> io::Result<Connection> {
         let address: SocketAddr = address.parse().expect("a numeric address");
         let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(read_timeout))?;
-        Ok(Connection { stream: BufReader::new(stream), protocol })
+        let stream = match access.tls_config() {
+            Some(config) => Stream::encrypted(stream, config)?,
+            None => Stream::plain(stream),
+        };
+        let mut connection = Connection { stream: BufReader::new(stream), protocol };
+        if let Some((user, password)) = &access.login {
+            connection.try_send(&protocol.encode(&format!("AUTH {user} {password}")))?;
+            let reply = connection.try_reply()?.concat();
+            if reply != "+OK" {
+                return Err(io::Error::other(reply));
+            }
+        }
+        Ok(connection)
     }
 
+    /// The socket, for its options. Reading or writing it would bypass TLS.
     pub fn socket(&self) -> &TcpStream {
-        self.stream.get_ref()
+        self.stream.get_ref().socket()
+    }
+
+    /// A second handle, so that another thread can write, or read.
+    pub fn clone_stream(&self) -> Stream {
+        self.stream.get_ref().clone()
+    }
+
+    /// The certificate that the server presented, in DER.
+    pub fn server_certificate(&self) -> Option<Vec<u8>> {
+        Some(self.stream.get_ref().tls()?.peer_certificates()?.first()?.to_vec())
     }
 
     /// Sends `text` unchanged: any number of requests, or a part of one.
@@ -67,12 +108,12 @@ impl Connection {
     }
 
     pub fn try_send(&mut self, text: &str) -> io::Result<()> {
-        self.socket().write_all(text.as_bytes())
+        self.stream.get_mut().write_all(text.as_bytes())
     }
 
     /// Signals the end of the requests. Replies can still be read.
     pub fn half_close(&self) {
-        self.socket().shutdown(Shutdown::Write).expect("half-close");
+        self.stream.get_ref().half_close().expect("half-close");
     }
 
     /// Reads one line, without its line end. Returns an empty string if the server has closed.

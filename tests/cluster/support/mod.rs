@@ -1,21 +1,32 @@
 //! What the real-process tests share: clusters, clients, load, and waiting.
 
+// Not every platform's tests use all of it.
+#![allow(dead_code, unused_imports)]
+
+mod access;
+mod certificates;
 mod client;
 mod cluster;
 mod connection;
 mod driver;
 mod load;
+mod security;
+mod stream;
 mod system;
 mod workload;
 
 use std::env;
 use std::time::{Duration, Instant};
 
+pub use access::Access;
+pub use certificates::{Authority, Identity, Subject, write_private};
 pub use client::{Answer, Client};
 pub use cluster::Cluster;
 pub use connection::{Connection, Protocol, REPLY_TIMEOUT};
 pub use driver::{Driver, open_idle_connections, reader_threads, wait_until_all_are_polled};
 pub use load::{Load, StopOnDrop};
+pub use security::PASSWORD;
+pub use stream::Stream;
 pub use system::{copy_dir, output_within, text};
 
 /// The binary under test.
@@ -33,6 +44,12 @@ pub fn wide() -> bool {
 pub fn fast_paths() -> bool {
     env::var("RAFT_TEST_FAST_PATHS")
         .map_or(true, |value| value.parse().expect("RAFT_TEST_FAST_PATHS is true or false"))
+}
+
+/// Whether `RAFT_TEST_SECURE=true` gives every cluster TLS on both ports and a password.
+pub fn secure() -> bool {
+    env::var("RAFT_TEST_SECURE")
+        .is_ok_and(|value| value.parse().expect("RAFT_TEST_SECURE is true or false"))
 }
 
 /// Polls until `poll` returns a value, and panics with `what` on timeout.

@@ -1,0 +1,171 @@
+//! Gives a cluster TLS and a password, and its tests the clients that go with them.
+
+use std::fs;
+use std::path::PathBuf;
+use std::sync::{Mutex, OnceLock};
+
+use rustix::process::Signal;
+
+use super::access::Access;
+use super::certificates::{Authority, Identity, Subject, write_private};
+use super::{Client, Cluster, Connection, secure};
+
+/// The password of `default` in a cluster that has one.
+pub const PASSWORD: &str = "correct-horse-battery-staple";
+
+/// A cluster's CA, and the login of its clients.
+#[derive(Default)]
+pub struct Security {
+    authority: OnceLock<Authority>,
+    login: Mutex<Option<(String, String)>>,
+}
+
+impl Cluster {
+    /// Like `start`, with TLS on both ports and [`PASSWORD`].
+    pub fn start_secure(count: usize) -> Cluster {
+        let cluster = Cluster::prepare(count);
+        cluster.enable_tls("");
+        cluster.enable_password("");
+        cluster.start_all();
+        cluster
+    }
+
+    /// Sets the `[tls]` section, for the servers that start afterwards. The first call also writes
+    /// the CA's file and every server's certificate, at their default paths.
+    pub fn enable_tls(&self, settings: &str) {
+        if !self.ca_file().exists() {
+            self.trust(&[self.authority()]);
+            for id in 1..=self.len() {
+                self.install(id, &self.authority().issue(&self.subject(id)));
+            }
+        }
+        self.replace_section("tls", Some(settings));
+    }
+
+    /// Sets the `[auth]` section, with a password file that holds [`PASSWORD`].
+    pub fn enable_password(&self, settings: &str) {
+        write_private(&self.password_file(), &format!("{PASSWORD}\n"));
+        self.replace_section("auth", Some(&format!("password_file = \"password\"\n{settings}")));
+        *self.security.login.lock().expect("an unpoisoned lock") =
+            Access::default().as_user("default", PASSWORD).login;
+    }
+
+    /// Makes new connections to all servers authenticate as this user.
+    pub fn log_in_as(&self, user: &str, password: &str) {
+        *self.security.login.lock().expect("an unpoisoned lock") =
+            Access::default().as_user(user, password).login;
+        for address in self.addresses() {
+            Access::of(&address).as_user(user, password).record(&address);
+        }
+    }
+
+    /// Replaces a section of cluster.toml, or removes it.
+    pub fn replace_section(&self, section: &str, settings: Option<&str>) {
+        let text = fs::read_to_string(self.config()).expect("read cluster.toml");
+        let (header, mut is_inside) = (format!("[{section}]"), false);
+        let others = text.split_inclusive('\n').filter(|line| {
+            if line.starts_with('[') {
+                is_inside = line.trim_end() == header;
+            }
+            !is_inside
+        });
+        fs::write(self.config(), others.collect::<String>()).expect("a writable directory");
+        if let Some(settings) = settings {
+            self.set(section, settings);
+        }
+    }
+
+    /// The CA that `enable_tls` uses.
+    pub fn authority(&self) -> &Authority {
+        self.security.authority.get_or_init(Authority::new)
+    }
+
+    /// The contents of a valid certificate for this server.
+    pub fn subject(&self, id: usize) -> Subject {
+        let settings = self.settings();
+        let cluster = settings.get("cluster").and_then(|section| section.get("id")?.as_str());
+        let mut subject = Subject::server(cluster.unwrap_or(&self.id), id);
+        for address in [self.address(id), self.peer_address(id)] {
+            let (host, _port) = address.rsplit_once(':').expect("host:port");
+            let host = host.trim_matches(['[', ']']).to_owned();
+            if !subject.hosts.contains(&host) {
+                subject.hosts.push(host);
+            }
+        }
+        subject
+    }
+
+    /// Replaces a server's certificate and key. It reads them when it starts or reloads.
+    pub fn install(&self, id: usize, identity: &Identity) {
+        identity.write(&self.certificate_file(id), &self.key_file(id));
+    }
+
+    /// Replaces the CA file, which the servers and the test's clients share.
+    pub fn trust(&self, authorities: &[&Authority]) {
+        let pem: String = authorities.iter().map(|it| it.certificate.as_str()).collect();
+        write_private(&self.ca_file(), &pem);
+    }
+
+    /// Sends SIGHUP, and does not wait for its effect.
+    pub fn reload(&self, id: usize) {
+        self.signal(id, Signal::HUP);
+    }
+
+    pub fn ca_file(&self) -> PathBuf {
+        self.path().join("tls/ca.pem")
+    }
+
+    pub fn certificate_file(&self, id: usize) -> PathBuf {
+        self.path().join(format!("tls/server-{id}.pem"))
+    }
+
+    pub fn key_file(&self, id: usize) -> PathBuf {
+        self.path().join(format!("tls/server-{id}.key"))
+    }
+
+    pub fn password_file(&self) -> PathBuf {
+        self.path().join("password")
+    }
+
+    /// What `Connection::open` and `Client::new` use for this server.
+    pub fn access(&self, id: usize) -> Access {
+        Access::of(&self.address(id))
+    }
+
+    /// A connection that has sent nothing, not even AUTH.
+    pub fn connect_unauthenticated(&self, id: usize) -> Connection {
+        Connection::open_with(&self.address(id), &self.access(id).unauthenticated())
+    }
+
+    pub fn connect_as(&self, id: usize, user: &str, password: &str) -> Connection {
+        Connection::open_with(&self.address(id), &self.access(id).as_user(user, password))
+    }
+
+    pub fn client_as(&self, id: usize, user: &str, password: &str) -> Client {
+        self.client(id).with_access(self.access(id).as_user(user, password))
+    }
+
+    /// Records how to reach a server that starts with the current cluster.toml.
+    pub(super) fn record_access(&self, id: usize) {
+        let login = self.security.login.lock().expect("an unpoisoned lock").clone();
+        let mut access = Access { login, ..Access::default() };
+        if let Some(tls) = self.settings().get("tls") {
+            if tls.get("clients").and_then(toml::Value::as_str) != Some("off") {
+                access.ca_file = Some(self.ca_file());
+            }
+            if tls.get("client_certificates").and_then(toml::Value::as_bool) == Some(true) {
+                access.identity = Some(self.authority().issue(&Subject::client("test")));
+            }
+            if secure() {
+                // A test that knows nothing of TLS may have changed the cluster's id.
+                self.install(id, &self.authority().issue(&self.subject(id)));
+            }
+        }
+        access.record(&self.address(id));
+    }
+
+    /// Empty if the test has made cluster.toml invalid.
+    fn settings(&self) -> toml::Table {
+        fs::read_to_string(self.config()).unwrap_or_default().parse().unwrap_or_default()
+    }
+}
