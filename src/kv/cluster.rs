@@ -24,8 +24,10 @@ impl ClusterVersion {
     pub const V1: ClusterVersion = ClusterVersion(1);
     /// Adds [`Control`] entries. The manual's upgrade section lists what else it changes.
     pub const V2: ClusterVersion = ClusterVersion(2);
+    /// Adds [users](super::users): entries that change them, and writes that carry a revision.
+    pub const V3: ClusterVersion = ClusterVersion(3);
     /// The highest version that this build supports.
-    pub const LATEST: ClusterVersion = ClusterVersion::V2;
+    pub const LATEST: ClusterVersion = ClusterVersion::V3;
 }
 
 impl Default for ClusterVersion {

@@ -59,6 +59,8 @@ pub(super) enum Kind {
     State,
     /// The facts about the cluster.
     Cluster,
+    /// A user with its name.
+    User,
 }
 
 /// A hash in progress.

@@ -9,6 +9,8 @@ use super::command::{
 use super::dedup::{OnceTable, Sessions};
 use super::digest::{Digest, Kind, Sum};
 use super::store::{EntryContext, Store};
+use super::user_entries::{self, apply_user_change};
+use super::users::{Users, UsersError};
 use crate::limits::{
     EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX, QUERY_WORK_MAX, RESTORE_INDEX_GAP,
 };
@@ -20,6 +22,7 @@ pub struct StateMachine {
     pub(super) sessions: Sessions,
     pub(super) once: OnceTable,
     pub(super) cluster: ClusterState,
+    pub(super) users: Users,
     /// The index of the last entry applied; 0 before the first.
     pub(super) applied_index: u64,
 }
@@ -56,14 +59,24 @@ impl StateMachine {
             return Applied { request, outcome: None };
         }
         let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, changes);
+        let revision = encoding::revision(command);
+        if encoding::is_user_change(command) {
+            let (request, low_water_mark, change) =
+                expect_decoded(index, encoding::decode_user_change(command));
+            let is_new = self.sessions.admit(request, low_water_mark);
+            let apply =
+                || apply_user_change(&mut self.users, entry.version, index, revision, change);
+            return Applied { request, outcome: is_new.then(apply) };
+        }
         let (request, low_water_mark, write) =
-            encoding::decode_shared(command).unwrap_or_else(|error| {
-                panic!(
-                    "State Machine Safety: the committed entry {index} cannot be executed: {error}"
-                )
-            });
+            expect_decoded(index, encoding::decode_shared(command));
         let is_new = self.sessions.admit(request, low_water_mark);
-        let outcome = is_new.then(|| self.execute(&mut entry, write));
+        let outcome = is_new.then(|| {
+            if !self.users.has_revision(revision) {
+                return UsersError::Revoked.into();
+            }
+            self.execute(&mut entry, write)
+        });
         Applied { request, outcome }
     }
 
@@ -136,6 +149,19 @@ impl StateMachine {
         &self.cluster
     }
 
+    /// The users and their rights.
+    pub fn users(&self) -> &Users {
+        &self.users
+    }
+
+    /// The users that this state will have after the given commands, each with its log index. Those
+    /// that are already applied are skipped. No write is executed, and the state does not change.
+    pub fn users_after<'a>(&self, commands: impl IntoIterator<Item = (u64, &'a [u8])>) -> Users {
+        let start = (self.users.clone(), self.sessions.clone(), self.cluster.version());
+        let commands = commands.into_iter().filter(|(index, _)| *index > self.applied_index);
+        user_entries::replay(start, commands)
+    }
+
     /// A hash of the state, for comparing servers at the same `applied_index`. It is maintained
     /// incrementally and cheap to read. It does not resist deliberate collisions.
     pub fn state_hash(&self) -> u64 {
@@ -143,7 +169,8 @@ impl StateMachine {
         let digest = digest.number(self.once.hash()).number(self.sessions.hash());
         match self.cluster.version() {
             ClusterVersion::V1 => digest.value(),
-            _ => digest.number(self.cluster.hash()).value(),
+            ClusterVersion::V2 => digest.number(self.cluster.hash()).value(),
+            _ => digest.number(self.cluster.hash()).number(self.users.hash()).value(),
         }
     }
 
@@ -159,6 +186,7 @@ impl StateMachine {
         copy.store.recompute_sums(pairs);
         copy.once.recompute_sums();
         copy.sessions.recompute_sums();
+        copy.users.recompute_sums();
         copy.state_hash()
     }
 
@@ -169,7 +197,8 @@ impl StateMachine {
     }
 
     /// Turns a backup's state into the initial state of a new cluster. The ONCE table is kept, so
-    /// clients can still retry safely. No server id is retired, and two more things change.
+    /// clients can still retry safely, and so are the users. No server id is retired, and two more
+    /// things change.
     ///
     /// The sessions are cleared, because new servers count incarnations from 1 again. If the old
     /// server 1 had reached incarnation 5, every write of the new server 1 would look stale and be
@@ -238,6 +267,12 @@ impl StateMachine {
         self.once.record(entry.index, clock_ms, entry.version, (client, sequence), &outcome);
         outcome
     }
+}
+
+fn expect_decoded<T>(index: u64, decoded: Result<T, encoding::DecodeError>) -> T {
+    decoded.unwrap_or_else(|error| {
+        panic!("State Machine Safety: the committed entry {index} cannot be executed: {error}")
+    })
 }
 
 /// Collects into a vector sized by the iterator's upper bound, to avoid regrowing on the hot path.

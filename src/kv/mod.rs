@@ -14,10 +14,12 @@
 //! |---|---|
 //! | [`snapshot`] | the whole state as bytes, and back (§7) |
 //! | `machine` | [`StateMachine`]: start reading here |
+//! | `user_entries` | applies the entries that change users |
 //! | [`dedup`] | detection of retried requests (§8) |
 //! | `exec` | what each command and query does |
 //! | [`command`] | commands, queries and outcomes, and their encoding in the log |
 //! | [`cluster`] | the cluster version, and entries that the leader appends by itself |
+//! | [`users`] | users, their rights, and the entries that change them |
 //! | [`store`] | keys, values, deadlines and their indexes |
 //! | `bytes`, `digest`, `validate` | byte strings, stable hashes, checks on loaded state |
 
@@ -32,6 +34,8 @@ mod machine;
 mod restore_index;
 pub mod snapshot;
 pub mod store;
+mod user_entries;
+pub mod users;
 mod validate;
 
 #[cfg(test)]

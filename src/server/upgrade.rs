@@ -112,6 +112,15 @@ impl Server {
             || self.versions.required >= version && self.versions.raised_by.iter().any(is_in_log)
     }
 
+    /// Checks that clients may submit changes to the users. The error is the cluster's version.
+    ///
+    /// It is the applied version that counts. The entry that raised it is then committed, so every
+    /// later leader has it, and can append the change.
+    pub fn check_users_supported(&self) -> Result<(), ClusterVersion> {
+        let version = self.cluster.version();
+        if version >= ClusterVersion::V3 { Ok(()) } else { Err(version) }
+    }
+
     /// On the leader, appends a control entry. Check `log_has_version` first.
     pub(super) fn propose_control(&mut self, control: &Control) -> Result<EntryId, Refused> {
         self.raft.propose(Command(encoding::encode_control(control)))

@@ -10,7 +10,7 @@ const LAYERS: [(&str, &[&str]); 18] = [
     ("raft", &[]),
     ("kv", &[]),
     ("gateway", &["raft::types", "kv::command", "kv::encoding"]),
-    ("protocol", &["kv::command"]),
+    ("protocol", &["kv::command", "kv::glob", "kv::users"]),
     ("server", &["raft", "kv", "gateway"]),
     ("storage", &["raft::types", "raft::durability"]),
     ("transport", &["raft::message", "raft::types", "gateway::message"]),

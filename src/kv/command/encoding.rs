@@ -15,15 +15,23 @@
 //!
 //! A [`Control`] entry belongs to no request. Its header is all zeros, and is followed by the byte
 //! `0x7f` and the `Control`. No gateway can forward such a command, because [`check`] rejects it.
+//!
+//! From cluster version 3, a revision may precede the write, and a change to the users may take its
+//! place: see `encoding/users.rs`.
 
 mod compat;
 pub(crate) mod growth;
+mod users;
 
 use byteview::ByteView;
+use serde::Serialize;
 use thiserror::Error;
 
 #[doc(hidden)]
 pub use compat::*;
+pub use users::{
+    decode_user_change, encode_as, encode_user_change, is_user_change, revision, version_needed,
+};
 
 use super::{Bytes, Command, RequestId, Write};
 use crate::kv::cluster::Control;
@@ -67,15 +75,25 @@ pub enum DecodeError {
 
 /// Encodes a write for the log. The header is left zero for [`tag`] to fill in.
 pub fn encode(write: &Write) -> ByteView {
-    let size = postcard::experimental::serialized_size(write);
+    encode_body(write)
+}
+
+fn encode_body(body: &impl Serialize) -> ByteView {
+    let size = postcard::experimental::serialized_size(body);
     let size = HEADER_BYTES + size.expect("measuring a command cannot fail");
     // Allocate the exact size, because the bytes stay in memory as long as the log entry.
     let mut bytes = ByteView::with_size(size);
     let mut buffer = bytes.get_mut().expect("the buffer is not shared yet");
-    let written = postcard::to_slice(write, &mut buffer[HEADER_BYTES..]);
+    let written = postcard::to_slice(body, &mut buffer[HEADER_BYTES..]);
     written.expect("the buffer has the measured size");
     drop(buffer);
     bytes
+}
+
+/// The encoded write in a command: what follows the header and the revision.
+#[inline]
+fn body(bytes: &[u8]) -> &[u8] {
+    users::split_revision(bytes).1
 }
 
 /// Encodes a control entry for the log.
@@ -123,9 +141,10 @@ pub fn low_water_mark(command: &[u8]) -> u64 {
 }
 
 /// Decodes what [`encode`] and [`tag`] wrote: the request id, the low-water mark and the write.
+/// Skips a [`revision`], and fails on a change to the users: see [`decode_user_change`].
 pub fn decode(bytes: &[u8]) -> Result<(RequestId, u64, Write), DecodeError> {
     let (request, low_water_mark) = decode_header(bytes)?;
-    match postcard::take_from_bytes(&bytes[HEADER_BYTES..]) {
+    match postcard::take_from_bytes(body(bytes)) {
         Ok((write, [])) => Ok((request, low_water_mark, write)),
         // Ignoring trailing bytes would silently drop something that the writer meant.
         Ok(_) | Err(_) => Err(DecodeError::Command),
@@ -145,19 +164,19 @@ pub fn decode_shared(command: &ByteView) -> Result<(RequestId, u64, Write), Deco
 
 /// The key of an encoded command, if it is a SET.
 pub(in crate::kv) fn key_of_set(command: &[u8]) -> Option<&[u8]> {
-    let fields = command.get(HEADER_BYTES..)?.strip_prefix(&SET_VARIANTS)?;
+    let fields = body(command).strip_prefix(&SET_VARIANTS)?;
     postcard::take_from_bytes(fields).ok().map(|(key, _)| key)
 }
 
 /// Whether an encoded command touches only the keys that it names, which bounds its cost. False for
-/// FLUSHALL, transactions and ONCE.
+/// FLUSHALL, transactions, ONCE and changes to the users.
 pub fn touches_only_named_keys(command: &[u8]) -> bool {
-    let body = command.get(HEADER_BYTES..).unwrap_or_default();
+    let body = body(command);
     body.starts_with(&COMMAND_VARIANT) && !body.starts_with(&FLUSH_VARIANTS)
 }
 
 fn decode_set(command: &ByteView) -> Option<Command> {
-    let fields = command.get(HEADER_BYTES..)?.strip_prefix(&SET_VARIANTS)?;
+    let fields = body(command).strip_prefix(&SET_VARIANTS)?;
     let (key, fields) = shared_bytes(command, fields)?;
     let (value, fields) = shared_bytes(command, fields)?;
     let ((condition, expiry, answer), []) = postcard::take_from_bytes(fields).ok()? else {
@@ -172,7 +191,7 @@ fn decode_set(command: &ByteView) -> Option<Command> {
 }
 
 fn decode_set_many(command: &ByteView) -> Option<Command> {
-    let fields = command.get(HEADER_BYTES..)?.strip_prefix(&SET_MANY_VARIANTS)?;
+    let fields = body(command).strip_prefix(&SET_MANY_VARIANTS)?;
     let (count, mut fields) = postcard::take_from_bytes::<usize>(fields).ok()?;
     let mut pairs = Vec::with_capacity(count.min(fields.len() / 2)); // a pair has two lengths
     for _ in 0..count {
@@ -192,20 +211,25 @@ fn shared_bytes<'a>(command: &ByteView, fields: &'a [u8]) -> Option<(Bytes, &'a 
     Some((command.slice(end - field.len()..end).into(), rest))
 }
 
-/// Checks that [`decode`] will succeed, and returns the request id. A leader checks every forwarded
-/// command before proposing it, because an undecodable log entry stops every server.
+/// Checks that [`decode`] or [`decode_user_change`] will succeed, and returns the request id. A
+/// leader checks every forwarded command before proposing it, because an undecodable log entry
+/// stops every server.
 pub fn check(bytes: &[u8]) -> Result<RequestId, DecodeError> {
+    if is_user_change(bytes) {
+        return decode_user_change(bytes).map(|(request, _, _)| request);
+    }
     decode(bytes).map(|(request, _, _)| request)
 }
 
 /// Whether an encoded command may grow the store; see [`Write::needs_space`]. Every command takes
-/// space in the log regardless.
+/// space in the log regardless. A change to the users does not count: they have a limit of their
+/// own, and a full store must not keep an operator from revoking a right.
 pub fn needs_space(bytes: &[u8]) -> bool {
-    decode_body(bytes).is_none_or(|write| write.needs_space())
+    !is_user_change(bytes) && decode_body(bytes).is_none_or(|write| write.needs_space())
 }
 
 fn decode_body(bytes: &[u8]) -> Option<Write> {
-    postcard::from_bytes(bytes.get(HEADER_BYTES..)?).ok()
+    postcard::from_bytes(body(bytes)).ok()
 }
 
 /// The request id of an encoded command. Reads only the header.

@@ -11,6 +11,7 @@
 pub mod coalesce;
 mod compat;
 pub mod encoding;
+mod error;
 mod outcome;
 mod query;
 pub(crate) mod range;

@@ -19,7 +19,7 @@ pub enum Outcome {
     Integer(i64),
     /// A value.
     Value(Bytes),
-    /// A constant string.
+    /// A constant string, or an error without a variant of its own: see [`Outcome::as_error`].
     Text(&'static str),
     /// A list of outcomes.
     List(Vec<Outcome>),

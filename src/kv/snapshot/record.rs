@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use crate::kv::cluster::{ClusterState, ClusterVersion};
 use crate::kv::command::{Bytes, Outcome};
+use crate::kv::users::User;
 
 /// The newest encoding, including the hash function. A state is encoded in the encoding with the
 /// number of its cluster version, so every member can read it.
@@ -58,6 +59,13 @@ pub(in crate::kv) enum Record<'a> {
         /// Little-endian. As a variable-length integer it would be longer.
         fingerprint: [u8; 8],
         last: u64,
+    },
+    Users {
+        was_ever_protected: bool,
+    },
+    User {
+        name: ByteSlice<'a>,
+        user: Box<User>,
     },
 }
 

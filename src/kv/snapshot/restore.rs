@@ -3,10 +3,11 @@
 use thiserror::Error;
 
 use super::record::{ByteSlice, ENCODING, Record, is_supported};
-use crate::kv::cluster::ClusterState;
+use crate::kv::cluster::{ClusterState, ClusterVersion};
 use crate::kv::dedup::{OnceTable, Sessions};
 use crate::kv::machine::StateMachine;
 use crate::kv::store::Loader;
+use crate::kv::users::Users;
 use crate::kv::validate::{Validation, ensure};
 
 /// Why a state could not be restored from a snapshot's items.
@@ -56,6 +57,7 @@ pub struct Restore {
     sessions: Sessions,
     once: OnceTable,
     cluster: ClusterState,
+    users: Option<Users>,
     /// The expected state hash, from the last record.
     hash: u64,
 }
@@ -68,6 +70,7 @@ enum Stage {
     Encoding,
     Header,
     Cluster,
+    Users,
     Pairs,
     Tombstones,
     Sessions,
@@ -105,11 +108,16 @@ impl Restore {
         let is_consistent = self.encoding == self.cluster.version().0;
         ensure(is_consistent, "the encoding is not that of the cluster version")
             .map_err(damaged)?;
+        let has_users = self.cluster.version() >= ClusterVersion::V3;
+        ensure(self.users.is_some() == has_users, "the users do not match the cluster version")
+            .map_err(damaged)?;
+        let users = self.users.unwrap_or_default();
+        users.check_loaded().map_err(damaged)?;
         self.once.check_loaded().map_err(damaged)?;
         self.once.recompute_sums();
         let store = self.store.finish().map_err(damaged)?;
         let Restore { sessions, once, cluster, applied_index, hash: expected, .. } = self;
-        let machine = StateMachine { store, sessions, once, cluster, applied_index };
+        let machine = StateMachine { store, sessions, once, cluster, users, applied_index };
         let found = machine.state_hash();
         if found == expected { Ok(machine) } else { Err(RestoreError::Hash { found, expected }) }
     }
@@ -140,6 +148,15 @@ impl Restore {
                 self.store.time_offset(cluster.time_offset_ms(), cluster.time_offset_since());
                 self.cluster = cluster;
                 self.cluster.validate()
+            }
+            Record::Users { was_ever_protected } => {
+                self.users = Some(Users::start_loading(was_ever_protected));
+                self.begin(Stage::Cluster, Stage::Users)
+            }
+            Record::User { name: ByteSlice(name), user } => {
+                self.advance(Stage::Users)?;
+                let users = self.users.as_mut().ok_or("a record is out of order")?;
+                users.load(name, *user, self.applied_index)
             }
             Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline_ms } => {
                 self.advance(Stage::Pairs)?;

@@ -7,6 +7,7 @@ use crate::kv::cluster::ClusterVersion;
 use crate::kv::digest::Sum;
 use crate::kv::machine::StateMachine;
 use crate::kv::store::pair_hash;
+use crate::kv::users::{User, Users};
 use crate::limits::SNAPSHOT_ITEM_BYTES;
 
 /// Serializes a state, passing each item to `item` in order and stopping at the first error. No
@@ -83,12 +84,22 @@ fn records(machine: &StateMachine) -> impl Iterator<Item = Record<'_>> {
     });
     let version = machine.cluster.version();
     let cluster = (version > ClusterVersion::V1).then(|| Record::Cluster(machine.cluster.clone()));
+    let users = (version >= ClusterVersion::V3).then(|| user_records(&machine.users));
     [Record::Encoding(version.0), header]
         .into_iter()
         .chain(cluster)
+        .chain(users.into_iter().flatten())
         .chain(pairs)
         .chain(tombstones)
         .chain(sessions)
         .chain(clients)
         .chain(evicted)
+}
+
+fn user_records(users: &Users) -> impl Iterator<Item = Record<'_>> {
+    let each = users.iter().map(|(name, user)| Record::User {
+        name: ByteSlice(name),
+        user: Box::new(User::clone(user)),
+    });
+    iter::once(Record::Users { was_ever_protected: users.was_ever_protected() }).chain(each)
 }

@@ -1,6 +1,6 @@
 //! How much a write can grow the store, estimated before it executes.
 
-use super::{HEADER_BYTES, SET_MANY_VARIANTS, SET_VARIANTS, decode_body};
+use super::{SET_MANY_VARIANTS, SET_VARIANTS, body, decode_body};
 use crate::kv::command::{Command, Operation, Write};
 use crate::limits::{TRANSACTION_CREATED_BYTES_MAX, VALUE_BYTES_MAX};
 
@@ -11,7 +11,7 @@ pub(crate) const MEMORY_KEY_BYTES: u64 = 300;
 /// An estimate of the most that an encoded command can add to the memory of the store. SET and MSET
 /// are the hot path, and are not decoded.
 pub(crate) fn growth_bytes(bytes: &[u8]) -> u64 {
-    let body = bytes.get(HEADER_BYTES..).unwrap_or_default();
+    let body = body(bytes);
     let extra_bytes = if body.starts_with(&SET_VARIANTS) {
         MEMORY_KEY_BYTES
     } else if let Some(fields) = body.strip_prefix(&SET_MANY_VARIANTS) {

@@ -1,0 +1,50 @@
+//! Applies the entries that change users: for the state machine, and ahead of it after a restart.
+
+use super::cluster::{ClusterVersion, Control};
+use super::command::{Outcome, encoding};
+use super::dedup::Sessions;
+use super::users::{UserChange, Users, UsersError};
+
+/// Executes a change that is not a duplicate. `revision` is that of the user who asked for it.
+pub(super) fn apply_user_change(
+    users: &mut Users,
+    version: ClusterVersion,
+    index: u64,
+    revision: u64,
+    change: UserChange,
+) -> Outcome {
+    if version < ClusterVersion::V3 {
+        return UsersError::NeedsVersion.into();
+    }
+    if change.is_from_client() && !users.has_revision(revision) {
+        return UsersError::Revoked.into();
+    }
+    let is_deletion = matches!(change, UserChange::Delete { .. });
+    match users.apply(index, change) {
+        Ok(count) if is_deletion => Outcome::Integer(count as i64),
+        Ok(0) => Outcome::Nothing,
+        Ok(_) => Outcome::Done,
+        Err(error) => error.into(),
+    }
+}
+
+/// The users after these commands, each given with its index, starting from the parts of a state
+/// that they depend on. Of a write only the header is read, because it can make a later change a
+/// duplicate. A command that cannot be decoded is skipped.
+pub(super) fn replay<'a>(
+    (mut users, mut sessions, mut version): (Users, Sessions, ClusterVersion),
+    commands: impl Iterator<Item = (u64, &'a [u8])>,
+) -> Users {
+    for (index, command) in commands {
+        if let Some(Control::RaiseVersion(raised)) = encoding::decode_control(command) {
+            version = version.max(raised);
+        } else if let Ok(request) = encoding::request_id(command)
+            && sessions.admit(request, encoding::low_water_mark(command))
+            && encoding::is_user_change(command)
+            && let Ok((_, _, change)) = encoding::decode_user_change(command)
+        {
+            apply_user_change(&mut users, version, index, encoding::revision(command), change);
+        }
+    }
+    users
+}

@@ -1,0 +1,233 @@
+//! All users, by name.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::revocation::keeps_rights;
+use super::{PasswordHash, Rule, User, UserChange, UsersError};
+use crate::kv::bytes::Bytes;
+use crate::kv::digest::{Digest, Kind, Sum};
+use crate::kv::validate::{Validation, ensure};
+use crate::limits::{USER_CHANGE_RULES_MAX, USER_NAME_BYTES_MAX, USERS_BYTES_MAX, USERS_MAX};
+
+/// The name of the user that always exists, and that a connection has before it authenticates.
+pub const DEFAULT_USER: &[u8] = b"default";
+
+/// The users. At first there is only `default`, as `on nopass ~* &* +@all`.
+///
+/// A clone shares its memory, and comparing it with the unchanged original takes constant time.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Users(Arc<Table>);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+struct Table {
+    /// The sum of the users' hashes. It comes first so that unequal tables compare quickly.
+    sum: Sum,
+    /// The total size of the names and the encoded users.
+    bytes: usize,
+    was_ever_protected: bool,
+    by_name: BTreeMap<Bytes, Arc<User>>,
+    revisions: BTreeSet<u64>,
+}
+
+impl Default for Users {
+    fn default() -> Users {
+        let user = User::with_rules(all_rights(Rule::NoPassword)).expect("the rules are valid");
+        let mut table = Table::default();
+        table.insert(DEFAULT_USER.into(), user);
+        Users(Arc::new(table))
+    }
+}
+
+fn all_rights(password: Rule) -> [Rule; 6] {
+    [Rule::Reset, Rule::On, password, Rule::AllKeys, Rule::AllChannels, Rule::AllCommands]
+}
+
+impl Users {
+    /// The user with this name.
+    pub fn get(&self, name: &[u8]) -> Option<&Arc<User>> {
+        self.0.by_name.get(name)
+    }
+
+    /// The user `default`.
+    pub fn default_user(&self) -> &Arc<User> {
+        self.get(DEFAULT_USER).expect("the default user cannot be deleted")
+    }
+
+    /// Every user, in the order of their names.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&Bytes, &Arc<User>)> {
+        self.0.by_name.iter()
+    }
+
+    /// Whether authentication is on: `default` is off or needs a password.
+    pub fn requires_authentication(&self) -> bool {
+        !self.default_user().is_open()
+    }
+
+    /// Whether authentication is on or has been. If so, [`UserChange::FirstPassword`] does nothing.
+    pub fn was_ever_protected(&self) -> bool {
+        self.0.was_ever_protected
+    }
+
+    /// Whether a request that was authorized under this revision is still authorized.
+    pub fn has_revision(&self, revision: u64) -> bool {
+        self.0.revisions.contains(&revision)
+    }
+
+    /// Applies the change in the entry at `index`, which must be above that of every earlier one.
+    /// Returns the number of users that it set or deleted.
+    pub fn apply(&mut self, index: u64, change: UserChange) -> Result<usize, UsersError> {
+        match change {
+            UserChange::Set { name, rules } => self.set(index, name, rules)?,
+            UserChange::Delete { names } => return self.delete(&names),
+            UserChange::FirstPassword(_) if self.was_ever_protected() => return Ok(0),
+            UserChange::FirstPassword(hash) => self.set_first_password(hash)?,
+            UserChange::ResetDefault(hash) => {
+                let user = self.default_user().after(all_rights(Rule::AddPassword(hash)))?;
+                let user = self.revised(index, DEFAULT_USER, user);
+                self.put(DEFAULT_USER.into(), user);
+            }
+        }
+        Ok(1)
+    }
+
+    fn set(&mut self, index: u64, name: Bytes, rules: Vec<Rule>) -> Result<(), UsersError> {
+        check_name(&name)?;
+        if rules.len() > USER_CHANGE_RULES_MAX {
+            return Err(UsersError::ChangeTooLong);
+        }
+        let old = self.get(&name);
+        let user = old.map_or(&User::default(), Arc::as_ref).after(rules)?;
+        if old.is_none() && self.0.by_name.len() >= USERS_MAX {
+            return Err(UsersError::TooManyUsers);
+        }
+        let user = self.revised(index, &name, user);
+        // `default` is exempt, so that a full table cannot keep authentication off.
+        let (old_bytes, bytes) = (old.map_or(0, |old| size(&name, old)), size(&name, &user));
+        let is_too_big = bytes > old_bytes && self.0.bytes - old_bytes + bytes > USERS_BYTES_MAX;
+        if is_too_big && *name != *DEFAULT_USER {
+            return Err(UsersError::UsersTooBig);
+        }
+        self.put(name, user);
+        Ok(())
+    }
+
+    /// Gives the new definition of a user its id and its revision.
+    fn revised(&self, index: u64, name: &[u8], mut user: User) -> User {
+        let Some(old) = self.get(name) else {
+            (user.id, user.revision) = (index, index);
+            return user;
+        };
+        // Connections that never authenticated lose the rights of `default`.
+        let turns_authentication_on = name == DEFAULT_USER && old.is_open() && !user.is_open();
+        if turns_authentication_on || !keeps_rights(old, &user) {
+            user.revision = index;
+        }
+        user
+    }
+
+    /// The revision stays: servers enforce their configured password before this entry is applied,
+    /// so the requests in flight come from clients that know it.
+    fn set_first_password(&mut self, hash: PasswordHash) -> Result<(), UsersError> {
+        let user = self.default_user().after([Rule::AddPassword(hash)])?;
+        self.put(DEFAULT_USER.into(), user);
+        Ok(())
+    }
+
+    fn put(&mut self, name: Bytes, user: User) {
+        if self.get(&name).is_none_or(|old| **old != user) {
+            let table = Arc::make_mut(&mut self.0);
+            table.was_ever_protected |= *name == *DEFAULT_USER && !user.is_open();
+            table.remove(&name);
+            table.insert(name, user);
+        }
+    }
+
+    fn delete(&mut self, names: &[Bytes]) -> Result<usize, UsersError> {
+        if names.iter().any(|name| **name == *DEFAULT_USER) {
+            return Err(UsersError::DefaultIsPermanent);
+        }
+        let before = self.0.by_name.len();
+        for name in names {
+            if self.get(name).is_some() {
+                Arc::make_mut(&mut self.0).remove(name);
+            }
+        }
+        Ok(before - self.0.by_name.len())
+    }
+
+    /// The total size of the users in a snapshot.
+    pub(crate) fn bytes(&self) -> usize {
+        self.0.bytes
+    }
+
+    pub(in crate::kv) fn hash(&self) -> u64 {
+        let digest = Digest::of(Kind::Table).number(self.0.by_name.len() as u64);
+        digest.number(self.0.sum.value()).number(u64::from(self.0.was_ever_protected)).value()
+    }
+
+    pub(in crate::kv) fn recompute_sums(&mut self) {
+        let sum = self.iter().map(|(name, user)| hash(name, user)).collect();
+        Arc::make_mut(&mut self.0).sum = sum;
+    }
+
+    /// An empty table, for the users of a snapshot. Call `check_loaded` before any other use.
+    pub(in crate::kv) fn start_loading(was_ever_protected: bool) -> Users {
+        Users(Arc::new(Table { was_ever_protected, ..Table::default() }))
+    }
+
+    /// Validates and adds the next user of a snapshot.
+    pub(in crate::kv) fn load(&mut self, name: &[u8], user: User, last_index: u64) -> Validation {
+        let last = self.0.by_name.last_key_value();
+        ensure(last.is_none_or(|(last, _)| **last < *name), "users are not in order")?;
+        ensure(self.0.by_name.len() < USERS_MAX, "there are too many users")?;
+        ensure(check_name(name).and(user.check_limits()).is_ok(), "a user exceeds a limit")?;
+        ensure((user.id == 0) == (name == DEFAULT_USER), "a user's id is out of range")?;
+        let is_possible = (user.id..=last_index).contains(&user.revision);
+        ensure(is_possible, "a user's revision is out of range")?;
+        ensure(!self.has_revision(user.revision), "two users have the same revision")?;
+        Arc::make_mut(&mut self.0).insert(name.into(), user);
+        Ok(())
+    }
+
+    pub(in crate::kv) fn check_loaded(&self) -> Validation {
+        ensure(self.get(DEFAULT_USER).is_some(), "the default user is missing")?;
+        let is_consistent = self.was_ever_protected() || !self.requires_authentication();
+        ensure(is_consistent, "authentication is on, but recorded as never on")
+    }
+}
+
+impl Table {
+    fn insert(&mut self, name: Bytes, user: User) {
+        self.sum.add(hash(&name, &user));
+        self.bytes += size(&name, &user);
+        assert!(self.revisions.insert(user.revision), "a revision belongs to one user");
+        self.by_name.insert(name, Arc::new(user));
+    }
+
+    fn remove(&mut self, name: &[u8]) {
+        if let Some(user) = self.by_name.remove(name) {
+            self.sum.subtract(hash(name, &user));
+            self.bytes -= size(name, &user);
+            self.revisions.remove(&user.revision);
+        }
+    }
+}
+
+fn check_name(name: &[u8]) -> Result<(), UsersError> {
+    if name.len() > USER_NAME_BYTES_MAX {
+        Err(UsersError::NameTooLong)
+    } else if name.iter().any(|byte| matches!(byte, 0 | b'\t'..=b'\r' | b' ')) {
+        Err(UsersError::InvalidName)
+    } else {
+        Ok(())
+    }
+}
+
+fn hash(name: &[u8], user: &User) -> u64 {
+    Digest::of(Kind::User).bytes(name).bytes(&user.encode()).value()
+}
+
+fn size(name: &[u8], user: &User) -> usize {
+    name.len() + user.encode().len()
+}
