@@ -36,7 +36,8 @@
 //! | [`server`] | one server without I/O (pure) | `raft`, `gateway`, `kv` |
 //! | [`protocol`] | the line protocol and RESP (pure) | types of `kv` |
 //! | [`storage`] | the journal (write-ahead log) and snapshot files | types of `raft` |
-//! | [`transport`] | connections between servers | messages of `raft`, `gateway` |
+//! | [`tls`] | certificates, and encrypted connections | |
+//! | [`transport`] | connections between servers | `tls`; messages of `raft`, `gateway` |
 //! | [`config`], [`limits`] | `cluster.toml`; every bound, with its reason | |
 //! | [`node`] | the threads of the real server | all of the above |
 //! | [`sim`], [`lab`] | the deterministic simulator; its mutants | `server`, `storage` |
@@ -124,6 +125,7 @@ pub mod limits;
 pub mod node;
 pub mod protocol;
 pub mod sim;
+pub mod tls;
 pub mod transport;
 
 // Public for the binary and the tests.

@@ -9,6 +9,7 @@ use raft_server::state_file::StateFileError;
 use raft_server::storage::directory::DirectoryError;
 use raft_server::storage::journal::JournalError;
 use raft_server::storage::snapshot::SnapshotError;
+use raft_server::tls::TlsError;
 use raft_server::transport::listener::BindError;
 use rustix::io::Errno;
 
@@ -79,6 +80,12 @@ impl From<ConfigError> for Failure {
     }
 }
 
+impl From<TlsError> for Failure {
+    fn from(error: TlsError) -> Failure {
+        Failure::new(CONFIG, error.to_string())
+    }
+}
+
 /// A failed write to stdout. A closed pipe is not a failure.
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Failure {
@@ -103,8 +110,14 @@ pub fn serve_exit_code(error: &ServeError) -> i32 {
         ServeError::Snapshot(error) => state_file_exit_code(error),
         ServeError::Diverged(_) => DAMAGED,
         ServeError::Bind(BindError::InUse(_)) => ADDRESS_IN_USE,
+        ServeError::System { source, .. } if is_configuration(source) => CONFIG,
         ServeError::Bind(_) | ServeError::System { .. } => FAILED,
     }
+}
+
+/// An unusable certificate or password file.
+fn is_configuration(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|error| error.is::<TlsError>() || error.is::<ConfigError>())
 }
 
 fn directory_exit_code(error: &DirectoryError) -> i32 {

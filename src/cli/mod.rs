@@ -137,7 +137,7 @@ fn dispatch(arguments: Arguments) -> Result<i32, Failure> {
         _ if arguments.version => print(&[version()]),
         None => Err(Failure::usage("no subcommand given; see raft-server --help")),
         Some(Command::Serve { server, check_config: true }) => {
-            print(&server.effective(true)?.to_lines())
+            print(&serve::check_config(&server.effective(true)?)?)
         }
         Some(Command::Serve { server, check_config: false }) => {
             serve::serve(&server.effective(false)?)

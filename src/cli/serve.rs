@@ -4,7 +4,7 @@ use std::env;
 use std::path::PathBuf;
 
 use clap::Args;
-use raft_server::config::{self, Effective, Overrides};
+use raft_server::config::{self, Effective, Origin, Overrides};
 use raft_server::node;
 use raft_server::storage::directory;
 
@@ -55,6 +55,18 @@ fn environment() -> Result<Overrides, Failure> {
         (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())
     });
     Ok(Overrides::from_environment(variables)?)
+}
+
+/// The settings in force. With a server id, that server's certificates are checked too.
+pub fn check_config(config: &Effective) -> Result<Vec<String>, Failure> {
+    let mut lines = config.to_lines();
+    if config.origin("id") != Some(Origin::Default)
+        && let Some(credentials) = node::credentials(config)?
+    {
+        let expires = humantime::format_rfc3339_seconds(credentials.certificate().not_after);
+        lines.push(format!("# its certificate is valid until {expires}"));
+    }
+    Ok(lines)
 }
 
 /// Runs a server until it is stopped or fails.

@@ -11,8 +11,8 @@ use serde::Serialize;
 use super::paths::{data_directory, expand_home};
 use super::validate::check_address;
 use super::{
-    ClusterFile, ConfigError, ExtraLimits, Limits, Member, Overrides, PLACEHOLDER_CLUSTER, Storage,
-    Teaching, Timings, Tuning,
+    Auth, ClusterFile, ConfigError, ExtraLimits, Limits, Member, Overrides, PLACEHOLDER_CLUSTER,
+    Storage, Teaching, Timings, Tls, TlsMode, Tuning,
 };
 
 const DEFAULT_FILE: &str = "cluster.toml";
@@ -47,6 +47,12 @@ pub struct Effective {
     pub teaching: Teaching,
     /// `[tuning]`.
     pub tuning: Tuning,
+    /// `[tls]`, with this server's paths; `None` without that section.
+    pub tls: Option<Tls>,
+    /// `[auth]`, with this server's path.
+    pub auth: Auth,
+    /// The same two sections as they are in the file.
+    as_written: (Option<Tls>, Auth),
     /// The origin of each value, keyed by its name in [`Effective::to_lines`].
     origins: Vec<(String, Origin)>,
 }
@@ -169,6 +175,9 @@ impl Effective {
             storage: config.storage.clone(),
             teaching: config.teaching.clone(),
             tuning: config.tuning.clone(),
+            tls: config.tls.is_some().then(|| config.tls_of(id)).transpose()?,
+            auth: config.auth_of(id)?,
+            as_written: (config.tls.clone(), config.auth.clone()),
             origins: vec![
                 ("cluster.id".into(), Origin::File),
                 ("id".into(), id_origin),
@@ -188,6 +197,16 @@ impl Effective {
     /// This server's id and advertised addresses.
     pub fn member(&self) -> &Member {
         self.members.iter().find(|member| member.id == self.id).expect("assemble found our id")
+    }
+
+    /// Whether the client port uses TLS.
+    pub fn client_tls(&self) -> TlsMode {
+        self.tls.as_ref().map_or(TlsMode::Off, |tls| tls.clients)
+    }
+
+    /// Whether the connections between servers use TLS.
+    pub fn peer_tls(&self) -> TlsMode {
+        self.tls.as_ref().map_or(TlsMode::Off, |tls| tls.peers)
     }
 
     /// The origin of a setting such as `raft.heartbeat_ms` or `data`.
@@ -243,6 +262,9 @@ impl Effective {
         settings.extend(section_settings("storage", &self.storage));
         settings.extend(section_settings("teaching", &self.teaching));
         settings.extend(section_settings("tuning", &self.tuning));
+        let (tls, auth) = &self.as_written;
+        settings.extend(tls.iter().flat_map(|tls| section_settings("tls", tls)));
+        settings.extend(section_settings("auth", auth));
         settings
     }
 }

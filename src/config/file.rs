@@ -11,7 +11,7 @@ use toml::de::{DeTable, DeValue, Deserializer};
 
 use super::sections::{Cluster, ExtraLimits, Limits, Server, Storage, Teaching, Timings, Tuning};
 use super::text::{self, Problem, with_lookalike};
-use super::{ConfigError, is_standard_stream, suggest, values};
+use super::{Auth, ConfigError, Tls, is_standard_stream, suggest, values};
 
 /// Thousands of times what a cluster needs. A longer file was given by mistake.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -45,6 +45,11 @@ pub struct ClusterFile {
     /// `[tuning]`: optional optimizations.
     #[serde(default)]
     pub tuning: Tuning,
+    /// `[tls]`, as written. See [`tls_of`](Self::tls_of).
+    pub tls: Option<Tls>,
+    /// `[auth]`, as written. See [`auth_of`](Self::auth_of).
+    #[serde(default)]
+    pub auth: Auth,
     /// `[[server]]`, one for each member.
     #[serde(default, rename = "server")]
     pub servers: Vec<Server>,
@@ -158,6 +163,10 @@ fn syntax_error(error: &toml::de::Error, text: &str) -> Problem {
     let message = message.replace("u64", "a whole number").replace("usize", "a whole number");
     let setting = line.split_once('=').map(|(key, value)| (key.trim(), value.trim()));
     let problem = match (unknown_key(error.message()), setting) {
+        // Whatever else is wrong with this line, its value must not be repeated.
+        (_, Some((key, _))) if is_password(key) => {
+            format!("`{key}`: put the password in a file, and name that in [auth] password_file")
+        }
         (Some((unknown, valid)), _) => suggest::unknown_key(unknown, &valid),
         (None, Some((key, value))) => match mistake(key, value) {
             Some(advice) => format!("`{key}`: {advice}"),
@@ -175,6 +184,11 @@ fn syntax_error(error: &toml::de::Error, text: &str) -> Problem {
     Problem { offset, text: with_lookalike(problem, line) }
 }
 
+fn is_password(key: &str) -> bool {
+    let key = key.to_ascii_lowercase();
+    key.contains("pass") && !key.contains("file")
+}
+
 /// Recognizes values that are not TOML, but common in other formats.
 fn mistake(key: &str, value: &str) -> Option<String> {
     if DeValue::parse(value).is_ok() || !value.is_ascii() || value.is_empty() || value == "[" {
@@ -187,7 +201,8 @@ fn mistake(key: &str, value: &str) -> Option<String> {
         return None;
     }
     let name = key.rsplit('.').next().unwrap_or(key);
-    let is_text = ["id", "client", "peer", "client_listen", "peer_listen", "data"].contains(&name);
+    let is_text = ["id", "client", "peer", "client_listen", "peer_listen", "data"].contains(&name)
+        || super::suggest::is_text(name);
     Some(match values::plain_value(name, value) {
         _ if value.starts_with('[') && !is_text => {
             format!("{value} is not a list such as [300, 500] or [\"300ms\", \"1s\"]")

@@ -21,6 +21,7 @@ mod file;
 mod overrides;
 mod paths;
 mod sections;
+mod security;
 mod suggest;
 mod text;
 mod units;
@@ -35,6 +36,7 @@ pub use file::{ClusterFile, Member, PLACEHOLDER_CLUSTER};
 pub use overrides::{ENVIRONMENT_PREFIX, Overrides};
 pub use paths::{expand_home, is_standard_stream};
 pub use sections::{Cluster, ExtraLimits, Limits, Server, Storage, Teaching, Timings, Tuning};
+pub use security::{Auth, Password, Tls, TlsMode, read_password};
 pub use units::{parse_bytes, parse_duration, parse_server_id};
 
 #[cfg(test)]

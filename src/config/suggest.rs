@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use serde::Serialize;
 
-use super::{ExtraLimits, Limits, Storage, Teaching, Timings, Tuning};
+use super::{Auth, ExtraLimits, Limits, Storage, Teaching, Timings, Tls, Tuning};
 
 /// The known word with the smallest edit distance to `word`, if it is close enough to be a typo.
 pub(super) fn nearest<'a>(word: &str, known: &[&'a str]) -> Option<&'a str> {
@@ -26,6 +26,8 @@ static DEFAULTS: LazyLock<toml::Table> = LazyLock::new(|| {
         ("storage", table(Storage::default())),
         ("teaching", table(Teaching::default())),
         ("tuning", table(Tuning::default())),
+        ("tls", table(Tls::default())),
+        ("auth", table(Auth { password_file: Some("password".into()), ..Auth::default() })),
     ];
     sections.into_iter().map(|(name, section)| (name.to_owned(), section)).collect()
 });
@@ -51,6 +53,10 @@ pub(super) fn is_setting(section: &str, key: &str) -> bool {
 
 pub(super) fn is_switch(key: &str) -> bool {
     DEFAULTS.values().any(|section| section.get(key).is_some_and(toml::Value::is_bool))
+}
+
+pub(super) fn is_text(key: &str) -> bool {
+    DEFAULTS.values().any(|section| section.get(key).is_some_and(toml::Value::is_str))
 }
 
 /// Every key, and the header of the section that it belongs in.

@@ -25,6 +25,7 @@ impl ClusterFile {
             .and_then(|()| self.check_limits())
             .and_then(|()| self.check_storage())
             .and_then(|()| self.check_servers())
+            .and_then(|()| self.check_security())
             .map_err(|problem| self.invalid(problem))
     }
 

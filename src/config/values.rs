@@ -67,7 +67,7 @@ fn check_shape(key: &str, value: &Spanned<DeValue<'_>>) -> Result<(), Problem> {
 fn rewrite(key: &str, value: &Spanned<DeValue<'_>>, edits: &mut Vec<Edit>) -> Result<(), Problem> {
     match value.get_ref() {
         DeValue::Array(items) => items.iter().try_for_each(|item| rewrite(key, item, edits)),
-        DeValue::String(text) => {
+        DeValue::String(text) if !super::suggest::is_text(key) => {
             let offset = value.span().start;
             let plain = plain_value(key, text);
             let plain = plain.map_err(|why| Problem { offset, text: format!("`{key}`: {why}") })?;

@@ -22,6 +22,7 @@ chapters! {
     performance = "performance.md",
     raft_notes = "raft-notes.md",
     redis = "redis.md",
+    security = "security.md",
     storage = "storage.md",
     testing = "testing.md",
     tour = "tour.md",

@@ -18,6 +18,7 @@ use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
 use crate::config::Effective;
 use crate::kv::StateMachine;
+use crate::tls::Credentials;
 
 /// One running server.
 pub struct Node {
@@ -25,6 +26,8 @@ pub struct Node {
     pub config: Effective,
     /// When the server began to serve.
     pub started: Instant,
+    /// The certificates, if either port uses TLS.
+    pub tls: Option<Arc<Credentials>>,
 
     /// The Raft state, behind the one mutex.
     pub server: Arc<SharedServer>,

@@ -49,10 +49,11 @@ pub use self::client::Scripts;
 pub use self::compat::*;
 pub use self::error::{ServeError, ShutdownReason};
 pub use self::lifecycle::options::expected;
+pub use self::lifecycle::reload::credentials;
 
 use self::lifecycle::progress::Progress;
 use self::lifecycle::startup_gate::StartupGate;
-use self::lifecycle::{listen, recovery, shutdown};
+use self::lifecycle::{listen, recovery, reload, shutdown};
 use self::shared::spawn;
 use self::threads::client_acceptor;
 use crate::config::Effective;
@@ -77,7 +78,14 @@ fn run(config: &Effective, logger: &Logger) -> Result<(), ServeError> {
     let is_starting = Arc::new(AtomicBool::new(true));
     shutdown::exit_on_panic(logger.clone());
     shutdown::forward_disk_failures(shutdown_sender.clone());
-    shutdown::forward_signals(shutdown_sender.clone(), logger.clone(), Arc::clone(&is_starting))?;
+    let (sighup, sighups) = crossbeam_channel::bounded(1);
+    shutdown::forward_signals(
+        shutdown_sender.clone(),
+        sighup,
+        logger.clone(),
+        is_starting.clone(),
+    )?;
+    let tls = reload::load(config)?;
 
     // Never dropped: the directory must stay locked for as long as any thread may write to it.
     let directory = ManuallyDrop::new(recovery::open_directory(config)?);
@@ -99,11 +107,11 @@ fn run(config: &Effective, logger: &Logger) -> Result<(), ServeError> {
     }
     is_starting.store(false, Ordering::Release);
 
-    let node = start::start_threads(config, state, storage, peer_listener, shutdown_sender)?;
+    let node = start::start_threads(config, state, storage, peer_listener, tls, shutdown_sender)?;
     let serving = Arc::clone(&node);
     gate.open(Box::new(move |socket, address| client_acceptor::admit(&serving, socket, address)));
 
-    match shutdown_reasons.recv().expect("the signal thread never drops its sender") {
+    match reload::run(&node, &sighups, &shutdown_reasons) {
         ShutdownReason::Signal(signal) => {
             log::info!("signal={signal}: stops accepting connections, finishing pending requests");
             stop_accepting.close();

@@ -32,6 +32,7 @@ use crate::config::Effective;
 use crate::kv::cluster::ClusterVersion;
 use crate::server::StoreStats;
 use crate::storage::disk::Throttle;
+use crate::tls::Credentials;
 use crate::transport::listener::Listener;
 
 /// Starts all fixed threads. The acceptors start the threads of each connection later.
@@ -40,6 +41,7 @@ pub fn start_threads(
     state: RecoveredState,
     storage: Storage,
     peer_listener: Listener,
+    tls: Option<Arc<Credentials>>,
     shutdown: Sender<ShutdownReason>,
 ) -> Result<Arc<Node>, ServeError> {
     // The channels.
@@ -56,7 +58,7 @@ pub fn start_threads(
     let budget = Budget::new(config.limits.connections, config.members.len() - 1);
     let memory = MemoryBudget::new(options::client_memory_bytes(config), memory_monitor);
     let clients = Clients::new(config.limits.clone(), budget.clients, memory);
-    let node = Arc::new(build_node(config, state, channels.clone(), poll_queue, clients));
+    let node = Arc::new(build_node(config, state, channels.clone(), poll_queue, clients, tls));
     let Storage { journal, format, clock, journal_disk, snapshots, snapshot_urgency } = storage;
     let disk_monitor = options::disk_monitor(config, budget.recycled_segments, snapshot_urgency);
     let throttle = Throttle::Considerate(disk_monitor.space_urgency());
@@ -113,6 +115,7 @@ fn build_node(
     channels: Channels,
     poller: Option<PollQueue>,
     clients: Clients,
+    tls: Option<Arc<Credentials>>,
 ) -> Node {
     let RecoveredState { mut server, state_machine, identity, known_peers, founding, snapshot } =
         state;
@@ -141,6 +144,7 @@ fn build_node(
     Node {
         config: config.clone(),
         started: Instant::now(),
+        tls,
         server,
         changes: ChangeBuffer::new(state_machine.applied_index(), config.limits.feed_history_bytes),
         state_machine: Mutex::new(state_machine),

@@ -3,7 +3,7 @@
 use crate::source::{assert_none, module, paths_after, shipped_code};
 
 /// The paths that each top-level module may use, besides itself and `limits`. `*` is everything.
-const LAYERS: [(&str, &[&str]); 18] = [
+const LAYERS: [(&str, &[&str]); 19] = [
     ("limits", &[]),
     ("docs", &[]),
     ("lab", &[]),
@@ -13,10 +13,11 @@ const LAYERS: [(&str, &[&str]); 18] = [
     ("protocol", &["kv::command", "kv::glob", "kv::users"]),
     ("server", &["raft", "kv", "gateway"]),
     ("storage", &["raft::types", "raft::durability"]),
-    ("transport", &["raft::message", "raft::types", "gateway::message"]),
+    ("transport", &["raft::message", "raft::types", "gateway::message", "tls"]),
     ("observe", &["raft::event", "raft::types"]),
     ("config", &[]),
-    ("bench", &[]),
+    ("tls", &[]),
+    ("bench", &["tls"]),
     ("state_file", &["kv", "storage", "raft::types"]),
     ("sim", &["raft", "kv", "gateway", "storage", "state_file", "server", "lab"]),
     (
@@ -29,6 +30,7 @@ const LAYERS: [(&str, &[&str]); 18] = [
             "server",
             "state_file",
             "storage",
+            "tls",
             "transport",
             "observe",
             "config",

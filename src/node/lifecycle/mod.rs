@@ -6,5 +6,6 @@ pub mod listen;
 pub mod options;
 pub mod progress;
 pub mod recovery;
+pub mod reload;
 pub mod shutdown;
 pub mod startup_gate;

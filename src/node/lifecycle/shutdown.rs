@@ -32,10 +32,12 @@ const FEED_END_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often a graceful shutdown checks its progress.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Starts the thread that turns signals into a [`ShutdownReason`]. While `is_starting` is set, no
-/// request has been accepted, and the process exits at once.
+/// Starts the thread that turns signals into a [`ShutdownReason`], and SIGHUP into a message on
+/// `reload`. While `is_starting` is set, no request has been accepted, and the process exits at
+/// once.
 pub fn forward_signals(
     shutdown: Sender<ShutdownReason>,
+    reload: Sender<()>,
     logger: Logger,
     is_starting: Arc<AtomicBool>,
 ) -> Result<(), ServeError> {
@@ -45,7 +47,10 @@ pub fn forward_signals(
         for signal in signals.forever() {
             match signal {
                 SIGXFSZ => {} // the write that exceeds the file size limit also returns an error
-                SIGHUP => log::info!("signal={signal}: the server goes on, with its settings"),
+                SIGHUP => {
+                    log::info!("signal={signal}: the server goes on, with its settings");
+                    let _already_pending = reload.try_send(());
+                }
                 _ if is_starting.load(Ordering::Acquire) => {
                     log::info!("signal={signal}: stopped before it had started");
                     logger.flush(LOG_FLUSH_TIMEOUT);

@@ -1,0 +1,172 @@
+//! The sections `[tls]` and `[auth]`, and the password file.
+
+use std::fmt;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::{ClusterFile, ConfigError, is_standard_stream, paths, text};
+use crate::limits;
+
+/// The longest password in a file. AUTH must fit in what a connection may send before it.
+const PASSWORD_BYTES_MAX: usize = 1024;
+
+/// A program sends AUTH at once. A person who types it may need a longer setting.
+const AUTH_TIMEOUT_MS: u64 = 5000;
+
+/// `[tls]`. The section turns TLS on, even if it is empty.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Tls {
+    /// The CAs that peers' and clients' certificates must come from.
+    pub ca_file: PathBuf,
+    /// The server's certificate, followed by any intermediate CAs. `{id}` stands for its id.
+    pub cert_file: PathBuf,
+    /// Its private key.
+    pub key_file: PathBuf,
+    /// TLS on the client port.
+    pub clients: TlsMode,
+    /// Mutual TLS between servers.
+    pub peers: TlsMode,
+    /// Whether clients must present a certificate.
+    pub client_certificates: bool,
+    /// The time for a whole handshake, in milliseconds.
+    pub handshake_ms: u64,
+}
+
+/// Whether a port uses TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum TlsMode {
+    /// Plain text only.
+    Off,
+    /// Both, while a running cluster moves to TLS.
+    Optional,
+    /// TLS only.
+    Required,
+}
+
+/// `[auth]`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Auth {
+    /// The file with the first password of the user `default`.
+    pub password_file: Option<PathBuf>,
+    /// The time within which a new connection must authenticate, in milliseconds.
+    pub timeout_ms: u64,
+}
+
+impl Default for Tls {
+    fn default() -> Tls {
+        Tls {
+            ca_file: "tls/ca.pem".into(),
+            cert_file: "tls/server-{id}.pem".into(),
+            key_file: "tls/server-{id}.key".into(),
+            clients: TlsMode::Required,
+            peers: TlsMode::Required,
+            client_certificates: false,
+            handshake_ms: limits::TLS_HANDSHAKE_MS,
+        }
+    }
+}
+
+impl Default for Auth {
+    fn default() -> Auth {
+        Auth { password_file: None, timeout_ms: AUTH_TIMEOUT_MS }
+    }
+}
+
+impl ClusterFile {
+    /// `[tls]`, or its defaults, with the paths that this server uses.
+    pub fn tls_of(&self, id: u32) -> Result<Tls, ConfigError> {
+        let tls = self.tls.clone().unwrap_or_default();
+        Ok(Tls {
+            ca_file: self.path_of(id, "[tls] ca_file", &tls.ca_file)?,
+            cert_file: self.path_of(id, "[tls] cert_file", &tls.cert_file)?,
+            key_file: self.path_of(id, "[tls] key_file", &tls.key_file)?,
+            ..tls
+        })
+    }
+
+    /// `[auth]`, with the path that this server uses.
+    pub fn auth_of(&self, id: u32) -> Result<Auth, ConfigError> {
+        let file = self.auth.password_file.as_ref();
+        let file = file.map(|file| self.path_of(id, "[auth] password_file", file)).transpose()?;
+        Ok(Auth { password_file: file, ..self.auth })
+    }
+
+    fn path_of(&self, id: u32, key: &str, path: &Path) -> Result<PathBuf, ConfigError> {
+        if is_standard_stream(path) || path.as_os_str().is_empty() {
+            return Err(self.invalid(format!("{key} must name a file")));
+        }
+        let path = PathBuf::from(path.to_string_lossy().replace("{id}", &id.to_string()));
+        let directory = self.path.parent().unwrap_or(Path::new(""));
+        paths::resolve(directory, &path, std::env::home_dir())
+            .map_err(|why| self.invalid(format!("{key}: {why}")))
+    }
+
+    pub(super) fn check_security(&self) -> Result<(), String> {
+        let tls = self.tls.clone().unwrap_or_default();
+        let timeouts =
+            [("[tls] handshake_ms", tls.handshake_ms), ("[auth] timeout_ms", self.auth.timeout_ms)];
+        if let Some((key, ms)) = timeouts.iter().find(|(_, ms)| !(1..=600_000).contains(ms)) {
+            return Err(format!("{key} is {ms}; it must be between 1 and 600000"));
+        }
+        if tls.client_certificates && tls.clients != TlsMode::Required {
+            let text = "[tls] client_certificates needs clients = \"required\": a client that uses \
+                        plain text presents no certificate";
+            return Err(text.to_owned());
+        }
+        Ok(())
+    }
+}
+
+/// A password. Its `Debug` form does not show it.
+#[derive(Clone)]
+pub struct Password(Vec<u8>);
+
+impl Password {
+    /// A password of these bytes.
+    pub fn new(bytes: impl Into<Vec<u8>>) -> Password {
+        Password(bytes.into())
+    }
+
+    /// The password itself.
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl fmt::Debug for Password {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("Password(hidden)")
+    }
+}
+
+/// Reads a file of one line, or standard input if `path` is `-`. The line ending and a byte order
+/// mark are not part of the password; spaces are. No error quotes the file.
+pub fn read_password(path: &Path) -> Result<Password, ConfigError> {
+    let invalid = |problem: String| ConfigError::Invalid { file: path.to_owned(), problem };
+    let (mut bytes, bytes_max) = (Vec::new(), 4 * PASSWORD_BYTES_MAX as u64);
+    let read = match is_standard_stream(path) {
+        true => io::stdin().take(bytes_max).read_to_end(&mut bytes),
+        false => File::open(path).and_then(|file| file.take(bytes_max).read_to_end(&mut bytes)),
+    };
+    read.map_err(|error| invalid(format!("cannot read the password: {error}")))?;
+    let text = text::decode(&bytes);
+    let line = text.trim_start_matches('\u{feff}').trim_matches('\n');
+    Err(invalid(match line {
+        _ if line.trim().is_empty() => "the password file is empty".to_owned(),
+        _ if line.len() > PASSWORD_BYTES_MAX || bytes.len() as u64 == bytes_max => {
+            format!("the password is longer than {PASSWORD_BYTES_MAX} bytes")
+        }
+        _ if line.contains(['\0', '\u{fffd}']) => "the password is not UTF-8 text".to_owned(),
+        _ if line.contains('\n') => "a password file must have only one line".to_owned(),
+        _ => return Ok(Password::new(line)),
+    }))
+}

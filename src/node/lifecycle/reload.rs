@@ -1,0 +1,83 @@
+//! Loads the certificates at the start, and again at each SIGHUP.
+
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use crossbeam_channel::{Receiver, select};
+
+use crate::config::{Effective, TlsMode};
+use crate::limits::CERTIFICATE_WARNING_DAYS;
+use crate::node::context::Node;
+use crate::node::error::{ServeError, ShutdownReason};
+use crate::tls::{Credentials, PeerName, Settings, TlsError};
+
+const DAY: Duration = Duration::from_secs(86_400);
+
+/// How often the warning about a certificate that expires soon is repeated.
+const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(6 * 3600);
+
+/// Reads and checks the server's certificates. `None` if neither port uses TLS.
+pub fn credentials(config: &Effective) -> Result<Option<Credentials>, TlsError> {
+    let is_used = [config.client_tls(), config.peer_tls()] != [TlsMode::Off; 2];
+    let Some(tls) = config.tls.as_ref().filter(|_| is_used) else { return Ok(None) };
+    let name = PeerName::new(&config.cluster, config.id);
+    let mut settings = Settings::new(name, &tls.ca_file, &tls.cert_file, &tls.key_file);
+    settings.is_for_peers = tls.peers != TlsMode::Off;
+    settings.client_certificates = tls.client_certificates;
+    Credentials::load(settings).map(Some)
+}
+
+/// The first load. A server with unusable certificates does not start.
+pub fn load(config: &Effective) -> Result<Option<Arc<Credentials>>, ServeError> {
+    let credentials = credentials(config).map_err(|error| ServeError::System {
+        doing: "loading the certificates",
+        source: io::Error::other(error),
+    })?;
+    Ok(credentials.inspect(|it| describe("certificates loaded", it)).map(Arc::new))
+}
+
+/// What the main thread does while the server runs: handles each SIGHUP, until it must stop.
+pub fn run(
+    node: &Arc<Node>,
+    sighups: &Receiver<()>,
+    reasons: &Receiver<ShutdownReason>,
+) -> ShutdownReason {
+    loop {
+        select! {
+            recv(reasons) -> reason => return reason.expect("the signal thread keeps its sender"),
+            recv(sighups) -> _ => reload(node),
+            default(EXPIRY_CHECK_INTERVAL) => node.tls.iter().for_each(|it| warn_of_expiry(it)),
+        }
+    }
+}
+
+/// Open connections are not affected.
+fn reload(node: &Arc<Node>) {
+    if let Some(credentials) = &node.tls {
+        match credentials.reload() {
+            Ok(()) => describe("certificates reloaded", credentials),
+            Err(error) => log::error!("certificates not reloaded, the old ones stay: {error}"),
+        }
+    }
+}
+
+fn describe(event: &str, credentials: &Credentials) {
+    let certificate = credentials.certificate();
+    let expires = humantime::format_rfc3339_seconds(certificate.not_after);
+    log::info!("{event} subject=\"{}\" expires={expires}", certificate.subject);
+    warn_of_expiry(credentials);
+}
+
+/// Warns if the server's certificate expires soon, or has expired.
+fn warn_of_expiry(credentials: &Credentials) {
+    let advice = "renew it with `raft-server certs`, then send SIGHUP";
+    let left = credentials.certificate().not_after.duration_since(SystemTime::now());
+    match left.map(|left| left.as_secs().div_ceil(DAY.as_secs())) {
+        Ok(days @ ..=CERTIFICATE_WARNING_DAYS) => {
+            log::warn!("this server's certificate expires within days={days}: {advice}");
+        }
+        Ok(_) => {}
+        Err(_) => log::error!("this server's certificate has expired: {advice}"),
+    }
+}

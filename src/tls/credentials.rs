@@ -1,0 +1,211 @@
+//! A server's certificate, key and trusted CAs, as configurations for `rustls`.
+//!
+//! A connection keeps the configuration that it started with, so a reload affects only new ones.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use parking_lot::Mutex;
+use rustls::client::Resumption;
+use rustls::crypto::{CryptoProvider, ring};
+use rustls::pki_types::UnixTime;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{ClientConfig, ConfigBuilder, Error, ServerConfig, WantsVerifier};
+
+use super::verify::PeerVerifier;
+use super::{CertificateInfo, PeerName, TlsError, explain, pem};
+
+/// Where a server's credentials are, and what they are used for.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Settings {
+    /// The server that they must belong to.
+    pub name: PeerName,
+    /// The trusted CAs.
+    pub ca_file: PathBuf,
+    /// The server's certificate, followed by any intermediate CAs.
+    pub cert_file: PathBuf,
+    /// Its private key.
+    pub key_file: PathBuf,
+    /// Whether peers will see the certificate. If not, it needs no [`PeerName`].
+    pub is_for_peers: bool,
+    /// Whether clients must present a certificate.
+    pub client_certificates: bool,
+}
+
+impl Settings {
+    /// For peers, and for clients without certificates.
+    pub fn new(name: PeerName, ca_file: &Path, cert_file: &Path, key_file: &Path) -> Settings {
+        let [ca_file, cert_file, key_file] = [ca_file, cert_file, key_file].map(Path::to_owned);
+        Settings {
+            name,
+            ca_file,
+            cert_file,
+            key_file,
+            is_for_peers: true,
+            client_certificates: false,
+        }
+    }
+}
+
+/// The TLS configurations of one server.
+#[derive(Debug)]
+pub struct Credentials {
+    settings: Settings,
+    loaded: Mutex<Arc<Loaded>>,
+}
+
+#[derive(Debug)]
+struct Loaded {
+    certificate: CertificateInfo,
+    key: Arc<SingleCertAndKey>,
+    verifier: PeerVerifier,
+    for_clients: Arc<ServerConfig>,
+    for_accepting_peers: Arc<ServerConfig>,
+}
+
+impl Credentials {
+    /// Reads the files. Refuses a certificate that has expired, or that the peers would refuse.
+    pub fn load(settings: Settings) -> Result<Credentials, TlsError> {
+        let loaded = Mutex::new(Arc::new(Loaded::read(&settings)?));
+        Ok(Credentials { settings, loaded })
+    }
+
+    /// Reads the files again. After an error the old credentials stay in use.
+    pub fn reload(&self) -> Result<(), TlsError> {
+        let loaded = Arc::new(Loaded::read(&self.settings)?);
+        *self.loaded.lock() = loaded;
+        Ok(())
+    }
+
+    /// The server's own certificate.
+    pub fn certificate(&self) -> CertificateInfo {
+        self.loaded.lock().certificate.clone()
+    }
+
+    /// For a connection on the client port.
+    pub fn for_clients(&self) -> Arc<ServerConfig> {
+        Arc::clone(&self.loaded.lock().for_clients)
+    }
+
+    /// For a connection on the peer port. It admits any server of the cluster, so the caller must
+    /// compare the id that the peer claims with its [`peer_name`](super::peer_name).
+    pub fn for_accepting_peers(&self) -> Arc<ServerConfig> {
+        Arc::clone(&self.loaded.lock().for_accepting_peers)
+    }
+
+    /// For a connection to this server. The host name given to `rustls` is ignored.
+    pub fn for_dialling(&self, server: u32) -> Arc<ClientConfig> {
+        let loaded = Arc::clone(&self.loaded.lock());
+        let verifier = Arc::new(PeerVerifier { server: Some(server), ..loaded.verifier.clone() });
+        let builder = client_builder().dangerous().with_custom_certificate_verifier(verifier);
+        finish_client(builder.with_client_cert_resolver(loaded.key.clone()))
+    }
+}
+
+impl Loaded {
+    fn read(settings: &Settings) -> Result<Loaded, TlsError> {
+        let Settings { name, ca_file, cert_file, key_file, .. } = settings;
+        let key = certified_key(cert_file, key_file)?;
+        let certificate = CertificateInfo::parse(&key.cert[0])
+            .ok_or_else(|| TlsError::new(cert_file, "the certificate is malformed"))?;
+        let roots = Arc::new(pem::authorities(ca_file)?);
+        let client_chains = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider())
+            .build()
+            .map_err(|error| TlsError::new(ca_file, error.to_string()))?;
+        let verifier = PeerVerifier {
+            roots,
+            client_chains: Arc::clone(&client_chains),
+            algorithms: provider().signature_verification_algorithms,
+            cluster: name.cluster.clone(),
+            server: None,
+        };
+        if settings.is_for_peers {
+            check_as_peers_do(&key, &verifier, name.server)
+                .map_err(|error| TlsError::new(cert_file, explain(&error)))?;
+        } else if certificate.not_after < SystemTime::now() {
+            let date = humantime::format_rfc3339_seconds(certificate.not_after);
+            return Err(TlsError::new(cert_file, format!("the certificate expired at {date}")));
+        }
+        let key = Arc::new(SingleCertAndKey::from(key));
+        let clients = match settings.client_certificates {
+            true => client_chains,
+            false => WebPkiClientVerifier::no_client_auth(),
+        };
+        Ok(Loaded {
+            for_clients: server_config(&key, clients),
+            for_accepting_peers: server_config(&key, Arc::new(verifier.clone())),
+            certificate,
+            key,
+            verifier,
+        })
+    }
+}
+
+fn check_as_peers_do(key: &CertifiedKey, verifier: &PeerVerifier, own: u32) -> Result<(), Error> {
+    let verifier = PeerVerifier { server: Some(own), ..verifier.clone() };
+    let (certificate, intermediates, now) = (&key.cert[0], &key.cert[1..], UnixTime::now());
+    verifier.check_dialler(certificate, intermediates, now)?;
+    verifier.check_acceptor(certificate, intermediates, now)
+}
+
+fn certified_key(cert_file: &Path, key_file: &Path) -> Result<CertifiedKey, TlsError> {
+    let (chain, key) = (pem::certificates(cert_file)?, pem::key(key_file)?);
+    CertifiedKey::from_der(chain, key, &provider()).map_err(|error| match error {
+        Error::InconsistentKeys(_) => {
+            TlsError::new(key_file, format!("it is not the key of {}", cert_file.display()))
+        }
+        Error::InvalidCertificate(_) => TlsError::new(cert_file, explain(&error)),
+        _ => TlsError::new(
+            key_file,
+            "unsupported key; use ECDSA P-256 or P-384, Ed25519, or RSA of 2048 to 4096 bits",
+        ),
+    })
+}
+
+/// The configuration of a client that trusts the CAs in `ca_file` and checks the server's host
+/// name. `identity` is the files of its own certificate and key.
+pub fn client_config(
+    ca_file: &Path,
+    identity: Option<(&Path, &Path)>,
+) -> Result<Arc<ClientConfig>, TlsError> {
+    let builder = client_builder().with_root_certificates(pem::authorities(ca_file)?);
+    Ok(finish_client(match identity {
+        None => builder.with_no_client_auth(),
+        Some((cert_file, key_file)) => {
+            let key = SingleCertAndKey::from(certified_key(cert_file, key_file)?);
+            builder.with_client_cert_resolver(Arc::new(key))
+        }
+    }))
+}
+
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
+}
+
+fn client_builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
+    let builder = ClientConfig::builder_with_provider(provider());
+    builder.with_safe_default_protocol_versions().expect("ring supports TLS 1.2 and 1.3")
+}
+
+fn finish_client(mut config: ClientConfig) -> Arc<ClientConfig> {
+    config.resumption = Resumption::disabled();
+    Arc::new(config)
+}
+
+fn server_config(
+    key: &Arc<SingleCertAndKey>,
+    verifier: Arc<dyn ClientCertVerifier>,
+) -> Arc<ServerConfig> {
+    let mut config = ServerConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .expect("ring supports TLS 1.2 and 1.3")
+        .with_client_cert_verifier(verifier)
+        .with_cert_resolver(key.clone());
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
+    Arc::new(config)
+}

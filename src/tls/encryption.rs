@@ -1,0 +1,176 @@
+//! An established TLS connection that one thread can read while another writes.
+//!
+//! `rustls` has one state for both directions. It is locked here only to encrypt or decrypt, never
+//! during a socket call, so a blocked read does not delay a write. The caller passes that call as a
+//! closure, and so decides whether it blocks.
+
+use std::collections::VecDeque;
+use std::io::{self, BufRead, ErrorKind, Read, Write};
+
+use parking_lot::Mutex;
+use rustls::Connection;
+
+use super::explain;
+
+/// The most that is encrypted before the socket has taken it.
+const CHUNK_BYTES: usize = 32 * 1024;
+
+/// An empty buffer that is larger than this is freed, so that an idle connection is small.
+const IDLE_BUFFER_BYTES: usize = 1024;
+
+/// The TLS state of one socket.
+pub struct Encryption {
+    /// Locked after `input` or `output`.
+    connection: Mutex<Connection>,
+    input: Mutex<Input>,
+    output: Mutex<Output>,
+}
+
+#[derive(Default)]
+struct Input {
+    /// Decrypted, and not yet read.
+    plaintext: VecDeque<u8>,
+    /// What follows `plaintext`: the end of the input, or an error.
+    end: Option<Result<(), rustls::Error>>,
+    /// The last socket call filled its buffer, so the socket may hold more.
+    may_have_more: bool,
+}
+
+#[derive(Default)]
+struct Output {
+    /// Encrypted, and not yet in the socket.
+    ciphertext: Vec<u8>,
+    /// How many of the caller's next bytes have been encrypted already.
+    encrypted_bytes: usize,
+}
+
+impl Encryption {
+    /// Takes over a connection after its handshake, with any data that came along with that.
+    pub fn new(connection: impl Into<Connection>) -> Encryption {
+        let (mut connection, mut input) = (connection.into(), Input::default());
+        connection.set_buffer_limit(None);
+        input.take_plaintext(&mut connection);
+        Encryption { connection: connection.into(), input: input.into(), output: Mutex::default() }
+    }
+
+    /// Reads like a socket, with at most one call of `receive`. If that brought only part of a
+    /// record, the error is `Interrupted`, so that the caller can check its deadline.
+    ///
+    /// The input ends with `close_notify` or with the socket's own end. Requests and frames show
+    /// where they end, so a truncated one is noticed either way.
+    pub fn read(
+        &self,
+        buffer: &mut [u8],
+        receive: impl FnOnce(&mut [u8]) -> io::Result<usize>,
+    ) -> io::Result<usize> {
+        let mut input = self.input.lock();
+        if input.plaintext.is_empty() && input.end.is_none() && !buffer.is_empty() {
+            input.may_have_more = false;
+            let bytes = receive(buffer)?;
+            input.may_have_more = bytes == buffer.len();
+            input.decrypt(&mut self.connection.lock(), &buffer[..bytes]);
+        }
+        match &input.end {
+            _ if !input.plaintext.is_empty() || buffer.is_empty() => {}
+            Some(Ok(())) => return Ok(0),
+            Some(Err(error)) => return Err(io::Error::new(ErrorKind::InvalidData, explain(error))),
+            None => return Err(ErrorKind::Interrupted.into()),
+        }
+        let bytes = input.plaintext.read(buffer)?;
+        if input.plaintext.is_empty() && input.plaintext.capacity() > IDLE_BUFFER_BYTES {
+            input.plaintext = VecDeque::new();
+        }
+        Ok(bytes)
+    }
+
+    /// Whether `read` may have more to return even if nothing further arrives. A short read does
+    /// not rule that out. Only the reading thread may call this.
+    pub fn has_input(&self) -> bool {
+        let input = self.input.lock();
+        !input.plaintext.is_empty() || input.end.is_some() || input.may_have_more
+    }
+
+    /// Writes like a socket. Bytes count as written once all their ciphertext is in the socket.
+    /// Some of the others may be encrypted already, so the next call must start with them.
+    pub fn write(
+        &self,
+        bytes: &[u8],
+        mut send: impl FnMut(&[u8]) -> io::Result<usize>,
+    ) -> io::Result<usize> {
+        let (mut output, mut written) = (self.output.lock(), 0);
+        while written < bytes.len() {
+            let rest = &bytes[written..];
+            if output.encrypted_bytes == 0 {
+                let mut connection = self.connection.lock();
+                let chunk = &rest[..rest.len().min(CHUNK_BYTES)];
+                connection.writer().write_all(chunk)?;
+                output.take_ciphertext(&mut connection)?;
+                output.encrypted_bytes = chunk.len();
+            }
+            if let Err(error) = output.flush(&mut send) {
+                return if written > 0 { Ok(written) } else { Err(error) };
+            }
+            let done = output.encrypted_bytes.min(rest.len());
+            output.encrypted_bytes -= done;
+            written += done;
+        }
+        Ok(written)
+    }
+
+    /// Tells the other side that nothing more will be written, if the socket takes that at once.
+    pub fn close(&self, mut send: impl FnMut(&[u8]) -> io::Result<usize>) {
+        let Some(mut output) = self.output.try_lock() else { return };
+        let mut connection = self.connection.lock();
+        connection.send_close_notify();
+        let taken = output.take_ciphertext(&mut connection);
+        drop(connection);
+        let _best_effort = taken.and_then(|()| output.flush(&mut send));
+    }
+}
+
+impl Input {
+    fn decrypt(&mut self, connection: &mut Connection, mut ciphertext: &[u8]) {
+        if ciphertext.is_empty() {
+            self.end = Some(Ok(()));
+        }
+        while !ciphertext.is_empty() && self.end.is_none() {
+            match connection.read_tls(&mut ciphertext) {
+                Ok(_) => self.take_plaintext(connection),
+                Err(error) => self.end = Some(Err(rustls::Error::General(error.to_string()))),
+            }
+        }
+    }
+
+    fn take_plaintext(&mut self, connection: &mut Connection) {
+        let state = connection.process_new_packets();
+        let mut reader = connection.reader();
+        while let Ok(chunk @ [_, ..]) = reader.fill_buf() {
+            let bytes = chunk.len();
+            self.plaintext.extend(chunk);
+            reader.consume(bytes);
+        }
+        self.end = state.map(|state| state.peer_has_closed().then_some(())).transpose();
+    }
+}
+
+impl Output {
+    fn take_ciphertext(&mut self, connection: &mut Connection) -> io::Result<()> {
+        while connection.wants_write() {
+            connection.write_tls(&mut self.ciphertext)?;
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self, send: &mut impl FnMut(&[u8]) -> io::Result<usize>) -> io::Result<()> {
+        while !self.ciphertext.is_empty() {
+            match send(&self.ciphertext)? {
+                0 => return Err(ErrorKind::WouldBlock.into()),
+                bytes => drop(self.ciphertext.drain(..bytes)),
+            }
+        }
+        if self.ciphertext.capacity() > IDLE_BUFFER_BYTES {
+            self.ciphertext = Vec::new();
+        }
+        Ok(())
+    }
+}
