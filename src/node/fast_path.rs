@@ -15,14 +15,13 @@
 use std::sync::Arc;
 
 use super::apply;
-use super::client::{Client, wake_all};
+use super::client::{Client, ClientSocket, wake_all};
 use super::context::Node;
 use super::shared::{ApplyBatch, SharedServer, links::Link};
 use crate::raft::types::ServerId;
 use crate::server::{Server, Task};
 use crate::transport::frame::Frame;
 use crate::transport::link::Sent;
-use crate::transport::socket::send_nonblocking;
 
 /// The largest batch that the calling thread executes. With more, that thread would be kept too
 /// long from the next commit.
@@ -56,7 +55,7 @@ pub fn send_replies(node: &Node, clients: &[Arc<Client>]) {
     if node.config.tuning.fast_paths {
         let mut buffer = Vec::new();
         for client in clients.iter().filter(|client| !client.is_polled()) {
-            client.flush(&node.changes, &mut buffer, send_nonblocking);
+            client.flush(&node.changes, &mut buffer, ClientSocket::send_nonblocking);
         }
     }
     wake_all(clients.iter().map(Arc::as_ref));

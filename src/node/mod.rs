@@ -16,6 +16,7 @@
 //! | `threads/` | one file per thread; `start.rs` starts them all |
 //! | `shared/` | the mutex (`server.rs`), the channels, and the other shared state |
 //! | `client/` | a client connection as a state machine without I/O |
+//! | `client_port.rs` | the way of a new connection: accept, TLS handshake, startup gate |
 //! | `apply.rs` | what the applier does with a batch |
 //! | `commands/` | STATUS, INFO, RAFT, BACKUP, FAULT: what needs no log entry |
 //! | `disk_monitor/` | disk space reservation, and the response to a full disk |
@@ -28,6 +29,7 @@
 
 mod apply;
 mod client;
+mod client_port;
 mod commands;
 mod compat;
 mod context;
@@ -51,11 +53,11 @@ pub use self::error::{ServeError, ShutdownReason};
 pub use self::lifecycle::options::expected;
 pub use self::lifecycle::reload::credentials;
 
+use self::client_port::ClientPort;
+use self::lifecycle::descriptors::Budget;
 use self::lifecycle::progress::Progress;
-use self::lifecycle::startup_gate::StartupGate;
 use self::lifecycle::{listen, recovery, reload, shutdown};
 use self::shared::spawn;
-use self::threads::client_acceptor;
 use crate::config::Effective;
 use crate::observe::logger::{self, Logger};
 use crate::raft::types::ServerId;
@@ -94,12 +96,8 @@ fn run(config: &Effective, logger: &Logger) -> Result<(), ServeError> {
     let stop_accepting = client_listener.closer();
 
     let progress = Progress::new("verifying the newest snapshot");
-    let gate = Arc::new(StartupGate::new(progress.clone()));
-    let (entry, refuser) = (Arc::clone(&gate), Arc::clone(&gate));
-    spawn("client-accept", move || {
-        client_acceptor::run(client_listener, |socket, address| entry.enter(socket, address));
-    })?;
-    spawn("startup-gate", move || refuser.refuse_requests())?;
+    let budget = Budget::new(config);
+    let port = ClientPort::start(client_listener, config, tls.as_ref(), budget, progress.clone())?;
     let (state, storage) = recovery::recover(config, &directory, &progress)?;
     // Recovery carries on without what it can spare, but a failed disk must not serve.
     if let Ok(ShutdownReason::Disk(error)) = shutdown_reasons.try_recv() {
@@ -107,9 +105,9 @@ fn run(config: &Effective, logger: &Logger) -> Result<(), ServeError> {
     }
     is_starting.store(false, Ordering::Release);
 
-    let node = start::start_threads(config, state, storage, peer_listener, tls, shutdown_sender)?;
-    let serving = Arc::clone(&node);
-    gate.open(Box::new(move |socket, address| client_acceptor::admit(&serving, socket, address)));
+    let node =
+        start::start_threads(config, state, storage, peer_listener, budget, tls, shutdown_sender)?;
+    port.open(&node);
 
     match reload::run(&node, &sighups, &shutdown_reasons) {
         ShutdownReason::Signal(signal) => {

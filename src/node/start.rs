@@ -41,6 +41,7 @@ pub fn start_threads(
     state: RecoveredState,
     storage: Storage,
     peer_listener: Listener,
+    budget: Budget,
     tls: Option<Arc<Credentials>>,
     shutdown: Sender<ShutdownReason>,
 ) -> Result<Arc<Node>, ServeError> {
@@ -55,7 +56,6 @@ pub fn start_threads(
     let channels = Channels { log_writer, links, applier, snapshotter, shutdown };
 
     // The shared state, and what only one thread owns.
-    let budget = Budget::new(config.limits.connections, config.members.len() - 1);
     let memory = MemoryBudget::new(options::client_memory_bytes(config), memory_monitor);
     let clients = Clients::new(config.limits.clone(), budget.clients, memory);
     let node = Arc::new(build_node(config, state, channels.clone(), poll_queue, clients, tls));

@@ -6,6 +6,8 @@
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead, ErrorKind, Read, Write};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
 use rustls::Connection;
@@ -18,18 +20,26 @@ const CHUNK_BYTES: usize = 32 * 1024;
 /// An empty buffer that is larger than this is freed, so that an idle connection is small.
 const IDLE_BUFFER_BYTES: usize = 1024;
 
+/// The buffer that `rustls` always keeps for an incomplete record. A longer record makes it grow.
+const FIXED_BUFFER_BYTES: usize = 4096;
+
 /// The TLS state of one socket.
 pub struct Encryption {
     /// Locked after `input` or `output`.
     connection: Mutex<Connection>,
     input: Mutex<Input>,
     output: Mutex<Output>,
+    /// The sizes of their buffers, for threads that cannot wait for those locks.
+    input_bytes: AtomicUsize,
+    output_bytes: AtomicUsize,
 }
 
 #[derive(Default)]
 struct Input {
     /// Decrypted, and not yet read.
     plaintext: VecDeque<u8>,
+    /// About how much `rustls` has taken of an incomplete record.
+    incomplete_bytes: usize,
     /// What follows `plaintext`: the end of the input, or an error.
     end: Option<Result<(), rustls::Error>>,
     /// The last socket call filled its buffer, so the socket may hold more.
@@ -50,7 +60,9 @@ impl Encryption {
         let (mut connection, mut input) = (connection.into(), Input::default());
         connection.set_buffer_limit(None);
         input.take_plaintext(&mut connection);
-        Encryption { connection: connection.into(), input: input.into(), output: Mutex::default() }
+        let (input_bytes, output_bytes, output) = Default::default();
+        let (connection, input) = (connection.into(), input.into());
+        Encryption { connection, input, output, input_bytes, output_bytes }
     }
 
     /// Reads like a socket, with at most one call of `receive`. If that brought only part of a
@@ -70,24 +82,21 @@ impl Encryption {
             input.may_have_more = bytes == buffer.len();
             input.decrypt(&mut self.connection.lock(), &buffer[..bytes]);
         }
-        match &input.end {
-            _ if !input.plaintext.is_empty() || buffer.is_empty() => {}
-            Some(Ok(())) => return Ok(0),
-            Some(Err(error)) => return Err(io::Error::new(ErrorKind::InvalidData, explain(error))),
-            None => return Err(ErrorKind::Interrupted.into()),
-        }
-        let bytes = input.plaintext.read(buffer)?;
-        if input.plaintext.is_empty() && input.plaintext.capacity() > IDLE_BUFFER_BYTES {
-            input.plaintext = VecDeque::new();
-        }
-        Ok(bytes)
+        let result = input.read(buffer);
+        self.input_bytes.store(input.incomplete_bytes + input.plaintext.len(), Relaxed);
+        result
     }
 
     /// Whether `read` may have more to return even if nothing further arrives. A short read does
-    /// not rule that out. Only the reading thread may call this.
+    /// not rule that out. It is `false` while another thread is reading.
     pub fn has_input(&self) -> bool {
-        let input = self.input.lock();
+        let Some(input) = self.input.try_lock() else { return false };
         !input.plaintext.is_empty() || input.end.is_some() || input.may_have_more
+    }
+
+    /// About how much has been received and not read, or encrypted and not sent.
+    pub fn buffered_bytes(&self) -> usize {
+        self.input_bytes.load(Relaxed) + self.output_bytes.load(Relaxed)
     }
 
     /// Writes like a socket. Bytes count as written once all their ciphertext is in the socket.
@@ -107,7 +116,10 @@ impl Encryption {
                 output.take_ciphertext(&mut connection)?;
                 output.encrypted_bytes = chunk.len();
             }
-            if let Err(error) = output.flush(&mut send) {
+            let flushed = output.flush(&mut send);
+            let held_bytes = if flushed.is_ok() { 0 } else { output.ciphertext.capacity() };
+            self.output_bytes.store(held_bytes, Relaxed);
+            if let Err(error) = flushed {
                 return if written > 0 { Ok(written) } else { Err(error) };
             }
             let done = output.encrypted_bytes.min(rest.len());
@@ -118,26 +130,66 @@ impl Encryption {
     }
 
     /// Tells the other side that nothing more will be written, if the socket takes that at once.
-    pub fn close(&self, mut send: impl FnMut(&[u8]) -> io::Result<usize>) {
-        let Some(mut output) = self.output.try_lock() else { return };
+    pub fn close(&self, send: impl FnMut(&[u8]) -> io::Result<usize>) {
+        let _best_effort = self.send_message(|connection| connection.send_close_notify(), send);
+    }
+
+    /// Sends a KeyUpdate, which the other side's reader does not see. TLS 1.2 has none.
+    pub fn update_keys(&self, send: impl FnMut(&[u8]) -> io::Result<usize>) -> io::Result<()> {
+        self.send_message(|connection| drop(connection.refresh_traffic_keys()), send)
+    }
+
+    /// Sends a message of TLS itself, unless a write is in progress. What the socket does not take
+    /// goes out with the next write.
+    fn send_message(
+        &self,
+        queue: impl FnOnce(&mut Connection),
+        mut send: impl FnMut(&[u8]) -> io::Result<usize>,
+    ) -> io::Result<()> {
+        let Some(mut output) = self.output.try_lock() else { return Ok(()) };
         let mut connection = self.connection.lock();
-        connection.send_close_notify();
-        let taken = output.take_ciphertext(&mut connection);
+        queue(&mut connection);
+        output.take_ciphertext(&mut connection)?;
         drop(connection);
-        let _best_effort = taken.and_then(|()| output.flush(&mut send));
+        match output.flush(&mut send) {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(()),
+            result => result,
+        }
     }
 }
 
 impl Input {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match &self.end {
+            _ if !self.plaintext.is_empty() || buffer.is_empty() => {}
+            Some(Ok(())) => return Ok(0),
+            Some(Err(error)) => return Err(io::Error::new(ErrorKind::InvalidData, explain(error))),
+            None => return Err(ErrorKind::Interrupted.into()),
+        }
+        let bytes = self.plaintext.read(buffer)?;
+        if self.plaintext.is_empty() && self.plaintext.capacity() > IDLE_BUFFER_BYTES {
+            self.plaintext = VecDeque::new();
+        }
+        Ok(bytes)
+    }
+
     fn decrypt(&mut self, connection: &mut Connection, mut ciphertext: &[u8]) {
         if ciphertext.is_empty() {
             self.end = Some(Ok(()));
         }
+        let may_grow = self.incomplete_bytes + ciphertext.len() > FIXED_BUFFER_BYTES;
         while !ciphertext.is_empty() && self.end.is_none() {
             match connection.read_tls(&mut ciphertext) {
-                Ok(_) => self.take_plaintext(connection),
+                Ok(bytes) => {
+                    self.incomplete_bytes += bytes;
+                    self.take_plaintext(connection);
+                }
                 Err(error) => self.end = Some(Err(rustls::Error::General(error.to_string()))),
             }
+        }
+        if may_grow {
+            // `rustls` shrinks its buffer only when a read begins.
+            let _would_block = connection.read_tls(&mut NoInput);
         }
     }
 
@@ -147,9 +199,19 @@ impl Input {
         while let Ok(chunk @ [_, ..]) = reader.fill_buf() {
             let bytes = chunk.len();
             self.plaintext.extend(chunk);
+            self.incomplete_bytes = 0;
             reader.consume(bytes);
         }
         self.end = state.map(|state| state.peer_has_closed().then_some(())).transpose();
+    }
+}
+
+/// A socket on which nothing has arrived.
+struct NoInput;
+
+impl Read for NoInput {
+    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+        Err(ErrorKind::WouldBlock.into())
     }
 }
 

@@ -119,6 +119,13 @@ pub(crate) fn has_input(stream: &TcpStream) -> bool {
     !matches!(recv(stream, &mut [0_u8; 1], flags), Err(Errno::AGAIN | Errno::INTR))
 }
 
+/// Peeks at the next byte: `None` at the end of the input, `WouldBlock` if none has arrived.
+pub(crate) fn peek_nonblocking(stream: &TcpStream) -> io::Result<Option<u8>> {
+    let (mut byte, flags) = ([0], RecvFlags::PEEK | RecvFlags::DONTWAIT);
+    let (bytes, _) = retry_on_intr(|| recv(stream, &mut byte, flags))?;
+    Ok((bytes > 0).then_some(byte[0]))
+}
+
 /// Whether an outgoing peer connection is still open. The peer never writes on it, so anything
 /// readable is its end or an error.
 pub fn is_open(stream: &TcpStream) -> bool {

@@ -11,6 +11,7 @@ use rustix::net::{SendFlags, send};
 use socket2::{SockRef, TcpKeepalive};
 
 use super::Client;
+use crate::transport::socket::send_nonblocking;
 
 /// The idle time before the first keepalive probe, and between probes.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -31,7 +32,7 @@ impl Client {
 
     /// Closes such a connection if its socket has failed.
     pub fn abort_if_gone(&self) {
-        if self.outlives_input() && !matches!(self.socket.take_error(), Ok(None)) {
+        if self.outlives_input() && !matches!(self.socket.tcp().take_error(), Ok(None)) {
             self.abort();
         }
     }
@@ -41,15 +42,19 @@ impl Client {
     /// Only data makes a closed socket answer with a reset at once. A keepalive probe does so when
     /// the client's host has forgotten the socket, after about a minute. An urgent byte is data
     /// that a reader never sees, but firewalls and proxies mishandle it, so only a client on this
-    /// host is sent one. Outside Linux that call could block.
+    /// host is sent one. Outside Linux that call could block. Within TLS it could corrupt a record,
+    /// but TLS 1.3 has a message of its own that a reader never sees.
     fn probe(&self) -> io::Result<()> {
-        if self.is_local && cfg!(target_os = "linux") {
-            match send(&self.socket, b"\n", SendFlags::OOB | SendFlags::DONTWAIT) {
+        let tcp = self.socket.tcp();
+        if let Some(tls) = self.socket.tls() {
+            tls.update_keys(|bytes| send_nonblocking(tcp, bytes))?;
+        } else if self.is_local && cfg!(target_os = "linux") {
+            match send(tcp, b"\n", SendFlags::OOB | SendFlags::DONTWAIT) {
                 Ok(_) | Err(rustix::io::Errno::AGAIN) => {} // unsent output is a probe too
                 Err(error) => return Err(error.into()),
             }
         }
         let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL);
-        SockRef::from(&self.socket).set_tcp_keepalive(&keepalive.with_interval(KEEPALIVE_INTERVAL))
+        SockRef::from(tcp).set_tcp_keepalive(&keepalive.with_interval(KEEPALIVE_INTERVAL))
     }
 }

@@ -1,14 +1,14 @@
 //! A client as all threads see it: its [`Connection`], its socket, and how to wake its driver.
 
 use std::io::{self, ErrorKind};
-use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::{Connection, PollEvent, PollQueue};
+use super::{ClientSocket, Connection, PollEvent, PollQueue};
 use crate::gateway::{Answer, ClientId, Slot};
 use crate::node::shared::change_buffer::ChangeBuffer;
 use crate::node::shared::notifier::Notifier;
@@ -16,8 +16,9 @@ use crate::node::shared::notifier::Notifier;
 /// The most that is passed to one write call.
 const WRITE_BYTES_MAX: usize = 256 * 1024;
 
-/// The same for a write that can block, and so keep its buffer, unless memory is plentiful.
-const BLOCKING_WRITE_BYTES_MAX: usize = 16 * 1024;
+/// The same for a write that can keep a buffer, because it blocks or encrypts, unless memory is
+/// plentiful.
+const SHORT_WRITE_BYTES_MAX: usize = 16 * 1024;
 
 /// An open client connection.
 pub struct Client {
@@ -27,8 +28,8 @@ pub struct Client {
     pub address: SocketAddr,
     /// Whether the client is on this host.
     pub is_local: bool,
-    /// Always in blocking mode. A thread that must not block uses `transport::socket`.
-    pub socket: TcpStream,
+    /// Its socket, with or without TLS.
+    pub socket: ClientSocket,
     state: Mutex<State>,
 }
 
@@ -64,13 +65,13 @@ impl Client {
     pub fn new(
         id: ClientId,
         address: SocketAddr,
-        socket: TcpStream,
+        socket: ClientSocket,
         connection: Connection,
     ) -> Client {
         // A server may listen only on an external address, which its own host then connects from.
         let ip = address.ip().to_canonical();
-        let is_local =
-            ip.is_loopback() || socket.local_addr().is_ok_and(|it| it.ip().to_canonical() == ip);
+        let is_local = ip.is_loopback()
+            || socket.tcp().local_addr().is_ok_and(|it| it.ip().to_canonical() == ip);
         let state = Mutex::new(State {
             connection,
             driver: Driver::None,
@@ -130,7 +131,7 @@ impl Client {
         &self,
         changes: &ChangeBuffer,
         buffer: &mut Vec<u8>,
-        write: impl FnOnce(&TcpStream, &[u8]) -> io::Result<usize>,
+        write: impl FnOnce(&ClientSocket, &[u8]) -> io::Result<usize>,
     ) -> Flushed {
         let mut state = self.state.lock();
         if state.is_writing {
@@ -150,9 +151,10 @@ impl Client {
         }
         let can_block = matches!(state.driver, Driver::Blocking { .. });
         let connection = &mut state.connection;
-        let is_short = can_block && !connection.is_memory_plentiful();
+        let is_short =
+            (can_block || self.socket.tls().is_some()) && !connection.is_memory_plentiful();
         connection
-            .copy_output(buffer, if is_short { BLOCKING_WRITE_BYTES_MAX } else { WRITE_BYTES_MAX });
+            .copy_output(buffer, if is_short { SHORT_WRITE_BYTES_MAX } else { WRITE_BYTES_MAX });
         if can_block {
             connection.set_write_buffer_bytes(buffer.len());
             connection.charge_memory();
@@ -181,6 +183,7 @@ impl Client {
             Err(_) => connection.abort(),
         }
         connection.set_write_buffer_bytes(0);
+        connection.set_tls_buffer_bytes(self.socket.buffered_bytes());
         connection.charge_memory();
         if is_stalled {
             state.stalled_since.get_or_insert_with(Instant::now);
@@ -189,7 +192,7 @@ impl Client {
         state.stalled_since = None;
         let connection = &state.connection;
         if connection.is_closed() {
-            self.shut_down_socket();
+            self.socket.shut_down(Shutdown::Both); // also ends a blocking read
             return Flushed::More;
         }
         if connection.has_output() || connection.is_waiting() {
@@ -202,13 +205,9 @@ impl Client {
     /// Closes the connection without sending the remaining replies.
     pub fn abort(&self) {
         self.with_connection(Connection::abort);
-        self.shut_down_socket();
+        // Also ends a blocking read or write.
+        let _already_closed = self.socket.tcp().shutdown(Shutdown::Both);
         self.wake();
-    }
-
-    /// Also ends a blocking read or write.
-    fn shut_down_socket(&self) {
-        let _already_closed = self.socket.shutdown(Shutdown::Both);
     }
 
     // ---- The driver. ----

@@ -7,6 +7,8 @@
 //! A [`Client`] joins a connection to its socket and to its driver, the threads that read and write
 //! that socket. [`Clients`] is the table in which an answer finds its client. All connections
 //! share one [`MemoryBudget`].
+//!
+//! TLS ends in [`ClientSocket`], after a [`handshake`]. A `Connection` sees only plain text.
 
 mod answer;
 mod coalesce;
@@ -14,6 +16,7 @@ mod connection;
 mod estimate;
 mod half_close;
 mod handle;
+pub mod handshake;
 mod memory;
 mod output;
 mod poll_queue;
@@ -21,6 +24,7 @@ mod read_window;
 mod registry;
 mod reply_queue;
 mod scripts;
+mod socket;
 
 pub use self::connection::{Action, Command, Connection, Stall, Submission};
 pub use self::handle::{Client, Flushed, wake_all};
@@ -28,3 +32,4 @@ pub use self::memory::MemoryBudget;
 pub use self::poll_queue::{PollEvent, PollQueue};
 pub use self::registry::Clients;
 pub use self::scripts::Scripts;
+pub use self::socket::ClientSocket;

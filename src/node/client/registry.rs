@@ -1,13 +1,13 @@
 //! The table of open client connections.
 
 use std::collections::HashMap;
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::RwLock;
 
-use super::{Client, Connection, MemoryBudget, Scripts};
+use super::{Client, ClientSocket, Connection, MemoryBudget, Scripts};
 use crate::config::Limits;
 use crate::gateway::{Answered, ClientId};
 use crate::limits::CONNECTIONS_FOR_OPERATORS;
@@ -39,7 +39,7 @@ impl Clients {
     }
 
     /// Wraps an accepted socket.
-    pub fn create(&self, socket: TcpStream, address: SocketAddr) -> Arc<Client> {
+    pub fn create(&self, socket: ClientSocket, address: SocketAddr) -> Arc<Client> {
         let id = ClientId(self.connections_total.fetch_add(1, Ordering::Relaxed) + 1);
         let (limits, scripts) = (protocol_limits(&self.limits), Arc::clone(&self.scripts));
         let session = Session::new(id.0, address.to_string(), limits, scripts);

@@ -5,13 +5,19 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::limits::{BACKUPS_MAX, RECYCLED_SEGMENTS_MAX};
+use crate::config::{Effective, TlsMode};
+use crate::limits::{
+    BACKUPS_MAX, CLIENT_HANDSHAKE_QUEUE_MAX, CLIENT_HANDSHAKES_MAX, RECYCLED_SEGMENTS_MAX,
+};
 
 /// The server's own needs. 19 are always open: the standard streams, the directory lock, four
 /// directories, two listeners with their spares, the newest segment and its successor, the newest
 /// snapshot, and two pairs for polling and for signals. The rest are temporary: snapshots in
 /// progress, replacement files, directory listings, connections about to be refused.
 const FOR_SERVER: usize = 28;
+
+/// With TLS on the client port: a pair for polling, and the connections on their way there.
+const FOR_CLIENT_TLS: usize = 2 + CLIENT_HANDSHAKE_QUEUE_MAX;
 
 /// Per peer: two connections, and two more while they are being replaced.
 const FOR_PEER: usize = 4;
@@ -30,6 +36,8 @@ const OPTIONAL_SHARE: usize = 16;
 pub struct Budget {
     /// Client connections.
     pub clients: usize,
+    /// Pending handshakes on the client port, even while all client connections are open.
+    pub client_handshakes: usize,
     /// Pending handshakes on the peer port.
     pub handshakes: usize,
     /// Obsolete segments kept for reuse.
@@ -38,11 +46,13 @@ pub struct Budget {
 
 impl Budget {
     /// Raises the soft limit to the hard limit, and divides it.
-    pub fn new(clients_wanted: usize, peers: usize) -> Budget {
+    pub fn new(config: &Effective) -> Budget {
+        let (clients_wanted, peers) = (config.limits.connections, config.members.len() - 1);
+        let has_client_tls = config.tls.as_ref().is_some_and(|tls| tls.clients != TlsMode::Off);
         let hard = getrlimit(Resource::Nofile).maximum;
         let _may_stay_lower = setrlimit(Resource::Nofile, Rlimit { current: hard, maximum: hard });
         let limit = getrlimit(Resource::Nofile).current;
-        let budget = Budget::divide(clients_wanted, peers + NEW_PEERS_MAX, limit);
+        let budget = Budget::divide(clients_wanted, peers + NEW_PEERS_MAX, has_client_tls, limit);
         if budget.clients < clients_wanted {
             log::warn!(
                 "connections={} instead of {clients_wanted} (limits.connections): the system \
@@ -54,13 +64,23 @@ impl Budget {
         budget
     }
 
-    fn divide(clients_wanted: usize, peers: usize, limit: Option<u64>) -> Budget {
+    fn divide(
+        clients_wanted: usize,
+        peers: usize,
+        has_client_tls: bool,
+        limit: Option<u64>,
+    ) -> Budget {
         let limit = limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
         let handshakes = HANDSHAKES_MAX.min(limit / OPTIONAL_SHARE);
         let recycled_segments = RECYCLED_SEGMENTS_MAX.min(limit / OPTIONAL_SHARE);
         let others = FOR_SERVER + peers * FOR_PEER + BACKUPS_MAX + handshakes + recycled_segments;
-        let clients = clients_wanted.min(limit.saturating_sub(others));
-        Budget { clients, handshakes, recycled_segments }
+        let (for_tls, client_handshakes) = match has_client_tls {
+            true => (FOR_CLIENT_TLS, CLIENT_HANDSHAKES_MAX.min(limit / OPTIONAL_SHARE)),
+            false => (0, 0),
+        };
+        let clients =
+            clients_wanted.min(limit.saturating_sub(others + for_tls + client_handshakes));
+        Budget { clients, client_handshakes, handshakes, recycled_segments }
     }
 }
 
@@ -71,13 +91,17 @@ mod tests {
     /// S65
     #[test]
     fn clients_leave_the_journal_and_the_peers_their_descriptors() {
-        let plenty = Budget { clients: 4096, handshakes: 64, recycled_segments: 10 };
-        assert_eq!(Budget::divide(4096, 2, None), plenty);
-        assert_eq!(Budget::divide(4096, 2, Some(1 << 20)), plenty);
+        let plenty =
+            Budget { clients: 4096, client_handshakes: 0, handshakes: 64, recycled_segments: 10 };
+        assert_eq!(Budget::divide(4096, 2, false, None), plenty);
+        assert_eq!(Budget::divide(4096, 2, false, Some(1 << 20)), plenty);
         let some = Budget { clients: 1024 - 28 - 8 - 4 - 64 - 10, ..plenty };
-        assert_eq!(Budget::divide(4096, 2, Some(1024)), some);
-        let few = Budget { clients: 64 - 28 - 8 - 4 - 4 - 4, handshakes: 4, recycled_segments: 4 };
-        assert_eq!(Budget::divide(4096, 2, Some(64)), few);
-        assert_eq!(Budget::divide(4096, 8, Some(10)).clients, 0);
+        assert_eq!(Budget::divide(4096, 2, false, Some(1024)), some);
+        let with_tls = Budget { clients: some.clients - 6 - 64, client_handshakes: 64, ..some };
+        assert_eq!(Budget::divide(4096, 2, true, Some(1024)), with_tls);
+        let clients = 64 - 28 - 8 - 4 - 4 - 4;
+        let few = Budget { clients, handshakes: 4, recycled_segments: 4, ..plenty };
+        assert_eq!(Budget::divide(4096, 2, false, Some(64)), few);
+        assert_eq!(Budget::divide(4096, 8, false, Some(10)).clients, 0);
     }
 }

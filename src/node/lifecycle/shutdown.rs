@@ -95,7 +95,9 @@ pub fn stop_gracefully(
         shutdown.transfer_leadership()?;
         shutdown.drain(clients)
     };
-    run().break_value().unwrap_or(Ok(()))
+    let result = run().break_value().unwrap_or(Ok(()));
+    clients.all().iter().for_each(|client| client.socket.end_tls());
+    result
 }
 
 /// A shutdown step either continues, or ends the shutdown with this result.

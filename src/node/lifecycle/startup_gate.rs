@@ -4,16 +4,16 @@
 //! During a longer start, a client that has sent a request gets `LOADING` and is disconnected, so
 //! that it can try another server. Nothing has been read from the others, so they can stay.
 
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::mem;
-use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::net::{Shutdown, SocketAddr};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
 use super::progress::Progress;
+use crate::node::client::ClientSocket;
 use crate::protocol::{Protocol, Reply};
-use crate::transport::socket::receive_nonblocking;
 
 /// No client is refused during this first part of a start.
 const GRACE: Duration = Duration::from_secs(1);
@@ -27,7 +27,7 @@ const LINGER: Duration = Duration::from_secs(1);
 const WAITING_MAX: usize = 512;
 
 /// Begins to serve a connection.
-pub type Admit = Box<dyn Fn(TcpStream, SocketAddr) + Send>;
+pub type Admit = Box<dyn Fn(ClientSocket, SocketAddr) + Send>;
 
 /// The clients that wait for the start to finish.
 pub struct StartupGate {
@@ -45,7 +45,7 @@ struct State {
 }
 
 struct Waiting {
-    socket: TcpStream,
+    socket: ClientSocket,
     address: SocketAddr,
     refused_at: Option<Instant>,
 }
@@ -56,12 +56,17 @@ impl StartupGate {
         StartupGate { progress, state: Mutex::default(), changed: Condvar::new() }
     }
 
-    /// Admits a new connection, or holds it while the gate is closed.
-    pub fn enter(&self, socket: TcpStream, address: SocketAddr) {
+    /// Blocks while too many clients wait.
+    pub fn wait_for_capacity(&self) {
         let mut state = self.state.lock();
         while state.admit.is_none() && state.waiting.len() >= WAITING_MAX {
             self.changed.wait(&mut state);
         }
+    }
+
+    /// Admits a new connection, or holds it while the gate is closed.
+    pub fn enter(&self, socket: ClientSocket, address: SocketAddr) {
+        let mut state = self.state.lock();
         match &state.admit {
             Some(admit) => admit(socket, address),
             None => state.waiting.push(Waiting { socket, address, refused_at: None }),
@@ -101,9 +106,10 @@ impl StartupGate {
         // Unread input would make the system reset the connection and destroy the error.
         let mut has_request = false;
         let is_open = loop {
-            match receive_nonblocking(&client.socket, &mut [0; 4096]) {
+            match client.socket.receive_nonblocking(&mut Vec::new(), &mut [0; 4096]) {
                 Ok(1..) => has_request = true,
                 Ok(0) => break false,
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => break error.kind() == ErrorKind::WouldBlock,
             }
         };
@@ -120,14 +126,16 @@ impl StartupGate {
         let mut bytes = Vec::new();
         Protocol::UNKNOWN.encode(&reply, &mut bytes);
         client.refused_at = Some(now);
-        client.socket.write_all(&bytes).is_ok() && client.socket.shutdown(Shutdown::Write).is_ok()
+        let is_sent = client.socket.send_nonblocking(&bytes).is_ok();
+        client.socket.shut_down(Shutdown::Write);
+        is_sent
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::io::{BufRead, BufReader, Read};
-    use std::net::TcpListener;
+    use std::io::{BufRead, BufReader, Read, Write};
+    use std::net::{TcpListener, TcpStream};
     use std::thread;
 
     use crossbeam_channel::{Receiver, unbounded};
@@ -144,11 +152,11 @@ mod tests {
     fn connect(gate: &StartupGate, listener: &TcpListener) -> TcpStream {
         let client = TcpStream::connect(listener.local_addr().expect("it is bound"));
         let (socket, address) = listener.accept().expect("a client has connected");
-        gate.enter(socket, address);
+        gate.enter(ClientSocket::plain(socket), address);
         client.expect("the listener is open")
     }
 
-    fn open(gate: &StartupGate) -> Receiver<TcpStream> {
+    fn open(gate: &StartupGate) -> Receiver<ClientSocket> {
         let (sender, admitted) = unbounded();
         gate.open(Box::new(move |socket, _| sender.send(socket).expect("the test is running")));
         admitted
@@ -173,7 +181,7 @@ mod tests {
         assert!(line.ends_with("\r\n"));
         assert_eq!((&active).read(&mut [0; 1]).expect("it was not reset"), 0);
         (&silent).write_all(b"PING\n").expect("it is open");
-        assert_eq!(read_line(&admitted.try_recv().expect("it was admitted")), "PING\n");
+        assert_eq!(read_line(admitted.try_recv().expect("it was admitted").tcp()), "PING\n");
         assert!(admitted.is_empty());
     }
 
@@ -184,15 +192,15 @@ mod tests {
         (&client).write_all(b"PING\n").expect("it is open");
         {
             let mut state = gate.state.lock();
-            state.waiting[0].socket.peek(&mut [0; 1]).expect("the request arrives");
+            state.waiting[0].socket.tcp().peek(&mut [0; 1]).expect("the request arrives");
             gate.check(&mut state, gate.progress.started + GRACE - Duration::from_millis(1));
             assert_eq!(state.waiting[0].refused_at, None);
         }
         let admitted = open(&gate);
-        assert_eq!(read_line(&admitted.try_recv().expect("it was admitted")), "PING\n");
+        assert_eq!(read_line(admitted.try_recv().expect("it was admitted").tcp()), "PING\n");
         let later = connect(&gate, &listener);
         let socket = admitted.try_recv().expect("the gate is open");
-        assert_eq!(socket.peer_addr().ok(), later.local_addr().ok());
+        assert_eq!(socket.tcp().peer_addr().ok(), later.local_addr().ok());
     }
 
     #[test]

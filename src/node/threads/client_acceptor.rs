@@ -1,19 +1,17 @@
 //! The client acceptor: accepts connections on the client port and starts a driver for each.
 
-use std::io::Write;
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use super::{client_driver, client_reader};
+use crate::node::client::ClientSocket;
 use crate::node::context::Node;
 use crate::transport::listener::{Accepted, Listener};
 use crate::transport::socket::prepare_for_client;
 
 /// The exact text of Redis. Clients compare all of it to decide whether to retry.
 const REFUSAL: &[u8] = b"-ERR max number of clients reached\r\n";
-
-const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The body of the thread. It runs from before recovery until the listener is closed.
 pub fn run(mut listener: Listener, on_connection: impl Fn(TcpStream, SocketAddr)) {
@@ -27,8 +25,8 @@ pub fn run(mut listener: Listener, on_connection: impl Fn(TcpStream, SocketAddr)
 }
 
 /// Begins to serve a connection, unless too many are open.
-pub fn admit(node: &Arc<Node>, socket: TcpStream, address: SocketAddr) {
-    if let Err(error) = prepare_for_client(&socket) {
+pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
+    if let Err(error) = prepare_for_client(socket.tcp()) {
         return log::debug!("client {address} has already disconnected: {error}");
     }
     let client = node.clients.create(socket, address);
@@ -48,9 +46,8 @@ pub fn admit(node: &Arc<Node>, socket: TcpStream, address: SocketAddr) {
     refuse(&client.socket);
 }
 
-/// Errors are ignored: the client may already be gone.
-fn refuse(mut socket: &TcpStream) {
-    let _ = socket.set_write_timeout(Some(REFUSAL_TIMEOUT));
-    let _ = socket.write_all(REFUSAL);
-    let _ = socket.shutdown(Shutdown::Write);
+/// These are the first few bytes, so the socket takes them all unless the client is gone.
+fn refuse(socket: &ClientSocket) {
+    let _ = socket.send_nonblocking(REFUSAL);
+    socket.shut_down(Shutdown::Write);
 }

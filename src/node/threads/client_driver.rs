@@ -1,6 +1,7 @@
 //! What the blocking driver (`client_reader`, `client_writer`) and the polling driver
 //! (`client_poller`) have in common.
 
+use std::io::{self, ErrorKind};
 use std::net::Shutdown;
 use std::sync::Arc;
 use std::time::Instant;
@@ -49,6 +50,7 @@ pub fn advance(
     let exclusion = node.server.exclusion();
     let (action, parsed, error) = client.with_connection(|connection| {
         connection.set_exclusion(exclusion);
+        connection.set_tls_buffer_bytes(client.socket.buffered_bytes());
         let action = connection.advance(received, now, requests);
         (action, connection.take_request_count(), connection.take_protocol_error())
     });
@@ -65,7 +67,7 @@ pub fn advance(
         Action::Continue => {}
         Action::Execute(command) => execute(node, client, *command),
         Action::EndPipeline => node.server.update(|server| server.end_pipeline(client.id)),
-        Action::ShutDownOutput => drop(client.socket.shutdown(Shutdown::Write)),
+        Action::ShutDownOutput => client.socket.shut_down(Shutdown::Write),
     }
     Next::Continue
 }
@@ -100,6 +102,17 @@ pub fn submit(node: &Node, requests: &mut Vec<Submission>) {
 /// Disconnects a client whose socket has accepted nothing for `limits.request_arrival_ms`.
 pub fn abort_stalled(client: &Client) {
     log::warn!("client {} does not read its replies: closing its connection", client.address);
+    client.abort();
+}
+
+/// Disconnects a client whose socket has failed. That is ordinary, unless TLS reports it.
+pub fn abort_failed(node: &Node, client: &Client, error: &io::Error) {
+    if error.kind() == ErrorKind::InvalidData
+        && let Some(times) = node.client_warnings.count("TLS has failed", Instant::now())
+    {
+        let address = client.address;
+        log::warn!("closing the connection of client {address} times={times}: TLS failed: {error}");
+    }
     client.abort();
 }
 

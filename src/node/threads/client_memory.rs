@@ -10,10 +10,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::gateway::ClientId;
-use crate::node::client::{Client, Connection, MemoryBudget, Stall};
+use crate::node::client::{Client, ClientSocket, Connection, MemoryBudget, Stall};
 use crate::node::context::Node;
 use crate::node::shared::notifier::Wakeups;
-use crate::transport::socket::{has_input, send_nonblocking};
 
 /// How often freed memory is handed out while connections wait. Polling keeps wake-ups out of the
 /// code that frees memory.
@@ -114,9 +113,9 @@ fn do_others_need_memory(budget: &MemoryBudget, stall: Stall) -> bool {
 /// Checks the socket. On a busy server, a connection also stalls while it waits for its driver.
 fn is_caused_by_client(node: &Node, client: &Client, stall: Stall, now: Instant) -> bool {
     if stall.has_unread_replies {
-        client.flush(&node.changes, &mut Vec::new(), send_nonblocking);
+        client.flush(&node.changes, &mut Vec::new(), ClientSocket::send_nonblocking);
         client.wake();
-    } else if has_input(&client.socket) {
+    } else if client.socket.has_input() {
         return false;
     }
     let again = client.with_connection(|connection| connection.observe_stall(now));

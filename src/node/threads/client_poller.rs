@@ -5,7 +5,7 @@
 //! peer and one ReadIndex request. An idle client costs no thread.
 //!
 //! Readiness is edge-triggered: the system reports a socket once, and the poller must remember that
-//! it may hold more.
+//! it may hold more. Input that waits inside TLS is never reported at all.
 
 use std::collections::{BTreeSet, HashMap};
 use std::io::{self, ErrorKind};
@@ -20,9 +20,10 @@ use mio::{Events, Interest, Poll, Token, Waker};
 
 use super::client_driver::{self, Next};
 use crate::gateway::ClientId;
-use crate::node::client::{Client, Connection, Flushed, PollEvent, PollQueue, Submission};
+use crate::node::client::{
+    Client, ClientSocket, Connection, Flushed, PollEvent, PollQueue, Submission,
+};
 use crate::node::context::Node;
-use crate::transport::socket::{receive_at_most_nonblocking, send_nonblocking};
 
 /// Bytes read from one client per round.
 const READ_BYTES: usize = 64 * 1024;
@@ -47,6 +48,7 @@ pub struct Poller {
     deadlines: BTreeSet<(Instant, ClientId)>,
     requests: Vec<Submission>,
     received: Vec<u8>,
+    read_buffer: Vec<u8>,
     write_buffer: Vec<u8>,
 }
 
@@ -76,7 +78,7 @@ impl Entry {
     }
 
     /// Reads once, or reports that the deadline has passed.
-    fn read(&mut self, node: &Node, received: &mut Vec<u8>, now: Instant) {
+    fn read(&mut self, node: &Node, received: &mut Vec<u8>, buffer: &mut [u8], now: Instant) {
         let is_late = self.read_deadline().is_some_and(|deadline| deadline <= now);
         // Bytes that have already arrived are not late, even if this process was paused.
         if !self.can_read() && !is_late {
@@ -84,21 +86,26 @@ impl Entry {
         }
         let client = &self.client;
         let bytes_max = client_driver::read_bytes_max(node, client).unwrap_or(READ_BYTES);
-        let result = receive_at_most_nonblocking(&client.socket, received, bytes_max);
-        match result.map_err(|error| error.kind()) {
+        match client.socket.receive_nonblocking(received, &mut buffer[..bytes_max]) {
             Ok(0) => client.end_of_input(),
-            Ok(bytes) => self.is_readable = self.is_read_closed || bytes >= bytes_max,
-            Err(ErrorKind::WouldBlock) if is_late => {
-                client.with_connection(Connection::read_timed_out);
+            Ok(bytes) => {
+                self.is_readable =
+                    self.is_read_closed || bytes >= bytes_max || client.socket.has_buffered_input();
             }
-            Err(ErrorKind::WouldBlock) => self.is_readable = false,
-            Err(_) => client.abort(),
+            Err(error) => match error.kind() {
+                ErrorKind::Interrupted => {}
+                ErrorKind::WouldBlock if is_late => {
+                    client.with_connection(Connection::read_timed_out);
+                }
+                ErrorKind::WouldBlock => self.is_readable = false,
+                _ => client_driver::abort_failed(node, client, &error),
+            },
         }
     }
 
     /// Writes once. Returns whether that has left more to do.
     fn write(&mut self, node: &Node, buffer: &mut Vec<u8>, now: Instant) -> bool {
-        let flushed = self.client.flush(&node.changes, buffer, send_nonblocking);
+        let flushed = self.client.flush(&node.changes, buffer, ClientSocket::send_nonblocking);
         let timeout = Duration::from_millis(node.config.limits.request_arrival_ms);
         let deadline = self.write_deadline.unwrap_or(now + timeout);
         self.write_deadline = (flushed == Flushed::Stalled).then_some(deadline);
@@ -123,6 +130,7 @@ impl Poller {
             deadlines: BTreeSet::new(),
             requests: Vec::new(),
             received: Vec::new(),
+            read_buffer: vec![0; READ_BYTES],
             write_buffer: Vec::new(),
         };
         Ok((poller, PollQueue { events, waker }))
@@ -192,7 +200,7 @@ impl Poller {
     fn register(&mut self, client: Arc<Client>) -> ClientId {
         let (id, interest) = (client.id, Interest::READABLE | Interest::WRITABLE);
         let registered = usize::try_from(id.0).map_err(io::Error::other).and_then(|token| {
-            let mut source = SourceFd(&client.socket.as_raw_fd());
+            let mut source = SourceFd(&client.socket.tcp().as_raw_fd());
             self.poll.registry().register(&mut source, Token(token), interest)
         });
         if let Err(error) = registered {
@@ -229,7 +237,7 @@ impl Poller {
             self.deadlines.remove(&(deadline, id));
         }
         let (received, requests) = (&mut self.received, &mut self.requests);
-        entry.read(node, received, now);
+        entry.read(node, received, &mut self.read_buffer, now);
         entry.next = client_driver::advance(node, &entry.client, received, now, requests);
         if entry.next == Next::Close {
             return self.close(node, id);
@@ -244,7 +252,7 @@ impl Poller {
     fn close(&mut self, node: &Arc<Node>, id: ClientId) {
         let Some(Entry { client, .. }) = self.entries.remove(&id) else { return };
         let _never_registered =
-            self.poll.registry().deregister(&mut SourceFd(&client.socket.as_raw_fd()));
+            self.poll.registry().deregister(&mut SourceFd(&client.socket.tcp().as_raw_fd()));
         client_driver::close(node, &client);
     }
 }

@@ -3,7 +3,7 @@
 //! It does not wait for the replies, which [`client_writer`] sends. A client may therefore send a
 //! long pipeline before it reads anything.
 
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind};
 use std::slice;
 use std::sync::Arc;
 use std::thread;
@@ -92,21 +92,21 @@ impl Input {
         self.is_checking |= client.with_connection(|connection| connection.may_be_refused());
         let timeout =
             timeout.into_iter().chain(self.is_checking.then_some(REFUSAL_CHECK_INTERVAL)).min();
-        if timeout != self.timeout && client.socket.set_read_timeout(timeout).is_ok() {
+        if timeout != self.timeout && client.socket.tcp().set_read_timeout(timeout).is_ok() {
             self.timeout = timeout;
         }
         let bytes_max = client_driver::read_bytes_max(node, client).unwrap_or(READ_BYTES);
-        match (&client.socket).read(&mut self.buffer[..bytes_max]).map_err(|error| error.kind()) {
+        match client.socket.receive(&mut self.buffer[..bytes_max]) {
             Ok(0) => client.end_of_input(),
             Ok(bytes) => received.extend_from_slice(&self.buffer[..bytes]),
-            Err(ErrorKind::Interrupted) => {}
-            Err(ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
                 self.is_checking = false;
                 if deadline.is_some_and(|deadline| until(deadline).is_zero()) {
                     client.with_connection(Connection::read_timed_out);
                 }
             }
-            Err(_) => client.abort(),
+            Err(error) => client_driver::abort_failed(node, client, &error),
         }
     }
 }

@@ -2,12 +2,11 @@
 //!
 //! A client that does not read blocks only this thread, and is disconnected after a timeout.
 
-use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::client_driver;
-use crate::node::client::{Client, Flushed};
+use crate::node::client::{Client, ClientSocket, Flushed};
 use crate::node::context::Node;
 use crate::node::shared::notifier::Wakeups;
 
@@ -18,12 +17,11 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The body of the thread. It ends when the connection closes or moves to the polling thread.
 pub fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
     let timeout = Duration::from_millis(node.config.limits.request_arrival_ms);
-    if client.socket.set_write_timeout(Some(timeout.min(RETRY_INTERVAL))).is_err() {
+    if client.socket.tcp().set_write_timeout(Some(timeout.min(RETRY_INTERVAL))).is_err() {
         return client.abort();
     }
     while wakeups.wait() {
-        let flushed =
-            client.flush(&node.changes, &mut Vec::new(), |mut socket, bytes| socket.write(bytes));
+        let flushed = client.flush(&node.changes, &mut Vec::new(), ClientSocket::send);
         match flushed {
             Flushed::Done => {}
             Flushed::Stalled if client.stalled_for() >= timeout => {

@@ -4,6 +4,7 @@
 pub mod applier;
 pub mod client_acceptor;
 mod client_driver;
+pub mod client_handshaker;
 pub mod client_memory;
 pub mod client_poller;
 mod client_reader;

@@ -39,6 +39,8 @@ pub(super) struct Memory {
     paused: Option<Box<(Incoming, usize)>>,
     /// The buffer of a write that blocks.
     write_buffer_bytes: usize,
+    /// What TLS has received and not handed on, or encrypted and not sent.
+    tls_buffer_bytes: usize,
     /// When the waiting request is refused. The time runs while no replies are outstanding, because
     /// until then it may be the client that delays the request.
     refuse_at: Option<Instant>,
@@ -57,6 +59,7 @@ impl Memory {
             is_finishing: false,
             paused: None,
             write_buffer_bytes: 0,
+            tls_buffer_bytes: 0,
             refuse_at: None,
             // The rest is a margin, in which the refusal is noticed and sent.
             wait_max: Duration::from_millis(limits.request_deadline_ms) / 5 * 4,
@@ -263,6 +266,11 @@ impl Connection {
         self.memory.write_buffer_bytes = bytes;
     }
 
+    /// Charges the buffers of the connection's TLS layer.
+    pub fn set_tls_buffer_bytes(&mut self, bytes: usize) {
+        self.memory.tls_buffer_bytes = bytes;
+    }
+
     /// Reports to the budget what the connection holds. Call it after each change.
     pub fn charge_memory(&mut self) {
         // A feed goes on after the end of the input, and still needs reservations.
@@ -292,6 +300,7 @@ impl Connection {
             + self.replies.held_bytes()
             + paused_bytes
             + self.memory.write_buffer_bytes
+            + self.memory.tls_buffer_bytes
     }
 
     /// Samples the progress. `None` if the connection holds little, or waits for the server.

@@ -1,0 +1,118 @@
+//! A client's socket, with or without TLS. The drivers see the same calls either way.
+
+use std::io::{self, Read, Write};
+use std::net::{Shutdown, TcpStream};
+
+use crate::tls::Encryption;
+use crate::transport::socket::{
+    has_input, receive_at_most_nonblocking, receive_nonblocking, send_nonblocking,
+};
+
+/// One thread may read it while another writes.
+///
+/// With TLS, a read that brings only part of a record fails with `Interrupted`, and a write must
+/// start with the bytes that the last one has not reported as written.
+pub struct ClientSocket {
+    tcp: TcpStream,
+    tls: Option<Box<Encryption>>,
+}
+
+impl ClientSocket {
+    /// A connection without TLS.
+    pub fn plain(tcp: TcpStream) -> ClientSocket {
+        ClientSocket { tcp, tls: None }
+    }
+
+    /// A connection whose handshake is complete.
+    pub fn encrypted(tcp: TcpStream, encryption: Encryption) -> ClientSocket {
+        ClientSocket { tcp, tls: Some(Box::new(encryption)) }
+    }
+
+    /// For options and for polling, never for data. It is always in blocking mode.
+    pub fn tcp(&self) -> &TcpStream {
+        &self.tcp
+    }
+
+    /// The state of TLS, if the connection has it.
+    pub fn tls(&self) -> Option<&Encryption> {
+        self.tls.as_deref()
+    }
+
+    /// Blocks until bytes arrive or the read timeout passes. Returns 0 at the end of the input.
+    pub fn receive(&self, buffer: &mut [u8]) -> io::Result<usize> {
+        let receive = |buffer: &mut [u8]| (&self.tcp).read(buffer);
+        match &self.tls {
+            None => receive(buffer),
+            Some(tls) => tls.read(buffer, receive),
+        }
+    }
+
+    /// Appends what has already arrived to `received`, at most as much as `scratch` holds.
+    pub fn receive_nonblocking(
+        &self,
+        received: &mut Vec<u8>,
+        scratch: &mut [u8],
+    ) -> io::Result<usize> {
+        let Some(tls) = &self.tls else {
+            return receive_at_most_nonblocking(&self.tcp, received, scratch.len());
+        };
+        let bytes = tls.read(scratch, |buffer| receive_nonblocking(&self.tcp, buffer))?;
+        received.extend_from_slice(&scratch[..bytes]);
+        Ok(bytes)
+    }
+
+    /// Whether input may remain although the last read was short. Polling does not report it.
+    pub fn has_buffered_input(&self) -> bool {
+        self.tls().is_some_and(Encryption::has_input)
+    }
+
+    /// Whether a read would return at once.
+    pub fn has_input(&self) -> bool {
+        self.has_buffered_input() || has_input(&self.tcp)
+    }
+
+    /// The memory that TLS holds beyond the fixed cost of a connection.
+    pub fn buffered_bytes(&self) -> usize {
+        self.tls().map_or(0, Encryption::buffered_bytes)
+    }
+
+    /// Blocks until some bytes are sent or the write timeout passes.
+    pub fn send(&self, bytes: &[u8]) -> io::Result<usize> {
+        self.send_with(bytes, |bytes| (&self.tcp).write(bytes))
+    }
+
+    /// Sends what the socket accepts without waiting: 0 bytes or `WouldBlock` if it is full.
+    pub fn send_nonblocking(&self, bytes: &[u8]) -> io::Result<usize> {
+        self.send_with(bytes, |bytes| send_nonblocking(&self.tcp, bytes))
+    }
+
+    fn send_with(
+        &self,
+        bytes: &[u8],
+        send: impl Fn(&[u8]) -> io::Result<usize>,
+    ) -> io::Result<usize> {
+        match &self.tls {
+            None => send(bytes),
+            Some(tls) => tls.write(bytes, send),
+        }
+    }
+
+    /// Sends `close_notify`, by which a TLS client tells the end of the replies from a failure.
+    pub fn end_tls(&self) {
+        if let Some(tls) = &self.tls {
+            tls.close(|bytes| send_nonblocking(&self.tcp, bytes));
+        }
+    }
+
+    /// Ends the output in good order, and with `Shutdown::Both` the input too.
+    pub fn shut_down(&self, how: Shutdown) {
+        self.end_tls();
+        let _already_closed = self.tcp.shutdown(how);
+    }
+}
+
+impl Drop for ClientSocket {
+    fn drop(&mut self) {
+        self.end_tls();
+    }
+}

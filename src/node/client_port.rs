@@ -1,0 +1,98 @@
+//! The way of a new connection from the client port to its driver.
+//!
+//! ```text
+//! client-accept ──▶ client-handshake ──▶ startup gate ──▶ client_acceptor::admit
+//!                   (only with TLS)      (until recovery has ended)
+//! ```
+//!
+//! These threads start before recovery, so that a client learns of a slow start. The handshake
+//! comes first, so that every refusal reaches a TLS client inside TLS.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use super::client::ClientSocket;
+use super::context::Node;
+use super::error::ServeError;
+use super::lifecycle::descriptors::Budget;
+use super::lifecycle::progress::Progress;
+use super::lifecycle::startup_gate::StartupGate;
+use super::shared::spawn;
+use super::threads::client_acceptor;
+use super::threads::client_handshaker::{HandshakeQueue, Handshaker, Policy};
+use crate::config::{self, Effective, TlsMode};
+use crate::limits::CLIENT_HANDSHAKES_MAX;
+use crate::tls::Credentials;
+use crate::transport::listener::Listener;
+
+/// A client port that accepts connections.
+pub struct ClientPort {
+    gate: StartupGate,
+    /// Set when the server begins to serve.
+    node: OnceLock<Arc<Node>>,
+}
+
+impl ClientPort {
+    /// Starts the threads. Connections are held until [`open`](Self::open).
+    pub fn start(
+        listener: Listener,
+        config: &Effective,
+        credentials: Option<&Arc<Credentials>>,
+        budget: Budget,
+        progress: Progress,
+    ) -> Result<Arc<ClientPort>, ServeError> {
+        let port = Arc::new(ClientPort { gate: StartupGate::new(progress), node: OnceLock::new() });
+        let handshakes = match (&config.tls, credentials) {
+            (Some(tls), Some(credentials)) if tls.clients != TlsMode::Off => {
+                Some(port.start_handshaker(tls, credentials, budget)?)
+            }
+            _ => None,
+        };
+        let (entry, refuser) = (Arc::clone(&port), Arc::clone(&port));
+        spawn("client-accept", move || {
+            client_acceptor::run(listener, |socket, address| {
+                entry.gate.wait_for_capacity();
+                match &handshakes {
+                    Some(handshakes) => handshakes.push(socket, address),
+                    None => entry.gate.enter(ClientSocket::plain(socket), address),
+                }
+            });
+        })?;
+        spawn("startup-gate", move || refuser.gate.refuse_requests())?;
+        Ok(port)
+    }
+
+    /// Serves the connections that wait, and all later ones.
+    pub fn open(&self, node: &Arc<Node>) {
+        let node = Arc::clone(self.node.get_or_init(|| Arc::clone(node)));
+        self.gate.open(Box::new(move |socket, address| {
+            client_acceptor::admit(&node, socket, address);
+        }));
+    }
+
+    fn start_handshaker(
+        self: &Arc<Self>,
+        tls: &config::Tls,
+        credentials: &Arc<Credentials>,
+        budget: Budget,
+    ) -> Result<HandshakeQueue, ServeError> {
+        let (counter, entry) = (Arc::clone(self), Arc::clone(self));
+        let policy = Policy {
+            credentials: Arc::clone(credentials),
+            timeout: Duration::from_millis(tls.handshake_ms),
+            allows_plain_text: tls.clients == TlsMode::Optional,
+            pending_max: Box::new(move || counter.handshakes_max(budget)),
+            admit: Box::new(move |socket, address| entry.gate.enter(socket, address)),
+        };
+        let (handshaker, queue) = Handshaker::new(policy)
+            .map_err(|source| ServeError::System { doing: "creating a poller", source })?;
+        spawn("client-handshake", move || handshaker.run())?;
+        Ok(queue)
+    }
+
+    /// Handshakes have descriptors of their own, and may use those of clients that are not there.
+    fn handshakes_max(&self, budget: Budget) -> usize {
+        let unused = |node: &Arc<Node>| budget.clients.saturating_sub(node.clients.count());
+        (budget.client_handshakes + self.node.get().map_or(0, unused)).min(CLIENT_HANDSHAKES_MAX)
+    }
+}
