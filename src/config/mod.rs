@@ -43,3 +43,5 @@ pub use units::{parse_bytes, parse_duration, parse_server_id};
 mod tests;
 #[cfg(test)]
 mod tests_as_saved;
+#[cfg(test)]
+mod tests_security;

@@ -182,7 +182,10 @@ pub fn client_config(
     }))
 }
 
-fn provider() -> Arc<CryptoProvider> {
+/// The cryptography behind every configuration.
+// `rustls` deprecates it for its lack of a post-quantum key exchange, which the manual states.
+#[allow(deprecated)]
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 

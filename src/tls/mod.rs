@@ -29,7 +29,7 @@ mod tests;
 mod verify;
 
 pub use certificate::{CertificateInfo, PeerName, peer_name};
-pub use credentials::{Credentials, Settings, client_config};
+pub use credentials::{Credentials, Settings, client_config, provider};
 pub use encryption::Encryption;
 pub use explain::{TlsError, explain};
 pub use handshake::{handshake, is_handshake};

@@ -1,0 +1,67 @@
+//! `[tls]`, `[auth]` and the password file.
+
+use std::fs;
+use std::path::Path;
+
+use super::*;
+
+fn parse(sections: &str) -> Result<ClusterFile, String> {
+    let text = format!(
+        "[cluster]\nid = \"c\"\n{sections}\n\
+         [[server]]\nid = 2\nclient = \"a:1\"\npeer = \"a:2\"\n"
+    );
+    ClusterFile::parse(&text, Path::new("/etc/raft/cluster.toml")).map_err(|it| it.to_string())
+}
+
+#[test]
+fn an_empty_tls_section_requires_tls_on_both_ports() {
+    assert_eq!(parse("").expect("it is valid").tls, None);
+    let file = parse("[tls]").expect("it is valid");
+    assert_eq!(file.tls, Some(Tls::default()));
+    let tls = file.tls_of(2).expect("its paths are valid");
+    assert_eq!((tls.clients, tls.peers), (TlsMode::Required, TlsMode::Required));
+    assert_eq!(tls.key_file, Path::new("/etc/raft/tls/server-2.key"));
+}
+
+#[test]
+fn mistakes_are_explained_and_repeat_no_password() {
+    for (sections, expected) in [
+        ("[tls]\nclients = \"yes\"", "`off`, `optional`, `required`"),
+        ("[tls]\nclients = required", "needs quotes"),
+        ("[tls]\ncert = \"a.pem\"", "did you mean `cert_file`"),
+        ("[tls]\nhandshake_ms = \"0s\"", "between 1 and"),
+        ("[tls]\nclients = \"optional\"\nclient_certificates = true", "presents no certificate"),
+        ("[auth]\npassword = \"hunter2\"", "put the password in a file"),
+        ("[auth]\npassword = hunter2", "put the password in a file"),
+        ("[limits]\nrequirepass = hunter2", "put the password in a file"),
+    ] {
+        let error = parse(sections).expect_err(sections);
+        assert!(error.contains(expected) && !error.contains("hunter2"), "{sections}: {error}");
+    }
+}
+
+#[test]
+fn a_password_file_is_one_line_however_it_was_saved() {
+    let directory = tempfile::tempdir().expect("there is a temporary directory");
+    let read = |bytes: &[u8]| {
+        let file = directory.path().join("password");
+        fs::write(&file, bytes).expect("the directory is writable");
+        read_password(&file).map_err(|error| error.to_string())
+    };
+    let utf16: Vec<u8> = "\u{feff}pä ss\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let texts = ["pä ss", "pä ss\n", "pä ss\r\n\r\n", "\u{feff}pä ss\n"].map(str::as_bytes);
+    for bytes in texts.into_iter().chain([&utf16[..]]) {
+        let password = read(bytes).expect("it has one line");
+        assert_eq!(password.as_bytes(), "pä ss".as_bytes());
+        assert_eq!(format!("{password:?}"), "Password(hidden)");
+    }
+    for (bytes, expected) in [
+        (&b" \n"[..], "empty"),
+        (b"hunter2\nhunter2\n", "one line"),
+        (b"hunter2\xe4", "UTF-8"),
+        (&b"hunter2".repeat(1000), "longer than"),
+    ] {
+        let error = read(bytes).expect_err(expected);
+        assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");
+    }
+}
