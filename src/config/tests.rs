@@ -44,6 +44,10 @@ fn the_sample_states_every_default() {
     assert_eq!(sample.storage, Storage::default());
     assert_eq!(sample.teaching, Teaching::default());
     assert_eq!(sample.tuning, Tuning::default());
+    assert_eq!((&sample.tls, &sample.auth), (&None, &Auth::default()));
+    let settings = SAMPLE.replace("\n# ", "\n## ").replace("\n#", "\n");
+    let uncommented = parse(&settings).expect("the commented settings are valid");
+    assert_eq!(uncommented.tls, Some(Tls::default()));
     assert_eq!(sample.cluster.id, PLACEHOLDER_CLUSTER);
     assert_eq!(sample.servers.len(), 3);
 

@@ -184,7 +184,7 @@ fn bytes_arrive_once_and_in_order_through_a_socket_that_is_often_full() {
     for seed in 0..8 {
         let ([writer, reader], mut random) = (encrypted_pair(), fastrand::Rng::with_seed(seed));
         let sent: Vec<u8> = (0..150_000).map(|_| random.u8(..)).collect();
-        let (mut wire, mut written, mut received) = (VecDeque::new(), 0, Vec::new());
+        let (mut wire, mut written, mut received) = (VecDeque::new(), 0, Vec::<u8>::new());
         while received.len() < sent.len() {
             let end = sent.len().min(written + (1 << random.u32(..18)));
             let mut space = random.usize(..20_000);
