@@ -154,11 +154,15 @@ fn render(command: &Command) -> String {
     if let Some(control) = encoding::decode_control(&command.0) {
         return control.to_string();
     }
-    match encoding::decode(&command.0) {
-        Ok((request, _, command)) => format!(
-            "request=n{}.{}.{} {command}",
-            request.server, request.incarnation, request.serial
-        ),
+    let request = encoding::request_id(&command.0);
+    match request.and_then(|request| Ok((request, encoding::describe(&command.0)?))) {
+        Ok((request, text)) => {
+            format!("request=n{}.{}.{} {text}", request.server, request.incarnation, request.serial)
+        }
+        // Its bytes may hold a password hash.
+        Err(error) if encoding::is_user_change(&command.0) => {
+            format!("unreadable change to the users ({error})")
+        }
         Err(error) => format!("unreadable command ({error}): {command:?}"),
     }
 }

@@ -56,6 +56,12 @@ pub fn run(source: &Path, config: &Effective) -> Result<i32, Failure> {
         last.index,
         if is_directory { "directory" } else { "file" },
     ));
+    if state.users().requires_authentication() {
+        output::confirm(&format!(
+            "the users of cluster {from} were restored too, with their passwords: users={}",
+            state.users().iter().len()
+        ));
+    }
     Ok(OK)
 }
 

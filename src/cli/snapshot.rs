@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use raft_server::config::is_standard_stream;
-use raft_server::kv::snapshot::{Pair, RestoreError, pairs};
+use raft_server::kv::snapshot::{Pair, RestoreError, UserCount, pairs};
 use raft_server::state_file::{self, StateFileError};
 use raft_server::storage::directory;
 use raft_server::storage::disk::DiskReader;
@@ -61,6 +61,8 @@ struct Intact<'a> {
     file: String,
     #[serde(flatten)]
     summary: &'a Summary,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    users: Option<usize>,
 }
 
 #[derive(Serialize)]
@@ -145,7 +147,7 @@ fn print(path: &Path, format: Format, output: &mut impl Write) -> Result<i32, Fa
 }
 
 fn print_one<R: DiskReader>(
-    open: impl FnOnce() -> Result<Reader<R>, SnapshotError>,
+    open: impl Fn() -> Result<Reader<R>, SnapshotError>,
     file: &str,
     Format { json, detail }: Format,
     verify: impl FnOnce() -> Result<Summary, StateFileError>,
@@ -167,7 +169,7 @@ fn print_one<R: DiskReader>(
     };
     match verified {
         Ok(summary) => {
-            print_summary(file, &summary, json, output)?;
+            print_summary(file, &summary, open().ok().and_then(count_users), json, output)?;
             Ok(OK)
         }
         Err(error @ StateFileError::File(SnapshotError::Io { .. })) => Err(failure(error)),
@@ -188,6 +190,12 @@ fn verify_file(spool: &Spool) -> Result<Summary, StateFileError> {
     let summary = spool.reader()?.verify()?;
     state_file::build(spool.reader()?)?;
     Ok(summary)
+}
+
+fn count_users(mut reader: Reader<impl DiskReader>) -> Option<usize> {
+    let mut count = UserCount::default();
+    while reader.next_item().ok()?.is_some_and(|item| count.item(item)) {}
+    count.finish()
 }
 
 fn print_none(json: bool, output: &mut impl Write) -> Result<i32, Failure> {
@@ -269,19 +277,21 @@ fn print_key(pair: &Pair<'_>, json: bool, output: &mut impl Write) -> io::Result
 fn print_summary(
     file: &str,
     summary: &Summary,
+    users: Option<usize>,
     json: bool,
     output: &mut impl Write,
 ) -> io::Result<()> {
     if json {
-        return write_json(&Intact { file: file.to_owned(), summary }, output);
+        return write_json(&Intact { file: file.to_owned(), summary, users }, output);
     }
     let Summary { header, file_bytes, items, item_bytes, longest_item_bytes } = summary;
     let members: Vec<String> = header.membership.iter().map(ToString::to_string).collect();
+    let users = users.map_or(String::new(), |count| format!(" users={count}"));
     writeln!(
         output,
         "{file} covers all entries up to {}: cluster={} members={} stamp={} state={:016x} keys={} \
          items={items} item_bytes={item_bytes} longest_item_bytes={longest_item_bytes} \
-         file_bytes={file_bytes}, verified",
+         file_bytes={file_bytes}{users}, verified",
         header.id,
         header.cluster_id,
         members.join(","),

@@ -22,7 +22,8 @@ impl From<Slot> for u64 {
 /// A client request to the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// A write, encoded by `kv::encoding::encode`. The gateway fills in its request ID.
+    /// A write, or a change to the users, encoded by `kv::encoding`. The gateway fills in its
+    /// request ID.
     Write(Command),
     /// A linearizable read.
     Read(Query),

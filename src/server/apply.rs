@@ -169,6 +169,8 @@ fn apply(machine: &mut StateMachine, entry: Entry, executed: &mut Executed) -> O
     // keys.
     let Entry { id, stamp, payload } = entry;
     let period = machine.clock_ms() / STATE_HASH_EVERY_MS;
+    let is_user_change =
+        matches!(&payload, Payload::Command(command) if encoding::is_user_change(&command.0));
     let done = match payload {
         Payload::Noop | Payload::Membership(_) => {
             machine.apply_noop(id.index.0, stamp.0, &mut executed.changes);
@@ -183,8 +185,9 @@ fn apply(machine: &mut StateMachine, entry: Entry, executed: &mut Executed) -> O
             Some(Finished::Applied { request: applied.request, outcome: applied.outcome })
         }
     };
-    // Periods are in log time, so all servers hash their state at the same indexes.
-    if machine.clock_ms() / STATE_HASH_EVERY_MS > period {
+    // Periods are in log time, so all servers hash their state at the same indexes. The hash
+    // after a change to the users also tells the peers that the change is in force here.
+    if machine.clock_ms() / STATE_HASH_EVERY_MS > period || is_user_change {
         let (index, hash) = (Index(machine.applied_index()), machine.state_hash());
         executed.hash = Some(StateHash { index, hash });
     }

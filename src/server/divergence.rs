@@ -2,8 +2,8 @@
 //!
 //! Raft assumes that equal logs produce equal states. A flipped bit in memory, or a command that
 //! two versions execute differently, breaks that silently and permanently. So every server hashes
-//! its state after the first entry of each tenth of a second of log time, sends the hash to its
-//! peers, and compares theirs with its own.
+//! its state after the first entry of each tenth of a second of log time, and after each change
+//! to the users. It sends the hash to its peers, and compares theirs with its own.
 //!
 //! A server that disagrees with a *majority* stops, even if it is the leader. A disagreement
 //! without a majority does not show which server is wrong, so both only report it.
@@ -53,6 +53,8 @@ pub enum Difference {
 pub struct Divergence {
     /// By index and server, including our own.
     known: BTreeMap<Index, BTreeMap<ServerId, u64>>,
+    /// The highest index of any hash of each server, including this one.
+    last_indexes: BTreeMap<ServerId, Index>,
     /// Our latest hash, which is still to be sent to the peers in `unsent`.
     newest: Option<StateHash>,
     unsent: Vec<ServerId>,
@@ -90,6 +92,11 @@ impl Divergence {
         self.newest
     }
 
+    /// An index that `server` is known to have applied.
+    pub(super) fn last_index_of(&self, server: ServerId) -> Index {
+        self.last_indexes.get(&server).copied().unwrap_or(Index::ZERO)
+    }
+
     /// The mismatch found since the last call, if any.
     pub fn take_found(&mut self) -> Option<Difference> {
         self.found.take()
@@ -102,6 +109,7 @@ impl Divergence {
 
     fn record(&mut self, id: ServerId, from: ServerId, state: StateHash, membership: &Membership) {
         let StateHash { index, hash } = state;
+        self.last_indexes.insert(from, self.last_index_of(from).max(index));
         self.known.entry(index).or_default().insert(from, hash);
         while self.known.len() > INDEXES_MAX {
             self.known.pop_first();

@@ -68,7 +68,7 @@ fn adds_no_deadline(log: &Log, previous: EntryId) -> bool {
 /// Whether applying an entry can create a deadline. Moving one to another key does not count.
 pub(crate) fn may_set_deadline(payload: &Payload) -> bool {
     let Payload::Command(bytes) = payload else { return false };
-    if encoding::decode_control(&bytes.0).is_some() {
+    if encoding::decode_control(&bytes.0).is_some() || encoding::is_user_change(&bytes.0) {
         return false;
     }
     match encoding::decode_shared(&bytes.0) {

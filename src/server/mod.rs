@@ -69,6 +69,7 @@ mod task;
 mod time_of_day;
 mod timestamps;
 mod upgrade;
+mod users;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -95,6 +96,7 @@ pub use self::store_stats::StoreStats;
 pub use self::task::{Finished, Task};
 use self::time_of_day::TimeOfDay;
 use self::upgrade::Versions;
+pub use self::users::RecoveredUsers;
 use crate::gateway::message::GatewayMessage;
 use crate::gateway::{self, Gateway};
 use crate::kv::cluster::ClusterState;

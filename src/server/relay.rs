@@ -23,8 +23,8 @@ impl Server {
         self.record_directories();
         self.correct_time_of_day();
         while let Some((sequence, command)) = self.gateway.next_proposal() {
-            if self.propose_write(command).is_err() {
-                break; // the backlog or the disk is full: the write stays at the head of the queue
+            if !self.try_propose(command) {
+                break; // the write stays at the head of the queue
             }
             self.gateway.proposed(sequence);
         }
@@ -85,6 +85,13 @@ impl Server {
         }
     }
 
+    /// Proposes a gateway's command. It fails if the backlog or the disk is full, or if the command
+    /// needs a cluster version that the log lacks: an old member could not decode the entry.
+    fn try_propose(&mut self, command: Command) -> bool {
+        self.log_has_version(encoding::version_needed(&command.0))
+            && self.propose_write(command).is_ok()
+    }
+
     /// Proposes forwarded commands, except those already appended in this term. Returns whether all
     /// are now in the log. A server that is not the leader refuses them and never forwards them
     /// again.
@@ -94,7 +101,7 @@ impl Server {
             if self.gateway.has_appended(from, request) {
                 continue;
             }
-            if self.propose_write(command).is_err() {
+            if !self.try_propose(command) {
                 return false;
             }
             self.gateway.appended(from, request);

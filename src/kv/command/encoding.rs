@@ -221,6 +221,19 @@ pub fn check(bytes: &[u8]) -> Result<RequestId, DecodeError> {
     decode(bytes).map(|(request, _, _)| request)
 }
 
+/// A gateway's command as one short line without secrets, for log dumps.
+pub fn describe(bytes: &[u8]) -> Result<String, DecodeError> {
+    let text = if is_user_change(bytes) {
+        decode_user_change(bytes)?.2.to_string()
+    } else {
+        decode(bytes)?.2.to_string()
+    };
+    Ok(match revision(bytes) {
+        0 => text,
+        revision => format!("{text} (user revision {revision})"),
+    })
+}
+
 /// Whether an encoded command may grow the store; see [`Write::needs_space`]. Every command takes
 /// space in the log regardless. A change to the users does not count: they have a limit of their
 /// own, and a full store must not keep an operator from revoking a right.

@@ -1,5 +1,7 @@
 //! Formats commands and queries as one short line each, for log dumps and transcripts.
 
+mod users;
+
 use std::fmt;
 
 use super::{

@@ -1,4 +1,5 @@
-//! Lists the keys of a snapshot without building the state, so that only one item is in memory.
+//! Lists the keys of a snapshot, and counts its users, without building the state. Only one item
+//! is in memory at a time.
 //!
 //! Items are only decoded. Validating their order and the hash is left to
 //! [`Restore`](super::Restore).
@@ -45,4 +46,36 @@ pub fn pairs<E: From<RestoreError>>(
         }
     }
     Ok(())
+}
+
+/// Counts the users of a snapshot, which precede its keys.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct UserCount {
+    users: usize,
+    was_ever_protected: bool,
+}
+
+impl UserCount {
+    /// Consumes the next item. Returns whether later items may hold more users.
+    pub fn item(&mut self, item: &[u8]) -> bool {
+        let mut rest = item;
+        while let Ok((record, after)) = postcard::take_from_bytes(rest) {
+            match record {
+                Record::Encoding(_) | Record::Header { .. } | Record::Cluster(_) => {}
+                Record::Users { was_ever_protected } => {
+                    self.was_ever_protected = was_ever_protected;
+                }
+                Record::User { .. } => self.users += 1,
+                _ => return false,
+            }
+            rest = after;
+        }
+        rest.is_empty()
+    }
+
+    /// The number of users, including `default`. `None` if that is the only one, and has always
+    /// been open to everyone.
+    pub fn finish(self) -> Option<usize> {
+        (self.users > 1 || self.was_ever_protected).then_some(self.users)
+    }
 }

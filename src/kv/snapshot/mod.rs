@@ -35,6 +35,6 @@ pub(super) mod record;
 mod restore;
 mod writer;
 
-pub use inspect::{Pair, pairs};
+pub use inspect::{Pair, UserCount, pairs};
 pub use restore::{Restore, RestoreError};
 pub use writer::write;

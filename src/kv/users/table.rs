@@ -156,11 +156,6 @@ impl Users {
         Ok(before - self.0.by_name.len())
     }
 
-    /// The total size of the users in a snapshot.
-    pub(crate) fn bytes(&self) -> usize {
-        self.0.bytes
-    }
-
     pub(in crate::kv) fn hash(&self) -> u64 {
         let digest = Digest::of(Kind::Table).number(self.0.by_name.len() as u64);
         digest.number(self.0.sum.value()).number(u64::from(self.0.was_ever_protected)).value()

@@ -79,10 +79,9 @@ fn log_line(entry: &Entry, commit_index: Index, decoded_bytes: &mut usize) -> St
         Payload::Command(command) if let Some(control) = encoding::decode_control(&command.0) => {
             format!("({control})")
         }
-        Payload::Command(command) => match encoding::decode(&command.0) {
-            Ok((_, _, write)) => write.to_string(),
-            Err(error) => format!("({error})"),
-        },
+        Payload::Command(command) => {
+            encoding::describe(&command.0).unwrap_or_else(|error| format!("({error})"))
+        }
     };
     let state = if entry.id.index <= commit_index { "" } else { " (not committed)" };
     format!("{} {} {}ms {text}{state}", entry.id.index, entry.id.term, entry.stamp.0)

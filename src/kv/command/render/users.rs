@@ -1,0 +1,71 @@
+//! Formats changes to the users. No hash or salt is ever shown.
+
+use std::fmt;
+
+use super::{Shown, show_all};
+use crate::kv::users::{Commands, KeyPattern, Rule, UserChange};
+
+/// A longer list of rules is truncated.
+const SHOWN_RULES_MAX: usize = 32;
+
+/// For example `ACL SETUSER ana on >(hidden) ~app:* +@read`.
+impl fmt::Display for UserChange {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            UserChange::Set { name, rules } => {
+                write!(formatter, "ACL SETUSER {}", Shown(name))?;
+                for rule in rules.iter().take(SHOWN_RULES_MAX) {
+                    write!(formatter, " {rule}")?;
+                }
+                let hidden = rules.len().saturating_sub(SHOWN_RULES_MAX);
+                if hidden > 0 { write!(formatter, " …(+{hidden})") } else { Ok(()) }
+            }
+            UserChange::Delete { names } => {
+                formatter.write_str("ACL DELUSER")?;
+                show_all(formatter, names.iter())
+            }
+            UserChange::FirstPassword(_) => formatter.write_str("(first password of user default)"),
+            UserChange::ResetDefault(_) => formatter.write_str("(reset of user default)"),
+        }
+    }
+}
+
+impl fmt::Display for Rule {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let word = match self {
+            Rule::On => "on",
+            Rule::Off => "off",
+            Rule::NoPassword => "nopass",
+            Rule::ResetPasswords => "resetpass",
+            Rule::AddPassword(_) => ">(hidden)",
+            Rule::RemovePassword(_) => "<(hidden)",
+            Rule::AllKeys => "~*",
+            Rule::ResetKeys => "resetkeys",
+            Rule::Keys(keys) => return show_keys(formatter, keys),
+            Rule::AllChannels => "&*",
+            Rule::ResetChannels => "resetchannels",
+            Rule::Channels(pattern) => return write!(formatter, "&{}", Shown(pattern)),
+            Rule::AllCommands => "+@all",
+            Rule::NoCommands => "-@all",
+            Rule::Allow(commands) => return show_commands(formatter, '+', commands),
+            Rule::Deny(commands) => return show_commands(formatter, '-', commands),
+            Rule::Reset => "reset",
+        };
+        formatter.write_str(word)
+    }
+}
+
+fn show_keys(formatter: &mut fmt::Formatter<'_>, keys: &KeyPattern) -> fmt::Result {
+    let access = match (keys.read, keys.write) {
+        (true, true) => "",
+        (true, false) => "%R",
+        (false, true) => "%W",
+        (false, false) => "%",
+    };
+    write!(formatter, "{access}~{}", Shown(&keys.pattern))
+}
+
+fn show_commands(out: &mut fmt::Formatter<'_>, sign: char, commands: &Commands) -> fmt::Result {
+    let at = if matches!(commands, Commands::Category(_)) { "@" } else { "" };
+    write!(out, "{sign}{at}{}", Shown(commands.name().as_bytes()))
+}
