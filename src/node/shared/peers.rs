@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 
@@ -14,7 +15,9 @@ use crate::raft::types::ServerId;
 use crate::server::RemovalNotice;
 use crate::storage::directory::{KnownPeers, PeerIncarnation};
 use crate::storage::journal::REPLACEMENT_ADVICE;
+use crate::transport::dial::Dialler;
 use crate::transport::handshake::{ClusterVersions, Identity, PeerHistory, Run, Standing, Verdict};
+use crate::transport::secure::PeerTls;
 
 /// The other servers in `cluster.toml`.
 pub struct Peers {
@@ -26,6 +29,7 @@ pub struct Peers {
     /// Backed by a file, and held while that file is written.
     known: Mutex<KnownPeers>,
     founding: Founding,
+    tls: Option<PeerTls>,
 }
 
 impl Peers {
@@ -35,9 +39,20 @@ impl Peers {
         known: KnownPeers,
         founding: Founding,
         server: Arc<SharedServer>,
+        tls: Option<PeerTls>,
     ) -> Peers {
         let (members, source_addresses) = (RwLock::default(), Mutex::default());
-        Peers { identity, server, members, source_addresses, known: Mutex::new(known), founding }
+        Peers { identity, server, members, source_addresses, known: Mutex::new(known), founding, tls }
+    }
+
+    /// How connections with peers are secured; `None` if they are all plain.
+    pub fn tls(&self) -> Option<&PeerTls> {
+        self.tls.as_ref()
+    }
+
+    /// Makes connections to `peer`, with this timeout for each attempt.
+    pub fn dialler(&self, peer: ServerId, timeout: Duration) -> Dialler<'_> {
+        Dialler { ours: &self.identity, peer, timeout, tls: self.tls() }
     }
 
     /// Whether the cluster is still being founded.
