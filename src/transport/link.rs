@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 
+use super::channel::Channel;
 #[doc(hidden)]
 pub use super::compat::link_names::*;
-use super::channel::Channel;
 use super::dial::Dialled;
 use super::frame::{Frame, Notice};
 use super::secure::Session;

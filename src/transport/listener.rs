@@ -16,8 +16,10 @@ use thiserror::Error;
 
 use super::channel::{Channel, Reader};
 use super::frame::{Frame, FrameError, FrameReader, Notice};
-use super::handshake::{self, ClusterFault, HANDSHAKE_TIMEOUT, HandshakeError, Identity, PeerHistory, Standing};
 use super::handshake::wire::{self, Packet};
+use super::handshake::{
+    self, ClusterFault, HANDSHAKE_TIMEOUT, HandshakeError, Identity, PeerHistory, Standing,
+};
 use super::secure::{self, PeerTls, Session};
 use super::socket;
 use crate::limits::ACCEPT_BACKOFF_MS;

@@ -56,7 +56,11 @@ mod tests {
     use super::*;
 
     /// Returns whether the limit was exceeded, and both ends of the connection.
-    fn connect(pending: &PendingHandshakes, id: u64, host: u8) -> (bool, TcpStream, Arc<TcpStream>) {
+    fn connect(
+        pending: &PendingHandshakes,
+        id: u64,
+        host: u8,
+    ) -> (bool, TcpStream, Arc<TcpStream>) {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("it is bound");
         let client = TcpStream::connect(address).expect("the listener is open");

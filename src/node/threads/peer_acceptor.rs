@@ -84,7 +84,8 @@ impl PeerAcceptor {
         if let Err(error) = &result {
             let is_about_tls = TlsFailure::of(error).is_some();
             if let Some(times) = self.events.count(&error.to_string(), Instant::now()) {
-                let from = if is_about_tls { format!(" from={}", address.ip()) } else { String::new() };
+                let from =
+                    if is_about_tls { format!(" from={}", address.ip()) } else { String::new() };
                 log::warn!("a connection to the peer port failed{from} times={times}: {error}");
             }
             if is_about_tls {

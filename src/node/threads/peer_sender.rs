@@ -63,7 +63,8 @@ impl PeerSender {
     pub fn run(self) {
         self.redial.wait(); // the link and the peer's address exist from now on
         let backoff = Backoff::new(u64::from(self.peer.0));
-        let mut history = DialHistory { backoff, last_address: None, is_slow: false, tls_failure: None };
+        let mut history =
+            DialHistory { backoff, last_address: None, is_slow: false, tls_failure: None };
         let link = self.links.to(self.peer);
         loop {
             let (connection, session) = self.connect(&mut history);
@@ -150,7 +151,11 @@ impl PeerSender {
 
     /// Tries the last working address and the configured name. If the name does not resolve, tries
     /// the host from which the peer has connected.
-    fn dial(&self, last: Option<SocketAddr>, timeout: Duration) -> Result<(Dialled, Option<Session>), DialError> {
+    fn dial(
+        &self,
+        last: Option<SocketAddr>,
+        timeout: Duration,
+    ) -> Result<(Dialled, Option<Session>), DialError> {
         let (peers, peer) = (&*self.peers, self.peer);
         let dial = |name: &str, last| peers.dialler(peer, timeout).dial(name, last, peers);
         let result = dial(&peers.address(peer), last);

@@ -96,7 +96,10 @@ pub(in crate::transport) fn peek(
     }
 }
 
-pub(in crate::transport) fn receive(channel: Channel<'_>, deadline: Instant) -> Result<Packet, HandshakeError> {
+pub(in crate::transport) fn receive(
+    channel: Channel<'_>,
+    deadline: Instant,
+) -> Result<Packet, HandshakeError> {
     let mut bytes = Vec::new();
     read_up_to(channel, HEADER_BYTES, &mut bytes, deadline)?;
     let length = usize::from(u16::from_le_bytes([bytes[13], bytes[14]]));

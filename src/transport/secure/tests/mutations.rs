@@ -124,7 +124,8 @@ fn damaged_tls_records_fail_cleanly_on_both_sides() {
 fn nothing_but_tls_reaches_the_handshake_of_a_port_that_requires_it() {
     let (first, hello) = (Pki::new().server(CLUSTER, 1), hello());
     for mut rng in seeds(200) {
-        let mut bytes = if rng.bool() { hello.clone() } else { b"\x16\x03\x01\0\x40\x01".repeat(20) };
+        let mut bytes =
+            if rng.bool() { hello.clone() } else { b"\x16\x03\x01\0\x40\x01".repeat(20) };
         (0..rng.u8(..2)).for_each(|_| damage(&mut rng, &mut bytes));
         let ((accepted, touched), _socket) = connected(
             |socket| accept_as_first(socket, Some(&first)),
