@@ -14,9 +14,11 @@
 //! | `state_machine.rs` | the work of one entry or query, tombstones, ONCE |
 //! | `tls.rs` | certificates and TLS handshakes |
 //! | `users.rs` | users and their rules |
+//! | `acl.rs` | the ACL commands, requests before authentication |
 //! | `authentication.rs` | passwords, failed attempts, connections before they authenticate |
 //! | `logging.rs` | log lines |
 
+mod acl;
 mod authentication;
 mod clients;
 mod compat;
@@ -29,6 +31,7 @@ mod tls;
 mod transport;
 mod users;
 
+pub use acl::*;
 pub use authentication::*;
 pub use clients::*;
 #[doc(hidden)]

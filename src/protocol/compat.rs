@@ -14,8 +14,8 @@ pub use super::Protocol as Dialect;
 use super::commands::help;
 use super::wire::Parser;
 use super::{
-    AdminCommand, ClientRequest, CloseReason, Error, Fault, Incoming, Introspection, Limits,
-    Protocol, Reply, Route, ScriptCache, Session, Step,
+    AdminCommand, ClientRequest, CloseReason, Error, Fault, Incoming, Introspection,
+    InvalidRequest, Limits, Protocol, Reply, Route, ScriptCache, Session, Step,
 };
 
 pub mod error {
@@ -221,9 +221,11 @@ impl Conversation {
 }
 
 impl Parsed {
-    fn of(Incoming { step, protocol, bytes }: Incoming) -> Parsed {
+    fn of(Incoming { step, protocol, bytes, .. }: Incoming) -> Parsed {
         let input = match step {
-            Step::Execute(request) => Input::Request(Request::of(request)),
+            Step::Execute(request) => {
+                Request::of(request).map_or_else(|error| Input::Reply(error.into()), Input::Request)
+            }
             Step::Reply(reply) => Input::Reply(reply),
             Step::Close(reason) => Input::Close(reason),
         };
@@ -231,9 +233,13 @@ impl Parsed {
     }
 }
 
+pub(super) fn without_users() -> InvalidRequest {
+    InvalidRequest::Other("this server has no users".to_owned())
+}
+
 impl Request {
-    pub(super) fn of(request: ClientRequest) -> Request {
-        match request {
+    pub(super) fn of(request: ClientRequest) -> Result<Request, InvalidRequest> {
+        Ok(match request {
             ClientRequest::Write(write) => Request::Write(write),
             ClientRequest::Read(query) => Request::Read(query),
             ClientRequest::StaleRead(query) => Request::StaleRead(query),
@@ -243,7 +249,10 @@ impl Request {
             ClientRequest::Introspect(it) => Request::Local(Local::Insight(insight(it))),
             ClientRequest::Admin(command) => Request::Local(Local::Admin(admin(command))),
             ClientRequest::Quit => Request::Local(Local::Quit),
-        }
+            ClientRequest::Authenticate { .. } | ClientRequest::Acl(_) => {
+                return Err(without_users());
+            }
+        })
     }
 
     pub fn bytes(&self) -> usize {

@@ -11,7 +11,8 @@
 //! ```
 //!
 //! Start with [`Session`], the state of one connection. [`wire`] has the formats, [`commands`] the
-//! syntax of each command, and [`introspect`] the replies to STATUS, WHY and EXPLAIN.
+//! syntax of each command, [`acl`] the rights of users, and [`introspect`] the replies to STATUS,
+//! WHY and EXPLAIN.
 //!
 //! # Invariants
 //!
@@ -21,8 +22,10 @@
 //! - Memory use follows the bytes received, never a length that a client declares.
 //! - The [`Protocol`] belongs to each request, not to the connection. It travels with the request
 //!   to the code that encodes the reply.
+//! - A request that the session returns is within its user's rights, and no error quotes a password.
 //! - An [`Error`] says by its type whether the request may have been executed.
 
+pub mod acl;
 pub mod commands;
 mod compat;
 pub mod introspect;

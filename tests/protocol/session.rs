@@ -347,7 +347,7 @@ fn command_describes_the_table() {
     );
     assert!(replies(words("COMMAND LIST")).starts_with(&format!("*{count}\r\n$3\r\nget\r\n")));
     let mset = "*2\r\n*10\r\n$4\r\nmset\r\n:-3\r\n*1\r\n+write\r\n:1\r\n:-1\r\n:2\r\n\
-        *0\r\n*0\r\n*0\r\n*0\r\n*-1\r\n";
+        *3\r\n+@write\r\n+@string\r\n+@slow\r\n*0\r\n*0\r\n*0\r\n*-1\r\n";
     assert_eq!(replies(words("COMMAND INFO mset nonsense")), mset);
     assert_eq!(replies(words("COMMAND DOCS nonsense")), "*0\r\n");
     let docs = replies("COMMAND DOCS mget delex\n");

@@ -3,6 +3,8 @@
 use crate::kv::command::{Bytes, parse_integer};
 use crate::protocol::types::{InvalidRequest, Limits, excerpt};
 
+use super::Context;
+use super::permission::Guard;
 use super::scripts::ScriptCache;
 
 /// The arguments after the command name. The arity check guarantees the required ones.
@@ -11,13 +13,17 @@ pub struct Arguments<'a> {
     pub command: &'static str,
     pub limits: &'a Limits,
     pub scripts: &'a dyn ScriptCache,
+    pub(super) guard: Option<&'a dyn Guard>,
+    /// See [`Context::is_discreet`].
+    pub is_discreet: bool,
     words: std::vec::IntoIter<Bytes>,
 }
 
 impl<'a> Arguments<'a> {
     /// Wraps a whole request, including the command name. `command` is set after the lookup.
-    pub fn new(words: Vec<Bytes>, limits: &'a Limits, scripts: &'a dyn ScriptCache) -> Self {
-        Arguments { command: "", limits, scripts, words: words.into_iter() }
+    pub(super) fn new(words: Vec<Bytes>, context: Context<'a>) -> Self {
+        let Context { limits, scripts, guard, is_discreet } = context;
+        Arguments { command: "", limits, scripts, guard, is_discreet, words: words.into_iter() }
     }
 
     /// The number of remaining arguments.

@@ -2,10 +2,10 @@
 #![allow(deprecated, missing_docs)]
 
 use crate::kv::command::Bytes;
-use crate::protocol::compat::{Local, Request};
+use crate::protocol::compat::{Local, Request, without_users};
 use crate::protocol::types::{InvalidRequest, Limits, Reply};
 
-use super::{Category, Invocation, ScriptCache, SessionCommand};
+use super::{Category, Context, Hello, Invocation, ScriptCache, SessionCommand};
 pub use super::{CommandSpec as Entry, ScriptCache as ScriptNames, ScriptKind as Purpose};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,20 +72,28 @@ pub fn understand(
     limits: &Limits,
     scripts: &dyn ScriptCache,
 ) -> Result<Action, InvalidRequest> {
-    Ok(match super::parse(arguments, limits, scripts)? {
-        Invocation::Request(request) => Action::Ask(Request::of(request)),
+    let context = Context { limits, scripts, guard: None, is_discreet: false };
+    Ok(match super::parse(arguments, context)?.1 {
+        Invocation::Request(request) => Action::Ask(Request::of(request)?),
         Invocation::Reply(reply) => Action::Answer(reply),
-        Invocation::Session(command) => session_action(command),
+        Invocation::Session(command) => session_action(command)?,
     })
 }
 
-fn session_action(command: SessionCommand) -> Action {
-    let local = |local| Action::Ask(Request::Local(local));
-    Action::Session(match command {
+fn session_action(command: SessionCommand) -> Result<Action, InvalidRequest> {
+    let local = |local| Ok(Action::Ask(Request::Local(local)));
+    Ok(Action::Session(match command {
         SessionCommand::Ping { message } => return local(Local::Ping { message }),
         SessionCommand::Echo { message } => return local(Local::Echo { message }),
         SessionCommand::Help { command } => return local(Local::Help { command }),
-        SessionCommand::Hello { version, name } => Session::Hello { version, name },
+        SessionCommand::Hello(Hello { version, name }, credentials) => {
+            credentials.map_or(Ok(()), |it| it.check_without_users())?;
+            Session::Hello { version, name }
+        }
+        SessionCommand::Auth(credentials) => {
+            return credentials.check_without_users().map(|()| Action::Answer(Reply::Ok));
+        }
+        SessionCommand::WhoAmI => return Err(without_users()),
         SessionCommand::SetName(name) => Session::SetName(name),
         SessionCommand::SuppressReplies { count } => Session::Replies { unwanted: count },
         SessionCommand::GetName => Session::GetName,
@@ -96,5 +104,5 @@ fn session_action(command: SessionCommand) -> Action {
         SessionCommand::Discard => Session::Discard,
         SessionCommand::Unwatch => Session::Unwatch,
         SessionCommand::Reset => Session::Reset,
-    })
+    }))
 }

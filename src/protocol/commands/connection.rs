@@ -1,12 +1,49 @@
 //! Connection commands, WATCH and ONCE.
 
 use crate::kv::command::{Bytes, Write, parse_integer};
+use crate::kv::users::DEFAULT_USER;
 use crate::limits::CONNECTION_NAME_BYTES_MAX;
-use crate::protocol::types::{Arity, ClientRequest, Introspection, InvalidRequest, Reply, excerpt};
+use crate::protocol::types::{
+    Arity, ClientRequest, Introspection, InvalidRequest, Reply, Secret, excerpt,
+};
 
 use super::arguments::{Arguments, is};
 use super::server::introspect;
-use super::{Invocation, SessionCommand, build, take_command};
+use super::{Invocation, SessionCommand, build, take_command, unknown};
+
+/// What HELLO changes. `None` keeps the current version or name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hello {
+    pub version: Option<u8>,
+    pub name: Option<Bytes>,
+}
+
+/// The arguments of AUTH.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Credentials {
+    /// `None` stands for `default`.
+    pub user: Option<Bytes>,
+    pub password: Secret,
+}
+
+impl Credentials {
+    pub fn is_for_default(&self) -> bool {
+        self.user.as_deref().is_none_or(|user| user == DEFAULT_USER)
+    }
+
+    /// The verdict of Redis when `default` is the only user and has no password.
+    pub fn check_without_users(&self) -> Result<(), InvalidRequest> {
+        match self.user {
+            None => Err(InvalidRequest::Other(
+                "AUTH <password> called without any password configured for the default user. Are \
+                 you sure your configuration is correct?"
+                    .to_owned(),
+            )),
+            Some(_) if self.is_for_default() => Ok(()),
+            Some(_) => Err(InvalidRequest::Password),
+        }
+    }
+}
 
 /// PING [message]
 pub fn ping(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
@@ -50,37 +87,30 @@ pub fn hello(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest>
             Some(number) => Some(u8::try_from(number.min(3)).expect("from 1 to 3")),
         },
     };
-    let mut name = None;
+    let (mut name, mut credentials) = (None, None);
     while let Some(option) = arguments.next() {
         if is(&option, "SETNAME") && arguments.count() > 0 {
             name = Some(connection_name(arguments.word())?);
         } else if is(&option, "AUTH") && arguments.count() > 1 {
-            let (user, _password) = (arguments.word(), arguments.word());
-            check_user(&user)?;
+            let (user, password) = (Some(arguments.word()), arguments.word().into());
+            credentials = Some(Credentials { user, password });
         } else {
-            let option = excerpt(&option);
+            // It may be a password that is out of place, or the rest of one that has a space.
+            let is_hidden = (arguments.is_discreet || credentials.is_some())
+                && !is(&option, "AUTH")
+                && !is(&option, "SETNAME");
+            let option = if is_hidden { unknown::REDACTED.into() } else { unknown::shown(&option) };
             return Err(InvalidRequest::Other(format!("Syntax error in HELLO option '{option}'")));
         }
     }
-    Ok(Invocation::Session(SessionCommand::Hello { version, name }))
+    Ok(Invocation::Session(SessionCommand::Hello(Hello { version, name }, credentials)))
 }
 
 /// AUTH [username] password
 pub fn auth(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    if arguments.count() < 2 {
-        return Err(InvalidRequest::Other(
-            "AUTH <password> called without any password configured for the default user. Are you \
-             sure your configuration is correct?"
-                .to_owned(),
-        ));
-    }
-    check_user(&arguments.word())?;
-    Ok(Invocation::Reply(Reply::Ok))
-}
-
-/// As in Redis without a configured password, the only user is `default` and any password works.
-fn check_user(user: &[u8]) -> Result<(), InvalidRequest> {
-    if user == b"default" { Ok(()) } else { Err(InvalidRequest::Password) }
+    let user = (arguments.count() > 1).then(|| arguments.word());
+    let password = arguments.word().into();
+    Ok(Invocation::Session(SessionCommand::Auth(Credentials { user, password })))
 }
 
 /// A name must be printable in CLIENT LIST, where spaces separate fields.
@@ -166,7 +196,8 @@ pub fn once(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
         return Err(InvalidRequest::Other("ONCE: the client name is empty".to_owned()));
     }
     let sequence = arguments.position(1)?;
-    let spec = take_command(&mut arguments)?;
+    let id = take_command(&mut arguments)?;
+    let spec = id.spec();
     let not_a_write = || {
         let name = spec.name;
         InvalidRequest::Other(format!("ONCE takes a single write command, and {name} is not one"))
@@ -175,7 +206,7 @@ pub fn once(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
     if !spec.writes || spec.name == "ONCE" {
         return Err(not_a_write());
     }
-    match build(spec, arguments)? {
+    match build(id, arguments)?.1 {
         Invocation::Request(ClientRequest::Write(Write::Command(command))) => {
             Ok(Invocation::Request(ClientRequest::Write(Write::once(client, sequence, command))))
         }

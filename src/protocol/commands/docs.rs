@@ -40,7 +40,7 @@ pub fn docs(names: &[Bytes]) -> Reply {
     })
 }
 
-/// Name, arity, flags, first key, last key, step, and four lists that stay empty.
+/// Name, arity, flags, first key, last key, step, ACL categories, and three empty lists.
 fn info_of(spec: &CommandSpec) -> Reply {
     // Redis counts the command name, and negates the arity if it is a minimum.
     let min = i64::try_from(spec.arity.min + 1).expect("few arguments");
@@ -56,7 +56,8 @@ fn info_of(spec: &CommandSpec) -> Reply {
         Reply::Integer(last),
         Reply::Integer(step),
     ];
-    fields.extend((0..4).map(|_| Reply::List(Vec::new())));
+    fields.push(Reply::List(spec.acl_categories.iter().map(|it| Reply::Text(it.tag())).collect()));
+    fields.extend((0..3).map(|_| Reply::List(Vec::new())));
     Reply::List(fields)
 }
 

@@ -3,7 +3,7 @@
 use crate::kv::command::Bytes;
 use crate::protocol::types::Reply;
 
-use super::{COMMANDS, Category, CommandSpec, find, unknown_command};
+use super::{COMMANDS, Category, CommandSpec, find, unknown};
 
 const INTRODUCTION: &[&str] = &[
     "Type one command per line. The first character of the reply gives its type:",
@@ -24,7 +24,7 @@ const SECTIONS: [(Category, &str); 6] = [
 
 const CONCLUSION: &[&str] = &[
     "There are three kinds of error. The first word of an error says what to do:",
-    "  invalid  ERR TOOBIG NOTINT NOPROTO NOPERM NOSCRIPT WRONGPASS EXECABORT:",
+    "  invalid  ERR TOOBIG NOTINT NOPROTO NOAUTH NOPERM NOSCRIPT WRONGPASS EXECABORT:",
     "           not executed; correct the request",
     "  refused  NOLEADER NOTLEADER TRYAGAIN NOSPACE LOADING SHUTDOWN,",
     "           ERR max number of clients reached: not executed; retry here or on another server",
@@ -36,10 +36,15 @@ pub fn help(command: Option<&Bytes>) -> Reply {
     match command {
         None => Reply::Lines(overview()),
         Some(word) => match find(word) {
-            None => Reply::from(unknown_command(word, &[])),
+            None => Reply::from(unknown::command(word, &[], true)),
             Some(spec) => Reply::Lines(explanation(spec)),
         },
     }
+}
+
+/// The reply to ACL HELP.
+pub(super) fn acl() -> Reply {
+    Reply::List(details("ACL").iter().map(|line| Reply::Text(line)).collect())
 }
 
 fn overview() -> Vec<String> {
@@ -186,7 +191,7 @@ fn details(name: &str) -> &'static [&'static str] {
             "Each command starts an operation and returns immediately; STATUS shows its progress.",
         ],
         "FAULT" => &[
-            "For teaching. Needs [teaching] faults = true in cluster.toml, and a local client.",
+            "For teaching. Needs [teaching] faults = true in cluster.toml, and an admin.",
             "  FAULT PARTITION 1,2 | 3  partitions the network into these groups; unlisted",
             "                           servers form one more group",
             "  FAULT HEAL               ends all faults on all servers",
@@ -213,7 +218,32 @@ fn details(name: &str) -> &'static [&'static str] {
         ],
         "HELLO" => &[
             "Returns a description of the server. HELLO 1 switches back to lines.",
+            "AUTH authenticates first; if that fails, nothing changes.",
             "SETNAME gives the connection a name, which CLIENT LIST shows.",
+        ],
+        "AUTH" => &[
+            "Without a name, the user is default. A failed attempt keeps the current user, and",
+            "RESET ends it. While default has no password, any is accepted for it.",
+        ],
+        "ACL" => &[
+            "ACL SETUSER name rule...    creates or changes a user, on all servers",
+            "ACL DELUSER name...         deletes users and closes their connections",
+            "ACL GETUSER name, ACL LIST  shows the rules of one user, or of all",
+            "ACL USERS, ACL WHOAMI       shows the names of all users, or that of this connection",
+            "ACL DRYRUN name command...  says whether the user may run the command",
+            "ACL CAT [category]          lists the categories, or the commands in one",
+            "ACL GENPASS [bits]          returns a random password, of 256 bits by default",
+            "ACL LOG [count|RESET]       shows or forgets what this server has recently denied",
+            "Rules apply from left to right. A new user is off and may do nothing.",
+            "  on, off                   whether the user can authenticate",
+            "  >password, <password      adds or removes a password; #hash, !hash: by its SHA-256",
+            "  nopass, resetpass         accepts any password, or none",
+            "  +get, -client|list        allows or forbids a command or subcommand",
+            "  +@read, -@dangerous       allows or forbids a category; +@all, -@all",
+            "  ~app:*, %R~app:*, %W~log  gives access to keys: full, read-only or write-only",
+            "  allkeys, resetkeys        gives access to all keys, or none",
+            "  reset                     makes the user like a new one",
+            "Example: ACL SETUSER reports on >change-me %R~sales:* +@read +@connection",
         ],
         "CLIENT" => &[
             "REPLY OFF suppresses replies until REPLY ON; REPLY SKIP suppresses the next one.",

@@ -1,15 +1,19 @@
 //! The commands: the name, syntax and meaning of each.
 //!
 //! [`COMMANDS`] has one row per command. Parsing, arity errors, HELP and COMMAND are all derived
-//! from it. To add a command, add a row to `table.rs` and a function that parses its arguments.
+//! from it, and so are the rights of users. To add a command, add a row to `table.rs` and a function
+//! that parses its arguments.
 //!
 //! | file | content |
 //! |---|---|
-//! | `table` | the rows |
+//! | `table`, `subcommands` | the rows |
+//! | `permission` | the columns that access control uses |
 //! | `data`, `options`, `scripts`, `connection`, `server`, `fault` | the parsing functions |
+//! | `acl`, `rules` | those of ACL, and of the rules of ACL SETUSER |
 //! | `arguments` | the argument cursor, with the checks that many commands share |
-//! | `help`, `docs`, `suggest` | HELP, COMMAND, and "did you mean" |
+//! | `help`, `docs`, `unknown`, `suggest` | HELP, COMMAND, unknown commands, and "did you mean" |
 
+mod acl;
 mod arguments;
 mod compat;
 mod connection;
@@ -18,20 +22,27 @@ mod docs;
 mod fault;
 pub mod help;
 mod options;
+pub(super) mod permission;
 mod range;
+mod rules;
 mod scripts;
 mod server;
+mod subcommands;
 mod suggest;
 mod table;
+mod unknown;
 
 use crate::kv::command::Bytes;
-use crate::protocol::types::{ClientRequest, InvalidRequest, Limits, Reply, excerpt};
+use crate::protocol::types::{ClientRequest, InvalidRequest, Limits, Reply};
 
 pub use crate::protocol::types::Arity;
 use arguments::Arguments;
 #[doc(hidden)]
 pub use compat::*;
+pub(super) use connection::{Credentials, Hello};
 pub(super) use docs::is_key;
+use permission::{AclCategory, CommandId, Guard, Keys, Subcommand};
+pub(super) use range::after_prefix;
 pub use scripts::{ScriptCache, ScriptKind};
 pub use table::COMMANDS;
 
@@ -50,6 +61,12 @@ pub struct CommandSpec {
     pub category: Category,
     /// Whether the command modifies the store.
     pub writes: bool,
+    /// The categories through which a rule such as `+@read` allows the command.
+    acl_categories: &'static [AclCategory],
+    /// The subcommands, if its first argument is one.
+    subcommands: &'static [Subcommand],
+    /// The access that it needs to keys.
+    keys: Keys,
     /// Parses the arguments, whose number has been checked against `arity`.
     build: fn(Arguments<'_>) -> Result<Invocation, InvalidRequest>,
     #[doc(hidden)]
@@ -98,11 +115,10 @@ pub(super) enum SessionCommand {
     Help {
         command: Option<Bytes>,
     },
-    /// `None` keeps the current version or name.
-    Hello {
-        version: Option<u8>,
-        name: Option<Bytes>,
-    },
+    Hello(Hello, Option<Credentials>),
+    Auth(Credentials),
+    /// ACL WHOAMI
+    WhoAmI,
     /// CLIENT SETNAME
     SetName(Bytes),
     /// CLIENT GETNAME
@@ -122,45 +138,55 @@ pub(super) enum SessionCommand {
     Reset,
 }
 
+/// What parsing depends on besides the request.
+#[derive(Clone, Copy)]
+pub(super) struct Context<'a> {
+    pub limits: &'a Limits,
+    pub scripts: &'a dyn ScriptCache,
+    /// `None` allows everything.
+    pub guard: Option<&'a dyn Guard>,
+    /// Passwords are in use, so an error must not quote an argument whose meaning is unknown.
+    pub is_discreet: bool,
+}
+
 /// Parses a request. `arguments` must not be empty; the first is the command name.
 pub(super) fn parse(
     arguments: Vec<Bytes>,
-    limits: &Limits,
-    scripts: &dyn ScriptCache,
-) -> Result<Invocation, InvalidRequest> {
-    let mut arguments = Arguments::new(arguments, limits, scripts);
-    let spec = take_command(&mut arguments)?;
-    build(spec, arguments)
+    context: Context<'_>,
+) -> Result<(CommandId, Invocation), InvalidRequest> {
+    let mut arguments = Arguments::new(arguments, context);
+    let id = take_command(&mut arguments)?;
+    build(id, arguments)
 }
 
 /// Consumes the command name and looks it up.
-fn take_command(arguments: &mut Arguments<'_>) -> Result<&'static CommandSpec, InvalidRequest> {
+fn take_command(arguments: &mut Arguments<'_>) -> Result<CommandId, InvalidRequest> {
     let word = arguments.word();
-    find(&word).ok_or_else(|| unknown_command(&word, arguments.words()))
+    let unknown = || unknown::command(&word, arguments.words(), arguments.is_discreet);
+    CommandId::find(&word).ok_or_else(unknown)
 }
 
+/// Parses the arguments of a command, and returns it with the subcommand that they name, if any.
+/// ONCE and EXPLAIN call this for their inner command, so the guard checks that too.
 fn build(
-    spec: &'static CommandSpec,
+    mut id: CommandId,
     mut arguments: Arguments<'_>,
-) -> Result<Invocation, InvalidRequest> {
-    let got = arguments.count();
+) -> Result<(CommandId, Invocation), InvalidRequest> {
+    let (spec, got) = (id.spec(), arguments.count());
     if !spec.arity.allows(got) {
         return Err(InvalidRequest::Arity { command: spec.name, arity: spec.arity, got });
     }
+    if let Some(word) = arguments.words().first().filter(|_| !spec.subcommands.is_empty()) {
+        id = id.subcommand(word).ok_or_else(|| unknown::subcommand(spec, word))?;
+    }
     arguments.command = spec.name;
-    (spec.build)(arguments)
+    let Some(guard) = arguments.guard else { return Ok((id, (spec.build)(arguments)?)) };
+    guard.check_command(id)?;
+    let invocation = (spec.build)(arguments)?;
+    guard.check_keys(id, &invocation)?;
+    Ok((id, invocation))
 }
 
 fn find(word: &[u8]) -> Option<&'static CommandSpec> {
-    COMMANDS.iter().find(|spec| spec.name.as_bytes().eq_ignore_ascii_case(word))
-}
-
-fn unknown_command(word: &[u8], arguments: &[Bytes]) -> InvalidRequest {
-    const SHOWN_ARGUMENTS_MAX: usize = 4;
-    let arguments = arguments.iter().take(SHOWN_ARGUMENTS_MAX);
-    InvalidRequest::UnknownCommand {
-        word: excerpt(word),
-        arguments: arguments.map(|argument| format!("'{}' ", excerpt(argument))).collect(),
-        nearest: suggest::nearest(word),
-    }
+    CommandId::find(word).map(CommandId::spec)
 }

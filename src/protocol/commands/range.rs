@@ -61,7 +61,7 @@ fn limit(command: &str, word: &[u8]) -> Result<usize, InvalidRequest> {
 }
 
 /// The exclusive upper bound of a prefix: `ca` → `cb`, `c\xff` → `d`, and none for `\xff`.
-fn after_prefix(prefix: &[u8]) -> Option<Bytes> {
+pub fn after_prefix(prefix: &[u8]) -> Option<Bytes> {
     let last = prefix.iter().rposition(|byte| *byte != 0xff)?;
     let mut next = prefix[..=last].to_vec();
     next[last] += 1;

@@ -5,7 +5,7 @@ use crate::limits::{
     BACKUP_READ_BYTES_MAX, FEED_PROGRESS_MS, LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX,
 };
 use crate::protocol::types::{
-    AdminCommand, Arity, ClientRequest, Introspection, InvalidRequest, Route, excerpt,
+    AclCommand, AdminCommand, Arity, ClientRequest, Introspection, InvalidRequest, Route, excerpt,
 };
 
 use super::arguments::{Arguments, is};
@@ -35,11 +35,12 @@ pub fn why(_: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
 
 /// EXPLAIN command…: parses the command without executing it.
 pub fn explain(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let spec = take_command(&mut arguments)?;
+    let id = take_command(&mut arguments)?;
+    let spec = id.spec();
     // Checked before parsing the inner command, so that nested EXPLAINs cannot recurse deeply.
     let route = match spec.name {
         "EXPLAIN" => Route::Local,
-        _ => route_of(&build(spec, arguments)?),
+        _ => route_of(&build(id, arguments)?.1),
     };
     introspect(Introspection::Explain { command: spec.name, route })
 }
@@ -52,7 +53,14 @@ fn route_of(invocation: &Invocation) -> Route {
             ClientRequest::StaleRead(_) => Route::StaleRead,
             ClientRequest::WaitIndex { .. } | ClientRequest::Feed { .. } => Route::AppliedLog,
             ClientRequest::Admin(_) => Route::Admin,
-            ClientRequest::Introspect(_) | ClientRequest::Quit => Route::Local,
+            ClientRequest::Acl(AclCommand::SetUser { .. } | AclCommand::DeleteUsers { .. }) => {
+                Route::Write
+            }
+            ClientRequest::Acl(command) if command.is_admin() => Route::Admin,
+            ClientRequest::Introspect(_)
+            | ClientRequest::Authenticate { .. }
+            | ClientRequest::Acl(_)
+            | ClientRequest::Quit => Route::Local,
         },
         Invocation::Session(SessionCommand::Exec) => Route::Write,
         Invocation::Session(_) | Invocation::Reply(_) => Route::Local,

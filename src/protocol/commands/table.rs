@@ -1,14 +1,22 @@
-//! The command table: name, usage, arity, whether it writes, parser, summary.
+//! The command table. A row has three parts, none of them optional:
+//!
+//! 1. name, usage, arity, section of HELP, whether it writes, parser;
+//! 2. its ACL categories, the access that it needs to [keys](super::permission::Keys), and its subcommands if any;
+//! 3. a summary.
+//!
+//! A command that Redis has is in the same categories as there, and needs the same access.
 
 use crate::kv::command::{Command, DeadlineFormat, Query};
 use crate::protocol::types::{Arity, ClientRequest};
 
-use super::{Category, CommandSpec, Invocation, SessionCommand, compat};
-use super::{connection, data, fault, options, range, scripts, server};
+use super::permission::Keys::{All, Filtered, FromTo, Inner, Named, NoKeys, Range};
+use super::permission::{AclCategory, BOTH, EITHER, READ, WRITE};
+use super::{Category, CommandSpec, Invocation, SessionCommand, compat, subcommands};
+use super::{acl, connection, data, fault, options, range, scripts, server};
 
 macro_rules! table {
     ($($name:literal $arguments:literal, $arity:expr, $category:ident, $writes:literal,
-       $build:expr, $summary:literal;)*) => {
+       $build:expr, [$($acl:ident)+] $keys:expr $(=> $subcommands:path)?, $summary:literal;)*) => {
         /// All commands, in the order in which HELP lists them.
         #[allow(deprecated)]
         pub static COMMANDS: &[CommandSpec] = &[$(CommandSpec {
@@ -19,211 +27,301 @@ macro_rules! table {
             category: Category::$category,
             group: compat::Group::of(Category::$category),
             writes: $writes,
+            acl_categories: &[$(AclCategory::$acl),+],
+            subcommands: table!(@or_none $($subcommands)?),
+            keys: $keys,
             build: $build,
         }),*];
     };
+    (@or_none) => { &[] };
+    (@or_none $subcommands:path) => { $subcommands };
 }
 
 table! {
     "GET" "key [STALE]", Arity::between(1, 2), Data, false, data::get,
+        [Read String Fast] Named(READ),
         "returns the key's value, or _ if there is none";
     "SET" "key value [NX|XX|IFEQ old|IFVER version] [GET] \
         [EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds|KEEPTTL]",
         Arity::at_least(2), Data, true, options::set,
+        [Write String Slow] Named(WRITE),
         "sets the key to the value if the conditions hold";
     "DEL" "key [key ...]", Arity::at_least(1), Data, true, data::delete,
+        [Keyspace Write Slow] Named(WRITE),
         "deletes the keys and returns how many existed";
     "EXISTS" "key [key ...]", Arity::at_least(1), Data, false, data::exists,
+        [Keyspace Read Fast] Named(EITHER),
         "returns how many of the keys exist";
     "INCR" "key", Arity::exactly(1), Data, true, |a| data::increment_by_one(a, 1),
+        [Write String Fast] Named(BOTH),
         "adds 1 to the key's integer value and returns the result";
     "DECR" "key", Arity::exactly(1), Data, true, |a| data::increment_by_one(a, -1),
+        [Write String Fast] Named(BOTH),
         "subtracts 1 from the key's integer value and returns the result";
     "INCRBY" "key increment", Arity::exactly(2), Data, true, data::increment,
+        [Write String Fast] Named(BOTH),
         "adds to the key's integer value and returns the result";
     "DECRBY" "key decrement", Arity::exactly(2), Data, true, data::decrement,
+        [Write String Fast] Named(BOTH),
         "subtracts from the key's integer value and returns the result";
     "APPEND" "key value", Arity::exactly(2), Data, true, data::append,
+        [Write String Fast] Named(WRITE),
         "appends to the key's value and returns the new length";
     "STRLEN" "key", Arity::exactly(1), Data, false,
         |a| data::read_key(a, |key| Query::Length { key }),
+        [Read String Fast] Named(EITHER),
         "returns the length of the key's value in bytes, or 0 if there is none";
     "GETRANGE" "key start end", Arity::exactly(3), Data, false, data::get_range,
+        [Read String Slow] Named(READ),
         "returns the bytes of the value from start to end; -1 is the last byte";
     "SETRANGE" "key offset value", Arity::exactly(3), Data, true, data::set_range,
+        [Write String Slow] Named(WRITE),
         "overwrites the value starting at offset and returns the new length";
     "GETV" "key", Arity::exactly(1), Data, false,
         |a| data::read_key(a, |key| Query::GetVersioned { key }),
+        [Read String Fast] Named(READ),
         "returns the value and its version, the log index of its last write";
     "MGET" "key [key ...]", Arity::at_least(1), Data, false, data::get_many,
+        [Read String Fast] Named(READ),
         "returns the values of the keys, with _ for each missing key";
     "MSET" "key value [key value ...]", Arity::at_least(2), Data, true,
         |a| data::set_many(a, false),
+        [Write String Slow] Named(WRITE),
         "sets all the keys atomically";
     "MSETNX" "key value [key value ...]", Arity::at_least(2), Data, true,
         |a| data::set_many(a, true),
+        [Write String Slow] Named(WRITE),
         "sets all the keys if none of them exists: 1 if set, otherwise 0";
     "SETNX" "key value", Arity::exactly(2), Data, true, options::set_if_absent,
+        [Write String Fast] Named(WRITE),
         "sets the key if it does not exist: 1 if set, otherwise 0";
     "GETSET" "key value", Arity::exactly(2), Data, true, options::get_and_set,
+        [Write String Fast] Named(BOTH),
         "sets the key and returns its previous value";
     "GETDEL" "key", Arity::exactly(1), Data, true,
         |a| data::write_key(a, |key| Command::GetAndDelete { key }),
+        [Write String Fast] Named(BOTH),
         "deletes the key and returns its value";
     "UNLINK" "key [key ...]", Arity::at_least(1), Data, true, data::delete,
+        [Keyspace Write Fast] Named(WRITE),
         "the same as DEL";
     "TOUCH" "key [key ...]", Arity::at_least(1), Data, false, data::exists,
+        [Keyspace Read Fast] Named(EITHER),
         "the same as EXISTS";
     "TYPE" "key", Arity::exactly(1), Data, false, |a| data::read_key(a, |key| Query::Type { key }),
+        [Keyspace Read Fast] Named(EITHER),
         "returns string, or none if there is no such key";
     "SUBSTR" "key start end", Arity::exactly(3), Data, false, data::get_range,
+        [Read String Slow] Named(READ),
         "the same as GETRANGE";
     "RENAME" "key newkey", Arity::exactly(2), Data, true, |a| data::rename(a, false),
+        [Keyspace Write Slow] FromTo(BOTH, WRITE),
         "renames the key, keeping its time to live";
     "RENAMENX" "key newkey", Arity::exactly(2), Data, true, |a| data::rename(a, true),
+        [Keyspace Write Fast] FromTo(BOTH, WRITE),
         "renames the key if newkey does not exist: 1 if renamed, otherwise 0";
     "COPY" "key newkey [REPLACE] [DB 0]", Arity::at_least(2), Data, true, data::copy,
+        [Keyspace Write Slow] FromTo(READ, WRITE),
         "copies the value and its expiry: 1 if copied, 0 if no key or newkey exists";
     "FLUSHALL" "[ASYNC|SYNC]", Arity::between(0, 1), Data, true, data::flush,
+        [Keyspace Write Slow Dangerous] All(WRITE),
         "deletes every key";
     "FLUSHDB" "[ASYNC|SYNC]", Arity::between(0, 1), Data, true, data::flush,
+        [Keyspace Write Slow Dangerous] All(WRITE),
         "the same as FLUSHALL";
 
     "CAS" "key old new", Arity::exactly(3), Transactions, true, data::compare_and_set,
+        [Write String Fast] Named(BOTH),
         "sets the key if its value equals old: 1 if set, 0 if not, _ if no such key";
     "DELEX" "key IFEQ old", Arity::exactly(3), Transactions, true, data::delete_if_equal,
+        [Write String Fast] Named(BOTH),
         "deletes the key if its value equals old: 1 if deleted, otherwise 0";
     "EVAL" "script numkeys [key argument…]", Arity::at_least(2), Transactions, true, scripts::eval,
+        [Slow Scripting] Named(BOTH),
         "runs a well-known script that handles a lock or adds a key; no others";
     "EVALSHA" "script numkeys [key argument…]", Arity::at_least(2), Transactions, true,
         scripts::eval_sha,
+        [Slow Scripting] Named(BOTH),
         "like EVAL, with the hash that SCRIPT LOAD returned";
     "SCRIPT" "LOAD script|EXISTS script", Arity::at_least(2), Transactions, false, scripts::script,
+        [Slow] NoKeys => subcommands::SCRIPT,
         "caches a script that EVAL supports and returns its hash, or looks one up";
     "MULTI" "", Arity::exactly(0), Transactions, false,
         |_| Ok(Invocation::Session(SessionCommand::Multi)),
+        [Fast Transaction] NoKeys,
         "starts a transaction: commands are queued until EXEC";
     "EXEC" "", Arity::exactly(0), Transactions, false,
         |_| Ok(Invocation::Session(SessionCommand::Exec)),
+        [Slow Transaction] Inner,
         "executes the queued commands atomically; _ if a watched key has changed";
     "DISCARD" "", Arity::exactly(0), Transactions, false,
         |_| Ok(Invocation::Session(SessionCommand::Discard)),
+        [Fast Transaction] NoKeys,
         "discards the queued commands";
     "WATCH" "key [key ...]", Arity::at_least(1), Transactions, false, connection::watch,
+        [Fast Transaction] Named(EITHER),
         "makes the next EXEC abort if any of these keys changes before it";
     "UNWATCH" "", Arity::exactly(0), Transactions, false,
         |_| Ok(Invocation::Session(SessionCommand::Unwatch)),
+        [Fast Transaction] NoKeys,
         "stops watching all keys";
     "ONCE" "client sequence command [argument ...]", Arity::at_least(3), Transactions, true,
         connection::once,
+        [Write Fast Transaction] Inner,
         "executes a write exactly once, however often it is sent";
 
     "TTL" "key", Arity::exactly(1), Expiry, false,
         |a| data::time_to_live(a, DeadlineFormat::Seconds),
+        [Keyspace Read Fast] Named(READ),
         "returns the seconds until the key expires; -1 never, -2 no such key";
     "PTTL" "key", Arity::exactly(1), Expiry, false,
         |a| data::time_to_live(a, DeadlineFormat::Milliseconds),
+        [Keyspace Read Fast] Named(READ),
         "returns the milliseconds until the key expires; -1 never, -2 no such key";
     "EXPIRE" "key seconds [NX|XX|GT|LT]", Arity::at_least(2), Expiry, true,
         |a| options::expire(a, 1000, false),
+        [Keyspace Write Fast] Named(WRITE),
         "sets the key's time to live in seconds: 1 if set, otherwise 0";
     "PEXPIRE" "key milliseconds [NX|XX|GT|LT]", Arity::at_least(2), Expiry, true,
         |a| options::expire(a, 1, false),
+        [Keyspace Write Fast] Named(WRITE),
         "sets the key's time to live in milliseconds: 1 if set, otherwise 0";
     "EXPIREAT" "key seconds [NX|XX|GT|LT]", Arity::at_least(2), Expiry, true,
         |a| options::expire(a, 1000, true),
+        [Keyspace Write Fast] Named(WRITE),
         "sets the key's expiry as a Unix time in seconds";
     "PEXPIREAT" "key milliseconds [NX|XX|GT|LT]", Arity::at_least(2), Expiry, true,
         |a| options::expire(a, 1, true),
+        [Keyspace Write Fast] Named(WRITE),
         "sets the key's expiry as a Unix time in milliseconds";
     "EXPIRETIME" "key", Arity::exactly(1), Expiry, false,
         |a| data::time_to_live(a, DeadlineFormat::UnixSeconds),
+        [Keyspace Read Fast] Named(READ),
         "returns the expiry as a Unix time in seconds; -1 never, -2 no such key";
     "PEXPIRETIME" "key", Arity::exactly(1), Expiry, false,
         |a| data::time_to_live(a, DeadlineFormat::UnixMilliseconds),
+        [Keyspace Read Fast] Named(READ),
         "returns the expiry as a Unix time in milliseconds; -1 never, -2 no such key";
     "PERSIST" "key", Arity::exactly(1), Expiry, true,
         |a| data::write_key(a, |key| Command::Persist { key }),
+        [Keyspace Write Fast] Named(WRITE),
         "removes the key's expiry: 1 if removed, 0 if there was none";
     "SETEX" "key seconds value", Arity::exactly(3), Expiry, true, |a| options::set_for(a, 1000),
+        [Write String Slow] Named(WRITE),
         "the same as SET key value EX seconds";
     "PSETEX" "key milliseconds value", Arity::exactly(3), Expiry, true, |a| options::set_for(a, 1),
+        [Write String Slow] Named(WRITE),
         "the same as SET key value PX milliseconds";
     "GETEX" "key [PERSIST|EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds]",
         Arity::at_least(1), Expiry, true, options::get_and_expire,
+        [Write String Fast] Named(BOTH),
         "returns the key's value and changes its expiry";
     "TIME" "", Arity::exactly(0), Expiry, false, |_| data::read(Query::time()),
+        [Fast] NoKeys,
         "returns the leader's time of day: Unix seconds, and microseconds";
 
     "PREFIX" "prefix [LIMIT n] [CURSOR cursor]", Arity::at_least(1), Scan, false, range::prefix,
+        [Keyspace Read Slow] Range,
         "returns the keys that start with the prefix, and their values, in order";
     "RANGE" "from [to] [LIMIT n] [CURSOR cursor]", Arity::at_least(1), Scan, false, range::range,
+        [Keyspace Read Slow] Range,
         "returns the keys and values from `from` up to but excluding `to`, in order";
     "SCAN" "cursor [MATCH glob] [COUNT n] [TYPE string]", Arity::at_least(1), Scan, false,
         data::scan,
+        [Keyspace Read Slow] Filtered,
         "returns some keys and the next cursor; a scan starts and ends at cursor 0";
     "KEYS" "glob", Arity::exactly(1), Scan, false, data::keys,
+        [Keyspace Read Slow Dangerous] Filtered,
         "returns the matching keys, unless there are too many";
     "DBSIZE" "", Arity::exactly(0), Scan, false, |_| data::read(Query::Count),
+        [Keyspace Read Fast] NoKeys,
         "returns the number of keys";
     "FEED" "prefix [FROM index] [PROGRESS ms]", Arity::between(1, 5), Scan, false, server::feed,
+        [Keyspace Read Slow] Range,
         "streams every change to keys that start with the prefix";
 
     "STATUS" "", Arity::exactly(0), Server, false, server::status,
+        [Slow Dangerous] NoKeys,
         "shows this server's view of the cluster";
     "WHY" "", Arity::exactly(0), Server, false, server::why,
+        [Slow Dangerous] NoKeys,
         "explains what this server is doing and what it is waiting for";
     "EXPLAIN" "command [argument ...]", Arity::at_least(1), Server, false, server::explain,
+        [Slow] Inner,
         "shows the path that the command would take through the cluster";
     "INFO" "[section ...]", Arity::at_least(0), Server, false, server::info,
+        [Slow Dangerous] NoKeys,
         "shows STATUS and more, in the format of Redis";
     "LOG" "index [count]", Arity::between(1, 2), Server, false, server::log,
+        [Admin Slow Dangerous] All(READ),
         "shows entries of the replicated log, starting at this index";
     "LASTINDEX" "", Arity::exactly(0), Server, false, |_| data::read(Query::AppliedIndex),
+        [Read Fast] NoKeys,
         "returns the index of the last log entry that reads reflect";
     "WAITINDEX" "index milliseconds", Arity::exactly(2), Server, false, server::wait_index,
+        [Read Slow Blocking] NoKeys,
         "waits until this server has applied the index; returns its applied index";
     "CONFIG" "GET glob [glob ...]", Arity::at_least(1), Server, false, server::config,
+        [Slow] NoKeys => subcommands::CONFIG,
         "shows the settings of this server";
 
     "RAFT" "TRANSFER [server]|STEPDOWN|ADD server|REMOVE server|SNAPSHOT", Arity::between(1, 2),
         Server, false, server::raft,
-        "transfers leadership, changes membership or takes a snapshot (local host only)";
+        [Admin Slow Dangerous] NoKeys => subcommands::RAFT,
+        "transfers leadership, changes membership or takes a snapshot";
     "BACKUP" "BEGIN index|READ index offset count", Arity::between(2, 4), Server, false,
         server::backup,
-        "reads a snapshot that covers at least this index (local host only)";
+        [Admin Slow Dangerous] All(READ) => subcommands::BACKUP,
+        "reads a snapshot that covers at least this index";
 
     "FAULT" "PARTITION a,b | c|HEAL|PAUSE ms|DISK ms|DROP percent", Arity::at_least(1),
         Server, false, fault::fault,
+        [Admin Slow Dangerous] NoKeys,
         "injects faults, if cluster.toml allows it";
+    "ACL" "SETUSER name rule…|DELUSER name…|GETUSER name|LIST|USERS|WHOAMI|CAT|GENPASS|LOG|HELP",
+        Arity::at_least(1), Server, false, acl::acl,
+        [Slow] NoKeys => subcommands::ACL,
+        "shows or changes the users and their rights";
 
     "HELP" "[command]", Arity::between(0, 1), Connection, false, connection::help,
+        [Slow Connection] NoKeys,
         "shows this text, or the details of one command";
     "PING" "[message]", Arity::between(0, 1), Connection, false, connection::ping,
+        [Fast Connection] NoKeys,
         "returns PONG, or the message";
     "ECHO" "message", Arity::exactly(1), Connection, false, connection::echo,
+        [Fast Connection] NoKeys,
         "returns the message";
     "QUIT" "", Arity::exactly(0), Connection, false,
         |_| Ok(Invocation::Request(ClientRequest::Quit)),
+        [Fast Connection] NoKeys,
         "closes the connection";
     "HELLO" "[version] [AUTH username password] [SETNAME name]", Arity::at_least(0),
         Connection, false, connection::hello,
+        [Fast Connection] NoKeys,
         "selects the reply protocol: 1 lines, 2 RESP2, 3 RESP3";
     "AUTH" "[username] password", Arity::between(1, 2), Connection, false, connection::auth,
-        "accepts any password for the user default, because none is configured";
+        [Fast Connection] NoKeys,
+        "authenticates this connection as the user, or as default";
     "CLIENT" "ID|INFO|LIST|GETNAME|SETNAME name|SETINFO attribute text|REPLY ON|OFF|SKIP",
         Arity::at_least(1), Connection, false, connection::client,
+        [Slow] NoKeys => subcommands::CLIENT,
         "shows or changes this connection, or lists all connections";
     "COMMAND" "[COUNT|LIST|INFO|DOCS] [name ...]", Arity::at_least(0), Connection, false,
         server::command,
+        [Slow Connection] NoKeys => subcommands::COMMAND,
         "describes the commands in machine-readable form";
     "SELECT" "index", Arity::exactly(1), Connection, false, connection::select,
+        [Fast Connection] NoKeys,
         "accepts 0, the only database";
     "RESET" "", Arity::exactly(0), Connection, false,
         |_| Ok(Invocation::Session(SessionCommand::Reset)),
+        [Fast Connection] NoKeys,
         "resets the connection to its initial state";
     "READONLY" "", Arity::exactly(0), Connection, false, connection::no_op,
+        [Fast Connection] NoKeys,
         "has no effect; every server accepts reads";
     "READWRITE" "", Arity::exactly(0), Connection, false, connection::no_op,
+        [Fast Connection] NoKeys,
         "has no effect; every server accepts writes";
 }

@@ -24,7 +24,10 @@ pub fn explain(command: &str, route: Route, report: &StatusReport) -> Vec<String
             "1. no other server is contacted".to_owned(),
         ],
         Route::Admin => vec![
-            format!("{command} is an admin command, accepted only from this server's host:"),
+            format!(
+                "{command} is an admin command, accepted only from this server's host or from a \
+                 user with a password and the right to it:"
+            ),
             format!("1. HELP {command} describes it"),
         ],
     };

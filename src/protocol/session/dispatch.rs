@@ -5,12 +5,18 @@
 //! applies the entry, but only one of them has the connection.
 
 use crate::kv::command::{Bytes, Operation, Query, Write};
-use crate::protocol::commands::{self, Invocation, SessionCommand, help};
+use crate::protocol::acl;
+use crate::protocol::commands::permission::CommandId;
+use crate::protocol::commands::{Hello, Invocation, SessionCommand, help};
 use crate::protocol::types::{ClientRequest, InvalidRequest, Reply};
 use crate::protocol::wire::{Decoded, DecodedKind, Framing, Protocol};
 
 use super::transaction::Transaction;
 use super::{Incoming, REDIS_VERSION, Session, Step};
+
+const HELLO_NEEDS_AUTH: &str = "NOAUTH HELLO must be called with the client already \
+    authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to \
+    authenticate the client and select the RESP protocol version at the same time";
 
 impl Session {
     /// An error reply that says why a partly received line has no ending, such as a file whose
@@ -22,16 +28,27 @@ impl Session {
 
     pub(super) fn handle(&mut self, decoded: Decoded) -> Incoming {
         let Decoded { what, form: framing, bytes } = decoded;
-        let step = match what {
+        let mut step = match what {
             DecodedKind::Close(reason) => Step::Close(reason),
+            DecodedKind::Wrong { word, .. } if self.needs_authentication(&word) => {
+                self.reject(false, InvalidRequest::not_authenticated())
+            }
+            DecodedKind::Arguments(arguments) if self.needs_authentication(&arguments[0]) => {
+                self.reject(false, InvalidRequest::not_authenticated())
+            }
             DecodedKind::Wrong { wrong: error, word } => self.reject(is_watch(&word), error),
             DecodedKind::Arguments(arguments) => {
                 let is_watch = is_watch(&arguments[0]);
-                match self.parse(arguments).and_then(|parsed| self.dispatch(parsed, framing)) {
+                let parsed = self.parse(arguments, framing);
+                match parsed.and_then(|(id, invocation)| self.dispatch(id, invocation, framing)) {
                     Ok(step) => step,
                     Err(error) => self.reject(is_watch, error),
                 }
             }
+        };
+        let filter = match (&mut step, &self.login.rights) {
+            (Step::Execute(request), Some(rights)) => acl::confine(rights, request),
+            _ => None,
         };
         // Chosen last, because HELLO is answered in the version that it selects. A feed needs a
         // protocol for its changes even if replies are suppressed.
@@ -41,11 +58,11 @@ impl Session {
             _ => self.protocol(framing),
         };
         self.suppressed_replies = self.suppressed_replies.saturating_sub(1);
-        Incoming { step, protocol, bytes }
+        Incoming { step, protocol, bytes, filter }
     }
 
     /// The protocol in which a request with this framing is answered.
-    fn protocol(&self, framing: Framing) -> Protocol {
+    pub(super) fn protocol(&self, framing: Framing) -> Protocol {
         match (framing, self.version) {
             (Framing::Line(end), 1) => Protocol::Line(end),
             (_, 3) => Protocol::Resp3,
@@ -55,13 +72,17 @@ impl Session {
 
     /// Parses a command, but refuses FLUSHDB after a failed SELECT. Laravel keeps its cache in
     /// database 1 and ignores the error from SELECT, so clearing its cache would delete every key.
-    fn parse(&mut self, arguments: Vec<Bytes>) -> Result<Invocation, InvalidRequest> {
+    fn parse(
+        &mut self,
+        arguments: Vec<Bytes>,
+        framing: Framing,
+    ) -> Result<(CommandId, Invocation), InvalidRequest> {
         let is = |name: &str| arguments[0].eq_ignore_ascii_case(name.as_bytes());
         let is_select = is("SELECT");
         if self.select_failed && is("FLUSHDB") {
             return Err(InvalidRequest::DatabaseIndex);
         }
-        let invocation = commands::parse(arguments, &self.limits, &*self.scripts);
+        let invocation = self.parse_permitted(arguments, framing);
         if is_select {
             self.select_failed = invocation.is_err();
         }
@@ -71,7 +92,7 @@ impl Session {
     /// As in Redis, a misplaced MULTI, EXEC, DISCARD or WATCH leaves the transaction intact, and
     /// any other error poisons it.
     fn reject(&mut self, is_watch: bool, error: InvalidRequest) -> Step {
-        if is_watch && matches!(error, InvalidRequest::TooBig(_)) {
+        if is_watch && (matches!(error, InvalidRequest::TooBig(_)) || error.is_no_permission()) {
             self.transaction.watch_failed();
         }
         if !matches!(error, InvalidRequest::Transaction(_)) {
@@ -82,6 +103,7 @@ impl Session {
 
     fn dispatch(
         &mut self,
+        id: CommandId,
         invocation: Invocation,
         framing: Framing,
     ) -> Result<Step, InvalidRequest> {
@@ -98,8 +120,13 @@ impl Session {
                 self.transaction.watch(&keys, &self.limits)?;
                 Ok(Step::Execute(ClientRequest::Watch { keys }))
             }
+            Invocation::Session(SessionCommand::Auth(credentials))
+                if self.login.is_unchanged_by(&credentials) =>
+            {
+                self.dispatch(id, Invocation::Reply(Reply::Ok), framing)
+            }
             invocation if self.transaction.is_open() && !ends_or_nests_multi(&invocation) => {
-                self.transaction.queue(queueable(invocation)?, &self.limits)?;
+                self.transaction.queue(id, queueable(invocation)?, &self.limits)?;
                 Ok(Step::Reply(Reply::Text("QUEUED")))
             }
             Invocation::Session(command) => self.execute(command, framing),
@@ -124,10 +151,12 @@ impl Session {
         let reply = match command {
             SessionCommand::Multi => self.transaction.begin().map(|()| Reply::Ok)?,
             SessionCommand::Discard => self.transaction.discard().map(|()| Reply::Ok)?,
-            SessionCommand::Exec => match self.transaction.take()? {
-                Some(write) => return Ok(Step::Execute(ClientRequest::Write(write))),
-                None => Reply::List(Vec::new()),
-            },
+            SessionCommand::Exec => {
+                match self.check_transaction(framing).and_then(|()| self.transaction.take())? {
+                    Some(write) => return Ok(Step::Execute(ClientRequest::Write(write))),
+                    None => Reply::List(Vec::new()),
+                }
+            }
             SessionCommand::Unwatch => {
                 self.transaction.unwatch();
                 Reply::Ok
@@ -136,12 +165,21 @@ impl Session {
                 self.transaction = Transaction::default();
                 (self.version, self.name) = (1, Bytes::default());
                 (self.select_failed, self.suppressed_replies) = (false, 0);
+                self.log_out();
                 Reply::Text("RESET")
             }
-            SessionCommand::Hello { version, name } => {
-                self.version = version.unwrap_or(self.version);
-                self.name = name.unwrap_or_else(|| self.name.clone());
-                self.hello_reply(framing)
+            SessionCommand::Hello(_, None) if self.login.rights.is_none() => {
+                return Err(InvalidRequest::Other(HELLO_NEEDS_AUTH.to_owned()));
+            }
+            SessionCommand::Hello(hello, None) => self.hello(hello, framing),
+            SessionCommand::Hello(hello, Some(credentials)) => {
+                return self.authenticate(credentials, Some(hello), framing);
+            }
+            SessionCommand::Auth(credentials) => {
+                return self.authenticate(credentials, None, framing);
+            }
+            SessionCommand::WhoAmI => {
+                self.rights().map_or(Reply::Nothing, |rights| Reply::Value(rights.name().clone()))
             }
             SessionCommand::SetName(name) => {
                 self.name = name;
@@ -168,7 +206,9 @@ impl Session {
     }
 
     /// Every server reports the role `master`, so that replica-aware clients send it writes.
-    fn hello_reply(&self, framing: Framing) -> Reply {
+    pub(super) fn hello(&mut self, Hello { version, name }: Hello, framing: Framing) -> Reply {
+        self.version = version.unwrap_or(self.version);
+        self.name = name.unwrap_or_else(|| self.name.clone());
         let text = |text: &str| Reply::Value(Bytes::from(text.as_bytes()));
         Reply::Map(vec![
             (text("server"), text("raft-server")),
@@ -185,10 +225,12 @@ impl Session {
         i64::try_from(self.client_id).unwrap_or(i64::MAX)
     }
 
-    fn client_info(&self, framing: Framing) -> String {
+    pub(super) fn client_info(&self, framing: Framing) -> String {
         let (id, peer) = (self.client_id, &self.peer);
         let name = String::from_utf8_lossy(&self.name);
-        format!("id={id} addr={peer} name={name} resp={}", self.protocol(framing).number())
+        let user = self.rights().filter(|_| self.has_logged_in());
+        let user = user.map_or(String::new(), |it| format!(" user={}", it.name().escape_ascii()));
+        format!("id={id} addr={peer} name={name}{user} resp={}", self.protocol(framing).number())
     }
 }
 

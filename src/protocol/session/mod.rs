@@ -1,21 +1,24 @@
 //! The state of one client connection, without I/O.
 //!
 //! A [`Session`] turns bytes into requests and keeps the state that spans them: the protocol
-//! version chosen by HELLO, the connection's name, the MULTI queue, the watched keys, and whether a
-//! FEED is active. It answers commands about the connection itself and passes all others to the
-//! caller as [`ClientRequest`]s. After a [`Step::Close`] or a QUIT it ignores all input, so no
-//! later request is executed.
+//! version chosen by HELLO, the connection's name and user, the MULTI queue, the watched keys, and
+//! whether a FEED is active. It answers commands about the connection itself and passes all others
+//! to the caller as [`ClientRequest`]s. After a [`Step::Close`] or a QUIT it ignores all input, so
+//! no later request is executed.
 
 mod dispatch;
+mod login;
 mod transaction;
 
 use std::sync::Arc;
 
 use crate::kv::command::{Bytes, Watch};
+use crate::protocol::acl::KeyFilter;
 use crate::protocol::commands::{self, ScriptCache};
 use crate::protocol::types::{ClientRequest, Limits, Reply};
 use crate::protocol::wire::{CloseReason, Parser, Protocol};
 
+use login::Login;
 use transaction::Transaction;
 
 /// The Redis version whose behavior the commands follow. Clients check it.
@@ -48,6 +51,7 @@ pub struct Session {
     version: u8,
     /// The name set by CLIENT SETNAME, or empty.
     name: Bytes,
+    login: Login,
     transaction: Transaction,
     has_feed: bool,
     /// The last SELECT was refused. Some clients carry on as if they had switched databases.
@@ -68,6 +72,8 @@ pub struct Incoming {
     pub protocol: Protocol,
     /// The memory that the request occupies until it is answered, in bytes.
     pub bytes: usize,
+    /// What the reply must go through before it is encoded, if the user cannot read all keys.
+    pub filter: Option<KeyFilter>,
 }
 
 /// What the caller must do for one request. Replies must be sent in request order.
@@ -98,6 +104,7 @@ impl Session {
             peer,
             version: 1,
             name: Bytes::default(),
+            login: Login::new(),
             transaction: Transaction::default(),
             has_feed: false,
             select_failed: false,

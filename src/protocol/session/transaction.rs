@@ -7,10 +7,14 @@
 use std::collections::BTreeMap;
 
 use crate::kv::command::{Bytes, Operation, Watch, Write};
+use crate::protocol::commands::permission::CommandId;
 use crate::protocol::types::{InvalidRequest, Limits, TransactionError};
 
 /// Memory overhead of a queued command or a watched key.
 const OVERHEAD_BYTES: usize = 64;
+
+/// The size of one place in the queue.
+const SLOT_BYTES: usize = size_of::<Operation>() + size_of::<CommandId>();
 
 /// A hint for TOOBIG errors: some clients wrap every pipeline in a transaction by default.
 const PIPELINE_HINT: &str =
@@ -37,6 +41,8 @@ pub struct Transaction {
 #[derive(Clone, Debug, Default)]
 struct Queue {
     operations: Vec<Operation>,
+    /// The command behind each operation, whose rights EXEC checks again.
+    commands: Vec<CommandId>,
     bytes: usize,
     /// A command failed to queue. EXEC will abort, so nothing is kept.
     poisoned: bool,
@@ -71,7 +77,12 @@ impl Transaction {
     }
 
     /// Queues an operation. Requires an open transaction.
-    pub fn queue(&mut self, operation: Operation, limits: &Limits) -> Result<(), InvalidRequest> {
+    pub fn queue(
+        &mut self,
+        command: CommandId,
+        operation: Operation,
+        limits: &Limits,
+    ) -> Result<(), InvalidRequest> {
         let queue = self.queue.as_mut().expect("the caller checked is_open");
         if queue.poisoned {
             return Ok(());
@@ -86,7 +97,18 @@ impl Transaction {
         }
         queue.bytes = bytes;
         queue.operations.push(operation);
+        queue.commands.push(command);
         Ok(())
+    }
+
+    /// The queued operations, each with its command.
+    pub fn queued(&self) -> impl Iterator<Item = (CommandId, &Operation)> {
+        self.queue.iter().flat_map(|queue| queue.commands.iter().copied().zip(&queue.operations))
+    }
+
+    /// The keys that guard the next EXEC.
+    pub fn watched_keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.watched.keys().chain(self.restored.iter().map(|watch| &watch.key))
     }
 
     /// EXEC: returns the write to propose, or `None` if nothing was queued or watched. Ends the
@@ -191,7 +213,7 @@ impl Transaction {
     /// The most that will be held at EXEC, in bytes.
     pub fn peak_bytes(&self, limits: &Limits) -> usize {
         let watched = if self.is_open() { self.watched_bytes } else { limits.transaction_bytes };
-        watched + limits.transaction_bytes + limits.transaction_commands * size_of::<Operation>()
+        watched + limits.transaction_bytes + limits.transaction_commands * SLOT_BYTES
     }
 
     /// The memory held, in bytes.
@@ -199,7 +221,7 @@ impl Transaction {
         let queued = self
             .queue
             .as_ref()
-            .map_or(0, |queue| queue.bytes + queue.operations.capacity() * size_of::<Operation>());
+            .map_or(0, |queue| queue.bytes + queue.operations.capacity() * SLOT_BYTES);
         let restored = self.restored.iter().map(|watch| &watch.key);
         let other_keys = self.pending_keys.iter().chain(&self.unread_keys).chain(restored);
         queued + other_keys.map(watched_key_bytes).sum::<usize>() + self.watched_bytes

@@ -27,7 +27,8 @@ pub enum Error {
 /// Why a request is invalid. No part of it was executed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum InvalidRequest {
-    /// ERR with this message, in all protocols.
+    /// ERR with this message, in all protocols. An error of access control has its own code instead,
+    /// as the first word of the message.
     Other(String),
     /// ERR: unknown or conflicting options. The message says which.
     Syntax(String),
@@ -90,7 +91,7 @@ pub enum InvalidRequest {
         /// The command that carried the script.
         command: &'static str,
     },
-    /// WRONGPASS: no such user.
+    /// WRONGPASS: a wrong password, or a user who is off or does not exist.
     Password,
     /// NOSCRIPT: EVALSHA with a hash that is not in the script cache.
     NoScript,
@@ -170,6 +171,7 @@ impl Error {
     /// The error code in the line protocol: the stable first word of the reply.
     pub fn code(&self) -> &'static str {
         match self {
+            Error::Wrong(InvalidRequest::Other(text)) => split_code(text).0,
             Error::Wrong(InvalidRequest::TooBig(_)) => "TOOBIG",
             Error::Wrong(InvalidRequest::NotInteger | InvalidRequest::Overflow) => "NOTINT",
             Error::Wrong(InvalidRequest::ProtocolVersion) => "NOPROTO",
@@ -203,11 +205,39 @@ impl Error {
     }
 }
 
+/// The code and the message in an [`InvalidRequest::Other`]. Released programs match that enum
+/// exhaustively, so these codes cannot have variants.
+fn split_code(text: &str) -> (&'static str, &str) {
+    let split = |code: &'static str| Some((code, text.strip_prefix(code)?.strip_prefix(' ')?));
+    ["NOAUTH", "NOPERM", "EXECABORT"].into_iter().find_map(split).unwrap_or(("ERR", text))
+}
+
 impl InvalidRequest {
+    /// NOAUTH: the connection has not authenticated.
+    pub(crate) fn not_authenticated() -> InvalidRequest {
+        InvalidRequest::Other("NOAUTH Authentication required.".to_owned())
+    }
+
+    /// NOPERM: the user lacks a right.
+    pub(crate) fn no_permission(text: &str) -> InvalidRequest {
+        InvalidRequest::Other(format!("NOPERM {text}"))
+    }
+
+    /// EXECABORT: EXEC itself was refused with this error.
+    pub(crate) fn discarded_because(error: &InvalidRequest) -> InvalidRequest {
+        let cause = error.resp_message();
+        InvalidRequest::Other(format!("EXECABORT Transaction discarded because of: {cause}"))
+    }
+
+    /// Whether the user lacks a right.
+    pub(crate) fn is_no_permission(&self) -> bool {
+        matches!(self, InvalidRequest::Other(text) if split_code(text).0 == "NOPERM")
+    }
+
     fn resp_message(&self) -> String {
         let lower = str::to_ascii_lowercase;
         match self {
-            InvalidRequest::Other(text) => format!("ERR {text}"),
+            InvalidRequest::Other(text) => format!("{} {self}", split_code(text).0),
             InvalidRequest::Syntax(_) => "ERR syntax error".to_owned(),
             InvalidRequest::UnknownCommand { word, arguments, .. } => {
                 format!("ERR unknown command '{word}', with args beginning with: {arguments}")
@@ -270,9 +300,10 @@ impl fmt::Display for Error {
 impl fmt::Display for InvalidRequest {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            InvalidRequest::Other(text)
-            | InvalidRequest::Syntax(text)
-            | InvalidRequest::TooBig(text) => formatter.write_str(text),
+            InvalidRequest::Other(text) => formatter.write_str(split_code(text).1),
+            InvalidRequest::Syntax(text) | InvalidRequest::TooBig(text) => {
+                formatter.write_str(text)
+            }
             InvalidRequest::UnknownCommand { word, nearest: Some(nearest), .. } => {
                 write!(formatter, "unknown command {word}; did you mean {nearest}?")
             }

@@ -1,5 +1,6 @@
 //! The requests, replies and errors that the rest of the module shares.
 
+mod acl;
 mod arity;
 mod error;
 mod fault;
@@ -7,6 +8,7 @@ mod limits;
 mod reply;
 mod request;
 
+pub use acl::{AclCommand, Credential, ParsedRule, Secret};
 pub use arity::Arity;
 pub use error::{Error, InvalidRequest, Refused, TransactionError, Unknown, excerpt};
 pub use fault::Fault;

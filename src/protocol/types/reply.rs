@@ -159,7 +159,11 @@ impl From<Outcome> for Reply {
             Outcome::Integer(number) => Reply::Integer(number),
             Outcome::Value(value) => Reply::Value(value),
             Outcome::Text(text) if outcome == Outcome::NO_TIME_OF_DAY => Reply::err(text),
-            Outcome::Text(text) => Reply::Text(text),
+            Outcome::Text(text) => match outcome.as_error() {
+                Some(("TRYAGAIN", message)) => Reply::busy(message),
+                Some((_, message)) => Reply::err(message),
+                None => Reply::Text(text),
+            },
             Outcome::List(items) => Reply::List(items.into_iter().map(Reply::from).collect()),
             Outcome::Aborted => Reply::NoList,
             Outcome::Frozen(query) => Reply::from(query.run()),

@@ -2,6 +2,7 @@
 
 use crate::kv::command::{Bytes, Query, Write};
 
+use super::acl::{AclCommand, Secret};
 use super::fault::Fault;
 
 /// A request that the session cannot answer itself, classified by its path through the server.
@@ -38,8 +39,18 @@ pub enum ClientRequest {
     },
     /// A request for this server's own state.
     Introspect(Introspection),
-    /// An admin command. Must be accepted only from the server's own host.
+    /// An admin command. Without authentication, accept it only from the server's own host.
     Admin(AdminCommand),
+    /// AUTH, or HELLO with AUTH. The result must be passed to
+    /// [`Session::complete_authentication`](crate::protocol::Session::complete_authentication).
+    Authenticate {
+        /// The name of the user, who may not exist.
+        user: Bytes,
+        /// The password to verify.
+        password: Secret,
+    },
+    /// A subcommand of ACL.
+    Acl(AclCommand),
     /// QUIT: reply OK, then close the connection. The session ignores all later input.
     Quit,
 }
@@ -155,6 +166,8 @@ impl ClientRequest {
             ClientRequest::WaitIndex { .. }
             | ClientRequest::Introspect(_)
             | ClientRequest::Admin(_)
+            | ClientRequest::Authenticate { .. }
+            | ClientRequest::Acl(_)
             | ClientRequest::Quit => 0,
         }
     }

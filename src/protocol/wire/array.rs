@@ -193,7 +193,7 @@ impl Array {
         limits: &Limits,
     ) -> Result<Option<usize>, Malformed> {
         if let Some(sigil) = bytes.first().filter(|first| **first != b'$') {
-            return Err(Malformed::Sigil(*sigil));
+            return Err(Malformed::Sigil(if self.may_hold_password() { b'?' } else { *sigil }));
         }
         let Some((length, consumed)) =
             number_line(bytes, Malformed::Length, Malformed::LengthTooLong)?
@@ -223,6 +223,12 @@ impl Array {
         let skips = self.too_big.is_some() && !is_name;
         self.expected = if skips { Expected::Skip(length) } else { Expected::Body(length) };
         Ok(Some(consumed))
+    }
+
+    /// If so, an error must not quote even one byte.
+    fn may_hold_password(&self) -> bool {
+        let names = [b"AUTH".as_slice(), b"HELLO", b"ACL"];
+        self.arguments.iter().any(|word| names.iter().any(|name| word.eq_ignore_ascii_case(name)))
     }
 
     fn expects_key(&self) -> bool {

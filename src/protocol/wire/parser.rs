@@ -8,6 +8,8 @@
 //! The first byte determines the framing: `*` starts a RESP array (see `array`), and any byte that
 //! does not start another RESP type starts a line (see `quoting` and `text`).
 
+use std::fmt;
+
 use memchr::memchr;
 
 use crate::kv::command::Bytes;
@@ -24,7 +26,7 @@ use super::text::{self, BYTE_ORDER_MARK, Line};
 const IDLE_BYTES_MAX: usize = 512;
 
 /// An incremental request parser.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Parser {
     limits: Limits,
     is_key: Option<IsKey>,
@@ -99,6 +101,11 @@ impl Parser {
     /// Makes the parser refuse an oversized key in an array from its length.
     pub(crate) fn checking_keys(self, is_key: IsKey) -> Parser {
         Parser { is_key: Some(is_key), ..self }
+    }
+
+    /// Replaces the limits. They apply from the next line, or the next header of an array.
+    pub(crate) fn set_limits(&mut self, limits: Limits) {
+        self.limits = limits;
     }
 
     /// Appends received bytes. Call `next` until it returns `None` before pushing again.
@@ -362,6 +369,15 @@ impl Parser {
             }
             (self.start, self.searched) = (0, 0);
         }
+    }
+}
+
+/// Hides the input, which may hold a password.
+impl fmt::Debug for Parser {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = formatter.debug_struct("Parser");
+        fields.field("held_bytes", &self.held_bytes()).field("closed", &self.closed);
+        fields.finish_non_exhaustive()
     }
 }
 

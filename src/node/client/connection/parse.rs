@@ -124,7 +124,7 @@ impl Connection {
     }
 
     fn route(&mut self, incoming: Incoming, turn: &mut Turn<'_>) {
-        let Incoming { step, protocol, bytes } = incoming;
+        let Incoming { step, protocol, bytes, .. } = incoming;
         let place = Place::new(protocol, bytes, None);
         self.requests_parsed += 1;
         match step {
@@ -174,6 +174,9 @@ impl Connection {
             }
             ClientRequest::Admin(command) => {
                 self.schedule(Command::Admin(command), place);
+            }
+            ClientRequest::Authenticate { .. } | ClientRequest::Acl(_) => {
+                self.respond(Response::Reply(Reply::err("this server has no users")), place, turn);
             }
             ClientRequest::Quit => self.respond(Response::Reply(Reply::Ok), place, turn),
         }

@@ -1,0 +1,188 @@
+//! Whether a parsed command is within a user's rights.
+//!
+//! The command table says which access a command needs, and the parsed request says to which keys.
+//! The matches below have no wildcard, so a new kind of request does not compile until its keys are
+//! listed. If the table and the request disagree, the command is denied.
+
+use std::cell::Cell;
+
+use super::denial::Forbidden;
+use super::rights::Rights;
+use crate::kv::command::{Bytes, Command, Condition, Operation, Query, SetReply, Write};
+use crate::protocol::commands::permission::{Access, CommandId, EITHER, Guard, Keys};
+use crate::protocol::commands::{Invocation, after_prefix};
+use crate::protocol::types::{ClientRequest, InvalidRequest};
+
+/// The keys that a request refers to.
+enum Target<'a> {
+    Nothing,
+    Keys(&'a [Bytes]),
+    /// A key whose old value or version an option of the command returns or compares.
+    Inspected(&'a Bytes),
+    Pairs(&'a [(Bytes, Bytes)]),
+    FromTo(&'a Bytes, &'a Bytes),
+    Range(&'a Bytes, Option<&'a Bytes>),
+    Prefix(&'a Bytes),
+    /// The names of any keys.
+    Listing,
+    Everything,
+}
+
+/// Checks one request while it is parsed, and remembers what was forbidden.
+pub(in crate::protocol) struct Checker<'a> {
+    rights: &'a Rights,
+    forbidden: Cell<Option<Forbidden>>,
+}
+
+impl<'a> Checker<'a> {
+    pub(in crate::protocol) fn new(rights: &'a Rights) -> Checker<'a> {
+        Checker { rights, forbidden: Cell::new(None) }
+    }
+
+    pub(in crate::protocol) fn into_forbidden(self) -> Option<Forbidden> {
+        self.forbidden.into_inner()
+    }
+
+    fn deny(&self, forbidden: Forbidden) -> InvalidRequest {
+        let error = forbidden.error(self.rights.name());
+        self.forbidden.set(Some(forbidden));
+        error
+    }
+}
+
+impl Guard for Checker<'_> {
+    fn check_command(&self, id: CommandId) -> Result<(), InvalidRequest> {
+        self.rights.check_command(id).map_err(|forbidden| self.deny(forbidden))
+    }
+
+    fn check_keys(&self, id: CommandId, invocation: &Invocation) -> Result<(), InvalidRequest> {
+        let target = match invocation {
+            Invocation::Request(request) => request_target(request),
+            Invocation::Reply(_) | Invocation::Session(_) => Target::Nothing,
+        };
+        self.rights.check_target(id, target).map_err(|forbidden| self.deny(forbidden))
+    }
+}
+
+impl Rights {
+    /// Checks a transaction again at EXEC: the user or its rights may have changed since a command
+    /// was queued or a key was watched.
+    pub(in crate::protocol) fn check_transaction<'a>(
+        &self,
+        watched: impl Iterator<Item = &'a Bytes>,
+        queued: impl Iterator<Item = (CommandId, &'a Operation)>,
+    ) -> Result<(), Forbidden> {
+        for (id, operation) in queued {
+            self.check_command(id)?;
+            let target = match operation {
+                Operation::Command(command) => command_target(command),
+                Operation::Query(query) => query_target(query),
+            };
+            self.check_target(id, target)?;
+        }
+        self.check_each(watched, EITHER)
+    }
+
+    pub(super) fn check_prefix(&self, prefix: &[u8]) -> Result<(), Forbidden> {
+        self.check_range(prefix, after_prefix(prefix).as_deref())
+    }
+
+    fn check_target(&self, id: CommandId, target: Target<'_>) -> Result<(), Forbidden> {
+        match (id.keys(), target) {
+            (Keys::NoKeys, Target::Nothing) | (Keys::Filtered, Target::Listing) => Ok(()),
+            (Keys::Inner, _) => Ok(()),
+            (Keys::Named(access), Target::Keys(keys)) => self.check_each(keys, access),
+            (Keys::Named(access), Target::Inspected(key)) => {
+                self.check_each([key], Access { read: true, ..access })
+            }
+            (Keys::Named(access), Target::Pairs(pairs)) => {
+                self.check_each(pairs.iter().map(|(key, _)| key), access)
+            }
+            (Keys::FromTo(source, destination), Target::FromTo(from, to)) => {
+                self.check_each([from], source).and_then(|()| self.check_each([to], destination))
+            }
+            (Keys::Range, Target::Range(from, to)) => self.check_range(from, to.map(|it| &**it)),
+            (Keys::Range, Target::Prefix(prefix)) => self.check_prefix(prefix),
+            (Keys::All(access), _) if self.keys.allows_all(access) => Ok(()),
+            (Keys::All(_), _) => Err(Forbidden::AllKeys(id)),
+            _ => Err(Forbidden::Command(id)),
+        }
+    }
+
+    fn check_each<'a>(
+        &self,
+        keys: impl IntoIterator<Item = &'a Bytes>,
+        access: Access,
+    ) -> Result<(), Forbidden> {
+        let forbidden = keys.into_iter().find(|key| !self.keys.allows(key, access));
+        forbidden.map_or(Ok(()), |key| Err(Forbidden::Key(key.clone())))
+    }
+
+    fn check_range(&self, from: &[u8], to: Option<&[u8]>) -> Result<(), Forbidden> {
+        if self.keys.allows_reading(from, to) { Ok(()) } else { Err(Forbidden::Range(from.into())) }
+    }
+}
+
+fn request_target(request: &ClientRequest) -> Target<'_> {
+    match request {
+        ClientRequest::Write(Write::Command(command) | Write::Once { command, .. }) => {
+            command_target(command)
+        }
+        ClientRequest::Write(Write::Transaction { .. }) => Target::Everything,
+        ClientRequest::Read(query) | ClientRequest::StaleRead(query) => query_target(query),
+        ClientRequest::Watch { keys } => Target::Keys(keys),
+        ClientRequest::Feed { prefix, .. } => Target::Prefix(prefix),
+        ClientRequest::WaitIndex { .. }
+        | ClientRequest::Introspect(_)
+        | ClientRequest::Admin(_)
+        | ClientRequest::Authenticate { .. }
+        | ClientRequest::Acl(_)
+        | ClientRequest::Quit => Target::Nothing,
+    }
+}
+
+fn command_target(command: &Command) -> Target<'_> {
+    match command {
+        Command::Set { key, answer: SetReply::Old, .. }
+        | Command::Set {
+            key, condition: Condition::IfEqual(_) | Condition::IfVersion(_), ..
+        } => Target::Inspected(key),
+        Command::Set { key, .. }
+        | Command::DeleteIfEqual { key, .. }
+        | Command::GetAndDelete { key }
+        | Command::GetAndExpire { key, .. }
+        | Command::Append { key, .. }
+        | Command::CompareAndSet { key, .. }
+        | Command::Increment { key, .. }
+        | Command::Expire { key, .. }
+        | Command::Persist { key }
+        | Command::SetRange { key, .. } => Target::Keys(std::slice::from_ref(key)),
+        Command::Delete { keys } => Target::Keys(keys),
+        Command::SetMany { pairs, .. } => Target::Pairs(pairs),
+        Command::Rename { key, new_key, .. } | Command::Copy { key, new_key, .. } => {
+            Target::FromTo(key, new_key)
+        }
+        Command::Flush => Target::Everything,
+    }
+}
+
+fn query_target(query: &Query) -> Target<'_> {
+    match query {
+        Query::Get { key }
+        | Query::GetVersioned { key }
+        | Query::GetRange { key, .. }
+        | Query::Type { key }
+        | Query::Length { key }
+        | Query::TimeToLive { key, .. } => Target::Keys(std::slice::from_ref(key)),
+        Query::Exists { keys }
+        | Query::GetMany { keys }
+        | Query::Watch { keys }
+        | Query::GetEach { keys } => Target::Keys(keys),
+        Query::Range { .. } if query.is_time() => Target::Nothing,
+        Query::Range { from, to, .. } => Target::Range(from, to.as_ref()),
+        Query::Scan { .. } | Query::Keys { .. } => Target::Listing,
+        Query::Count | Query::AppliedIndex | Query::Echo { .. } | Query::Acknowledge => {
+            Target::Nothing
+        }
+    }
+}

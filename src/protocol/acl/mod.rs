@@ -1,0 +1,31 @@
+//! Access control: what a user may do, and the replies that describe users.
+//!
+//! The state machine stores each user's [rules](crate::kv::users). [`Rights`] evaluates them
+//! against the command table, whose rows state the categories of each command and the access that
+//! it needs to keys. A [`Session`](super::Session) checks every command against its rights while it
+//! parses the command, so nothing forbidden is queued, merged with other requests or returned.
+//!
+//! | file | content |
+//! |---|---|
+//! | `rights.rs` | the commands of a user |
+//! | `patterns.rs` | the keys of a user |
+//! | `check.rs` | whether a parsed command is within both |
+//! | `confine.rs` | SCAN, KEYS and ONCE, which are adapted to the user instead of refused |
+//! | `denial.rs` | why a request was denied, and ACL LOG |
+//! | `render.rs` | ACL GETUSER, LIST, USERS and GENPASS |
+
+mod check;
+mod confine;
+mod denial;
+mod patterns;
+mod render;
+mod rights;
+
+pub use super::types::{AclCommand, Credential, ParsedRule, Secret};
+pub(super) use check::Checker;
+pub use confine::KeyFilter;
+pub(super) use confine::confine;
+pub(super) use denial::Forbidden;
+pub use denial::{Denial, DenialLog};
+pub use render::{generated_password, get_user, list, user_names};
+pub use rights::Rights;

@@ -1,0 +1,122 @@
+//! The keys that a user may access.
+//!
+//! Most patterns are a literal key, or a literal prefix and a star. The keys that match such a
+//! pattern form one range in key order. That makes it possible to tell whether *every* key that
+//! PREFIX, RANGE or FEED could return is readable. Other patterns only answer for single keys.
+
+use crate::kv::command::Bytes;
+use crate::kv::glob;
+use crate::kv::users::KeyPattern;
+use crate::protocol::commands::after_prefix;
+use crate::protocol::commands::permission::Access;
+
+/// A user's key patterns, compiled.
+#[derive(Clone, Debug)]
+pub(super) struct KeyPatterns {
+    patterns: Vec<Pattern>,
+    /// The ranges of keys that are known to be readable, sorted by their start. The end is
+    /// exclusive, and `None` if there is none.
+    readable_ranges: Vec<(Bytes, Option<Bytes>)>,
+}
+
+#[derive(Clone, Debug)]
+struct Pattern {
+    access: Access,
+    /// Every matching key starts with this.
+    prefix: Vec<u8>,
+    rest: Rest,
+}
+
+/// What follows the literal prefix of a pattern.
+#[derive(Clone, Debug)]
+enum Rest {
+    Nothing,
+    Anything,
+    /// Something else. This is the whole pattern.
+    Glob(glob::Pattern),
+}
+
+impl KeyPatterns {
+    pub(super) fn new(rules: &[KeyPattern]) -> KeyPatterns {
+        let patterns: Vec<Pattern> = rules.iter().map(Pattern::new).collect();
+        let readable = patterns.iter().filter(|pattern| pattern.access.read);
+        let mut readable_ranges: Vec<_> = readable.filter_map(Pattern::range).collect();
+        readable_ranges.sort();
+        KeyPatterns { patterns, readable_ranges }
+    }
+
+    /// As in Redis, a single pattern must give all the access that is needed.
+    pub(super) fn allows(&self, key: &[u8], needed: Access) -> bool {
+        self.giving(needed).any(|pattern| pattern.matches(key))
+    }
+
+    pub(super) fn allows_all(&self, needed: Access) -> bool {
+        self.giving(needed).any(|it| it.prefix.is_empty() && matches!(it.rest, Rest::Anything))
+    }
+
+    /// Whether every possible key from `from` up to but excluding `to` is known to be readable.
+    pub(super) fn allows_reading(&self, from: &[u8], to: Option<&[u8]>) -> bool {
+        let mut unchecked = from;
+        for (start, end) in &self.readable_ranges {
+            match end {
+                _ if **start > *unchecked => break,
+                Some(end) => unchecked = unchecked.max(&**end),
+                None => return true,
+            }
+        }
+        to.is_some_and(|to| to <= unchecked)
+    }
+
+    /// The longest prefix that all keys with this access have in common.
+    pub(super) fn common_prefix(&self, needed: Access) -> &[u8] {
+        let prefixes = self.giving(needed).map(|pattern| &pattern.prefix[..]);
+        let common = prefixes.reduce(|common, prefix| {
+            &common[..common.iter().zip(prefix).take_while(|(one, other)| one == other).count()]
+        });
+        common.unwrap_or_default()
+    }
+
+    fn giving(&self, needed: Access) -> impl Iterator<Item = &Pattern> {
+        self.patterns.iter().filter(move |pattern| pattern.access.includes(needed))
+    }
+}
+
+impl Pattern {
+    fn new(rule: &KeyPattern) -> Pattern {
+        let rest = match after_literal_prefix(&rule.pattern) {
+            [] => Rest::Nothing,
+            rest if rest.iter().all(|byte| *byte == b'*') => Rest::Anything,
+            _ => Rest::Glob(glob::Pattern::new(&rule.pattern)),
+        };
+        let access = Access { read: rule.read, write: rule.write };
+        Pattern { access, prefix: glob::literal_prefix(&rule.pattern), rest }
+    }
+
+    fn matches(&self, key: &[u8]) -> bool {
+        key.starts_with(&self.prefix)
+            && match &self.rest {
+                Rest::Nothing => key.len() == self.prefix.len(),
+                Rest::Anything => true,
+                Rest::Glob(glob) => glob.matches(key),
+            }
+    }
+
+    fn range(&self) -> Option<(Bytes, Option<Bytes>)> {
+        let end = match self.rest {
+            Rest::Nothing => Some([&self.prefix[..], b"\0"].concat().into()),
+            Rest::Anything => after_prefix(&self.prefix),
+            Rest::Glob(_) => return None,
+        };
+        Some((Bytes::from(&self.prefix), end))
+    }
+}
+
+/// The pattern from its first wildcard on.
+pub(super) fn after_literal_prefix(mut pattern: &[u8]) -> &[u8] {
+    loop {
+        pattern = match pattern {
+            [] | [b'*' | b'?' | b'[', ..] => return pattern,
+            [b'\\', _, rest @ ..] | [_, rest @ ..] => rest,
+        }
+    }
+}

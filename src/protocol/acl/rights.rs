@@ -1,0 +1,98 @@
+//! A user's rules, evaluated against the command table.
+
+use std::sync::{Arc, LazyLock};
+
+use super::denial::Forbidden;
+use super::patterns::KeyPatterns;
+use crate::kv::command::Bytes;
+use crate::kv::users::{Commands, DEFAULT_USER, User, Users};
+use crate::protocol::commands::permission::{AclCategory, BOTH, CommandId, CommandSet};
+use crate::protocol::types::Reply;
+
+/// What one user may do.
+#[derive(Clone, Debug)]
+pub struct Rights {
+    name: Bytes,
+    id: u64,
+    revision: u64,
+    commands: CommandSet,
+    pub(super) keys: KeyPatterns,
+    is_unrestricted: bool,
+}
+
+impl Rights {
+    /// The rights of this user. A rule that names a command or category of a later version has no
+    /// effect, because this server has no such command.
+    pub fn of(name: &[u8], user: &User) -> Rights {
+        let mut commands = CommandSet::empty();
+        CommandId::all().for_each(|id| commands.set(id, user.starts_with_all_commands()));
+        for rule in user.command_rules() {
+            members(&rule.commands).into_iter().for_each(|id| commands.set(id, rule.is_allowed));
+        }
+        CommandId::all().filter(|id| id.is_always_allowed()).for_each(|id| commands.set(id, true));
+        let keys = KeyPatterns::new(user.key_patterns());
+        let is_unrestricted =
+            keys.allows_all(BOTH) && CommandId::all().all(|id| commands.contains(id));
+        let (name, id, revision) = (name.into(), user.id(), user.revision());
+        Rights { name, id, revision, commands, keys, is_unrestricted }
+    }
+
+    /// The rights of `default` in a new cluster: everything.
+    pub(in crate::protocol) fn initial() -> Arc<Rights> {
+        static INITIAL: LazyLock<Arc<Rights>> =
+            LazyLock::new(|| Arc::new(Rights::of(DEFAULT_USER, Users::default().default_user())));
+        Arc::clone(&INITIAL)
+    }
+
+    /// The user's name.
+    pub fn name(&self) -> &Bytes {
+        &self.name
+    }
+
+    /// The user's [id](User::id).
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// The user's [revision](User::revision) when these rights were evaluated.
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// Whether the user may run RAFT, or any of its subcommands.
+    pub fn may_administer(&self) -> bool {
+        let mut raft = CommandId::find(b"RAFT").into_iter().flat_map(CommandId::with_subcommands);
+        raft.any(|id| self.commands.contains(id))
+    }
+
+    /// Whether a running `FEED prefix` may go on under these rights. The error ends it.
+    pub fn check_feed(&self, prefix: &[u8]) -> Result<(), Reply> {
+        let feed = CommandId::find(b"FEED").expect("FEED is in the table");
+        let result = self.check_command(feed).and_then(|()| self.check_prefix(prefix));
+        result.map_err(|forbidden| forbidden.error(&self.name).into())
+    }
+
+    /// Whether the user may run every command on every key, so that nothing needs checking.
+    pub(in crate::protocol) fn is_unrestricted(&self) -> bool {
+        self.is_unrestricted
+    }
+
+    pub(super) fn check_command(&self, id: CommandId) -> Result<(), Forbidden> {
+        if self.commands.contains(id) { Ok(()) } else { Err(Forbidden::Command(id)) }
+    }
+}
+
+fn members(commands: &Commands) -> Vec<CommandId> {
+    match commands {
+        Commands::Named(name) => {
+            let id = CommandId::named(name.as_bytes());
+            id.into_iter().flat_map(CommandId::with_subcommands).collect()
+        }
+        Commands::Category(name) => {
+            let category = AclCategory::named(name.as_bytes());
+            let is_member =
+                |id: &CommandId| category.is_some_and(|it| id.categories().contains(&it));
+            CommandId::all().filter(is_member).collect()
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! What a command demands of a user: the ACL columns of the command table.
+//!
+//! This file only describes commands. [`acl`](crate::protocol::acl) compares the descriptions with
+//! a user's rights, and takes part in parsing as a [`Guard`].
+
+use super::arguments::is;
+use super::{COMMANDS, CommandSpec, Invocation};
+use crate::protocol::types::InvalidRequest;
+
+/// The commands that every connection may send, even before it has authenticated.
+const ALWAYS_ALLOWED: [&str; 4] = ["AUTH", "HELLO", "QUIT", "RESET"];
+
+macro_rules! categories {
+    ($($variant:ident $name:literal,)*) => {
+        /// A set of commands that a rule such as `+@read` can name. All of Redis' categories exist,
+        /// so that rules written for it are valid, but some are empty.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum AclCategory {
+            $($variant,)*
+        }
+
+        impl AclCategory {
+            pub const ALL: &[AclCategory] = &[$(AclCategory::$variant),*];
+
+            /// The name, without its `@`.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(AclCategory::$variant => $name,)*
+                }
+            }
+
+            /// The name as COMMAND INFO shows it.
+            pub fn tag(self) -> &'static str {
+                match self {
+                    $(AclCategory::$variant => concat!("@", $name),)*
+                }
+            }
+        }
+    };
+}
+
+categories! {
+    Keyspace "keyspace", Read "read", Write "write", Set "set", SortedSet "sortedset", List "list",
+    Hash "hash", String "string", Bitmap "bitmap", HyperLogLog "hyperloglog", Geo "geo",
+    Stream "stream", PubSub "pubsub", Admin "admin", Fast "fast", Slow "slow", Blocking "blocking",
+    Dangerous "dangerous", Connection "connection", Transaction "transaction",
+    Scripting "scripting",
+}
+
+impl AclCategory {
+    pub fn named(name: &[u8]) -> Option<AclCategory> {
+        AclCategory::ALL.iter().copied().find(|category| is(name, category.name()))
+    }
+}
+
+/// The kinds of access that a command needs to a key, or that a key pattern gives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Access {
+    pub read: bool,
+    pub write: bool,
+}
+
+/// The reply reveals the key's value or its expiry.
+pub const READ: Access = Access { read: true, write: false };
+/// The command changes the key without revealing its value.
+pub const WRITE: Access = Access { read: false, write: true };
+/// The command changes the key, and reveals, compares or moves its value.
+pub const BOTH: Access = Access { read: true, write: true };
+/// The command reveals no more than a write could, such as whether the key exists.
+pub const EITHER: Access = Access { read: false, write: false };
+
+impl Access {
+    pub fn includes(self, needed: Access) -> bool {
+        (self.read || !needed.read) && (self.write || !needed.write)
+    }
+}
+
+/// The access that a command needs to keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Keys {
+    /// It names no key.
+    NoKeys,
+    /// This access to each key that it names. An option that reads the old value adds [`READ`].
+    Named(Access),
+    /// This access to its source, and this to its destination.
+    FromTo(Access, Access),
+    /// Read access to every possible key in its range.
+    Range,
+    /// None: the keys that the user cannot read are removed from its reply.
+    Filtered,
+    /// This access to every possible key.
+    All(Access),
+    /// Whatever the commands that it wraps need.
+    Inner,
+}
+
+/// A subcommand, which has categories of its own.
+pub struct Subcommand {
+    /// In upper case.
+    pub name: &'static str,
+    pub acl_categories: &'static [AclCategory],
+}
+
+/// What a right applies to: a command, or one of its subcommands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CommandId {
+    row: u16,
+    /// 0 for the command itself, otherwise one more than the position of the subcommand.
+    part: u8,
+}
+
+impl CommandId {
+    /// The command with this name.
+    pub fn find(name: &[u8]) -> Option<CommandId> {
+        let row = COMMANDS.iter().position(|spec| is(name, spec.name))?;
+        Some(CommandId { row: u16::try_from(row).ok()?, part: 0 })
+    }
+
+    /// The command or subcommand with a name such as `get` or `config|get`.
+    pub fn named(name: &[u8]) -> Option<CommandId> {
+        match name.iter().position(|byte| *byte == b'|') {
+            Some(bar) => CommandId::find(&name[..bar])?.subcommand(&name[bar + 1..]),
+            None => CommandId::find(name),
+        }
+    }
+
+    /// Every command, each followed by its subcommands.
+    pub fn all() -> impl Iterator<Item = CommandId> {
+        (0..).zip(COMMANDS).flat_map(|(row, _)| CommandId { row, part: 0 }.with_subcommands())
+    }
+
+    /// This command's subcommand with this name.
+    pub fn subcommand(self, name: &[u8]) -> Option<CommandId> {
+        let mut parts = (1..).zip(self.spec().subcommands);
+        parts.find(|(_, it)| is(name, it.name)).map(|(part, _)| CommandId { part, ..self })
+    }
+
+    /// This command and its subcommands, or only this subcommand.
+    pub fn with_subcommands(self) -> impl Iterator<Item = CommandId> {
+        let subcommands = if self.part == 0 { self.spec().subcommands } else { &[] };
+        let parts = (1..).zip(subcommands).map(move |(part, _)| CommandId { part, ..self });
+        std::iter::once(self).chain(parts)
+    }
+
+    pub fn spec(self) -> &'static CommandSpec {
+        &COMMANDS[usize::from(self.row)]
+    }
+
+    /// `get`, or `config|get`.
+    pub fn name(self) -> String {
+        let command = self.spec().name;
+        let name = self.part().map_or(command.to_owned(), |it| format!("{command}|{}", it.name));
+        name.to_ascii_lowercase()
+    }
+
+    pub fn categories(self) -> &'static [AclCategory] {
+        self.part().map_or(self.spec().acl_categories, |it| it.acl_categories)
+    }
+
+    pub fn keys(self) -> Keys {
+        self.spec().keys
+    }
+
+    pub fn is_always_allowed(self) -> bool {
+        ALWAYS_ALLOWED.contains(&self.spec().name)
+    }
+
+    fn part(self) -> Option<&'static Subcommand> {
+        self.spec().subcommands.get(usize::from(self.part).checked_sub(1)?)
+    }
+}
+
+/// A set of commands and subcommands: a word for each row of the table, and a bit for each part.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommandSet(Vec<u64>);
+
+impl CommandSet {
+    pub fn empty() -> CommandSet {
+        CommandSet(vec![0; COMMANDS.len()])
+    }
+
+    pub fn contains(&self, id: CommandId) -> bool {
+        self.0[usize::from(id.row)] >> id.part & 1 == 1
+    }
+
+    pub fn set(&mut self, id: CommandId, is_member: bool) {
+        let word = &mut self.0[usize::from(id.row)];
+        *word = *word & !(1 << id.part) | u64::from(is_member) << id.part;
+    }
+}
+
+/// Decides whether a command may run. It is consulted for a wrapped command too.
+pub(in crate::protocol) trait Guard {
+    /// Called before the arguments are parsed, because parsing can cache a script.
+    fn check_command(&self, id: CommandId) -> Result<(), InvalidRequest>;
+
+    /// Called with the result of parsing.
+    fn check_keys(&self, id: CommandId, invocation: &Invocation) -> Result<(), InvalidRequest>;
+}

@@ -1,0 +1,116 @@
+//! The rules of ACL SETUSER, in the syntax of Redis 7.
+//!
+//! An error names a rule by its position and never quotes it: any word that is not a valid rule may
+//! be a password without its `>`.
+
+use super::arguments::is;
+use super::permission::{AclCategory, CommandId};
+use crate::kv::command::Bytes;
+use crate::kv::users::{Commands, KeyPattern, Rule};
+use crate::limits::ACL_PASSWORD_BYTES_MAX;
+use crate::protocol::types::{Credential, InvalidRequest, ParsedRule};
+
+const SYNTAX: &str = "Syntax error";
+const UNKNOWN_NAME: &str = "Unknown command or category name in ACL";
+const SELECTOR: &str = "Selectors are not supported; create one user for each set of rights";
+const BLANK: &str = "Syntax error: a pattern cannot contain spaces or null characters; use ?";
+const BAD_HASH: &str = "The password hash must be exactly 64 characters and contain only lowercase \
+                        hexadecimal characters; the identifiers that ACL LIST shows are not hashes";
+
+const KEYWORDS: [(&str, Rule); 13] = [
+    ("on", Rule::On),
+    ("off", Rule::Off),
+    ("nopass", Rule::NoPassword),
+    ("resetpass", Rule::ResetPasswords),
+    ("allkeys", Rule::AllKeys),
+    ("resetkeys", Rule::ResetKeys),
+    ("allchannels", Rule::AllChannels),
+    ("resetchannels", Rule::ResetChannels),
+    ("allcommands", Rule::AllCommands),
+    ("+@all", Rule::AllCommands),
+    ("nocommands", Rule::NoCommands),
+    ("-@all", Rule::NoCommands),
+    ("reset", Rule::Reset),
+];
+
+/// Valid in Redis, and about features that this server does not have.
+const WITHOUT_EFFECT: [&str; 4] =
+    ["", "sanitize-payload", "skip-sanitize-payload", "clearselectors"];
+
+/// Parses all the rules, or none.
+pub fn parse(words: &[Bytes]) -> Result<Vec<ParsedRule>, InvalidRequest> {
+    let effective =
+        (1..).zip(words).filter(|(_, word)| !WITHOUT_EFFECT.iter().any(|it| is(word, it)));
+    let rules = effective.map(|(number, word): (usize, _)| {
+        parse_rule(word).map_err(|why| {
+            InvalidRequest::Other(format!("Error in ACL SETUSER modifier number {number}: {why}"))
+        })
+    });
+    rules.collect()
+}
+
+fn parse_rule(word: &[u8]) -> Result<ParsedRule, String> {
+    if let Some((_, rule)) = KEYWORDS.into_iter().find(|(keyword, _)| is(word, keyword)) {
+        return Ok(ParsedRule::Plain(rule));
+    }
+    let rule = match word {
+        [b'>', rest @ ..] => return password(rest).map(ParsedRule::AddPassword),
+        [b'<', rest @ ..] => return password(rest).map(ParsedRule::RemovePassword),
+        [b'#', rest @ ..] => return Ok(ParsedRule::AddPassword(sha256(rest)?)),
+        [b'!', rest @ ..] => return Ok(ParsedRule::RemovePassword(sha256(rest)?)),
+        [b'~', rest @ ..] => Rule::Keys(KeyPattern::new(pattern(rest)?, true, true)),
+        [b'%', rest @ ..] => Rule::Keys(limited_keys(rest)?),
+        [b'&', rest @ ..] => Rule::Channels(pattern(rest)?),
+        [b'+', rest @ ..] => Rule::Allow(commands(rest).ok_or(UNKNOWN_NAME)?),
+        [b'-', rest @ ..] => Rule::Deny(commands(rest).ok_or(UNKNOWN_NAME)?),
+        [b'(', ..] => return Err(SELECTOR.to_owned()),
+        _ => return Err(SYNTAX.to_owned()),
+    };
+    Ok(ParsedRule::Plain(rule))
+}
+
+fn password(password: &[u8]) -> Result<Credential, String> {
+    if password.len() > ACL_PASSWORD_BYTES_MAX {
+        return Err(format!("A password can have at most {ACL_PASSWORD_BYTES_MAX} bytes"));
+    }
+    Ok(Credential::Password(Bytes::from(password).into()))
+}
+
+fn sha256(hex: &[u8]) -> Result<Credential, &'static str> {
+    let digit = |byte: u8| match byte {
+        b'0'..=b'9' => Some(byte - b'0'),
+        b'a'..=b'f' => Some(byte - b'a' + 10),
+        _ => None,
+    };
+    if hex.len() != 64 {
+        return Err(BAD_HASH);
+    }
+    let bytes = hex.chunks(2).map(|pair| Some(digit(pair[0])? << 4 | digit(pair[1])?));
+    let bytes: Vec<u8> = bytes.collect::<Option<_>>().ok_or(BAD_HASH)?;
+    Ok(Credential::Sha256(Bytes::from(bytes).into()))
+}
+
+/// ACL LIST separates patterns by spaces.
+fn pattern(pattern: &[u8]) -> Result<Bytes, &'static str> {
+    let is_blank = |byte: &u8| matches!(byte, 0 | b'\t'..=b'\r' | b' ');
+    if pattern.iter().any(is_blank) { Err(BLANK) } else { Ok(pattern.into()) }
+}
+
+/// `R~pattern`, `W~pattern` or `RW~pattern`.
+fn limited_keys(text: &[u8]) -> Result<KeyPattern, &'static str> {
+    let tilde = text.iter().position(|byte| *byte == b'~').ok_or(SYNTAX)?;
+    let letters = text[..tilde].to_ascii_uppercase();
+    if letters.is_empty() || !letters.iter().all(|letter| b"RW".contains(letter)) {
+        return Err(SYNTAX);
+    }
+    let (read, write) = (letters.contains(&b'R'), letters.contains(&b'W'));
+    Ok(KeyPattern::new(pattern(&text[tilde + 1..])?, read, write))
+}
+
+/// `@category`, `command` or `command|subcommand`.
+fn commands(name: &[u8]) -> Option<Commands> {
+    Some(match name {
+        [b'@', category @ ..] => Commands::Category(AclCategory::named(category)?.name().into()),
+        _ => Commands::Named(CommandId::named(name)?.name()),
+    })
+}

@@ -1,0 +1,58 @@
+//! The subcommands in the command table, and their ACL categories. One that is not listed here is
+//! refused as unknown, whatever its command's parser accepts.
+
+use super::permission::AclCategory::{self, Admin, Connection, Dangerous, Scripting, Slow};
+use super::permission::Subcommand;
+
+const ADMIN: &[AclCategory] = &[Admin, Slow, Dangerous];
+const CONNECTION: &[AclCategory] = &[Slow, Connection];
+
+const fn row(name: &'static str, acl_categories: &'static [AclCategory]) -> Subcommand {
+    Subcommand { name, acl_categories }
+}
+
+pub const ACL: &[Subcommand] = &[
+    row("SETUSER", ADMIN),
+    row("DELUSER", ADMIN),
+    row("GETUSER", ADMIN),
+    row("LIST", ADMIN),
+    row("USERS", ADMIN),
+    row("DRYRUN", ADMIN),
+    row("LOG", ADMIN),
+    row("WHOAMI", &[Slow]),
+    row("CAT", &[Slow]),
+    row("GENPASS", &[Slow]),
+    row("HELP", &[Slow]),
+];
+
+pub const BACKUP: &[Subcommand] = &[row("BEGIN", ADMIN), row("READ", ADMIN)];
+
+pub const CLIENT: &[Subcommand] = &[
+    row("ID", CONNECTION),
+    row("INFO", CONNECTION),
+    row("LIST", &[Admin, Slow, Dangerous, Connection]),
+    row("GETNAME", CONNECTION),
+    row("SETNAME", CONNECTION),
+    row("SETINFO", CONNECTION),
+    row("REPLY", CONNECTION),
+];
+
+pub const COMMAND: &[Subcommand] = &[
+    row("COUNT", CONNECTION),
+    row("LIST", CONNECTION),
+    row("INFO", CONNECTION),
+    row("DOCS", CONNECTION),
+];
+
+pub const CONFIG: &[Subcommand] = &[row("GET", ADMIN)];
+
+pub const RAFT: &[Subcommand] = &[
+    row("TRANSFER", ADMIN),
+    row("STEPDOWN", ADMIN),
+    row("ADD", ADMIN),
+    row("REMOVE", ADMIN),
+    row("SNAPSHOT", ADMIN),
+];
+
+pub const SCRIPT: &[Subcommand] =
+    &[row("LOAD", &[Slow, Scripting]), row("EXISTS", &[Slow, Scripting])];

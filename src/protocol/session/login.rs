@@ -1,0 +1,241 @@
+//! The user of a session: AUTH, and the places where the user's rights are checked.
+//!
+//! The session does not know any password. It passes an attempt to its caller, which verifies it
+//! and returns the user's [`Rights`]. The caller also replaces the rights when the user changes.
+
+use std::sync::Arc;
+
+use super::{Session, Step};
+use crate::kv::command::Bytes;
+use crate::kv::users::{DEFAULT_USER, Users};
+use crate::limits::{UNAUTHENTICATED_ARGUMENTS_MAX, UNAUTHENTICATED_REQUEST_BYTES_MAX};
+use crate::protocol::acl::{Checker, Denial, Forbidden, Rights};
+use crate::protocol::commands::permission::CommandId;
+use crate::protocol::commands::{self, Context, Credentials, Hello, Invocation};
+use crate::protocol::commands::{ScriptCache, ScriptKind};
+use crate::protocol::types::{ClientRequest, InvalidRequest, Limits, Reply, Secret};
+use crate::protocol::wire::{Framing, Protocol};
+
+/// Who a session's requests come from.
+#[derive(Clone, Debug)]
+pub(super) struct Login {
+    /// `None` until the connection has authenticated.
+    pub(super) rights: Option<Arc<Rights>>,
+    /// The rights of `default`, if it needs no password.
+    default_rights: Option<Arc<Rights>>,
+    /// The caller provides rights. Otherwise `default` is the only user, and may do everything.
+    has_users: bool,
+    has_logged_in: bool,
+    attempt: Option<Box<Attempt>>,
+    denial: Option<Box<Denial>>,
+}
+
+/// An AUTH or HELLO that the caller is verifying.
+#[derive(Clone, Debug)]
+struct Attempt {
+    user: Bytes,
+    /// What else to change if it succeeds.
+    hello: Option<Hello>,
+    framing: Framing,
+    is_silent: bool,
+}
+
+impl Login {
+    pub(super) fn new() -> Login {
+        Login {
+            rights: Some(Rights::initial()),
+            default_rights: None,
+            has_users: false,
+            has_logged_in: false,
+            attempt: None,
+            denial: None,
+        }
+    }
+
+    /// Whether `default` needs no password.
+    fn is_open(&self) -> bool {
+        !self.has_users || self.default_rights.is_some()
+    }
+
+    /// Whether an AUTH with these credentials succeeds and changes nothing.
+    pub(super) fn is_unchanged_by(&self, credentials: &Credentials) -> bool {
+        self.is_open() && !self.has_logged_in && credentials.user.as_deref() == Some(DEFAULT_USER)
+    }
+
+    /// The rights to check against, unless they allow everything.
+    fn restrictions(&self) -> Option<&Rights> {
+        self.rights.as_deref().filter(|rights| !rights.is_unrestricted())
+    }
+}
+
+impl Session {
+    /// Sets the user of the connection, or updates its rights. With `None` the connection must
+    /// authenticate, and until then its requests are limited to a few KiB. A new session has all
+    /// rights.
+    pub fn set_rights(&mut self, rights: Option<Arc<Rights>>) {
+        self.parser.set_limits(match rights {
+            Some(_) => self.limits.clone(),
+            None => unauthenticated(&self.limits),
+        });
+        (self.login.rights, self.login.has_users) = (rights, true);
+    }
+
+    /// Sets the rights to which RESET returns: those of `default` if it needs no password.
+    pub fn set_default_rights(&mut self, rights: Option<Arc<Rights>>) {
+        (self.login.default_rights, self.login.has_users) = (rights, true);
+    }
+
+    /// The current user's rights, or `None` if the connection must authenticate.
+    pub fn rights(&self) -> Option<&Arc<Rights>> {
+        self.login.rights.as_ref()
+    }
+
+    /// Whether the current user comes from a successful `complete_authentication`.
+    pub fn has_logged_in(&self) -> bool {
+        self.login.has_logged_in
+    }
+
+    /// Records the result of the last [`ClientRequest::Authenticate`]: the user's rights, or `None`
+    /// if the attempt failed, which changes nothing. Call it before calling `next` again. Returns
+    /// the reply and its protocol, which a successful HELLO may have changed.
+    pub fn complete_authentication(&mut self, rights: Option<Arc<Rights>>) -> (Reply, Protocol) {
+        let Some(attempt) = self.login.attempt.take() else {
+            return (InvalidRequest::Password.into(), Protocol::UNKNOWN);
+        };
+        let Attempt { user, hello, framing, is_silent } = *attempt;
+        let reply = if rights.is_some() {
+            self.set_rights(rights);
+            self.login.has_logged_in = true;
+            hello.map_or(Reply::Ok, |hello| self.hello(hello, framing))
+        } else {
+            self.record_denial(None, &user, framing);
+            InvalidRequest::Password.into()
+        };
+        (reply, if is_silent { Protocol::Silence } else { self.protocol(framing) })
+    }
+
+    /// The last denial or failed authentication, for ACL LOG. Call it after each request.
+    pub fn take_denial(&mut self) -> Option<Denial> {
+        self.login.denial.take().map(|denial| *denial)
+    }
+
+    /// ACL DRYRUN: whether `user` may run the command in `arguments`, and if not, why.
+    pub fn dry_run(&self, users: &Users, user: &[u8], arguments: Vec<Secret>) -> Reply {
+        let Some(rights) = users.get(user).map(|it| Rights::of(user, it)) else {
+            return Reply::err(format!("User '{}' not found", String::from_utf8_lossy(user)));
+        };
+        let arguments: Vec<Bytes> = arguments.iter().map(|it| it.as_bytes().into()).collect();
+        if arguments.is_empty() {
+            return Reply::err("ACL DRYRUN takes a user and a command");
+        }
+        let (checker, scripts) = (Checker::new(&rights), &ReadOnlyCache(&*self.scripts));
+        let context =
+            Context { limits: &self.limits, scripts, guard: Some(&checker), is_discreet: true };
+        let parsed = commands::parse(arguments, context);
+        match checker.into_forbidden() {
+            Some(forbidden) => Reply::Value(forbidden.explain(user).into()),
+            None => parsed.map_or_else(Reply::from, |_| Reply::Ok),
+        }
+    }
+
+    /// Whether a request that starts with this word gets NOAUTH, whatever follows.
+    pub(super) fn needs_authentication(&self, word: &[u8]) -> bool {
+        self.login.rights.is_none()
+            && !CommandId::find(word).is_some_and(|it| it.is_always_allowed())
+    }
+
+    /// Parses a command, and checks it against the user's rights.
+    pub(super) fn parse_permitted(
+        &mut self,
+        arguments: Vec<Bytes>,
+        framing: Framing,
+    ) -> Result<(CommandId, Invocation), InvalidRequest> {
+        let is_discreet = !self.login.is_open() || self.login.has_logged_in;
+        let context =
+            Context { limits: &self.limits, scripts: &*self.scripts, guard: None, is_discreet };
+        let Some(rights) = self.login.restrictions() else {
+            return commands::parse(arguments, context);
+        };
+        let is_exec = arguments[0].eq_ignore_ascii_case(b"EXEC");
+        let checker = Checker::new(rights);
+        let parsed = commands::parse(arguments, Context { guard: Some(&checker), ..context });
+        let Some(forbidden) = checker.into_forbidden() else { return parsed };
+        let user = rights.name().clone();
+        self.record_denial(Some(&forbidden), &user, framing);
+        let error = forbidden.error(&user);
+        // The client takes any reply to EXEC for the end of the transaction.
+        if is_exec && self.transaction.discard().is_ok() {
+            return Err(InvalidRequest::discarded_because(&error));
+        }
+        Err(error)
+    }
+
+    /// Discards the open transaction if the current rights do not allow all of it.
+    pub(super) fn check_transaction(&mut self, framing: Framing) -> Result<(), InvalidRequest> {
+        let rights = self.login.restrictions().filter(|_| self.transaction.is_open());
+        let Some(rights) = rights else { return Ok(()) };
+        let (watched, queued) = (self.transaction.watched_keys(), self.transaction.queued());
+        let Err(forbidden) = rights.check_transaction(watched, queued) else { return Ok(()) };
+        let user = rights.name().clone();
+        self.record_denial(Some(&forbidden), &user, framing);
+        self.transaction.discard()?;
+        Err(forbidden.error_at_exec())
+    }
+
+    /// AUTH, or HELLO with AUTH. As in Redis, any password is right for a `default` that has none.
+    pub(super) fn authenticate(
+        &mut self,
+        credentials: Credentials,
+        hello: Option<Hello>,
+        framing: Framing,
+    ) -> Result<Step, InvalidRequest> {
+        if !self.login.has_users || self.login.is_open() && credentials.is_for_default() {
+            credentials.check_without_users()?;
+            self.log_out();
+            return Ok(Step::Reply(hello.map_or(Reply::Ok, |hello| self.hello(hello, framing))));
+        }
+        let Credentials { user, password } = credentials;
+        let user = user.unwrap_or_else(|| DEFAULT_USER.into());
+        let is_silent = self.suppressed_replies > 0;
+        let attempt = Attempt { user: user.clone(), hello, framing, is_silent };
+        self.login.attempt = Some(Box::new(attempt));
+        Ok(Step::Execute(ClientRequest::Authenticate { user, password }))
+    }
+
+    /// Returns to the user of a new connection.
+    pub(super) fn log_out(&mut self) {
+        if self.login.has_users {
+            self.set_rights(self.login.default_rights.clone());
+        }
+        self.login.has_logged_in = false;
+    }
+
+    fn record_denial(&mut self, forbidden: Option<&Forbidden>, user: &[u8], framing: Framing) {
+        let (is_in_transaction, client) = (self.transaction.is_open(), self.client_info(framing));
+        self.login.denial = Some(Box::new(Denial::new(forbidden, user, is_in_transaction, client)));
+    }
+}
+
+/// The limits before authentication. An array that exceeds them is dropped as it arrives.
+fn unauthenticated(limits: &Limits) -> Limits {
+    let bytes = UNAUTHENTICATED_REQUEST_BYTES_MAX;
+    Limits {
+        line_bytes: bytes.min(limits.line_bytes),
+        value_bytes: bytes,
+        request_bytes: bytes,
+        arguments: UNAUTHENTICATED_ARGUMENTS_MAX,
+        ..limits.clone()
+    }
+}
+
+/// Keeps a dry run of SCRIPT LOAD or EVAL from caching its script.
+#[derive(Debug)]
+struct ReadOnlyCache<'a>(&'a dyn ScriptCache);
+
+impl ScriptCache for ReadOnlyCache<'_> {
+    fn remember(&self, _: String, _: ScriptKind) {}
+
+    fn recall(&self, name: &str) -> Option<ScriptKind> {
+        self.0.recall(name)
+    }
+}
