@@ -132,6 +132,8 @@ pub mod transport;
 #[doc(hidden)]
 pub mod bench;
 #[doc(hidden)]
+pub mod connector;
+#[doc(hidden)]
 pub mod observe;
 #[doc(hidden)]
 pub mod state_file;

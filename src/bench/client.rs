@@ -10,6 +10,7 @@ use mio::net::TcpStream;
 use super::stats::Stats;
 use super::wire::{ErrorClass, Protocol, Reply};
 use super::workload::{Outcome, Request, Workload};
+use crate::connector::{Rejection, Stream};
 
 /// State shared by all clients. They run on one thread, so it needs no lock.
 pub struct Shared {
@@ -27,7 +28,9 @@ pub enum State {
     Backoff(Instant),
     /// Connecting since this time.
     Connecting(TcpStream, Instant),
-    Connected(TcpStream),
+    /// In the TLS handshake or AUTH since this time.
+    Establishing(Stream<TcpStream>, Instant),
+    Connected(Stream<TcpStream>),
 }
 
 /// Why a connection ends.
@@ -37,6 +40,15 @@ pub enum Closed {
     Failed(String),
     /// The client closed it with nothing in flight.
     Drained,
+    /// TLS or authentication failed, or the user lacks a right.
+    Denied(String),
+}
+
+impl From<io::Error> for Closed {
+    fn from(error: io::Error) -> Closed {
+        let text = error.to_string();
+        if Rejection::is_denial(&error) { Closed::Denied(text) } else { Closed::Failed(text) }
+    }
 }
 
 /// One closed loop.
@@ -114,8 +126,9 @@ impl Client {
                 Ok(count) => count,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-                Err(error) => return Err(Closed::Failed(error.to_string())),
+                Err(error) => return Err(error.into()),
             };
+            let may_have_more = count == buffer.len() || stream.has_input();
             let read = &buffer[..count];
             if self.partial_reply.is_empty() {
                 let used = self.take_replies(read, shared)?;
@@ -127,7 +140,7 @@ impl Client {
                 bytes.drain(..used);
                 self.partial_reply = bytes;
             }
-            if count < buffer.len() && !until_eof {
+            if !may_have_more && !until_eof {
                 return Ok(());
             }
         }
@@ -152,6 +165,11 @@ impl Client {
                 }
             };
             used += length;
+            if let Reply::Error(error) = reply
+                && let Some(denial) = Rejection::in_reply(error)
+            {
+                return Err(Closed::Denied(denial.to_string()));
+            }
             let Some(request) = self.in_flight.pop_front() else {
                 return Err(Closed::Failed(format!("unsolicited reply {}", excerpt(reply))));
             };
@@ -181,7 +199,7 @@ impl Client {
                 Ok(count) => self.sent_bytes += count,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(Closed::Failed(error.to_string())),
+                Err(error) => return Err(error.into()),
             }
         }
         self.output.clear();

@@ -10,6 +10,18 @@ pub const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// A run with a fixed number of requests fails if none completes for this long.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Why a run with TLS or a password produced no report.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum RunError {
+    /// TLS or authentication failed, or the user lacks a right. The text names the server.
+    #[error("{0}")]
+    Denied(String),
+    /// Any other reason.
+    #[error(transparent)]
+    Other(#[from] BenchError),
+}
+
 /// Why a run produced no report.
 #[derive(Debug, Error)]
 pub enum BenchError {

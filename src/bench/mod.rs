@@ -11,8 +11,10 @@
 //!   [`Options::outage`], the report also lists the periods in which no write succeeded.
 //! - **Replies are validated.** Every value can be recomputed from its header, so a value that no
 //!   client wrote is detected. Staleness is not; the simulator and the tests check that.
-//! - **It shares no code with the server.** It uses only SET, GET and, to find the leader, STATUS.
-//!   With [`To::Spread`] it can load any server that speaks RESP.
+//! - **It shares no protocol code with the server.** It uses only SET, GET, AUTH and, to find the
+//!   leader, STATUS. With [`To::Spread`] it can load any server that speaks RESP.
+//! - **Connecting is not measured.** With TLS or a password, the clock starts when all clients are
+//!   ready. A denial ends the run, because every retry would fail too.
 
 mod client;
 mod compat;
@@ -23,6 +25,7 @@ mod options;
 mod report;
 mod servers;
 mod stats;
+mod status;
 mod wire;
 mod workload;
 
@@ -33,17 +36,18 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 #[doc(hidden)]
 pub use compat::*;
 pub use driver::Progress;
-pub use error::BenchError;
+pub use error::{BenchError, RunError};
 pub use options::{FILL_PIPELINE_MIN, Options, To, Until};
 pub use report::Report;
 pub use servers::ADDRESSES_MAX;
 pub use wire::Protocol;
 
+use crate::connector::Connector;
 use driver::{Driver, Phase};
 use servers::Servers;
 
-/// File descriptors needed besides the clients' sockets: the poller, a STATUS connection and the
-/// standard streams.
+/// File descriptors needed besides the clients' sockets: the poller, the connections for STATUS
+/// and the standard streams.
 const DESCRIPTORS_RESERVED: usize = 16;
 
 /// Runs the benchmark, calling `on_progress` once a second. Setting `stop` ends the run early, with
@@ -53,12 +57,26 @@ pub fn run(
     stop: &AtomicBool,
     on_progress: &mut dyn FnMut(&Progress),
 ) -> Result<Report, BenchError> {
+    run_with(options, &Connector::default(), stop, on_progress).map_err(|error| match error {
+        RunError::Denied(trouble) => BenchError::NothingDone { trouble },
+        RunError::Other(error) => error,
+    })
+}
+
+/// Like [`run`], with the TLS settings and the login of `connector`.
+pub fn run_with(
+    options: &Options,
+    connector: &Connector,
+    stop: &AtomicBool,
+    on_progress: &mut dyn FnMut(&Progress),
+) -> Result<Report, RunError> {
     raise_descriptor_limit(options.clients)?;
-    let servers = Servers::find(&options.addresses, options.to, stop)?;
+    let servers = Servers::find(&options.addresses, connector, options.to, stop)?;
     let mut run_phase = |phase: Phase| {
         let stats = Driver::new(options, phase, &servers, stop)?.run(on_progress)?;
         if stats.succeeded() == 0 {
-            return Err(BenchError::NothingDone { trouble: stats.failures.to_string() });
+            let trouble = stats.failures.to_string();
+            return Err(RunError::Other(BenchError::NothingDone { trouble }));
         }
         Ok(stats)
     };

@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use clap::builder::RangedU64ValueParser;
 use clap::{Args, ValueEnum};
-use raft_server::bench::{self, Options, Progress, Protocol, To, Until};
+use raft_server::bench::{self, Options, Progress, Protocol, RunError, To, Until};
 use raft_server::config::parse_duration;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 
-use super::exit::{FAILED, Failure, OK};
-use super::{client, output, values};
+use super::connection::ConnectionArguments;
+use super::exit::{DENIED, FAILED, Failure, OK};
+use super::{output, values};
 
 const CLIENTS: usize = 64;
 
@@ -48,13 +49,17 @@ says it may have been executed), lost (no reply before the connection ended or t
 executed), nonsense (invalid reply). Requests in in_flight at the end are counted only as unfinished
 (possibly executed). Latencies cover successful requests only.
 
+With TLS or a password, the run starts when all clients have connected. The user needs SET and GET
+on bench:*, and STATUS unless the load is spread.
+
 Ctrl-C ends the run early and prints the report; a second Ctrl-C exits immediately.
 
 Exit codes: 0 the report is on stdout; 1 no server, no leader, no request succeeded, stopped before
-measuring, or invalid replies; 2 usage error.")]
+measuring, or invalid replies; 2 usage error; 3 unusable configuration, certificate or password file;
+9 TLS or authentication failed, or the user lacks a right.")]
 pub struct BenchArguments {
     /// Client addresses of the servers, each as host:port
-    #[arg(required = true, value_name = "ADDRESS", num_args = 1..=bench::ADDRESSES_MAX)]
+    #[arg(required_unless_present = "config", value_name = "ADDRESS", num_args = 1..=bench::ADDRESSES_MAX)]
     addresses: Vec<String>,
     /// Connections [default: 64, with --outage 8]
     #[arg(long, value_name = "N", value_parser = count(20_000))]
@@ -110,6 +115,8 @@ pub struct BenchArguments {
     /// Print progress to stderr once a second, even if it is not a terminal
     #[arg(long)]
     progress: bool,
+    #[command(flatten)]
+    connection: ConnectionArguments,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -141,7 +148,8 @@ fn seconds(text: &str) -> Result<Duration, String> {
 }
 
 pub fn run(arguments: &BenchArguments) -> Result<i32, Failure> {
-    let options = options(arguments)?;
+    let (addresses, connector) = arguments.connection.resolve(&arguments.addresses)?;
+    let options = options(arguments, addresses)?;
     let stop = stop_on_signal()
         .map_err(|error| Failure::new(FAILED, format!("cannot handle Ctrl-C: {error}")))?;
     let shows_progress = arguments.progress || io::stderr().is_terminal();
@@ -150,8 +158,11 @@ pub fn run(arguments: &BenchArguments) -> Result<i32, Failure> {
             output::note(&progress_line(progress, &options));
         }
     };
-    let report = bench::run(&options, &stop, &mut on_progress)
-        .map_err(|error| Failure::new(FAILED, error.to_string()))?;
+    let report =
+        bench::run_with(&options, &connector, &stop, &mut on_progress).map_err(|error| {
+            let code = if matches!(error, RunError::Denied(_)) { DENIED } else { FAILED };
+            Failure::new(code, error.to_string())
+        })?;
     let text = if arguments.json { report.to_json() } else { report.to_string() };
     output::print_lines(&[text])?;
     match report.nonsense() {
@@ -174,9 +185,8 @@ fn stop_on_signal() -> io::Result<Arc<AtomicBool>> {
     Ok(stop)
 }
 
-fn options(arguments: &BenchArguments) -> Result<Options, Failure> {
+fn options(arguments: &BenchArguments, addresses: Vec<String>) -> Result<Options, Failure> {
     let outage = arguments.outage;
-    client::check_addresses(&arguments.addresses)?;
     let default_time = Duration::from_secs_f64(if outage { SECONDS_OUTAGE } else { SECONDS });
     let (until, warmup) = match arguments.requests {
         Some(requests) => (Until::Requests(requests), Duration::ZERO),
@@ -200,7 +210,7 @@ fn options(arguments: &BenchArguments) -> Result<Options, Failure> {
     }
     let default_timeout = if outage { TIMEOUT_MS_OUTAGE } else { TIMEOUT_MS };
     Ok(Options {
-        addresses: arguments.addresses.clone(),
+        addresses,
         clients,
         pipeline: arguments.pipeline,
         reads_percent: arguments.reads,

@@ -7,11 +7,15 @@ use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
+use raft_server::connector::{Connector, Rejection, Stream};
 use raft_server::limits::BACKUP_READ_BYTES_MAX;
 
-use super::exit::Failure;
+use super::exit;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// For each step of the TLS handshake and of AUTH.
+const ESTABLISH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The largest reply is a chunk of a backup with its header. STATUS of 255 servers is far smaller.
 const REPLY_BYTES_MAX: usize = BACKUP_READ_BYTES_MAX + 1024;
@@ -31,21 +35,23 @@ pub enum Reply {
     Error(String),
 }
 
-#[derive(Debug)]
 pub struct Connection {
-    stream: BufReader<TcpStream>,
+    stream: BufReader<Stream<TcpStream>>,
 }
 
 impl Connection {
     /// Connects to `host:port`. Tries every address of the host, because `localhost` may resolve to
     /// ::1 first while the server listens on 127.0.0.1.
-    pub fn open(address: &str) -> io::Result<Connection> {
+    pub fn open(address: &str, connector: &Connector) -> io::Result<Connection> {
         let unreachable =
             |error: io::Error| io::Error::new(error.kind(), format!("cannot be reached: {error}"));
         let mut last_error = io::Error::new(ErrorKind::NotFound, "the name has no address");
         for resolved in address.to_socket_addrs().map_err(unreachable)? {
             match TcpStream::connect_timeout(&resolved, CONNECT_TIMEOUT) {
-                Ok(stream) => return Ok(Connection { stream: BufReader::new(stream) }),
+                Ok(socket) => {
+                    let stream = connector.establish(socket, address, ESTABLISH_TIMEOUT)?;
+                    return Ok(Connection { stream: BufReader::new(stream) });
+                }
                 Err(error) => last_error = error,
             }
         }
@@ -67,20 +73,21 @@ impl Connection {
 
     fn exchange(&mut self, request: &str, timeout: Duration) -> io::Result<Reply> {
         let stream = self.stream.get_mut();
-        stream.set_read_timeout(Some(timeout))?;
-        stream.set_write_timeout(Some(timeout))?;
+        stream.socket().set_read_timeout(Some(timeout))?;
+        stream.socket().set_write_timeout(Some(timeout))?;
         stream.write_all(request.as_bytes())?;
-        read_reply(&mut self.stream.by_ref().take(REPLY_BYTES_MAX as u64), true)
+        let reply = read_reply(&mut self.stream.by_ref().take(REPLY_BYTES_MAX as u64), true)?;
+        let Reply::Error(error) = &reply else { return Ok(reply) };
+        Rejection::in_reply(error.as_bytes()).map_or(Ok(reply), |denial| Err(denial.into()))
     }
 }
 
-/// Rejects an address without a port.
-pub fn check_addresses(addresses: &[String]) -> Result<(), Failure> {
-    match addresses.iter().find(|address| !address.contains(':')) {
-        Some(address) => Err(Failure::usage(format!(
-            "{address} has no port: add the server's client port, as in {address}:7001"
-        ))),
-        None => Ok(()),
+/// The exit code for an error of a [`Connection`].
+pub fn exit_code(error: &io::Error) -> i32 {
+    match Rejection::of(error) {
+        Some(Rejection::Refused(_)) => exit::REFUSED,
+        Some(_) => exit::DENIED,
+        None => exit::FAILED,
     }
 }
 
@@ -129,7 +136,7 @@ fn read_line(input: &mut impl BufRead) -> io::Result<String> {
 /// The system's message for a read timeout, "resource temporarily unavailable", would mislead.
 fn explain(error: io::Error, timeout: Duration) -> io::Error {
     let cause = match error.kind() {
-        ErrorKind::Other => return error, // from `unexpected`
+        ErrorKind::Other => return error, // a `Rejection`, or from `unexpected`
         ErrorKind::WouldBlock => format!(" within {} s", timeout.as_secs()),
         _ => format!(": {error}"),
     };

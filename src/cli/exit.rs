@@ -27,6 +27,8 @@ pub const DAMAGED: i32 = 5;
 const ADDRESS_IN_USE: i32 = 6;
 const DISK_ERROR: i32 = 7;
 const DISK_FULL: i32 = 8;
+/// TLS or authentication failed, or the user lacks a right.
+pub const DENIED: i32 = 9;
 /// The request was not executed, and is safe to retry.
 pub const REFUSED: i32 = 10;
 /// The condition being tested or awaited is false.
@@ -44,6 +46,7 @@ Exit codes:
    6  address in use
    7  disk error: a write or sync failed
    8  disk full: not enough space to start
+   9  denied: TLS or authentication failed, or the user lacks a right
   10  refused, not executed: try again
   11  reserved: no command returns it
   12  not found, or the condition is false";

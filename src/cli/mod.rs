@@ -6,7 +6,9 @@
 
 mod backup;
 mod bench;
+mod certs;
 mod client;
+mod connection;
 mod exit;
 mod files;
 mod journal;
@@ -70,11 +72,16 @@ enum Command {
         #[arg(long)]
         join: bool,
     },
+    /// Create a CA and the TLS certificates for a cluster; renew them; replace the CA
+    ///
+    /// It writes the files that [tls] in cluster.toml names, by default into tls/ beside it. Running
+    /// it again issues only what is missing, such as the certificate of a new server.
+    Certs(certs::CertsArguments),
     /// Back up a running cluster to a file, and verify it
     ///
     /// The file contains every write acknowledged before the command started. It is a snapshot, so
-    /// `snapshot dump` and `snapshot verify` can read it. Run this on the host of one of the
-    /// servers.
+    /// `snapshot dump` and `snapshot verify` can read it. If the cluster has a password, run this
+    /// anywhere as a user who may run BACKUP; otherwise on the host of one of the servers.
     Backup(backup::BackupArguments),
     /// Create a new cluster's data directory from a backup or a surviving server
     ///
@@ -113,7 +120,8 @@ enum Command {
 
 /// Parses the command line and runs the subcommand.
 pub fn run() -> ExitCode {
-    if let Err(failure) = values::check_dashes(std::env::args_os()) {
+    let checked = connection::check_no_password(std::env::args_os());
+    if let Err(failure) = checked.and_then(|()| values::check_dashes(std::env::args_os())) {
         return failure.report();
     }
     let arguments = match Arguments::try_parse() {
@@ -143,6 +151,7 @@ fn dispatch(arguments: Arguments) -> Result<i32, Failure> {
             serve::serve(&server.effective(false)?)
         }
         Some(Command::Init { server, join }) => serve::init(&server.effective(false)?, join),
+        Some(Command::Certs(arguments)) => certs::run(&arguments),
         Some(Command::Backup(arguments)) => backup::run(&arguments),
         Some(Command::Restore { source, server }) => {
             if is_standard_stream(&source) && server.reads_stdin()? {

@@ -50,6 +50,12 @@ impl ServerArguments {
     }
 }
 
+/// The configuration file of a command that concerns all servers.
+pub fn config_path(flag: Option<PathBuf>) -> Result<PathBuf, Failure> {
+    let path = flag.or(environment()?.config).unwrap_or_else(|| "cluster.toml".into());
+    config::expand_home(&path).map_err(Failure::usage)
+}
+
 fn environment() -> Result<Overrides, Failure> {
     let variables = env::vars_os().map(|(name, value)| {
         (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())

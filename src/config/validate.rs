@@ -30,7 +30,7 @@ impl ClusterFile {
     }
 
     /// Rejects the sample's cluster id. Must run before a data directory is touched.
-    pub(super) fn check_not_placeholder(&self) -> Result<(), ConfigError> {
+    pub fn check_not_placeholder(&self) -> Result<(), ConfigError> {
         if self.cluster.id != PLACEHOLDER_CLUSTER {
             return Ok(());
         }

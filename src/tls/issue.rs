@@ -1,17 +1,23 @@
 //! A small certificate authority, for `raft-server certs`. Its keys are ECDSA P-256.
 
+mod ca_key;
+
 use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, Error, ExtendedKeyUsagePurpose,
-    IsCa, Issuer, KeyPair, KeyUsagePurpose, SanType,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose, SanType,
 };
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 
 use super::PeerName;
+use ca_key::CaKey;
 
-/// A certificate is valid from this long before it is issued, for hosts whose clocks are behind.
-const CLOCK_SKEW: Duration = Duration::from_secs(3600);
+/// A certificate is valid from this long before it is issued, for hosts whose clocks are behind
+/// or in the wrong time zone.
+const CLOCK_SKEW: Duration = Duration::from_secs(86_400);
 
 /// When a certificate is valid.
 pub type Validity = Range<SystemTime>;
@@ -32,28 +38,49 @@ pub struct Issued {
     pub key: String,
 }
 
+/// Why a CA cannot be used, or a certificate cannot be made.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum IssueError {
+    /// The CA's key cannot be read.
+    #[error("unsupported key; use ECDSA P-256 or P-384, Ed25519, or RSA of 2048 to 4096 bits")]
+    UnsupportedKey,
+    /// The key belongs to another certificate.
+    #[error("it is not the key of this CA")]
+    OtherKey,
+    /// The certificate may not sign others.
+    #[error(
+        "its certificate is not a CA's: it needs CA:TRUE, and keyCertSign if it has key usages"
+    )]
+    NotAuthority,
+    /// A name cannot be encoded, or the system has no random numbers.
+    #[error("{0}")]
+    Other(#[from] rcgen::Error),
+}
+
 /// A CA, with its private key.
 pub struct Authority {
-    issuer: Issuer<'static, KeyPair>,
+    issuer: Issuer<'static, CaKey>,
     own: Issued,
 }
 
 impl Authority {
     /// Creates a CA.
-    pub fn new(cluster: &str, validity: Validity) -> Result<Authority, Error> {
+    pub fn new(cluster: &str, validity: Validity) -> Result<Authority, IssueError> {
         // The old and the new CA of a rotation must differ in name.
         let name = format!("{cluster:.40} CA {:08x}", fastrand::u32(..));
         let mut params = parameters(&name, &[], validity)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let key = KeyPair::generate()?;
-        let own = Issued { certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem() };
-        Ok(Authority { issuer: Issuer::new(params, key), own })
+        Authority::from_pem(&params.self_signed(&key)?.pem(), &key.serialize_pem())
     }
 
-    /// An existing CA, from its certificate and its key in PKCS#8 form.
-    pub fn from_pem(certificate: &str, key: &str) -> Result<Authority, Error> {
-        let issuer = Issuer::from_ca_cert_pem(certificate, KeyPair::from_pem(key)?)?;
+    /// An existing CA. Its key may be RSA, ECDSA or Ed25519, in any form that `openssl` writes.
+    pub fn from_pem(certificate: &str, key: &str) -> Result<Authority, IssueError> {
+        let der = CertificateDer::from_pem_slice(certificate.as_bytes());
+        let der = der.map_err(|_| rcgen::Error::CouldNotParseCertificate)?;
+        let issuer = Issuer::from_ca_cert_der(&der, CaKey::new(key, &der)?)?;
         let own = Issued { certificate: certificate.to_owned(), key: key.to_owned() };
         Ok(Authority { issuer, own })
     }
@@ -69,7 +96,7 @@ impl Authority {
         name: &PeerName,
         hosts: &[String],
         validity: Validity,
-    ) -> Result<Issued, Error> {
+    ) -> Result<Issued, IssueError> {
         use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
         let subject = format!("{:.40} server {}", name.cluster, name.server);
         let mut params = parameters(&subject, hosts, validity)?;
@@ -79,20 +106,24 @@ impl Authority {
     }
 
     /// Issues a client's certificate. It has no [`PeerName`], so it cannot speak for a server.
-    pub fn issue_client(&self, name: &str, validity: Validity) -> Result<Issued, Error> {
+    pub fn issue_client(&self, name: &str, validity: Validity) -> Result<Issued, IssueError> {
         let mut params = parameters(name, &[], validity)?;
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         self.sign(&params)
     }
 
-    fn sign(&self, params: &CertificateParams) -> Result<Issued, Error> {
+    fn sign(&self, params: &CertificateParams) -> Result<Issued, IssueError> {
         let key = KeyPair::generate()?;
         let certificate = params.signed_by(&key, &self.issuer)?.pem();
         Ok(Issued { certificate, key: key.serialize_pem() })
     }
 }
 
-fn parameters(name: &str, hosts: &[String], valid: Validity) -> Result<CertificateParams, Error> {
+fn parameters(
+    name: &str,
+    hosts: &[String],
+    valid: Validity,
+) -> Result<CertificateParams, IssueError> {
     let mut params = CertificateParams::new(hosts)?;
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);

@@ -3,7 +3,7 @@
 use crate::source::{assert_none, module, paths_after, shipped_code};
 
 /// The paths that each top-level module may use, besides itself and `limits`. `*` is everything.
-const LAYERS: [(&str, &[&str]); 19] = [
+const LAYERS: [(&str, &[&str]); 20] = [
     ("limits", &[]),
     ("docs", &[]),
     ("lab", &[]),
@@ -17,7 +17,8 @@ const LAYERS: [(&str, &[&str]); 19] = [
     ("observe", &["raft::event", "raft::types"]),
     ("config", &[]),
     ("tls", &[]),
-    ("bench", &["tls"]),
+    ("connector", &["tls", "config::Password"]),
+    ("bench", &["connector"]),
     ("state_file", &["kv", "storage", "raft::types"]),
     ("sim", &["raft", "kv", "gateway", "storage", "state_file", "server", "lab"]),
     (

@@ -3,6 +3,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
+use raft_server::connector::{Connector, Rejection};
 use raft_server::limits::{BACKUP_READ_BYTES_MAX, BACKUP_WAIT_MS_MAX};
 use raft_server::state_file::{self, StateFileError};
 use raft_server::storage::snapshot::{Header, SnapshotError};
@@ -22,6 +23,10 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 const RETRYABLE: [&str; 6] =
     ["CLUSTERDOWN", "NOLEADER", "TRYAGAIN", "LOADING", "SHUTDOWN", "MOVED"];
 
+/// Part of the NOPERM error with which a cluster that has no password refuses other hosts. The
+/// second is the text of version 0.1.
+const NOT_LOCAL: [&str; 2] = ["only from the server's own host", "only from the host"];
+
 pub enum DownloadError {
     /// The server failed, and another one may succeed. `text` follows the server's address.
     Server { code: i32, text: String },
@@ -37,8 +42,12 @@ struct Announced {
 }
 
 /// Fills `file` with a verified snapshot that contains every write acknowledged so far.
-pub fn download(address: &str, file: &Spool) -> Result<Header, DownloadError> {
-    let mut server = Connection::open(address)?;
+pub fn download(
+    address: &str,
+    connector: &Connector,
+    file: &Spool,
+) -> Result<Header, DownloadError> {
+    let mut server = Connection::open(address, connector)?;
     let announced = begin(&mut server, address)?;
     file.clear()?;
     let (index, count) = (announced.index.to_string(), BACKUP_READ_BYTES_MAX.to_string());
@@ -109,11 +118,6 @@ fn unexpected(reply: &Reply) -> DownloadError {
         return client::unexpected(&format!("{reply:?}")).into();
     };
     match error.split(' ').next() {
-        Some("NOPERM") => server_error(
-            USAGE,
-            "serves backups only to its own host: run this command there, with an address of that \
-             host, or localhost if the server listens on 0.0.0.0",
-        ),
         Some(code) if RETRYABLE.contains(&code) => {
             server_error(REFUSED, format!("refused: {error}"))
         }
@@ -129,10 +133,18 @@ fn unreadable(error: impl Into<StateFileError>) -> DownloadError {
     }
 }
 
-/// A network error.
+/// A network error, or a rejection.
 impl From<io::Error> for DownloadError {
     fn from(error: io::Error) -> DownloadError {
-        server_error(FAILED, error.to_string())
+        let text = error.to_string();
+        if Rejection::is_denial(&error) && NOT_LOCAL.iter().any(|it| text.contains(it)) {
+            return server_error(
+                USAGE,
+                "serves backups only to its own host: run this command there, with an address of \
+                 that host, or localhost if the server listens on 0.0.0.0",
+            );
+        }
+        server_error(client::exit_code(&error), text)
     }
 }
 

@@ -14,25 +14,29 @@ use std::time::Instant;
 
 use clap::Args;
 use raft_server::config::is_standard_stream;
+use raft_server::connector::Connector;
 use raft_server::storage::snapshot::Header;
 use serde::Serialize;
 
+use super::connection::ConnectionArguments;
 use super::exit::{self, FAILED, Failure, REFUSED};
 use super::spool::Spool;
-use super::{client, output, values};
+use super::{output, values};
 use download::{DownloadError, download};
 use temp_file::TempFile;
 
 #[derive(Args)]
 #[command(after_help = "\
 Exit codes: 0 the backup is written and verified, 1 no server could be reached, or FILE exists,
-2 usage error, or no ADDRESS is on this host, 5 the received data is damaged, 7 disk error,
-8 disk full, 10 refused: try again. With code 0, FILE is complete; otherwise it is untouched,
-or complete but perhaps not durable (7).
+2 usage error, or the cluster has no password and no ADDRESS is on this host, 3 unusable
+configuration, certificate or password file, 5 the received data is damaged, 7 disk error, 8 disk
+full, 9 TLS or authentication failed, or the user lacks a right, 10 refused: try again. With code 0,
+FILE is complete; otherwise it is untouched, or complete but perhaps not durable (7).
 With --to -, any other code means that the output must be discarded.")]
 pub struct BackupArguments {
-    /// Client addresses of servers on this host, tried in order
-    #[arg(required = true, value_name = "ADDRESS")]
+    /// Client addresses of servers, tried in order. If the cluster has no password, they must be
+    /// on this host
+    #[arg(required_unless_present = "config", value_name = "ADDRESS")]
     addresses: Vec<String>,
     /// The file to write; named FILE.new until it is complete. With -, the backup goes to standard
     /// output and the report to standard error
@@ -44,6 +48,8 @@ pub struct BackupArguments {
     /// Print JSON
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    connection: ConnectionArguments,
 }
 
 #[derive(Serialize)]
@@ -60,17 +66,17 @@ struct Report<'a> {
 
 /// Takes a backup from the first server that provides one.
 pub fn run(arguments: &BackupArguments) -> Result<i32, Failure> {
-    let BackupArguments { addresses, to, force, json } = arguments;
-    client::check_addresses(addresses)?;
+    let BackupArguments { addresses, to, force, json, connection } = arguments;
+    let (addresses, connector) = connection.resolve(addresses)?;
     let start = Instant::now();
     check_destination(to, *force)?;
     let (address, header, bytes) = if is_standard_stream(to) {
         let spool = Spool::temporary("(temporary file in TMPDIR)");
-        let (address, header) = download_from_any(addresses, &spool)?;
+        let (address, header) = download_from_any(&addresses, &connector, &spool)?;
         (address, header, spool.copy_to_stdout()?)
     } else {
         let mut temp_file = TempFile::create(to)?;
-        let (address, header) = download_from_any(addresses, &temp_file.spool)?;
+        let (address, header) = download_from_any(&addresses, &connector, &temp_file.spool)?;
         check_destination(to, *force)?;
         (address, header, temp_file.publish()?)
     };
@@ -83,11 +89,12 @@ pub fn run(arguments: &BackupArguments) -> Result<i32, Failure> {
 /// Returns the address of the server that provided the backup, and the backup's header.
 fn download_from_any<'a>(
     addresses: &'a [String],
+    connector: &Connector,
     spool: &Spool,
 ) -> Result<(&'a str, Header), Failure> {
     let mut failures = Vec::new();
     for (number, address) in addresses.iter().enumerate() {
-        match download(address, spool) {
+        match download(address, connector, spool) {
             Ok(header) => return Ok((address, header)),
             Err(DownloadError::Local(failure)) => return Err(failure),
             Err(DownloadError::Server { code, text }) => {

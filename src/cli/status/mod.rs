@@ -11,9 +11,10 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 
+use super::connection::ConnectionArguments;
 use super::exit::{self, Failure};
-use super::{client, output};
-use probe::Probe;
+use super::output;
+use probe::{Probe, Unready};
 use readiness::Readiness;
 use render::{to_json, to_table};
 
@@ -21,11 +22,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Args)]
 #[command(after_help = "\
-Exit codes: 0 all servers replied, 1 some cannot be reached, 2 usage error, 10 some refused or
-are not part of the cluster, 12 --wait-leader or --wait-ready timed out.")]
+Exit codes: 0 all servers replied, 1 some cannot be reached, 2 usage error, 3 unusable
+configuration, certificate or password file, 9 TLS or authentication failed, or the user lacks a
+right, 10 some refused or are not part of the cluster, 12 --wait-leader or --wait-ready timed out.")]
 pub struct StatusArguments {
     /// Client addresses of the servers, each as host:port
-    #[arg(required = true, value_name = "ADDRESS")]
+    #[arg(required_unless_present = "config", value_name = "ADDRESS")]
     addresses: Vec<String>,
     /// Print JSON: an object for one address, an array for several
     #[arg(long)]
@@ -39,6 +41,8 @@ pub struct StatusArguments {
     /// to learn that the next server may be restarted
     #[arg(long, value_name = "SECONDS", value_parser = seconds, conflicts_with = "wait_leader")]
     wait_ready: Option<u64>,
+    #[command(flatten)]
+    connection: ConnectionArguments,
 }
 
 /// Accepts `30`, `30s` or `2m`.
@@ -47,31 +51,44 @@ fn seconds(text: &str) -> Result<u64, String> {
 }
 
 pub fn run(arguments: &StatusArguments) -> Result<i32, Failure> {
-    let StatusArguments { addresses, json, wait_leader, wait_ready } = arguments;
-    client::check_addresses(addresses)?;
+    let StatusArguments { addresses, json, wait_leader, wait_ready, connection } = arguments;
+    let (addresses, connector) = connection.resolve(addresses)?;
     let start = Instant::now();
     let limit = wait_leader.or(*wait_ready).map(Duration::from_secs);
     let mut readiness = Readiness::default();
     let (probes, result) = loop {
-        let probes = Probe::of_all(addresses.iter().map(String::as_str));
-        let result = match (wait_leader, wait_ready) {
-            (Some(seconds), _) if !probes.iter().any(Probe::is_serving_leader) => {
-                Err(format!("no leader with a committed entry within {seconds} s"))
+        let probes = Probe::of_all(addresses.iter().map(String::as_str), &connector);
+        let result = match (wait_leader, wait_ready, denial(&probes)) {
+            (None, None, _) => Ok(()),
+            (Some(_), ..) if probes.iter().any(Probe::is_serving_leader) => Ok(()),
+            (.., Some(denial)) => Err(denial),
+            (Some(seconds), ..) => {
+                Err(Unready::NotYet(format!("no leader with a committed entry within {seconds} s")))
             }
-            (_, Some(seconds)) => readiness
-                .poll(&probes, start.elapsed())
-                .map_err(|why| format!("not all servers were ready within {seconds} s: {why}")),
-            _ => Ok(()),
+            (_, Some(seconds), _) => match readiness.poll(&probes, &connector, start.elapsed()) {
+                Err(Unready::NotYet(why)) => Err(Unready::NotYet(format!(
+                    "not all servers were ready within {seconds} s: {why}"
+                ))),
+                result => result,
+            },
         };
-        if result.is_ok() || limit.is_none_or(|limit| start.elapsed() >= limit) {
+        let is_final = !matches!(result, Err(Unready::NotYet(_)));
+        if is_final || limit.is_none_or(|limit| start.elapsed() >= limit) {
             break (probes, result);
         }
         thread::sleep(POLL_INTERVAL);
     };
     let lines = if *json { to_json(&probes) } else { to_table(&probes) };
     output::print_lines(&lines)?;
-    if limit.is_none() {
-        return Ok(probes.iter().map(|probe| probe.code).max().unwrap_or(exit::OK));
+    match result {
+        _ if limit.is_none() => Ok(probes.iter().map(|it| it.code).max().unwrap_or(exit::OK)),
+        Ok(()) => Ok(exit::OK),
+        Err(Unready::NotYet(why)) => Err(Failure::new(exit::FALSE, why)),
+        Err(Unready::Denied(why)) => Err(Failure::new(exit::DENIED, why)),
     }
-    result.map(|()| exit::OK).map_err(|message| Failure::new(exit::FALSE, message))
+}
+
+fn denial(probes: &[Probe]) -> Option<Unready> {
+    let denied = probes.iter().find(|probe| probe.code == exit::DENIED)?;
+    denied.report().err().map(Unready::Denied)
 }

@@ -3,9 +3,9 @@
 use std::time::Duration;
 use std::{io, thread};
 
+use raft_server::connector::{Connector, Rejection};
 use raft_server::protocol::introspect::{RoleName, StatusDetails, StatusReport};
 use serde::Serialize;
-use thiserror::Error;
 
 use crate::cli::client::{self, Connection, Reply};
 use crate::cli::exit;
@@ -28,21 +28,12 @@ pub struct Probe<'a> {
     pub code: i32,
 }
 
-#[derive(Debug, Error)]
-enum ProbeError {
-    #[error("{0}")]
-    Failed(#[from] io::Error),
-    #[error("refused: {0}")]
-    Refused(String),
-}
-
 impl<'a> Probe<'a> {
-    pub fn of(address: &'a str) -> Probe<'a> {
-        match query(address) {
+    pub fn of(address: &'a str, connector: &Connector) -> Probe<'a> {
+        match query(address, connector) {
             Ok((report, details)) => Probe::answered(address, report, details),
             Err(error) => {
-                let refused = matches!(error, ProbeError::Refused(_));
-                let code = if refused { exit::REFUSED } else { exit::FAILED };
+                let code = client::exit_code(&error);
                 Probe { address, report: None, details: None, error: Some(error.to_string()), code }
             }
         }
@@ -56,8 +47,11 @@ impl<'a> Probe<'a> {
     }
 
     /// Queries all at once, so that the reports can be compared.
-    pub fn of_all(addresses: impl IntoIterator<Item = &'a str>) -> Vec<Probe<'a>> {
-        in_parallel(addresses, Probe::of)
+    pub fn of_all(
+        addresses: impl IntoIterator<Item = &'a str>,
+        connector: &Connector,
+    ) -> Vec<Probe<'a>> {
+        in_parallel(addresses, |address| Probe::of(address, connector))
     }
 
     /// The report, or else a message that names the address.
@@ -74,22 +68,33 @@ impl<'a> Probe<'a> {
     }
 }
 
+/// Why the condition that `status` waits for does not hold.
+pub enum Unready {
+    NotYet(String),
+    /// Waiting cannot help, and repeating a wrong password would get this host throttled.
+    Denied(String),
+}
+
 /// Runs a linearizable read on each server. Its success proves that the server and a leader reach
 /// each other, that this leader has a majority, and that the server has applied every write that
 /// was acknowledged before.
 pub fn confirm_all<'a>(
     addresses: impl IntoIterator<Item = &'a str>,
+    connector: &Connector,
     timeout: Duration,
-) -> Result<(), String> {
+) -> Result<(), Unready> {
     let confirm = |address: &str| {
-        let read = || Connection::open(address)?.call_line("LASTINDEX", timeout);
+        let read = || Connection::open(address, connector)?.call_line("LASTINDEX", timeout);
         let problem = match read() {
             Ok(Reply::Integer(_)) => return Ok(()),
             Ok(Reply::Error(error)) => error,
             Ok(other) => client::unexpected(&format!("{other:?}")).to_string(),
+            Err(error) if Rejection::is_denial(&error) => {
+                return Err(Unready::Denied(format!("{address} {error}")));
+            }
             Err(error) => error.to_string(),
         };
-        Err(format!("{address} does not serve reads: {problem}"))
+        Err(Unready::NotYet(format!("{address} does not serve reads: {problem}")))
     };
     in_parallel(addresses, confirm).into_iter().collect()
 }
@@ -106,12 +111,12 @@ fn in_parallel<'a, T: Send>(
     })
 }
 
-fn query(address: &str) -> Result<(StatusReport, StatusDetails), ProbeError> {
+fn query(address: &str, connector: &Connector) -> io::Result<(StatusReport, StatusDetails)> {
     let unexpected = |reply: Reply| client::unexpected(&format!("{reply:?}"));
-    let items = match Connection::open(address)?.call_line("STATUS", REPLY_TIMEOUT)? {
+    let items = match Connection::open(address, connector)?.call_line("STATUS", REPLY_TIMEOUT)? {
         Reply::Array(items) => items,
-        Reply::Error(error) => return Err(ProbeError::Refused(error)),
-        other => return Err(unexpected(other).into()),
+        Reply::Error(error) => return Err(Rejection::Refused(error).into()),
+        other => return Err(unexpected(other)),
     };
     let lines = items.into_iter().map(|item| match item {
         Reply::Text(line) => Ok(line),

@@ -8,9 +8,10 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+use raft_server::connector::Connector;
 use raft_server::protocol::introspect::{PeerState, RoleName, StatusReport};
 
-use super::probe::{self, Probe};
+use super::probe::{self, Probe, Unready};
 
 /// A server that lags more is not ready: if another one stops, writes wait until it catches up.
 const LAG_MAX: Duration = Duration::from_millis(200);
@@ -29,11 +30,18 @@ pub struct Readiness {
 
 impl Readiness {
     /// One poll. The error says what is not ready.
-    pub fn poll(&mut self, given: &[Probe], now: Duration) -> Result<(), String> {
-        let found = address_of_missing_leader(given).map(Probe::of);
-        let read_timeout = self.check_reports(given, found.as_ref(), now)?;
+    pub fn poll(
+        &mut self,
+        given: &[Probe],
+        connector: &Connector,
+        now: Duration,
+    ) -> Result<(), Unready> {
+        let found = address_of_missing_leader(given).map(|address| Probe::of(address, connector));
+        let read_timeout =
+            self.check_reports(given, found.as_ref(), now).map_err(Unready::NotYet)?;
         let addresses = given.iter().map(|probe| probe.address);
-        probe::confirm_all(addresses, read_timeout).inspect_err(|_| self.committed.clear())
+        probe::confirm_all(addresses, connector, read_timeout)
+            .inspect_err(|_| self.committed.clear())
     }
 
     /// `found` is the answer at the leader's address, if that was not given. Returns the time that

@@ -1,9 +1,14 @@
 use std::io::{Read, Write};
 use std::net::TcpListener;
 
+use raft_server::connector::Connector;
 use raft_server::protocol::introspect::StatusReport;
 
 use super::*;
+
+fn probe_of(address: &str) -> Probe<'_> {
+    Probe::of(address, &Connector::default())
+}
 
 /// Starts a mock server that sends `reply` to one connection.
 fn mock_server(reply: &'static str) -> String {
@@ -27,7 +32,7 @@ const LEADER: &str = "*16\n+server: 1\n+cluster: c\n+version: 0\n+role: leader\n
 #[test]
 fn a_leader_is_recognized_and_shown() {
     let address = mock_server(LEADER);
-    let probes = [Probe::of(&address)];
+    let probes = [probe_of(&address)];
     assert!(probes[0].is_serving_leader());
     assert!(to_table(&probes)[1].contains("n2 stream match 3 9 ms ago"));
     let json = to_json(&probes).concat();
@@ -36,7 +41,7 @@ fn a_leader_is_recognized_and_shown() {
 
 #[test]
 fn the_table_shows_a_full_disk_and_full_memory() {
-    let healthy = Probe::of(&mock_server(LEADER)).report.expect("the mock replies");
+    let healthy = probe_of(&mock_server(LEADER)).report.expect("the mock replies");
     let table = |disk_full, memory_full| {
         let report = Some(StatusReport { disk_full, memory_full, ..healthy.clone() });
         to_table(&[Probe { address: "a:1", details: None, report, error: None, code: exit::OK }])
@@ -52,21 +57,21 @@ fn the_table_shows_a_full_disk_and_full_memory() {
 fn a_timeout_is_distinguished_from_a_closed_port() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("it is bound").to_string();
-    let error = Probe::of(&address).error.expect("there is no reply");
+    let error = probe_of(&address).error.expect("there is no reply");
     assert_eq!(error, "connected, but no answer within 2 s");
     drop(listener);
-    let error = Probe::of(&address).error.expect("the port is closed");
+    let error = probe_of(&address).error.expect("the port is closed");
     assert!(error.starts_with("cannot be reached: "), "{error}");
 }
 
 #[test]
 fn a_refusal_is_distinguished_from_an_unexpected_reply() {
     let loading = mock_server("-LOADING 40 %\n");
-    assert_eq!(Probe::of(&loading).code, exit::REFUSED);
+    assert_eq!(probe_of(&loading).code, exit::REFUSED);
     let http = mock_server("HTTP/1.1 400 Bad Request\n");
-    let probe = Probe::of(&http);
+    let probe = probe_of(&http);
     assert_eq!(probe.code, exit::FAILED);
     assert!(probe.error.is_some_and(|error| error.contains("not a raft-server")));
     let truncated = mock_server("*16\n+server: 1\n");
-    assert_eq!(Probe::of(&truncated).code, exit::FAILED);
+    assert_eq!(probe_of(&truncated).code, exit::FAILED);
 }

@@ -1,35 +1,28 @@
 //! The event loop that drives all clients. It polls their sockets, and sweeps over them every few
 //! milliseconds to handle reconnects, timeouts and leader changes.
 
+mod connections;
+
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use mio::event::Event;
-use mio::{Events, Interest, Poll, Token};
+use mio::{Events, Poll};
 
-use super::client::{Client, Closed, Shared, State};
-use super::error::{BenchError, STALL_TIMEOUT};
-use super::gaps::Gap;
-use super::options::{FILL_PIPELINE_MIN, Options, Until};
-use super::servers::{Leadership, Servers};
-use super::stats::Stats;
-use super::workload::Workload;
+use crate::bench::client::{Client, Shared, State};
+use crate::bench::error::{BenchError, RunError, STALL_TIMEOUT};
+use crate::bench::gaps::Gap;
+use crate::bench::options::{FILL_PIPELINE_MIN, Options, Until};
+use crate::bench::servers::{Leadership, Servers};
+use crate::bench::stats::Stats;
+use crate::bench::status::ESTABLISH_TIMEOUT;
+use crate::bench::workload::Workload;
 
 const SWEEP_INTERVAL: Duration = Duration::from_millis(5);
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(5);
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Delay before reconnecting. A dead server refuses connections instantly, so retrying without a
-/// delay would take CPU from the servers being measured.
-const RECONNECT_BACKOFF: Duration = Duration::from_millis(5);
-
-/// Delay after a failed connection attempt.
-const CONNECT_FAILED_BACKOFF: Duration = Duration::from_millis(20);
-
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 const READ_BYTES_MAX: usize = 256 * 1024;
 
@@ -106,6 +99,10 @@ pub struct Driver<'a> {
     last_report: (Instant, u64),
     /// When the count of completed requests last grew, and that count.
     last_completion: (Instant, u64),
+    /// Whether the clients are still connecting, and send no requests.
+    is_preparing: bool,
+    /// The message that ends the run.
+    denial: Option<String>,
 }
 
 impl<'a> Driver<'a> {
@@ -144,18 +141,21 @@ impl<'a> Driver<'a> {
             start: now,
             last_report: (now, 0),
             last_completion: (now, 0),
+            is_preparing: !servers.connector.is_plain(),
+            denial: None,
         })
     }
 
-    pub fn run(mut self, on_progress: &mut dyn FnMut(&Progress)) -> Result<Stats, BenchError> {
+    pub fn run(mut self, on_progress: &mut dyn FnMut(&Progress)) -> Result<Stats, RunError> {
         let mut events = Events::with_capacity(EVENTS_MAX);
+        if self.is_preparing {
+            self.connect_all(&mut events)?;
+            self.begin();
+        }
         let mut swept_at = self.start;
         self.sweep(self.start);
         loop {
-            self.wait(&mut events)?;
-            for event in &events {
-                self.handle(event);
-            }
+            self.handle_events(&mut events)?;
             let now = Instant::now();
             if now - swept_at >= SWEEP_INTERVAL {
                 swept_at = now;
@@ -163,9 +163,7 @@ impl<'a> Driver<'a> {
             }
             if !self.measuring && now - self.start >= self.phase.warmup {
                 self.measuring = true;
-                self.shared.stats = Stats::new(now, self.options.gap);
-                self.last_report = (now, 0);
-                self.last_completion = (now, 0);
+                self.reset_stats(now);
             }
             if now - self.last_report.0 >= PROGRESS_INTERVAL {
                 on_progress(&self.progress(now));
@@ -178,13 +176,52 @@ impl<'a> Driver<'a> {
         }
     }
 
-    fn wait(&mut self, events: &mut Events) -> Result<(), BenchError> {
+    /// Runs until all clients are connected, or until no more get a connection.
+    fn connect_all(&mut self, events: &mut Events) -> Result<(), RunError> {
+        let (mut most, mut grew_at) = (0, self.start);
+        // Long enough to give up on one server and to reach the next.
+        while most < self.clients.len() && grew_at.elapsed() < 2 * ESTABLISH_TIMEOUT {
+            if self.stop.load(Ordering::Relaxed) {
+                return Err(BenchError::Stopped.into());
+            }
+            self.sweep(Instant::now());
+            self.handle_events(events)?;
+            if self.connected_count() > most {
+                (most, grew_at) = (self.connected_count(), Instant::now());
+            }
+        }
+        if most == 0 {
+            let trouble = self.shared.stats.failures.to_string();
+            return Err(BenchError::NothingDone { trouble }.into());
+        }
+        Ok(())
+    }
+
+    /// Starts the clock, and then the requests of the clients that are connected.
+    fn begin(&mut self) {
+        (self.is_preparing, self.start) = (false, Instant::now());
+        self.reset_stats(self.start);
+        for index in 0..self.clients.len() {
+            if matches!(self.clients[index].state, State::Connected(_)) {
+                self.on_ready(index);
+            }
+        }
+    }
+
+    fn reset_stats(&mut self, now: Instant) {
+        self.shared.stats = Stats::new(now, self.options.gap);
+        self.last_report = (now, 0);
+        self.last_completion = (now, 0);
+    }
+
+    fn handle_events(&mut self, events: &mut Events) -> Result<(), RunError> {
         match self.poll.poll(events, Some(POLL_TIMEOUT)) {
             Err(error) if error.kind() != io::ErrorKind::Interrupted => {
-                Err(BenchError::Poll(error))
+                return Err(BenchError::Poll(error).into());
             }
-            _ => Ok(()),
+            _ => events.iter().for_each(|event| self.handle(event)),
         }
+        self.denial.take().map_or(Ok(()), |text| Err(RunError::Denied(text)))
     }
 
     fn is_over(&mut self, now: Instant) -> Result<bool, BenchError> {
@@ -214,125 +251,16 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Events are edge-triggered, so the client must do all the I/O that it can.
-    fn handle(&mut self, event: &Event) {
-        let index = event.token().0;
-        if let State::Connecting(stream, _) = &self.clients[index].state {
-            match stream.take_error().unwrap_or_else(Some) {
-                None if !event.is_writable() => return,
-                None => self.on_connected(index),
-                Some(error) => return self.on_connect_failed(index, &error.to_string()),
-            }
-        }
-        let client = &mut self.clients[index];
-        // Both calls do nothing if the connection was closed after the event was queued.
-        let sent = if event.is_writable() { client.send() } else { Ok(()) };
-        let received = sent.and_then(|()| {
-            if event.is_readable() || event.is_read_closed() || event.is_error() {
-                client.receive(event.is_read_closed(), &mut self.shared)
-            } else {
-                Ok(())
-            }
-        });
-        if let Err(closed) = received {
-            self.on_closed(index, &closed);
-        }
-    }
-
-    fn on_connected(&mut self, index: usize) {
-        let client = &mut self.clients[index];
-        let state = std::mem::replace(&mut client.state, State::Backoff(self.start));
-        if let State::Connecting(stream, _) = state {
-            client.state = State::Connected(stream);
-        }
-        if let Err(closed) = client.fill_pipeline(&mut self.shared) {
-            self.on_closed(index, &closed);
-        }
-    }
-
-    fn on_connect_failed(&mut self, index: usize, reason: &str) {
-        let address = self.servers.address(self.clients[index].server);
-        let failures = &mut self.shared.stats.failures;
-        failures.not_connected += 1;
-        failures.keep_example("not connected", || format!("{address}: {reason}"));
-        self.back_off(index, CONNECT_FAILED_BACKOFF);
-    }
-
-    fn on_closed(&mut self, index: usize, closed: &Closed) {
-        if let Closed::Failed(reason) = closed {
-            let address = self.servers.address(self.clients[index].server);
-            let failures = &mut self.shared.stats.failures;
-            failures.cut += 1;
-            failures.keep_example("cut", || format!("{address}: {reason}"));
-        }
-        self.back_off(index, RECONNECT_BACKOFF);
-    }
-
-    fn back_off(&mut self, index: usize, time: Duration) {
-        let client = &mut self.clients[index];
-        // A client that left to follow the leader has not tried its new server yet, so it must not
-        // skip that one.
-        if client.server == self.servers.target(index, client.failures) {
-            client.failures += 1;
-        }
-        let now = Instant::now();
-        client.disconnect(&mut self.shared.stats, now, now + time);
-    }
-
-    /// Reconnects clients whose backoff is over, enforces timeouts and follows the leader.
-    fn sweep(&mut self, now: Instant) {
-        let leadership = self.servers.leadership();
-        let leader_found = leadership != self.leadership;
-        self.leadership = leadership;
-        for index in 0..self.clients.len() {
-            let client = &mut self.clients[index];
-            if leader_found {
-                client.failures = 0;
-                let is_preferred = client.server == self.servers.target(index, 0);
-                client.draining |= !is_preferred && !matches!(client.state, State::Backoff(_));
-            }
-            match client.state {
-                State::Backoff(until) if now >= until => self.connect(index, now),
-                State::Connecting(_, since) if now - since > CONNECT_TIMEOUT => {
-                    self.on_connect_failed(index, "connection timed out");
-                }
-                State::Connected(_) if client.has_timed_out(now, self.options.timeout) => {
-                    let reason = format!("no reply within {} ms", self.options.timeout.as_millis());
-                    self.on_closed(index, &Closed::Failed(reason));
-                }
-                State::Connected(_) if client.draining && client.in_flight_count() == 0 => {
-                    self.on_closed(index, &Closed::Drained);
-                }
-                _ => {}
-            }
-        }
-    }
-
-    fn connect(&mut self, index: usize, now: Instant) {
-        let client = &mut self.clients[index];
-        client.server = self.servers.target(index, client.failures);
-        let both = Interest::READABLE | Interest::WRITABLE;
-        let stream = Client::connect(self.servers.address(client.server)).and_then(|mut stream| {
-            self.poll.registry().register(&mut stream, Token(index), both)?;
-            Ok(stream)
-        });
-        match stream {
-            Ok(stream) => client.state = State::Connecting(stream, now),
-            Err(error) => self.on_connect_failed(index, &error.to_string()),
-        }
-    }
-
     fn progress(&mut self, now: Instant) -> Progress {
         let done = self.shared.stats.succeeded();
         let (before, done_before) = std::mem::replace(&mut self.last_report, (now, done));
-        let is_connected = |client: &&Client| matches!(client.state, State::Connected(_));
         Progress {
             filling: self.phase.is_fill,
             measuring: self.measuring,
             elapsed: now - self.shared.stats.started_at,
             per_second: (done - done_before) as f64 / (now - before).as_secs_f64(),
             failed: self.shared.stats.failures.failed_requests(),
-            connected: self.clients.iter().filter(is_connected).count(),
+            connected: self.connected_count(),
             gap: self.shared.stats.gaps.take_recent(),
             silent: self.shared.stats.gaps.current(now),
         }

@@ -1,0 +1,196 @@
+//! Which files there are, and which names each certificate needs.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::{fmt, fs};
+
+use raft_server::config::{ClusterFile, Server, TlsMode};
+use raft_server::connector;
+use raft_server::tls::PeerName;
+use rustls::pki_types::DnsName;
+
+use super::{CertsArguments, files};
+use crate::cli::exit::{CONFIG, Failure};
+
+/// The longest common name that X.509 allows.
+const CLIENT_NAME_BYTES_MAX: usize = 64;
+
+const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
+
+pub struct Layout {
+    pub cluster: String,
+    pub ca_file: PathBuf,
+    pub ca_key: PathBuf,
+    /// Whether servers show their certificates to each other.
+    pub is_for_peers: bool,
+    pub holders: Vec<Holder>,
+}
+
+/// The owner of a certificate, and its files.
+pub struct Holder {
+    pub role: Role,
+    pub cert_file: PathBuf,
+    pub key_file: PathBuf,
+}
+
+pub enum Role {
+    /// It runs on `host`, and its certificate needs all of `hosts`.
+    Server {
+        name: PeerName,
+        host: String,
+        hosts: Vec<String>,
+    },
+    Client(String),
+}
+
+impl Layout {
+    pub fn new(file: &ClusterFile, arguments: &CertsArguments) -> Result<Layout, Failure> {
+        let ids = &arguments.id;
+        if let Some(id) = ids.iter().find(|id| file.servers.iter().all(|it| it.id != **id)) {
+            let text = format!("{}: no [[server]] has id {id}", file.path.display());
+            return Err(Failure::new(CONFIG, text));
+        }
+        let (mut holders, mut ca_files) = (Vec::new(), BTreeSet::new());
+        for server in file.servers.iter().filter(|it| ids.is_empty() || ids.contains(&it.id)) {
+            let role = Role::of_server(&file.cluster.id, server, &arguments.host)?;
+            if let Some(out) = &arguments.out {
+                ca_files.insert(out.join("ca.pem"));
+                holders.push(Holder::in_directory(role, out, &format!("server-{}", server.id)));
+            } else {
+                let tls = file.tls_of(server.id)?;
+                ca_files.insert(tls.ca_file);
+                holders.push(Holder { role, cert_file: tls.cert_file, key_file: tls.key_file });
+            }
+        }
+        let ca_file = ca_files.pop_first().filter(|_| ca_files.is_empty()).ok_or_else(|| {
+            Failure::new(CONFIG, "[tls] ca_file differs between the servers: use --out DIR")
+        })?;
+        let mut layout = Layout {
+            cluster: file.cluster.id.clone(),
+            ca_key: arguments.ca_key.clone().unwrap_or_else(|| ca_file.with_extension("key")),
+            ca_file,
+            is_for_peers: file.tls.as_ref().is_none_or(|tls| tls.peers != TlsMode::Off),
+            holders,
+        };
+        for name in BTreeSet::from_iter(&arguments.client) {
+            layout.holders.push(layout.client(name));
+        }
+        layout.check_distinct().map(|()| layout)
+    }
+
+    /// Hosts often use one path for different files. Here they would overwrite each other.
+    fn check_distinct(&self) -> Result<(), Failure> {
+        let mut seen = BTreeSet::from([&self.ca_file, &self.ca_key]);
+        let mut paths = self.holders.iter().flat_map(|it| [&it.cert_file, &it.key_file]);
+        let Some(path) = paths.find(|path| !seen.insert(path)) else { return Ok(()) };
+        Err(Failure::new(
+            CONFIG,
+            format!(
+                "two files would be {}: give each its own path in [tls], with {{id}}, or use \
+                 --out DIR",
+                path.display()
+            ),
+        ))
+    }
+
+    /// The directory of the CA's files and of the clients' certificates.
+    pub fn directory(&self) -> &Path {
+        files::parent(&self.ca_file)
+    }
+
+    /// `ca-new.key`, for example, if the CA file is `ca.pem`.
+    pub fn beside_ca(&self, suffix: &str) -> PathBuf {
+        let mut name = self.ca_file.file_stem().unwrap_or_default().to_owned();
+        name.push(suffix);
+        self.ca_file.with_file_name(name)
+    }
+
+    fn client(&self, name: &str) -> Holder {
+        let directory = self.ca_file.parent().unwrap_or(Path::new(""));
+        Holder::in_directory(Role::Client(name.to_owned()), directory, &format!("client-{name}"))
+    }
+
+    /// The clients that earlier runs issued a certificate for.
+    pub fn existing_clients(&self) -> Vec<Holder> {
+        let entries = fs::read_dir(self.directory()).into_iter().flatten().flatten();
+        let files: BTreeSet<String> = entries.flat_map(|it| it.file_name().into_string()).collect();
+        let names = files.iter().filter_map(|it| it.strip_prefix("client-")?.strip_suffix(".pem"));
+        names.filter(|name| parse_client_name(name).is_ok()).map(|name| self.client(name)).collect()
+    }
+}
+
+impl Holder {
+    fn in_directory(role: Role, directory: &Path, stem: &str) -> Holder {
+        let [cert_file, key_file] = ["pem", "key"].map(|it| directory.join(format!("{stem}.{it}")));
+        Holder { role, cert_file, key_file }
+    }
+
+    pub fn is_missing(&self) -> bool {
+        !files::exists(&self.cert_file) && !files::exists(&self.key_file)
+    }
+}
+
+impl Role {
+    fn of_server(cluster: &str, server: &Server, further: &[String]) -> Result<Role, Failure> {
+        let mut hosts = Vec::new();
+        for address in [&server.client, &server.peer].into_iter().chain(&server.client_listen) {
+            let host = parse_host(connector::host(address)).map_err(|why| {
+                Failure::new(CONFIG, format!("server {}: {address}: {why}", server.id))
+            })?;
+            let ip = host.parse::<IpAddr>().ok();
+            let is_any = ip.is_some_and(|ip| ip.is_unspecified());
+            let is_local = is_any || host == "localhost" || ip.is_some_and(|ip| ip.is_loopback());
+            hosts.extend((!is_any).then_some(host));
+            hosts.extend(LOOPBACK.iter().filter(|_| is_local).map(|host| host.to_string()));
+        }
+        let (name, host) =
+            (PeerName::new(cluster, server.id), connector::host(&server.peer).into());
+        Ok(Role::Server { name, host, hosts: merge(&hosts, further) })
+    }
+
+    /// The option that selects it.
+    pub fn option(&self) -> String {
+        match self {
+            Role::Server { name, .. } => format!("--id {}", name.server),
+            Role::Client(name) => format!("--client {name}"),
+        }
+    }
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Role::Server { name, .. } => write!(out, "server {}", name.server),
+            Role::Client(name) => write!(out, "client {name}"),
+        }
+    }
+}
+
+/// The hosts of both lists, in order and each once.
+pub fn merge(first: &[String], second: &[String]) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    first.iter().chain(second).filter(|host| seen.insert(*host)).cloned().collect()
+}
+
+/// Returns the form that a certificate has: an IP address, or a name in lower case.
+pub fn parse_host(text: &str) -> Result<String, &'static str> {
+    let text = text.trim();
+    if let Ok(ip) = text.trim_matches(['[', ']']).parse::<IpAddr>() {
+        return Ok(ip.to_string());
+    }
+    let name = text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase();
+    match DnsName::try_from(name.strip_prefix("*.").unwrap_or(&name)) {
+        Ok(_) => Ok(name),
+        Err(_) => Err("expected an IP address or a host name in ASCII, without a port"),
+    }
+}
+
+/// The name becomes part of a file name.
+pub fn parse_client_name(text: &str) -> Result<String, String> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-@".contains(&byte);
+    match (1..=CLIENT_NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_allowed) {
+        true => Ok(text.to_owned()),
+        false => Err(format!("expected 1 to {CLIENT_NAME_BYTES_MAX} of a-z A-Z 0-9 . _ - @")),
+    }
+}

@@ -1,0 +1,192 @@
+//! The TLS and password options of `status`, `backup` and `bench`. Their names are redis-cli's.
+//!
+//! A flag overrides the environment, which overrides the file given with `--config`.
+
+use std::env;
+use std::ffi::OsString;
+use std::io::{self, IsTerminal};
+use std::os::unix::ffi::OsStringExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use clap::Args;
+use raft_server::config::{ClusterFile, Password, Tls, TlsMode, is_standard_stream, read_password};
+use raft_server::connector::{Connector, Login};
+use raft_server::tls;
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
+
+use super::exit::Failure;
+use super::values;
+
+/// In order of precedence. Neither starts with `RAFT_SERVER_`, which `serve` would reject.
+const PASSWORD_VARIABLES: [&str; 2] = ["RAFT_PASSWORD", "REDISCLI_AUTH"];
+
+/// Where Debian and Alpine, Red Hat, SUSE, and macOS keep the public CAs.
+const SYSTEM_CA_FILES: [&str; 4] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
+
+#[derive(Args)]
+#[command(next_help_heading = "Connection")]
+pub struct ConnectionArguments {
+    /// Take the addresses, [tls] and [auth] from this cluster.toml, where no argument gives them
+    #[arg(long, value_name = "FILE", value_parser = values::path())]
+    config: Option<PathBuf>,
+    /// Use TLS. Without --cacert, the system's CAs are trusted [env: SSL_CERT_FILE]
+    #[arg(long)]
+    tls: bool,
+    /// Use TLS, and trust only the CAs in this file
+    #[arg(long, value_name = "FILE", value_parser = values::path())]
+    cacert: Option<PathBuf>,
+    /// Use TLS, and present this client certificate
+    #[arg(long, value_name = "FILE", value_parser = values::path())]
+    cert: Option<PathBuf>,
+    /// The private key of --cert [default: in the same file]
+    #[arg(long, value_name = "FILE", requires = "cert", value_parser = values::path())]
+    key: Option<PathBuf>,
+    /// Use TLS, and expect this name in the servers' certificates [default: each ADDRESS's host]
+    #[arg(long, visible_alias = "server-name", value_name = "HOST", value_parser = server_name)]
+    sni: Option<ServerName<'static>>,
+    /// The user to authenticate as [default: default]
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+    /// A file with the password; - is standard input. RAFT_PASSWORD or REDISCLI_AUTH can hold the
+    /// password instead
+    #[arg(long, value_name = "FILE", value_parser = values::path())]
+    password_file: Option<PathBuf>,
+}
+
+fn server_name(text: &str) -> Result<ServerName<'static>, &'static str> {
+    ServerName::try_from(text.to_owned()).map_err(|_| "not a host name or an IP address")
+}
+
+impl ConnectionArguments {
+    /// The addresses to connect to, and how.
+    pub fn resolve(&self, given: &[String]) -> Result<(Vec<String>, Connector), Failure> {
+        check_addresses(given)?;
+        let is_stdin = |file: &Option<PathBuf>| file.as_deref().is_some_and(is_standard_stream);
+        if is_stdin(&self.config) && is_stdin(&self.password_file) {
+            let text = "--config and --password-file cannot both be standard input";
+            return Err(Failure::usage(text));
+        }
+        let file = self.config.as_deref().map(ClusterFile::load).transpose()?;
+        let addresses = match (given, &file) {
+            ([], Some(file)) => file.members().into_iter().map(|it| it.client).collect(),
+            _ => given.to_vec(),
+        };
+        let mut connector = Connector::default();
+        connector.tls = self.tls_config(file.as_ref())?;
+        connector.server_name = self.sni.clone();
+        connector.login = self.login(file.as_ref())?.map(Arc::new);
+        Ok((addresses, connector))
+    }
+
+    fn tls_config(&self, file: Option<&ClusterFile>) -> Result<Option<Arc<ClientConfig>>, Failure> {
+        let section = file.map(local_tls).transpose()?.flatten();
+        let by_flag =
+            self.tls || self.cacert.is_some() || self.cert.is_some() || self.sni.is_some();
+        if !by_flag && section.as_ref().is_none_or(|tls| tls.clients == TlsMode::Off) {
+            return Ok(None);
+        }
+        let ca_file = self.cacert.clone().or(section.as_ref().map(|tls| tls.ca_file.clone()));
+        let ca_file = ca_file.or_else(system_ca_file).ok_or_else(|| {
+            Failure::usage("this system has no CA file: give the cluster's CA with --cacert")
+        })?;
+        let identity = match (&self.cert, &section) {
+            (Some(cert), _) => Some((cert.as_path(), self.key.as_deref().unwrap_or(cert))),
+            // A server's certificate is also valid for a client.
+            (None, Some(tls)) if tls.client_certificates && tls.key_file.exists() => {
+                Some((tls.cert_file.as_path(), tls.key_file.as_path()))
+            }
+            _ => None,
+        };
+        Ok(Some(tls::client_config(&ca_file, identity)?))
+    }
+
+    fn login(&self, file: Option<&ClusterFile>) -> Result<Option<Login>, Failure> {
+        let user = self.user.as_deref().unwrap_or("default");
+        if let Some(path) = &self.password_file {
+            return login_from_file(user, path).map(Some);
+        }
+        for name in PASSWORD_VARIABLES {
+            if let Some(value) = env::var_os(name).filter(|value| !value.is_empty()) {
+                return Ok(Some(Login::new(user, Password::new(value.into_vec()), name)));
+            }
+        }
+        if user != "default" {
+            let text = "--user needs a password: use --password-file or RAFT_PASSWORD";
+            return Err(Failure::usage(text));
+        }
+        let Some(file) = file else { return Ok(None) };
+        let sections = of_all_servers(file, |id| file.auth_of(id))?;
+        let paths = sections.into_iter().filter_map(|auth| auth.password_file);
+        let path = paths.min_by_key(|path| !path.exists());
+        path.map(|path| login_from_file(user, &path)).transpose()
+    }
+}
+
+fn login_from_file(user: &str, path: &Path) -> Result<Login, Failure> {
+    if !is_standard_stream(path) {
+        return Ok(Login::new(user, read_password(path)?, &path.display().to_string()));
+    }
+    if io::stdin().is_terminal() {
+        let text = "standard input is a terminal, which would show the password: use a pipe";
+        return Err(Failure::usage(text));
+    }
+    Ok(Login::new(user, read_password(path)?, "standard input"))
+}
+
+/// `[tls]`, for a server whose files are on this host if there is one.
+fn local_tls(file: &ClusterFile) -> Result<Option<Tls>, Failure> {
+    if file.tls.is_none() {
+        return Ok(None);
+    }
+    let sections = of_all_servers(file, |id| file.tls_of(id))?;
+    Ok(sections.into_iter().min_by_key(|tls| (!tls.ca_file.exists(), !tls.key_file.exists())))
+}
+
+fn of_all_servers<T, E>(
+    file: &ClusterFile,
+    section: impl Fn(u32) -> Result<T, E>,
+) -> Result<Vec<T>, E> {
+    file.servers.iter().map(|server| section(server.id)).collect()
+}
+
+fn system_ca_file() -> Option<PathBuf> {
+    let named = env::var_os("SSL_CERT_FILE").filter(|name| !name.is_empty()).map(PathBuf::from);
+    named.or_else(|| SYSTEM_CA_FILES.iter().map(PathBuf::from).find(|file| file.exists()))
+}
+
+/// Rejects an address without a port, and one that may contain a password.
+fn check_addresses(addresses: &[String]) -> Result<(), Failure> {
+    if addresses.iter().any(|address| address.contains('@')) {
+        let text = "an address is host:port; for a login, use --user and --password-file";
+        return Err(Failure::usage(text));
+    }
+    match addresses.iter().find(|address| !address.contains(':')) {
+        Some(address) => Err(Failure::usage(format!(
+            "{address} has no port: add the server's client port, as in {address}:7001"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Refuses the flags with which other tools take a password. The parser's own error could quote it.
+pub fn check_no_password(arguments: impl Iterator<Item = OsString>) -> Result<(), Failure> {
+    let is_password_flag = |argument: &str| {
+        let name = argument.split('=').next().unwrap_or_default();
+        argument.starts_with("-a") || ["--password", "--pass", "--requirepass"].contains(&name)
+    };
+    let mut flags = arguments.skip(1).take_while(|argument| argument != "--");
+    if flags.any(|argument| is_password_flag(&argument.to_string_lossy())) {
+        return Err(Failure::usage(
+            "no option takes a password, because other users can see a process's arguments: use \
+             --password-file or RAFT_PASSWORD, and for a server [auth] password_file",
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,109 @@
+//! How the tools connect to a client port: the TLS handshake, and then AUTH.
+//!
+//! `status` and `backup` use blocking sockets, and `bench` uses non-blocking ones. A [`Stream`]
+//! works on both. Messages are phrased to follow the server's address.
+
+mod rejection;
+mod stream;
+
+use std::io;
+use std::net::TcpStream;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, ClientConnection};
+
+use crate::config::Password;
+
+pub use rejection::Rejection;
+pub use stream::Stream;
+
+/// The user and the password for AUTH.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Login {
+    user: String,
+    password: Password,
+    /// Where the password came from, for the message that says it is wrong.
+    source: String,
+}
+
+impl Login {
+    /// `source` names the file or the variable that held the password.
+    pub fn new(user: &str, password: Password, source: &str) -> Login {
+        Login { user: user.to_owned(), password, source: source.to_owned() }
+    }
+
+    /// In RESP, so that any bytes can be sent. The form with a user name also succeeds on a cluster
+    /// that has no password.
+    fn request(&self) -> Vec<u8> {
+        let mut request = b"*3\r\n".to_vec();
+        for word in [b"AUTH", self.user.as_bytes(), self.password.as_bytes()] {
+            request.extend([format!("${}\r\n", word.len()).as_bytes(), word, b"\r\n"].concat());
+        }
+        request
+    }
+}
+
+/// What a client does on each new connection. The default is plain text without AUTH.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Connector {
+    /// The trusted CAs, and the client's own certificate.
+    pub tls: Option<Arc<ClientConfig>>,
+    /// The name that certificates must have, instead of the host in the server's address.
+    pub server_name: Option<ServerName<'static>>,
+    /// Sent with AUTH before any other request.
+    pub login: Option<Arc<Login>>,
+}
+
+impl Connector {
+    /// Whether a connection is ready as soon as TCP has connected.
+    pub fn is_plain(&self) -> bool {
+        self.tls.is_none() && self.login.is_none()
+    }
+
+    /// Wraps a socket that is connected to `address`. [`Stream::establish`] must follow.
+    pub fn start<S>(&self, socket: S, address: &str) -> io::Result<Stream<S>> {
+        let handshake = self.tls.clone().map(|config| {
+            let name = self.server_name.clone().map_or_else(|| server_name(address), Ok)?;
+            ClientConnection::new(config, name).map_err(io::Error::other)
+        });
+        Ok(Stream::new(socket, handshake.transpose()?, self.login.clone()))
+    }
+
+    /// Makes a blocking socket ready for requests. `timeout` applies to each read and write.
+    pub fn establish(
+        &self,
+        socket: TcpStream,
+        address: &str,
+        timeout: Duration,
+    ) -> io::Result<Stream<TcpStream>> {
+        socket.set_nodelay(true)?;
+        socket.set_read_timeout(Some(timeout))?;
+        socket.set_write_timeout(Some(timeout))?;
+        let mut stream = self.start(socket, address)?;
+        match stream.establish() {
+            Ok(()) => Ok(stream),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                let text = format!("connected, but {}", stream.timeout_text(timeout));
+                Err(io::Error::new(io::ErrorKind::TimedOut, text))
+            }
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// The host of `host:port`, without the brackets and the zone of an IPv6 address.
+pub fn host(address: &str) -> &str {
+    let host = address.rsplit_once(':').map_or(address, |(host, _port)| host);
+    let host = host.trim_matches(['[', ']']);
+    host.split_once('%').map_or(host, |(host, _zone)| host)
+}
+
+fn server_name(address: &str) -> io::Result<ServerName<'static>> {
+    ServerName::try_from(host(address).to_owned()).map_err(|_| {
+        Rejection::Denied("is not a name that a certificate can have: use --sni".to_owned()).into()
+    })
+}

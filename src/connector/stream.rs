@@ -1,0 +1,166 @@
+//! A client's socket, with or without TLS.
+
+use std::io::{self, ErrorKind, Read, Write};
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::ClientConnection;
+
+use super::Login;
+use super::rejection::{Rejection, excerpt};
+use crate::tls::Encryption;
+
+/// A reply to AUTH is one short line.
+const AUTH_REPLY_BYTES_MAX: usize = 4096;
+
+/// Reads and writes like the socket inside it, once [`Stream::establish`] has succeeded.
+pub struct Stream<S> {
+    socket: S,
+    handshake: Option<Box<ClientConnection>>,
+    encryption: Option<Box<Encryption>>,
+    auth: Option<PendingAuth>,
+    has_received: bool,
+}
+
+struct PendingAuth {
+    login: Arc<Login>,
+    unsent: Vec<u8>,
+    reply: Vec<u8>,
+}
+
+impl<S> Stream<S> {
+    pub(super) fn new(
+        socket: S,
+        handshake: Option<ClientConnection>,
+        login: Option<Arc<Login>>,
+    ) -> Stream<S> {
+        let auth =
+            login.map(|login| PendingAuth { unsent: login.request(), reply: Vec::new(), login });
+        let handshake = handshake.map(Box::new);
+        Stream { socket, handshake, encryption: None, auth, has_received: false }
+    }
+
+    /// The socket, for its options.
+    pub fn socket(&self) -> &S {
+        &self.socket
+    }
+
+    /// Whether a read may return more although the last one did not fill its buffer.
+    pub fn has_input(&self) -> bool {
+        self.encryption.as_ref().is_some_and(|encryption| encryption.has_input())
+    }
+
+    /// Says what `establish` has waited for in vain.
+    pub fn timeout_text(&self, timeout: Duration) -> String {
+        let seconds = timeout.as_secs_f64();
+        match self.handshake {
+            Some(_) => format!("no TLS handshake within {seconds} s; does that port use TLS?"),
+            None => format!("no answer within {seconds} s"),
+        }
+    }
+}
+
+impl<S: Read + Write> Stream<S> {
+    /// Runs the handshake and AUTH. After `WouldBlock`, another call continues.
+    pub fn establish(&mut self) -> io::Result<()> {
+        loop {
+            let step = match (&self.handshake, &self.auth) {
+                (Some(_), _) => self.continue_handshake(),
+                (None, Some(_)) => self.continue_auth(),
+                (None, None) => return Ok(()),
+            };
+            match step {
+                Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
+                _ => {}
+            }
+        }
+    }
+
+    fn continue_handshake(&mut self) -> io::Result<()> {
+        let Some(connection) = &mut self.handshake else { return Ok(()) };
+        if connection.wants_write() {
+            connection.write_tls(&mut self.socket)?;
+        } else if !connection.is_handshaking() {
+            self.encryption = self.handshake.take().map(|it| Box::new(Encryption::new(*it)));
+        } else if connection.read_tls(&mut self.socket)? == 0 {
+            return Err(closed("during the TLS handshake"));
+        } else if let Err(error) = connection.process_new_packets() {
+            let _best_effort = connection.write_tls(&mut self.socket); // the alert, for its log
+            return Err(Rejection::of_handshake(&error).into());
+        }
+        Ok(())
+    }
+
+    fn continue_auth(&mut self) -> io::Result<()> {
+        let Some(mut auth) = self.auth.take() else { return Ok(()) };
+        let result = self.exchange(&mut auth);
+        if result.is_err() {
+            self.auth = Some(auth);
+        }
+        result
+    }
+
+    /// Nothing else has been sent, so no byte follows the reply.
+    fn exchange(&mut self, auth: &mut PendingAuth) -> io::Result<()> {
+        while !auth.unsent.is_empty() {
+            let count = self.write(&auth.unsent)?;
+            auth.unsent.drain(..count);
+        }
+        let mut buffer = [0; 512];
+        while !auth.reply.contains(&b'\n') && auth.reply.len() < AUTH_REPLY_BYTES_MAX {
+            match self.read(&mut buffer)? {
+                0 => return Err(closed("before it answered AUTH")),
+                count => auth.reply.extend(&buffer[..count]),
+            }
+        }
+        match auth.reply.trim_ascii_end() {
+            b"+OK" => Ok(()),
+            [b'-', error @ ..] => Err(Rejection::of_auth(error, &auth.login).into()),
+            other => {
+                let text = format!("is not a raft-server: it replied {:?}", excerpt(other));
+                Err(io::Error::other(text))
+            }
+        }
+    }
+}
+
+impl<S: Read> Read for Stream<S> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let result = match &self.encryption {
+            Some(encryption) => encryption.read(buffer, |buffer| self.socket.read(buffer)),
+            None => self.socket.read(buffer),
+        };
+        match result {
+            _ if self.has_received => result,
+            Ok(count) => {
+                self.has_received = true;
+                Rejection::in_first_bytes(&buffer[..count]).map_or(Ok(count), |it| Err(it.into()))
+            }
+            Err(error) if error.kind() == ErrorKind::InvalidData => {
+                Err(Rejection::of_tls(&error.to_string()).into())
+            }
+            Err(error) => Err(error),
+        }
+    }
+}
+
+impl<S: Read + Write> Write for Stream<S> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let Some(encryption) = &self.encryption else { return self.socket.write(bytes) };
+        encryption.write(bytes, |bytes| self.socket.write(bytes)).map_err(|error| {
+            if !matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset) {
+                return error;
+            }
+            // The server may have sent its reason before it closed the connection.
+            self.read(&mut [0; 512]).err().filter(Rejection::is_denial).unwrap_or(error)
+        })
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn closed(when: &str) -> io::Error {
+    io::Error::new(ErrorKind::UnexpectedEof, format!("closed the connection {when}"))
+}
