@@ -24,6 +24,9 @@ pub const HANDSHAKE_BYTES_MAX: usize = 512;
 /// Timeout for a whole handshake, during which the acceptor may have to write to its disk.
 pub const HANDSHAKE_MS_MAX: u64 = 2000;
 
+/// How long a connection that was refused during TLS stays open, so that the reason arrives.
+pub const REFUSAL_LINGER_MS_MAX: u64 = 500;
+
 /// Timeout for connecting to a peer. It is below an election timeout because several addresses may
 /// have to be tried.
 pub const CONNECT_MS_MAX: u64 = 300;

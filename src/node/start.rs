@@ -17,7 +17,7 @@ use super::shared::discovery::{Discovery, StartSender};
 use super::shared::founding::Founding;
 use super::shared::links::Links;
 use super::shared::notifier::notifier;
-use super::shared::peers::Peers;
+use super::shared::peers::{Peers, peer_tls};
 use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
 use super::shared::{Channels, SharedServer, spawn};
@@ -129,7 +129,8 @@ fn build_node(
     let snapshot_handoff = SharedHandoff::new(channels.snapshotter.clone());
     let server = Arc::new(SharedServer::new(server, channels));
     let founding = Founding::new(founding, Arc::clone(&server));
-    let peers = Arc::new(Peers::new(identity, known_peers, founding, Arc::clone(&server)));
+    let peer_tls = peer_tls(config, tls.as_ref());
+    let peers = Arc::new(Peers::new(identity, known_peers, founding, server.clone(), peer_tls));
     let snapshot_files = Arc::new(SnapshotFiles::default());
     snapshot.into_iter().for_each(|file| snapshot_files.add(file));
     let discovery = Discovery {

@@ -14,7 +14,9 @@ use std::time::{Duration, Instant};
 
 use thiserror::Error;
 
-use super::handshake::{self, HandshakeError, Identity, PeerHistory};
+use super::channel::Channel;
+use super::handshake::{self, ClusterFault, HandshakeError, Identity, PeerHistory};
+use super::secure::{self, PeerTls, Session};
 use super::socket;
 use crate::limits::{CONNECT_FAR_MS_MAX, CONNECT_MS_MAX, DIAL_BACKOFF_MS_MAX, DIAL_BACKOFF_MS_MIN};
 use crate::raft::types::ServerId;
@@ -87,9 +89,100 @@ pub fn dial(
     peer: ServerId,
     history: &dyn PeerHistory,
 ) -> Result<Dialled, DialError> {
+    let dialler = Dialler { ours, peer, timeout, tls: None };
+    dialler.dial(name, last_address, history).map(|(dialled, _)| dialled)
+}
+
+/// Makes connections to one peer.
+pub(crate) struct Dialler<'a> {
+    pub(crate) ours: &'a Identity,
+    pub(crate) peer: ServerId,
+    /// For each TCP connection attempt.
+    pub(crate) timeout: Duration,
+    pub(crate) tls: Option<&'a PeerTls>,
+}
+
+impl Dialler<'_> {
+    /// Like [`dial`], and also returns the TLS session if there is one.
+    pub(crate) fn dial(
+        &self,
+        name: &str,
+        last_address: Option<SocketAddr>,
+        history: &dyn PeerHistory,
+    ) -> Result<(Dialled, Option<Session>), DialError> {
+        try_addresses(name, last_address, |address| {
+            match self.dial_in_version(address, handshake::PEER_PROTOCOL_VERSION, history) {
+                Err(DialError::Hello { source: HandshakeError::Older(version), .. }) => {
+                    self.dial_in_version(address, version, history)
+                }
+                result => result,
+            }
+        })
+    }
+
+    /// Asks the peer to inject a fault, and returns its description of the result. `None` if the
+    /// peer is too old for the request.
+    pub(crate) fn request_fault(
+        &self,
+        name: &str,
+        fault: &ClusterFault,
+    ) -> Result<Option<String>, DialError> {
+        try_addresses(name, None, |address| {
+            let (stream, session) = self.connect(address)?;
+            let channel = Channel { socket: &stream, session: session.as_ref() };
+            let deadline = Instant::now() + self.timeout;
+            match handshake::fault::request(channel, self.ours, self.peer, fault, deadline) {
+                Err(error) if session.is_none() && secure::is_closed(&error) => Ok(None),
+                result => result.map(Some).map_err(|source| DialError::Hello { address, source }),
+            }
+        })
+    }
+
+    fn dial_in_version(
+        &self,
+        address: SocketAddr,
+        version: u32,
+        history: &dyn PeerHistory,
+    ) -> Result<(Dialled, Option<Session>), DialError> {
+        let (stream, session) = self.connect(address)?;
+        let channel = Channel { socket: &stream, session: session.as_ref() };
+        let deadline = Instant::now() + handshake::HANDSHAKE_TIMEOUT;
+        let peer =
+            handshake::initiate_on(channel, version, self.ours, self.peer, history, deadline)
+                .map_err(|source| DialError::Hello { address, source })?;
+        Ok((Dialled { stream, peer, version }, session))
+    }
+
+    /// Connects with TLS if this server uses it, unless it is optional and the peer does not.
+    fn connect(&self, address: SocketAddr) -> Result<(TcpStream, Option<Session>), DialError> {
+        if let Some(tls) = self.tls {
+            let stream = self.connect_socket(address)?;
+            let session = secure::initiate(&stream, tls, self.peer)
+                .map_err(|source| DialError::Hello { address, source })?;
+            if session.is_some() {
+                return Ok((stream, session));
+            }
+        }
+        Ok((self.connect_socket(address)?, None))
+    }
+
+    fn connect_socket(&self, address: SocketAddr) -> Result<TcpStream, DialError> {
+        let connect = |source| DialError::Connect { address, source };
+        let stream = TcpStream::connect_timeout(&address, self.timeout).map_err(connect)?;
+        socket::prepare_for_peer(&stream).map_err(connect)?;
+        Ok(stream)
+    }
+}
+
+/// Calls `attempt` with `last_address`, then with every address of `name`, until it succeeds.
+fn try_addresses<T>(
+    name: &str,
+    last_address: Option<SocketAddr>,
+    attempt: impl Fn(SocketAddr) -> Result<T, DialError>,
+) -> Result<T, DialError> {
     let resolve = |source| DialError::Resolve { address: name.to_owned(), source };
     let mut failure = resolve(io::Error::from(io::ErrorKind::NotFound));
-    let mut reach = |address| match dial_address(address, timeout, ours, peer, history) {
+    let mut reach = |address| match attempt(address) {
         Ok(reached) => Some(reached),
         // A failed handshake at one address is more informative than a closed port at the next.
         Err(DialError::Connect { .. }) if matches!(failure, DialError::Hello { .. }) => None,
@@ -104,38 +197,6 @@ pub fn dial(
     let resolved = name.to_socket_addrs().map_err(resolve)?;
     let reached = resolved.filter(|it| Some(*it) != last_address).find_map(reach);
     reached.ok_or(failure)
-}
-
-fn dial_address(
-    address: SocketAddr,
-    timeout: Duration,
-    ours: &Identity,
-    peer: ServerId,
-    history: &dyn PeerHistory,
-) -> Result<Dialled, DialError> {
-    match dial_in_version(address, timeout, handshake::PEER_PROTOCOL_VERSION, ours, peer, history) {
-        Err(DialError::Hello { source: HandshakeError::Older(version), .. }) => {
-            dial_in_version(address, timeout, version, ours, peer, history)
-        }
-        result => result,
-    }
-}
-
-fn dial_in_version(
-    address: SocketAddr,
-    timeout: Duration,
-    version: u32,
-    ours: &Identity,
-    peer: ServerId,
-    history: &dyn PeerHistory,
-) -> Result<Dialled, DialError> {
-    let connect = |source| DialError::Connect { address, source };
-    let stream = TcpStream::connect_timeout(&address, timeout).map_err(connect)?;
-    socket::prepare_for_peer(&stream).map_err(connect)?;
-    let deadline = Instant::now() + handshake::HANDSHAKE_TIMEOUT;
-    let peer = handshake::initiate(&stream, version, ours, peer, history, deadline)
-        .map_err(|source| DialError::Hello { address, source })?;
-    Ok(Dialled { stream, peer, version })
 }
 
 /// Exponential backoff between dials, from 10 ms to 500 ms. A random jitter of up to half is

@@ -13,10 +13,12 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 
+use super::channel::Channel;
 #[doc(hidden)]
 pub use super::compat::link_names::*;
 use super::dial::Dialled;
 use super::frame::{Frame, Notice};
+use super::secure::Session;
 use super::socket;
 use crate::limits::{LINK_IDLE_BYTES_MAX, LINK_SEND_MS_MAX};
 
@@ -32,6 +34,8 @@ pub struct PeerLink {
 struct State {
     /// `None` while the link is down.
     stream: Option<TcpStream>,
+    /// `None` on a plain connection.
+    session: Option<Session>,
     /// The current frame, of which the socket has accepted the first `sent` bytes.
     bytes: Vec<u8>,
     sent: usize,
@@ -64,13 +68,18 @@ impl PeerLink {
 
     /// Brings the link up on a new connection.
     pub fn install(&self, dialled: Dialled) {
-        self.install_stream(dialled.stream);
+        self.install_stream(dialled.stream, None);
     }
 
-    pub(crate) fn install_stream(&self, stream: TcpStream) {
+    pub(crate) fn install_stream(&self, stream: TcpStream, session: Option<Session>) {
         let mut state = self.state.lock();
         state.close();
-        state.stream = Some(stream);
+        (state.stream, state.session) = (Some(stream), session);
+    }
+
+    /// Takes the link down.
+    pub(crate) fn close(&self) {
+        self.state.lock().close();
     }
 
     /// Whether the link is up. Detects a close by the peer while nothing was sent, so that the
@@ -137,7 +146,8 @@ impl State {
                 self.clear();
                 return Sent::Broken(io::Error::from(io::ErrorKind::NotConnected));
             };
-            match send(stream, &self.bytes[self.sent..]) {
+            let channel = Channel { socket: stream, session: self.session.as_ref() };
+            match channel.write(&self.bytes[self.sent..], &send) {
                 Ok(0) => return Sent::Rest,
                 Ok(count) => self.sent += count,
                 Err(error) => {
@@ -154,6 +164,7 @@ impl State {
         if let Some(stream) = self.stream.take() {
             socket::close(&stream);
         }
+        self.session = None;
         self.clear(); // half of a frame would be garbage on the next connection
     }
 

@@ -6,7 +6,7 @@
 //! served; otherwise it is closed.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, Read};
 use std::net::{SocketAddr, TcpListener, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,8 +14,13 @@ use std::time::{Duration, Instant};
 
 use thiserror::Error;
 
+use super::channel::{Channel, Reader};
 use super::frame::{Frame, FrameError, FrameReader, Notice};
-use super::handshake::{self, HANDSHAKE_TIMEOUT, HandshakeError, Identity, PeerHistory, Standing};
+use super::handshake::wire::{self, Packet};
+use super::handshake::{
+    self, ClusterFault, HANDSHAKE_TIMEOUT, HandshakeError, Identity, PeerHistory, Standing,
+};
+use super::secure::{self, PeerTls, Session};
 use super::socket;
 use crate::limits::ACCEPT_BACKOFF_MS;
 use crate::raft::types::ServerId;
@@ -182,6 +187,8 @@ pub struct Inbound {
     /// What the peer has reported about its log.
     pub standing: Option<Standing>,
     stream: Arc<TcpStream>,
+    /// `None` on a plain connection.
+    session: Option<Session>,
     reader: FrameReader,
 }
 
@@ -206,27 +213,89 @@ pub fn accept_peer(
     peers: &[ServerId],
     history: &dyn PeerHistory,
 ) -> Result<Inbound, HandshakeError> {
-    let stream = stream.into();
     let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
-    let report = handshake::accept_report(&stream, ours, peers, history, deadline)?;
-    let (peer, standing) = (report.identity, report.standing);
-    stream.set_read_timeout(None)?;
-    socket::prepare_for_peer(&stream)?;
-    Ok(Inbound { peer, standing, stream, reader: FrameReader::default() })
+    Opening::read(stream.into(), None, deadline)?.answer_hello(ours, peers, history)
+}
+
+/// An accepted connection whose first packet has arrived, but has not been looked at.
+pub(crate) struct Opening {
+    stream: Arc<TcpStream>,
+    session: Option<Session>,
+    packet: Packet,
+    deadline: Instant,
+}
+
+impl Opening {
+    /// Runs the TLS handshake if there is to be one, and reads the first packet.
+    pub(crate) fn receive(
+        stream: Arc<TcpStream>,
+        tls: Option<&PeerTls>,
+    ) -> Result<Opening, HandshakeError> {
+        let (session, deadline) = secure::accept(&stream, tls)?;
+        Opening::read(stream, session, deadline)
+    }
+
+    fn read(
+        stream: Arc<TcpStream>,
+        session: Option<Session>,
+        deadline: Instant,
+    ) -> Result<Opening, HandshakeError> {
+        let channel = Channel { socket: &stream, session: session.as_ref() };
+        let packet = wire::receive(channel, deadline)?;
+        Ok(Opening { stream, session, packet, deadline })
+    }
+
+    pub(crate) fn is_encrypted(&self) -> bool {
+        self.session.is_some()
+    }
+
+    /// Whether the dialler has come to forward a fault, and not to send frames.
+    pub(crate) fn is_fault_request(&self) -> bool {
+        self.packet.is_fault_request()
+    }
+
+    /// Completes the handshake.
+    pub(crate) fn answer_hello(
+        self,
+        ours: &Identity,
+        peers: &[ServerId],
+        history: &dyn PeerHistory,
+    ) -> Result<Inbound, HandshakeError> {
+        let Opening { stream, session, packet, deadline } = self;
+        let channel = Channel { socket: &stream, session: session.as_ref() };
+        let report = handshake::answer_hello(channel, packet, ours, peers, history, deadline)?;
+        let (peer, standing) = (report.identity, report.standing);
+        stream.set_read_timeout(None)?;
+        socket::prepare_for_peer(&stream)?;
+        Ok(Inbound { peer, standing, stream, session, reader: FrameReader::default() })
+    }
+
+    /// Passes the fault to `inject` if one of `peers` has sent it, and replies with the result.
+    pub(crate) fn answer_fault_request(
+        self,
+        ours: &Identity,
+        peers: &[ServerId],
+        inject: impl FnOnce(ClusterFault) -> Result<String, String>,
+    ) -> Result<(), HandshakeError> {
+        let channel = Channel { socket: &self.stream, session: self.session.as_ref() };
+        handshake::fault::answer(channel, &self.packet, ours, peers, self.deadline, inject)
+    }
 }
 
 impl Inbound {
     /// Blocks until bytes arrive, and returns all complete frames merged into one; `None` if no
     /// frame is complete yet.
     pub fn receive(&mut self) -> Result<Option<Frame>, ReceiveError> {
-        let read = self.reader.read_from(&mut &*self.stream);
-        self.take_frames(read)
+        self.receive_with(|mut stream, buffer| stream.read(buffer))
     }
 
     /// Like `receive`, but never blocks.
     pub fn receive_nonblocking(&mut self) -> Result<Option<Frame>, ReceiveError> {
-        let read = self.reader.read_from(&mut socket::Nonblocking(&self.stream));
-        self.take_frames(read)
+        self.receive_with(socket::receive_nonblocking)
+    }
+
+    pub(crate) fn is_encrypted(&self) -> bool {
+        self.session.is_some()
     }
 
     /// The newest notice among the frames received since the last call.
@@ -234,8 +303,12 @@ impl Inbound {
         self.reader.notice.take()
     }
 
-    fn take_frames(&mut self, read: io::Result<usize>) -> Result<Option<Frame>, ReceiveError> {
-        match read {
+    fn receive_with(
+        &mut self,
+        receive: impl Fn(&TcpStream, &mut [u8]) -> io::Result<usize>,
+    ) -> Result<Option<Frame>, ReceiveError> {
+        let channel = Channel { socket: &self.stream, session: self.session.as_ref() };
+        match self.reader.read_from(&mut Reader(channel, receive)) {
             Ok(0) => return Err(ReceiveError::Closed),
             Ok(_) => {}
             Err(error) => match error.kind() {

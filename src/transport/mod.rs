@@ -6,16 +6,19 @@
 //!
 //! The sender uses [`dial`] to connect and complete the [`handshake`], then writes [`frame`]s to a
 //! [`link`] until the connection breaks. The receiver's [`listener`] accepts the connection,
-//! answers the handshake and reads the frames.
+//! answers the handshake and reads the frames. With `[tls]`, all of that runs inside mutual TLS,
+//! which `secure` sets up.
 //!
 //! This module starts no threads; `node` runs it. It makes no Raft decisions and never retransmits
 //! a lost message, because Raft and the gateway retry on their own (§5.5).
 
+mod channel;
 pub mod dial;
 pub mod frame;
 pub mod handshake;
 pub mod link;
 pub mod listener;
+pub(crate) mod secure;
 pub mod socket;
 
 mod compat;

@@ -3,9 +3,9 @@
 //! Sockets are in blocking mode, for the threads that may block on them. The `nonblocking`
 //! functions let another thread use the same socket without waiting.
 
-use std::io::{self, ErrorKind, Write};
-use std::net::{Shutdown, TcpStream};
-use std::time::Duration;
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::time::{Duration, Instant};
 
 use rustix::buffer::spare_capacity;
 use rustix::io::{Errno, retry_on_intr};
@@ -132,9 +132,27 @@ pub fn is_open(stream: &TcpStream) -> bool {
     !has_input(stream)
 }
 
+/// Whether a connection from `source` comes from this host. A server may listen only on an external
+/// address, which its own host then connects from.
+pub(crate) fn is_local(stream: &TcpStream, source: SocketAddr) -> bool {
+    let ip = source.ip().to_canonical();
+    ip.is_loopback() || stream.local_addr().is_ok_and(|it| it.ip().to_canonical() == ip)
+}
+
 /// Shuts down both directions. An error only means that the connection had already ended.
 pub fn close(stream: &TcpStream) {
     drop(stream.shutdown(Shutdown::Both));
+}
+
+/// Ends the output, and discards input until the other side closes or `timeout` has passed. Closing
+/// with unread input would reset the connection, and the last bytes sent could be lost.
+pub(crate) fn linger(mut stream: &TcpStream, timeout: Duration) {
+    let deadline = Instant::now() + timeout;
+    drop(stream.shutdown(Shutdown::Write));
+    // A timeout of zero is an error.
+    while stream.set_read_timeout(Some(deadline.saturating_duration_since(Instant::now()))).is_ok()
+        && stream.read(&mut [0; 4096]).is_ok_and(|count| count > 0)
+    {}
 }
 
 #[cfg(test)]

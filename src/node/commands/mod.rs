@@ -1,7 +1,7 @@
 //! Commands that a server answers by itself. None of them goes through the gateway or the log.
 
 mod admin;
-mod fault;
+pub mod fault;
 mod info;
 mod introspect;
 mod status;

@@ -22,6 +22,11 @@ pub fn status_lines(node: &Node) -> Vec<String> {
         node.server.read(|server| (report(server, cluster, connections), details(server)));
     let members = node.peers.members().into_iter().chain([node.config.member().clone()]);
     details.client_addresses = members.map(|member| (member.id, member.client)).collect();
+    if node.config.tls.is_some() {
+        let link = |id| node.links.get(ServerId(id)).map_or("down", |it| it.encryption.describe());
+        details.peer_links =
+            report.peers.iter().map(|it| (it.id, link(it.id).to_owned())).collect();
+    }
     let mut lines = report.to_lines();
     let before_peers = lines.len() - report.peers.len();
     lines.splice(before_peers..before_peers, details.to_lines());

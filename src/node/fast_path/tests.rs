@@ -50,7 +50,7 @@ fn leader_with_pending_chunk() -> Server {
 fn connect(harness: &Harness) -> TcpStream {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let stream = TcpStream::connect(listener.local_addr().expect("it is bound"));
-    harness.links.to(PEER).connection.install_stream(stream.expect("the listener is open"));
+    harness.links.to(PEER).connection.install_stream(stream.expect("the listener is open"), None);
     listener.accept().expect("the link has connected").0
 }
 

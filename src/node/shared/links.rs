@@ -5,6 +5,7 @@
 
 use std::sync::OnceLock;
 
+use super::link_encryption::LinkEncryption;
 use super::notifier::Notifier;
 use crate::raft::types::ServerId;
 use crate::transport::link::PeerLink;
@@ -19,6 +20,8 @@ pub struct Links([OnceLock<Link>; ID_MAX + 1]);
 pub struct Link {
     /// The connection, which may be down.
     pub connection: PeerLink,
+    /// Whether that connection, and those from the peer, are encrypted.
+    pub encryption: LinkEncryption,
     /// Wakes the sender while the link is up.
     send: Notifier,
     /// Ends the sender's backoff while the link is down.
@@ -34,7 +37,8 @@ impl Default for Links {
 impl Links {
     /// Adds a link, initially down, whose sender waits on these notifiers.
     pub fn add(&self, peer: ServerId, send: Notifier, redial: Notifier) {
-        let link = Link { connection: PeerLink::default(), send, redial };
+        let (connection, encryption) = Default::default();
+        let link = Link { connection, encryption, send, redial };
         assert!(self.0[peer.0 as usize].set(link).is_ok(), "each peer has one link");
     }
 

@@ -3,18 +3,22 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 
 use super::founding::Founding;
 use super::server::SharedServer;
-use crate::config::Member;
+use crate::config::{Effective, Member, TlsMode};
 use crate::kv::cluster::ClusterVersion;
 use crate::raft::types::ServerId;
 use crate::server::RemovalNotice;
 use crate::storage::directory::{KnownPeers, PeerIncarnation};
 use crate::storage::journal::REPLACEMENT_ADVICE;
+use crate::tls::Credentials;
+use crate::transport::dial::Dialler;
 use crate::transport::handshake::{ClusterVersions, Identity, PeerHistory, Run, Standing, Verdict};
+use crate::transport::secure::PeerTls;
 
 /// The other servers in `cluster.toml`.
 pub struct Peers {
@@ -26,6 +30,7 @@ pub struct Peers {
     /// Backed by a file, and held while that file is written.
     known: Mutex<KnownPeers>,
     founding: Founding,
+    tls: Option<PeerTls>,
 }
 
 impl Peers {
@@ -35,9 +40,28 @@ impl Peers {
         known: KnownPeers,
         founding: Founding,
         server: Arc<SharedServer>,
+        tls: Option<PeerTls>,
     ) -> Peers {
         let (members, source_addresses) = (RwLock::default(), Mutex::default());
-        Peers { identity, server, members, source_addresses, known: Mutex::new(known), founding }
+        Peers {
+            identity,
+            server,
+            members,
+            source_addresses,
+            known: Mutex::new(known),
+            founding,
+            tls,
+        }
+    }
+
+    /// How connections with peers are secured; `None` if they are all plain.
+    pub fn tls(&self) -> Option<&PeerTls> {
+        self.tls.as_ref()
+    }
+
+    /// Makes connections to `peer`, with this timeout for each attempt.
+    pub fn dialler(&self, peer: ServerId, timeout: Duration) -> Dialler<'_> {
+        Dialler { ours: &self.identity, peer, timeout, tls: self.tls() }
     }
 
     /// Whether the cluster is still being founded.
@@ -156,6 +180,16 @@ impl PeerHistory for Peers {
     fn note_cluster_version(&self, peer: ServerId, supported: u32) {
         self.server.update(|server| server.report_version(peer, ClusterVersion(supported)));
     }
+}
+
+/// The settings for TLS between servers; `None` if it is off.
+pub fn peer_tls(config: &Effective, credentials: Option<&Arc<Credentials>>) -> Option<PeerTls> {
+    let tls = config.tls.as_ref().filter(|tls| tls.peers != TlsMode::Off)?;
+    Some(PeerTls {
+        credentials: Arc::clone(credentials.expect("they are loaded if a port uses TLS")),
+        is_required: tls.peers == TlsMode::Required,
+        timeout: Duration::from_millis(tls.handshake_ms),
+    })
 }
 
 fn incarnation_of(identity: &Identity) -> PeerIncarnation {

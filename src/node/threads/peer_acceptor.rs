@@ -1,22 +1,25 @@
 //! The peer acceptor: accepts connections on the peer port, and starts a thread for each that does
 //! the handshake and then becomes that peer's receiver.
 
-use std::collections::BTreeMap;
-use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::Sender;
-use parking_lot::Mutex;
 
 use super::peer_receiver;
+use crate::limits::REFUSAL_LINGER_MS_MAX;
+use crate::node::commands::fault;
 use crate::node::context::Node;
 use crate::node::shared::log_sampler::LogSampler;
+use crate::node::shared::pending_handshakes::PendingHandshakes;
 use crate::raft::ConnectionId;
 use crate::raft::types::ServerId;
-use crate::transport::handshake::LogState;
-use crate::transport::listener::{Accepted, Inbound, Listener, accept_peer};
+use crate::transport::handshake::{HandshakeError, LogState};
+use crate::transport::listener::{Accepted, Inbound, Listener, Opening};
+use crate::transport::secure::TlsFailure;
+use crate::transport::socket;
 
 /// The end of a connection that has lasted this long is always logged.
 const STABLE_AFTER: Duration = Duration::from_secs(1);
@@ -33,7 +36,7 @@ pub struct PeerAcceptor {
 impl PeerAcceptor {
     /// An acceptor that allows `handshakes_max` handshakes at a time.
     pub fn new(node: Arc<Node>, handshakes_max: usize, connected_peers: Sender<ServerId>) -> Self {
-        let handshakes = PendingHandshakes { sockets: Mutex::default(), max: handshakes_max };
+        let handshakes = PendingHandshakes::new(handshakes_max);
         PeerAcceptor { node, handshakes, connected_peers, events: LogSampler::default() }
     }
 
@@ -53,7 +56,7 @@ impl PeerAcceptor {
 
     fn start(self: &Arc<Self>, id: ConnectionId, socket: TcpStream, address: SocketAddr) {
         let socket = Arc::new(socket);
-        if self.handshakes.add(id, &socket)
+        if self.handshakes.add(id, address.ip(), &socket)
             && let Some(times) = self.events.count("too many handshakes", Instant::now())
         {
             log::warn!("too many connections to the peer port send no handshake times={times}");
@@ -61,7 +64,7 @@ impl PeerAcceptor {
         let acceptor = Arc::clone(self);
         let thread = thread::Builder::new().name(format!("peer-recv-{address}"));
         let spawned = thread.spawn(move || {
-            if let Some(inbound) = acceptor.handshake(id, socket) {
+            if let Some(inbound) = acceptor.handshake(id, socket, address) {
                 acceptor.receive(id, inbound, address);
             }
         });
@@ -71,16 +74,42 @@ impl PeerAcceptor {
         }
     }
 
-    fn handshake(&self, id: ConnectionId, socket: Arc<TcpStream>) -> Option<Inbound> {
-        let Node { peers, discovery, .. } = &*self.node;
-        let accepted = accept_peer(socket, peers.identity(), &peers.ids(), discovery);
-        self.handshakes.remove(id);
-        if let Err(error) = &accepted
-            && let Some(times) = self.events.count(&error.to_string(), Instant::now())
-        {
-            log::warn!("a connection to the peer port failed times={times}: {error}");
+    fn handshake(
+        &self,
+        id: ConnectionId,
+        socket: Arc<TcpStream>,
+        address: SocketAddr,
+    ) -> Option<Inbound> {
+        let result = self.answer(Arc::clone(&socket), address);
+        if let Err(error) = &result {
+            let is_about_tls = TlsFailure::of(error).is_some();
+            if let Some(times) = self.events.count(&error.to_string(), Instant::now()) {
+                let from =
+                    if is_about_tls { format!(" from={}", address.ip()) } else { String::new() };
+                log::warn!("a connection to the peer port failed{from} times={times}: {error}");
+            }
+            if is_about_tls {
+                socket::linger(&socket, Duration::from_millis(REFUSAL_LINGER_MS_MAX));
+            }
         }
-        accepted.ok()
+        self.handshakes.remove(id);
+        result.ok().flatten()
+    }
+
+    /// `None` if the peer has connected only to forward a FAULT.
+    fn answer(
+        &self,
+        socket: Arc<TcpStream>,
+        address: SocketAddr,
+    ) -> Result<Option<Inbound>, HandshakeError> {
+        let Node { peers, discovery, .. } = &*self.node;
+        let opening = Opening::receive(Arc::clone(&socket), peers.tls())?;
+        if !opening.is_fault_request() {
+            return opening.answer_hello(peers.identity(), &peers.ids(), discovery).map(Some);
+        }
+        let is_trusted = opening.is_encrypted() || socket::is_local(&socket, address);
+        let inject = |fault| fault::execute_forwarded(&self.node, fault, is_trusted);
+        opening.answer_fault_request(peers.identity(), &peers.ids(), inject).map(|()| None)
     }
 
     fn receive(&self, id: ConnectionId, inbound: Inbound, address: SocketAddr) {
@@ -88,7 +117,8 @@ impl PeerAcceptor {
         let (peer, incarnation) = (inbound.peer.server, inbound.peer.incarnation);
         let logged = self.events.count(&format!("{peer} {incarnation}"), start);
         if let Some(times) = logged {
-            log::info!("peer={peer} connected incarnation={incarnation} times={times}");
+            let tls = if inbound.is_encrypted() { " tls=yes" } else { "" };
+            log::info!("peer={peer} connected incarnation={incarnation} times={times}{tls}");
         }
         node.peers.set_source_address(peer, address.ip());
         let _looked_up_next_time = self.connected_peers.try_send(peer);
@@ -99,7 +129,9 @@ impl PeerAcceptor {
             }
             server.connected(peer, id);
         });
-        node.links.to(peer).check();
+        let link = node.links.to(peer);
+        link.encryption.add_incoming(id, inbound.is_encrypted());
+        link.check();
 
         let reason = peer_receiver::run(node, inbound);
 
@@ -107,59 +139,7 @@ impl PeerAcceptor {
             log::info!("peer={peer} disconnected: {reason}");
         }
         node.server.update(|server| server.disconnected(peer, id));
-        node.links.to(peer).check();
-    }
-}
-
-/// Connections that have not identified themselves yet. A real peer does so at once, so at the
-/// limit the oldest is closed: silent connections must not lock out a returning server.
-struct PendingHandshakes {
-    sockets: Mutex<BTreeMap<ConnectionId, Arc<TcpStream>>>,
-    max: usize,
-}
-
-impl PendingHandshakes {
-    /// Returns whether an older connection had to be closed.
-    fn add(&self, id: ConnectionId, socket: &Arc<TcpStream>) -> bool {
-        let mut sockets = self.sockets.lock();
-        sockets.insert(id, Arc::clone(socket));
-        let is_over_limit = sockets.len() > self.max;
-        if is_over_limit && let Some((_, oldest)) = sockets.pop_first() {
-            let _already_closed = oldest.shutdown(Shutdown::Both); // ends its thread
-        }
-        is_over_limit
-    }
-
-    fn remove(&self, id: ConnectionId) {
-        self.sockets.lock().remove(&id);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::io::{ErrorKind, Read};
-    use std::net::TcpListener;
-
-    use super::*;
-
-    #[test]
-    fn the_oldest_pending_handshake_is_closed_at_the_limit() {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let address = listener.local_addr().expect("it is bound");
-        let handshakes = PendingHandshakes { sockets: Mutex::default(), max: 2 };
-        let connect = |id| {
-            let client = TcpStream::connect(address).expect("the listener is open");
-            let socket = Arc::new(listener.accept().expect("a client has connected").0);
-            (handshakes.add(ConnectionId(id), &socket), client, socket)
-        };
-        let (first, second) = (connect(1), connect(2));
-        handshakes.remove(ConnectionId(2)); // its handshake is complete
-        let connections = [first, second, connect(3), connect(4)];
-        assert_eq!(connections.each_ref().map(|it| it.0), [false, false, false, true]);
-        let is_closed = |mut client: &TcpStream| {
-            client.set_nonblocking(true).expect("it is open");
-            client.read(&mut [0; 1]).map_err(|error| error.kind()) != Err(ErrorKind::WouldBlock)
-        };
-        assert_eq!(connections.map(|it| is_closed(&it.1)), [true, false, false, false]);
+        link.encryption.remove_incoming(id);
+        link.check();
     }
 }

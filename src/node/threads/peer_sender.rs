@@ -16,11 +16,12 @@ use crate::node::shared::peers::Peers;
 use crate::node::shared::snapshot_files::SnapshotFiles;
 use crate::raft::types::ServerId;
 use crate::transport::dial::{
-    Backoff, CONNECT_TIMEOUT, DialError, Dialled, LONG_TIMEOUT_EVERY, connect_timeout, dial,
+    Backoff, CONNECT_TIMEOUT, DialError, Dialled, LONG_TIMEOUT_EVERY, connect_timeout,
 };
 use crate::transport::frame::{Frame, Notice};
 use crate::transport::handshake::HandshakeError;
 use crate::transport::link::{LinkGuard, Sent};
+use crate::transport::secure::{Session, TlsFailure};
 
 /// How often a sender checks that its connection is still open, and that its peer is a member.
 const CHECK_INTERVAL: Duration = Duration::from_millis(REMOVAL_NOTICE_EVERY_MS);
@@ -53,6 +54,8 @@ struct DialHistory {
     last_address: Option<SocketAddr>,
     /// The last connection needed more than the short timeout.
     is_slow: bool,
+    /// The last failure of TLS since then.
+    tls_failure: Option<TlsFailure>,
 }
 
 impl PeerSender {
@@ -60,17 +63,27 @@ impl PeerSender {
     pub fn run(self) {
         self.redial.wait(); // the link and the peer's address exist from now on
         let backoff = Backoff::new(u64::from(self.peer.0));
-        let mut history = DialHistory { backoff, last_address: None, is_slow: false };
+        let mut history =
+            DialHistory { backoff, last_address: None, is_slow: false, tls_failure: None };
+        let link = self.links.to(self.peer);
         loop {
-            let connection = self.connect(&mut history);
+            let (connection, session) = self.connect(&mut history);
             let connected_at = Instant::now();
             // Messages may have been lost with the old connection.
             self.server.update(|server| server.link_renewed(self.peer));
             let mut notice_due = (connection.version >= Notice::SINCE_VERSION).then(Instant::now);
-            self.links.to(self.peer).connection.install(connection);
+            let is_encrypted = session.is_some();
+            link.connection.install_stream(connection.stream, session);
+            link.encryption.set_outgoing(Some(is_encrypted));
+            let has_fallen_back = self.peers.tls().is_some() && !is_encrypted;
             while self.send_pending(&mut notice_due) {
                 self.send.wait_timeout(CHECK_INTERVAL);
+                if has_fallen_back && link.encryption.can_upgrade() {
+                    log::info!("peer={} speaks TLS, so it is dialled again", self.peer);
+                    link.connection.close();
+                }
             }
+            link.encryption.set_outgoing(None);
             if connected_at.elapsed() < STABLE_AFTER {
                 self.redial.wait_timeout(history.backoff.next_delay());
             } else {
@@ -111,20 +124,26 @@ impl PeerSender {
     }
 
     /// Dials with exponential backoff until the peer accepts.
-    fn connect(&self, history: &mut DialHistory) -> Dialled {
+    fn connect(&self, history: &mut DialHistory) -> (Dialled, Option<Session>) {
         let mut attempt = if history.is_slow { LONG_TIMEOUT_EVERY } else { 1 };
         loop {
             let start = Instant::now();
             match self.dial(history.last_address, connect_timeout(attempt)) {
-                Ok(connection) => {
+                Ok((connection, session)) => {
+                    history.tls_failure = None;
                     history.is_slow = start.elapsed() > CONNECT_TIMEOUT;
                     history.last_address = connection.stream.peer_addr().ok();
                     let (peer, version) = (self.peer, connection.version);
                     let run = connection.peer.incarnation;
-                    log::info!("connected to peer={peer} incarnation={run} version={version}");
-                    return connection;
+                    let tls = match (&session, self.peers.tls()) {
+                        (Some(_), _) => " tls=yes",
+                        (None, Some(_)) => " tls=no",
+                        (None, None) => "",
+                    };
+                    log::info!("connected to peer={peer} incarnation={run} version={version}{tls}");
+                    return (connection, session);
                 }
-                Err(error) => self.back_off(&mut history.backoff, &error),
+                Err(error) => self.back_off(history, &error),
             }
             attempt += 1;
         }
@@ -132,9 +151,13 @@ impl PeerSender {
 
     /// Tries the last working address and the configured name. If the name does not resolve, tries
     /// the host from which the peer has connected.
-    fn dial(&self, last: Option<SocketAddr>, timeout: Duration) -> Result<Dialled, DialError> {
+    fn dial(
+        &self,
+        last: Option<SocketAddr>,
+        timeout: Duration,
+    ) -> Result<(Dialled, Option<Session>), DialError> {
         let (peers, peer) = (&*self.peers, self.peer);
-        let dial = |name: &str, last| dial(name, last, timeout, peers.identity(), peer, peers);
+        let dial = |name: &str, last| peers.dialler(peer, timeout).dial(name, last, peers);
         let result = dial(&peers.address(peer), last);
         match (&result, peers.fallback_address(peer)) {
             (Err(DialError::Resolve { .. }), Some(fallback)) => dial(&fallback, None).or(result),
@@ -142,9 +165,13 @@ impl PeerSender {
         }
     }
 
-    fn back_off(&self, backoff: &mut Backoff, error: &DialError) {
+    fn back_off(&self, history: &mut DialHistory, error: &DialError) {
+        let DialHistory { backoff, tls_failure: last_tls_failure, .. } = history;
         let failures = backoff.failures() + 1;
-        if failures.is_power_of_two() {
+        // A peer that returns with a bad certificate is reported at once, however long it was down.
+        let is_new_reason = tls_failure(error)
+            .is_some_and(|now| last_tls_failure.replace(now.clone()).as_ref() != Some(now));
+        if failures.is_power_of_two() || is_new_reason {
             log::warn!("cannot reach peer={} failures={failures}: {error}", self.peer);
         }
         let delay = backoff.next_delay();
@@ -160,6 +187,12 @@ impl PeerSender {
 fn is_refusal(error: &DialError) -> bool {
     let DialError::Hello { source, .. } = error else { return false };
     matches!(source, HandshakeError::Refused(_) | HandshakeError::RefusedByPeer(_))
+        || TlsFailure::of(source).is_some()
+}
+
+fn tls_failure(error: &DialError) -> Option<&TlsFailure> {
+    let DialError::Hello { source, .. } = error else { return None };
+    TlsFailure::of(source)
 }
 
 /// Blocks until the current frame has been written. Returns `false` if the connection broke.

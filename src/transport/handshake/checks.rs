@@ -92,11 +92,16 @@ fn check_identity(theirs: &Identity, ours: &Identity) -> Result<(), Refusal> {
     check_membership(theirs, ours)
 }
 
+pub(super) fn check_cluster_id(theirs: &str, ours: &Identity) -> Result<(), Refusal> {
+    if without_origin(theirs) != without_origin(&ours.cluster_id) {
+        return Err(Refusal::Cluster { theirs: theirs.to_owned(), ours: ours.cluster_id.clone() });
+    }
+    Ok(())
+}
+
 fn check_cluster(theirs: &Identity, ours: &Identity) -> Result<(), Refusal> {
     let name = |it: &Identity| it.cluster_id.clone();
-    if without_origin(&theirs.cluster_id) != without_origin(&ours.cluster_id) {
-        return Err(Refusal::Cluster { theirs: name(theirs), ours: name(ours) });
-    }
+    check_cluster_id(&theirs.cluster_id, ours)?;
     // A server that joins later starts empty, whatever the others were restored from.
     if theirs.cluster_id != ours.cluster_id && !theirs.has_joined && !ours.has_joined {
         let origin = |it: &Identity| (it.server, name(it));

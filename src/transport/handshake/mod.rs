@@ -10,7 +10,8 @@
 //!   checks the other's report against its [`PeerHistory`] (S20, S45);
 //! - a server that does not support the cluster version could not execute the log.
 //!
-//! The handshake catches mistakes. It is not authentication, and a peer that lies passes it (S91).
+//! The handshake catches mistakes. It is not authentication: on a plain connection, a peer that lies
+//! passes it (S91). Inside TLS, the id that a peer claims must be the one in its certificate.
 //!
 //! Two servers use the older one's protocol version, if both support it, so a cluster can
 //! be upgraded one server at a time. The dialler starts with its own version. If an older server
@@ -18,15 +19,18 @@
 
 mod checks;
 mod error;
+pub(super) mod fault;
 mod identity;
 mod message;
 mod standing;
-mod wire;
+pub(super) mod wire;
 
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use crate::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX, HANDSHAKE_MS_MAX};
+use super::channel::Channel;
+use super::secure::check_sender;
+use crate::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_MS_MAX};
 use crate::raft::types::ServerId;
 use checks::{check_hello, check_version, check_welcome, conclude};
 use message::PeerReport;
@@ -34,6 +38,7 @@ use standing::RefusalReport;
 use wire::{HELLO, Packet, REFUSAL, REFUSAL_WITH_REPORT, WELCOME};
 
 pub use error::{HandshakeError, Refusal};
+pub(crate) use fault::ClusterFault;
 pub use identity::{ClusterVersions, Identity, PeerHistory, Run};
 pub use message::{OLDEST_PEER_PROTOCOL_VERSION, PEER_PROTOCOL_VERSION};
 pub use standing::{LogState, Standing, Verdict};
@@ -51,10 +56,22 @@ pub fn initiate(
     history: &dyn PeerHistory,
     deadline: Instant,
 ) -> Result<Identity, HandshakeError> {
+    initiate_on(Channel::plain(stream), version, ours, receiver, history, deadline)
+}
+
+/// Like [`initiate`], on a connection that may be encrypted.
+pub(super) fn initiate_on(
+    channel: Channel<'_>,
+    version: u32,
+    ours: &Identity,
+    receiver: ServerId,
+    history: &dyn PeerHistory,
+    deadline: Instant,
+) -> Result<Identity, HandshakeError> {
     assert!(ours.cluster_id.len() <= CLUSTER_NAME_BYTES_MAX, "the configuration bounds its length");
     let body = message::encode_hello(version, ours, receiver, history);
-    wire::send(stream, &Packet { version, kind: HELLO, body }, deadline)?;
-    let reply = wire::receive(stream, deadline)?;
+    wire::send(channel, &Packet { version, kind: HELLO, body }, deadline)?;
+    let reply = wire::receive(channel, deadline)?;
     if reply.kind == REFUSAL {
         if reply.version < version && check_version(reply.version).is_ok() {
             return Err(HandshakeError::Older(reply.version));
@@ -69,6 +86,7 @@ pub fn initiate(
     if reply.kind == REFUSAL_WITH_REPORT {
         let (RefusalReport { server, verdict, standing }, text) =
             postcard::take_from_bytes(&reply.body).map_err(|_| message::undecodable())?;
+        check_sender(channel, server)?;
         history.observe(server, verdict, Some(standing));
         return Err(HandshakeError::RefusedByPeer(escape(&String::from_utf8_lossy(text))));
     }
@@ -76,6 +94,7 @@ pub fn initiate(
         return Err(HandshakeError::Malformed("neither a welcome nor a refusal"));
     }
     let peer = message::decode_welcome(version, &reply.body)?;
+    check_sender(channel, peer.identity.server)?;
     let checked = check_welcome(&peer, receiver, ours, history);
     let (verdict, checked) = conclude(checked, Verdict::Connected, &peer, history);
     if let Some(verdict) = verdict {
@@ -94,12 +113,15 @@ pub fn accept(
     history: &dyn PeerHistory,
     deadline: Instant,
 ) -> Result<Identity, HandshakeError> {
-    accept_report(stream, ours, peers, history, deadline).map(|peer| peer.identity)
+    let channel = Channel::plain(stream);
+    let hello = wire::receive(channel, deadline)?;
+    answer_hello(channel, hello, ours, peers, history, deadline).map(|peer| peer.identity)
 }
 
-/// Like [`accept`], but returns all that the peer has reported.
-pub(super) fn accept_report(
-    stream: &TcpStream,
+/// Answers the dialler's first packet, and returns all that the peer has reported.
+pub(super) fn answer_hello(
+    channel: Channel<'_>,
+    Packet { version, kind, body }: Packet,
     ours: &Identity,
     peers: &[ServerId],
     history: &dyn PeerHistory,
@@ -109,18 +131,16 @@ pub(super) fn accept_report(
         let kind = if report.is_some() { REFUSAL_WITH_REPORT } else { REFUSAL };
         let mut body = report.as_ref().map_or(Vec::new(), message::to_bytes);
         body.extend(refusal.to_string().into_bytes());
-        body.truncate(HANDSHAKE_BYTES_MAX);
-        let packet = Packet { version: PEER_PROTOCOL_VERSION, kind, body };
         // Best effort: the caller logs the reason whether or not the dialler receives it.
-        drop(wire::send(stream, &packet, deadline));
+        drop(wire::send(channel, &Packet::truncated(kind, body), deadline));
         HandshakeError::Refused(refusal)
     };
-    let Packet { version, kind, body } = wire::receive(stream, deadline)?;
     check_version(version).map_err(|refusal| refuse(refusal, None))?;
     if kind != HELLO {
         return Err(HandshakeError::Malformed("not a hello"));
     }
     let (peer, receiver) = message::decode_hello(version, &body)?;
+    authenticate(channel, peer.identity.server, deadline)?;
     let (dialler, checked) =
         (peer.identity.server, check_hello(&peer, receiver, ours, peers, history));
     let (verdict, checked) = conclude(checked, Verdict::Welcomed, &peer, history);
@@ -137,8 +157,23 @@ pub(super) fn accept_report(
         return Err(refuse(refusal, report));
     }
     let body = message::encode_welcome(version, ours, dialler, history);
-    wire::send(stream, &Packet { version, kind: WELCOME, body }, deadline)?;
+    wire::send(channel, &Packet { version, kind: WELCOME, body }, deadline)?;
     Ok(peer)
+}
+
+/// Refuses a dialler that claims another id than its certificate.
+fn authenticate(
+    channel: Channel<'_>,
+    claimed: ServerId,
+    deadline: Instant,
+) -> Result<(), HandshakeError> {
+    let checked = check_sender(channel, claimed);
+    Ok(checked.inspect_err(|failure| send_refusal(channel, &failure.to_string(), deadline))?)
+}
+
+/// Tells the dialler why it is refused, if the connection still works.
+pub(super) fn send_refusal(channel: Channel<'_>, reason: &str, deadline: Instant) {
+    drop(wire::send(channel, &Packet::truncated(REFUSAL, reason.into()), deadline));
 }
 
 /// Escapes characters that could forge a log line (S95). Quotes and backslashes stay readable.

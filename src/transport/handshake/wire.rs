@@ -4,12 +4,16 @@
 //! protocol versions keep this framing and send refusals as text, so that any two versions can
 //! report a mismatch.
 
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use super::error::HandshakeError;
+use super::message::PEER_PROTOCOL_VERSION;
 use crate::limits::HANDSHAKE_BYTES_MAX;
+use crate::transport::channel::Channel;
+use crate::transport::secure::TlsFailure;
+use crate::transport::socket;
 
 /// No Redis client or browser begins a connection with these bytes.
 const MAGIC: [u8; 8] = *b"RAFTPEER";
@@ -21,15 +25,30 @@ pub(super) const WELCOME: u8 = 2;
 pub(super) const REFUSAL: u8 = 3;
 /// A refusal whose text follows a `RefusalReport`. It answers only a hello that has a standing.
 pub(super) const REFUSAL_WITH_REPORT: u8 = 4;
+/// A request to inject a fault, instead of a hello, and the reply unless it is a refusal.
+pub(super) const FAULT: u8 = 5;
+pub(super) const FAULT_INJECTED: u8 = 6;
 
-pub(super) struct Packet {
+pub(in crate::transport) struct Packet {
     pub(super) version: u32,
     pub(super) kind: u8,
     pub(super) body: Vec<u8>,
 }
 
+impl Packet {
+    /// A packet whose body ends with a text, of which it keeps what fits.
+    pub(super) fn truncated(kind: u8, mut body: Vec<u8>) -> Packet {
+        body.truncate(HANDSHAKE_BYTES_MAX);
+        Packet { version: PEER_PROTOCOL_VERSION, kind, body }
+    }
+
+    pub(in crate::transport) fn is_fault_request(&self) -> bool {
+        self.kind == FAULT
+    }
+}
+
 pub(super) fn send(
-    mut stream: &TcpStream,
+    channel: Channel<'_>,
     packet: &Packet,
     deadline: Instant,
 ) -> Result<(), HandshakeError> {
@@ -43,18 +62,51 @@ pub(super) fn send(
     bytes.extend_from_slice(&length.to_le_bytes());
     bytes.extend_from_slice(body);
     bytes.extend_from_slice(&crc32fast::hash(&bytes).to_le_bytes());
-    stream.set_write_timeout(Some(time_left(deadline)?))?;
-    stream.write_all(&bytes).map_err(classify)
+    write_all(channel, &bytes, deadline)
 }
 
-pub(super) fn receive(stream: &TcpStream, deadline: Instant) -> Result<Packet, HandshakeError> {
+pub(in crate::transport) fn write_all(
+    channel: Channel<'_>,
+    mut bytes: &[u8],
+    deadline: Instant,
+) -> Result<(), HandshakeError> {
+    let send = |stream: &TcpStream, bytes: &[u8]| {
+        socket::send_blocking(stream, bytes, time_left(deadline)?)
+    };
+    while !bytes.is_empty() {
+        bytes = &bytes[channel.write(bytes, send).map_err(classify)?..];
+    }
+    Ok(())
+}
+
+/// Waits for the first byte, and leaves it in the socket.
+pub(in crate::transport) fn peek(
+    stream: &TcpStream,
+    deadline: Instant,
+) -> Result<u8, HandshakeError> {
+    let mut byte = [0];
+    loop {
+        stream.set_read_timeout(Some(time_left(deadline).map_err(classify)?))?;
+        match stream.peek(&mut byte) {
+            Ok(0) => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
+            Ok(_) => return Ok(byte[0]),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(classify(error)),
+        }
+    }
+}
+
+pub(in crate::transport) fn receive(
+    channel: Channel<'_>,
+    deadline: Instant,
+) -> Result<Packet, HandshakeError> {
     let mut bytes = Vec::new();
-    read_up_to(stream, HEADER_BYTES, &mut bytes, deadline)?;
+    read_up_to(channel, HEADER_BYTES, &mut bytes, deadline)?;
     let length = usize::from(u16::from_le_bytes([bytes[13], bytes[14]]));
     if length > HANDSHAKE_BYTES_MAX {
         return Err(HandshakeError::Malformed("it is too long"));
     }
-    read_up_to(stream, HEADER_BYTES + length + CRC_BYTES, &mut bytes, deadline)?;
+    read_up_to(channel, HEADER_BYTES + length + CRC_BYTES, &mut bytes, deadline)?;
     let (checked, crc) = bytes.split_at(HEADER_BYTES + length);
     if crc32fast::hash(checked).to_le_bytes() != crc {
         return Err(HandshakeError::Malformed("its checksum is wrong"));
@@ -66,16 +118,20 @@ pub(super) fn receive(stream: &TcpStream, deadline: Instant) -> Result<Packet, H
 /// Reads until `bytes` has exactly `length` bytes; any further ones belong to frames. Fails as soon
 /// as the bytes differ from the magic.
 fn read_up_to(
-    mut stream: &TcpStream,
+    channel: Channel<'_>,
     length: usize,
     bytes: &mut Vec<u8>,
     deadline: Instant,
 ) -> Result<(), HandshakeError> {
-    while bytes.len() < length {
+    // One TLS record may take many reads, and each gets only the time that is left.
+    let receive = |mut stream: &TcpStream, buffer: &mut [u8]| {
         stream.set_read_timeout(Some(time_left(deadline)?))?;
+        stream.read(buffer)
+    };
+    while bytes.len() < length {
         let mut chunk = [0_u8; HANDSHAKE_BYTES_MAX];
         let wanted = (length - bytes.len()).min(chunk.len());
-        match stream.read(&mut chunk[..wanted]) {
+        match channel.read(&mut chunk[..wanted], receive) {
             Ok(0) => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
             Ok(count) => bytes.extend_from_slice(&chunk[..count]),
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -89,14 +145,15 @@ fn read_up_to(
     Ok(())
 }
 
-fn time_left(deadline: Instant) -> Result<Duration, HandshakeError> {
+fn time_left(deadline: Instant) -> io::Result<Duration> {
     let left = deadline.saturating_duration_since(Instant::now());
-    if left.is_zero() { Err(HandshakeError::TimedOut) } else { Ok(left) }
+    if left.is_zero() { Err(io::ErrorKind::TimedOut.into()) } else { Ok(left) }
 }
 
-fn classify(error: io::Error) -> HandshakeError {
+pub(in crate::transport) fn classify(error: io::Error) -> HandshakeError {
     match error.kind() {
         io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => HandshakeError::TimedOut,
+        io::ErrorKind::InvalidData => TlsFailure::Protocol(error.to_string()).into(),
         _ => HandshakeError::Io(error),
     }
 }

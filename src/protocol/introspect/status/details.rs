@@ -23,6 +23,10 @@ pub struct StatusDetails {
     pub health: Option<String>,
     /// The client address of each server in this server's `cluster.toml`, by id.
     pub client_addresses: BTreeMap<u32, String>,
+    /// For each peer, `tls` if the connections in both directions are encrypted, `plain` if one is
+    /// not, or `down`. Empty if this server has no `[tls]` section.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub peer_links: BTreeMap<u32, String>,
 }
 
 impl Default for StatusDetails {
@@ -33,6 +37,7 @@ impl Default for StatusDetails {
             upgrade_waits_for: Vec::new(),
             health: None,
             client_addresses: BTreeMap::new(),
+            peer_links: BTreeMap::new(),
         }
     }
 }
@@ -49,9 +54,10 @@ impl StatusDetails {
             lines.push(format!("upgrade_waits_for: {}", servers.join(" ")));
         }
         lines.extend(self.health.iter().map(|health| format!("health: {health}")));
-        if !self.client_addresses.is_empty() {
-            let pairs = self.client_addresses.iter().map(|(id, address)| format!("{id}={address}"));
-            lines.push(format!("client_addresses: {}", pairs.collect::<Vec<_>>().join(" ")));
+        let maps = [("client_addresses", &self.client_addresses), ("peer_links", &self.peer_links)];
+        for (key, map) in maps.into_iter().filter(|(_, map)| !map.is_empty()) {
+            let pairs: Vec<String> = map.iter().map(|(id, text)| format!("{id}={text}")).collect();
+            lines.push(format!("{key}: {}", pairs.join(" ")));
         }
         lines
     }
@@ -61,17 +67,18 @@ impl StatusDetails {
         let fields = Fields(lines);
         let number = |text: &str| text.parse().ok();
         let numbers = |text: &str| text.split(' ').map(number).collect();
-        let address = |pair: &str| {
-            let (id, address) = pair.split_once('=')?;
-            Some((id.parse().ok()?, address.to_owned()))
+        let pair = |pair: &str| {
+            let (id, text) = pair.split_once('=')?;
+            Some((id.parse().ok()?, text.to_owned()))
         };
-        let addresses = |text: &str| text.split(' ').map(address).collect();
+        let pairs = |text: &str| text.split(' ').map(pair).collect();
         Ok(StatusDetails {
             cluster_version: fields.or("cluster_version", 1, number)?,
             cluster_version_max: fields.or("cluster_version_max", 1, number)?,
             upgrade_waits_for: fields.or("upgrade_waits_for", Vec::new(), numbers)?,
             health: fields.text("health").ok().map(str::to_owned),
-            client_addresses: fields.or("client_addresses", BTreeMap::new(), addresses)?,
+            client_addresses: fields.or("client_addresses", BTreeMap::new(), pairs)?,
+            peer_links: fields.or("peer_links", BTreeMap::new(), pairs)?,
         })
     }
 }
@@ -87,6 +94,7 @@ mod tests {
         (details.cluster_version_max, details.upgrade_waits_for) = (2, vec![2, 3]);
         details.health = Some("cut-off".to_owned());
         details.client_addresses = [(1, "a:1".to_owned()), (2, "[::1]:2".to_owned())].into();
+        details.peer_links = [(2, "tls".to_owned()), (3, "plain".to_owned())].into();
         assert_eq!(StatusDetails::parse_lines(&details.to_lines()), Ok(details));
     }
 }

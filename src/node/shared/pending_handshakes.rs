@@ -1,0 +1,94 @@
+//! Connections to the peer port that have not identified themselves yet.
+//!
+//! A real peer does so at once. So at the limit an old connection is closed, not the new one:
+//! silent or slow connections must not lock out a returning server. It is taken from the host that
+//! has the most, so that one host cannot interrupt the handshakes of another by connecting quickly.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, TcpStream};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use crate::raft::ConnectionId;
+use crate::transport::socket;
+
+/// The sockets of the handshakes in progress.
+pub struct PendingHandshakes {
+    sockets: Mutex<BTreeMap<ConnectionId, (IpAddr, Arc<TcpStream>)>>,
+    max: usize,
+}
+
+impl PendingHandshakes {
+    /// Allows `max` handshakes at a time.
+    pub fn new(max: usize) -> PendingHandshakes {
+        PendingHandshakes { sockets: Mutex::default(), max }
+    }
+
+    /// Returns whether an older connection had to be closed.
+    pub fn add(&self, id: ConnectionId, host: IpAddr, socket: &Arc<TcpStream>) -> bool {
+        let mut sockets = self.sockets.lock();
+        sockets.insert(id, (host, Arc::clone(socket)));
+        if sockets.len() <= self.max {
+            return false;
+        }
+        let mut counts = BTreeMap::<IpAddr, usize>::new();
+        sockets.values().for_each(|(host, _)| *counts.entry(*host).or_default() += 1);
+        let evicted = sockets.iter().min_by_key(|(id, (host, _))| (Reverse(counts[host]), **id));
+        if let Some((_, evicted)) = evicted.map(|(id, _)| *id).and_then(|id| sockets.remove(&id)) {
+            socket::close(&evicted); // ends its thread
+        }
+        true
+    }
+
+    /// The handshake has ended.
+    pub fn remove(&self, id: ConnectionId) {
+        self.sockets.lock().remove(&id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{ErrorKind, Read};
+    use std::net::TcpListener;
+
+    use super::*;
+
+    /// Returns whether the limit was exceeded, and both ends of the connection.
+    fn connect(
+        pending: &PendingHandshakes,
+        id: u64,
+        host: u8,
+    ) -> (bool, TcpStream, Arc<TcpStream>) {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let address = listener.local_addr().expect("it is bound");
+        let client = TcpStream::connect(address).expect("the listener is open");
+        let socket = Arc::new(listener.accept().expect("a client has connected").0);
+        (pending.add(ConnectionId(id), IpAddr::from([127, 0, 0, host]), &socket), client, socket)
+    }
+
+    fn is_closed(mut client: &TcpStream) -> bool {
+        client.set_nonblocking(true).expect("it is open");
+        client.read(&mut [0; 1]).map_err(|error| error.kind()) != Err(ErrorKind::WouldBlock)
+    }
+
+    #[test]
+    fn the_oldest_pending_handshake_is_closed_at_the_limit() {
+        let handshakes = PendingHandshakes::new(2);
+        let connect = |id| connect(&handshakes, id, 1);
+        let (first, second) = (connect(1), connect(2));
+        handshakes.remove(ConnectionId(2)); // its handshake is complete
+        let connections = [first, second, connect(3), connect(4)];
+        assert_eq!(connections.each_ref().map(|it| it.0), [false, false, false, true]);
+        assert_eq!(connections.map(|it| is_closed(&it.1)), [true, false, false, false]);
+    }
+
+    #[test]
+    fn one_host_cannot_close_the_handshake_of_another() {
+        let handshakes = PendingHandshakes::new(3);
+        let connections = [(1, 1), (2, 2), (3, 2), (4, 2), (5, 2)]
+            .map(|(id, host)| connect(&handshakes, id, host));
+        assert_eq!(connections.map(|it| is_closed(&it.1)), [false, true, true, false, false]);
+    }
+}

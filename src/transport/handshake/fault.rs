@@ -1,0 +1,92 @@
+//! Forwards a cluster-wide FAULT to another server's peer port.
+//!
+//! The request takes the place of the hello on a connection of its own, which ends with the reply.
+//! So it is authenticated like any peer connection, and an injected partition does not affect it. A
+//! server that does not know the request closes the connection without a reply.
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use serde::{Deserialize, Serialize};
+
+use super::wire::{self, FAULT, FAULT_INJECTED, Packet, REFUSAL};
+use super::{HandshakeError, Identity, PEER_PROTOCOL_VERSION, Refusal};
+use super::{authenticate, checks, escape, message, send_refusal};
+use crate::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX};
+use crate::raft::types::ServerId;
+use crate::transport::channel::Channel;
+
+/// The faults that apply to the whole cluster. Add variants at the end.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum ClusterFault {
+    Heal,
+    Partition { groups: Vec<BTreeSet<u32>> },
+}
+
+#[derive(Serialize, Deserialize)]
+struct Request {
+    sender: ServerId,
+    receiver: ServerId,
+    cluster_id: String,
+    fault: ClusterFault,
+}
+
+/// Asks `receiver` to inject the fault, and returns its description of the result.
+pub(in crate::transport) fn request(
+    channel: Channel<'_>,
+    ours: &Identity,
+    receiver: ServerId,
+    fault: &ClusterFault,
+    deadline: Instant,
+) -> Result<String, HandshakeError> {
+    let (sender, cluster_id) = (ours.server, ours.cluster_id.clone());
+    let body = message::to_bytes(&Request { sender, receiver, cluster_id, fault: fault.clone() });
+    if body.len() > HANDSHAKE_BYTES_MAX {
+        return Err(HandshakeError::Malformed("it is too long"));
+    }
+    wire::send(channel, &Packet { version: PEER_PROTOCOL_VERSION, kind: FAULT, body }, deadline)?;
+    let reply = wire::receive(channel, deadline)?;
+    let text = escape(&String::from_utf8_lossy(&reply.body));
+    match reply.kind {
+        FAULT_INJECTED => Ok(text),
+        REFUSAL => Err(HandshakeError::RefusedByPeer(text)),
+        _ => Err(HandshakeError::Malformed("not a reply to a fault")),
+    }
+}
+
+/// Checks a request, and replies with what `inject` returns.
+pub(in crate::transport) fn answer(
+    channel: Channel<'_>,
+    packet: &Packet,
+    ours: &Identity,
+    peers: &[ServerId],
+    deadline: Instant,
+    inject: impl FnOnce(ClusterFault) -> Result<String, String>,
+) -> Result<(), HandshakeError> {
+    let request: Request =
+        postcard::from_bytes(&packet.body).map_err(|_| message::undecodable())?;
+    authenticate(channel, request.sender, deadline)?;
+    if request.cluster_id.len() > CLUSTER_NAME_BYTES_MAX {
+        return Err(HandshakeError::Malformed("its cluster id is too long"));
+    }
+    if let Err(refusal) = check(&request, ours, peers) {
+        send_refusal(channel, &refusal.to_string(), deadline);
+        return Err(HandshakeError::Refused(refusal));
+    }
+    let (kind, text) = match inject(request.fault) {
+        Ok(text) => (FAULT_INJECTED, text),
+        Err(text) => (REFUSAL, text),
+    };
+    wire::send(channel, &Packet::truncated(kind, text.into_bytes()), deadline)
+}
+
+fn check(request: &Request, ours: &Identity, peers: &[ServerId]) -> Result<(), Refusal> {
+    checks::check_cluster_id(&request.cluster_id, ours)?;
+    if request.receiver != ours.server {
+        return Err(Refusal::Server { expected: request.receiver, found: ours.server });
+    }
+    if !peers.contains(&request.sender) {
+        return Err(Refusal::Unknown { server: request.sender, peers: peers.to_vec() });
+    }
+    Ok(())
+}

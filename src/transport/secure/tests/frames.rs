@@ -1,0 +1,58 @@
+//! An encrypted link behaves like a plain one.
+
+use super::*;
+use crate::gateway::message::GatewayMessage;
+use crate::raft::types::Index;
+use crate::transport::frame::Frame;
+use crate::transport::link::{PeerLink, Sent};
+use crate::transport::listener::ReceiveError;
+
+fn link() -> (PeerLink, Inbound) {
+    let (pki, (listener, address), link) = (Pki::new(), listen(), PeerLink::default());
+    let first = pki.server(CLUSTER, 1);
+    let acceptor = thread::spawn(move || accept_as_first(next_connection(&listener), Some(&first)));
+    let (dialled, session) = dial_first(address, Some(&pki.server(CLUSTER, 2))).expect("a link");
+    link.install_stream(dialled.stream, session);
+    (link, acceptor.join().expect("the acceptor does not panic").0.expect("a link"))
+}
+
+fn message(number: u64) -> GatewayMessage {
+    GatewayMessage::StateHash { index: Index(number), hash: !number }
+}
+
+#[test]
+fn a_full_socket_leaves_a_remainder_and_every_frame_arrives_once() {
+    let (link, mut inbound) = link();
+    let (mut guard, mut sent) = (link.lock_if_up().expect("it is up"), 0);
+    let mut send = || {
+        let gateway = (sent..sent + 5000).map(message).collect();
+        sent += 5000;
+        guard.send(&Frame { raft: Vec::new(), gateway })
+    };
+    while matches!(send(), Sent::All) {}
+    assert!(guard.has_remainder());
+    let receiver = thread::spawn(move || {
+        let mut received = Vec::new();
+        while (received.len() as u64) < sent {
+            received.extend(inbound.receive().expect("it is open").unwrap_or_default().gateway);
+        }
+        (received, inbound)
+    });
+    while matches!(guard.finish_blocking(), Sent::Rest) {}
+    let (received, _) = receiver.join().expect("the receiver does not panic");
+    assert!(received.into_iter().eq((0..sent).map(message)));
+}
+
+#[test]
+fn each_side_notices_that_the_other_has_closed_without_a_tls_alert() {
+    let (link, mut inbound) = link();
+    assert!(link.check_open(), "TLS leaves nothing unread that looks like a close");
+    link.close();
+    assert!(matches!(inbound.receive(), Err(ReceiveError::Closed)));
+
+    let (link, start) = (self::link().0, Instant::now());
+    while link.check_open() {
+        assert!(start.elapsed() < TIMEOUT, "the close goes unnoticed");
+        thread::yield_now();
+    }
+}
