@@ -10,9 +10,6 @@ pub const TLS_HANDSHAKE_MS: u64 = 5000;
 /// listen backlog. A low `ulimit -n` lowers it.
 pub(crate) const CLIENT_HANDSHAKES_MAX: usize = 4096;
 
-/// Accepted connections on their way to the handshake thread.
-pub(crate) const CLIENT_HANDSHAKE_QUEUE_MAX: usize = 4;
-
 /// At [`CLIENT_HANDSHAKES_MAX`], a handshake older than this is evicted for a new connection. It
 /// covers two round trips between continents.
 pub(crate) const CLIENT_HANDSHAKE_GRACE_MS: u64 = 750;

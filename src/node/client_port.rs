@@ -19,7 +19,7 @@ use super::lifecycle::progress::Progress;
 use super::lifecycle::startup_gate::StartupGate;
 use super::shared::spawn;
 use super::threads::client_acceptor;
-use super::threads::client_handshaker::{HandshakeQueue, Handshaker, Policy};
+use super::threads::client_handshaker::{Handshaker, Handshakes, Policy};
 use crate::config::{self, Effective, TlsMode};
 use crate::limits::CLIENT_HANDSHAKES_MAX;
 use crate::tls::Credentials;
@@ -43,7 +43,7 @@ impl ClientPort {
     ) -> Result<Arc<ClientPort>, ServeError> {
         let port = Arc::new(ClientPort { gate: StartupGate::new(progress), node: OnceLock::new() });
         let handshakes = match (&config.tls, credentials) {
-            (Some(tls), Some(credentials)) if tls.clients != TlsMode::Off => {
+            (Some(tls), Some(credentials)) if config.client_tls() != TlsMode::Off => {
                 Some(port.start_handshaker(tls, credentials, budget)?)
             }
             _ => None,
@@ -53,7 +53,7 @@ impl ClientPort {
             client_acceptor::run(listener, |socket, address| {
                 entry.gate.wait_for_capacity();
                 match &handshakes {
-                    Some(handshakes) => handshakes.push(socket, address),
+                    Some(handshakes) => handshakes.start(socket, address),
                     None => entry.gate.enter(ClientSocket::plain(socket), address),
                 }
             });
@@ -75,7 +75,7 @@ impl ClientPort {
         tls: &config::Tls,
         credentials: &Arc<Credentials>,
         budget: Budget,
-    ) -> Result<HandshakeQueue, ServeError> {
+    ) -> Result<Arc<Handshakes>, ServeError> {
         let (counter, entry) = (Arc::clone(self), Arc::clone(self));
         let policy = Policy {
             credentials: Arc::clone(credentials),
@@ -84,10 +84,10 @@ impl ClientPort {
             pending_max: Box::new(move || counter.handshakes_max(budget)),
             admit: Box::new(move |socket, address| entry.gate.enter(socket, address)),
         };
-        let (handshaker, queue) = Handshaker::new(policy)
+        let (handshaker, handshakes) = Handshaker::new(policy)
             .map_err(|source| ServeError::System { doing: "creating a poller", source })?;
         spawn("client-handshake", move || handshaker.run())?;
-        Ok(queue)
+        Ok(handshakes)
     }
 
     /// Handshakes have descriptors of their own, and may use those of clients that are not there.

@@ -32,6 +32,7 @@ pub struct Handshake {
     socket: TcpStream,
     stage: Stage,
     received_bytes: usize,
+    has_answered: bool,
     unsent: Vec<u8>,
 }
 
@@ -78,8 +79,16 @@ pub enum Failure {
 impl Handshake {
     /// A connection from which nothing has been read.
     pub fn new(socket: TcpStream, address: SocketAddr, started: Instant) -> Handshake {
-        let stage = Stage::Silent;
-        Handshake { address, started, socket, stage, received_bytes: 0, unsent: Vec::new() }
+        let (stage, unsent) = (Stage::Silent, Vec::new());
+        Handshake {
+            address,
+            started,
+            socket,
+            stage,
+            received_bytes: 0,
+            has_answered: false,
+            unsent,
+        }
     }
 
     /// For polling.
@@ -90,6 +99,11 @@ impl Handshake {
     /// Whether the client has not begun a handshake.
     pub fn is_silent(&self) -> bool {
         matches!(self.stage, Stage::Silent)
+    }
+
+    /// Whether the server has answered the first message. That takes a signature, which is slow.
+    pub fn has_answered(&self) -> bool {
+        self.has_answered
     }
 
     /// Whether [`refuse`](Self::refuse) has been called.
@@ -132,6 +146,7 @@ impl Handshake {
     fn negotiate(&mut self) -> io::Result<Step> {
         let Stage::Negotiating(connection) = &mut self.stage else { return Ok(Step::Closed) };
         loop {
+            self.has_answered |= connection.wants_write();
             send_output(connection, &mut self.unsent, &self.socket)?;
             if !connection.is_handshaking() {
                 return Ok(Step::Established);
@@ -183,7 +198,7 @@ impl Handshake {
     }
 }
 
-/// Sends what `connection` has to say, in one system call. `WouldBlock` if some is left in `unsent`.
+/// Sends the output of `connection`. Fails with `WouldBlock` if some is left in `unsent`.
 fn send_output(
     connection: &mut ServerConnection,
     unsent: &mut Vec<u8>,

@@ -6,9 +6,7 @@
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::config::{Effective, TlsMode};
-use crate::limits::{
-    BACKUPS_MAX, CLIENT_HANDSHAKE_QUEUE_MAX, CLIENT_HANDSHAKES_MAX, RECYCLED_SEGMENTS_MAX,
-};
+use crate::limits::{BACKUPS_MAX, CLIENT_HANDSHAKES_MAX, RECYCLED_SEGMENTS_MAX};
 
 /// The server's own needs. 19 are always open: the standard streams, the directory lock, four
 /// directories, two listeners with their spares, the newest segment and its successor, the newest
@@ -16,8 +14,8 @@ use crate::limits::{
 /// progress, replacement files, directory listings, connections about to be refused.
 const FOR_SERVER: usize = 28;
 
-/// With TLS on the client port: a pair for polling, and the connections on their way there.
-const FOR_CLIENT_TLS: usize = 2 + CLIENT_HANDSHAKE_QUEUE_MAX;
+/// With TLS on the client port: a pair for polling, and the handshake that exceeds the limit.
+const FOR_CLIENT_TLS: usize = 3;
 
 /// Per peer: two connections, and two more while they are being replaced.
 const FOR_PEER: usize = 4;
@@ -48,7 +46,7 @@ impl Budget {
     /// Raises the soft limit to the hard limit, and divides it.
     pub fn new(config: &Effective) -> Budget {
         let (clients_wanted, peers) = (config.limits.connections, config.members.len() - 1);
-        let has_client_tls = config.tls.as_ref().is_some_and(|tls| tls.clients != TlsMode::Off);
+        let has_client_tls = config.client_tls() != TlsMode::Off;
         let hard = getrlimit(Resource::Nofile).maximum;
         let _may_stay_lower = setrlimit(Resource::Nofile, Rlimit { current: hard, maximum: hard });
         let limit = getrlimit(Resource::Nofile).current;
@@ -97,7 +95,7 @@ mod tests {
         assert_eq!(Budget::divide(4096, 2, false, Some(1 << 20)), plenty);
         let some = Budget { clients: 1024 - 28 - 8 - 4 - 64 - 10, ..plenty };
         assert_eq!(Budget::divide(4096, 2, false, Some(1024)), some);
-        let with_tls = Budget { clients: some.clients - 6 - 64, client_handshakes: 64, ..some };
+        let with_tls = Budget { clients: some.clients - 3 - 64, client_handshakes: 64, ..some };
         assert_eq!(Budget::divide(4096, 2, true, Some(1024)), with_tls);
         let clients = 64 - 28 - 8 - 4 - 4 - 4;
         let few = Budget { clients, handshakes: 4, recycled_segments: 4, ..plenty };

@@ -4,7 +4,7 @@
 //! It polls the sockets and never waits for one, so a slow client delays no other. The public-key
 //! operations run here too, so they delay no request.
 //!
-//! While the limit on pending handshakes is reached, new connections wait in the listen backlog.
+//! While the limit on pending handshakes is exceeded, new connections wait in the listen backlog.
 //! That is all a burst of healthy clients needs. Stalled clients would make the others wait for
 //! their deadlines, so the oldest handshake is evicted once it has had a grace period.
 
@@ -15,11 +15,12 @@ use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Receiver, Sender, bounded};
+use crossbeam_channel::{Receiver, Sender, unbounded};
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token, Waker};
+use parking_lot::{Condvar, Mutex};
 
-use crate::limits::{CLIENT_HANDSHAKE_GRACE_MS, CLIENT_HANDSHAKE_QUEUE_MAX};
+use crate::limits::CLIENT_HANDSHAKE_GRACE_MS;
 use crate::node::client::ClientSocket;
 use crate::node::client::handshake::{Failure, Handshake, Step};
 use crate::node::shared::log_sampler::LogSampler;
@@ -42,90 +43,105 @@ pub struct Policy {
     /// Clients without TLS are served too.
     pub allows_plain_text: bool,
     /// How many handshakes may be pending now.
-    pub pending_max: Box<dyn Fn() -> usize + Send>,
+    pub pending_max: Box<dyn Fn() -> usize + Send + Sync>,
     /// Takes a connection that is ready for requests. It must not block.
-    pub admit: Box<dyn Fn(ClientSocket, SocketAddr) + Send>,
+    pub admit: Box<dyn Fn(ClientSocket, SocketAddr) + Send + Sync>,
 }
 
-/// The channel to the handshake thread.
-pub struct HandshakeQueue {
+/// What the acceptor and the handshake thread share.
+pub struct Handshakes {
+    policy: Policy,
     connections: Sender<(TcpStream, SocketAddr)>,
     waker: Waker,
+    /// Those in the channel and those in progress.
+    count: Mutex<usize>,
+    /// Signalled when `count` falls.
+    ended: Condvar,
 }
 
-impl HandshakeQueue {
-    /// Hands off a new connection. Blocks while the thread takes no more.
-    pub fn push(&self, socket: TcpStream, address: SocketAddr) {
+impl Handshakes {
+    /// Hands off a new connection. Then blocks for as long as that one exceeds the limit.
+    pub fn start(&self, socket: TcpStream, address: SocketAddr) {
+        *self.count.lock() += 1;
         let sent = self.connections.send((socket, address));
         sent.expect("the handshake thread runs until the process exits");
         if let Err(error) = self.waker.wake() {
             log::error!("cannot wake the handshake thread: {error}");
         }
+        let mut count = self.count.lock();
+        while *count > (self.policy.pending_max)() {
+            self.ended.wait_for(&mut count, GRACE); // the limit may also rise
+        }
+    }
+
+    fn end(&self) {
+        *self.count.lock() -= 1;
+        self.ended.notify_one();
     }
 }
 
 /// The state of the handshake thread.
 pub struct Handshaker {
-    policy: Policy,
+    shared: Arc<Handshakes>,
     poll: Poll,
     queue: Receiver<(TcpStream, SocketAddr)>,
     /// Tokens increase, so the first entry is the oldest and has the next deadline.
     pending: BTreeMap<Token, Handshake>,
     last_token: Token,
+    /// The total time spent on signatures. See [`now`](Self::now).
+    signing_time: Duration,
     warnings: LogSampler,
 }
 
 impl Handshaker {
-    /// A thread without handshakes, and the channel to it.
-    pub fn new(policy: Policy) -> io::Result<(Handshaker, HandshakeQueue)> {
+    /// A thread without handshakes, and the acceptor's handle to it.
+    pub fn new(policy: Policy) -> io::Result<(Handshaker, Arc<Handshakes>)> {
         let poll = Poll::new()?;
         let waker = Waker::new(poll.registry(), WAKER)?;
-        let (connections, queue) = bounded(CLIENT_HANDSHAKE_QUEUE_MAX);
-        let (pending, warnings) = Default::default();
-        let handshaker = Handshaker { policy, poll, queue, pending, last_token: WAKER, warnings };
-        Ok((handshaker, HandshakeQueue { connections, waker }))
+        let (connections, queue) = unbounded();
+        let (count, ended, pending, signing_time, warnings) = Default::default();
+        let shared = Arc::new(Handshakes { policy, connections, waker, count, ended });
+        let (handle, last_token) = (Arc::clone(&shared), WAKER);
+        let thread =
+            Handshaker { shared, poll, queue, pending, last_token, signing_time, warnings };
+        Ok((thread, handle))
     }
 
     /// The body of the thread.
     pub fn run(mut self) {
         let mut events = Events::with_capacity(EVENTS_MAX);
         loop {
-            if let Err(error) = self.poll.poll(&mut events, self.timeout()) {
+            let timeout = self.next_deadline().map(|(_, time_left, _)| time_left);
+            if let Err(error) = self.poll.poll(&mut events, timeout) {
                 assert_eq!(error.kind(), ErrorKind::Interrupted, "cannot poll handshakes: {error}");
             }
-            // Taken first: the time that this round takes is not a delay of any client's.
-            let now = Instant::now();
             events.iter().for_each(|event| self.advance(event.token()));
-            while let Some(token) = self.older_than(self.policy.timeout, now) {
-                self.give_up(token, &Failure::TimedOut(self.policy.timeout.as_millis()));
+            // Only those queued now: the acceptor may keep adding.
+            for _ in 0..self.queue.len() {
+                let Ok((socket, address)) = self.queue.try_recv() else { break };
+                self.register(Handshake::new(socket, address, self.now()));
             }
-            self.take_new_connections(now);
+            while let Some((token, Duration::ZERO, failure)) = self.next_deadline() {
+                self.give_up(token, &failure);
+            }
         }
     }
 
-    /// Until the next deadline, or until a connection that waits can evict the oldest.
-    fn timeout(&self) -> Option<Duration> {
-        let (_, oldest) = self.pending.first_key_value()?;
-        let timeout = self.policy.timeout;
-        let age_max = if self.queue.is_empty() { timeout } else { timeout.min(GRACE) };
-        Some(age_max.saturating_sub(oldest.started.elapsed()))
+    /// The clock of the deadlines. It stops while this thread signs: in a burst, clients would
+    /// otherwise time out while they wait for the server, after it has done their work.
+    fn now(&self) -> Instant {
+        Instant::now() - self.signing_time
     }
 
-    fn older_than(&self, age: Duration, now: Instant) -> Option<Token> {
+    /// The oldest handshake, the time that it has left, and why it fails then.
+    fn next_deadline(&self) -> Option<(Token, Duration, Failure)> {
         let (token, oldest) = self.pending.first_key_value()?;
-        (now.saturating_duration_since(oldest.started) >= age).then_some(*token)
-    }
-
-    fn take_new_connections(&mut self, now: Instant) {
-        // Only those queued now, so that handshakes in progress go before new ones.
-        for _ in 0..self.queue.len() {
-            while self.pending.len() >= (self.policy.pending_max)().max(1) {
-                let Some(oldest) = self.older_than(GRACE, now) else { return };
-                self.give_up(oldest, &Failure::Evicted);
-            }
-            let Ok((socket, address)) = self.queue.try_recv() else { return };
-            self.register(Handshake::new(socket, address, Instant::now()));
-        }
+        let Policy { timeout, pending_max, .. } = &self.shared.policy;
+        let (age_max, failure) = match self.pending.len() > pending_max() && GRACE < *timeout {
+            true => (GRACE, Failure::Evicted),
+            false => (*timeout, Failure::TimedOut(timeout.as_millis())),
+        };
+        Some((*token, age_max.saturating_sub(self.now() - oldest.started), failure))
     }
 
     fn register(&mut self, handshake: Handshake) {
@@ -136,17 +152,23 @@ impl Handshaker {
             Ok(()) => drop(self.pending.insert(token, handshake)),
             Err(error) => {
                 log::warn!("closing client {}: cannot poll its socket: {error}", handshake.address);
+                self.shared.end();
             }
         }
     }
 
     fn advance(&mut self, token: Token) {
         let Some(handshake) = self.pending.get_mut(&token) else { return };
-        let failure = match handshake.advance(&self.policy.credentials) {
+        let (began, had_answered) = (Instant::now(), handshake.has_answered());
+        let step = handshake.advance(&self.shared.policy.credentials);
+        if handshake.has_answered() && !had_answered {
+            self.signing_time += began.elapsed();
+        }
+        let failure = match step {
             Step::Pending => return,
             Step::Closed => return drop(self.remove(token)),
             Step::Established => return self.admit(token),
-            Step::PlainText if self.policy.allows_plain_text => return self.admit(token),
+            Step::PlainText if self.shared.policy.allows_plain_text => return self.admit(token),
             Step::PlainText => Failure::PlainText,
             Step::Failed(failure) => failure,
         };
@@ -160,10 +182,10 @@ impl Handshaker {
         // Bytes that have already arrived are not late, even if this process was paused.
         self.advance(token);
         let Some(handshake) = self.remove(token) else { return };
-        if handshake.is_silent() && self.policy.allows_plain_text {
+        if handshake.is_silent() && self.shared.policy.allows_plain_text {
             // A TLS client would have begun by now, and a plain one may idle indefinitely.
             let address = handshake.address;
-            (self.policy.admit)(handshake.finish(), address);
+            (self.shared.policy.admit)(handshake.finish(), address);
         } else if !handshake.is_refused() {
             warn(&self.warnings, handshake.address, failure);
         }
@@ -172,7 +194,7 @@ impl Handshaker {
     fn admit(&mut self, token: Token) {
         if let Some(handshake) = self.remove(token) {
             let address = handshake.address;
-            (self.policy.admit)(handshake.finish(), address);
+            (self.shared.policy.admit)(handshake.finish(), address);
         }
     }
 
@@ -180,6 +202,7 @@ impl Handshaker {
         let handshake = self.pending.remove(&token)?;
         let _only_causes_ignored_events =
             self.poll.registry().deregister(&mut SourceFd(&handshake.socket().as_raw_fd()));
+        self.shared.end();
         Some(handshake)
     }
 }
