@@ -50,6 +50,12 @@ impl Cluster {
             Access::default().as_user("default", PASSWORD).login;
     }
 
+    /// Removes the `[auth]` section, which `RAFT_TEST_SECURE` gives every cluster.
+    pub fn disable_password(&self) {
+        self.replace_section("auth", None);
+        *self.security.login.lock().expect("an unpoisoned lock") = None;
+    }
+
     /// Makes new connections to all servers authenticate as this user.
     pub fn log_in_as(&self, user: &str, password: &str) {
         *self.security.login.lock().expect("an unpoisoned lock") =

@@ -1,0 +1,73 @@
+//! Whose certificates are accepted, and how they are replaced.
+
+use std::io;
+
+use super::{expect_log, open, start};
+use crate::support::{
+    Access, Authority, Cluster, Connection, Protocol, REPLY_TIMEOUT, Subject, wait_for,
+    write_private,
+};
+
+/// Connects and sends a request. In TLS 1.3 only the reply shows that the client was accepted.
+fn call(cluster: &Cluster, access: &Access, request: &str) -> io::Result<String> {
+    let address = cluster.address(1);
+    let mut connection =
+        Connection::try_open_with(&address, access, Protocol::Line, REPLY_TIMEOUT)?;
+    connection.try_send(&format!("{request}\n"))?;
+    Ok(connection.try_reply()?.concat())
+}
+
+/// A client that trusts only this CA.
+fn trusting(cluster: &Cluster, authority: &Authority) -> Access {
+    let file = cluster.path().join(format!("trusted-{}.pem", fastrand::u64(..)));
+    write_private(&file, &authority.certificate);
+    Access { ca_file: Some(file), ..cluster.access(1) }
+}
+
+#[test]
+fn a_refused_certificate_is_logged_with_the_reason() {
+    let cluster = start("client_certificates = true");
+    let (ours, foreign, app) = (cluster.authority(), Authority::new(), Subject::client("app"));
+    let with = |identity| cluster.access(1).with_identity(identity);
+    let only_for_servers = Subject { client_auth: false, server_auth: true, ..app.clone() };
+    for (access, reason) in [
+        (with(None), "no certificate"),
+        (with(Some(ours.issue(&app.clone().expired()))), "expired"),
+        (with(Some(foreign.issue(&app))), "unknown issuer"),
+        (with(Some(ours.issue(&only_for_servers))), "extended key usage"),
+        (trusting(&cluster, &foreign), "refused our certificate"),
+    ] {
+        call(&cluster, &access, "SET a 1").expect_err(reason);
+        expect_log(&cluster, &["refusing client 127.0.0.1:", reason]);
+    }
+    assert_eq!(call(&cluster, &with(Some(ours.issue(&app))), "GET a").expect("it is valid"), "_");
+}
+
+#[test]
+fn a_reload_rotates_the_ca_for_new_connections_and_keeps_the_open_ones() {
+    let cluster = start("client_certificates = true");
+    let (old, new) = (cluster.authority(), Authority::new());
+    let client = |trusted, issuer: &Authority| {
+        trusting(&cluster, trusted).with_identity(Some(issuer.issue(&Subject::client("app"))))
+    };
+    let is_served = |access: &Access| call(&cluster, access, "PING").is_ok_and(|it| it == "+PONG");
+    let reload_until = |what: &str, access: &Access, is_wanted: bool| {
+        assert_ne!(is_served(access), is_wanted, "before the reload: {what}");
+        cluster.reload(1);
+        wait_for(what, REPLY_TIMEOUT, || (is_served(access) == is_wanted).then_some(()));
+    };
+    let mut first = open(&cluster);
+    assert_eq!(first.call("INCR n"), ":1");
+
+    cluster.trust(&[old, &new]);
+    reload_until("clients of the new CA are accepted", &client(old, &new), true);
+    assert!(is_served(&client(old, old)));
+
+    cluster.install(1, &new.issue(&cluster.subject(1)));
+    reload_until("the new certificate is presented", &client(&new, old), true);
+
+    cluster.trust(&[&new]);
+    reload_until("clients of the old CA are refused", &client(&new, old), false);
+    assert!(is_served(&client(&new, &new)));
+    assert_eq!(first.call("INCR n"), ":2");
+}
