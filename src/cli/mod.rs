@@ -14,6 +14,7 @@ mod files;
 mod journal;
 mod lab;
 mod output;
+mod reset_password;
 mod restore;
 mod serve;
 mod sim;
@@ -101,6 +102,12 @@ enum Command {
         #[command(flatten)]
         server: ServerArguments,
     },
+    /// Give the user `default` a new password and all rights, if the password is lost
+    ///
+    /// Run it on the host of any one server, with write access to its data directory. It leaves the
+    /// password's hash there. The server replicates it at its next SIGHUP or start, which takes a
+    /// majority of the servers. Other users are not changed.
+    ResetPassword(reset_password::ResetPasswordArguments),
     /// Show each server's role, term, leader, commit and applied index, and peers
     Status(status::StatusArguments),
     /// Benchmark a cluster: throughput, latency, errors, outages
@@ -162,6 +169,7 @@ fn dispatch(arguments: Arguments) -> Result<i32, Failure> {
             let config = server.effective(false)?;
             restore::run(&source, &config).inspect(|_| files::print_warnings(&config.data))
         }
+        Some(Command::ResetPassword(arguments)) => reset_password::run(arguments),
         Some(Command::Status(arguments)) => status::run(&arguments),
         Some(Command::Bench(arguments)) => bench::run(&arguments),
         Some(Command::Sim(arguments)) => sim::run(&arguments),

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use super::client::Client;
 use super::context::Node;
 use super::shared::ApplyBatch;
+use super::users;
+use crate::raft::types::Index;
 use crate::server::{self, ApplyLimits};
 
 /// Executes `batch` outside the server mutex. `wake` is called with the clients that then have
@@ -26,7 +28,9 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
             server::execute_bounded_at(&mut machine, &mut tasks, clock, bounds, &mut handoff);
         let cluster = machine.cluster().clone();
         let applied_index = machine.applied_index();
+        let users = machine.users().clone();
         drop(machine);
+        users::publish(node, users, Index(applied_index));
         let mut subscribers = executed.restored_at.map_or(Vec::new(), |at| node.changes.reset(at));
         let changes = std::mem::take(&mut executed.changes);
         subscribers.extend(node.changes.append(changes, applied_index, compacted_index.0));

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
+use super::auth::Auth;
 use super::client::{Clients, PollQueue};
 use super::shared::SharedServer;
 use super::shared::backups::Backups;
@@ -28,6 +29,8 @@ pub struct Node {
     pub started: Instant,
     /// The certificates, if either port uses TLS.
     pub tls: Option<Arc<Credentials>>,
+    /// The users in force, and what it takes to check their passwords.
+    pub auth: Arc<Auth>,
 
     /// The Raft state, behind the one mutex.
     pub server: Arc<SharedServer>,

@@ -17,8 +17,9 @@
 //! | `shared/` | the mutex (`server.rs`), the channels, and the other shared state |
 //! | `client/` | a client connection as a state machine without I/O |
 //! | `client_port.rs` | the way of a new connection: accept, TLS handshake, startup gate |
+//! | `auth/`, `users.rs` | passwords, and the replicated users as this server enforces them |
 //! | `apply.rs` | what the applier does with a batch |
-//! | `commands/` | STATUS, INFO, RAFT, BACKUP, FAULT: what needs no log entry |
+//! | `commands/` | STATUS, INFO, RAFT, BACKUP, FAULT, ACL: what is not about keys |
 //! | `disk_monitor/` | disk space reservation, and the response to a full disk |
 //! | `lifecycle/` | recovery before the threads start, and graceful shutdown |
 //! | `fast_path.rs` | shortcuts that let a thread do the next short step itself |
@@ -28,6 +29,7 @@
 //! turns both off. The [architecture](crate::docs::architecture) page lists every thread and lock.
 
 mod apply;
+mod auth;
 mod client;
 mod client_port;
 mod commands;
@@ -40,12 +42,14 @@ mod lifecycle;
 mod shared;
 mod start;
 mod threads;
+mod users;
 
 use std::io;
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+pub use self::auth::reset::request_password_reset;
 pub use self::client::Scripts;
 #[doc(hidden)]
 pub use self::compat::*;
@@ -93,6 +97,7 @@ fn run(config: &Effective, logger: &Logger) -> Result<(), ServeError> {
     let directory = ManuallyDrop::new(recovery::open_directory(config)?);
     // Before recovery, so that a start which cannot listen does not use up an incarnation.
     let (client_listener, peer_listener) = listen::bind(config)?;
+    let addresses = listen::addresses(&client_listener, &peer_listener)?;
     let stop_accepting = client_listener.closer();
 
     let progress = Progress::new("verifying the newest snapshot");
@@ -107,6 +112,7 @@ fn run(config: &Effective, logger: &Logger) -> Result<(), ServeError> {
 
     let node =
         start::start_threads(config, state, storage, peer_listener, budget, tls, shutdown_sender)?;
+    listen::warn_if_unprotected(config, addresses, node.auth.directory.requires_authentication());
     port.open(&node);
 
     match reload::run(&node, &sighups, &shutdown_reasons) {

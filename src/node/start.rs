@@ -1,11 +1,14 @@
 //! Creates the channels and starts the threads.
 
+use std::io;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Sender, bounded};
 use parking_lot::Mutex;
 
+use super::auth::password_file::FirstPassword;
+use super::auth::{Attempt, Auth};
 use super::client::{Clients, MemoryBudget, PollQueue};
 use super::context::Node;
 use super::error::{ServeError, ShutdownReason};
@@ -16,20 +19,24 @@ use super::shared::change_buffer::ChangeBuffer;
 use super::shared::discovery::{Discovery, StartSender};
 use super::shared::founding::Founding;
 use super::shared::links::Links;
-use super::shared::notifier::notifier;
+use super::shared::notifier::{Notifier, notifier};
 use super::shared::peers::{Peers, peer_tls};
 use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
 use super::shared::{Channels, SharedServer, spawn};
+use super::threads::authenticator::Authenticator;
 use super::threads::client_poller::Poller;
 use super::threads::log_writer::LogWriter;
 use super::threads::peer_acceptor::PeerAcceptor;
 use super::threads::peer_sender::PeerSender;
 use super::threads::segment_worker::SegmentWorker;
 use super::threads::snapshotter::Snapshotter;
-use super::threads::{applier, client_memory, discovery, ticker};
+use super::threads::{
+    applier, client_memory, default_password, discovery, password_hasher, ticker,
+};
 use crate::config::Effective;
 use crate::kv::cluster::ClusterVersion;
+use crate::limits::ATTEMPT_QUEUE_MAX;
 use crate::server::StoreStats;
 use crate::storage::disk::Throttle;
 use crate::tls::Credentials;
@@ -49,6 +56,8 @@ pub fn start_threads(
     let (log_writer, log_writer_wakeups) = notifier();
     let (snapshotter, snapshotter_wakeups) = notifier();
     let (memory_monitor, memory_wakeups) = notifier();
+    let (reset_check, sighups) = notifier();
+    let (authenticator, attempts) = bounded(ATTEMPT_QUEUE_MAX);
     let (applier, apply_batches) = bounded(1);
     let (discovery, connected_peers) = bounded(config.members.len());
     let (poller, poll_queue) = create_poller(config)?.unzip();
@@ -58,7 +67,9 @@ pub fn start_threads(
     // The shared state, and what only one thread owns.
     let memory = MemoryBudget::new(options::client_memory_bytes(config), memory_monitor);
     let clients = Clients::new(config.limits.clone(), budget.clients, memory);
-    let node = Arc::new(build_node(config, state, channels.clone(), poll_queue, clients, tls));
+    let auth = Arc::new(create_auth(config, &state, authenticator, reset_check)?);
+    let node =
+        Arc::new(build_node(config, state, channels.clone(), poll_queue, clients, tls, auth));
     let Storage { journal, format, clock, journal_disk, snapshots, snapshot_urgency } = storage;
     let disk_monitor = options::disk_monitor(config, budget.recycled_segments, snapshot_urgency);
     let throttle = Throttle::Considerate(disk_monitor.space_urgency());
@@ -89,6 +100,11 @@ pub fn start_threads(
         PeerAcceptor::new(node, budget.handshakes, discovery).run(peer_listener);
     })?;
     start(&node, "client-memory", move |node| client_memory::run(&node, &memory_wakeups))?;
+    start(&node, "authenticator", move |node| Authenticator::new(node).run(&attempts))?;
+    for number in 1..=password_hasher::count() {
+        start(&node, &format!("password-hasher-{number}"), |node| password_hasher::run(&node))?;
+    }
+    start(&node, "default-password", move |node| default_password::run(&node, &sighups))?;
     if let Some(poller) = poller {
         start(&node, "client-poller", |node| poller.run(&node))?;
     }
@@ -109,6 +125,20 @@ fn create_poller(config: &Effective) -> Result<Option<(Poller, PollQueue)>, Serv
     poller.map_err(|source| ServeError::System { doing: "creating the poller", source })
 }
 
+fn create_auth(
+    config: &Effective,
+    state: &RecoveredState,
+    attempts: Sender<Attempt>,
+    reset_check: Notifier,
+) -> Result<Auth, ServeError> {
+    let recovered = state.server.recovered_users(&state.state_machine);
+    let first_password = FirstPassword::load(config, &recovered.users).map_err(|error| {
+        ServeError::System { doing: "[auth] password_file", source: io::Error::other(error) }
+    })?;
+    let timeout = Duration::from_millis(config.auth.timeout_ms);
+    Ok(Auth::new(recovered, first_password, timeout, attempts, reset_check))
+}
+
 fn build_node(
     config: &Effective,
     state: RecoveredState,
@@ -116,6 +146,7 @@ fn build_node(
     poller: Option<PollQueue>,
     clients: Clients,
     tls: Option<Arc<Credentials>>,
+    auth: Arc<Auth>,
 ) -> Node {
     let RecoveredState { mut server, state_machine, identity, known_peers, founding, snapshot } =
         state;
@@ -146,6 +177,7 @@ fn build_node(
         config: config.clone(),
         started: Instant::now(),
         tls,
+        auth,
         server,
         changes: ChangeBuffer::new(state_machine.applied_index(), config.limits.feed_history_bytes),
         state_machine: Mutex::new(state_machine),

@@ -63,7 +63,8 @@ fn pure_modules_use_no_io_clock_or_random_order() {
 /// reports and log lines.
 #[test]
 fn only_known_files_read_the_wall_clock() {
-    const ALLOWED_IN: [&str; 4] = [
+    const ALLOWED_IN: [&str; 5] = [
+        "src/node/auth/denials.rs",
         "src/node/shared/server.rs",
         "src/node/lifecycle/recovery.rs",
         "src/bench/stats.rs",

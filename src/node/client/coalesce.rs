@@ -27,10 +27,12 @@ impl Unsubmitted {
         }
     }
 
-    /// The request as the gateway takes it.
-    pub fn encode(self) -> Request {
+    /// The request as the gateway takes it. `revision` is that of the user who has authorized it.
+    pub fn encode(self, revision: u64) -> Request {
         match self {
-            Unsubmitted::Write(write) => Request::Write(Command(encoding::encode(&write))),
+            Unsubmitted::Write(write) => {
+                Request::Write(Command(encoding::encode_as(&write, revision)))
+            }
             Unsubmitted::Other(request) => request,
         }
     }

@@ -19,6 +19,7 @@ mod handle;
 pub mod handshake;
 mod memory;
 mod output;
+mod own_requests;
 mod poll_queue;
 mod read_window;
 mod registry;
@@ -26,7 +27,8 @@ mod reply_queue;
 mod scripts;
 mod socket;
 
-pub use self::connection::{Action, Command, Connection, Stall, Submission};
+pub use self::answer::to_reply;
+pub use self::connection::{Action, Command, Connection, Credentials, Stall, Submission, Verdict};
 pub use self::handle::{Client, Flushed, wake_all};
 pub use self::memory::MemoryBudget;
 pub use self::poll_queue::{PollEvent, PollQueue};

@@ -7,15 +7,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::RwLock;
 
+use super::own_requests::OwnRequests;
 use super::{Client, ClientSocket, Connection, MemoryBudget, Scripts};
 use crate::config::Limits;
 use crate::gateway::{Answered, ClientId};
 use crate::limits::CONNECTIONS_FOR_OPERATORS;
+use crate::node::auth::Auth;
 use crate::protocol::{self, Session};
 
 /// All open client connections.
 pub struct Clients {
     open: RwLock<HashMap<ClientId, Arc<Client>>>,
+    own_requests: OwnRequests,
     connections_max: usize,
     limits: Limits,
     memory: Arc<MemoryBudget>,
@@ -29,6 +32,7 @@ impl Clients {
     pub fn new(limits: Limits, connections_max: usize, memory: Arc<MemoryBudget>) -> Clients {
         Clients {
             open: RwLock::default(),
+            own_requests: OwnRequests::default(),
             connections_max,
             limits,
             memory,
@@ -39,18 +43,25 @@ impl Clients {
     }
 
     /// Wraps an accepted socket.
-    pub fn create(&self, socket: ClientSocket, address: SocketAddr) -> Arc<Client> {
+    pub fn create(
+        &self,
+        socket: ClientSocket,
+        address: SocketAddr,
+        auth: &Arc<Auth>,
+    ) -> Arc<Client> {
         let id = ClientId(self.connections_total.fetch_add(1, Ordering::Relaxed) + 1);
         let (limits, scripts) = (protocol_limits(&self.limits), Arc::clone(&self.scripts));
         let session = Session::new(id.0, address.to_string(), limits, scripts);
-        let connection = Connection::new(id, session, &self.limits, &self.memory);
+        let connection = Connection::new(id, session, &self.limits, &self.memory).with_users(auth);
         Arc::new(Client::new(id, address, socket, connection))
     }
 
-    /// Adds a client unless the table is full. The last few places are reserved for this host, so
-    /// that an operator can still connect.
+    /// Adds a client unless the table is full. The last few places are reserved, so that an
+    /// operator can still connect: for this host, or for a client that has yet to show who it is.
     pub fn add(&self, client: &Arc<Client>) -> bool {
-        let reserved = if client.is_local { 0 } else { CONNECTIONS_FOR_OPERATORS };
+        let may_be_operator =
+            client.is_local || client.with_connection(|it| it.is_unauthenticated());
+        let reserved = if may_be_operator { 0 } else { CONNECTIONS_FOR_OPERATORS };
         let mut open = self.open.write();
         let has_capacity = open.len() + reserved < self.connections_max;
         if has_capacity {
@@ -75,7 +86,7 @@ impl Clients {
                     client.complete(consecutive.map(|it| (it.slot, it.answer)));
                     clients.push(client);
                 }
-                None => consecutive.for_each(drop),
+                None => consecutive.for_each(|it| self.own_requests.complete(id, it.answer)),
             }
         }
         clients
@@ -98,6 +109,11 @@ impl Clients {
         let mut clients: Vec<Arc<Client>> = self.open.read().values().cloned().collect();
         clients.sort_by_key(|client| client.id);
         clients
+    }
+
+    /// The server's own requests to its gateway.
+    pub fn own_requests(&self) -> &OwnRequests {
+        &self.own_requests
     }
 
     /// How many connections are open.

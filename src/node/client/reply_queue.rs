@@ -13,6 +13,7 @@ use super::output::Output;
 use super::read_window::ReadWindow;
 use crate::config::Limits;
 use crate::gateway::Slot;
+use crate::protocol::acl::KeyFilter;
 use crate::protocol::wire::Sink;
 use crate::protocol::{CloseReason, Protocol, Reply};
 
@@ -48,6 +49,10 @@ pub struct Place {
     pub is_merged: bool,
     /// The request counts against the [`ReadWindow`].
     pub returns_values: bool,
+    /// The request goes through the log.
+    pub is_write: bool,
+    /// Removes the keys from the reply that the user may not read.
+    pub filter: Option<KeyFilter>,
     /// `None` until the reply is known.
     pub response: Option<Response>,
 }
@@ -55,7 +60,15 @@ pub struct Place {
 impl Place {
     /// The place of a request that is not merged and returns no stored values.
     pub fn new(protocol: Protocol, bytes: usize, response: Option<Response>) -> Place {
-        Place { protocol, bytes, is_merged: false, returns_values: false, response }
+        Place {
+            protocol,
+            bytes,
+            is_merged: false,
+            returns_values: false,
+            is_write: false,
+            filter: None,
+            response,
+        }
     }
 }
 
@@ -111,10 +124,13 @@ impl ReplyQueue {
     /// Fills the place in `slot` and those merged into it. Merged requests get one element of a
     /// list each, or else all the same reply.
     pub fn complete(&mut self, slot: Slot, reply: Reply) {
-        let offset = slot.0.checked_sub(self.first_slot).and_then(|it| usize::try_from(it).ok());
-        let offset = offset.expect("a request is answered only once");
+        let offset = self.offset(slot);
         let mut places = self.places.range_mut(offset..);
         let first = places.next().expect("a request has its place before it is submitted");
+        let reply = match &first.filter {
+            Some(filter) => filter.apply(reply),
+            None => reply,
+        };
         let mut merged = places.take_while(|place| place.is_merged).peekable();
         match reply {
             Reply::List(replies) if merged.peek().is_some() => {
@@ -128,6 +144,27 @@ impl ReplyQueue {
             }
         }
         self.answered(offset);
+    }
+
+    fn offset(&self, slot: Slot) -> usize {
+        let offset = slot.0.checked_sub(self.first_slot).and_then(|it| usize::try_from(it).ok());
+        offset.expect("a request is answered only once")
+    }
+
+    /// Changes how the reply to this unanswered request will be encoded.
+    pub fn set_protocol(&mut self, slot: Slot, protocol: Protocol) {
+        let offset = self.offset(slot);
+        self.places[offset].protocol = protocol;
+    }
+
+    /// Whether this unanswered request is a write.
+    pub fn is_write(&self, slot: Slot) -> bool {
+        self.places[self.offset(slot)].is_write
+    }
+
+    /// Whether a write follows this unanswered request.
+    pub fn has_write_after(&self, slot: Slot) -> bool {
+        self.places.range(self.offset(slot) + 1..).any(|place| place.is_write)
     }
 
     /// The place at `offset` and those merged into it have got their responses.

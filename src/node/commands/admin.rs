@@ -1,22 +1,18 @@
 //! Admin commands: RAFT, BACKUP and FAULT.
 //!
-//! A RAFT command only starts an operation; STATUS shows its progress. There is no authentication,
-//! so all of these are accepted only from the server's own host.
+//! A RAFT command only starts an operation; STATUS shows its progress.
 
 use super::fault;
 use crate::config::Member;
 use crate::node::client::Client;
 use crate::node::context::Node;
-use crate::protocol::{AdminCommand, InvalidRequest, Refused, Reply};
+use crate::protocol::{AdminCommand, Refused, Reply};
 use crate::raft;
 use crate::raft::types::ServerId;
 use crate::server::Server;
 
 /// Executes an admin command.
 pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
-    if !client.is_local {
-        return Reply::from(InvalidRequest::NotPermitted);
-    }
     match *command {
         AdminCommand::Transfer { to } => transfer(node, to.map(ServerId)),
         AdminCommand::StepDown => {

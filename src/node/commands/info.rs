@@ -90,6 +90,7 @@ fn server_section(node: &Node) -> Vec<String> {
         // A new run id tells clients that their cached scripts are gone.
         format!("run_id:{:040x}", node.peers.identity().run_id),
         format!("tcp_port:{port}"),
+        format!("auth_required:{}", u8::from(node.auth.directory.requires_authentication())),
         // The cluster's time and not the host's, because that decides what has expired.
         format!("server_time_usec:{}", time_of_day_ms * 1000),
         format!("uptime_in_seconds:{uptime_s}"),

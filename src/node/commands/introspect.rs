@@ -105,6 +105,9 @@ fn settings(node: &Node, patterns: &[Bytes]) -> Reply {
 }
 
 fn client_line(client: &Client) -> String {
-    let name = client.with_connection(|connection| connection.name().escape_ascii().to_string());
-    format!("id={} addr={} name={name}", client.id.0, client.address)
+    client.with_connection(|connection| {
+        let user = connection.user().map(|user| format!(" user={}", user.escape_ascii()));
+        let (user, name) = (user.unwrap_or_default(), connection.name().escape_ascii());
+        format!("id={} addr={}{user} name={name}", client.id.0, client.address)
+    })
 }

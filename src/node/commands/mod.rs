@@ -1,5 +1,6 @@
-//! Commands that a server answers by itself. None of them goes through the gateway or the log.
+//! Commands that a server answers by itself. Only ACL makes requests to the gateway.
 
+mod acl;
 mod admin;
 pub mod fault;
 mod info;
@@ -9,21 +10,31 @@ mod status;
 use super::client::{Client, Command};
 use super::context::Node;
 use crate::limits::{FEED_AHEAD_ENTRIES_MAX, TICK_MS};
-use crate::protocol::{AdminCommand, Introspection, Reply};
+use crate::protocol::acl::AclCommand;
+use crate::protocol::{AdminCommand, Introspection, InvalidRequest, Reply};
 use crate::server::Unhealthy;
 
 /// Whether the command can take long, and so must not run on a thread that serves other clients.
 pub fn may_block(command: &Command) -> bool {
+    use AclCommand::{GeneratePassword, Log, ResetLog};
     use AdminCommand::{Add, BackupBegin, BackupRead, Fault};
-    matches!(
-        command,
+    match command {
+        Command::Acl(command) => {
+            !matches!(command, GeneratePassword { .. } | Log { .. } | ResetLog)
+        }
         Command::Introspect(Introspection::ClientList)
-            | Command::Admin(Add { .. } | BackupBegin { .. } | BackupRead { .. } | Fault { .. })
-    )
+        | Command::Admin(Add { .. } | BackupBegin { .. } | BackupRead { .. } | Fault { .. }) => {
+            true
+        }
+        _ => false,
+    }
 }
 
 /// Executes a command for `client`.
 pub fn execute(node: &Node, client: &Client, command: &Command) -> Reply {
+    if let Err(refusal) = check_administrator(client, command) {
+        return refusal;
+    }
     match command {
         Command::Introspect(query) => {
             let (reply, bytes_max) =
@@ -31,10 +42,29 @@ pub fn execute(node: &Node, client: &Client, command: &Command) -> Reply {
             if reply.bytes() > bytes_max { Reply::reply_too_big(bytes_max) } else { reply }
         }
         Command::Admin(command) => admin::execute(node, client, command),
+        Command::Acl(command) => acl::execute(node, client, command),
         Command::Subscribe { prefix, from, progress_ms } => {
             subscribe(node, client, prefix, *from, *progress_ms)
         }
     }
+}
+
+/// The session has checked the user's right. Without authentication that proves nothing, so the
+/// client must then be on the server's own host.
+fn check_administrator(client: &Client, command: &Command) -> Result<(), Reply> {
+    let is_admin = match command {
+        Command::Admin(_) => true,
+        Command::Acl(command) => command.is_admin(),
+        Command::Introspect(_) | Command::Subscribe { .. } => false,
+    };
+    if !is_admin {
+        return Ok(());
+    }
+    client.with_connection(|connection| {
+        connection.authorized_revision()?; // authentication may have come on since the check
+        let is_permitted = connection.is_identified() || client.is_local;
+        if is_permitted { Ok(()) } else { Err(InvalidRequest::NotPermitted.into()) }
+    })
 }
 
 /// FEED: replies with the first index that the feed covers.

@@ -22,6 +22,7 @@ pub fn status_lines(node: &Node) -> Vec<String> {
         node.server.read(|server| (report(server, cluster, connections), details(server)));
     let members = node.peers.members().into_iter().chain([node.config.member().clone()]);
     details.client_addresses = members.map(|member| (member.id, member.client)).collect();
+    details.authentication = node.auth.directory.requires_authentication();
     if node.config.tls.is_some() {
         let link = |id| node.links.get(ServerId(id)).map_or("down", |it| it.encryption.describe());
         details.peer_links =

@@ -1,8 +1,8 @@
 //! Binds the client and peer ports, and warns about addresses that are probably a mistake.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
-use crate::config::Effective;
+use crate::config::{Effective, TlsMode};
 use crate::node::error::ServeError;
 use crate::transport::listener::Listener;
 
@@ -15,20 +15,63 @@ pub fn bind(config: &Effective) -> Result<(Listener, Listener), ServeError> {
     Ok((clients, peers))
 }
 
+/// The addresses that the two listeners are bound to.
+pub fn addresses(clients: &Listener, peers: &Listener) -> Result<[SocketAddr; 2], ServeError> {
+    Ok([address(clients)?, address(peers)?])
+}
+
+/// Warns about each port that other hosts can reach, unless it is protected. Whether clients need
+/// a password is known only after recovery.
+pub fn warn_if_unprotected(config: &Effective, addresses: [SocketAddr; 2], needs_password: bool) {
+    let has_certificates = config.tls.as_ref().is_some_and(|tls| tls.client_certificates);
+    let exposures = [
+        client_exposure(config.client_tls(), needs_password || has_certificates),
+        peer_exposure(config.peer_tls()),
+    ];
+    for (address, exposure) in addresses.into_iter().zip(exposures) {
+        if let Some(exposure) = exposure.filter(|_| !address.ip().is_loopback()) {
+            log::warn!("{address} can be reached from other hosts and {exposure}");
+        }
+    }
+}
+
+fn client_exposure(tls: TlsMode, is_authenticated: bool) -> Option<&'static str> {
+    match (tls == TlsMode::Required, is_authenticated) {
+        (true, true) => None,
+        (true, false) => Some(
+            "there is no authentication: set [auth] password_file, or use a firewall to admit only \
+             hosts that may read and write everything",
+        ),
+        (false, true) => Some(
+            "clients can connect without TLS, which shows their passwords and data to the network: \
+             set [tls] clients = \"required\"",
+        ),
+        (false, false) => Some(
+            "there is no authentication: set [auth] password_file and [tls] clients = \"required\", \
+             or use a firewall to admit only hosts that may read and write everything",
+        ),
+    }
+}
+
+fn peer_exposure(tls: TlsMode) -> Option<&'static str> {
+    (tls != TlsMode::Required).then_some(
+        "there is no authentication of servers, so whoever connects can read and write everything: \
+         set [tls] peers = \"required\", or use a firewall",
+    )
+}
+
+fn address(listener: &Listener) -> Result<SocketAddr, ServeError> {
+    let address = listener.local_address();
+    address.map_err(|source| ServeError::System { doing: "reading the listen address", source })
+}
+
 fn log_address(kind: &str, configured: &str, listener: &Listener) -> Result<(), ServeError> {
-    let address = listener
-        .local_address()
-        .map_err(|source| ServeError::System { doing: "reading the listen address", source })?;
+    let address = address(listener)?;
     log::info!("listening for {kind}s address={address}");
     let (ip, port) = (address.ip(), address.port());
     let host = configured.rsplit_once(':').map_or(configured, |(host, _)| host);
     let is_literal = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-    if !ip.is_loopback() {
-        log::warn!(
-            "{address} can be reached from other hosts and there is no authentication: use a \
-             firewall to admit only hosts that may read and write everything"
-        );
-    } else if !is_literal && !host.to_ascii_lowercase().contains("localhost") {
+    if ip.is_loopback() && !is_literal && !host.to_ascii_lowercase().contains("localhost") {
         // Many systems resolve their own host name to a loopback address.
         let any = if ip.is_ipv6() { "[::]" } else { "0.0.0.0" };
         log::warn!(

@@ -54,6 +54,7 @@ pub fn run(
 
 /// Open connections are not affected.
 fn reload(node: &Arc<Node>) {
+    node.auth.reset_check.notify();
     if let Some(credentials) = &node.tls {
         match credentials.reload() {
             Ok(()) => describe("certificates reloaded", credentials),

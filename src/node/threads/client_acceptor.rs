@@ -2,16 +2,20 @@
 
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::Arc;
-use std::time::Instant;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use super::{client_driver, client_reader};
-use crate::node::client::ClientSocket;
+use crate::node::client::{Client, ClientSocket};
 use crate::node::context::Node;
 use crate::transport::listener::{Accepted, Listener};
 use crate::transport::socket::prepare_for_client;
 
 /// The exact text of Redis. Clients compare all of it to decide whether to retry.
 const REFUSAL: &[u8] = b"-ERR max number of clients reached\r\n";
+
+/// How long a new connection waits for the driver of an evicted one to release its descriptor.
+const EVICTION_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The body of the thread. It runs from before recovery until the listener is closed.
 pub fn run(mut listener: Listener, on_connection: impl Fn(TcpStream, SocketAddr)) {
@@ -29,8 +33,8 @@ pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
     if let Err(error) = prepare_for_client(socket.tcp()) {
         return log::debug!("client {address} has already disconnected: {error}");
     }
-    let client = node.clients.create(socket, address);
-    let refusal = if !node.clients.add(&client) {
+    let client = node.clients.create(socket, address, &node.auth);
+    let refusal = if !node.clients.add(&client) && !replace_unauthenticated(node, &client) {
         "limits.connections is reached"
     } else if let Some(poller) = client_driver::poller_if_busy(node) {
         return client.use_polling_driver(poller);
@@ -44,6 +48,26 @@ pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
         log::warn!("refusing client {address} times={times}: too many connections; {refusal}");
     }
     refuse(&client.socket);
+}
+
+/// Gives `client` the place of the oldest connection that has not authenticated, so that such
+/// connections cannot keep users out.
+fn replace_unauthenticated(node: &Node, client: &Arc<Client>) -> bool {
+    let oldest = node.auth.unauthenticated.oldest().and_then(|id| node.clients.get(id));
+    let Some(oldest) = oldest else { return false };
+    let start = Instant::now();
+    if let Some(times) = node.client_warnings.count("evicted before authentication", start) {
+        log::warn!(
+            "closing client {} times={times}: it has not authenticated, and limits.connections is \
+             reached",
+            oldest.address
+        );
+    }
+    oldest.abort();
+    while node.clients.get(oldest.id).is_some() && start.elapsed() < EVICTION_TIMEOUT {
+        thread::sleep(Duration::from_micros(100));
+    }
+    node.clients.add(client)
 }
 
 /// These are the first few bytes, so the socket takes them all unless the client is gone.

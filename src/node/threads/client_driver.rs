@@ -6,7 +6,9 @@ use std::net::Shutdown;
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::node::client::{Action, Client, Command, PollQueue, Submission};
+use crate::node::auth::Attempt;
+use crate::node::auth::password::Digest;
+use crate::node::client::{Action, Client, Command, Credentials, PollQueue, Submission, Verdict};
 use crate::node::context::Node;
 use crate::node::{commands, fast_path};
 use crate::protocol::Reply;
@@ -33,10 +35,12 @@ pub fn poller_if_busy(node: &Node) -> Option<&Arc<PollQueue>> {
     node.poller.as_ref().filter(|_| node.clients.count() > BLOCKING_CONNECTIONS_MAX)
 }
 
-/// A limit on the size of the next read from this client, while memory is scarce.
+/// A limit on the size of the next read from this client, while memory is scarce or the client
+/// has not authenticated.
 pub fn read_bytes_max(node: &Node, client: &Client) -> Option<usize> {
-    let is_scarce = node.clients.memory().is_scarce(); // saves locking the connection
-    is_scarce.then(|| client.with_connection(|connection| connection.read_bytes_max()))?
+    // Saves locking the connection.
+    let may_be_limited = node.clients.memory().is_scarce() || node.auth.unauthenticated.count() > 0;
+    may_be_limited.then(|| client.with_connection(|connection| connection.read_bytes_max()))?
 }
 
 /// Advances the connection with the `received` bytes, and collects its requests for [`submit`].
@@ -66,6 +70,7 @@ pub fn advance(
         Action::Close => return Next::Close,
         Action::Continue => {}
         Action::Execute(command) => execute(node, client, *command),
+        Action::Authenticate(credentials) => authenticate(node, client, *credentials, now),
         Action::EndPipeline => node.server.update(|server| server.end_pipeline(client.id)),
         Action::ShutDownOutput => client.socket.shut_down(Shutdown::Write),
     }
@@ -89,6 +94,22 @@ fn execute(node: &Arc<Node>, client: &Arc<Client>, command: Command) {
     if !is_started {
         let reply = Reply::busy("the system allows no more threads");
         client.with_connection(|connection| connection.complete_command(reply));
+    }
+}
+
+/// Passes an AUTH to the authenticator.
+fn authenticate(node: &Node, client: &Client, credentials: Credentials, now: Instant) {
+    let attempt = Attempt {
+        client: client.id,
+        address: client.address,
+        user: credentials.user,
+        password: Digest::of(credentials.password.as_bytes()),
+        is_retry: client.with_connection(|connection| connection.has_failed_attempt()),
+        received: now,
+    };
+    if node.auth.attempts.try_send(attempt).is_err() {
+        let verdict = Verdict::Refused(Reply::busy("too many clients are authenticating"));
+        client.with_connection(|connection| connection.complete_authentication(verdict, now));
     }
 }
 

@@ -2,6 +2,7 @@
 //! page has a table of them.
 
 pub mod applier;
+pub mod authenticator;
 pub mod client_acceptor;
 mod client_driver;
 pub mod client_handshaker;
@@ -9,8 +10,10 @@ pub mod client_memory;
 pub mod client_poller;
 mod client_reader;
 mod client_writer;
+pub mod default_password;
 pub mod discovery;
 pub mod log_writer;
+pub mod password_hasher;
 pub mod peer_acceptor;
 mod peer_receiver;
 pub mod peer_sender;

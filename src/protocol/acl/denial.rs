@@ -92,6 +92,12 @@ impl Denial {
         Denial { event: Event { reason, context, object, user: cut(user) }, client_info }
     }
 
+    /// Hides the name of a user who does not exist, because it may be a mistyped password.
+    pub(crate) fn without_user(mut self) -> Denial {
+        self.event.user = "(unknown)".into();
+        self
+    }
+
     /// `auth`, `command` or `key`.
     pub fn reason(&self) -> &'static str {
         self.event.reason

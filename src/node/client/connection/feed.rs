@@ -7,15 +7,17 @@ use std::collections::VecDeque;
 
 use super::{Connection, Phase};
 use crate::gateway::Slot;
+use crate::kv::command::Bytes;
 use crate::node::client::reply_queue::{Place, Response};
 use crate::node::shared::change_buffer::{Gone, Page};
-use crate::protocol::{Protocol, Reply};
+use crate::protocol::{InvalidRequest, Protocol, Reply};
 
 /// No further changes are pulled while more output than this is unsent.
 const UNSENT_BYTES_MAX: usize = 256 * 1024;
 
 /// A connection's subscription.
 pub(super) struct Feed {
+    prefix: Bytes,
     protocol: Protocol,
     /// The slot after the FEED request. Changes are sent only after that request's reply.
     start_slot: Slot,
@@ -32,8 +34,9 @@ pub(super) struct Feed {
 }
 
 impl Feed {
-    pub(super) fn new(protocol: Protocol, request_slot: Slot) -> Feed {
+    pub(super) fn new(prefix: Bytes, protocol: Protocol, request_slot: Slot) -> Feed {
         Feed {
+            prefix,
             protocol,
             start_slot: Slot(request_slot.0 + 1),
             has_changes: true,
@@ -133,10 +136,25 @@ impl Connection {
         feed.has_changes = true;
     }
 
-    /// The error follows all pending replies, so that the client does not take it for one of them.
+    /// Ends a feed that the user has no right to any more.
+    pub(super) fn check_feed(&mut self) {
+        let Some(feed) = self.feed.as_ref().filter(|feed| feed.end.is_none()) else { return };
+        let checked = match self.session.rights() {
+            Some(rights) => rights.check_feed(&feed.prefix),
+            None => Err(InvalidRequest::not_authenticated().into()),
+        };
+        if let Err(error) = checked {
+            self.end_feed_with(error);
+        }
+    }
+
     fn end_feed(&mut self, what_happened: String) {
+        self.end_feed_with(Reply::err(format!("this FEED {what_happened}")));
+    }
+
+    /// The error follows all pending replies, so that the client does not take it for one of them.
+    fn end_feed_with(&mut self, error: Reply) {
         let Some(feed) = &mut self.feed else { return };
-        let error = Reply::err(format!("this FEED {what_happened}"));
         for (slot, _) in feed.held_replies.drain(..) {
             self.replies.complete(slot, error.clone());
         }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use super::{Connection, Phase};
 use crate::config::Limits;
 use crate::gateway::ClientId;
+use crate::limits::UNAUTHENTICATED_READ_BYTES_MAX;
 use crate::node::client::estimate::Estimator;
 use crate::node::client::memory::{Account, MemoryBudget};
 use crate::protocol::{Incoming, Reply};
@@ -137,6 +138,14 @@ impl Connection {
         Next::Request(incoming)
     }
 
+    /// Refuses the parsed request that waits for memory, if there is one.
+    pub(super) fn refuse_paused_request(&mut self, refusal: Reply) {
+        if let Some(mut paused) = self.memory.paused.take() {
+            self.refuse_step(&mut paused.0.step, refusal);
+            self.memory.paused = Some(paused);
+        }
+    }
+
     fn admit_next(&mut self) -> Next {
         let (mut incoming, estimate) = match self.memory.paused.take() {
             Some(paused) => *paused,
@@ -249,8 +258,11 @@ impl Connection {
         self.memory.account.grant()
     }
 
-    /// A limit on the size of the next read, if the budget requires one.
+    /// A limit on the size of the next read, if the budget or the lack of a user requires one.
     pub fn read_bytes_max(&self) -> Option<usize> {
+        if self.is_unauthenticated() {
+            return Some(UNAUTHENTICATED_READ_BYTES_MAX);
+        }
         let Memory { account, is_finishing, .. } = &self.memory;
         let is_reserved = *is_finishing && account.reserved_bytes() > 0;
         (!is_reserved && account.budget().is_scarce()).then_some(SCARCE_READ_BYTES)

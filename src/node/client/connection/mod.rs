@@ -12,7 +12,9 @@
 //! Open ──▶ Draining ──▶ Lingering ──▶ Closed        (an I/O error leads straight to Closed)
 //! ```
 
+mod access;
 mod feed;
+mod login;
 mod memory;
 mod parse;
 mod pipeline;
@@ -23,7 +25,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use self::access::Access;
 use self::feed::Feed;
+pub use self::login::Verdict;
 use self::memory::Memory;
 pub use self::memory::Stall;
 use self::pipeline::Pipeline;
@@ -34,6 +38,7 @@ use crate::config::Limits;
 use crate::gateway::{self, Answer, ClientId, Slot};
 use crate::kv::DeferredQuery;
 use crate::kv::command::{Bytes, Outcome};
+use crate::protocol::acl::{AclCommand, Secret};
 use crate::protocol::{AdminCommand, Introspection, Protocol, Reply, Session};
 
 /// After its last reply the server reads and discards further input for a while. Closing a socket
@@ -55,6 +60,8 @@ pub enum Action {
     Wait,
     /// Execute this command and pass its reply to `complete_command`.
     Execute(Box<Command>),
+    /// Have this password checked, and pass the verdict to `complete_authentication`.
+    Authenticate(Box<Credentials>),
     /// Tell the gateway that a refused pipeline has ended, then continue.
     EndPipeline,
     /// Shut down the sending side of the socket, then continue.
@@ -63,13 +70,24 @@ pub enum Action {
     Close,
 }
 
-/// A request that this server answers by itself, without the gateway.
+/// The arguments of an AUTH.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Credentials {
+    /// The name of the user, who may not exist.
+    pub user: Bytes,
+    /// The password.
+    pub password: Secret,
+}
+
+/// A request that the driver executes, in place of the gateway.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Command {
     /// STATUS, INFO and the like.
     Introspect(Introspection),
     /// RAFT, BACKUP or FAULT.
     Admin(AdminCommand),
+    /// A subcommand of ACL.
+    Acl(AclCommand),
     /// The start of a FEED.
     Subscribe { prefix: Bytes, from: Option<u64>, progress_ms: Option<u64> },
 }
@@ -78,6 +96,7 @@ pub enum Command {
 pub struct Connection {
     id: ClientId,
     session: Session,
+    access: Access,
     replies: ReplyQueue,
     memory: Memory,
     phase: Phase,
@@ -123,6 +142,10 @@ enum Blocked {
     EarlierReplies(Slot, Box<Command>),
     /// The command is being executed.
     Command(Slot),
+    /// The earlier requests must be answered before the user changes.
+    BeforeAuthentication(Slot, Box<Credentials>),
+    /// The password is being checked.
+    Authentication(Slot),
 }
 
 impl Connection {
@@ -136,6 +159,7 @@ impl Connection {
         Connection {
             id,
             session,
+            access: Access::default(),
             replies: ReplyQueue::new(limits, budget),
             memory: Memory::new(budget, id, limits),
             phase: Phase::Open,
@@ -162,6 +186,7 @@ impl Connection {
         now: Instant,
         requests: &mut Vec<Submission>,
     ) -> Action {
+        self.follow_users();
         let is_in_use = self.has_work_in_progress();
         self.memory.count_transfer(received.len());
         let action = match &mut self.phase {
@@ -213,6 +238,7 @@ impl Connection {
     /// The socket has failed. All replies are dropped.
     pub fn abort(&mut self) {
         self.phase = Phase::Closed;
+        self.access.registration = None;
         self.replies.discard();
         self.long_queries = VecDeque::new();
     }
@@ -236,6 +262,7 @@ impl Connection {
         if self.is_closed() {
             return;
         }
+        let answer = self.check_answer(slot, answer);
         self.settle_exec(slot, &answer);
         let mut watched = None;
         match answer {
@@ -268,6 +295,7 @@ impl Connection {
             self.session.cancel_feed();
         }
         self.reply(slot, reply);
+        self.end_user_change();
     }
 
     fn reply(&mut self, slot: Slot, reply: Reply) {

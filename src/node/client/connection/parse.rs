@@ -5,14 +5,14 @@ use std::time::Instant;
 
 use super::feed::Feed;
 use super::memory::Next;
-use super::{Action, Blocked, Command, Connection, Phase, Submission};
+use super::{Action, Blocked, Command, Connection, Credentials, Phase, Submission};
 use crate::gateway::{Request, Slot};
 use crate::kv::command::Query;
 use crate::limits::TICK_MS;
 use crate::node::client::coalesce::Unsubmitted;
 use crate::node::client::read_window::returns_values;
 use crate::node::client::reply_queue::{Place, Response};
-use crate::protocol::{ClientRequest, Incoming, Reply, Step};
+use crate::protocol::{ClientRequest, Incoming, Protocol, Reply, Step};
 use crate::raft::types::Index;
 
 /// Bytes of immediate replies (PING, HELP, errors) built in one `advance`. Bounds how long one
@@ -105,7 +105,12 @@ impl Connection {
             };
             self.complete_command(refusal);
             Some(Action::Continue)
-        } else if self.blocked.is_some() || !self.replies.has_capacity() {
+        } else if self.blocked.is_some() {
+            Some(self.begin_authentication().unwrap_or(Action::Wait))
+        } else if !self.adopt_revision()
+            || !self.replies.has_capacity()
+            || self.has_too_many_unread_replies()
+        {
             Some(Action::Wait)
         } else {
             (turn.reply_bytes > TURN_BYTES_MAX).then_some(Action::Continue)
@@ -124,14 +129,16 @@ impl Connection {
     }
 
     fn route(&mut self, incoming: Incoming, turn: &mut Turn<'_>) {
-        let Incoming { step, protocol, bytes, .. } = incoming;
+        let Incoming { step, protocol, bytes, filter } = incoming;
         let place = Place::new(protocol, bytes, None);
         self.requests_parsed += 1;
+        self.report_denial();
+        self.count_unauthenticated_request();
         match step {
             Step::Execute(request) => match self.refuse_request(&request) {
                 Some(refusal) => self.respond(Response::Reply(refusal), place, turn),
                 None => {
-                    let place = Place { returns_values: returns_values(&request), ..place };
+                    let place = Place { returns_values: returns_values(&request), filter, ..place };
                     self.route_request(request, place, turn);
                 }
             },
@@ -147,8 +154,13 @@ impl Connection {
         use Unsubmitted::Other;
         match request {
             ClientRequest::Write(write) => {
+                if self.needs_confirming_read() {
+                    let silent = Place::new(Protocol::Silence, 0, None);
+                    self.submit_last(turn);
+                    self.submit(Other(Request::Read(Query::AppliedIndex)), silent, turn);
+                }
                 self.pipeline.observe_write(self.replies.next_slot(), &write);
-                self.submit(Unsubmitted::Write(write), place, turn);
+                self.submit(Unsubmitted::Write(write), Place { is_write: true, ..place }, turn);
             }
             ClientRequest::Read(query) => {
                 self.submit(Other(Request::Read(query)), place, turn);
@@ -165,18 +177,17 @@ impl Connection {
                 self.submit(Other(Request::Wait { index, ticks }), place, turn);
             }
             ClientRequest::Feed { prefix, from, progress_ms } => {
-                let protocol = place.protocol;
-                let slot = self.schedule(Command::Subscribe { prefix, from, progress_ms }, place);
-                self.feed = Some(Feed::new(protocol, slot));
+                let slot = self.replies.next_slot();
+                self.feed = Some(Feed::new(prefix.clone(), place.protocol, slot));
+                self.schedule(Command::Subscribe { prefix, from, progress_ms }, place);
             }
-            ClientRequest::Introspect(query) => {
-                self.schedule(Command::Introspect(query), place);
-            }
-            ClientRequest::Admin(command) => {
-                self.schedule(Command::Admin(command), place);
-            }
-            ClientRequest::Authenticate { .. } | ClientRequest::Acl(_) => {
-                self.respond(Response::Reply(Reply::err("this server has no users")), place, turn);
+            ClientRequest::Introspect(query) => self.schedule(Command::Introspect(query), place),
+            ClientRequest::Admin(command) => self.schedule(Command::Admin(command), place),
+            ClientRequest::Acl(command) => self.schedule(Command::Acl(command), place),
+            ClientRequest::Authenticate { user, password } => {
+                let (slot, credentials) =
+                    (self.replies.push(place), Credentials { user, password });
+                self.blocked = Some(Blocked::BeforeAuthentication(slot, Box::new(credentials)));
             }
             ClientRequest::Quit => self.respond(Response::Reply(Reply::Ok), place, turn),
         }
@@ -206,14 +217,14 @@ impl Connection {
 
     fn submit_last(&self, turn: &mut Turn<'_>) {
         if let Some((slot, request)) = turn.last.take() {
-            turn.requests.push((self.id, slot, request.encode()));
+            let revision = self.access.revision.expect("only a user's request is submitted");
+            turn.requests.push((self.id, slot, request.encode(revision)));
         }
     }
 
     /// A request for the driver.
-    fn schedule(&mut self, command: Command, place: Place) -> Slot {
+    fn schedule(&mut self, command: Command, place: Place) {
         let slot = self.replies.push(place);
         self.blocked = Some(Blocked::EarlierReplies(slot, Box::new(command)));
-        slot
     }
 }

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use super::{Action, Command, Connection, Phase};
 use crate::gateway::{Answer, Slot};
 use crate::kv::command::{Watch, Write};
+use crate::kv::users::UsersError;
 use crate::limits::{REFUSED_PIPELINE_MS_MAX, REFUSED_PIPELINE_PAUSE_MS};
 use crate::protocol::{ClientRequest, Error, Refused, Reply, Step};
 use crate::server::Exclusion;
@@ -93,7 +94,7 @@ impl Connection {
     pub(super) fn refuse_request(&mut self, request: &ClientRequest) -> Option<Reply> {
         let refusal = match &self.pipeline.refusal {
             Some(refusal) => Reply::from(refusal.clone()),
-            None if matches!(request, ClientRequest::Admin(_)) => return None,
+            None if is_served_while_excluded(request) => return None,
             None => self.session.exclusion_reply()?,
         };
         match request {
@@ -119,14 +120,21 @@ impl Connection {
 
     /// The reply to a command that was parsed before the refusal of its pipeline was known.
     pub(super) fn refuse_command(&self, command: &Command) -> Option<Reply> {
-        let refusal = self.pipeline.refusal.as_ref()?;
-        (!matches!(command, Command::Introspect(_))).then(|| Reply::from(refusal.clone()))
+        let refusal =
+            self.pipeline_refusal().filter(|_| !matches!(command, Command::Introspect(_)));
+        refusal.or_else(|| self.authorized_revision().err())
+    }
+
+    /// The reply to the rest of a refused pipeline. That includes AUTH, or the retry would run the
+    /// requests before it as the new user.
+    pub(super) fn pipeline_refusal(&self) -> Option<Reply> {
+        self.pipeline.refusal.clone().map(Reply::from)
     }
 
     /// Gives a refused EXEC's watches back to the session.
     pub(super) fn settle_exec(&mut self, slot: Slot, answer: &Answer) {
         if let Some((_, watches)) = self.pipeline.guarded_exec.take_if(|(exec, _)| *exec == slot)
-            && matches!(answer, Answer::Refused(refusal) if refusal.invites_retry())
+            && invites_retry(answer)
         {
             self.session.restore_watches(watches);
         }
@@ -181,4 +189,18 @@ impl Connection {
     pub fn may_be_refused(&self) -> bool {
         self.replies.awaits_answer() || self.pipeline.is_withholding
     }
+}
+
+fn invites_retry(answer: &Answer) -> bool {
+    match answer {
+        Answer::Refused(refusal) => refusal.invites_retry(),
+        Answer::Done(outcome) => UsersError::of(outcome) == Some(UsersError::Revoked),
+        Answer::Unknown => false,
+    }
+}
+
+/// An operator must be able to log in and look at such a server.
+fn is_served_while_excluded(request: &ClientRequest) -> bool {
+    use ClientRequest::{Acl, Admin, Authenticate};
+    matches!(request, Admin(_) | Authenticate { .. } | Acl(_))
 }

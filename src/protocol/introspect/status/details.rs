@@ -27,6 +27,9 @@ pub struct StatusDetails {
     /// not, or `down`. Empty if this server has no `[tls]` section.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub peer_links: BTreeMap<u32, String>,
+    /// Whether clients must authenticate. It is left out if they need not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub authentication: bool,
 }
 
 impl Default for StatusDetails {
@@ -38,6 +41,7 @@ impl Default for StatusDetails {
             health: None,
             client_addresses: BTreeMap::new(),
             peer_links: BTreeMap::new(),
+            authentication: false,
         }
     }
 }
@@ -54,6 +58,7 @@ impl StatusDetails {
             lines.push(format!("upgrade_waits_for: {}", servers.join(" ")));
         }
         lines.extend(self.health.iter().map(|health| format!("health: {health}")));
+        lines.extend(self.authentication.then(|| "authentication: on".to_owned()));
         let maps = [("client_addresses", &self.client_addresses), ("peer_links", &self.peer_links)];
         for (key, map) in maps.into_iter().filter(|(_, map)| !map.is_empty()) {
             let pairs: Vec<String> = map.iter().map(|(id, text)| format!("{id}={text}")).collect();
@@ -79,6 +84,7 @@ impl StatusDetails {
             health: fields.text("health").ok().map(str::to_owned),
             client_addresses: fields.or("client_addresses", BTreeMap::new(), pairs)?,
             peer_links: fields.or("peer_links", BTreeMap::new(), pairs)?,
+            authentication: fields.text("authentication").is_ok_and(|text| text == "on"),
         })
     }
 }
@@ -94,6 +100,7 @@ mod tests {
         (details.cluster_version_max, details.upgrade_waits_for) = (2, vec![2, 3]);
         details.health = Some("cut-off".to_owned());
         details.client_addresses = [(1, "a:1".to_owned()), (2, "[::1]:2".to_owned())].into();
+        details.authentication = true;
         details.peer_links = [(2, "tls".to_owned()), (3, "plain".to_owned())].into();
         assert_eq!(StatusDetails::parse_lines(&details.to_lines()), Ok(details));
     }

@@ -1,0 +1,48 @@
+//! `[auth] password_file`: the first password of the user `default`.
+//!
+//! The file matters only until the cluster has stored a password. From then on the replicated users
+//! decide, and a file that is missing or different does not keep a server from starting.
+
+use super::password::{self, Digest, Parameters};
+use crate::config::{self, ConfigError, Effective};
+use crate::kv::users::{PasswordHash, Users};
+
+/// What a server has made of its password file.
+#[derive(Clone, Copy)]
+pub enum FirstPassword {
+    /// No file is configured.
+    None,
+    /// The password in the file.
+    Read { password: Digest, hash: PasswordHash },
+    /// The file cannot be read, and the recovered log has a password.
+    Unreadable,
+}
+
+impl FirstPassword {
+    /// Reads the file and computes the slow hash. `users` are those of the recovered log.
+    pub fn load(config: &Effective, users: &Users) -> Result<FirstPassword, ConfigError> {
+        let Some(file) = &config.auth.password_file else { return Ok(FirstPassword::None) };
+        match config::read_password(file) {
+            Ok(password) => {
+                let password = Digest::of(password.as_bytes());
+                let hash = Parameters::for_user(Some(users.default_user())).hash(&password);
+                Ok(FirstPassword::Read { password, hash })
+            }
+            Err(error) if users.was_ever_protected() => {
+                log::info!("[auth] password_file is ignored, the cluster has its users: {error}");
+                Ok(FirstPassword::Unreadable)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The hash that is in force while the replicated users have never had a password. That can be
+    /// so even without a readable file, if the recovered entry turns out not to be committed.
+    pub fn hash_in_force(&self) -> Option<PasswordHash> {
+        match self {
+            FirstPassword::None => None,
+            FirstPassword::Read { hash, .. } => Some(*hash),
+            FirstPassword::Unreadable => Some(password::unmatchable()),
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! The connections that have yet to authenticate. They have a deadline, and give up their places
+//! when the table of connections is full.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use crate::gateway::ClientId;
+
+/// Those connections, ordered by deadline.
+pub struct Unauthenticated {
+    timeout: Duration,
+    deadlines: Mutex<BTreeSet<(Instant, ClientId)>>,
+    /// The length of `deadlines`, for the drivers, which ask at every read.
+    count: AtomicUsize,
+}
+
+/// Keeps one connection listed, until it is dropped.
+pub struct Registration {
+    list: Arc<Unauthenticated>,
+    entry: (Instant, ClientId),
+}
+
+impl Unauthenticated {
+    pub(super) fn new(timeout: Duration) -> Unauthenticated {
+        Unauthenticated { timeout, deadlines: Mutex::default(), count: AtomicUsize::new(0) }
+    }
+
+    /// Lists a connection. Its time starts now.
+    pub fn register(self: &Arc<Self>, client: ClientId) -> Registration {
+        let entry = (Instant::now() + self.timeout, client);
+        self.deadlines.lock().insert(entry);
+        self.count.fetch_add(1, Ordering::Relaxed);
+        Registration { list: Arc::clone(self), entry }
+    }
+
+    /// The connections whose deadline has passed.
+    pub fn overdue(&self, now: Instant) -> Vec<ClientId> {
+        let deadlines = self.deadlines.lock();
+        deadlines.iter().take_while(|(at, _)| *at <= now).map(|(_, client)| *client).collect()
+    }
+
+    /// The connection that has had the most time.
+    pub fn oldest(&self) -> Option<ClientId> {
+        self.deadlines.lock().first().map(|(_, client)| *client)
+    }
+
+    /// How many are listed.
+    pub fn count(&self) -> usize {
+        self.count.load(Ordering::Relaxed)
+    }
+}
+
+impl Registration {
+    /// When the connection must have authenticated.
+    pub fn deadline(&self) -> Instant {
+        self.entry.0
+    }
+
+    /// The time that it was given.
+    pub fn timeout(&self) -> Duration {
+        self.list.timeout
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.list.deadlines.lock().remove(&self.entry);
+        self.list.count.fetch_sub(1, Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,174 @@
+//! AUTH on a [`Connection`], and what a connection may cost before it.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::access::Proof;
+use super::{Action, Blocked, Connection, Phase};
+use crate::kv::users::PasswordHash;
+use crate::limits::{
+    CONNECTION_FAILURES_MAX, UNAUTHENTICATED_REPLY_BYTES_MAX, UNAUTHENTICATED_REQUESTS_MAX,
+};
+use crate::protocol::acl::Rights;
+use crate::protocol::{InvalidRequest, Reply};
+
+/// How long after its deadline a connection may take to read why it is closed.
+const CLOSE_GRACE: Duration = Duration::from_secs(1);
+
+/// The result of an attempt to authenticate.
+#[derive(Clone, Debug)]
+pub enum Verdict {
+    /// The connection becomes this user.
+    Accepted {
+        rights: Arc<Rights>,
+        /// The hash that matched; `None` if the user needs no password.
+        password: Option<PasswordHash>,
+        /// A linearizable read came before the check.
+        is_confirmed: bool,
+    },
+    /// WRONGPASS.
+    Wrong { is_known_user: bool },
+    /// The attempt gets this reply instead.
+    Refused(Reply),
+    /// The same, and the connection is closed.
+    Closed(Reply),
+}
+
+impl Connection {
+    /// Hands out the AUTH that the connection is blocked on, once its turn has come.
+    pub(super) fn begin_authentication(&mut self) -> Option<Action> {
+        let is_ready = |blocked: &mut Blocked| match blocked {
+            Blocked::BeforeAuthentication(slot, _) => self.replies.has_reached(*slot),
+            _ => false,
+        };
+        let Blocked::BeforeAuthentication(slot, credentials) = self.blocked.take_if(is_ready)?
+        else {
+            return None;
+        };
+        if let Some(refusal) = self.pipeline_refusal() {
+            self.reply(slot, refusal);
+            return Some(Action::Continue);
+        }
+        self.blocked = Some(Blocked::Authentication(slot));
+        Some(Action::Authenticate(credentials))
+    }
+
+    /// Takes the result of the last [`Action::Authenticate`](super::Action::Authenticate).
+    pub fn complete_authentication(&mut self, verdict: Verdict, now: Instant) {
+        let Some(Blocked::Authentication(slot)) = self.blocked.take() else {
+            unreachable!("an attempt is completed once, after it was handed out");
+        };
+        if self.is_closed() {
+            return;
+        }
+        let mut must_close = matches!(verdict, Verdict::Closed(_));
+        self.access.failures += 1;
+        let reply = match verdict {
+            Verdict::Accepted { rights, password, is_confirmed } => {
+                let (reply, protocol) = self.session.complete_authentication(Some(rights));
+                self.replies.set_protocol(slot, protocol);
+                self.access.proof = Proof::Unconfirmed { password, read: None };
+                (self.access.failures, self.access.is_exempt) = (0, false);
+                if is_confirmed {
+                    self.confirm_login();
+                }
+                reply
+            }
+            Verdict::Wrong { is_known_user } => {
+                let (reply, _) = self.session.complete_authentication(None);
+                if let (Some(auth), Some(denial)) = (&self.access.auth, self.session.take_denial())
+                {
+                    auth.denials.record(if is_known_user { denial } else { denial.without_user() });
+                }
+                reply
+            }
+            Verdict::Refused(reply) | Verdict::Closed(reply) => reply,
+        };
+        self.reply(slot, reply);
+        self.access.generation = 0; // the user may have changed since the verdict
+        self.follow_users();
+        must_close |= self.access.failures >= CONNECTION_FAILURES_MAX;
+        must_close |= self.access.registration.as_ref().is_some_and(|it| it.deadline() <= now);
+        if must_close && self.phase == Phase::Open {
+            self.phase = Phase::Draining { then_linger: true };
+        }
+    }
+
+    /// Whether the last attempt has failed.
+    pub fn has_failed_attempt(&self) -> bool {
+        self.access.failures > 0
+    }
+
+    // ---- A login that was checked against users that may have been out of date. ----
+
+    /// This server has caught up since the login, and the login is still valid.
+    pub fn confirm_login(&mut self) {
+        if let Proof::Unconfirmed { password, .. } = self.access.proof {
+            self.access.proof = password.map_or(Proof::None, |_| Proof::Password);
+        }
+    }
+
+    /// Whether a linearizable read must go ahead of the next write. A password change leaves the
+    /// revision, so the state machine would execute a write that a removed password has let in.
+    /// Behind a read, the write waits until this server knows of the removal.
+    pub(super) fn needs_confirming_read(&mut self) -> bool {
+        let is_needed = matches!(self.proof(), Proof::Unconfirmed { read: None, .. });
+        if is_needed && let Proof::Unconfirmed { read, .. } = &mut self.access.proof {
+            *read = Some(self.replies.next_slot());
+        }
+        is_needed
+    }
+
+    /// That read has been answered.
+    pub(super) fn settle_confirming_read(&mut self, is_done: bool) {
+        if is_done {
+            self.confirm_login();
+        } else if let Proof::Unconfirmed { read, .. } = &mut self.access.proof {
+            *read = None;
+        }
+    }
+
+    // ---- Before authentication. ----
+
+    /// Whether the connection has yet to authenticate.
+    pub fn is_unauthenticated(&self) -> bool {
+        self.access.registration.is_some()
+    }
+
+    /// Whether such a connection must read its replies before it is served further.
+    pub(super) fn has_too_many_unread_replies(&self) -> bool {
+        self.is_unauthenticated() && self.replies.unsent_bytes() >= UNAUTHENTICATED_REPLY_BYTES_MAX
+    }
+
+    /// Counts a request. Closes the connection after too many without authentication.
+    pub(super) fn count_unauthenticated_request(&mut self) {
+        if self.is_unauthenticated() {
+            self.access.unauthenticated_requests += 1;
+            if self.access.unauthenticated_requests >= UNAUTHENTICATED_REQUESTS_MAX {
+                self.protocol_error = Some("too many requests before authentication".to_owned());
+                self.session.discard_input();
+            }
+        }
+    }
+
+    /// Begins to close a connection that has not authenticated in time. An attempt that is being
+    /// checked may finish. Returns whether the caller must abort the connection instead.
+    pub fn time_out_authentication(&mut self, now: Instant) -> bool {
+        let Some(registration) = &self.access.registration else { return false };
+        let Some(overdue) = now.checked_duration_since(registration.deadline()) else {
+            return false;
+        };
+        if matches!(self.blocked, Some(Blocked::Authentication(_))) {
+            return false;
+        }
+        if self.phase != Phase::Open {
+            return overdue >= CLOSE_GRACE;
+        }
+        let timeout_ms = registration.timeout().as_millis();
+        let error = format!("NOAUTH not authenticated within {timeout_ms} ms (auth.timeout_ms)");
+        self.close_with(InvalidRequest::Other(error).into());
+        self.phase = Phase::Draining { then_linger: false }; // a blocked read cannot be woken
+        self.protocol_error = Some("it has not authenticated within auth.timeout_ms".to_owned());
+        false
+    }
+}

@@ -1,0 +1,272 @@
+//! The authenticator: decides each AUTH, and closes the connections that do not authenticate.
+//!
+//! All attempts that have arrived share one linearizable read. Then each is checked against the
+//! cache. If that cannot tell, it waits for a slow hash, which equal attempts share. The verdict is
+//! held back for as long as the throttle says. An attempt that waits takes no thread.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crossbeam_channel::{Receiver, Select, Sender, bounded};
+
+use crate::gateway::{Answer, ClientId};
+use crate::kv::users::PasswordHash;
+use crate::limits::{
+    AUTHENTICATION_READ_MS_MAX, CONNECTIONS_FOR_OPERATORS, HASH_QUEUE_MAX, THROTTLE_DELAY_MS,
+};
+use crate::node::auth::{Attempt, Fingerprint, Lookup, Requester, Source, Throttle, password};
+use crate::node::client::{Connection, Verdict};
+use crate::node::context::Node;
+use crate::node::users;
+use crate::protocol::Reply;
+
+/// How often deadlines are checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The state of the thread.
+pub struct Authenticator {
+    node: Arc<Node>,
+    throttle: Throttle,
+    /// The attempts that wait for each slow hash that is queued or running.
+    hashing: HashMap<Fingerprint, Vec<Pending>>,
+    /// Where the hashers report. It has a place for each of `hashing`.
+    hashed: (Sender<Fingerprint>, Receiver<Fingerprint>),
+    /// The verdicts, by the time at which they are due.
+    verdicts: BTreeMap<(Instant, ClientId), Verdict>,
+    /// The connections that were let in without a linearizable read.
+    unconfirmed: HashSet<ClientId>,
+    /// The last such read was not done in time.
+    has_read_failed: bool,
+}
+
+struct Pending {
+    attempt: Attempt,
+    /// It has had its linearizable read.
+    is_confirmed: bool,
+}
+
+/// What is known about an attempt without a slow hash.
+enum Check {
+    Right(Verdict),
+    /// It fails, whatever the slow hash is.
+    Wrong,
+    /// It may match one of these hashes of the user with this id.
+    Unknown(u64, Vec<PasswordHash>),
+}
+
+impl Authenticator {
+    /// An authenticator without attempts.
+    pub fn new(node: Arc<Node>) -> Authenticator {
+        Authenticator {
+            node,
+            throttle: Throttle::default(),
+            hashing: HashMap::new(),
+            hashed: bounded(2 * HASH_QUEUE_MAX),
+            verdicts: BTreeMap::new(),
+            unconfirmed: HashSet::new(),
+            has_read_failed: false,
+        }
+    }
+
+    /// The body of the thread.
+    pub fn run(mut self, attempts: &Receiver<Attempt>) {
+        let mut next_check = Instant::now();
+        loop {
+            let next_verdict = self.verdicts.keys().next().map_or(next_check, |(at, _)| *at);
+            let mut select = Select::new();
+            select.recv(attempts);
+            select.recv(&self.hashed.1);
+            let _any_or_none = select.ready_deadline(next_check.min(next_verdict));
+
+            let arrived: Vec<Attempt> = attempts.try_iter().take(attempts.len()).collect();
+            let is_confirmed = !arrived.is_empty() && self.catch_up();
+            arrived.into_iter().for_each(|attempt| self.begin(Pending { attempt, is_confirmed }));
+            while let Ok(hashed) = self.hashed.1.try_recv() {
+                self.finish_hash(&hashed);
+            }
+            self.deliver_verdicts();
+            if Instant::now() >= next_check {
+                self.check_deadlines();
+                next_check = Instant::now() + CHECK_INTERVAL;
+            }
+        }
+    }
+
+    /// Returns whether the users in force are up to date. A server without a leader must still let
+    /// its operator in, so the wait is short, and is not repeated while it is hopeless.
+    fn catch_up(&mut self) -> bool {
+        if self.has_read_failed && !users::has_leader(&self.node) {
+            return false;
+        }
+        let answer = users::catch_up(&self.node, Duration::from_millis(AUTHENTICATION_READ_MS_MAX));
+        self.has_read_failed = !matches!(answer, Answer::Done(_));
+        if !self.has_read_failed {
+            let clients = self.unconfirmed.drain().filter_map(|id| self.node.clients.get(id));
+            clients.for_each(|client| client.with_connection(Connection::confirm_login));
+        }
+        !self.has_read_failed
+    }
+
+    fn check(&self, Pending { attempt, is_confirmed }: &Pending) -> Check {
+        let accounts = self.node.auth.directory.current();
+        let user = accounts.users.get(&attempt.user).filter(|user| user.is_enabled());
+        let Some((user, rights)) = user.zip(accounts.rights(&attempt.user)) else {
+            return Check::Wrong;
+        };
+        let password = match self.node.auth.cache.look_up(&attempt.password, user.passwords()) {
+            _ if user.accepts_any_password() => None,
+            Lookup::Right(hash) => Some(hash),
+            Lookup::Wrong => return Check::Wrong,
+            Lookup::Unknown => return Check::Unknown(user.id(), user.passwords().to_vec()),
+        };
+        let (rights, is_confirmed) = (Arc::clone(rights), *is_confirmed);
+        Check::Right(Verdict::Accepted { rights, password, is_confirmed })
+    }
+
+    fn begin(&mut self, pending: Pending) {
+        match self.check(&pending) {
+            Check::Right(verdict) => self.accept(&pending.attempt, verdict),
+            Check::Unknown(user_id, stored) => self.hash(pending, Some(user_id), stored),
+            // The time of the reply must not show whether the user exists, so this costs a slow
+            // hash too. In a flood a delay stands in for it, and leaves the hashers free.
+            Check::Wrong if self.is_calm(&pending.attempt) => {
+                self.hash(pending, None, vec![password::unmatchable()]);
+            }
+            Check::Wrong => {
+                self.reject(&pending.attempt, Duration::from_millis(*THROTTLE_DELAY_MS.start()));
+            }
+        }
+    }
+
+    fn is_calm(&self, attempt: &Attempt) -> bool {
+        self.hashing.is_empty()
+            && self.throttle.success_delay(source(attempt), Instant::now()).is_zero()
+    }
+
+    /// Lets the attempt wait for the slow hashes that compare it with `stored`.
+    fn hash(&mut self, pending: Pending, user_id: Option<u64>, stored: Vec<PasswordHash>) {
+        let (auth, attempt) = (Arc::clone(&self.node.auth), &pending.attempt);
+        let key = self.job_key(attempt, &stored);
+        if !self.hashing.contains_key(&key) {
+            let (password, is_retry) = (attempt.password, attempt.is_retry);
+            let hashed = self.hashed.0.clone();
+            let job = Box::new(move || {
+                auth.cache.verify(&password, &stored);
+                hashed.send(key).expect("the authenticator runs until the process ends");
+            });
+            let requester = Requester::Attempts { source: source(attempt), user_id, is_retry };
+            if !self.node.auth.hash_queue.push(requester, job) {
+                return self.refuse(attempt);
+            }
+        }
+        self.hashing.entry(key).or_default().push(pending);
+    }
+
+    /// Equal for the attempts that can share a slow hash.
+    fn job_key(&self, attempt: &Attempt, stored: &[PasswordHash]) -> Fingerprint {
+        let hashes: Vec<u8> = stored.iter().flat_map(|stored| stored.hash).collect();
+        self.node.auth.cache.fingerprint(&attempt.password, &hashes)
+    }
+
+    /// A right password is in the cache by now.
+    fn finish_hash(&mut self, key: &Fingerprint) {
+        for pending in self.hashing.remove(key).unwrap_or_default() {
+            match self.check(&pending) {
+                Check::Right(verdict) => self.accept(&pending.attempt, verdict),
+                // The user's passwords have changed in the meantime.
+                Check::Unknown(user_id, stored)
+                    if self.job_key(&pending.attempt, &stored) != *key =>
+                {
+                    self.hash(pending, Some(user_id), stored);
+                }
+                Check::Unknown(..) | Check::Wrong => self.reject(&pending.attempt, Duration::ZERO),
+            }
+        }
+    }
+
+    fn accept(&mut self, attempt: &Attempt, verdict: Verdict) {
+        let delay = self.throttle.success_delay(source(attempt), Instant::now());
+        self.verdicts.insert((attempt.received + delay, attempt.client), verdict);
+    }
+
+    /// An unknown name may be a mistyped password, so it is never shown.
+    fn reject(&mut self, attempt: &Attempt, delay_min: Duration) {
+        let now = Instant::now();
+        let delay = self.throttle.count_failure(source(attempt), now).max(delay_min);
+        let is_known_user = self.node.auth.directory.current().users.get(&attempt.user).is_some();
+        if let Some(times) = self.node.client_warnings.count("authentication failed", now) {
+            let user = match is_known_user {
+                true => format!("user=\"{}\"", attempt.user.escape_ascii()),
+                false => "an unknown user".to_owned(),
+            };
+            log::warn!("authentication failed for {user} client={} times={times}", attempt.address);
+        }
+        let verdict = Verdict::Wrong { is_known_user };
+        self.verdicts.insert((attempt.received + delay, attempt.client), verdict);
+    }
+
+    fn refuse(&mut self, attempt: &Attempt) {
+        let due = attempt.received + Duration::from_millis(*THROTTLE_DELAY_MS.end());
+        let reply = Reply::busy("too many passwords are waiting to be checked; try again");
+        self.verdicts.insert((due, attempt.client), Verdict::Refused(reply));
+    }
+
+    fn deliver_verdicts(&mut self) {
+        let now = Instant::now();
+        while let Some(entry) = self.verdicts.first_entry().filter(|entry| entry.key().0 <= now) {
+            let ((_, id), mut verdict) = entry.remove_entry();
+            let Some(client) = self.node.clients.get(id) else { continue };
+            if let Verdict::Accepted { rights, is_confirmed, .. } = &verdict {
+                if !*is_confirmed {
+                    self.unconfirmed.insert(id);
+                }
+                if !rights.may_administer()
+                    && self.has_only_reserved_places()
+                    && client.with_connection(|connection| connection.is_unauthenticated())
+                {
+                    verdict = Verdict::Closed(Reply::err("max number of clients reached"));
+                }
+            }
+            client.with_connection(|connection| connection.complete_authentication(verdict, now));
+            if client.with_connection(|connection| connection.is_closed()) {
+                client.abort();
+            }
+            client.wake();
+        }
+    }
+
+    /// With authentication, the last few connections are for administrators, on any host.
+    fn has_only_reserved_places(&self) -> bool {
+        let (clients, auth) = (&self.node.clients, &self.node.auth);
+        let authenticated = clients.count().saturating_sub(auth.unauthenticated.count());
+        authenticated + CONNECTIONS_FOR_OPERATORS >= clients.connections_max()
+    }
+
+    fn check_deadlines(&mut self) {
+        let (node, now) = (Arc::clone(&self.node), Instant::now());
+        for client in node.auth.unauthenticated.overdue(now) {
+            let Some(client) = node.clients.get(client) else { continue };
+            match client.with_connection(|connection| connection.time_out_authentication(now)) {
+                true => client.abort(),
+                false => client.wake(),
+            }
+        }
+        // The hash stays queued, so a retry waits less.
+        let deadline = Duration::from_millis(node.config.limits.request_deadline_ms);
+        let is_late = |pending: &mut Pending| now >= pending.attempt.received + deadline;
+        let waiting = self.hashing.values_mut();
+        let late: Vec<Pending> = waiting.flat_map(|it| it.extract_if(.., is_late)).collect();
+        late.iter().for_each(|pending| self.refuse(&pending.attempt));
+
+        self.throttle.expire(now);
+        self.unconfirmed.retain(|id| node.clients.get(*id).is_some());
+        if !self.unconfirmed.is_empty() {
+            self.catch_up();
+        }
+    }
+}
+
+fn source(attempt: &Attempt) -> Source {
+    Source::of(attempt.address.ip())
+}

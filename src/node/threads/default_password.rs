@@ -1,0 +1,93 @@
+//! Submits the passwords of `default` that come from this server's files: the first password, and
+//! a reset.
+
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use crate::gateway::Answer;
+use crate::kv::command::Outcome;
+use crate::kv::users::UserChange;
+use crate::node::auth::password::Digest;
+use crate::node::auth::password_file::FirstPassword;
+use crate::node::auth::reset;
+use crate::node::context::Node;
+use crate::node::shared::notifier::Wakeups;
+use crate::node::users::{self, has_leader};
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The body of the thread. It is woken at each SIGHUP.
+pub fn run(node: &Arc<Node>, sighups: &Wakeups) {
+    reset_if_requested(node);
+    if let FirstPassword::Read { password, hash } = node.auth.first_password {
+        // The recovered log may end in a first password that was never committed.
+        while !(has_leader(node) && matches!(users::catch_up(node, READ_TIMEOUT), Answer::Done(_)))
+        {
+            thread::sleep(RETRY_INTERVAL);
+        }
+        if node.auth.directory.current().awaits_first_password
+            && submit(node, &UserChange::FirstPassword(hash)) == Outcome::Done
+        {
+            log::info!("the user default has its first password, from [auth] password_file");
+        }
+        compare_with_users(node, password);
+    }
+    while sighups.wait() {
+        reset_if_requested(node);
+    }
+}
+
+/// Tells an operator who has edited the file that it has no effect. If the password is right, its
+/// first AUTH is fast.
+fn compare_with_users(node: &Arc<Node>, password: Digest) {
+    let default = Arc::clone(node.auth.directory.current().users.default_user());
+    if default.is_open() {
+        return log::warn!(
+            "authentication is off although [auth] password_file is set: the user default has been \
+             given nopass since; turn it on with ACL SETUSER default"
+        );
+    }
+    let auth = Arc::clone(&node.auth);
+    let verify = move || auth.cache.verify(&password, default.passwords());
+    if node.auth.hash_queue.run(verify) == Some(false) {
+        log::warn!(
+            "[auth] password_file is ignored: the user default has another password. Change it \
+             with ACL SETUSER, or with `raft-server reset-password` if it is lost"
+        );
+    }
+}
+
+fn reset_if_requested(node: &Node) {
+    let (data, file) = (&node.config.data, reset::path(&node.config.data));
+    let file = file.display();
+    let hash = match reset::read(data) {
+        Ok(Some(hash)) => hash,
+        Ok(None) => return,
+        Err(error) => return log::error!("the password is not reset: cannot read {file}: {error}"),
+    };
+    log::info!("found {file}: the reset waits for a leader and cluster version 3");
+    if let Some((_, error)) = submit(node, &UserChange::ResetDefault(hash)).as_error() {
+        return log::error!("the password is not reset: {file}: {error}");
+    }
+    users::wait_for_peers(node);
+    if let Err(error) = reset::remove(data, &hash) {
+        log::error!("cannot remove {file}, so the reset will be repeated; remove it: {error}");
+    }
+    log::warn!("the user default has been reset: it has all rights, and only the new password");
+}
+
+/// Retries until the change is done. Executing it twice does no harm.
+fn submit(node: &Node, change: &UserChange) -> Outcome {
+    loop {
+        if has_leader(node)
+            && node.server.read(|server| server.check_users_supported().is_ok())
+            && let Answer::Done(outcome) = users::submit(node, change, 0)
+        {
+            return outcome;
+        }
+        thread::sleep(RETRY_INTERVAL);
+    }
+}

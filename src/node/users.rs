@@ -1,0 +1,74 @@
+//! A running server and the replicated users: publishing them, catching up, and changing them.
+
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::client::{Connection, wake_all};
+use super::context::Node;
+use crate::gateway::{Answer, Request};
+use crate::kv::command::Query;
+use crate::kv::encoding;
+use crate::kv::users::{UserChange, Users};
+use crate::limits::USER_CHANGE_SPREAD_MS_MAX;
+use crate::raft::types::{Command, Index};
+use crate::server::Server;
+
+/// The gateway answers by its deadline, but counts it in ticks, which a busy host delays.
+const DEADLINE_FACTOR: u32 = 2;
+
+/// Puts the state machine's users in force on every connection. The applier calls this before it
+/// passes on the answers and changes that it has produced with them.
+pub fn publish(node: &Node, users: Users, applied_index: Index) {
+    let published = node.auth.directory.publish(users, |recovered| {
+        node.server.read(|server| recovered.is_superseded(server, applied_index))
+    });
+    let Some(accounts) = published else { return };
+    node.auth.cache.retain(&accounts.users);
+    let clients = node.clients.all();
+    for client in &clients {
+        client.with_connection(Connection::follow_users);
+        if client.with_connection(|connection| connection.is_closed()) {
+            client.abort();
+            // Not left to the driver: this batch's answers could start the connection's next write.
+            node.server.update(|server| server.hang_up(client.id));
+        }
+    }
+    wake_all(clients.iter().map(Arc::as_ref));
+}
+
+/// Makes a linearizable read. If it is done, the users in force include every earlier change.
+pub fn catch_up(node: &Node, timeout: Duration) -> Answer {
+    node.clients.own_requests().execute(&node.server, Request::Read(Query::AppliedIndex), timeout)
+}
+
+/// Whether a request could succeed now. One that waits for a leader would delay a shutdown.
+pub fn has_leader(node: &Node) -> bool {
+    node.server.read(|server| server.raft().leader().is_some())
+}
+
+/// A timeout that leaves the decision to the gateway.
+pub fn gateway_timeout(node: &Node) -> Duration {
+    Duration::from_millis(node.config.limits.request_deadline_ms) * DEADLINE_FACTOR
+}
+
+/// Submits a change that was authorized under `revision`. The cluster version must allow it.
+pub fn submit(node: &Node, change: &UserChange, revision: u64) -> Answer {
+    let request = Request::Write(Command(encoding::encode_user_change(change, revision)));
+    node.clients.own_requests().execute(&node.server, request, gateway_timeout(node))
+}
+
+/// Gives the reachable servers time to apply the changes that this one has applied.
+pub fn wait_for_peers(node: &Node) {
+    let index = node.server.read(Server::last_hashed_index);
+    let timeout = Duration::from_millis(USER_CHANGE_SPREAD_MS_MAX);
+    wait_until(node, timeout, |server| server.reachable_peers_have_applied(index));
+}
+
+/// Blocks until `condition` holds or the timeout has passed.
+pub fn wait_until(node: &Node, timeout: Duration, condition: impl Fn(&Server) -> bool) {
+    let start = Instant::now();
+    while !node.server.read(&condition) && start.elapsed() < timeout {
+        thread::sleep(Duration::from_millis(1));
+    }
+}
