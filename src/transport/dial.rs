@@ -127,11 +127,15 @@ impl Dialler<'_> {
         name: &str,
         fault: &ClusterFault,
     ) -> Result<Option<String>, DialError> {
+        // A client is waiting, so the TLS handshake gets no more time than the other steps.
+        let tls = self.tls.map(|tls| PeerTls { timeout: self.timeout, ..tls.clone() });
+        let dialler = Dialler { tls: tls.as_ref(), ..*self };
         try_addresses(name, None, |address| {
-            let (stream, session) = self.connect(address)?;
+            let (stream, session) = dialler.connect(address)?;
             let channel = Channel { socket: &stream, session: session.as_ref() };
             let deadline = Instant::now() + self.timeout;
             match handshake::fault::request(channel, self.ours, self.peer, fault, deadline) {
+                Err(HandshakeError::Older(_)) => Ok(None),
                 Err(error) if session.is_none() && secure::is_closed(&error) => Ok(None),
                 result => result.map(Some).map_err(|source| DialError::Hello { address, source }),
             }

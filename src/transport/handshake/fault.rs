@@ -2,7 +2,7 @@
 //!
 //! The request takes the place of the hello on a connection of its own, which ends with the reply.
 //! So it is authenticated like any peer connection, and an injected partition does not affect it. A
-//! server that does not know the request closes the connection without a reply.
+//! server that does not know the request refuses its version, or closes the connection.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -15,6 +15,9 @@ use super::{authenticate, checks, escape, message, send_refusal};
 use crate::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX};
 use crate::raft::types::ServerId;
 use crate::transport::channel::Channel;
+
+/// No server with an older protocol version knows the request.
+const SINCE_VERSION: u32 = 7;
 
 /// The faults that apply to the whole cluster. Add variants at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +52,7 @@ pub(in crate::transport) fn request(
     let text = escape(&String::from_utf8_lossy(&reply.body));
     match reply.kind {
         FAULT_INJECTED => Ok(text),
+        REFUSAL if reply.version < SINCE_VERSION => Err(HandshakeError::Older(reply.version)),
         REFUSAL => Err(HandshakeError::RefusedByPeer(text)),
         _ => Err(HandshakeError::Malformed("not a reply to a fault")),
     }
@@ -89,4 +93,20 @@ fn check(request: &Request, ours: &Identity, peers: &[ServerId]) -> Result<(), R
         return Err(Refusal::Unknown { server: request.sender, peers: peers.to_vec() });
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_keep_their_bytes() {
+        let bytes = |fault| {
+            let (sender, receiver) = (ServerId(1), ServerId(2));
+            message::to_bytes(&Request { sender, receiver, cluster_id: "c".to_owned(), fault })
+        };
+        assert_eq!(bytes(ClusterFault::Heal), [1, 2, 1, b'c', 0]);
+        let groups = vec![[1].into(), [2, 3].into()];
+        assert_eq!(bytes(ClusterFault::Partition { groups }), [1, 2, 1, b'c', 1, 2, 1, 1, 2, 2, 3]);
+    }
 }

@@ -32,6 +32,14 @@ fn older_server(socket: Arc<TcpStream>) {
     drop(accept_peer(socket, &identity(CLUSTER, 1), &PEERS, &History::default()));
 }
 
+fn refuse_in_version_6(socket: &TcpStream) {
+    let (channel, deadline) = (Channel::plain(socket), Instant::now() + TIMEOUT);
+    wire::receive(channel, deadline).expect("a packet");
+    let mut refusal = b"RAFTPEER\x06\0\0\0\x03\x02\0no".to_vec();
+    refusal.extend(crc32fast::hash(&refusal).to_le_bytes());
+    wire::write_all(channel, &refusal, deadline).expect("it is open");
+}
+
 #[test]
 fn two_servers_use_tls_if_both_can_and_plain_text_if_both_may() {
     let pki = Pki::new();
@@ -75,17 +83,18 @@ fn a_bad_certificate_on_either_side_does_not_lead_to_plain_text() {
 }
 
 #[test]
-fn an_older_server_is_told_from_one_that_refuses_a_fault() {
+fn an_older_server_is_not_mistaken_for_one_that_refuses_a_fault() {
     let (listener, address) = listen();
     let acceptor = thread::spawn(move || {
         older_server(next_connection(&listener));
+        refuse_in_version_6(&next_connection(&listener));
         let opening = Opening::receive(next_connection(&listener), None).expect("a request");
         opening.answer_fault_request(&identity(CLUSTER, 1), &PEERS, |_| Err("off".to_owned()))
     });
     let ours = &identity(CLUSTER, 2);
     let dialler = Dialler { ours, peer: ServerId(1), timeout: TIMEOUT, tls: None };
     let request = || dialler.request_fault(&address.to_string(), &ClusterFault::Heal);
-    assert_eq!(request().expect("no error"), None);
+    assert_eq!([request(), request()].map(|it| it.expect("no error")), [None, None]);
     assert_fails(&request(), "refused by the peer: off");
     acceptor.join().expect("the acceptor does not panic").expect("it has replied");
 }
