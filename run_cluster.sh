@@ -7,12 +7,14 @@ set -euo pipefail
 
 usage() {
     cat <<'TEXT'
-usage: run_cluster.sh [N] [--clean] [--teaching] [--base-port P] [--release|--debug]
+usage: run_cluster.sh [N] [--secure] [--clean] [--teaching] [--base-port P] [--release|--debug]
 
 Runs a cluster of N servers (1 to 9, default 3) on this machine until Ctrl-C.
 Server I listens for clients on port P+I and for the other servers on P+100+I (P is 7000).
 Settings come from cluster.toml; data and logs are kept in data/N/.
 
+  --secure       TLS on both ports and a random password, kept in data/N/tls/ and data/N/password;
+                 the data is kept, and the cluster stays secure until --clean
   --clean        start with an empty cluster: remove the data of earlier runs from data/N/
   --teaching     enable the FAULT command, which injects partitions, pauses, slow disks
   --base-port P  use other ports; the data is kept
@@ -27,9 +29,12 @@ TEXT
 
 # RAFT_SERVER_* variables configure a single server, but all of ours would inherit them.
 for name in ${!RAFT_SERVER_*}; do unset "$name"; done
+# `status` would prefer another cluster's password to ours.
+unset RAFT_PASSWORD REDISCLI_AUTH
 
 root=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")" && pwd)
 servers=3
+secure=no
 clean=no
 teaching=no
 base_port=7000
@@ -38,6 +43,7 @@ binary=${RAFT_CLUSTER_BINARY:-}
 
 pids=()  # pids[I] is the process id of server I while it runs
 helper=  # the process id of the running build or `status` command, if any
+denied=no # whether the servers refuse the script's own `status`
 stop_seconds=5
 # --clean recognizes directories of earlier runs by this line, so it must not change.
 generated="# Written by run_cluster.sh at each start; settings are taken from the top-level cluster.toml."
@@ -81,6 +87,7 @@ parse_arguments() {
     while (($# > 0)); do
         case $1 in
             -h | --help) usage; exit 0 ;;
+            --secure) secure=yes ;;
             --clean) clean=yes ;;
             --teaching) teaching=yes ;;
             --release) profile=release ;;
@@ -176,11 +183,30 @@ remove_old_data() {
     fi
     local i
     for ((i = 1; i <= servers; i++)); do rm -rf -- "${directory:?}/$i" "${directory:?}/$i.log"; done
+    if was_secure; then
+        rm -f -- "$password_file" "$directory"/tls/{ca,ca-new,ca-old,server-?,client-default}.{pem,key}
+        rmdir -- "$directory/tls" 2>/dev/null || true
+    fi
     rm -f -- "$file"
     rmdir -- "$directory" 2>/dev/null || say "kept files in $directory that this script did not create"
 }
 
-new_cluster_id() { printf 'local-%s' "$(od -An -N8 -tx1 /dev/urandom | tr -d ' \n')"; }
+random_hex() { od -An -v -N"$1" -tx1 /dev/urandom | tr -d ' \n'; }
+
+was_secure() { [[ -f $file ]] && grep -q '^\[tls\]$' -- "$file"; }
+
+# Copies the sections between [cluster] and [[server]] from the output of --check-config. The paths
+# and modes in [tls] and [auth] are this script's own.
+copy_sections() {
+    local own='ca_file|cert_file|key_file|clients|peers|password_file' line
+    sed -n '/^\[raft\]$/,/^\[\[server\]\]$/{/^\[\[server\]\]$/d;s/ *#.*//;p;}' <<<"$1" |
+        grep -Ev "^($own) = " |
+        while IFS= read -r line; do
+            say "$line"
+            if [[ $secure == yes && $line == '[auth]' ]]; then say 'password_file = "password"'; fi
+        done
+    if [[ $secure == yes && $1 != *$'\n[tls]\n'* ]]; then printf '[tls]\n\n'; fi
+}
 
 # Rewrites data/N/cluster.toml with the current settings and ports, keeping the cluster id.
 write_config() {
@@ -188,15 +214,22 @@ write_config() {
     settings=$("$binary" serve --config "$root/cluster.toml" --check-config) ||
         exit $? # the binary has printed the error
     if [[ $teaching == yes ]]; then settings=${settings/faults = false/faults = true}; fi
+    if [[ $secure == no ]] && was_secure; then
+        secure=yes
+        say "note: $directory was started with --secure and stays secure; --clean starts an open cluster"
+    elif [[ $secure == no && $settings =~ $'\n'(\[tls\]|password_file) ]]; then
+        secure=yes
+        say "note: cluster.toml asks for TLS or a password, so this runs with --secure"
+    fi
     mkdir -p -- "$directory"
     if [[ -f $file ]]; then id=$(sed -n '/^id = "/{s/^id = "\(.*\)"$/\1/p;q;}' "$file"); fi
-    [[ -n $id ]] || id=$(new_cluster_id)
+    [[ -n $id ]] || id=local-$(random_hex 8)
     {
         say "$generated"
         say "[cluster]"
         say "id = \"$id\""
         say ""
-        sed -n '/^\[raft\]$/,/^\[\[server\]\]$/{/^\[\[server\]\]$/d;s/ *#.*//;p;}' <<<"$settings"
+        copy_sections "$settings"
         for ((i = 1; i <= servers; i++)); do
             say "[[server]]"
             say "id = $i"
@@ -207,6 +240,31 @@ write_config() {
         done
     } >"$file.new"
     mv -- "$file.new" "$file" # atomic, because a lost cluster id would orphan the data
+}
+
+# Only pipes and files carry the password, because other users can see a process's arguments.
+create_password() {
+    [[ ! -s $password_file ]] || return 0
+    rm -f -- "$password_file.new"
+    (umask 077 && { random_hex 24 && say ""; } >"$password_file.new")
+    mv -- "$password_file.new" "$password_file"
+}
+
+needs_client_certificate() { grep -q '^client_certificates = true$' -- "$file"; }
+
+# Issues what is missing. Exit code 12 means that a certificate is unusable: usually it has expired.
+create_certificates() {
+    local certs=("$binary" certs --config "$file") i code=0
+    for ((i = 1; i <= servers; i++)); do certs+=(--id "$i"); done
+    if needs_client_certificate; then certs+=(--client default); fi
+    "${certs[@]}" >/dev/null 2>&1 || code=$?
+    ((code != 0)) || return 0
+    if ((code == 12)); then
+        say "note: renewing the certificates in $directory/tls, because one cannot be used"
+        certs+=(--renew)
+    fi
+    "${certs[@]}" >/dev/null ||
+        fail $? "for a new CA and new certificates, remove $directory/tls; the data is kept"
 }
 
 init_servers() {
@@ -270,14 +328,36 @@ print_serve_command() { printf '  %q serve --config %q --id %d\n' "$binary" "$fi
 
 # Recovery of a large data set is slow, so keep waiting while a server replies LOADING (exit code 10).
 wait_for_leader() {
-    local i addresses=() loading=no was_loading
-    for ((i = 1; i <= servers; i++)); do addresses+=("127.0.0.1:$(client_port "$i")"); done
-    until leader_is_elected "${addresses[@]}"; do
+    local i arguments=() loading=no was_loading
+    for ((i = 1; i <= servers; i++)); do arguments+=("127.0.0.1:$(client_port "$i")"); done
+    if [[ $secure == yes ]]; then arguments+=(--config "$file"); fi
+    until leader_is_elected "${arguments[@]}"; do
+        if (($? == 9)); then
+            denied=yes
+            wait_until_loaded
+            return
+        fi
         was_loading=$loading
         loading=no
-        interruptible "$binary" status "${addresses[@]}" >/dev/null 2>&1 || (($? != 10)) || loading=yes
+        interruptible "$binary" status "${arguments[@]}" >/dev/null 2>&1 || (($? != 10)) || loading=yes
         [[ $loading == yes || $was_loading == yes ]] ||
             fail 1 "no leader within 10 s; the servers' logs are above and in $directory"
+    done
+}
+
+# Without a password that works, a denial is all that shows that a server is up. None is sent,
+# because the servers would throttle this host for repeating a wrong one.
+wait_until_loaded() {
+    local i code status=("$binary" status)
+    if [[ $secure == yes ]]; then status+=(--cacert "$ca_file"); fi
+    for ((i = 1; i <= servers; i++)); do
+        while true; do
+            code=0
+            interruptible "${status[@]}" "127.0.0.1:$((base_port + i))" >/dev/null 2>&1 || code=$?
+            check_servers starting
+            ((code != 0 && code != 9)) || break
+            sleep 0.1
+        done
     done
 }
 
@@ -298,13 +378,42 @@ leader_is_elected() {
 }
 
 # No $(command) from here on: if Ctrl-C comes during one, bash 5.2 finds a syntax error in the trap.
+
+# shellcheck disable=SC2016 # the user's shell expands these, so that the password is never shown
+print_secure_commands() {
+    local port=$((base_port + 1)) identity=$directory/tls/client-default for_redis='' for_openssl=''
+    if needs_client_certificate; then
+        printf -v for_redis ' --cert %q --key %q' "$identity.pem" "$identity.key"
+        printf -v for_openssl ' -cert %q -key %q' "$identity.pem" "$identity.key"
+    fi
+    say "It needs TLS, and the password of the user default. Connect with one of:"
+    printf '  REDISCLI_AUTH="$(cat %q)" redis-cli --tls --cacert %q%s -p %d\n' \
+        "$password_file" "$ca_file" "$for_redis" "$port"
+    printf '  { echo "AUTH $(cat %q)"; cat; } | openssl s_client -quiet' "$password_file"
+    printf ' -verify_quiet -verify_return_error -CAfile %q%s -connect localhost:%d\n' \
+        "$ca_file" "$for_openssl" "$port"
+}
+
+print_denial() {
+    if [[ $secure == yes ]]; then
+        say "WARNING: the user default cannot run STATUS with the password in $password_file."
+        say "If ACL SETUSER has changed the password, write the current one to that file."
+    else
+        say "WARNING: this cluster has users from ACL SETUSER, so send AUTH first."
+    fi
+    say "If the password is lost, see \`raft-server reset-password --help\`."
+}
+
 print_instructions() {
-    local i
+    local i client='nc localhost '
+    if [[ $secure == yes ]]; then client=localhost:; fi
     say ""
     say "The cluster is up. Every server answers every command, leader or not:"
     for ((i = 1; i <= servers; i++)); do
-        say "  server $i   nc localhost $((base_port + i))   (process ${pids[$i]})"
+        say "  server $i   $client$((base_port + i))   (process ${pids[$i]})"
     done
+    if [[ $secure == yes ]]; then print_secure_commands; fi
+    if [[ $denied == yes ]]; then print_denial; fi
     say "Type, for example:"
     say "  SET color blue"
     say "  GET color"
@@ -319,7 +428,11 @@ print_instructions() {
         say "  FAULT HEAL"
     fi
     printf 'Find the leader:  %q status' "$binary"
-    for ((i = 1; i <= servers; i++)); do printf ' localhost:%d' $((base_port + i)); done
+    if [[ $secure == yes ]]; then
+        printf ' --config %q' "$file"
+    else
+        for ((i = 1; i <= servers; i++)); do printf ' localhost:%d' $((base_port + i)); done
+    fi
     say ""
     say "Ctrl-C stops the servers that were started here."
     say ""
@@ -329,11 +442,17 @@ main() {
     parse_arguments ${1+"$@"}
     directory=$root/data/$servers
     file=$directory/cluster.toml
+    password_file=$directory/password
+    ca_file=$directory/tls/ca.pem
     build
     check_ports
     check_data
     if [[ $clean == yes ]]; then remove_old_data; fi
     write_config
+    if [[ $secure == yes ]]; then
+        create_password
+        create_certificates
+    fi
     init_servers
     local i
     for ((i = 1; i <= servers; i++)); do start_server "$i"; done

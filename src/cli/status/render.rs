@@ -42,6 +42,10 @@ pub fn to_table(probes: &[Probe]) -> Vec<String> {
         if let Some(health) = health.filter(|health| *health != "ok") {
             lines.push(format!("{:width$}  {server:6}  UNHEALTHY: {health}", ""));
         }
+        let links = details.iter().flat_map(|details| &details.peer_links);
+        for (peer, _) in links.filter(|(_, link)| *link == "plain") {
+            lines.push(format!("{:width$}  {server:6}  PLAIN TEXT to n{peer}", ""));
+        }
         for (is_full, what) in [(report.disk_full, "DISK"), (report.memory_full, "MEMORY")] {
             if is_full {
                 lines.push(format!("{:width$}  {server:6}  {what} FULL: writes are refused", ""));
@@ -49,7 +53,22 @@ pub fn to_table(probes: &[Probe]) -> Vec<String> {
         }
     }
     lines.extend(version_line(probes));
+    if are_all_links_encrypted(probes) {
+        lines.push("links between servers: all TLS".to_owned());
+    }
     lines
+}
+
+/// Whether every server has reported, and has only encrypted links. Until then, a cluster that is
+/// moving to TLS must not require it.
+fn are_all_links_encrypted(probes: &[Probe]) -> bool {
+    let has_reported =
+        |id: &u32| probes.iter().flat_map(|probe| &probe.report).any(|it| it.server == *id);
+    probes.iter().all(|probe| {
+        let Some(StatusDetails { peer_links, .. }) = &probe.details else { return false };
+        let is_encrypted = |(peer, link): (&u32, &String)| link == "tls" && has_reported(peer);
+        !peer_links.is_empty() && peer_links.iter().all(is_encrypted)
+    })
 }
 
 /// The cluster version, according to the server that has applied most. One that supports a higher

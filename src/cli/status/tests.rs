@@ -2,7 +2,7 @@ use std::io::{Read, Write};
 use std::net::TcpListener;
 
 use raft_server::connector::Connector;
-use raft_server::protocol::introspect::StatusReport;
+use raft_server::protocol::introspect::{StatusDetails, StatusReport};
 
 use super::*;
 
@@ -74,4 +74,18 @@ fn a_refusal_is_distinguished_from_an_unexpected_reply() {
     assert!(probe.error.is_some_and(|error| error.contains("not a raft-server")));
     let truncated = mock_server("*16\n+server: 1\n");
     assert_eq!(probe_of(&truncated).code, exit::FAILED);
+}
+
+#[test]
+fn the_table_says_all_tls_only_if_every_server_reports_it() {
+    let healthy = probe_of(&mock_server(LEADER)).report.expect("the mock replies");
+    let probe = |server: u32, link: &str| {
+        let mut details = StatusDetails::default();
+        details.peer_links.insert(3 - server, link.to_owned());
+        Probe::answered("a:1", StatusReport { server, ..healthy.clone() }, details)
+    };
+    assert!(to_table(&[probe(1, "tls"), probe(2, "tls")]).concat().contains("all TLS"));
+    assert!(!to_table(&[probe(1, "tls")]).concat().contains("all TLS"));
+    let mixed = to_table(&[probe(1, "tls"), probe(2, "plain")]).concat();
+    assert!(mixed.contains("PLAIN TEXT to n1") && !mixed.contains("all TLS"), "{mixed}");
 }

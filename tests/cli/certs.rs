@@ -1,0 +1,190 @@
+//! `raft-server certs`: what it writes, and what it leaves alone.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
+
+use raft_server::tls::issue::{Authority, days};
+use raft_server::tls::{CertificateInfo, PeerName, pem};
+use tempfile::TempDir;
+
+use crate::support::{raft_server, run};
+
+/// A directory with a cluster.toml, in which the commands run.
+struct Site(TempDir);
+
+impl Site {
+    fn new(servers: u32, tls: &str) -> Site {
+        let site = Site(tempfile::tempdir().expect("a temporary directory"));
+        site.configure(servers, tls);
+        site
+    }
+
+    fn configure(&self, servers: u32, tls: &str) {
+        let mut text = format!("[cluster]\nid = \"blue\"\n{tls}\n");
+        for id in 1..=servers {
+            let host = if id == 1 { "127.0.0.1".to_owned() } else { format!("DB{id}.example") };
+            text += &format!("[[server]]\nid = {id}\nclient = \"{host}:700{id}\"\n");
+            text += &format!("peer = \"10.0.0.{id}:7100\"\n");
+        }
+        self.write("cluster.toml", &text);
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.path(name), text).expect("a writable directory");
+    }
+
+    /// Checks the exit code, and returns all output.
+    fn run(&self, line: &str, expected: i32) -> String {
+        let arguments: Vec<&str> = line.split(' ').collect();
+        let (code, stdout, stderr) = run(raft_server(&arguments).current_dir(&self.0));
+        assert_eq!(code, Some(expected), "{line}: {stdout}{stderr}");
+        stdout + &stderr
+    }
+
+    fn files(&self) -> BTreeMap<String, String> {
+        let entries = fs::read_dir(self.path("tls")).expect("a directory").flatten();
+        let read = |path| fs::read_to_string(path).expect("a text file");
+        entries.map(|it| (it.file_name().to_string_lossy().into_owned(), read(it.path()))).collect()
+    }
+
+    /// Like `run`, but returns the names of the files that were created, changed or removed.
+    fn changes(&self, line: &str, expected: i32) -> String {
+        let before = self.files();
+        self.run(line, expected);
+        let (after, mut all) = (self.files(), before.clone());
+        all.extend(after.clone());
+        let changed = all.into_keys().filter(|name| before.get(name) != after.get(name));
+        changed.collect::<Vec<_>>().join(" ")
+    }
+
+    fn assert_server_accepts_its_files(&self, id: u32) {
+        assert!(self.run(&format!("serve --check-config --id {id}"), 0).contains("valid until"));
+    }
+}
+
+#[test]
+fn certs_creates_private_keys_and_then_only_what_is_missing() {
+    let site = Site::new(2, "");
+    let output = site.run("certs --host lb.example --days 40", 0);
+    for expected in [
+        "server 1 (127.0.0.1 localhost ::1 10.0.0.1 lb.example), expires 20",
+        "server 2 (db2.example 10.0.0.2 lb.example), expires 20",
+        "to server 2 on 10.0.0.2: tls/ca.pem tls/server-2.pem tls/server-2.key\n",
+        "\n  [tls]\n",
+    ] {
+        assert!(output.contains(expected), "{expected:?} is not in {output}");
+    }
+    let mode = |name| fs::metadata(site.path(name)).expect("a file").permissions().mode() & 0o777;
+    assert_eq!(["tls", "tls/ca.key", "tls/server-2.key"].map(mode), [0o700, 0o600, 0o600]);
+    let chain = pem::certificates(&site.path("tls/server-2.pem")).expect("a certificate");
+    let info = CertificateInfo::parse(&chain[0]).expect("a certificate");
+    let (now, hour) = (SystemTime::now(), Duration::from_secs(3600));
+    assert!(info.not_before < now - 14 * hour);
+    assert!((now + 959 * hour..now + 961 * hour).contains(&info.not_after));
+
+    assert_eq!(site.changes("certs", 0), "");
+    site.configure(3, "[tls]");
+    assert_eq!(site.changes("certs", 0), "server-3.key server-3.pem");
+    assert_eq!(site.changes("certs --client app", 0), "client-app.key client-app.pem");
+    assert_eq!(site.changes("certs --client app --renew", 0), "client-app.key client-app.pem");
+    assert_eq!(site.changes("certs --renew --id 2", 0), "server-2.key server-2.pem");
+    assert!(site.run("certs --id 2", 0).contains("lb.example"), "a renewal keeps the hosts");
+    (1..=3).for_each(|id| site.assert_server_accepts_its_files(id));
+}
+
+#[test]
+fn certs_replaces_no_key_unasked() {
+    let site = Site::new(2, "[tls]");
+    site.run("certs", 0);
+    let files = site.files();
+    assert_eq!(site.changes("certs --host new.example", 12), "");
+
+    let ca = Authority::from_pem(&files["ca.pem"], &files["ca.key"]).expect("a CA");
+    let past = days(1).start - Duration::from_secs(60)..days(1).start;
+    let expired = ca.issue_server(&PeerName::new("blue", 1), &[], past).expect("a certificate");
+    site.write("tls/server-1.pem", &expired.certificate);
+    site.write("tls/server-1.key", &expired.key);
+    fs::remove_file(site.path("tls/server-2.pem")).expect("a file");
+    assert_eq!(site.changes("certs", 12), "");
+    let output = site.run("certs", 12);
+    assert!(output.contains("expired") && output.contains("--renew --id 1 --id 2"), "{output}");
+
+    let other = Authority::new("blue", days(1)).expect("a CA");
+    site.write("tls/ca.key", &other.own().key);
+    assert_eq!(site.changes("certs --renew", 3), "", "the key is another CA's");
+    fs::remove_file(site.path("tls/ca.pem")).expect("a file");
+    assert_eq!(site.changes("certs --renew", 3), "", "the CA's key has no certificate");
+    fs::remove_file(site.path("tls/ca.key")).expect("a file");
+    assert_eq!(site.changes("certs", 3), "", "a new CA would not match the servers' files");
+    site.run("certs --renew", 0);
+    site.assert_server_accepts_its_files(1);
+}
+
+#[test]
+fn certs_refuses_names_and_paths_that_cannot_work() {
+    let site = Site::new(2, "[tls]\nkey_file = \"server.key\"");
+    assert!(site.run("certs", 3).contains("two files would be server.key"));
+    for options in ["--client ../x", "--host db:7001", "--days 0", "--renew --rotate-ca add"] {
+        site.run(&format!("certs --out tls {options}"), 2);
+    }
+    site.run("certs --id 3", 3);
+    assert!(!site.path("tls").exists());
+    site.run("certs --out tls", 0);
+    assert_eq!(site.files().len(), 6);
+}
+
+#[test]
+fn the_steps_of_a_rotation_run_only_in_order_and_drop_only_the_old_ca() {
+    let site = Site::new(1, "[tls]");
+    site.run("certs --client app", 0);
+    let old = site.files();
+    let company = Authority::new("company", days(1)).expect("a CA").own().certificate.clone();
+    site.write("tls/ca.pem", &(company.clone() + &old["ca.pem"]));
+    let step = |name: &str, code| {
+        let changes = site.changes(&format!("certs --rotate-ca {name}"), code);
+        site.assert_server_accepts_its_files(1);
+        changes
+    };
+    assert_eq!([step("switch", 1), step("finish", 1)], ["", ""]);
+    assert_eq!(step("add", 0), "ca-new.key ca-old.pem ca.pem");
+    assert_eq!([step("add", 0), step("finish", 1)], ["", ""]);
+    assert_eq!(
+        step("switch", 0),
+        "ca-new.key ca-old-1.key ca.key client-app.key client-app.pem server-1.key server-1.pem"
+    );
+    assert_eq!([step("switch", 0), step("add", 1)], ["", ""]);
+
+    // As if `switch` had been interrupted.
+    site.write("tls/client-app.pem", &old["client-app.pem"]);
+    assert_eq!(step("finish", 1), "");
+    assert_eq!(step("switch", 0), "client-app.key client-app.pem");
+
+    assert_eq!(step("finish", 0), "ca-old.pem ca.pem");
+    let new = site.files();
+    assert!(new["ca.pem"].contains(&company) && !new["ca.pem"].contains(&old["ca.pem"]));
+    assert_eq!(new["ca-old-1.key"], old["ca.key"]);
+    assert_eq!(site.changes("certs --client app", 0), "");
+}
+
+#[test]
+fn a_password_among_the_arguments_is_refused_and_not_repeated() {
+    let site = Site::new(1, "");
+    for line in [
+        "status 127.0.0.1:1 --password hunter2",
+        "backup --password=hunter2",
+        "bench -a hunter2",
+        "status -ahunter2",
+        "status --pass \u{2013}hunter2",
+        "status redis://default:hunter2@127.0.0.1:1",
+    ] {
+        let output = site.run(line, 2);
+        assert!(output.contains("--password-file") && !output.contains("hunter2"), "{output}");
+    }
+}

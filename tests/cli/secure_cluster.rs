@@ -1,0 +1,108 @@
+//! `run_cluster.sh --secure`, over the life of one data directory.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Child, ChildStdout, Stdio};
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_server::config::read_password;
+use raft_server::connector::{Connector, Login};
+use raft_server::tls;
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::run_cluster::{script_in, taken_port};
+
+/// The script with one server. Dropping it stops both.
+struct Running {
+    script: Child,
+    address: String,
+    /// Everything up to the end of the instructions.
+    output: String,
+    _stdout: BufReader<ChildStdout>,
+}
+
+impl Running {
+    fn start(directory: &Path, options: &[&str]) -> Running {
+        let (_, base_port) = taken_port();
+        let mut script = script_in(directory);
+        script.args(options).args(["1", "--base-port", &base_port.to_string()]);
+        script.env("REDISCLI_AUTH", "of another cluster").stdout(Stdio::piped());
+        let mut script = script.spawn().expect("start bash");
+        let mut stdout = BufReader::new(script.stdout.take().expect("a pipe"));
+        let mut output = String::new();
+        while !output.contains("Ctrl-C stops") {
+            assert!(stdout.read_line(&mut output).expect("text") > 0, "it has ended: {output}");
+        }
+        Running { script, address: format!("127.0.0.1:{}", base_port + 1), output, _stdout: stdout }
+    }
+
+    /// The first line of the reply, or the error.
+    fn call(&self, connector: &Connector, request: &str) -> String {
+        let call = || {
+            let socket = TcpStream::connect(&self.address)?;
+            let mut stream = connector.establish(socket, &self.address, Duration::from_secs(15))?;
+            stream.write_all(format!("{request}\n").as_bytes())?;
+            BufReader::new(stream).lines().next().unwrap_or(Ok(String::new()))
+        };
+        call().unwrap_or_else(|error| error.to_string())
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = kill_process(Pid::from_child(&self.script), Signal::TERM);
+        let _ = self.script.wait();
+    }
+}
+
+fn with_tls(data: &Path) -> Connector {
+    let mut connector = Connector::default();
+    connector.tls = Some(tls::client_config(&data.join("tls/ca.pem"), None).expect("a CA"));
+    connector
+}
+
+fn with_password(data: &Path) -> Connector {
+    let password = read_password(&data.join("password")).expect("a password");
+    let mut connector = with_tls(data);
+    connector.login = Some(Arc::new(Login::new("default", password, "the file")));
+    connector
+}
+
+#[test]
+fn a_cluster_becomes_secure_with_its_data_and_stays_secure_until_it_is_cleaned() {
+    let directory = tempfile::Builder::new().prefix("my checkout").tempdir().expect("a directory");
+    let (root, plain) = (directory.path(), Connector::default());
+    let data = root.join("data/1");
+    assert_eq!(Running::start(root, &[]).call(&plain, "SET color blue"), "+OK");
+
+    let running = Running::start(root, &["--teaching", "--secure"]);
+    let password = fs::read_to_string(data.join("password")).expect("a password");
+    let mode = fs::metadata(data.join("password")).expect("a file").permissions().mode();
+    assert!(mode & 0o777 == 0o600 && password.len() > 32);
+    let output = &running.output;
+    assert!(output.contains("redis-cli --tls --cacert") && output.contains("my\\ checkout"));
+    assert!(!output.contains(password.trim()) && !output.contains("WARNING"), "{output}");
+    assert!(running.call(&plain, "GET color").contains("TLS"));
+    assert!(running.call(&with_tls(&data), "GET color").starts_with("-NOAUTH"));
+    assert_eq!(running.call(&with_password(&data), "GET color"), "+blue");
+    assert_eq!(running.call(&with_password(&data), "ACL SETUSER default resetpass >new"), "+OK");
+    drop(running);
+
+    // Without the option, with an outdated password file, and with an unusable certificate.
+    fs::copy(data.join("tls/ca.pem"), data.join("tls/server-1.pem")).expect("a file");
+    let running = Running::start(root, &[]);
+    for expected in ["stays secure", "renewing the certificates", "has changed the password"] {
+        assert!(running.output.contains(expected), "{expected:?} is not in {}", running.output);
+    }
+    assert_eq!(fs::read_to_string(data.join("password")).expect("a password"), password);
+    fs::write(data.join("password"), "new").expect("a file");
+    assert_eq!(running.call(&with_password(&data), "GET color"), "+blue");
+    drop(running);
+
+    assert_eq!(Running::start(root, &["--clean"]).call(&plain, "GET color"), "_");
+    assert!(!data.join("password").exists() && !data.join("tls").exists());
+}
