@@ -58,6 +58,7 @@ fail() { # fail CODE TEXT…
 
 alive() { kill -0 "$1" 2>/dev/null; }
 
+# shellcheck disable=SC2317 # only the trap calls it
 stop_all() {
     local code=$? pid deadline
     trap '' INT TERM HUP PIPE
@@ -106,8 +107,9 @@ parse_arguments() {
         shift
     done
     [[ $servers =~ ^[1-9]$ ]] || fail 2 "N must be a number from 1 to 9, not '$servers'"
-    [[ $base_port =~ ^[0-9]{1,5}$ ]] && ((10#$base_port >= 1 && 10#$base_port + 109 <= 65535)) ||
+    if [[ ! $base_port =~ ^[0-9]{1,5}$ ]] || ((10#$base_port < 1 || 10#$base_port + 109 > 65535)); then
         fail 2 "the base port must be from 1 to 65426, not '$base_port'"
+    fi
     base_port=$((10#$base_port))
     if ((servers % 2 == 0)); then
         say "note: $servers servers tolerate no more failures than $((servers - 1)) do"

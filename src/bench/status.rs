@@ -11,8 +11,7 @@ use crate::connector::{Connector, Rejection, Stream};
 /// A server that takes longer than this is not considered the leader.
 pub const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// For each step of the TLS handshake and of AUTH, whose password hash is slow on purpose.
-pub const ESTABLISH_TIMEOUT: Duration = Duration::from_secs(2);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
 const STATUS_BYTES_MAX: u64 = 1024 * 1024;
 
@@ -65,7 +64,7 @@ impl Server {
 
     fn connect(&self, connector: &Connector) -> io::Result<Stream<TcpStream>> {
         let socket = TcpStream::connect_timeout(&self.address, STATUS_TIMEOUT)?;
-        let stream = connector.establish(socket, &self.name, ESTABLISH_TIMEOUT)?;
+        let stream = connector.establish(socket, &self.name, HANDSHAKE_TIMEOUT)?;
         stream.socket().set_read_timeout(Some(STATUS_TIMEOUT))?;
         Ok(stream)
     }

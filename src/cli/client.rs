@@ -14,8 +14,7 @@ use super::exit;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// For each step of the TLS handshake and of AUTH.
-const ESTABLISH_TIMEOUT: Duration = Duration::from_secs(2);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The largest reply is a chunk of a backup with its header. STATUS of 255 servers is far smaller.
 const REPLY_BYTES_MAX: usize = BACKUP_READ_BYTES_MAX + 1024;
@@ -49,7 +48,7 @@ impl Connection {
         for resolved in address.to_socket_addrs().map_err(unreachable)? {
             match TcpStream::connect_timeout(&resolved, CONNECT_TIMEOUT) {
                 Ok(socket) => {
-                    let stream = connector.establish(socket, address, ESTABLISH_TIMEOUT)?;
+                    let stream = connector.establish(socket, address, HANDSHAKE_TIMEOUT)?;
                     return Ok(Connection { stream: BufReader::new(stream) });
                 }
                 Err(error) => last_error = error,

@@ -9,7 +9,7 @@ mod stream;
 use std::io;
 use std::net::TcpStream;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection};
@@ -18,6 +18,10 @@ use crate::config::Password;
 
 pub use rejection::Rejection;
 pub use stream::Stream;
+
+/// How long a server may take to answer AUTH. Its hash is slow on purpose, and it delays a host
+/// that has sent wrong passwords.
+pub(crate) const AUTH_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The user and the password for AUTH.
 #[derive(Clone, Debug)]
@@ -73,7 +77,8 @@ impl Connector {
         Ok(Stream::new(socket, handshake.transpose()?, self.login.clone()))
     }
 
-    /// Makes a blocking socket ready for requests. `timeout` applies to each read and write.
+    /// Makes a blocking socket ready for requests. `timeout` applies to each read and write,
+    /// except that AUTH may take longer.
     pub fn establish(
         &self,
         socket: TcpStream,
@@ -84,14 +89,18 @@ impl Connector {
         socket.set_read_timeout(Some(timeout))?;
         socket.set_write_timeout(Some(timeout))?;
         let mut stream = self.start(socket, address)?;
-        match stream.establish() {
-            Ok(()) => Ok(stream),
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                let text = format!("connected, but {}", stream.timeout_text(timeout));
-                Err(io::Error::new(io::ErrorKind::TimedOut, text))
+        let start = Instant::now();
+        while let Err(error) = stream.establish() {
+            if error.kind() != io::ErrorKind::WouldBlock {
+                return Err(error);
             }
-            Err(error) => Err(error),
+            let limit = if stream.is_handshaking() { timeout } else { AUTH_TIMEOUT };
+            if start.elapsed() >= limit {
+                let text = format!("connected, but {}", stream.timeout_text(limit));
+                return Err(io::Error::new(io::ErrorKind::TimedOut, text));
+            }
         }
+        Ok(stream)
     }
 }
 

@@ -50,6 +50,10 @@ impl<S> Stream<S> {
         self.encryption.as_ref().is_some_and(|encryption| encryption.has_input())
     }
 
+    pub(super) fn is_handshaking(&self) -> bool {
+        self.handshake.is_some()
+    }
+
     /// Says what `establish` has waited for in vain.
     pub fn timeout_text(&self, timeout: Duration) -> String {
         let seconds = timeout.as_secs_f64();
@@ -70,6 +74,10 @@ impl<S: Read + Write> Stream<S> {
                 (None, None) => return Ok(()),
             };
             match step {
+                // This is what a plain port does, but also a server that is stopping or busy.
+                Err(error) if self.is_handshaking() && is_closed(&error) => {
+                    return Err(closed("during the TLS handshake; does that port use TLS?"));
+                }
                 Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
                 _ => {}
             }
@@ -83,7 +91,7 @@ impl<S: Read + Write> Stream<S> {
         } else if !connection.is_handshaking() {
             self.encryption = self.handshake.take().map(|it| Box::new(Encryption::new(*it)));
         } else if connection.read_tls(&mut self.socket)? == 0 {
-            return Err(closed("during the TLS handshake"));
+            return Err(ErrorKind::UnexpectedEof.into());
         } else if let Err(error) = connection.process_new_packets() {
             let _best_effort = connection.write_tls(&mut self.socket); // the alert, for its log
             return Err(Rejection::of_handshake(&error).into());
@@ -148,7 +156,7 @@ impl<S: Read + Write> Write for Stream<S> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let Some(encryption) = &self.encryption else { return self.socket.write(bytes) };
         encryption.write(bytes, |bytes| self.socket.write(bytes)).map_err(|error| {
-            if !matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset) {
+            if !is_closed(&error) {
                 return error;
             }
             // The server may have sent its reason before it closed the connection.
@@ -159,6 +167,11 @@ impl<S: Read + Write> Write for Stream<S> {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+fn is_closed(error: &io::Error) -> bool {
+    use ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)
 }
 
 fn closed(when: &str) -> io::Error {

@@ -58,7 +58,7 @@ fn the_manual_names_only_options_that_exist() {
     ];
     let help = |arguments: &[&str]| run(&mut raft_server(arguments)).1;
     let mut known = run(Command::new("bash").args([SCRIPT, "--help"])).1 + &help(&["--help"]);
-    for command in ["serve", "init", "backup", "restore", "status", "bench", "sim"] {
+    for command in ["serve", "init", "certs", "backup", "restore", "status", "bench", "sim"] {
         known += &help(&[command, "--help"]);
     }
     for (command, part) in

@@ -1,6 +1,8 @@
 //! The program as a process: arguments, exit codes and log output.
 
+mod certs;
 mod command_line;
 mod logger;
 mod run_cluster;
+mod secure_cluster;
 mod support;

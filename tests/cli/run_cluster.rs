@@ -32,7 +32,7 @@ fn the_script_refuses_wrong_arguments_with_one_line() {
 }
 
 /// Runs a copy of the script in `directory`, so that it cannot touch the user's own cluster.
-fn script_in(directory: &Path) -> Command {
+pub fn script_in(directory: &Path) -> Command {
     let script = directory.join("run_cluster.sh");
     fs::copy(SCRIPT, &script).expect("a copy of the script");
     fs::copy(SAMPLE, directory.join("cluster.toml")).expect("a copy of the sample");
@@ -43,7 +43,7 @@ fn script_in(directory: &Path) -> Command {
 
 /// Returns a base port P and a listener on P + 1, the first server's client port. That server's
 /// peer port is free, and both are below the ephemeral range.
-fn taken_port() -> (TcpListener, u16) {
+pub fn taken_port() -> (TcpListener, u16) {
     let mut ports = std::iter::repeat_with(|| fastrand::u16(10_000..30_000));
     let free = ports.find_map(|port| {
         TcpListener::bind(("127.0.0.1", port + 100)).ok()?;

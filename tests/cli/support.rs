@@ -14,6 +14,7 @@ pub fn raft_server(arguments: &[&str]) -> Command {
             command.env_remove(name);
         }
     }
+    command.env_remove("RAFT_PASSWORD").env_remove("REDISCLI_AUTH");
     command.args(arguments).stdin(Stdio::null());
     command
 }

@@ -16,7 +16,7 @@ use std::{env, fs, thread};
 use raft_server::storage::snapshot::format::{FRAME_HEAD_BYTES, Kind, finish};
 
 use crate::support::{
-    Answer, BINARY, Client, Cluster, Driver, StopOnDrop, output_within, text, wait_for,
+    Answer, BINARY, Client, Cluster, Driver, StopOnDrop, authorize, output_within, text, wait_for,
 };
 
 /// Longer than a backup of a small cluster takes on a busy machine.
@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn raft_server(arguments: &[&str]) -> Output {
     let mut command = Command::new(BINARY);
-    command.args(arguments);
+    authorize(command.args(arguments));
     output_within(command, TIMEOUT)
 }
 

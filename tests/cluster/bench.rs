@@ -12,12 +12,13 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::support::{
-    BINARY, Cluster, Connection, LEADER_TIMEOUT, output_within, retry_if_slow, text, wait_for,
+    BINARY, Cluster, Connection, LEADER_TIMEOUT, authorize, output_within, retry_if_slow, text,
+    wait_for,
 };
 
 fn bench(addresses: &[String], options: &str) -> Output {
     let mut command = Command::new(BINARY);
-    command.arg("bench").args(addresses).args(options.split_whitespace());
+    authorize(command.arg("bench").args(addresses).args(options.split_whitespace()));
     output_within(command, Duration::from_secs(60))
 }
 
@@ -247,7 +248,7 @@ fn a_signal_ends_the_run_with_a_report() {
     let cluster = Cluster::start(3);
     let run = |options: &str, signal| {
         let mut command = Command::new(BINARY);
-        command.arg("bench").args(cluster.addresses()).args(options.split_whitespace());
+        authorize(command.arg("bench").args(cluster.addresses())).args(options.split_whitespace());
         command.args(["--json", "--progress"]).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().expect("start the binary");
         let mut progress = BufReader::new(child.stderr.take().expect("a pipe"));

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use crate::support::{BINARY, Cluster, output_within, text, wait_for};
+use crate::support::{BINARY, Cluster, authorize, output_within, text, wait_for};
 
 const DISK_ERROR: Option<i32> = Some(7);
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -102,7 +102,7 @@ fn every_failed_sync_ends_init_backup_and_restore() {
     let backup = cluster.path().join("backup.snap");
     sync.fail_each(|_| {
         let mut command = Command::new(BINARY);
-        command.args(["backup", "--force", &cluster.address(1), "--to"]).arg(&backup);
+        authorize(command.args(["backup", "--force", &cluster.address(1), "--to"]).arg(&backup));
         command
     });
     cluster.kill(1);

@@ -4,7 +4,7 @@ use std::fs;
 use std::process::{Command, Output};
 
 use crate::support::{
-    Answer, BINARY, Cluster, Connection, LEADER_TIMEOUT, output_within, text, wait_for,
+    Answer, BINARY, Cluster, Connection, LEADER_TIMEOUT, authorize, output_within, text, wait_for,
 };
 
 /// A cluster whose `cluster.toml` names only some of its servers at a time.
@@ -99,7 +99,7 @@ impl Site {
 
     fn run_status(&self, id: usize, options: &[&str]) -> Output {
         let mut command = Command::new(BINARY);
-        command.args(["status", "--json", &self.address(id)]).args(options);
+        authorize(command.args(["status", "--json", &self.address(id)])).args(options);
         output_within(command, LEADER_TIMEOUT)
     }
 
@@ -187,7 +187,7 @@ fn restored_servers_form_no_second_cluster_beside_one_from_the_same_backup() {
     let old = Site::start(1, &[1]);
     let file = old.path().join("backup");
     let mut backup = Command::new(BINARY);
-    backup.args(["backup", &old.address(1), "--to"]).arg(&file);
+    authorize(backup.args(["backup", &old.address(1), "--to"]).arg(&file));
     assert!(output_within(backup, LEADER_TIMEOUT).status.success());
     let site = Site::prepare(3);
     let restore_and_serve = |id| {

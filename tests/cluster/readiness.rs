@@ -3,12 +3,12 @@
 use std::process::Command;
 use std::time::Duration;
 
-use crate::support::{BINARY, Cluster, output_within, text};
+use crate::support::{BINARY, Cluster, authorize, output_within, text};
 
 /// Runs `status`, asserts its exit code, and returns what it printed.
 fn status(option: &str, seconds: u64, addresses: &[&String], code: i32) -> String {
     let mut command = Command::new(BINARY);
-    command.args(["status", option, &seconds.to_string()]).args(addresses);
+    authorize(command.args(["status", option, &seconds.to_string()]).args(addresses));
     let output = output_within(command, Duration::from_secs(60));
     assert_eq!(output.status.code(), Some(code), "{option} {addresses:?}: {}", text(&output));
     text(&output)

@@ -4,13 +4,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::support::{BINARY, Cluster, Connection, text};
+use crate::support::{BINARY, Cluster, Connection, authorize, text};
 
 fn backup(cluster: &Cluster) -> PathBuf {
     cluster.client(1).retry("SET color blue");
     let file = cluster.path().join("backup");
     let mut command = Command::new(BINARY);
-    let output = command.args(["backup", &cluster.address(1), "--to"]).arg(&file).output();
+    let output =
+        authorize(command.args(["backup", &cluster.address(1), "--to"]).arg(&file)).output();
     assert!(output.expect("start the binary").status.success());
     file
 }

@@ -8,8 +8,7 @@ use mio::{Interest, Token};
 
 use super::Driver;
 use crate::bench::client::{Client, Closed, State};
-use crate::bench::status::ESTABLISH_TIMEOUT;
-use crate::connector::Rejection;
+use crate::connector::{AUTH_TIMEOUT, Rejection};
 
 /// Delay before reconnecting. A dead server refuses connections instantly, so retrying without a
 /// delay would take CPU from the servers being measured.
@@ -128,7 +127,7 @@ impl Driver<'_> {
         let leader_found = leadership != self.leadership;
         self.leadership = leadership;
         let (mut connects_left, establish_timeout) = match self.is_preparing {
-            true => (ESTABLISHING_MAX.saturating_sub(self.connecting_count()), ESTABLISH_TIMEOUT),
+            true => (ESTABLISHING_MAX.saturating_sub(self.connecting_count()), AUTH_TIMEOUT),
             false => (usize::MAX, self.options.timeout),
         };
         for index in 0..self.clients.len() {

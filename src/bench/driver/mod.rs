@@ -15,14 +15,18 @@ use crate::bench::gaps::Gap;
 use crate::bench::options::{FILL_PIPELINE_MIN, Options, Until};
 use crate::bench::servers::{Leadership, Servers};
 use crate::bench::stats::Stats;
-use crate::bench::status::ESTABLISH_TIMEOUT;
 use crate::bench::workload::Workload;
+use crate::connector::AUTH_TIMEOUT;
 
 const SWEEP_INTERVAL: Duration = Duration::from_millis(5);
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(5);
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A phase starts without some clients if none has connected for this long. That leaves time to
+/// give up on one server and to reach the next.
+const PREPARE_TIMEOUT: Duration = AUTH_TIMEOUT.saturating_add(Duration::from_secs(2));
 
 const READ_BYTES_MAX: usize = 256 * 1024;
 
@@ -179,8 +183,7 @@ impl<'a> Driver<'a> {
     /// Runs until all clients are connected, or until no more get a connection.
     fn connect_all(&mut self, events: &mut Events) -> Result<(), RunError> {
         let (mut most, mut grew_at) = (0, self.start);
-        // Long enough to give up on one server and to reach the next.
-        while most < self.clients.len() && grew_at.elapsed() < 2 * ESTABLISH_TIMEOUT {
+        while most < self.clients.len() && grew_at.elapsed() < PREPARE_TIMEOUT {
             if self.stop.load(Ordering::Relaxed) {
                 return Err(BenchError::Stopped.into());
             }

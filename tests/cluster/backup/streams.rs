@@ -5,12 +5,14 @@ use std::io::{self, Write};
 use std::process::{Command, Output, Stdio};
 use std::thread;
 
-use crate::support::{BINARY, Cluster, Connection, text};
+use crate::support::{BINARY, Cluster, Connection, authorize, text};
 
 /// Runs the program in the cluster's directory, with `input` in a pipe.
 fn run(cluster: &Cluster, line: &str, input: &[u8], adjust: impl FnOnce(&mut Command)) -> Output {
     let mut command = Command::new(BINARY);
-    command.args(line.split(' ')).current_dir(cluster.path()).env("HOME", cluster.path());
+    authorize(command.args(line.split(' ')))
+        .current_dir(cluster.path())
+        .env("HOME", cluster.path());
     adjust(command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()));
     let mut child = command.spawn().expect("start the binary");
     let stdin = child.stdin.take();

@@ -115,7 +115,7 @@ fn the_tools_present_a_client_certificate() {
 fn certs_replaces_the_ca_of_a_running_cluster() {
     let cluster = start_with_files_from_certs(3, "");
     fs::copy(cluster.ca_file(), cluster.path().join("first.pem")).expect("a file");
-    let reloads = |id| cluster.log_text(id).matches("reloaded").count();
+    let reloads = |id| cluster.log_text(id).matches("certificates reloaded").count();
     let observed = Load::mixed(&cluster.addresses()).run(|| {
         for step in ["add", "switch", "finish"] {
             run(&cluster, &format!("certs --rotate-ca {step}"), 0);

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rustls::pki_types::pem::PemObject;
@@ -70,6 +71,19 @@ impl Access {
         let config = builder.with_client_auth_cert(certificates(certificate), key);
         Some(Arc::new(config.expect("the certificate's key")))
     }
+}
+
+/// Gives `status`, `backup` or `bench` the CA and the login for the address among its arguments.
+pub fn authorize(command: &mut Command) -> &mut Command {
+    let access = command.get_args().find_map(|it| recorded().get(it.to_str()?).cloned());
+    let Access { ca_file, login, .. } = access.unwrap_or_default();
+    if let Some(ca_file) = ca_file {
+        command.arg("--cacert").arg(ca_file);
+    }
+    if let Some((user, password)) = login {
+        command.args(["--user", &user]).env("RAFT_PASSWORD", password);
+    }
+    command
 }
 
 fn certificates(pem: &str) -> Vec<CertificateDer<'static>> {

@@ -18,7 +18,7 @@ mod workload;
 use std::env;
 use std::time::{Duration, Instant};
 
-pub use access::Access;
+pub use access::{Access, authorize};
 pub use certificates::{Authority, Identity, Subject, write_private};
 pub use client::{Answer, Client};
 pub use cluster::Cluster;
