@@ -15,6 +15,7 @@ pub(super) mod strategies;
 mod strings;
 mod time_of_day;
 mod transactions;
+mod users;
 
 use byteview::ByteView;
 

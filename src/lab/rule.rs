@@ -54,4 +54,6 @@ rules! {
     ResendStartsAtOldest
     VersionWaitsForAll OldPeersGetNothing VersionWaitsForMembership
     DowntimeUsesOneClock DeadlineResetsLateness
+    RevokedWriteIsRefused RevokedChangeIsRefused RevocationRaisesRevision GrantKeepsRevision
+    SnapshotHasUsers EntryWaitsForItsVersion RestartKeepsUsers
 }

@@ -13,5 +13,6 @@ mod reads;
 mod space;
 mod support;
 mod upgrade;
+mod users;
 mod wall_clocks;
 mod writes;

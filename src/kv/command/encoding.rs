@@ -317,6 +317,27 @@ mod tests {
             prop_assert_eq!(decode_shared(&longer), Err(DecodeError::Command));
         }
 
+        /// A revision changes nothing that the gateway and the fast paths learn from a write.
+        #[test]
+        fn a_revision_precedes_the_write(
+            write in write_of(any_bytes(), any_bytes()),
+            number in 1..u64::MAX,
+        ) {
+            prop_assert_eq!(encode_as(&write, 0), encode(&write));
+            let [mut plain, mut bytes] = [encode(&write), encode_as(&write, number)];
+            tag(&mut plain, REQUEST, 4);
+            tag(&mut bytes, REQUEST, 4);
+            prop_assert_eq!((revision(&plain), revision(&bytes)), (0, number));
+            prop_assert_eq!(decode(&bytes), decode(&plain));
+            prop_assert_eq!(decode_set(&bytes), decode_set(&plain));
+            prop_assert_eq!(decode_set_many(&bytes), decode_set_many(&plain));
+            prop_assert_eq!(key_of_set(&bytes), key_of_set(&plain));
+            prop_assert_eq!(touches_only_named_keys(&bytes), touches_only_named_keys(&plain));
+            prop_assert_eq!(needs_space(&bytes), needs_space(&plain));
+            prop_assert_eq!(growth::growth_bytes(&bytes), growth::growth_bytes(&plain));
+            prop_assert!((0..bytes.len()).all(|length| check(&bytes[..length]).is_err()));
+        }
+
         /// `check` runs on bytes from peers.
         #[test]
         fn checking_arbitrary_bytes_never_panics(

@@ -10,7 +10,7 @@ use crate::limits::{
     ONCE_REPLIES_MAX, SNAPSHOT_ITEM_BYTES, TOMBSTONES_MAX, TOMBSTONES_PRUNED_PER_ENTRY_MAX,
 };
 
-fn items(machine: &StateMachine) -> Vec<Vec<u8>> {
+pub(super) fn items(machine: &StateMachine) -> Vec<Vec<u8>> {
     let mut items = Vec::new();
     let mut keep = |item: &[u8]| {
         items.push(item.to_vec());
@@ -20,7 +20,7 @@ fn items(machine: &StateMachine) -> Vec<Vec<u8>> {
     items
 }
 
-fn restore<I: AsRef<[u8]>>(items: &[I]) -> Result<StateMachine, RestoreError> {
+pub(super) fn restore<I: AsRef<[u8]>>(items: &[I]) -> Result<StateMachine, RestoreError> {
     let mut restore = Restore::default();
     items.iter().try_for_each(|item| restore.item(item.as_ref()))?;
     restore.finish()

@@ -19,6 +19,7 @@ const FILES: &[(&str, &str)] = &[
     ("health.diff", include_str!("health.diff")),
     ("pipelines.diff", include_str!("pipelines.diff")),
     ("upgrade.diff", include_str!("upgrade.diff")),
+    ("users.diff", include_str!("users.diff")),
     ("kv.diff", include_str!("kv.diff")),
     ("storage.diff", include_str!("storage.diff")),
 ];

@@ -9,7 +9,8 @@
 //! - Many bugs cost availability and not data, so no log reveals them. `server` watches the
 //!   messages of each server and checks its timers, votes, heartbeats and forwarding.
 //! - After the faults stop, `liveness` and `expiry` require progress within a computed time.
-//! - At the end, `history` checks every reply that a client received.
+//! - At the end, `history` checks every reply that a client received, and `users` checks that no
+//!   revoked right was used.
 //!
 //! Invariant: a checker draws no random numbers, so adding one changes no seed.
 
@@ -24,6 +25,7 @@ mod read_index;
 mod safety;
 mod server;
 mod true_time;
+mod users;
 mod view;
 
 pub use durable::DurableState;
@@ -36,4 +38,5 @@ pub use safety::SafetyChecker;
 pub(super) use safety::check_no_divergence;
 pub(super) use server::{ServerChecker, check_forwarded, check_well_formed, forwarded_requests};
 pub(super) use true_time::TrueTimeChecker;
+pub(super) use users::{UsersChecker, check_recovered_users};
 pub(super) use view::{ClusterView, ServerView};

@@ -14,12 +14,13 @@ impl World {
         self.stats.operations = self.clients.history.len() as u64;
         self.stats.done = self.clients.counts.done;
         self.stats.refused = self.clients.counts.refused;
+        self.users.check(&self.safety)?;
         let checker = HistoryChecker::new(&self.safety, &self.clients.history);
         checker.check_outcomes()?;
         checker.check_refused_pipelines(&self.clients.pipelines)?;
         let is_decided = checker.check_linearizable()?;
         self.stats.undecided += u64::from(!is_decided);
-        checker.check_replay(&self.true_time)
+        checker.check_replay(&self.true_time, &self.users)
     }
 
     pub(super) fn view(&self) -> ClusterView<'_> {

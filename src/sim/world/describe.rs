@@ -30,7 +30,7 @@ pub(super) fn requests(requests: &[(Slot, Request)]) -> String {
             // A command can be decoded only once it has a request id, so give it a dummy.
             let mut tagged = ByteView::new(&command.0);
             encoding::tag(&mut tagged, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
-            encoding::decode(&tagged).expect("the workload encoded it").2.to_string()
+            encoding::describe(&tagged).expect("the workload encoded it")
         }
         Request::Read(query) => query.to_string(),
         Request::StaleRead(query) => format!("STALE {query}"),

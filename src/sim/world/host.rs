@@ -8,8 +8,8 @@ use super::wall_clock::WallClock;
 use crate::kv::StateMachine;
 use crate::server::{LocalHandoff, RemovalNotice, Server, Task};
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, TICK, Violation, id_of};
-use crate::sim::check::ServerChecker;
 use crate::sim::check::identity::directory_of;
+use crate::sim::check::{ServerChecker, check_recovered_users};
 use crate::sim::nemesis::CrashKind;
 use crate::sim::plan::Plan;
 
@@ -99,6 +99,9 @@ impl World {
         server.set_time_of_day(unix_ms);
         if let Some(offset_ms) = self.host(host).clock_offset_ms {
             server.restore_clock_offset(offset_ms);
+        }
+        if self.user_requests.is_some() {
+            check_recovered_users(&server, &state)?;
         }
         self.true_time.on_start(host, self.now, server.raft());
         self.host_mut(host).process = Some(Process {

@@ -27,6 +27,7 @@ impl World {
         process.checker.after_tick(before, &process.server, &self.plan.raft)?;
         self.send_removal_notices(host)?;
         self.run_operator(host);
+        self.run_users(host);
         self.finish_step(host)
     }
 
@@ -65,10 +66,17 @@ impl World {
         let applied_before = process.state.applied_index();
         let clock = process.server.read_clock();
         let executed = execute_at(&mut process.state, tasks, clock, &mut process.handoff);
+        let has_users = self.user_requests.is_some();
+        if has_users {
+            self.users.on_state(host, &process.state);
+        }
         for finished in &executed.finished {
             if let Finished::Applied { request, outcome } = finished {
                 let index = indexes.next().expect("each command has one result");
                 self.safety.after_apply(host, index, *request, outcome.is_some())?;
+                if let Some(outcome) = outcome.as_ref().filter(|_| has_users) {
+                    self.users.on_outcome(index, outcome);
+                }
             }
         }
         let applied = process.state.applied_index();

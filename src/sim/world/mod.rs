@@ -31,6 +31,7 @@ mod rollout;
 mod snapshotter;
 mod stale_bytes;
 mod time_trials;
+mod users;
 mod wall_clock;
 mod workers;
 
@@ -45,10 +46,12 @@ pub use {
 pub(super) use progress::Progress;
 
 use super::base::{CheckResult, HostId, Micros, Random, Stats, Trace, stream};
-use super::check::{MembershipChecker, ReadIndexChecker, SafetyChecker, TrueTimeChecker};
+use super::check::{
+    MembershipChecker, ReadIndexChecker, SafetyChecker, TrueTimeChecker, UsersChecker,
+};
 use super::nemesis::{Nemesis, Trigger};
 use super::plan::Plan;
-use super::workload::Clients;
+use super::workload::{Clients, UserRequests};
 use crate::gateway::Answered;
 use crate::server::Server;
 use host::{Host, Process};
@@ -67,6 +70,7 @@ pub struct World {
     hosts: Vec<Host>,
     network: Network,
     clients: Clients,
+    user_requests: Option<UserRequests>,
     nemesis: Nemesis,
     rollout: Rollout,
     /// The trigger that a leader has reached in the current step.
@@ -75,6 +79,7 @@ pub struct World {
     memberships: MembershipChecker,
     read_indexes: ReadIndexChecker,
     true_time: TrueTimeChecker,
+    users: UsersChecker,
     /// The last reply to the client of `time_trials`.
     trial_reply: Option<Answered>,
     stats: Stats,
@@ -95,6 +100,7 @@ impl World {
         for (number, fault) in plan.faults.iter().enumerate() {
             queue.push(fault.at, Event::Fault(number as u16));
         }
+        let user_requests = UserRequests::draw(plan.seed);
         World {
             now: 0,
             queue,
@@ -103,12 +109,14 @@ impl World {
             network: Network::new(servers, plan.seed),
             clients: Clients::new(plan.seed, plan.clients.count),
             nemesis: Nemesis::default(),
-            rollout: Rollout::new(&plan),
+            rollout: Rollout::new(&plan, user_requests.is_some()),
+            user_requests,
             trigger: None,
             safety: SafetyChecker::new(servers),
             memberships: MembershipChecker::new(plan.members.initial().clone()),
             read_indexes: ReadIndexChecker::default(),
             true_time: TrueTimeChecker::new(&plan),
+            users: UsersChecker::default(),
             trial_reply: None,
             stats: Stats::default(),
             trace,

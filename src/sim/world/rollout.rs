@@ -1,15 +1,18 @@
 //! Rolling upgrades: which binary a host starts, and the checks on the cluster version.
 //!
-//! In most runs every server supports the latest cluster version. In the others, each start is
+//! In most runs every server has the new binary. In the others, each start is
 //! with the old binary or the new one at random, so servers are upgraded and rolled back, until a
 //! leader raises the version. Where the membership changes, one host instead keeps the old binary,
 //! so that the version rises when it is removed, and it is too old when it is added again. No
 //! handshake keeps an old server out here, which leaves the server's own rules as the only
 //! protection.
+//!
+//! In runs with users, the new binary supports the latest cluster version, and the old one any
+//! earlier version. The other runs need nothing of version 3, and go from version 1 to 2.
 
 use super::World;
 use super::queue::Event;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::encoding;
 use crate::raft::message::Message;
 use crate::raft::types::{Entry, Payload};
@@ -25,6 +28,9 @@ const UPGRADE_AFTER_TICKS: u32 = 20;
 #[derive(Debug)]
 pub(super) struct Rollout {
     random: Random,
+    /// The versions that the two binaries support.
+    old: ClusterVersion,
+    new: ClusterVersion,
     /// Whether a host may still start the old binary.
     is_under_way: bool,
     /// If set, this host always starts the old binary until the version rises, and no other does.
@@ -44,13 +50,20 @@ struct Binary {
 }
 
 impl Rollout {
-    pub(super) fn new(plan: &Plan) -> Rollout {
+    pub(super) fn new(plan: &Plan, has_users: bool) -> Rollout {
         let mut random = Random::stream(plan.seed, stream::ROLLOUT);
         let is_under_way = random.chance(if plan.members.may_change() { 3_500 } else { 2_000 })
             && !plan.faults.is_empty();
         let last_to_upgrade = plan.members.may_change().then(|| random.position(plan.servers));
+        let (old, new) = if has_users {
+            (random.pick(&[ClusterVersion::V1, ClusterVersion::V2]), ClusterVersion::LATEST)
+        } else {
+            (ClusterVersion::V1, ClusterVersion::V2)
+        };
         Rollout {
             random,
+            old,
+            new,
             is_under_way,
             last_to_upgrade,
             is_raised: false,
@@ -65,7 +78,7 @@ impl Rollout {
                 Some(last) => last == usize::from(host),
                 None => self.random.chance(3_000),
             };
-        let version = if is_old { ClusterVersion::V1 } else { ClusterVersion::LATEST };
+        let version = if is_old { self.old } else { self.new };
         let binary = &mut self.hosts[usize::from(host)];
         let was_ever_new = binary.was_ever_new || !is_old;
         *binary = Binary { version, was_ever_new, ..Binary::default() };
@@ -92,7 +105,7 @@ impl World {
     /// That leader cannot know of a rollback that it has not been told about.
     pub(super) fn check_version_rise(&mut self, host: HostId) -> CheckResult {
         let required = self.host(host).process.as_ref().map(|it| it.server.required_version());
-        if self.rollout.is_raised || required.unwrap_or_default() == ClusterVersion::V1 {
+        if self.rollout.is_raised || required.unwrap_or_default() <= self.rollout.old {
             return Ok(());
         }
         (self.rollout.is_raised, self.rollout.is_under_way) = (true, false);
@@ -102,7 +115,7 @@ impl World {
         let members: Vec<_> = voters.chain(raft.learner()).collect();
         members.into_iter().try_for_each(|member| {
             let Binary { version, met, was_ever_new, .. } = self.rollout.binary(host_of(member));
-            let is_known_old = version == ClusterVersion::V1 && met & (1 << host) != 0;
+            let is_known_old = version <= self.rollout.old && met & (1 << host) != 0;
             ensure(was_ever_new && !is_known_old, "The version rises only with all members", || {
                 format!("{} raises the cluster version, but {member} is not upgraded", id_of(host))
             })
@@ -111,36 +124,26 @@ impl World {
 
     /// Checks that an old server gets no entry that it cannot execute.
     pub(super) fn check_supported(&self, to: HostId, batch: &Messages) -> CheckResult {
-        let is_control = |entry: &Entry| match &entry.payload {
-            Payload::Command(command) => encoding::decode_control(&command.0).is_some(),
-            _ => false,
-        };
-        let is_too_new = |message: &Message| match message {
-            Message::AppendEntries(append) => append.entries.iter().any(is_control),
-            _ => false,
-        };
-        let is_new = self.rollout.binary(to).version > ClusterVersion::V1;
-        ensure(
-            is_new || !batch.raft.iter().any(is_too_new),
-            "No server is sent too new an entry",
-            || {
-                format!(
-                    "{} supports only cluster version 1, and is sent a control entry",
-                    id_of(to)
-                )
-            },
-        )
+        let entries = batch.raft.iter().flat_map(|message| match message {
+            Message::AppendEntries(append) => &append.entries[..],
+            _ => &[],
+        });
+        let needed = entries.map(version_needed).max().unwrap_or_default();
+        let supported = self.rollout.binary(to).version;
+        ensure(needed <= supported, "No server is sent too new an entry", || {
+            format!("{} supports version {supported}, and is sent an entry of {needed}", id_of(to))
+        })
     }
 
     /// Restarts an old server with the new binary, some time after a server that requires the new
     /// version has counted it as a member. Returns whether it has stopped the server.
     pub(super) fn upgrade_if_left_behind(&mut self, host: HostId) -> bool {
-        if self.rollout.binary(host).version > ClusterVersion::V1 {
+        if self.rollout.binary(host).version > self.rollout.old {
             return false;
         }
         let is_needed = self.hosts.iter().flat_map(|it| &it.process).any(|process| {
             let (raft, id) = (process.server.raft(), id_of(host));
-            process.server.required_version() > ClusterVersion::V1
+            process.server.required_version() > self.rollout.old
                 && (raft.membership().contains(id) || raft.learner() == Some(id))
         });
         let binary = &mut self.rollout.hosts[usize::from(host)];
@@ -152,5 +155,15 @@ impl World {
             self.queue.push(self.now + 1, Event::Restart(host));
         }
         is_due
+    }
+}
+
+/// The lowest cluster version whose binary can execute the entry.
+fn version_needed(entry: &Entry) -> ClusterVersion {
+    let Payload::Command(command) = &entry.payload else { return ClusterVersion::V1 };
+    match encoding::decode_control(&command.0) {
+        Some(Control::RaiseVersion(version)) => version,
+        Some(_) => ClusterVersion::V2,
+        None => encoding::version_needed(&command.0),
     }
 }

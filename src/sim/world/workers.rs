@@ -11,6 +11,7 @@ use super::World;
 use super::network::Sent;
 use super::queue::{Event, Worker};
 use super::time_trials::TRIAL_CLIENT;
+use super::users::USERS_CLIENT;
 use crate::limits::APPLY_BYTES_MAX;
 use crate::raft::message::Message;
 use crate::server::Messages;
@@ -151,9 +152,9 @@ impl World {
             self.trace(|| format!("{} replies {reply:?}", id_of(host)));
             if reply.client == TRIAL_CLIENT {
                 self.trial_reply = Some(reply);
-                continue;
+            } else if reply.client != USERS_CLIENT {
+                self.clients.on_reply((self.now, self.stats.steps), host, reply)?;
             }
-            self.clients.on_reply((self.now, self.stats.steps), host, reply)?;
         }
         Ok(took)
     }

@@ -8,7 +8,10 @@ use super::{pins, root};
 
 /// The golden files for the enums under each path. The first match counts.
 const AREAS: [(&str, &[&str]); 8] = [
-    ("src/kv/snapshot", &["snapshot_v1.txt", "snapshot_v2.txt", "snapshot_replies.txt"]),
+    (
+        "src/kv/snapshot",
+        &["snapshot_v1.txt", "snapshot_v2.txt", "snapshot_v3.txt", "snapshot_replies.txt"],
+    ),
     ("src/kv", &["commands.txt"]),
     ("src/raft", &["messages.txt"]),
     ("src/gateway", &["messages.txt"]),

@@ -4,6 +4,7 @@
 use raft_server::kv::cluster::ClusterVersion;
 use raft_server::kv::command::{Bytes, Command, RequestId, Write};
 use raft_server::kv::snapshot::{self, Restore};
+use raft_server::kv::users::UsersError;
 use raft_server::kv::{StateMachine, encoding};
 use raft_server::limits::FLUSHED_KEYS_MAX;
 
@@ -33,19 +34,30 @@ fn apply(machine: &mut StateMachine, entry: &str) -> String {
         }
         ["control", json] => encoding::encode_control(&serde_json::from_str(json).expect(json)),
         [header, json] => {
+            let (header, revision) = header.split_once('@').unwrap_or((header, "0"));
+            let revision = revision.parse().expect("a revision");
             let numbers: Vec<u64> = header.split('/').flat_map(str::parse).collect();
             let [server, incarnation, serial, low_water_mark] = numbers[..] else {
                 panic!("{header} is not four numbers")
             };
             let request = RequestId { server: server as u32, incarnation, serial };
-            let mut command = encoding::encode(&serde_json::from_str(json).expect(json));
+            let mut command = match json.strip_prefix("users ") {
+                Some(json) => {
+                    encoding::encode_user_change(&serde_json::from_str(json).expect(json), revision)
+                }
+                None => encoding::encode_as(&serde_json::from_str(json).expect(json), revision),
+            };
             encoding::tag(&mut command, request, low_water_mark);
             command
         }
         _ => panic!("{entry} is not an entry"),
     };
     let outcome = machine.apply(index, time_ms, &command, &mut Vec::new()).outcome;
-    outcome.map_or("-".to_owned(), |outcome| format!("{outcome:?}"))
+    // An error's name is pinned, and its wording is not.
+    outcome.map_or("-".to_owned(), |outcome| match UsersError::of(&outcome) {
+        Some(error) => format!("{error:?}"),
+        None => format!("{outcome:?}"),
+    })
 }
 
 fn items(machine: &StateMachine) -> Vec<Vec<u8>> {

@@ -11,6 +11,7 @@ use raft_server::kv::command::{
     RequestId, SetReply, Write,
 };
 use raft_server::kv::encoding;
+use raft_server::kv::users::{Commands, Rule, User, UserChange};
 use raft_server::raft::message::Message;
 use raft_server::raft::types::Payload;
 use raft_server::storage::journal::record::Record;
@@ -68,6 +69,10 @@ fn values_keep_their_bytes() {
             "Write" => check::<Write>,
             "Control" => check::<Control>,
             "ClusterState" => check::<ClusterState>,
+            "Commands" => check::<Commands>,
+            "Rule" => check::<Rule>,
+            "UserChange" => check::<UserChange>,
+            "User" => check::<User>,
             "Payload" => check::<Payload>,
             "Message" => check::<Message>,
             "Level" => check::<Level>,
@@ -80,7 +85,7 @@ fn values_keep_their_bytes() {
             // Private, so `transport::frame` checks them.
             "Notice" | "notice-frame" => continue,
             // Checked below.
-            "request-header" | "control-header" => continue,
+            "request-header" | "control-header" | "revision" | "user-change" => continue,
             other => panic!("no test reads the type {other}"),
         };
         check(&pin, &mut differences);
@@ -114,5 +119,27 @@ fn a_control_entry_is_a_fixed_header_followed_by_a_control() {
         let entry = [&header[..], &pin.bytes].concat();
         assert_eq!(encoding::encode_control(&parse(pin))[..], entry, "{}", name(pin));
         assert_eq!(encoding::decode_control(&entry), Some(parse(pin)));
+    }
+}
+
+#[test]
+fn a_revision_and_a_change_to_the_users_follow_the_header() {
+    let request = RequestId { server: 0x0403_0201, incarnation: 0x0605, serial: 0x0908 };
+    let [header, revision_300, change_tag] =
+        ["request-header", "revision", "user-change"].map(|it| pinned("commands.txt", it));
+    for (revision, prefix) in [(0, Vec::new()), (300, revision_300)] {
+        for pin in pins("commands.txt") {
+            let (mut entry, tag) = match pin.label.split_once("::") {
+                Some(("Write", _)) => (encoding::encode_as(&parse(&pin), revision), &[][..]),
+                Some(("UserChange", _)) => {
+                    (encoding::encode_user_change(&parse(&pin), revision), &change_tag[..])
+                }
+                _ => continue,
+            };
+            encoding::tag(&mut entry, request, 0x0807);
+            assert_eq!(entry[..], [&header, &prefix, tag, &pin.bytes].concat(), "{}", name(&pin));
+            assert_eq!(encoding::check(&entry), Ok(request));
+            assert_eq!(encoding::revision(&entry), revision);
+        }
     }
 }

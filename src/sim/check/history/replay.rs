@@ -21,7 +21,7 @@ use crate::kv::command::{Bytes, DeadlineFormat, Outcome, Query, Write};
 use crate::kv::encoding;
 use crate::raft::types::{Index, Payload};
 use crate::sim::base::{CheckResult, Violation, ensure};
-use crate::sim::check::{SafetyChecker, TrueTimeChecker};
+use crate::sim::check::{SafetyChecker, TrueTimeChecker, UsersChecker};
 use crate::sim::workload::{ClientRequest, HistoryEntry, op_id_of};
 
 /// The results of executing the committed log on the model.
@@ -37,8 +37,8 @@ pub(super) struct Replay {
 
 impl HistoryChecker<'_> {
     /// Compares every reply with the model.
-    pub(crate) fn check_replay(&self, time: &TrueTimeChecker) -> CheckResult {
-        let replay = Replay::of(self.log)?;
+    pub(crate) fn check_replay(&self, time: &TrueTimeChecker, users: &UsersChecker) -> CheckResult {
+        let replay = Replay::of(self.log, users)?;
         // The index of the last acknowledged write on each connection.
         let mut own_write: BTreeMap<u64, u64> = BTreeMap::new();
         for (op_id, entry) in self.history.iter().enumerate() {
@@ -102,7 +102,7 @@ fn property_of(write: &Write) -> &'static str {
 
 impl Replay {
     /// Executes the committed log.
-    fn of(log: &SafetyChecker) -> Result<Replay, Violation> {
+    fn of(log: &SafetyChecker, users: &UsersChecker) -> Result<Replay, Violation> {
         let mut replay = Replay {
             model: ReferenceModel::default(),
             committed_at: Vec::with_capacity(log.committed_count()),
@@ -121,24 +121,25 @@ impl Replay {
             replay.committed_at.push(log.committed_at(Index(index)));
             replay.model.append(timestamp_ms);
             if let Payload::Command(bytes) = &entry.payload {
-                replay.execute(index, &bytes.0);
+                replay.execute(index, &bytes.0, users.is_refused(index));
             }
         }
         Ok(replay)
     }
 
-    fn execute(&mut self, index: u64, bytes: &[u8]) {
+    fn execute(&mut self, index: u64, bytes: &[u8], is_revoked: bool) {
         if let Some(control) = encoding::decode_control(bytes) {
             if let Control::SetTimeOffset(offset_ms) = control {
                 self.model.set_time_offset(offset_ms);
             }
             return;
         }
-        let (request, low_water_mark, write) =
-            encoding::decode(bytes).expect("the servers decoded it");
-        if !self.model.admit(request, low_water_mark) {
+        let request = encoding::request_id(bytes).expect("the servers decoded it");
+        let is_new = self.model.admit(request, encoding::low_water_mark(bytes));
+        if !is_new || is_revoked || encoding::is_user_change(bytes) {
             return;
         }
+        let (_, _, write) = encoding::decode(bytes).expect("the servers decoded it");
         let outcome = self.model.execute(&write);
         if let Write::Once { client, sequence, .. } = &write {
             let attempts = self.once.entry((client.clone(), *sequence)).or_default();

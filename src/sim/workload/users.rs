@@ -1,0 +1,137 @@
+//! The requests of users, and of an administrator who keeps changing their rights.
+//!
+//! A request is authorized as a real connection would do it: against the users that its server has
+//! applied, however old they are. It embeds a [`Claim`], so that the checker can tell from the log
+//! who sent it without trusting the revision.
+
+use std::collections::BTreeSet;
+
+use byteview::ByteView;
+
+use crate::kv::command::{Bytes, Command, Condition};
+use crate::kv::users::{Commands, KeyPattern, PasswordHash, Rule, User, UserChange};
+use crate::kv::{StateMachine, encoding};
+use crate::sim::base::{PerTenThousand, Random, stream};
+
+/// `default` keeps its rights, because all other clients use them.
+const NAMES: [&str; 2] = ["ana", "bob"];
+const KEYS: [&str; 2] = ["guarded:1", "guarded:2"];
+const SET: &str = "set";
+const ACL: &str = "acl";
+
+const RUNS_WITH_USERS: PerTenThousand = 2_500;
+
+/// The probability, per tick, that a server receives a request.
+const RATES: [PerTenThousand; 3] = [300, 1_000, 3_000];
+
+/// The probability that a change is submitted although the cluster version does not allow it.
+const IGNORES_VERSION: PerTenThousand = 500;
+
+/// What a user may do. The workload uses no categories and no wildcards.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Rights {
+    pub(crate) commands: BTreeSet<String>,
+    pub(crate) keys: BTreeSet<Bytes>,
+}
+
+impl Rights {
+    pub(crate) fn of(user: &User) -> Rights {
+        let allowed = user.command_rules().iter().filter(|rule| rule.is_allowed);
+        Rights {
+            commands: allowed.map(|rule| rule.commands.name().to_owned()).collect(),
+            keys: user.key_patterns().iter().map(|keys| keys.pattern.clone()).collect(),
+        }
+    }
+
+    pub(crate) fn may_set(&self, key: &Bytes) -> bool {
+        self.commands.contains(SET) && self.keys.contains(key)
+    }
+
+    pub(crate) fn may_change_users(&self) -> bool {
+        self.commands.contains(ACL)
+    }
+}
+
+/// Who sent a request, and when its server allowed it. It is the value of a SET, or the channel
+/// pattern in a change, which gives no right.
+#[derive(Clone, Debug)]
+pub(crate) struct Claim {
+    pub(crate) user: Bytes,
+    /// The applied index of the server.
+    pub(crate) allowed_at: u64,
+}
+
+impl Claim {
+    fn encode(user: &str, allowed_at: u64) -> Bytes {
+        format!("{user}@{allowed_at}").into()
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Claim> {
+        let (user, index) = std::str::from_utf8(bytes).ok()?.split_once('@')?;
+        Some(Claim { user: user.into(), allowed_at: index.parse().ok()? })
+    }
+}
+
+/// The source of a run's requests that involve users.
+#[derive(Debug)]
+pub(crate) struct UserRequests {
+    random: Random,
+    rate: PerTenThousand,
+}
+
+impl UserRequests {
+    /// `None` if this seed has no users.
+    pub(crate) fn draw(seed: u64) -> Option<UserRequests> {
+        let mut random = Random::stream(seed, stream::USERS);
+        random.chance(RUNS_WITH_USERS).then(|| UserRequests { rate: random.pick(&RATES), random })
+    }
+
+    /// The command, if any, that a server with this state receives in this tick.
+    pub(crate) fn next(&mut self, state: &StateMachine, has_version: bool) -> Option<ByteView> {
+        if !self.random.chance(self.rate) || !(has_version || self.random.chance(IGNORES_VERSION)) {
+            return None;
+        }
+        let (name, key) = (self.random.pick(&NAMES), Bytes::from(self.random.pick(&KEYS)));
+        let user = state.users().get(name.as_bytes());
+        let rights = user.map(|user| Rights::of(user)).unwrap_or_default();
+        let revision = user.map_or(0, |user| user.revision());
+        let claim = Claim::encode(name, state.applied_index());
+        Some(match self.random.below(4) {
+            0 | 1 if rights.may_set(&key) => {
+                encoding::encode_as(&Command::set(key, claim, Condition::Always).into(), revision)
+            }
+            2 if rights.may_change_users() => {
+                let change = self.set_user(key, [Rule::ResetChannels, Rule::Channels(claim)]);
+                encoding::encode_user_change(&change, revision)
+            }
+            _ => encoding::encode_user_change(&self.change_as_default(key), 0),
+        })
+    }
+
+    fn change_as_default(&mut self, key: Bytes) -> UserChange {
+        match self.random.below(12) {
+            0 => UserChange::Delete { names: vec![self.random.pick(&NAMES).into()] },
+            1 => UserChange::FirstPassword(self.password()),
+            _ => self.set_user(key, []),
+        }
+    }
+
+    fn set_user(&mut self, key: Bytes, last: impl IntoIterator<Item = Rule>) -> UserChange {
+        let named = |name: &str| Commands::Named(name.to_owned());
+        let command = named(self.random.pick(&[SET, ACL]));
+        let key = Rule::Keys(KeyPattern::new(key, true, true));
+        let mut rules = match self.random.below(8) {
+            0 => vec![Rule::Deny(command)],
+            1 => vec![Rule::ResetKeys],
+            2 => vec![Rule::Reset, Rule::On, Rule::Allow(command), key],
+            3 => vec![Rule::ResetPasswords, Rule::AddPassword(self.password())],
+            _ => vec![Rule::Allow(command), key],
+        };
+        rules.extend(last);
+        UserChange::Set { name: self.random.pick(&NAMES).into(), rules }
+    }
+
+    fn password(&mut self) -> PasswordHash {
+        PasswordHash::new(1, [0; 16], [self.random.pick(&[1, 2]); 32])
+    }
+}

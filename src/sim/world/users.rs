@@ -1,0 +1,24 @@
+//! Carries the requests of users to the servers, in the runs that have users.
+
+use super::{World, describe};
+use crate::gateway::{ClientId, Request, Slot};
+use crate::raft::types::Command;
+use crate::sim::base::{HostId, id_of};
+
+/// The connection of those requests. They are checked in the log, and are not part of the history.
+pub(super) const USERS_CLIENT: ClientId = ClientId(u64::MAX - 1);
+
+impl World {
+    /// Call at each tick of `host`, so that servers which are cut off receive requests too.
+    pub(super) fn run_users(&mut self, host: HostId) {
+        let Some(requests) = self.user_requests.as_mut().filter(|_| !self.nemesis.stopped) else {
+            return;
+        };
+        let process = self.hosts[usize::from(host)].running();
+        let has_version = process.server.check_users_supported().is_ok();
+        let Some(command) = requests.next(&process.state, has_version) else { return };
+        let request = [(Slot(self.stats.steps), Request::Write(Command(command)))];
+        self.trace(|| format!("a user sends to {}: {}", id_of(host), describe::requests(&request)));
+        self.server(host).submit(request.map(|(slot, request)| (USERS_CLIENT, slot, request)));
+    }
+}

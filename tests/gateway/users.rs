@@ -1,0 +1,133 @@
+//! Changes to the users in a `Server`: the version that they need, full stores, and restarts.
+
+use byteview::ByteView;
+use raft_server::gateway::message::GatewayMessage;
+use raft_server::gateway::{Answer, Level, Request, Slot};
+use raft_server::kv::cluster::{ClusterVersion, Control};
+use raft_server::kv::command::{Command, RequestId};
+use raft_server::kv::users::UserChange;
+use raft_server::kv::{StateMachine, encoding};
+use raft_server::raft::message::{AppendEntries, HeartbeatSeq, Message};
+use raft_server::raft::types::{self, Entry, EntryId, Index, Payload, ServerId, Term, Timestamp};
+use raft_server::raft::{ConnectionId, Recovered};
+use raft_server::server::{Messages, Server};
+
+use crate::cluster::{Cluster, exchange};
+use crate::support::*;
+
+const V3: ClusterVersion = ClusterVersion::V3;
+
+fn create(name: &str) -> ByteView {
+    encoding::encode_user_change(&UserChange::Set { name: name.into(), rules: Vec::new() }, 0)
+}
+
+fn request(command: ByteView) -> Request {
+    Request::Write(types::Command(command))
+}
+
+fn tagged(mut command: ByteView, serial: u64) -> types::Command {
+    encoding::tag(&mut command, RequestId { server: LEADER.0, incarnation: 1, serial }, 1);
+    types::Command(command)
+}
+
+fn report_versions(server: &mut Server, version: ClusterVersion) {
+    let id = server.raft().id();
+    for peer in (1..=3).map(ServerId).filter(|peer| *peer != id) {
+        server.report_version(peer, version);
+        server.connected(peer, ConnectionId(u64::from(10 * version.0 + peer.0)));
+    }
+}
+
+#[test]
+fn a_leader_appends_nothing_of_version_3_before_it_has_raised_the_version() {
+    let with_revision = encoding::encode_as(&Command::Flush.into(), 5);
+    for command in [create("ana"), with_revision] {
+        let mut leader = leader_of_three();
+        leader.support_version(V3);
+        report_versions(&mut leader, ClusterVersion::V2);
+        let at_version_2 = leader.raft().log().last_index();
+        let commands = vec![tagged(ByteView::new(&command), 1)];
+        let forward = GatewayMessage::Forward { incarnation: 1, attempt: 1, part: 0, commands };
+        leader.step(LEADER, Messages { raft: Vec::new(), gateway: vec![forward] });
+        leader.submit([(ALICE, Slot(0), request(command))]);
+        assert_eq!(leader.raft().log().last_index(), at_version_2);
+
+        report_versions(&mut leader, V3);
+        let entries = leader.raft().log().slice(at_version_2.next(), usize::MAX);
+        let raise = types::Command(encoding::encode_control(&Control::RaiseVersion(V3)));
+        assert_eq!((entries.len(), &entries[0].payload), (2, &Payload::Command(raise)));
+        assert!(leader.check_users_supported().is_err(), "that entry may be overwritten");
+    }
+}
+
+/// An operator must be able to lock out the user who has filled the store.
+#[test]
+fn users_can_be_changed_while_the_store_is_full_or_the_disk_is_low() {
+    let mut gateway = follower();
+    gateway.set_store_bytes(options().store_bytes_max + 1);
+    submit(&mut gateway, ALICE, 0, vec![increment(), request(create("ana"))]);
+    let mut server = follower_of_three();
+    report_space(LEADER, Level::Low, &mut server);
+    server.submit([(ALICE, Slot(0), increment()), (ALICE, Slot(1), request(create("ana")))]);
+    for answers in [gateway.take_answers(), server.take_answers()] {
+        let answers: Vec<_> = answers.into_iter().map(|it| (it.slot, it.answer)).collect();
+        assert!(matches!(answers[..], [(Slot(0), Answer::Refused(_))]), "{answers:?}");
+    }
+}
+
+#[test]
+fn a_server_learns_when_its_peers_have_applied_a_change() {
+    let mut cluster = Cluster::losing(usize::MAX);
+    for (server, _) in &mut cluster.servers {
+        server.support_version(V3);
+        report_versions(server, V3);
+    }
+    cluster.tick();
+    let leader = cluster.servers.iter().position(|it| it.0.raft().is_leader()).expect("a leader");
+    let slow = (leader + 1) % 3;
+    cluster.servers[leader].0.submit([(ALICE, Slot(0), request(create("ana")))]);
+    let mut run = |is_slow_cut_off: bool| {
+        for _ in 0..5 {
+            let is_lost = |_, to| is_slow_cut_off && to == slow;
+            cluster.servers.iter_mut().for_each(|(server, _)| server.tick(10 * cluster.ticks));
+            while exchange(&mut cluster, &is_lost) {}
+        }
+        let (server, machine) = &cluster.servers[leader];
+        let index = Index(machine.users().get(b"ana").expect("a majority has applied it").id());
+        assert_eq!(server.last_hashed_index(), index);
+        server.reachable_peers_have_applied(index)
+    };
+    assert!(!run(true));
+    assert!(run(false));
+}
+
+#[test]
+fn recovered_users_stand_in_until_their_entries_are_applied_or_overwritten() {
+    let entry = |term, index, payload| Entry {
+        id: EntryId::new(Term(term), Index(index)),
+        stamp: Timestamp(1),
+        payload,
+    };
+    let raise = types::Command(encoding::encode_control(&Control::RaiseVersion(V3)));
+    let commands =
+        [raise, tagged(create("ana"), 1), tagged(create("bob"), 2), tagged(create("cy"), 3)];
+    let mut log = Recovered::default();
+    log.hard_state.current_term = Term(1);
+    log.entries = (1..).zip(commands).map(|(at, it)| entry(1, at, Payload::Command(it))).collect();
+    let mut server = server_with(US, 3, log);
+    let recovered = server.recovered_users(&StateMachine::default());
+    assert_eq!(recovered.users.iter().len(), 4);
+    assert!(!recovered.is_superseded(&server, Index(3)));
+    assert!(recovered.is_superseded(&server, Index(4)));
+
+    let append = AppendEntries {
+        term: Term(2),
+        prev: EntryId::new(Term(1), Index(2)),
+        leader_commit: Index(3),
+        round: HeartbeatSeq(0),
+        entries: vec![entry(2, 3, Payload::Noop)],
+    };
+    server.step(LEADER, Messages { raft: vec![Message::AppendEntries(append)], gateway: vec![] });
+    assert!(!recovered.is_superseded(&server, Index(2)));
+    assert!(recovered.is_superseded(&server, Index(3)));
+}
