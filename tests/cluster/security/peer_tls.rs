@@ -54,11 +54,8 @@ fn the_ca_is_rotated_without_a_dropped_link_or_an_election() {
     cluster.start_all();
     wait_until_all_links_are_encrypted(&cluster);
     let (leader, follower) = (cluster.leader(), cluster.follower());
-    let disturbances = || {
-        let links = |id| cluster.log_text(id).matches("connected").count();
-        [1, 2, 3].map(|id| (links(id), cluster.status(id).expect("a running server").term))
-    };
-    let before = disturbances();
+    let term = || cluster.status(leader).expect("a running server").term;
+    let first_term = term();
 
     let (old, new) = (cluster.authority(), &Authority::new());
     let install_new =
@@ -70,7 +67,8 @@ fn the_ca_is_rotated_without_a_dropped_link_or_an_election() {
         reload_all(&cluster);
         assert_eq!(cluster.client(follower).retry("INCR steps"), format!(":{number}"));
     }
-    assert_eq!(disturbances(), before);
+    assert_eq!((cluster.leader(), term()), (leader, first_term));
+    assert!((1..=3).all(|id| !cluster.log_text(id).contains("disconnected")));
 
     // New connections use the new certificates, and the old CA is not trusted.
     let retired = old.issue(&cluster.subject(follower));

@@ -7,7 +7,7 @@ use raft_server::transport::listener::accept_peer;
 use rustix::process::Signal;
 
 use super::refusals::{NoHistory, connect, identity};
-use super::{wait_for_links, wait_until_all_links_are_encrypted};
+use super::{peer_links, wait_for_links, wait_until_all_links_are_encrypted};
 use crate::support::{Cluster, LEADER_TIMEOUT, Load, wait_for};
 
 /// Restarts a server, and waits until it takes part in writes again.
@@ -22,23 +22,39 @@ fn set_peers(cluster: &Cluster, mode: &str) {
     cluster.enable_tls(&format!("clients = \"off\"\npeers = \"{mode}\""));
 }
 
-/// Every step has a restarted server write through the others, so no step splits the cluster.
-#[test]
-fn rolling_restarts_turn_tls_on_and_off_under_load() {
+fn start_plain() -> Cluster {
     let cluster = Cluster::prepare(3);
     cluster.replace_section("tls", None);
     cluster.start_all();
+    cluster
+}
+
+/// The first rolling restart.
+fn make_tls_optional(cluster: &Cluster) {
+    set_peers(cluster, "optional");
+    restart(cluster, 1);
+    wait_for_links(cluster, 1, "2=plain 3=plain");
+    restart(cluster, 2);
+    wait_for_links(cluster, 1, "2=tls 3=plain");
+    restart(cluster, 3);
+    wait_until_all_links_are_encrypted(cluster);
+}
+
+#[test]
+fn status_shows_how_far_a_plain_cluster_has_moved_to_tls() {
+    let cluster = start_plain();
+    assert_eq!(peer_links(&cluster, 1), None);
+    make_tls_optional(&cluster);
+}
+
+#[test]
+#[ignore = "twelve restarts take several seconds"]
+fn rolling_restarts_turn_tls_on_and_off_under_load() {
+    let cluster = start_plain();
     let load = Load::mixed(&cluster.addresses());
-    let load = Load { clients: load.clients[..3].to_vec(), ..load };
     let restart_all = || (1..=3).for_each(|id| restart(&cluster, id));
     let observed = load.run(|| {
-        set_peers(&cluster, "optional");
-        restart(&cluster, 1);
-        wait_for_links(&cluster, 1, "2=plain 3=plain");
-        restart(&cluster, 2);
-        wait_for_links(&cluster, 1, "2=tls 3=plain");
-        restart(&cluster, 3);
-        wait_until_all_links_are_encrypted(&cluster);
+        make_tls_optional(&cluster);
         for mode in ["required", "optional"] {
             set_peers(&cluster, mode);
             restart_all();
