@@ -12,6 +12,7 @@ use super::{ClientSocket, Connection, PollEvent, PollQueue};
 use crate::gateway::{Answer, ClientId, Slot};
 use crate::node::shared::change_buffer::ChangeBuffer;
 use crate::node::shared::notifier::Notifier;
+use crate::transport::socket::is_local;
 
 /// The most that is passed to one write call.
 const WRITE_BYTES_MAX: usize = 256 * 1024;
@@ -68,10 +69,7 @@ impl Client {
         socket: ClientSocket,
         connection: Connection,
     ) -> Client {
-        // A server may listen only on an external address, which its own host then connects from.
-        let ip = address.ip().to_canonical();
-        let is_local = ip.is_loopback()
-            || socket.tcp().local_addr().is_ok_and(|it| it.ip().to_canonical() == ip);
+        let is_local = is_local(socket.tcp(), address);
         let state = Mutex::new(State {
             connection,
             driver: Driver::None,

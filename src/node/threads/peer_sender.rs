@@ -54,7 +54,7 @@ struct DialHistory {
     last_address: Option<SocketAddr>,
     /// The last connection needed more than the short timeout.
     is_slow: bool,
-    /// The last failure of TLS since then.
+    /// The last failure of TLS since the last connection.
     tls_failure: Option<TlsFailure>,
 }
 

@@ -99,14 +99,19 @@ fn check(request: &Request, ours: &Identity, peers: &[ServerId]) -> Result<(), R
 mod tests {
     use super::*;
 
+    /// `tests/storage/golden` cannot see these types.
     #[test]
     fn requests_keep_their_bytes() {
-        let bytes = |fault| {
-            let (sender, receiver) = (ServerId(1), ServerId(2));
-            message::to_bytes(&Request { sender, receiver, cluster_id: "c".to_owned(), fault })
-        };
-        assert_eq!(bytes(ClusterFault::Heal), [1, 2, 1, b'c', 0]);
-        let groups = vec![[1].into(), [2, 3].into()];
-        assert_eq!(bytes(ClusterFault::Partition { groups }), [1, 2, 1, b'c', 1, 2, 1, 1, 2, 2, 3]);
+        let golden = include_str!("../../../tests/golden/messages.txt");
+        let prefix = golden.lines().find_map(|line| line.strip_prefix("fault-request "));
+        let prefix = prefix.expect("a line for the request");
+        for pin in golden.lines().filter(|line| line.starts_with("ClusterFault::")) {
+            let words: Vec<&str> = pin.splitn(3, ' ').collect();
+            let fault = serde_json::from_str(words[2]).expect("a fault in JSON");
+            let (sender, receiver, cluster_id) = (ServerId(1), ServerId(2), "c".to_owned());
+            let bytes = message::to_bytes(&Request { sender, receiver, cluster_id, fault });
+            let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+            assert_eq!(hex, format!("{prefix}{}", words[1]));
+        }
     }
 }

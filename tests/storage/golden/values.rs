@@ -82,8 +82,8 @@ fn values_keep_their_bytes() {
             "Verdict" => check::<Verdict>,
             "Record" => check::<Record>,
             "Frame" => check_frame,
-            // Private, so `transport::frame` checks them.
-            "Notice" | "notice-frame" => continue,
+            // Private, so `transport` checks them.
+            "Notice" | "notice-frame" | "ClusterFault" | "fault-request" => continue,
             // Checked below.
             "request-header" | "control-header" | "revision" | "user-change" => continue,
             other => panic!("no test reads the type {other}"),
