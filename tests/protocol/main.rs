@@ -7,6 +7,7 @@ mod grammar;
 mod oversized;
 mod peer;
 mod resp;
+mod rights;
 mod saved_files;
 mod scripts;
 mod server;

@@ -66,7 +66,7 @@ impl Server {
         incoming.protocol.encode(&reply, &mut self.output);
     }
 
-    fn execute(&mut self, request: ClientRequest) -> Reply {
+    pub fn execute(&mut self, request: ClientRequest) -> Reply {
         match request {
             ClientRequest::Read(query) | ClientRequest::StaleRead(query) => {
                 self.machine.query(&query, 0, REPLY_BYTES_MAX).into()

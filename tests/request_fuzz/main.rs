@@ -1,11 +1,14 @@
 //! Fuzzes the session with mangled requests. It must never panic, must allocate in proportion to
-//! the bytes received, and must give the same replies however the input is fragmented.
+//! the bytes received, and must give the same replies however the input is fragmented. A session
+//! with restricted rights, or none, must return no request beyond them.
 //!
 //! `RAFT_TEST_WIDE=1` runs ten million cases instead of 300,000 (use `--release`), and
 //! `RAFT_TEST_SEED=n` starts at seed n. Each case has its own seed, which a failure prints.
 //!
 //! This binary has a single test because the allocator counts for the whole process, so no other
 //! test may allocate concurrently.
+
+mod rights;
 
 use std::hint::black_box;
 use std::sync::Arc;
@@ -15,6 +18,8 @@ use peak_alloc::PeakAlloc;
 use raft_server::kv::command::{Bytes, Change};
 use raft_server::node::Scripts;
 use raft_server::protocol::{ClientRequest, Limits, Protocol, Reply, Session, Step};
+
+use rights::Login;
 
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;
@@ -66,6 +71,12 @@ const WORDS: &[&[u8]] = &[
     b"SETEX",
     b"DELEX",
     b"TTL",
+    b"AUTH",
+    b"ACL",
+    b"SETUSER",
+    b"EXPLAIN",
+    b"FLUSHALL",
+    b"RENAME",
     b"NX",
     b"XX",
     b"IFEQ",
@@ -190,9 +201,15 @@ fn stream(rng: &mut Rng, bytes: &mut Vec<u8>) {
 }
 
 /// Feeds `bytes` to a session in chunks of the given lengths, and records requests and replies.
-fn run_session(bytes: &[u8], mut length: impl FnMut() -> usize, encoded: &mut Vec<u8>) {
+fn run_session(
+    bytes: &[u8],
+    login: Login,
+    mut length: impl FnMut() -> usize,
+    encoded: &mut Vec<u8>,
+) {
     let limits = Limits { transaction_commands: 3, ..Limits::default() };
     let mut session = Session::new(1, String::new(), limits, Arc::new(Scripts::default()));
+    login.start(&mut session);
     let mut rest = bytes;
     while !rest.is_empty() {
         let (piece, after) = rest.split_at(length().clamp(1, rest.len()));
@@ -212,6 +229,7 @@ fn run_session(bytes: &[u8], mut length: impl FnMut() -> usize, encoded: &mut Ve
                     if let ClientRequest::Watch { keys } = &request {
                         session.complete_watch(Some((1, vec![true; keys.len()])));
                     }
+                    login.handle(&mut session, &request, incoming.filter.is_some());
                     black_box(request.bytes());
                 }
                 other => panic!("unexpected step {other:?}"),
@@ -234,12 +252,12 @@ fn execute(seed: u64, input: &mut Vec<u8>, encoded: &mut [Vec<u8>; 2]) {
     encoded.iter_mut().for_each(Vec::clear);
     ALLOCATOR.reset_peak_usage();
     let before = ALLOCATOR.current_usage();
-    let whole = input.len();
-    run_session(input, || whole, &mut encoded[0]);
+    let (whole, login) = (input.len(), Login::of(seed));
+    run_session(input, login, || whole, &mut encoded[0]);
     let allocated = ALLOCATOR.peak_usage().saturating_sub(before);
     let max = ALLOCATED_PER_BYTE_MAX * input.len() + ALLOCATED_CONSTANT;
     assert!(allocated <= max, "seed {seed}: {allocated} bytes allocated for {whole} received");
-    run_session(input, || rng.usize(..9), &mut encoded[1]);
+    run_session(input, login, || rng.usize(..9), &mut encoded[1]);
     assert!(
         encoded[0] == encoded[1],
         "seed {seed}: fragmentation changed the replies to {}",
@@ -289,7 +307,7 @@ fn check_declared_lengths() {
         let mut encoded = Vec::with_capacity(1024);
         ALLOCATOR.reset_peak_usage();
         let before = ALLOCATOR.current_usage();
-        run_session(input, || 16 * 1024, &mut encoded);
+        run_session(input, Login::Unrestricted, || 16 * 1024, &mut encoded);
         let allocated = ALLOCATOR.peak_usage().saturating_sub(before);
         let max = per_byte_max * input.len() + 64 * 1024;
         let shown = input[..input.len().min(40)].escape_ascii();

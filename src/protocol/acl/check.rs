@@ -9,8 +9,8 @@ use std::cell::Cell;
 use super::denial::Forbidden;
 use super::rights::Rights;
 use crate::kv::command::{Bytes, Command, Condition, Operation, Query, SetReply, Write};
-use crate::protocol::commands::permission::{Access, CommandId, EITHER, Guard, Keys};
-use crate::protocol::commands::{Invocation, after_prefix};
+use crate::protocol::commands::permission::{Access, BOTH, CommandId, EITHER, Guard, Keys};
+use crate::protocol::commands::{Invocation, after_prefix, writing_commands};
 use crate::protocol::types::{ClientRequest, InvalidRequest};
 
 /// The keys that a request refers to.
@@ -56,11 +56,17 @@ impl Guard for Checker<'_> {
     }
 
     fn check_keys(&self, id: CommandId, invocation: &Invocation) -> Result<(), InvalidRequest> {
-        let target = match invocation {
-            Invocation::Request(request) => request_target(request),
-            Invocation::Reply(_) | Invocation::Session(_) => Target::Nothing,
+        let rights = self.rights;
+        let result = match invocation {
+            Invocation::Request(ClientRequest::Write(Write::Command(command))) => {
+                rights.check_write(id, command)
+            }
+            Invocation::Request(request) => rights.check_target(id, request_target(request)),
+            Invocation::Reply(_) | Invocation::Session(_) => {
+                rights.check_target(id, Target::Nothing)
+            }
         };
-        self.rights.check_target(id, target).map_err(|forbidden| self.deny(forbidden))
+        result.map_err(|forbidden| self.deny(forbidden))
     }
 }
 
@@ -74,17 +80,28 @@ impl Rights {
     ) -> Result<(), Forbidden> {
         for (id, operation) in queued {
             self.check_command(id)?;
-            let target = match operation {
-                Operation::Command(command) => command_target(command),
-                Operation::Query(query) => query_target(query),
-            };
-            self.check_target(id, target)?;
+            match operation {
+                Operation::Command(command) => self.check_write(id, command)?,
+                Operation::Query(query) => self.check_target(id, query_target(query))?,
+            }
         }
         self.check_each(watched, EITHER)
     }
 
     pub(super) fn check_prefix(&self, prefix: &[u8]) -> Result<(), Forbidden> {
         self.check_range(prefix, after_prefix(prefix).as_deref())
+    }
+
+    fn check_write(&self, id: CommandId, command: &Command) -> Result<(), Forbidden> {
+        self.check_target(id, command_target(command))?;
+        if id.keys() != Keys::Script {
+            return Ok(());
+        }
+        let ids = writing_commands(command).iter().filter_map(|it| CommandId::find(it.as_bytes()));
+        match ids.clone().any(|id| self.check_command(id).is_ok()) {
+            true => Ok(()),
+            false => Err(Forbidden::Command(ids.clone().next().unwrap_or(id))),
+        }
     }
 
     fn check_target(&self, id: CommandId, target: Target<'_>) -> Result<(), Forbidden> {
@@ -101,6 +118,8 @@ impl Rights {
             (Keys::FromTo(source, destination), Target::FromTo(from, to)) => {
                 self.check_each([from], source).and_then(|()| self.check_each([to], destination))
             }
+            (Keys::Script, Target::Keys(keys)) => self.check_each(keys, BOTH),
+            (Keys::Script, Target::Inspected(key)) => self.check_each([key], BOTH),
             (Keys::Range, Target::Range(from, to)) => self.check_range(from, to.map(|it| &**it)),
             (Keys::Range, Target::Prefix(prefix)) => self.check_prefix(prefix),
             (Keys::All(access), _) if self.keys.allows_all(access) => Ok(()),

@@ -8,6 +8,10 @@ use crate::limits::{ACL_LOG_ENTRIES_MAX, ACL_LOG_GROUPING_MS, ACL_LOG_TEXT_BYTES
 use crate::protocol::commands::permission::CommandId;
 use crate::protocol::types::{InvalidRequest, Reply, excerpt};
 
+/// Fields of Redis' client information that mean nothing here, but that redis-py requires.
+const UNTRACKED_FIELDS: &str = "age=0 idle=0 db=0 sub=0 psub=0 multi=-1 qbuf=0 qbuf-free=0 \
+                                argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0";
+
 /// What a user has no right to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::protocol) enum Forbidden {
@@ -79,7 +83,7 @@ impl Denial {
         forbidden: Option<&Forbidden>,
         user: &[u8],
         is_in_transaction: bool,
-        client_info: String,
+        client_info: &str,
     ) -> Denial {
         let cut = |text: &[u8]| Bytes::from(&text[..text.len().min(ACL_LOG_TEXT_BYTES_MAX)]);
         let (reason, object) = match forbidden {
@@ -89,6 +93,10 @@ impl Denial {
             Some(Forbidden::AllKeys(_)) => ("key", "*".into()),
         };
         let context = if is_in_transaction { "multi" } else { "toplevel" };
+        // Clients split a field at every `=`, so a name must have none.
+        let fields = client_info.split(' ').filter_map(|field| field.split_once('='));
+        let fields = fields.map(|(name, value)| format!("{name}={} ", value.replace('=', "\\x3d")));
+        let client_info = fields.chain([UNTRACKED_FIELDS.to_owned()]).collect();
         Denial { event: Event { reason, context, object, user: cut(user) }, client_info }
     }
 

@@ -43,6 +43,7 @@ pub(super) use connection::{Credentials, Hello};
 pub(super) use docs::is_key;
 use permission::{AclCategory, CommandId, Guard, Keys, Subcommand};
 pub(super) use range::after_prefix;
+pub(super) use scripts::writing_commands;
 pub use scripts::{ScriptCache, ScriptKind};
 pub use table::COMMANDS;
 

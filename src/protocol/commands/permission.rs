@@ -90,6 +90,9 @@ pub enum Keys {
     Filtered,
     /// This access to every possible key.
     All(Access),
+    /// [`BOTH`] to its key. As in Redis, it also needs the right to the command that the script
+    /// writes with, or `-@write` would not make a user read-only.
+    Script,
     /// Whatever the commands that it wraps need.
     Inner,
 }

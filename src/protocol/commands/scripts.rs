@@ -241,6 +241,16 @@ pub fn script(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest
     }
 }
 
+/// The commands that a script which was translated into `command` may write with.
+pub fn writing_commands(command: &Command) -> &'static [&'static str] {
+    match command {
+        Command::Set { condition: Condition::IfEqual(_), .. } => &["PEXPIRE", "EXPIRE", "SET"],
+        Command::Set { answer: SetReply::Done, .. } => &["SETEX", "SET"],
+        Command::Set { .. } => &["SETNX", "SET"],
+        _ => &["DEL"],
+    }
+}
+
 /// Parses `1 key argument…` into the command that the script stands for.
 fn translate(kind: ScriptKind, mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let expected = if kind == ScriptKind::Release { 2 } else { 3 };

@@ -9,7 +9,7 @@
 use crate::kv::command::{Command, DeadlineFormat, Query};
 use crate::protocol::types::{Arity, ClientRequest};
 
-use super::permission::Keys::{All, Filtered, FromTo, Inner, Named, NoKeys, Range};
+use super::permission::Keys::{All, Filtered, FromTo, Inner, Named, NoKeys, Range, Script};
 use super::permission::{AclCategory, BOTH, EITHER, READ, WRITE};
 use super::{Category, CommandSpec, Invocation, SessionCommand, compat, subcommands};
 use super::{acl, connection, data, fault, options, range, scripts, server};
@@ -137,11 +137,11 @@ table! {
         [Write String Fast] Named(BOTH),
         "deletes the key if its value equals old: 1 if deleted, otherwise 0";
     "EVAL" "script numkeys [key argument…]", Arity::at_least(2), Transactions, true, scripts::eval,
-        [Slow Scripting] Named(BOTH),
+        [Slow Scripting] Script,
         "runs a well-known script that handles a lock or adds a key; no others";
     "EVALSHA" "script numkeys [key argument…]", Arity::at_least(2), Transactions, true,
         scripts::eval_sha,
-        [Slow Scripting] Named(BOTH),
+        [Slow Scripting] Script,
         "like EVAL, with the hash that SCRIPT LOAD returned";
     "SCRIPT" "LOAD script|EXISTS script", Arity::at_least(2), Transactions, false, scripts::script,
         [Slow] NoKeys => subcommands::SCRIPT,

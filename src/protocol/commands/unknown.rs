@@ -13,6 +13,9 @@ pub const REDACTED: &str = "(redacted)";
 
 const SHOWN_ARGUMENTS_MAX: usize = 4;
 
+/// An excerpt has no more parts between its spaces than this.
+const SHOWN_PARTS_MAX: usize = 33;
+
 /// The words after which a request may have a password, and those that people guess for them.
 const BEFORE_PASSWORD: [&str; 6] = ["AUTH", "HELLO", "ACL", "SETUSER", "LOGIN", "PASS"];
 
@@ -22,11 +25,12 @@ const UNSUPPORTED_ACL: [&str; 2] = ["LOAD", "SAVE"];
 /// With `is_discreet`, no argument is quoted.
 pub fn command(word: &[u8], arguments: &[Bytes], is_discreet: bool) -> InvalidRequest {
     let nearest = suggest::nearest(word);
-    let hides_arguments = is_discreet
-        || may_precede_password(word)
-        || nearest.is_some_and(|name| may_precede_password(name.as_bytes()))
-        || arguments.iter().any(|it| may_precede_password(it) || is_password_rule(it));
-    let quoted = arguments.iter().take(if hides_arguments { 0 } else { SHOWN_ARGUMENTS_MAX });
+    let quoted = &arguments[..arguments.len().min(SHOWN_ARGUMENTS_MAX)];
+    let is_hidden = is_discreet
+        || suggests_password(word)
+        || nearest.is_some_and(|name| BEFORE_PASSWORD.contains(&name))
+        || quoted.iter().any(|argument| suggests_password(argument));
+    let quoted = quoted.iter().filter(|_| !is_hidden);
     InvalidRequest::UnknownCommand {
         word: shown(word),
         arguments: quoted.map(|argument| format!("'{}' ", excerpt(argument))).collect(),
@@ -35,10 +39,9 @@ pub fn command(word: &[u8], arguments: &[Bytes], is_discreet: bool) -> InvalidRe
 }
 
 pub fn subcommand(spec: &CommandSpec, word: &[u8]) -> InvalidRequest {
-    let upper = String::from_utf8_lossy(&word[..word.len().min(16)]).to_ascii_uppercase();
-    let names = spec.subcommands.iter().map(|it| it.name).chain(UNSUPPORTED_ACL);
-    let is_typo = || names.into_iter().any(|name| strsim::osa_distance(name, &upper) <= 1);
-    let word = if spec.name != "ACL" || is_typo() { shown(word) } else { REDACTED.to_owned() };
+    let mut names = spec.subcommands.iter().map(|it| it.name).chain(UNSUPPORTED_ACL);
+    let is_safe = spec.name != "ACL" || names.any(|name| resembles(word, name));
+    let word = if is_safe { shown(word) } else { REDACTED.to_owned() };
     InvalidRequest::UnknownSubcommand { command: spec.name, word }
 }
 
@@ -50,24 +53,30 @@ pub fn is_password_rule(word: &[u8]) -> bool {
 /// A word as an error quotes it. A whole request may have been sent as one word, with or
 /// without its spaces.
 pub fn shown(word: &[u8]) -> String {
-    let mut parts = word.split(u8::is_ascii_whitespace);
-    let first = parts.next().unwrap_or_default();
     if is_password_rule(word) {
         return REDACTED.to_owned();
     }
-    if let Some(keyword) = leading_keyword(word).filter(|it| word.len() > it.len() + 1) {
-        return format!("{}...", excerpt(&word[..keyword.len()]));
-    }
-    let is_sensitive = |part: &[u8]| may_precede_password(part) || is_password_rule(part);
-    let is_misspelled = || suggest::nearest(first).is_some_and(|it| is_sensitive(it.as_bytes()));
-    match first.len() < word.len() && (is_misspelled() || parts.any(is_sensitive)) {
-        true => format!("{}...", excerpt(first)),
-        false => excerpt(word),
-    }
+    let mut parts = word.split(u8::is_ascii_whitespace).take(SHOWN_PARTS_MAX);
+    let first = parts.clone().next().unwrap_or_default();
+    let safe = match leading_keyword(word) {
+        Some(keyword) if word.len() > keyword.len() + 1 => &word[..keyword.len()],
+        _ if first.len() < word.len() && parts.any(suggests_password) => first,
+        _ => return excerpt(word),
+    };
+    format!("{}...", excerpt(safe))
 }
 
-fn may_precede_password(word: &[u8]) -> bool {
-    leading_keyword(word).is_some()
+/// Whether the word is a password, or may be followed by one.
+fn suggests_password(word: &[u8]) -> bool {
+    is_password_rule(word)
+        || leading_keyword(word).is_some()
+        || BEFORE_PASSWORD.iter().any(|keyword| resembles(word, keyword))
+}
+
+/// Whether the word is at most one typo away from `name`.
+fn resembles(word: &[u8], name: &str) -> bool {
+    word.len().abs_diff(name.len()) <= 1
+        && strsim::osa_distance(name, &String::from_utf8_lossy(word).to_ascii_uppercase()) <= 1
 }
 
 fn leading_keyword(word: &[u8]) -> Option<&'static str> {

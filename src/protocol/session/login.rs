@@ -73,10 +73,12 @@ impl Session {
     /// authenticate, and until then its requests are limited to a few KiB. A new session has all
     /// rights.
     pub fn set_rights(&mut self, rights: Option<Arc<Rights>>) {
-        self.parser.set_limits(match rights {
-            Some(_) => self.limits.clone(),
-            None => unauthenticated(&self.limits),
-        });
+        match rights {
+            Some(_) => self.parser.set_limits(self.limits.clone(), None),
+            None => {
+                self.parser.set_limits(unauthenticated(&self.limits), Some("not authenticated"))
+            }
+        }
         (self.login.rights, self.login.has_users) = (rights, true);
     }
 
@@ -211,8 +213,9 @@ impl Session {
     }
 
     fn record_denial(&mut self, forbidden: Option<&Forbidden>, user: &[u8], framing: Framing) {
-        let (is_in_transaction, client) = (self.transaction.is_open(), self.client_info(framing));
-        self.login.denial = Some(Box::new(Denial::new(forbidden, user, is_in_transaction, client)));
+        let client = self.client_info(framing);
+        let denial = Denial::new(forbidden, user, self.transaction.is_open(), &client);
+        self.login.denial = Some(Box::new(denial));
     }
 }
 

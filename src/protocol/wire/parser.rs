@@ -29,6 +29,8 @@ const IDLE_BYTES_MAX: usize = 512;
 #[derive(Clone)]
 pub struct Parser {
     limits: Limits,
+    /// Why `limits` are lower than usual, if they are.
+    restriction: Option<&'static str>,
     is_key: Option<IsKey>,
     buffer: Vec<u8>,
     /// Offset in `buffer` of the next request, or of the next part of an array.
@@ -87,6 +89,7 @@ impl Parser {
     pub fn new(limits: Limits) -> Parser {
         Parser {
             limits,
+            restriction: None,
             is_key: None,
             buffer: Vec::new(),
             start: 0,
@@ -103,9 +106,10 @@ impl Parser {
         Parser { is_key: Some(is_key), ..self }
     }
 
-    /// Replaces the limits. They apply from the next line, or the next header of an array.
-    pub(crate) fn set_limits(&mut self, limits: Limits) {
-        self.limits = limits;
+    /// Replaces the limits. They apply from the next line, or the next header of an array. A line
+    /// that exceeds them is refused with `restriction`, if any, before the input is closed.
+    pub(crate) fn set_limits(&mut self, limits: Limits, restriction: Option<&'static str>) {
+        (self.limits, self.restriction) = (limits, restriction);
     }
 
     /// Appends received bytes. Call `next` until it returns `None` before pushing again.
@@ -347,7 +351,7 @@ impl Parser {
         // Only this much of the line is certain to have arrived.
         let line = &self.buffer[self.start..][..self.limits.line_bytes];
         if !std::mem::replace(&mut self.has_explained, true)
-            && let Some(cause) = text::missing_line_end(line)
+            && let Some(cause) = text::missing_line_end(line).or(self.restriction)
         {
             return Attempt::Decoded(refuse_line(cause, form));
         }

@@ -1,0 +1,119 @@
+//! An example of every command and subcommand, and which users may run it. The verdicts are written
+//! down here, and not derived from the command table that they test.
+
+/// The restricted users, and the key prefix that each of them puts in place of `$`.
+pub const USERS: [(&str, &str, &str); 5] = [
+    ("reader", "+@read +@connection -@admin ~*", "own:"),
+    ("tenant", "+@all -@admin ~own:*", "own:"),
+    ("trespasser", "+@all ~own:*", "other:"),
+    ("read-keys", "+@all %R~*", "own:"),
+    ("write-keys", "+@all %W~*", "own:"),
+];
+
+/// The only commands that work before authentication.
+pub const UNAUTHENTICATED: [&str; 4] = ["AUTH", "HELLO", "QUIT", "RESET"];
+
+/// The script that releases a lock: `<script>` in an example, with the hash `<name>`.
+const SCRIPT: &str =
+    "if redis.call('get',KEYS[1])==ARGV[1] then return redis.call('del',KEYS[1]) else return 0 end";
+
+/// For each of [`USERS`], `y` if it may run the commands. An admin may run all.
+#[rustfmt::skip]
+const EXAMPLES: &[(&str, &[&str])] = &[
+    (
+        "yy-y-",
+        &[
+            "GET $a", "GET $a STALE", "GETV $a", "GETRANGE $a 0 1", "SUBSTR $a 0 1",
+            "MGET own:a $b", "TTL $a", "PTTL $a", "EXPIRETIME $a", "PEXPIRETIME $a", "PREFIX $",
+            "PREFIX $ CURSOR 0", "RANGE $a $z", "FEED $",
+        ],
+    ),
+    ("yy-yy", &["EXISTS own:a $b", "TOUCH $a", "TYPE $a", "STRLEN $a"]),
+    ("y--y-", &["RANGE $a", "PREFIX own", "FEED own"]),
+    (
+        "-y--y",
+        &[
+            "SET $a 1", "SET $a 1 NX", "DEL own:a $b", "UNLINK $a", "APPEND $a 1",
+            "SETRANGE $a 0 1", "MSET own:a 1 $b 2", "MSETNX own:a 1 $b 2", "SETNX $a 1",
+            "SETEX $a 100 1", "PSETEX $a 100000 1", "EXPIRE $a 100", "PEXPIRE $a 100000",
+            "EXPIREAT $a 4000000000", "PEXPIREAT $a 4000000000000", "PERSIST $a",
+            "ONCE me 1 SET $a 1", "EXPLAIN SET $a 1",
+        ],
+    ),
+    (
+        "-y---",
+        &[
+            "SET $a 1 GET", "SET $a 1 IFEQ 1", "SET $a 1 IFVER 1", "INCR $a", "DECR $a",
+            "INCRBY $a 2", "DECRBY $a 2", "GETSET $a 1", "GETDEL $a", "GETEX $a",
+            "GETEX $a PERSIST", "CAS $a 1 2", "DELEX $a IFEQ 1", "RENAME $a own:b",
+            "RENAME own:a $b", "RENAMENX $a own:b", "RENAMENX own:a $b", "COPY $a own:b",
+            "COPY own:a $b", "EVAL <script> 1 $a x", "EVALSHA <name> 1 $a x",
+            "ONCE me 1 GETDEL $a", "EXPLAIN ONCE me 1 INCR $a",
+        ],
+    ),
+    ("-y-yy", &["WATCH own:a $b"]),
+    ("-y-y-", &["EXPLAIN GET $a"]),
+    ("----y", &["FLUSHALL", "FLUSHDB", "ONCE me 1 FLUSHALL"]),
+    ("---y-", &["LOG 1", "BACKUP BEGIN 0", "BACKUP READ 1 0 1", "EXPLAIN LOG 1"]),
+    (
+        "yyyyy",
+        &[
+            "SCAN 0", "KEYS *", "DBSIZE", "LASTINDEX", "WAITINDEX 0 0", "HELP", "PING", "ECHO x",
+            "SELECT 0", "READONLY", "READWRITE", "CLIENT ID", "CLIENT INFO", "CLIENT GETNAME",
+            "CLIENT SETNAME x", "CLIENT SETINFO LIB-NAME x", "CLIENT REPLY ON", "COMMAND",
+            "COMMAND COUNT", "COMMAND LIST", "COMMAND INFO get", "COMMAND DOCS get", "QUIT",
+            "RESET", "AUTH reader x", "HELLO 1 AUTH reader x",
+        ],
+    ),
+    (
+        "-yyyy",
+        &[
+            "MULTI", "EXEC", "DISCARD", "UNWATCH", "TIME", "STATUS", "WHY", "INFO",
+            "SCRIPT LOAD <script>", "SCRIPT EXISTS <name>", "ACL WHOAMI", "ACL CAT", "ACL GENPASS",
+            "ACL HELP",
+        ],
+    ),
+    (
+        "--yyy",
+        &[
+            "CONFIG GET port", "CLIENT LIST", "ACL SETUSER spare", "ACL DELUSER nobody",
+            "ACL GETUSER reader", "ACL LIST", "ACL USERS", "ACL DRYRUN reader PING", "ACL LOG",
+            "FAULT HEAL", "EXPLAIN RAFT SNAPSHOT", "RAFT SNAPSHOT", "RAFT ADD 9", "RAFT REMOVE 9",
+            "RAFT TRANSFER 9", "RAFT STEPDOWN",
+        ],
+    ),
+];
+
+/// A command in the line protocol.
+pub struct Example {
+    template: &'static str,
+    verdicts: &'static str,
+}
+
+impl Example {
+    pub fn all() -> impl Iterator<Item = Example> {
+        EXAMPLES.iter().flat_map(|(verdicts, templates)| {
+            templates.iter().map(|template| Example { template, verdicts })
+        })
+    }
+
+    pub fn line(&self, prefix: &str) -> String {
+        let name = sha1_smol::Sha1::from(SCRIPT).digest().to_string();
+        let line = self.template.replace('$', prefix);
+        line.replace("<script>", &format!("\"{SCRIPT}\"")).replace("<name>", &name)
+    }
+
+    /// `user` is a position in [`USERS`].
+    pub fn is_allowed_for(&self, user: usize) -> bool {
+        self.verdicts.as_bytes()[user] == b'y'
+    }
+
+    pub fn needs_authentication(&self) -> bool {
+        !UNAUTHENTICATED.iter().any(|name| self.template.split(' ').next() == Some(name))
+    }
+}
+
+/// Caches the script that the example of EVALSHA names.
+pub fn load_script() -> String {
+    format!("SCRIPT LOAD \"{SCRIPT}\"")
+}

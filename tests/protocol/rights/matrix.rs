@@ -1,0 +1,105 @@
+//! Every command as every kind of user.
+
+use std::collections::BTreeSet;
+
+use raft_server::protocol::commands::COMMANDS;
+
+use super::examples::{Example, USERS, load_script};
+use super::{Secured, items};
+
+#[test]
+fn every_command_and_subcommand_has_an_example() {
+    let mut admin = Secured::admin();
+    let mut names: BTreeSet<String> = COMMANDS.iter().map(|it| it.name.to_owned()).collect();
+    for category in items(&admin.call("ACL CAT")) {
+        let members = admin.call(&format!("ACL CAT {category}"));
+        names.extend(items(&members).iter().map(|it| it.to_uppercase().replace('|', " ")));
+    }
+    assert!(names.contains("CLIENT ID"), "{names:?}");
+    let lines: Vec<String> = Example::all().map(|it| it.line("") + " ").collect();
+    names.retain(|name| !lines.iter().any(|line| line.starts_with(&format!("{name} "))));
+    assert!(names.is_empty(), "add these to examples.rs: {names:?}");
+}
+
+fn connect(rules: &str) -> Secured {
+    let mut secured = Secured::admin();
+    secured.set_user("reader", "on nopass");
+    secured.expect(&[(&load_script(), "+")]);
+    secured.become_user("ann", rules);
+    secured
+}
+
+#[test]
+fn an_unauthenticated_connection_can_only_authenticate_or_leave() {
+    for example in Example::all() {
+        let line = example.line("own:");
+        let reply = Secured::unauthenticated().call(&line);
+        let is_refused = reply == "-NOAUTH Authentication required.";
+        assert_eq!(is_refused, example.needs_authentication(), "{line}: {reply}");
+    }
+}
+
+#[test]
+fn an_admin_may_run_every_command() {
+    for example in Example::all() {
+        let (line, mut admin) = (example.line("own:"), connect("+@all ~*"));
+        admin.call("SET own:a 1");
+        let reply = admin.call(&line);
+        let is_valid =
+            ["without MULTI", "needs cluster version"].iter().any(|it| reply.contains(it));
+        assert!(!reply.starts_with('-') || is_valid, "{line}: {reply}");
+    }
+}
+
+#[test]
+fn a_restricted_user_may_run_exactly_its_commands() {
+    for (user, (name, rules, prefix)) in USERS.into_iter().enumerate() {
+        for example in Example::all() {
+            let (line, mut secured) = (example.line(prefix), connect(rules));
+            let reply = secured.call(&line);
+            let is_denied = reply.starts_with("-NOPERM ");
+            assert_eq!(!is_denied, example.is_allowed_for(user), "{name}: {line}: {reply}");
+            assert!(!is_denied || secured.server.machine.applied_index() == 0, "{name}: {line}");
+        }
+    }
+}
+
+#[test]
+fn a_new_user_may_run_nothing() {
+    for example in Example::all().filter(Example::needs_authentication) {
+        let line = example.line("own:");
+        let reply = connect("~*").call(&line);
+        assert!(reply.starts_with("-NOPERM User ann has no permissions to run"), "{line}: {reply}");
+    }
+}
+
+/// Whatever can be queued gets the same verdict from the check at EXEC as on its own.
+#[test]
+fn exec_checks_every_command_under_the_rights_of_that_moment() {
+    let mut queued = 0;
+    for (user, (name, rules, prefix)) in USERS.into_iter().enumerate() {
+        for example in Example::all().filter(Example::needs_authentication) {
+            let (line, mut secured) = (example.line(prefix), connect("+@all ~*"));
+            if secured.call(&format!("MULTI\n{line}")) != "+OK +QUEUED" {
+                continue;
+            }
+            queued += 1;
+            secured.set_user("ann", &format!("resetkeys -@all {rules} +exec"));
+            let reply = secured.call("EXEC");
+            let is_denied = reply.starts_with("-NOPERM ACLs rules changed");
+            assert_eq!(!is_denied, example.is_allowed_for(user), "{name}: {line}: {reply}");
+            assert_eq!(secured.server.machine.applied_index(), u64::from(!is_denied), "{line}");
+        }
+    }
+    assert!(queued > 300, "{queued}");
+}
+
+/// `-@write` must be enough, although EVAL is not in that category.
+#[test]
+fn a_user_without_the_write_category_changes_nothing() {
+    for example in Example::all() {
+        let (line, mut secured) = (example.line("own:"), connect("+@all -@write ~*"));
+        secured.call(&line);
+        assert_eq!(secured.server.machine.applied_index(), 0, "{line}");
+    }
+}
