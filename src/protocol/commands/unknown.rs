@@ -17,7 +17,8 @@ const SHOWN_ARGUMENTS_MAX: usize = 4;
 const SHOWN_PARTS_MAX: usize = 33;
 
 /// The words after which a request may have a password, and those that people guess for them.
-const BEFORE_PASSWORD: [&str; 6] = ["AUTH", "HELLO", "ACL", "SETUSER", "LOGIN", "PASS"];
+const BEFORE_PASSWORD: [&str; 7] =
+    ["AUTH", "HELLO", "ACL", "SETUSER", "LOGIN", "PASS", "REQUIREPASS"];
 
 /// The subcommands of ACL that only Redis has.
 const UNSUPPORTED_ACL: [&str; 2] = ["LOAD", "SAVE"];
