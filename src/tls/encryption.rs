@@ -6,8 +6,8 @@
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead, ErrorKind, Read, Write};
-use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use parking_lot::Mutex;
 use rustls::Connection;
@@ -29,9 +29,12 @@ pub struct Encryption {
     connection: Mutex<Connection>,
     input: Mutex<Input>,
     output: Mutex<Output>,
-    /// The sizes of their buffers, for threads that cannot wait for those locks.
+    /// What is in them, for threads that cannot wait for those locks.
+    has_input: AtomicBool,
     input_bytes: AtomicUsize,
     output_bytes: AtomicUsize,
+    /// `close` has been called. Used only while `connection` is locked.
+    is_closed: AtomicBool,
 }
 
 #[derive(Default)]
@@ -60,9 +63,10 @@ impl Encryption {
         let (mut connection, mut input) = (connection.into(), Input::default());
         connection.set_buffer_limit(None);
         input.take_plaintext(&mut connection);
-        let (input_bytes, output_bytes, output) = Default::default();
+        let (input_bytes, output_bytes, output, is_closed) = Default::default();
+        let has_input = input.is_readable().into();
         let (connection, input) = (connection.into(), input.into());
-        Encryption { connection, input, output, input_bytes, output_bytes }
+        Encryption { connection, input, output, has_input, input_bytes, output_bytes, is_closed }
     }
 
     /// Reads like a socket, with at most one call of `receive`. If that brought only part of a
@@ -76,22 +80,26 @@ impl Encryption {
         receive: impl FnOnce(&mut [u8]) -> io::Result<usize>,
     ) -> io::Result<usize> {
         let mut input = self.input.lock();
-        if input.plaintext.is_empty() && input.end.is_none() && !buffer.is_empty() {
-            input.may_have_more = false;
+        if !input.is_readable() && !buffer.is_empty() {
+            self.has_input.store(false, Relaxed);
             let bytes = receive(buffer)?;
             input.may_have_more = bytes == buffer.len();
-            input.decrypt(&mut self.connection.lock(), &buffer[..bytes]);
+            let mut connection = self.connection.lock();
+            // After its close_notify, `rustls` meets an invalid record with a debug assertion.
+            if bytes == 0 || !self.is_closed.load(Relaxed) {
+                input.decrypt(&mut connection, &buffer[..bytes]);
+            }
         }
         let result = input.read(buffer);
+        self.has_input.store(input.is_readable() || input.may_have_more, Relaxed);
         self.input_bytes.store(input.incomplete_bytes + input.plaintext.len(), Relaxed);
         result
     }
 
     /// Whether `read` may have more to return even if nothing further arrives. A short read does
-    /// not rule that out. It is `false` while another thread is reading.
+    /// not rule that out.
     pub fn has_input(&self) -> bool {
-        let Some(input) = self.input.try_lock() else { return false };
-        !input.plaintext.is_empty() || input.end.is_some() || input.may_have_more
+        self.has_input.load(Relaxed)
     }
 
     /// About how much has been received and not read, or encrypted and not sent.
@@ -130,8 +138,13 @@ impl Encryption {
     }
 
     /// Tells the other side that nothing more will be written, if the socket takes that at once.
+    /// Whatever arrives afterwards is discarded.
     pub fn close(&self, send: impl FnMut(&[u8]) -> io::Result<usize>) {
-        let _best_effort = self.send_message(|connection| connection.send_close_notify(), send);
+        let queue = |connection: &mut Connection| {
+            self.is_closed.store(true, Relaxed);
+            connection.send_close_notify();
+        };
+        let _best_effort = self.send_message(queue, send);
     }
 
     /// Sends a KeyUpdate, which the other side's reader does not see. TLS 1.2 has none.
@@ -159,6 +172,10 @@ impl Encryption {
 }
 
 impl Input {
+    fn is_readable(&self) -> bool {
+        !self.plaintext.is_empty() || self.end.is_some()
+    }
+
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match &self.end {
             _ if !self.plaintext.is_empty() || buffer.is_empty() => {}

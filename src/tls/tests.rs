@@ -210,6 +210,17 @@ fn bytes_arrive_once_and_in_order_through_a_socket_that_is_often_full() {
 }
 
 #[test]
+fn input_after_a_close_is_discarded_even_if_it_is_invalid() {
+    let ([writer, reader], mut wire) = (encrypted_pair(), VecDeque::new());
+    reader.close(|bytes| Ok(bytes.len()));
+    writer.write(b"PING\n", |bytes| io::Write::write(&mut wire, bytes)).expect("it fits");
+    *wire.back_mut().expect("it is not empty") ^= 1;
+    let read = reader.read(&mut [0; 4096], |buffer| receive(&mut wire, buffer));
+    assert_eq!(read.map_err(|error| error.kind()), Err(ErrorKind::Interrupted));
+    assert_eq!(reader.read(&mut [0; 4096], |_| Ok(0)).expect("the input has ended"), 0);
+}
+
+#[test]
 fn the_input_ends_after_its_data_with_a_close_or_an_error() {
     for is_damaged in [false, true] {
         let ([writer, reader], mut wire) = (encrypted_pair(), VecDeque::new());

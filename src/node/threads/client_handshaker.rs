@@ -44,7 +44,7 @@ pub struct Policy {
     pub allows_plain_text: bool,
     /// How many handshakes may be pending now.
     pub pending_max: Box<dyn Fn() -> usize + Send + Sync>,
-    /// Takes a connection that is ready for requests. It must not block.
+    /// Takes a connection that is ready for requests. It must not wait for a client.
     pub admit: Box<dyn Fn(ClientSocket, SocketAddr) + Send + Sync>,
 }
 
