@@ -160,6 +160,11 @@ fn input_inside_tls_survives_the_move_to_the_polling_thread() {
     let bytes = seal(&client, &format!("SET k {}\n", "x".repeat(2 * RECORD_BYTES - 2000)));
     let last = seal(&client, "STRLEN k\n");
     send_raw(&client, &bytes[..RECORD_BYTES]);
+    let mut operator = open(&cluster);
+    wait_for("the start of the record is read", REPLY_TIMEOUT, || {
+        (info(&mut operator, "client_memory_used") > 0).then_some(())
+    });
+    drop(operator);
     let _idle = open_idle_connections(&cluster, 1);
     assert_ne!(reader_threads(&cluster, 1), Some(0), "the move has not happened yet");
     send_raw(&client, &[&bytes[RECORD_BYTES..], &last[..9]].concat());
@@ -262,9 +267,13 @@ fn refusals_reach_a_tls_client_inside_tls() {
     let message = read_to_clean_end(&mut eager);
     assert!(message.starts_with("-LOADING this server is starting"), "{message}");
     drop(fs::OpenOptions::new().write(true).open(&segment).expect("open the pipe"));
+    let _served = wait_for("the recovery ends", REPLY_TIMEOUT, || {
+        let mut client = open(&cluster);
+        (client.call("PING") == "+PONG").then_some(client)
+    });
     assert_eq!(idle.call("PING"), "+PONG");
 
-    let mut others: Vec<_> = (0..5).map(|_| open(&cluster)).collect();
+    let mut others: Vec<_> = (0..4).map(|_| open(&cluster)).collect();
     others.iter_mut().for_each(|other| assert_eq!(other.call("PING"), "+PONG"));
     assert_eq!(read_to_clean_end(&mut open(&cluster)), "-ERR max number of clients reached\r\n");
 }
