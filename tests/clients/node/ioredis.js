@@ -3,6 +3,7 @@
 // libraries that are built on it.
 const assert = require('node:assert/strict');
 const { once } = require('node:events');
+const { readFileSync } = require('node:fs');
 const { Redis } = require('ioredis');
 const { Mutex } = require('redis-semaphore');
 const { default: Redlock } = require('redlock');
@@ -10,11 +11,20 @@ const { addresses, fails, run, soon, version } = require('./report.js');
 
 const RUN = `ioredis:${process.pid}:`;
 const EVERY_BYTE = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
+const SECURE = process.env.CLIENTS_SECURE;
 const clients = [];
+
+/** The certificates and the password, if the cluster needs them. */
+function credentials() {
+  if (!SECURE) return {};
+  const read = (file) => readFileSync(`${SECURE}/${file}`, 'utf8');
+  const tls = { ca: read('tls/ca.pem'), cert: read('tls/client.pem'), key: read('tls/client.key') };
+  return { tls, password: read('password').trim() };
+}
 
 /** A client of this server; the next one if there are fewer. */
 function client(server = 0, options = {}) {
-  const made = new Redis({ ...addresses[server % addresses.length], ...options });
+  const made = new Redis({ ...addresses[server % addresses.length], ...credentials(), ...options });
   clients.push(made);
   return made;
 }
@@ -175,7 +185,7 @@ async function errors() {
 }
 
 async function main() {
-  const suite = `ioredis ${version('ioredis')}`;
+  const suite = `ioredis ${version('ioredis')}${SECURE ? ', secure' : ''}`;
   await run(suite, [
     ['plain', plain],
     ['becomes ready, has a name, quits', becomesReady],
