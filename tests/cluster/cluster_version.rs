@@ -1,4 +1,4 @@
-//! The cluster version with real processes, and a data directory that it has left behind. The
+//! The cluster version with real processes, and the data directories that it has left behind. The
 //! upgrade from the released binary is in `upgrade`.
 
 use std::fs;
@@ -7,7 +7,7 @@ use std::process::Command;
 
 use raft_server::storage::directory::read_identity;
 
-use crate::support::{BINARY, Cluster, Connection, REPLY_TIMEOUT, wait_for};
+use crate::support::{BINARY, Cluster, Connection, REPLY_TIMEOUT, text, wait_for};
 
 fn last_status_line(cluster: &Cluster, id: usize) -> String {
     let output = Command::new(BINARY).args(["status", &cluster.address(id)]).output();
@@ -55,14 +55,19 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// `tests/formats/README` lists the commands that filled it.
-#[test]
-fn a_directory_of_cluster_version_2_is_served_whole() {
+/// A stopped server with a copy of the fixture. `tests/formats/README` lists what filled it.
+fn with_fixture(name: &str) -> Cluster {
     let cluster = Cluster::prepare(1);
     let config = fs::read_to_string(cluster.config()).expect("read cluster.toml");
     fs::write(cluster.config(), config.replace(&cluster.id, "formats")).expect("write it");
-    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats/cluster-2");
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats").join(name);
     copy(&fixture, &cluster.data(1));
+    cluster
+}
+
+#[test]
+fn a_directory_of_cluster_version_2_is_served_whole() {
+    let cluster = with_fixture("cluster-2");
     cluster.serve(1);
     let mut client = Connection::open(&cluster.address(cluster.leader()));
     wait_for("the version rises", REPLY_TIMEOUT, || {
@@ -74,4 +79,48 @@ fn a_directory_of_cluster_version_2_is_served_whole() {
     assert_eq!(client.integer("ONCE till 1 INCRBY count 5"), 5);
     assert_eq!(client.integer("ONCE till 2 INCRBY count 5"), 10);
     assert_eq!(client.call("GET count"), "+10");
+}
+
+#[test]
+fn a_directory_of_cluster_version_3_is_served_and_restored_with_its_users() {
+    let (cluster, restored) = (with_fixture("cluster-3"), Cluster::prepare(1));
+    let output = restored.command("restore", 1, &restored.data(1)).arg(cluster.data(1)).output();
+    let printed = text(&output.expect("start the binary"));
+    assert!(printed.contains("with their passwords: users=3"), "{printed}");
+    for cluster in [&cluster, &restored] {
+        cluster.disable_password();
+        cluster.log_in_as("default", "admin-secret");
+        cluster.serve(1);
+    }
+    for cluster in [&cluster, &restored] {
+        let mut admin = Connection::open(&cluster.address(cluster.leader()));
+        assert_eq!(admin.request("ACL USERS"), ["*3", "+ana", "+bob", "+default"]);
+        let mut ana = cluster.connect_as(1, "ana", "ana-secret");
+        assert_eq!(ana.request("MGET shared ana:1"), ["*2", "+snapshot", "+log"]);
+        assert_eq!(ana.call("SET ana:2 new"), "+OK");
+        for forbidden in ["SET shared new", "KEYS ana:*"] {
+            assert!(ana.call(forbidden).starts_with("-NOPERM"), "{forbidden}");
+        }
+    }
+}
+
+#[test]
+fn dumps_show_the_users_without_their_hashes() {
+    let cluster = with_fixture("cluster-3");
+    let run = |arguments: &[&str]| {
+        let output = Command::new(BINARY).args(arguments).arg(cluster.data(1)).output();
+        String::from_utf8(output.expect("start the binary").stdout).expect("text")
+    };
+    let journal = run(&["log", "dump"]);
+    for end in [
+        " ACL SETUSER ana on >(hidden) ~ana:* %R~shared &news +@read +set -keys",
+        " ACL DELUSER gone (user revision 7)",
+        " SET ana:1 log (user revision 5)",
+    ] {
+        assert!(journal.lines().any(|line| line.ends_with(end)), "{end}: {journal}");
+    }
+    let snapshot = run(&["snapshot", "dump", "--state"]);
+    assert!(snapshot.contains(" users=3, verified"), "{snapshot}");
+    assert_eq!(snapshot.lines().count(), 2, "one key and the summary: {snapshot}");
+    assert!(run(&["snapshot", "verify", "--json"]).contains(r#""users":3"#));
 }
