@@ -48,6 +48,7 @@ pub use self::unauthenticated::{Registration, Unauthenticated};
 use super::shared::notifier::Notifier;
 use crate::gateway::ClientId;
 use crate::kv::command::Bytes;
+use crate::kv::users::{PasswordHash, User, Users};
 use crate::server::RecoveredUsers;
 
 /// What the threads share for authentication. Each part has a lock of its own, and no other lock is
@@ -110,6 +111,31 @@ impl Auth {
             denials: Denials::default(),
             attempts,
             reset_check,
+        }
+    }
+
+    /// Finds out whether the replicated `default` has the password from this server's file. Another
+    /// server may have stored it, under another salt. Blocks for a slow hash.
+    pub fn compare_first_password(self: &Arc<Self>, users: &Users) -> Option<bool> {
+        let FirstPassword::Read { password, .. } = self.first_password else { return None };
+        let (auth, default) = (Arc::clone(self), Arc::clone(users.default_user()));
+        match self.cache.look_up(&password, default.passwords()) {
+            Lookup::Right(_) => Some(true),
+            Lookup::Wrong => Some(false),
+            Lookup::Unknown => {
+                self.hash_queue.run(move || auth.cache.verify(&password, default.passwords()))
+            }
+        }
+    }
+
+    /// Whether `user` still has the password that has matched `hash`.
+    pub fn has_password(&self, user: &User, hash: &PasswordHash) -> bool {
+        match &self.first_password {
+            _ if user.passwords().contains(hash) => true,
+            FirstPassword::Read { password, hash: first } if first == hash => {
+                matches!(self.cache.look_up(password, user.passwords()), Lookup::Right(_))
+            }
+            _ => false,
         }
     }
 }

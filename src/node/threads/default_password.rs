@@ -1,14 +1,12 @@
 //! Submits the passwords of `default` that come from this server's files: the first password, and
 //! a reset.
 
-use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
 use crate::gateway::Answer;
 use crate::kv::command::Outcome;
 use crate::kv::users::UserChange;
-use crate::node::auth::password::Digest;
 use crate::node::auth::password_file::FirstPassword;
 use crate::node::auth::reset;
 use crate::node::context::Node;
@@ -20,9 +18,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The body of the thread. It is woken at each SIGHUP.
-pub fn run(node: &Arc<Node>, sighups: &Wakeups) {
+pub fn run(node: &Node, sighups: &Wakeups) {
     reset_if_requested(node);
-    if let FirstPassword::Read { password, hash } = node.auth.first_password {
+    if let FirstPassword::Read { hash, .. } = node.auth.first_password {
         // The recovered log may end in a first password that was never committed.
         while !(has_leader(node) && matches!(users::catch_up(node, READ_TIMEOUT), Answer::Done(_)))
         {
@@ -33,26 +31,23 @@ pub fn run(node: &Arc<Node>, sighups: &Wakeups) {
         {
             log::info!("the user default has its first password, from [auth] password_file");
         }
-        compare_with_users(node, password);
+        warn_if_ignored(node);
     }
     while sighups.wait() {
         reset_if_requested(node);
     }
 }
 
-/// Tells an operator who has edited the file that it has no effect. If the password is right, its
-/// first AUTH is fast.
-fn compare_with_users(node: &Arc<Node>, password: Digest) {
-    let default = Arc::clone(node.auth.directory.current().users.default_user());
-    if default.is_open() {
+/// Tells an operator who has edited the file that it has no effect.
+fn warn_if_ignored(node: &Node) {
+    let accounts = node.auth.directory.current();
+    if !accounts.users.requires_authentication() {
         return log::warn!(
             "authentication is off although [auth] password_file is set: the user default has been \
              given nopass since; turn it on with ACL SETUSER default"
         );
     }
-    let auth = Arc::clone(&node.auth);
-    let verify = move || auth.cache.verify(&password, default.passwords());
-    if node.auth.hash_queue.run(verify) == Some(false) {
+    if node.auth.compare_first_password(&accounts.users) == Some(false) {
         log::warn!(
             "[auth] password_file is ignored: the user default has another password. Change it \
              with ACL SETUSER, or with `raft-server reset-password` if it is lost"

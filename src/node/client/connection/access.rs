@@ -131,7 +131,8 @@ impl Connection {
             && match self.proof() {
                 Proof::None | Proof::Password => true,
                 Proof::Unconfirmed { password, .. } => {
-                    let is_stored = password.is_some_and(|it| user.passwords().contains(&it));
+                    let known = self.access.auth.as_ref().zip(password);
+                    let is_stored = known.is_some_and(|(auth, it)| auth.has_password(user, &it));
                     user.is_enabled() && (is_stored || user.accepts_any_password())
                 }
             }

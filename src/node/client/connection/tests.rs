@@ -1,3 +1,4 @@
+mod access;
 mod pipeline;
 
 use std::sync::Arc;

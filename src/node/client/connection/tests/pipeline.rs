@@ -7,12 +7,12 @@ use crate::kv::command::{RequestId, Write};
 use crate::kv::encoding;
 
 impl Driver {
-    fn refuse(&mut self, slot: u64) {
+    pub(super) fn refuse(&mut self, slot: u64) {
         self.connection.complete(Slot(slot), Answer::Refused(Refusal::NotInTime));
     }
 
     /// Lets the input pause. Returns whether the pipeline has ended.
-    fn pause(&mut self) -> bool {
+    pub(super) fn pause(&mut self) -> bool {
         let Action::Read { deadline: Some(deadline) } = self.receive("") else {
             panic!("the connection does not wait for a pause")
         };
@@ -22,19 +22,19 @@ impl Driver {
     }
 
     /// The first word of each reply that is sent now.
-    fn send_words(&mut self) -> Vec<String> {
+    pub(super) fn send_words(&mut self) -> Vec<String> {
         let first_word = |line: &str| line.split(' ').next().unwrap_or_default().to_owned();
         self.send().lines().map(first_word).collect()
     }
 
-    fn watch(&mut self, slot: u64) {
+    pub(super) fn watch(&mut self, slot: u64) {
         self.receive("WATCH a\n");
         let watched = Outcome::Watched { seen_at: 7, existed: vec![true] };
         self.connection.complete(Slot(slot), Answer::Done(watched));
     }
 
     /// The indexes at which the last submitted transaction watches its keys.
-    fn watched_at(&self) -> Vec<u64> {
+    pub(super) fn watched_at(&self) -> Vec<u64> {
         let Some((_, _, gateway::Request::Write(command))) = self.requests.last() else {
             panic!("the last request is no write: {:?}", self.requests)
         };

@@ -1,0 +1,278 @@
+//! A connection whose user authenticates, changes or is deleted.
+
+use super::*;
+use crate::kv::encoding;
+use crate::kv::users::{Commands, PasswordHash, Rule, UserChange, Users, UsersError};
+use crate::limits::{
+    CONNECTION_FAILURES_MAX, UNAUTHENTICATED_REPLY_BYTES_MAX, UNAUTHENTICATED_REQUESTS_MAX,
+};
+use crate::node::auth::Auth;
+use crate::node::auth::password_file::FirstPassword;
+use crate::node::shared::notifier::notifier;
+use crate::raft::types::{EntryId, Index, Term};
+use crate::server::RecoveredUsers;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A server's users. At first authentication is off, and `alice` may do everything.
+struct Server {
+    auth: Arc<Auth>,
+    users: Users,
+    index: u64,
+}
+
+fn hash() -> PasswordHash {
+    PasswordHash::new(1, [1; 16], [1; 32])
+}
+
+fn deny(command: &str) -> Rule {
+    Rule::Deny(Commands::Named(command.to_owned()))
+}
+
+impl Server {
+    fn new() -> Server {
+        let last = EntryId::new(Term(0), Index(0));
+        let recovered = RecoveredUsers { users: Users::default(), last };
+        let (attempts, reset_check) = (crossbeam_channel::bounded(0).0, notifier().0);
+        let auth = Auth::new(recovered, FirstPassword::None, TIMEOUT, attempts, reset_check);
+        let mut server = Server { auth: Arc::new(auth), users: Users::default(), index: 0 };
+        server.create_alice();
+        server
+    }
+
+    fn with_authentication() -> Server {
+        let mut server = Server::new();
+        server.set("default", Rule::AddPassword(hash()));
+        server
+    }
+
+    fn create_alice(&mut self) {
+        let rules = vec![Rule::On, Rule::AddPassword(hash()), Rule::AllKeys, Rule::AllCommands];
+        self.apply(UserChange::Set { name: "alice".into(), rules });
+    }
+
+    fn delete_alice(&mut self) {
+        self.apply(UserChange::Delete { names: vec!["alice".into()] });
+    }
+
+    fn set(&mut self, name: &str, rule: Rule) {
+        self.apply(UserChange::Set { name: name.into(), rules: vec![rule] });
+    }
+
+    fn apply(&mut self, change: UserChange) {
+        self.index += 1;
+        self.users.apply(self.index, change).expect("a valid change");
+        self.auth.directory.publish(self.users.clone(), |_| true);
+    }
+
+    fn connect(&self) -> Driver {
+        let driver = driver();
+        Driver { connection: driver.connection.with_users(&self.auth), ..driver }
+    }
+
+    fn accept_alice(&self, is_confirmed: bool) -> Verdict {
+        let rights = self.auth.directory.current().rights(b"alice").cloned().expect("she exists");
+        Verdict::Accepted { rights, password: Some(hash()), is_confirmed }
+    }
+
+    /// A connection whose next request has slot 1.
+    fn log_in(&self, is_confirmed: bool) -> Driver {
+        let mut driver = self.connect();
+        assert!(matches!(driver.receive("AUTH alice secret\n"), Action::Authenticate(_)));
+        driver.connection.complete_authentication(self.accept_alice(is_confirmed), driver.now);
+        assert_eq!(driver.send(), "+OK\n");
+        driver
+    }
+}
+
+impl Driver {
+    /// The revision of each write submitted, and `None` for each read.
+    fn revisions(&self) -> Vec<Option<u64>> {
+        let revision = |(_, _, request): &Submission| match request {
+            gateway::Request::Write(command) => Some(encoding::revision(&command.0)),
+            _ => None,
+        };
+        self.requests.iter().map(revision).collect()
+    }
+
+    fn revoke(&mut self, slot: u64) {
+        self.connection.complete(Slot(slot), Answer::Done(UsersError::Revoked.into()));
+    }
+}
+
+#[test]
+fn auth_waits_for_the_requests_before_it_and_those_behind_it_wait_for_auth() {
+    let server = Server::new();
+    let mut driver = server.connect();
+    assert_eq!(driver.receive("INCR n\nAUTH alice secret\nINCR n\n"), Action::Wait);
+    driver.answer(0, 1);
+    assert!(matches!(driver.receive(""), Action::Authenticate(_)));
+    assert_eq!((driver.receive(""), driver.revisions()), (Action::Wait, vec![Some(0)]));
+    driver.connection.complete_authentication(server.accept_alice(true), driver.now);
+    assert_eq!((driver.receive(""), driver.revisions()), (READ, vec![Some(0), Some(1)]));
+}
+
+/// Otherwise the retry would run its first request as the new user.
+#[test]
+fn auth_is_refused_with_the_rest_of_its_pipeline() {
+    let mut driver = Server::new().connect();
+    driver.receive("INCR n\nAUTH alice secret\nINCR n\n");
+    driver.refuse(0);
+    assert_eq!(driver.receive(""), Action::Continue);
+    assert!(driver.pause());
+    assert_eq!(driver.send_words(), ["-TRYAGAIN"; 3]);
+    assert_eq!(driver.slots(), [0]);
+}
+
+#[test]
+fn nothing_runs_under_a_new_revision_behind_a_revoked_write() {
+    for between in ["", "RESET\n"] {
+        let mut server = Server::new();
+        let mut driver = server.log_in(true);
+        driver.receive(&format!("INCR n\n{between}"));
+        server.set("alice", deny("del"));
+        assert_eq!(driver.receive("INCR n\n"), Action::Wait);
+        driver.revoke(1);
+        assert!(driver.pause());
+        assert_eq!(driver.send().matches("-TRYAGAIN").count(), 2);
+        assert_eq!(driver.revisions(), [Some(1)]);
+        driver.receive("INCR n\n");
+        assert_eq!(driver.revisions()[1], Some(if between.is_empty() { 2 } else { 0 }));
+    }
+}
+
+#[test]
+fn a_read_under_a_revoked_revision_gets_no_value() {
+    let mut server = Server::new();
+    let mut driver = server.log_in(true);
+    driver.receive("STRLEN a\nINCR n\nSTRLEN a\n");
+    server.set("alice", deny("strlen"));
+    driver.connection.follow_users();
+    (1..=3).for_each(|slot| driver.answer(slot, 7));
+    assert!(driver.pause());
+    // The write was executed, so the read before it must not invite a retry.
+    assert_eq!(driver.send_words(), ["-UNKNOWN", ":7", "-TRYAGAIN"]);
+}
+
+#[test]
+fn a_command_that_waited_for_its_turn_is_refused_after_a_revocation() {
+    let mut server = Server::new();
+    let mut driver = server.log_in(true);
+    driver.receive("INCR n\nLOG 1\n");
+    server.set("alice", deny("log"));
+    driver.answer(1, 7);
+    assert_eq!(driver.receive(""), Action::Continue);
+    assert!(driver.pause());
+    assert_eq!(driver.send_words(), [":7", "-TRYAGAIN"]);
+}
+
+#[test]
+fn a_revoked_exec_keeps_its_watches() {
+    let mut server = Server::new();
+    let mut driver = server.log_in(true);
+    driver.watch(1);
+    driver.receive("MULTI\nINCR a\nEXEC\n");
+    server.set("alice", deny("del"));
+    driver.connection.follow_users();
+    driver.revoke(4);
+    assert!(driver.pause());
+    driver.receive("MULTI\nINCR a\nEXEC\n");
+    assert_eq!(driver.watched_at(), [7]);
+}
+
+#[test]
+fn only_deletion_closes_a_connection_even_if_the_name_is_used_again() {
+    let mut server = Server::new();
+    let mut driver = server.log_in(true);
+    driver.receive("STRLEN a\n");
+    server.set("alice", Rule::ResetPasswords);
+    server.set("alice", Rule::Off);
+    driver.connection.follow_users();
+    driver.answer(1, 7);
+    assert_eq!(driver.send(), ":7\n");
+    server.delete_alice();
+    server.create_alice();
+    assert_eq!(driver.receive("PING\n"), Action::Close);
+}
+
+#[test]
+fn a_user_deleted_while_its_verdict_waited_is_not_let_in() {
+    let mut server = Server::new();
+    let mut driver = server.connect();
+    driver.receive("AUTH alice secret\n");
+    let verdict = server.accept_alice(true);
+    server.delete_alice();
+    driver.connection.follow_users();
+    driver.connection.complete_authentication(verdict, driver.now);
+    assert_eq!(driver.receive("PING\n"), Action::Close);
+}
+
+#[test]
+fn a_login_without_a_leader_writes_only_behind_a_read_and_ends_with_its_password() {
+    for rule in [Rule::ResetPasswords, Rule::Off] {
+        let mut server = Server::new();
+        let [mut confirmed, mut unconfirmed] = [(); 2].map(|()| server.log_in(false));
+        confirmed.receive("INCR n\nINCR n\n");
+        assert_eq!(confirmed.revisions(), [None, Some(1), Some(1)]);
+        (1..=3).for_each(|slot| confirmed.answer(slot, 7));
+        assert_eq!(confirmed.send(), ":7\n:7\n");
+        server.set("alice", rule);
+        assert_eq!((confirmed.receive(""), unconfirmed.receive("")), (READ, Action::Close));
+    }
+}
+
+#[test]
+fn being_local_matters_only_to_a_client_without_a_password_in_an_open_cluster() {
+    let mut server = Server::new();
+    let (mut anonymous, mut alice) = (server.connect(), server.log_in(true));
+    assert!(!anonymous.connection.is_identified() && alice.connection.is_identified());
+    alice.receive("RESET\n");
+    assert!(!alice.connection.is_identified());
+
+    assert!(matches!(anonymous.receive("RAFT SNAPSHOT\n"), Action::Execute(_)));
+    server.set("default", Rule::AddPassword(hash()));
+    anonymous.connection.follow_users();
+    assert!(anonymous.connection.authorized_revision().is_err(), "it was parsed too early");
+}
+
+#[test]
+fn a_connection_is_closed_after_a_few_failures() {
+    let mut driver = Server::with_authentication().connect();
+    let mut action = driver.receive(&"AUTH guess\n".repeat(100));
+    while matches!(action, Action::Authenticate(_)) {
+        let verdict = Verdict::Wrong { is_known_user: true };
+        driver.connection.complete_authentication(verdict, driver.now);
+        action = driver.receive("");
+    }
+    assert_eq!(driver.send_words(), ["-WRONGPASS"; CONNECTION_FAILURES_MAX as usize]);
+    assert_eq!(driver.receive(""), Action::ShutDownOutput);
+}
+
+#[test]
+fn junk_before_authentication_takes_little_memory_and_has_an_end() {
+    let mut driver = Server::with_authentication().connect();
+    let read_bytes = driver.connection.read_bytes_max().expect("reads are limited");
+    assert_eq!(driver.receive(&"x\n".repeat(read_bytes / 2)), Action::Wait);
+    assert!(read_bytes + driver.connection.unsent_bytes() < 4 * UNAUTHENTICATED_REPLY_BYTES_MAX);
+    let mut replies = 0;
+    for _ in 0..UNAUTHENTICATED_REQUESTS_MAX {
+        replies += driver.send().lines().count();
+        driver.receive("x\nx\n");
+    }
+    assert_eq!(replies, UNAUTHENTICATED_REQUESTS_MAX as usize);
+}
+
+#[test]
+fn a_connection_has_a_deadline_whenever_it_has_no_user() {
+    let server = Server::with_authentication();
+    let overdue = |after| server.auth.unauthenticated.overdue(Instant::now() + after).len();
+    let mut driver = server.log_in(true);
+    assert_eq!(overdue(TIMEOUT), 0);
+    driver.receive("RESET\n");
+    assert_eq!((overdue(Duration::ZERO), overdue(TIMEOUT)), (0, 1));
+    assert!(!driver.connection.time_out_authentication(Instant::now() + TIMEOUT));
+    assert!(driver.connection.time_out_authentication(Instant::now() + TIMEOUT * 2), "never read");
+    assert_eq!(driver.send_words(), ["+RESET", "-NOAUTH"]);
+    drop(driver);
+    assert_eq!(server.auth.unauthenticated.count(), 0);
+}
