@@ -1,7 +1,5 @@
 //! A connection speaks only for the server that its certificate names.
 
-use std::time::SystemTime;
-
 use super::*;
 use crate::transport::handshake::{
     ClusterFault, OLDEST_PEER_PROTOCOL_VERSION, PEER_PROTOCOL_VERSION, fault,
@@ -23,7 +21,8 @@ fn greet(
 
 /// Certificates, each with the server that it certifies or the acceptor's reason for refusing it.
 fn certificates(pki: &Pki) -> Vec<(Option<Issued>, Result<u32, &'static str>)> {
-    let yesterday = SystemTime::now() - Duration::from_secs(86_400);
+    let past = days(1).start; // certificates are backdated
+    let expired = past - Duration::from_secs(60)..past;
     let client = pki.authority.issue_client("raft://ours/server/2", days(1));
     vec![
         (Some(pki.issue(CLUSTER, 1, days(1))), Ok(1)),
@@ -31,7 +30,7 @@ fn certificates(pki: &Pki) -> Vec<(Option<Issued>, Result<u32, &'static str>)> {
         (Some(pki.issue(CLUSTER, 3, days(1))), Ok(3)),
         (Some(pki.issue(CLUSTER, 4, days(1))), Ok(4)),
         (Some(pki.issue("theirs", 2, days(1))), Err("names cluster theirs")),
-        (Some(pki.issue(CLUSTER, 2, SystemTime::UNIX_EPOCH..yesterday)), Err("expired")),
+        (Some(pki.issue(CLUSTER, 2, expired)), Err("expired")),
         (Some(Pki::new().issue(CLUSTER, 2, days(1))), Err("unknown issuer")),
         (Some(client.expect("a certificate")), Err("is not a server's")),
         (None, Err("no certificate")),
