@@ -47,8 +47,8 @@ fn client_exposure(tls: TlsMode, is_authenticated: bool) -> Option<&'static str>
              set [tls] clients = \"required\"",
         ),
         (false, false) => Some(
-            "there is no authentication: set [auth] password_file and [tls] clients = \"required\", \
-             or use a firewall to admit only hosts that may read and write everything",
+            "there is no authentication: set [auth] password_file and [tls] clients = \
+             \"required\", or use a firewall to admit only hosts that may read and write everything",
         ),
     }
 }
@@ -80,4 +80,19 @@ fn log_address(kind: &str, configured: &str, listener: &Listener) -> Result<(), 
         );
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_port_that_requires_tls_and_authentication_causes_no_warning() {
+        assert_eq!(client_exposure(TlsMode::Required, true), None);
+        assert_eq!(peer_exposure(TlsMode::Required), None);
+        let names = |warning: Option<&str>, words| warning.is_some_and(|it| it.contains(words));
+        assert!(names(client_exposure(TlsMode::Required, false), "no authentication"));
+        assert!(names(client_exposure(TlsMode::Optional, true), "without TLS"));
+        assert!(names(peer_exposure(TlsMode::Optional), "no authentication of servers"));
+    }
 }
