@@ -22,7 +22,7 @@
 //! - Memory use follows the bytes received, never a length that a client declares.
 //! - The [`Protocol`] belongs to each request, not to the connection. It travels with the request
 //!   to the code that encodes the reply.
-//! - A request that the session returns is within its user's rights, and no error quotes a password.
+//! - A request that the session returns is within its user's rights. No error quotes a password.
 //! - An [`Error`] says by its type whether the request may have been executed.
 
 pub mod acl;

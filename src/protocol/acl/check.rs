@@ -106,7 +106,7 @@ impl Rights {
 
     fn check_target(&self, id: CommandId, target: Target<'_>) -> Result<(), Forbidden> {
         match (id.keys(), target) {
-            (Keys::NoKeys, Target::Nothing) | (Keys::Filtered, Target::Listing) => Ok(()),
+            (Keys::Keyless, Target::Nothing) | (Keys::Filtered, Target::Listing) => Ok(()),
             (Keys::Inner, _) => Ok(()),
             (Keys::Named(access), Target::Keys(keys)) => self.check_each(keys, access),
             (Keys::Named(access), Target::Inspected(key)) => {

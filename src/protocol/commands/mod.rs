@@ -1,8 +1,8 @@
 //! The commands: the name, syntax and meaning of each.
 //!
 //! [`COMMANDS`] has one row per command. Parsing, arity errors, HELP and COMMAND are all derived
-//! from it, and so are the rights of users. To add a command, add a row to `table.rs` and a function
-//! that parses its arguments.
+//! from it, and so are the rights of users. To add a command, add a row to `table.rs` and a
+//! function that parses its arguments.
 //!
 //! | file | content |
 //! |---|---|

@@ -79,7 +79,7 @@ impl Access {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keys {
     /// It names no key.
-    NoKeys,
+    Keyless,
     /// This access to each key that it names. An option that reads the old value adds [`READ`].
     Named(Access),
     /// This access to its source, and this to its destination.

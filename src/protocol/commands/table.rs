@@ -1,7 +1,8 @@
 //! The command table. A row has three parts, none of them optional:
 //!
 //! 1. name, usage, arity, section of HELP, whether it writes, parser;
-//! 2. its ACL categories, the access that it needs to [keys](super::permission::Keys), and its subcommands if any;
+//! 2. its ACL categories, the access that it needs to [keys](super::permission::Keys), and its
+//!    subcommands if any;
 //! 3. a summary.
 //!
 //! A command that Redis has is in the same categories as there, and needs the same access.
@@ -9,7 +10,7 @@
 use crate::kv::command::{Command, DeadlineFormat, Query};
 use crate::protocol::types::{Arity, ClientRequest};
 
-use super::permission::Keys::{All, Filtered, FromTo, Inner, Named, NoKeys, Range, Script};
+use super::permission::Keys::{All, Filtered, FromTo, Inner, Keyless, Named, Range, Script};
 use super::permission::{AclCategory, BOTH, EITHER, READ, WRITE};
 use super::{Category, CommandSpec, Invocation, SessionCommand, compat, subcommands};
 use super::{acl, connection, data, fault, options, range, scripts, server};
@@ -144,11 +145,11 @@ table! {
         [Slow Scripting] Script,
         "like EVAL, with the hash that SCRIPT LOAD returned";
     "SCRIPT" "LOAD script|EXISTS script", Arity::at_least(2), Transactions, false, scripts::script,
-        [Slow] NoKeys => subcommands::SCRIPT,
+        [Slow] Keyless => subcommands::SCRIPT,
         "caches a script that EVAL supports and returns its hash, or looks one up";
     "MULTI" "", Arity::exactly(0), Transactions, false,
         |_| Ok(Invocation::Session(SessionCommand::Multi)),
-        [Fast Transaction] NoKeys,
+        [Fast Transaction] Keyless,
         "starts a transaction: commands are queued until EXEC";
     "EXEC" "", Arity::exactly(0), Transactions, false,
         |_| Ok(Invocation::Session(SessionCommand::Exec)),
@@ -156,14 +157,14 @@ table! {
         "executes the queued commands atomically; _ if a watched key has changed";
     "DISCARD" "", Arity::exactly(0), Transactions, false,
         |_| Ok(Invocation::Session(SessionCommand::Discard)),
-        [Fast Transaction] NoKeys,
+        [Fast Transaction] Keyless,
         "discards the queued commands";
     "WATCH" "key [key ...]", Arity::at_least(1), Transactions, false, connection::watch,
         [Fast Transaction] Named(EITHER),
         "makes the next EXEC abort if any of these keys changes before it";
     "UNWATCH" "", Arity::exactly(0), Transactions, false,
         |_| Ok(Invocation::Session(SessionCommand::Unwatch)),
-        [Fast Transaction] NoKeys,
+        [Fast Transaction] Keyless,
         "stops watching all keys";
     "ONCE" "client sequence command [argument ...]", Arity::at_least(3), Transactions, true,
         connection::once,
@@ -217,7 +218,7 @@ table! {
         [Write String Fast] Named(BOTH),
         "returns the key's value and changes its expiry";
     "TIME" "", Arity::exactly(0), Expiry, false, |_| data::read(Query::time()),
-        [Fast] NoKeys,
+        [Fast] Keyless,
         "returns the leader's time of day: Unix seconds, and microseconds";
 
     "PREFIX" "prefix [LIMIT n] [CURSOR cursor]", Arity::at_least(1), Scan, false, range::prefix,
@@ -234,40 +235,40 @@ table! {
         [Keyspace Read Slow Dangerous] Filtered,
         "returns the matching keys, unless there are too many";
     "DBSIZE" "", Arity::exactly(0), Scan, false, |_| data::read(Query::Count),
-        [Keyspace Read Fast] NoKeys,
+        [Keyspace Read Fast] Keyless,
         "returns the number of keys";
     "FEED" "prefix [FROM index] [PROGRESS ms]", Arity::between(1, 5), Scan, false, server::feed,
         [Keyspace Read Slow] Range,
         "streams every change to keys that start with the prefix";
 
     "STATUS" "", Arity::exactly(0), Server, false, server::status,
-        [Slow Dangerous] NoKeys,
+        [Slow Dangerous] Keyless,
         "shows this server's view of the cluster";
     "WHY" "", Arity::exactly(0), Server, false, server::why,
-        [Slow Dangerous] NoKeys,
+        [Slow Dangerous] Keyless,
         "explains what this server is doing and what it is waiting for";
     "EXPLAIN" "command [argument ...]", Arity::at_least(1), Server, false, server::explain,
         [Slow] Inner,
         "shows the path that the command would take through the cluster";
     "INFO" "[section ...]", Arity::at_least(0), Server, false, server::info,
-        [Slow Dangerous] NoKeys,
+        [Slow Dangerous] Keyless,
         "shows STATUS and more, in the format of Redis";
     "LOG" "index [count]", Arity::between(1, 2), Server, false, server::log,
         [Admin Slow Dangerous] All(READ),
         "shows entries of the replicated log, starting at this index";
     "LASTINDEX" "", Arity::exactly(0), Server, false, |_| data::read(Query::AppliedIndex),
-        [Read Fast] NoKeys,
+        [Read Fast] Keyless,
         "returns the index of the last log entry that reads reflect";
     "WAITINDEX" "index milliseconds", Arity::exactly(2), Server, false, server::wait_index,
-        [Read Slow Blocking] NoKeys,
+        [Read Slow Blocking] Keyless,
         "waits until this server has applied the index; returns its applied index";
     "CONFIG" "GET glob [glob ...]", Arity::at_least(1), Server, false, server::config,
-        [Slow] NoKeys => subcommands::CONFIG,
+        [Slow] Keyless => subcommands::CONFIG,
         "shows the settings of this server";
 
     "RAFT" "TRANSFER [server]|STEPDOWN|ADD server|REMOVE server|SNAPSHOT", Arity::between(1, 2),
         Server, false, server::raft,
-        [Admin Slow Dangerous] NoKeys => subcommands::RAFT,
+        [Admin Slow Dangerous] Keyless => subcommands::RAFT,
         "transfers leadership, changes membership or takes a snapshot";
     "BACKUP" "BEGIN index|READ index offset count", Arity::between(2, 4), Server, false,
         server::backup,
@@ -276,52 +277,52 @@ table! {
 
     "FAULT" "PARTITION a,b | c|HEAL|PAUSE ms|DISK ms|DROP percent", Arity::at_least(1),
         Server, false, fault::fault,
-        [Admin Slow Dangerous] NoKeys,
+        [Admin Slow Dangerous] Keyless,
         "injects faults, if cluster.toml allows it";
     "ACL" "SETUSER name rule…|DELUSER name…|GETUSER name|LIST|USERS|WHOAMI|CAT|GENPASS|LOG|HELP",
         Arity::at_least(1), Server, false, acl::acl,
-        [Slow] NoKeys => subcommands::ACL,
+        [Slow] Keyless => subcommands::ACL,
         "shows or changes the users and their rights";
 
     "HELP" "[command]", Arity::between(0, 1), Connection, false, connection::help,
-        [Slow Connection] NoKeys,
+        [Slow Connection] Keyless,
         "shows this text, or the details of one command";
     "PING" "[message]", Arity::between(0, 1), Connection, false, connection::ping,
-        [Fast Connection] NoKeys,
+        [Fast Connection] Keyless,
         "returns PONG, or the message";
     "ECHO" "message", Arity::exactly(1), Connection, false, connection::echo,
-        [Fast Connection] NoKeys,
+        [Fast Connection] Keyless,
         "returns the message";
     "QUIT" "", Arity::exactly(0), Connection, false,
         |_| Ok(Invocation::Request(ClientRequest::Quit)),
-        [Fast Connection] NoKeys,
+        [Fast Connection] Keyless,
         "closes the connection";
     "HELLO" "[version] [AUTH username password] [SETNAME name]", Arity::at_least(0),
         Connection, false, connection::hello,
-        [Fast Connection] NoKeys,
+        [Fast Connection] Keyless,
         "selects the reply protocol: 1 lines, 2 RESP2, 3 RESP3";
     "AUTH" "[username] password", Arity::between(1, 2), Connection, false, connection::auth,
-        [Fast Connection] NoKeys,
+        [Fast Connection] Keyless,
         "authenticates this connection as the user, or as default";
     "CLIENT" "ID|INFO|LIST|GETNAME|SETNAME name|SETINFO attribute text|REPLY ON|OFF|SKIP",
         Arity::at_least(1), Connection, false, connection::client,
-        [Slow] NoKeys => subcommands::CLIENT,
+        [Slow] Keyless => subcommands::CLIENT,
         "shows or changes this connection, or lists all connections";
     "COMMAND" "[COUNT|LIST|INFO|DOCS] [name ...]", Arity::at_least(0), Connection, false,
         server::command,
-        [Slow Connection] NoKeys => subcommands::COMMAND,
+        [Slow Connection] Keyless => subcommands::COMMAND,
         "describes the commands in machine-readable form";
     "SELECT" "index", Arity::exactly(1), Connection, false, connection::select,
-        [Fast Connection] NoKeys,
+        [Fast Connection] Keyless,
         "accepts 0, the only database";
     "RESET" "", Arity::exactly(0), Connection, false,
         |_| Ok(Invocation::Session(SessionCommand::Reset)),
-        [Fast Connection] NoKeys,
+        [Fast Connection] Keyless,
         "resets the connection to its initial state";
     "READONLY" "", Arity::exactly(0), Connection, false, connection::no_op,
-        [Fast Connection] NoKeys,
+        [Fast Connection] Keyless,
         "has no effect; every server accepts reads";
     "READWRITE" "", Arity::exactly(0), Connection, false, connection::no_op,
-        [Fast Connection] NoKeys,
+        [Fast Connection] Keyless,
         "has no effect; every server accepts writes";
 }

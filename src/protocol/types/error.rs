@@ -27,8 +27,8 @@ pub enum Error {
 /// Why a request is invalid. No part of it was executed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum InvalidRequest {
-    /// ERR with this message, in all protocols. An error of access control has its own code instead,
-    /// as the first word of the message.
+    /// ERR with this message, in all protocols. An error of access control has its own code
+    /// instead, as the first word of the message.
     Other(String),
     /// ERR: unknown or conflicting options. The message says which.
     Syntax(String),
