@@ -3,8 +3,8 @@
 
 mod pressure;
 
+use std::borrow::Cow;
 use std::io::{self, Read, Write};
-use std::net::TcpStream;
 use std::thread;
 
 use crate::support::{Cluster, Connection, Protocol, REPLY_TIMEOUT, wait_for};
@@ -61,11 +61,11 @@ impl Server {
     /// Lets `count` clients send `input` and read nothing, until some have been evicted. Other
     /// clients must be served meanwhile, and all memory must be returned at the end.
     fn survives(&mut self, count: usize, input: &str, meanwhile: impl FnOnce(&mut Server)) {
-        let connect = |_| TcpStream::connect(self.cluster.address(1)).expect("connect");
-        let sockets: Vec<TcpStream> = (0..count).map(connect).collect();
-        let mut unsent = vec![input.as_bytes(); count];
+        let clients: Vec<_> = (0..count).map(|_| open(&self.cluster)).collect();
+        let inputs: Vec<_> = clients.iter().map(|client| on_the_wire(client, input)).collect();
+        let mut unsent: Vec<&[u8]> = inputs.iter().map(AsRef::as_ref).collect();
         let mut send = || {
-            for (mut socket, unsent) in sockets.iter().zip(&mut unsent) {
+            for (mut socket, unsent) in clients.iter().map(Connection::socket).zip(&mut unsent) {
                 socket.set_nonblocking(true).expect("an open socket");
                 *unsent = &unsent[socket.write(unsent).unwrap_or(0)..];
             }
@@ -82,7 +82,7 @@ impl Server {
         wait_for("a log line", REPLY_TIMEOUT, || {
             self.cluster.log_text(1).contains("limits.client_memory_bytes").then_some(())
         });
-        drop(sockets);
+        drop(clients);
         self.wait_until("connected_clients", |clients| clients == 1);
         self.wait_until("client_memory_used", |bytes| bytes == 0);
     }
@@ -100,6 +100,18 @@ impl Server {
 
 fn open(cluster: &Cluster) -> Connection {
     Connection::try_open(&cluster.address(1), Protocol::Resp, 4 * REPLY_TIMEOUT).expect("connect")
+}
+
+/// The bytes that carry `input` on this client's socket: its records, if it uses TLS.
+fn on_the_wire<'a>(client: &Connection, input: &'a str) -> Cow<'a, [u8]> {
+    let Some(mut tls) = client.stream.get_ref().tls() else { return input.as_bytes().into() };
+    let mut records = Vec::new();
+    tls.set_buffer_limit(None);
+    tls.writer().write_all(input.as_bytes()).expect("an unlimited buffer");
+    while tls.wants_write() {
+        tls.write_tls(&mut records).expect("a vector takes everything");
+    }
+    records.into()
 }
 
 fn resp(request: &str) -> String {
