@@ -391,8 +391,8 @@ print_secure_commands() {
     say "It needs TLS, and the password of the user default. Connect with one of:"
     printf '  REDISCLI_AUTH="$(cat %q)" redis-cli --tls --cacert %q%s -p %d\n' \
         "$password_file" "$ca_file" "$for_redis" "$port"
-    printf '  { echo "AUTH $(cat %q)"; cat; } | openssl s_client -quiet' "$password_file"
-    printf ' -verify_quiet -verify_return_error -CAfile %q%s -connect localhost:%d\n' \
+    printf '  { echo "AUTH $(cat %q)"; cat; } | openssl s_client -quiet -verify_quiet' "$password_file"
+    printf ' -servername localhost -verify_return_error -CAfile %q%s -connect localhost:%d\n' \
         "$ca_file" "$for_openssl" "$port"
 }
 
