@@ -1,5 +1,6 @@
 //! The program as a process: arguments, exit codes and log output.
 
+mod bench;
 mod certs;
 mod command_line;
 mod logger;

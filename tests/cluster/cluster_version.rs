@@ -7,10 +7,10 @@ use std::process::Command;
 
 use raft_server::storage::directory::read_identity;
 
-use crate::support::{BINARY, Cluster, Connection, REPLY_TIMEOUT, text, wait_for};
+use crate::support::{BINARY, Cluster, Connection, REPLY_TIMEOUT, authorize, text, wait_for};
 
 fn last_status_line(cluster: &Cluster, id: usize) -> String {
-    let output = Command::new(BINARY).args(["status", &cluster.address(id)]).output();
+    let output = authorize(Command::new(BINARY).args(["status", &cluster.address(id)])).output();
     let output = String::from_utf8(output.expect("start the binary").stdout).expect("text");
     output.lines().last().unwrap_or_default().to_owned()
 }

@@ -113,7 +113,7 @@ fn a_panic_in_one_thread_exits_the_process() {
             Ok(())
         }
     }
-    let cluster = Cluster::prepare(3);
+    let cluster = Cluster::prepare_open(3);
     cluster.init(1);
     cluster.serve(1);
     let faulty_peer = Identity {

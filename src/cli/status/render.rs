@@ -52,10 +52,10 @@ pub fn to_table(probes: &[Probe]) -> Vec<String> {
             }
         }
     }
-    lines.extend(version_line(probes));
     if are_all_links_encrypted(probes) {
         lines.push("links between servers: all TLS".to_owned());
     }
+    lines.extend(version_line(probes));
     lines
 }
 

@@ -64,7 +64,7 @@ fn a_backup_travels_through_pipes() {
         assert_exits(&run(&old, line, &bytes, |it| _ = it.stdout(full)), code, "No space");
     }
 
-    let new = Cluster::prepare(1);
+    let new = Cluster::prepare_open(1);
     let config = fs::read_to_string(new.config()).expect("a file");
     fs::write(new.config(), config.replacen("id = \"", "id = \"new-", 1)).expect("a file");
     let restore = format!("restore - --id n1 --data {}", new.data(1).display());

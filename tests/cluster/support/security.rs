@@ -30,6 +30,14 @@ impl Cluster {
         cluster
     }
 
+    /// Like `prepare`, but without TLS and a password even if `RAFT_TEST_SECURE=true`.
+    pub fn prepare_open(count: usize) -> Cluster {
+        let cluster = Cluster::prepare(count);
+        cluster.replace_section("tls", None);
+        cluster.disable_password();
+        cluster
+    }
+
     /// Sets the `[tls]` section, for the servers that start afterwards. The first call also writes
     /// the CA's file and every server's certificate, at their default paths.
     pub fn enable_tls(&self, settings: &str) {
