@@ -48,7 +48,8 @@ fn client_exposure(tls: TlsMode, is_authenticated: bool) -> Option<&'static str>
         ),
         (false, false) => Some(
             "there is no authentication: set [auth] password_file and [tls] clients = \
-             \"required\", or use a firewall to admit only hosts that may read and write everything",
+             \"required\", or use a firewall to admit only hosts that may read and write \
+             everything",
         ),
     }
 }

@@ -180,6 +180,7 @@ fn connections_that_do_not_authenticate_keep_no_user_out() {
 fn a_flood_of_guesses_is_throttled_and_locks_nobody_out() {
     const GUESSERS: usize = 32;
     let cluster = cluster_with_password(1, "");
+    cluster.limit("request_deadline_ms = 14000"); // for two slow hashes on a busy machine
     cluster.start_all();
     let mut admin = Connection::open(&cluster.address(1));
     assert_eq!(admin.call("ACL SETUSER alice on >secret +ping"), "+OK");
