@@ -75,11 +75,13 @@ fn the_revision_rises_for_a_revocation_and_not_for_a_grant() {
     }
 }
 
+const COMMAND_RULES: &str =
+    "+get -get +config -config +config|set -config|set +@read -@read +@admin -@admin +@all -@all";
+const KEY_RULES: &str = "~a %R~a %W~a ~b %R~* %W~* allkeys resetkeys";
+
 fn any_rules() -> impl Strategy<Value = String> {
-    let words = "+get -get +config -config +config|set -config|set +@read -@read +@admin -@admin \
-                 +@all -@all ~a %R~a %W~a ~b %R~* allkeys resetkeys reset";
-    let word = proptest::sample::select(words.split_whitespace().collect::<Vec<_>>());
-    proptest::collection::vec(word, 0..6).prop_map(|words| words.join(" "))
+    let words: Vec<_> = COMMAND_RULES.split(' ').chain(KEY_RULES.split(' ')).collect();
+    proptest::collection::vec(proptest::sample::select(words), 0..8).prop_map(|it| it.join(" "))
 }
 
 /// The rights of a user in a small command table, and to a few keys.
@@ -105,14 +107,22 @@ fn rights(user: &User) -> Vec<bool> {
     [&commands[..], keys.as_flattened()].concat()
 }
 
-proptest! {
-    #[test]
-    fn a_user_that_keeps_its_revision_keeps_its_rights(first in any_rules(), then in any_rules()) {
-        let (before, after) = before_and_after(&first, &then);
-        let keeps = rights(&before).into_iter().zip(rights(&after)).all(|(old, new)| new >= old);
-        prop_assert!(keeps || after.revision() == 3);
+/// Tries every two changes of up to two rules each.
+#[test]
+fn a_user_that_keeps_its_revision_keeps_its_rights() {
+    for words in [COMMAND_RULES, KEY_RULES] {
+        let words = || words.split(' ').chain([""]);
+        let pairs = || words().flat_map(|one| words().map(move |other| format!("{one} {other}")));
+        for (first, then) in pairs().flat_map(|first| pairs().map(move |it| (first.clone(), it))) {
+            let (before, after) = before_and_after(&first, &then);
+            let keeps =
+                || rights(&before).into_iter().zip(rights(&after)).all(|(old, new)| new >= old);
+            assert!(after.revision() == 3 || keeps(), "{first}, then {then}");
+        }
     }
+}
 
+proptest! {
     /// Deployment tools define their users again at every run.
     #[test]
     fn defining_a_user_again_changes_nothing(text in any_rules()) {
