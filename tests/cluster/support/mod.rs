@@ -1,8 +1,5 @@
 //! What the real-process tests share: clusters, clients, load, and waiting.
 
-// Not every platform's tests use all of it.
-#![allow(dead_code, unused_imports)]
-
 mod access;
 mod certificates;
 mod client;

@@ -96,9 +96,7 @@ impl Cluster {
 
     /// The contents of a valid certificate for this server.
     pub fn subject(&self, id: usize) -> Subject {
-        let settings = self.settings();
-        let cluster = settings.get("cluster").and_then(|section| section.get("id")?.as_str());
-        let mut subject = Subject::server(cluster.unwrap_or(&self.id), id);
+        let mut subject = Subject::server(&self.configured_id(), id);
         for address in [self.address(id), self.peer_address(id)] {
             let (host, _port) = address.rsplit_once(':').expect("host:port");
             let host = host.trim_matches(['[', ']']).to_owned();
@@ -170,12 +168,18 @@ impl Cluster {
             if tls.get("client_certificates").and_then(toml::Value::as_bool) == Some(true) {
                 access.identity = Some(self.authority().issue(&Subject::client("test")));
             }
-            if secure() {
-                // A test that knows nothing of TLS may have changed the cluster's id.
+            // A test that knows nothing of TLS may have changed the cluster's id.
+            if secure() && self.configured_id() != self.id {
                 self.install(id, &self.authority().issue(&self.subject(id)));
             }
         }
         access.record(&self.address(id));
+    }
+
+    fn configured_id(&self) -> String {
+        let settings = self.settings();
+        let id = settings.get("cluster").and_then(|section| section.get("id")?.as_str());
+        id.unwrap_or(&self.id).to_owned()
     }
 
     /// Empty if the test has made cluster.toml invalid.
