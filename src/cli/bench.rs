@@ -55,11 +55,12 @@ on bench:*, and STATUS unless the load is spread.
 Ctrl-C ends the run early and prints the report; a second Ctrl-C exits immediately.
 
 Exit codes: 0 the report is on stdout; 1 no server, no leader, no request succeeded, stopped before
-measuring, or invalid replies; 2 usage error; 3 unusable configuration, certificate or password file;
-9 TLS or authentication failed, or the user lacks a right.")]
+measuring, or invalid replies; 2 usage error; 3 unusable configuration, certificate or password
+file; 9 TLS or authentication failed, or the user lacks a right.")]
 pub struct BenchArguments {
     /// Client addresses of the servers, each as host:port
-    #[arg(required_unless_present = "config", value_name = "ADDRESS", num_args = 1..=bench::ADDRESSES_MAX)]
+    #[arg(required_unless_present = "config", value_name = "ADDRESS",
+        num_args = 1..=bench::ADDRESSES_MAX)]
     addresses: Vec<String>,
     /// Connections [default: 64, with --outage 8]
     #[arg(long, value_name = "N", value_parser = count(20_000))]

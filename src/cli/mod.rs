@@ -75,8 +75,8 @@ enum Command {
     },
     /// Create a CA and the TLS certificates for a cluster; renew them; replace the CA
     ///
-    /// It writes the files that [tls] in cluster.toml names, by default into tls/ beside it. Running
-    /// it again issues only what is missing, such as the certificate of a new server.
+    /// It writes the files that [tls] in cluster.toml names, by default into tls/ beside it.
+    /// Running it again issues only what is missing, such as the certificate of a new server.
     Certs(certs::CertsArguments),
     /// Back up a running cluster to a file, and verify it
     ///

@@ -1,8 +1,9 @@
 //! TLS for clients and between servers, on `rustls`.
 //!
 //! Each server has one certificate, which it shows to clients and to peers. Clients check the host
-//! name in it, as usual. Peers ignore host names and check its [`PeerName`], which says which server
-//! of which cluster holds the key. The [security](crate::docs::security) page has the set-up.
+//! name in it, as usual. Peers ignore host names and check its [`PeerName`], which says which
+//! server of which cluster holds the key. The [security](crate::docs::security) page has the
+//! set-up.
 //!
 //! | file | contents |
 //! |---|---|

@@ -59,16 +59,22 @@ fn pure_modules_use_no_io_clock_or_random_order() {
     assert_none(&violations);
 }
 
-/// S63: the wall clock can jump. It is read only to report it to the `Server`, and for benchmark
-/// reports and log lines.
+/// S63: the wall clock can jump. It is read only to report it to the `Server`, for benchmark
+/// reports and log lines, and for the dates in certificates.
 #[test]
 fn only_known_files_read_the_wall_clock() {
-    const ALLOWED_IN: [&str; 5] = [
+    const ALLOWED_IN: [&str; 11] = [
         "src/node/auth/denials.rs",
         "src/node/shared/server.rs",
         "src/node/lifecycle/recovery.rs",
         "src/bench/stats.rs",
         "src/observe/logger.rs",
+        "src/cli/certs/certificate.rs",
+        "src/node/lifecycle/reload.rs",
+        "src/tls/certificate.rs",
+        "src/tls/credentials.rs",
+        "src/tls/issue.rs",
+        "src/tls/tests.rs",
     ];
     let violations: Vec<String> = files("src", ".rs")
         .into_iter()

@@ -62,8 +62,8 @@ pub fn create(layout: &Layout, days: u16, is_renewing: bool) -> Result<(), Failu
     }
     if let Some(holder) = layout.holders.iter().find(|it| !it.is_missing() && !is_renewing) {
         let text = format!(
-            "{} has a certificate or a key, but {ca_file} is missing: restore it, or use --renew to \
-             start again with a new CA",
+            "{} has a certificate or a key, but {ca_file} is missing: restore it, or use --renew \
+             to start again with a new CA",
             holder.role
         );
         return Err(Failure::new(CONFIG, text));

@@ -40,7 +40,8 @@ Examples:
   raft-server certs --rotate-ca add             then switch, then finish
 
 After each change, copy the files to their hosts and send SIGHUP to the servers.
-To use a CA of your own, put its certificate at [tls] ca_file and its key beside it, or use --ca-key.
+To use a CA of your own, put its certificate at [tls] ca_file and its key beside it, or use
+--ca-key.
 
 Exit codes: 0 all certificates are usable, 1 a file cannot be written, or a step is out of order,
 2 usage error, 3 invalid configuration or unusable CA, 12 an existing certificate is unusable and

@@ -24,7 +24,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[command(after_help = "\
 Exit codes: 0 all servers replied, 1 some cannot be reached, 2 usage error, 3 unusable
 configuration, certificate or password file, 9 TLS or authentication failed, or the user lacks a
-right, 10 some refused or are not part of the cluster, 12 --wait-leader or --wait-ready timed out.")]
+right, 10 some refused or are not part of the cluster, 12 --wait-leader or --wait-ready timed
+out.")]
 pub struct StatusArguments {
     /// Client addresses of the servers, each as host:port
     #[arg(required_unless_present = "config", value_name = "ADDRESS")]

@@ -36,7 +36,9 @@ fn closed_pipe(command: &mut Command) {
 
 #[test]
 fn a_backup_travels_through_pipes() {
-    let old = Cluster::start(1);
+    // The paths in [tls] and [auth] would not work with a configuration on standard input.
+    let old = Cluster::prepare_open(1);
+    old.start_all();
     // More than one chunk of the copy, and than a pipe holds.
     for key in ["a", "b"] {
         old.client(1).retry(&format!("SETRANGE {key} 700000 x"));

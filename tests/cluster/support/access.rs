@@ -40,8 +40,8 @@ impl Access {
         recorded().remove(address);
     }
 
-    pub fn as_user(self, user: &str, password: &str) -> Access {
-        Access { login: Some((user.to_owned(), password.to_owned())), ..self }
+    pub fn as_user(&self, user: &str, password: &str) -> Access {
+        Access { login: Some((user.to_owned(), password.to_owned())), ..self.clone() }
     }
 
     pub fn unauthenticated(self) -> Access {

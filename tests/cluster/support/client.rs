@@ -4,7 +4,6 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use super::access::Access;
 use super::connection::{Connection, Protocol};
 
 /// What a client knows about a request after sending it.
@@ -37,8 +36,6 @@ const REFUSED: [&str; 8] = [
 pub struct Client {
     addresses: Vec<String>,
     protocol: Protocol,
-    /// `None` uses what each server requires.
-    access: Option<Access>,
     current: usize,
     connection: Option<Connection>,
 }
@@ -49,11 +46,7 @@ impl Client {
     }
 
     pub fn with_protocol(protocol: Protocol, addresses: Vec<String>) -> Client {
-        Client { addresses, protocol, access: None, current: 0, connection: None }
-    }
-
-    pub fn with_access(self, access: Access) -> Client {
-        Client { access: Some(access), connection: None, ..self }
+        Client { addresses, protocol, current: 0, connection: None }
     }
 
     /// Disconnects, so that the next request goes to the next server.
@@ -107,8 +100,7 @@ impl Client {
 
     fn connect(&self) -> io::Result<Connection> {
         let address = &self.addresses[self.current];
-        let access = self.access.clone().unwrap_or_else(|| Access::of(address));
-        let connection = Connection::try_open_with(address, &access, self.protocol, IO_TIMEOUT)?;
+        let connection = Connection::try_open(address, self.protocol, IO_TIMEOUT)?;
         connection.socket().set_write_timeout(Some(IO_TIMEOUT))?;
         Ok(connection)
     }

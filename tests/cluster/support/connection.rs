@@ -97,11 +97,6 @@ impl Connection {
         self.stream.get_ref().clone()
     }
 
-    /// The certificate that the server presented, in DER.
-    pub fn server_certificate(&self) -> Option<Vec<u8>> {
-        Some(self.stream.get_ref().tls()?.peer_certificates()?.first()?.to_vec())
-    }
-
     /// Sends `text` unchanged: any number of requests, or a part of one.
     pub fn send(&mut self, text: &str) {
         self.try_send(text).expect("send");

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 
 use super::access::Access;
 use super::certificates::{Authority, Identity, Subject, write_private};
-use super::{Client, Cluster, Connection, secure};
+use super::{Cluster, Connection, secure};
 
 /// The password of `default` in a cluster that has one.
 pub const PASSWORD: &str = "correct-horse-battery-staple";
@@ -21,15 +21,6 @@ pub struct Security {
 }
 
 impl Cluster {
-    /// Like `start`, with TLS on both ports and [`PASSWORD`].
-    pub fn start_secure(count: usize) -> Cluster {
-        let cluster = Cluster::prepare(count);
-        cluster.enable_tls("");
-        cluster.enable_password("");
-        cluster.start_all();
-        cluster
-    }
-
     /// Like `prepare`, but without TLS and a password even if `RAFT_TEST_SECURE=true`.
     pub fn prepare_open(count: usize) -> Cluster {
         let cluster = Cluster::prepare(count);
@@ -151,10 +142,6 @@ impl Cluster {
 
     pub fn connect_as(&self, id: usize, user: &str, password: &str) -> Connection {
         Connection::open_with(&self.address(id), &self.access(id).as_user(user, password))
-    }
-
-    pub fn client_as(&self, id: usize, user: &str, password: &str) -> Client {
-        self.client(id).with_access(self.access(id).as_user(user, password))
     }
 
     /// Records how to reach a server that starts with the current cluster.toml.

@@ -35,7 +35,6 @@ impl Stream {
         &self.socket
     }
 
-    /// The state of TLS, such as the server's certificate.
     pub fn tls(&self) -> Option<MutexGuard<'_, ClientConnection>> {
         Some(self.tls.as_ref()?.lock().expect("an unpoisoned lock"))
     }
