@@ -13,6 +13,7 @@
 //! | `keys.rs`, `expiry.rs` | commands on keys of any type, and on their deadlines |
 //! | `overdue.rs` | reads that the state is too old for |
 //! | `range.rs`, `scan.rs`, `glob.rs` | queries over many keys, and their patterns |
+//! | `subset.rs` | SCAN and KEYS for a user who cannot read all keys |
 //! | `transaction.rs`, `budget.rs` | MULTI, EXEC and WATCH, and what a transaction may cost |
 
 mod budget;
@@ -24,10 +25,12 @@ mod query;
 mod range;
 mod scan;
 mod strings;
+mod subset;
 mod transaction;
 
 use super::command::{Command, Outcome};
 use super::store::{EntryContext, Store};
+pub(crate) use subset::KeySubset;
 
 impl Store {
     /// Executes a command as part of `entry`.

@@ -4,8 +4,8 @@
 //! measured before they are built, and a query that would visit many keys is *deferred*: it is
 //! returned with a copy-on-write view of the store, for another thread to run.
 
-use super::integer;
 use super::strings::value_or_nothing;
+use super::{integer, scan};
 use crate::kv::command::{
     Deferral, DeferredQuery, Outcome, Query, QueryContext, RangeLimit, SlowQuery,
 };
@@ -84,7 +84,7 @@ impl Store {
                 self.range(from, to.as_ref(), RangeLimit::of(*pairs_max), context)
             }
             Query::Scan { cursor, pattern, count } => {
-                self.scan(*cursor, pattern.as_ref(), *count, context)
+                scan::page(self.scan_from(*cursor), pattern.as_ref(), *count, context)
             }
             Query::Keys { pattern } => self.keys(pattern, context),
             Query::Count => integer(self.len()),

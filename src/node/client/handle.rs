@@ -116,8 +116,8 @@ impl Client {
     }
 
     fn answer_long_queries(self: &Arc<Self>) {
-        while let Some((slot, query)) = self.with_connection(Connection::next_long_query) {
-            self.complete([(slot, Answer::Done(query.run()))]);
+        while let Some((slot, run)) = self.with_connection(Connection::next_long_query) {
+            self.complete([(slot, Answer::Done(run()))]);
             self.wake();
         }
         self.wake(); // a closed connection waits for this thread

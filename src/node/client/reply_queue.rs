@@ -51,7 +51,7 @@ pub struct Place {
     pub returns_values: bool,
     /// The request goes through the log.
     pub is_write: bool,
-    /// Removes the keys from the reply that the user may not read.
+    /// For a SCAN or KEYS that must skip the keys that its user cannot read.
     pub filter: Option<KeyFilter>,
     /// `None` until the reply is known.
     pub response: Option<Response>,
@@ -127,10 +127,6 @@ impl ReplyQueue {
         let offset = self.offset(slot);
         let mut places = self.places.range_mut(offset..);
         let first = places.next().expect("a request has its place before it is submitted");
-        let reply = match &first.filter {
-            Some(filter) => filter.apply(reply),
-            None => reply,
-        };
         let mut merged = places.take_while(|place| place.is_merged).peekable();
         match reply {
             Reply::List(replies) if merged.peek().is_some() => {
@@ -155,6 +151,11 @@ impl ReplyQueue {
     pub fn set_protocol(&mut self, slot: Slot, protocol: Protocol) {
         let offset = self.offset(slot);
         self.places[offset].protocol = protocol;
+    }
+
+    /// The filter of this unanswered request.
+    pub fn filter(&self, slot: Slot) -> Option<KeyFilter> {
+        self.places[self.offset(slot)].filter.clone()
     }
 
     /// Whether this unanswered request is a write.

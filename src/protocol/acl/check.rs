@@ -9,7 +9,8 @@ use std::cell::Cell;
 use super::denial::Forbidden;
 use super::rights::Rights;
 use crate::kv::command::{Bytes, Command, Condition, Operation, Query, SetReply, Write};
-use crate::protocol::commands::permission::{Access, BOTH, CommandId, EITHER, Guard, Keys};
+use crate::kv::glob;
+use crate::protocol::commands::permission::{CommandId, Guard, KeyAccess, Keys};
 use crate::protocol::commands::{Invocation, after_prefix, writing_commands};
 use crate::protocol::types::{ClientRequest, InvalidRequest};
 
@@ -31,12 +32,14 @@ enum Target<'a> {
 /// Checks one request while it is parsed, and remembers what was forbidden.
 pub(in crate::protocol) struct Checker<'a> {
     rights: &'a Rights,
+    /// The request will be queued in a transaction.
+    is_queued: bool,
     forbidden: Cell<Option<Forbidden>>,
 }
 
 impl<'a> Checker<'a> {
-    pub(in crate::protocol) fn new(rights: &'a Rights) -> Checker<'a> {
-        Checker { rights, forbidden: Cell::new(None) }
+    pub(in crate::protocol) fn new(rights: &'a Rights, is_queued: bool) -> Checker<'a> {
+        Checker { rights, is_queued, forbidden: Cell::new(None) }
     }
 
     pub(in crate::protocol) fn into_forbidden(self) -> Option<Forbidden> {
@@ -61,6 +64,9 @@ impl Guard for Checker<'_> {
             Invocation::Request(ClientRequest::Write(Write::Command(command))) => {
                 rights.check_write(id, command)
             }
+            Invocation::Request(ClientRequest::Read(query)) if self.is_queued => {
+                rights.check_queued_query(id, query)
+            }
             Invocation::Request(request) => rights.check_target(id, request_target(request)),
             Invocation::Reply(_) | Invocation::Session(_) => {
                 rights.check_target(id, Target::Nothing)
@@ -82,14 +88,25 @@ impl Rights {
             self.check_command(id)?;
             match operation {
                 Operation::Command(command) => self.check_write(id, command)?,
-                Operation::Query(query) => self.check_target(id, query_target(query))?,
+                Operation::Query(query) => self.check_queued_query(id, query)?,
             }
         }
-        self.check_each(watched, EITHER)
+        self.check_each(watched, KeyAccess::ReadOrWrite)
     }
 
     pub(super) fn check_prefix(&self, prefix: &[u8]) -> Result<(), Forbidden> {
         self.check_range(prefix, after_prefix(prefix).as_deref())
+    }
+
+    /// Every server executes a transaction without knowing its user, so its SCAN and KEYS cannot
+    /// skip forbidden keys. All keys that they may visit must be readable.
+    fn check_queued_query(&self, id: CommandId, query: &Query) -> Result<(), Forbidden> {
+        let prefix = match query {
+            Query::Keys { pattern } => glob::literal_prefix(pattern),
+            Query::Scan { .. } => Vec::new(),
+            _ => return self.check_target(id, query_target(query)),
+        };
+        self.check_prefix(&prefix).map_err(|_| Forbidden::QueuedListing(id))
     }
 
     fn check_write(&self, id: CommandId, command: &Command) -> Result<(), Forbidden> {
@@ -110,7 +127,7 @@ impl Rights {
             (Keys::Inner, _) => Ok(()),
             (Keys::Named(access), Target::Keys(keys)) => self.check_each(keys, access),
             (Keys::Named(access), Target::Inspected(key)) => {
-                self.check_each([key], Access { read: true, ..access })
+                self.check_each([key], access.and_read())
             }
             (Keys::Named(access), Target::Pairs(pairs)) => {
                 self.check_each(pairs.iter().map(|(key, _)| key), access)
@@ -118,8 +135,10 @@ impl Rights {
             (Keys::FromTo(source, destination), Target::FromTo(from, to)) => {
                 self.check_each([from], source).and_then(|()| self.check_each([to], destination))
             }
-            (Keys::Script, Target::Keys(keys)) => self.check_each(keys, BOTH),
-            (Keys::Script, Target::Inspected(key)) => self.check_each([key], BOTH),
+            (Keys::Script, Target::Keys(keys)) => self.check_each(keys, KeyAccess::ReadAndWrite),
+            (Keys::Script, Target::Inspected(key)) => {
+                self.check_each([key], KeyAccess::ReadAndWrite)
+            }
             (Keys::Range, Target::Range(from, to)) => self.check_range(from, to.map(|it| &**it)),
             (Keys::Range, Target::Prefix(prefix)) => self.check_prefix(prefix),
             (Keys::All(access), _) if self.keys.allows_all(access) => Ok(()),
@@ -131,7 +150,7 @@ impl Rights {
     fn check_each<'a>(
         &self,
         keys: impl IntoIterator<Item = &'a Bytes>,
-        access: Access,
+        access: KeyAccess,
     ) -> Result<(), Forbidden> {
         let forbidden = keys.into_iter().find(|key| !self.keys.allows(key, access));
         forbidden.map_or(Ok(()), |key| Err(Forbidden::Key(key.clone())))

@@ -21,6 +21,8 @@ pub(in crate::protocol) enum Forbidden {
     Range(Bytes),
     /// Some keys, and this command needs all.
     AllKeys(CommandId),
+    /// Some of the keys that this SCAN or KEYS in a transaction may visit.
+    QueuedListing(CommandId),
 }
 
 impl Forbidden {
@@ -34,6 +36,10 @@ impl Forbidden {
                 format!("{KEY}: every possible key in the range must be readable")
             }
             Forbidden::AllKeys(id) => format!("{KEY}: '{}' needs access to all keys", id.name()),
+            Forbidden::QueuedListing(id) => format!(
+                "{KEY}: in a transaction, '{}' needs read access to every key that it may visit",
+                id.name()
+            ),
         })
     }
 
@@ -55,7 +61,9 @@ impl Forbidden {
             Forbidden::Command(id) => format!("run the '{}' command", id.name()),
             Forbidden::Key(key) => format!("access the '{}' key", excerpt(key)),
             Forbidden::Range(from) => format!("read every key in the range at '{}'", excerpt(from)),
-            Forbidden::AllKeys(id) => format!("access all keys, as '{}' does", id.name()),
+            Forbidden::AllKeys(id) | Forbidden::QueuedListing(id) => {
+                format!("access all keys, as '{}' does", id.name())
+            }
         };
         format!("User {} has no permissions to {action}", String::from_utf8_lossy(user))
     }
@@ -90,7 +98,7 @@ impl Denial {
             None => ("auth", "AUTH".into()),
             Some(Forbidden::Command(id)) => ("command", id.name().into()),
             Some(Forbidden::Key(key) | Forbidden::Range(key)) => ("key", cut(key)),
-            Some(Forbidden::AllKeys(_)) => ("key", "*".into()),
+            Some(Forbidden::AllKeys(_) | Forbidden::QueuedListing(_)) => ("key", "*".into()),
         };
         let context = if is_in_transaction { "multi" } else { "toplevel" };
         // Clients split a field at every `=`, so a name must have none.

@@ -8,7 +8,7 @@ use crate::kv::command::Bytes;
 use crate::kv::glob;
 use crate::kv::users::KeyPattern;
 use crate::protocol::commands::after_prefix;
-use crate::protocol::commands::permission::Access;
+use crate::protocol::commands::permission::KeyAccess;
 
 /// A user's key patterns, compiled.
 #[derive(Clone, Debug)]
@@ -21,7 +21,8 @@ pub(super) struct KeyPatterns {
 
 #[derive(Clone, Debug)]
 struct Pattern {
-    access: Access,
+    may_read: bool,
+    may_write: bool,
     /// Every matching key starts with this.
     prefix: Vec<u8>,
     rest: Rest,
@@ -39,18 +40,18 @@ enum Rest {
 impl KeyPatterns {
     pub(super) fn new(rules: &[KeyPattern]) -> KeyPatterns {
         let patterns: Vec<Pattern> = rules.iter().map(Pattern::new).collect();
-        let readable = patterns.iter().filter(|pattern| pattern.access.read);
+        let readable = patterns.iter().filter(|pattern| pattern.may_read);
         let mut readable_ranges: Vec<_> = readable.filter_map(Pattern::range).collect();
         readable_ranges.sort();
         KeyPatterns { patterns, readable_ranges }
     }
 
     /// As in Redis, a single pattern must give all the access that is needed.
-    pub(super) fn allows(&self, key: &[u8], needed: Access) -> bool {
+    pub(super) fn allows(&self, key: &[u8], needed: KeyAccess) -> bool {
         self.giving(needed).any(|pattern| pattern.matches(key))
     }
 
-    pub(super) fn allows_all(&self, needed: Access) -> bool {
+    pub(super) fn allows_all(&self, needed: KeyAccess) -> bool {
         self.giving(needed).any(|it| it.prefix.is_empty() && matches!(it.rest, Rest::Anything))
     }
 
@@ -67,17 +68,16 @@ impl KeyPatterns {
         to.is_some_and(|to| to <= unchecked)
     }
 
-    /// The longest prefix that all keys with this access have in common.
-    pub(super) fn common_prefix(&self, needed: Access) -> &[u8] {
-        let prefixes = self.giving(needed).map(|pattern| &pattern.prefix[..]);
-        let common = prefixes.reduce(|common, prefix| {
-            &common[..common.iter().zip(prefix).take_while(|(one, other)| one == other).count()]
-        });
-        common.unwrap_or_default()
+    /// Every readable key starts with exactly one of these. They are sorted.
+    pub(super) fn readable_prefixes(&self) -> Vec<&[u8]> {
+        let mut prefixes: Vec<_> = self.giving(KeyAccess::Read).map(|it| &it.prefix[..]).collect();
+        prefixes.sort_unstable();
+        prefixes.dedup_by(|later, earlier| later.starts_with(earlier));
+        prefixes
     }
 
-    fn giving(&self, needed: Access) -> impl Iterator<Item = &Pattern> {
-        self.patterns.iter().filter(move |pattern| pattern.access.includes(needed))
+    fn giving(&self, needed: KeyAccess) -> impl Iterator<Item = &Pattern> {
+        self.patterns.iter().filter(move |it| needed.is_given_by(it.may_read, it.may_write))
     }
 }
 
@@ -88,8 +88,8 @@ impl Pattern {
             rest if rest.iter().all(|byte| *byte == b'*') => Rest::Anything,
             _ => Rest::Glob(glob::Pattern::new(&rule.pattern)),
         };
-        let access = Access { read: rule.read, write: rule.write };
-        Pattern { access, prefix: glob::literal_prefix(&rule.pattern), rest }
+        let prefix = glob::literal_prefix(&rule.pattern);
+        Pattern { may_read: rule.read, may_write: rule.write, prefix, rest }
     }
 
     fn matches(&self, key: &[u8]) -> bool {
@@ -112,7 +112,7 @@ impl Pattern {
 }
 
 /// The pattern from its first wildcard on.
-pub(super) fn after_literal_prefix(mut pattern: &[u8]) -> &[u8] {
+fn after_literal_prefix(mut pattern: &[u8]) -> &[u8] {
     loop {
         pattern = match pattern {
             [] | [b'*' | b'?' | b'[', ..] => return pattern,

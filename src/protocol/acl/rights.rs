@@ -6,7 +6,7 @@ use super::denial::Forbidden;
 use super::patterns::KeyPatterns;
 use crate::kv::command::Bytes;
 use crate::kv::users::{Commands, DEFAULT_USER, User, Users};
-use crate::protocol::commands::permission::{AclCategory, BOTH, CommandId, CommandSet};
+use crate::protocol::commands::permission::{AclCategory, CommandId, CommandSet, KeyAccess};
 use crate::protocol::types::Reply;
 
 /// What one user may do.
@@ -31,8 +31,8 @@ impl Rights {
         }
         CommandId::all().filter(|id| id.is_always_allowed()).for_each(|id| commands.set(id, true));
         let keys = KeyPatterns::new(user.key_patterns());
-        let is_unrestricted =
-            keys.allows_all(BOTH) && CommandId::all().all(|id| commands.contains(id));
+        let is_unrestricted = keys.allows_all(KeyAccess::ReadAndWrite)
+            && CommandId::all().all(|id| commands.contains(id));
         let (name, id, revision) = (name.into(), user.id(), user.revision());
         Rights { name, id, revision, commands, keys, is_unrestricted }
     }

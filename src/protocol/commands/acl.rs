@@ -5,7 +5,7 @@ use super::permission::{AclCategory, CommandId};
 use super::{Invocation, SessionCommand, help, rules, unknown};
 use crate::kv::command::{Bytes, parse_integer};
 use crate::limits::GENERATED_PASSWORD_BITS_MAX;
-use crate::protocol::types::{AclCommand, Arity, ClientRequest, InvalidRequest, Reply, excerpt};
+use crate::protocol::types::{AclCommand, Arity, ClientRequest, InvalidRequest, Reply};
 
 /// The default count of ACL LOG.
 const LOG_ENTRIES_SHOWN: usize = 10;
@@ -17,9 +17,7 @@ type Parse = fn(Arguments<'_>) -> Result<Invocation, InvalidRequest>;
 
 const SUBCOMMANDS: [(&str, Arity, Parse); 11] = [
     ("ACL SETUSER", Arity::at_least(1), set_user),
-    ("ACL DELUSER", Arity::at_least(1), |a| {
-        request(AclCommand::DeleteUsers { names: a.into_words().collect() })
-    }),
+    ("ACL DELUSER", Arity::at_least(1), delete_users),
     ("ACL GETUSER", Arity::exactly(1), |mut a| request(AclCommand::GetUser { name: a.word() })),
     ("ACL LIST", Arity::exactly(0), |_| request(AclCommand::List)),
     ("ACL USERS", Arity::exactly(0), |_| request(AclCommand::Users)),
@@ -48,20 +46,32 @@ fn request(command: AclCommand) -> Result<Invocation, InvalidRequest> {
     Ok(Invocation::Request(ClientRequest::Acl(command)))
 }
 
-/// ACL SETUSER name rule…
-fn set_user(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+/// If the name or the space after it was forgotten, a password would be stored or quoted as a name.
+fn user_name(arguments: &mut Arguments<'_>) -> Result<Bytes, InvalidRequest> {
     let name = arguments.word();
-    // If the name was forgotten, the password would be stored as one.
-    if unknown::is_password_rule(&name) {
-        let text = "ACL SETUSER takes the user's name first, which cannot start with > < # or !";
+    if unknown::holds_password_rule(&name) {
+        let text = "the user's name comes first, and cannot contain > or <, or start with # or !";
         return Err(InvalidRequest::Other(text.to_owned()));
     }
+    Ok(name)
+}
+
+/// ACL DELUSER name…
+fn delete_users(arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    // No user has such a name, and it must stay out of the log.
+    let names = arguments.into_words().filter(|name| !unknown::holds_password_rule(name));
+    request(AclCommand::DeleteUsers { names: names.collect() })
+}
+
+/// ACL SETUSER name rule…
+fn set_user(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let name = user_name(&mut arguments)?;
     request(AclCommand::SetUser { name, rules: rules::parse(arguments.words())? })
 }
 
 /// ACL DRYRUN user command [argument…]
 fn dry_run(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let user = arguments.word();
+    let user = user_name(&mut arguments)?;
     let arguments = arguments.into_words().map(Into::into).collect();
     request(AclCommand::DryRun { user, arguments })
 }
@@ -85,7 +95,7 @@ fn categories(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest
         None => AclCategory::ALL.iter().map(|category| category.name().into()).collect(),
         Some(word) => {
             let category = AclCategory::named(&word).ok_or_else(|| {
-                InvalidRequest::Other(format!("Unknown category '{}'", excerpt(&word)))
+                InvalidRequest::Other(format!("Unknown category '{}'", unknown::shown(&word, true)))
             })?;
             let members = CommandId::all().filter(|id| id.categories().contains(&category));
             members.map(|id| id.name().into()).collect()

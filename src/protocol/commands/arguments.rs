@@ -14,16 +14,16 @@ pub struct Arguments<'a> {
     pub limits: &'a Limits,
     pub scripts: &'a dyn ScriptCache,
     pub(super) guard: Option<&'a dyn Guard>,
-    /// See [`Context::is_discreet`].
-    pub is_discreet: bool,
+    /// See [`Context::has_users`].
+    pub has_users: bool,
     words: std::vec::IntoIter<Bytes>,
 }
 
 impl<'a> Arguments<'a> {
     /// Wraps a whole request, including the command name. `command` is set after the lookup.
     pub(super) fn new(words: Vec<Bytes>, context: Context<'a>) -> Self {
-        let Context { limits, scripts, guard, is_discreet } = context;
-        Arguments { command: "", limits, scripts, guard, is_discreet, words: words.into_iter() }
+        let Context { limits, scripts, guard, has_users } = context;
+        Arguments { command: "", limits, scripts, guard, has_users, words: words.into_iter() }
     }
 
     /// The number of remaining arguments.

@@ -72,7 +72,7 @@ pub fn understand(
     limits: &Limits,
     scripts: &dyn ScriptCache,
 ) -> Result<Action, InvalidRequest> {
-    let context = Context { limits, scripts, guard: None, is_discreet: false };
+    let context = Context { limits, scripts, guard: None, has_users: false };
     Ok(match super::parse(arguments, context)?.1 {
         Invocation::Request(request) => Action::Ask(Request::of(request)?),
         Invocation::Reply(reply) => Action::Answer(reply),

@@ -87,23 +87,30 @@ pub fn hello(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest>
             Some(number) => Some(u8::try_from(number.min(3)).expect("from 1 to 3")),
         },
     };
-    let (mut name, mut credentials) = (None, None);
+    let (mut name, mut credentials) = (None, None::<Credentials>);
     while let Some(option) = arguments.next() {
+        // Without users, wrong credentials are reported before an error in a later option.
+        let earlier = credentials.as_ref().filter(|_| !arguments.has_users);
+        let earlier = earlier.map_or(Ok(()), Credentials::check_without_users);
         if is(&option, "SETNAME") && arguments.count() > 0 {
-            name = Some(connection_name(arguments.word())?);
-        } else if is(&option, "AUTH") && arguments.count() > 1 {
-            let (user, password) = (Some(arguments.word()), arguments.word().into());
-            credentials = Some(Credentials { user, password });
-        } else {
-            // It may be a password that is out of place, or the rest of one that has a space.
-            let is_hidden = (arguments.is_discreet || credentials.is_some())
-                && !is(&option, "AUTH")
-                && !is(&option, "SETNAME");
-            let option = if is_hidden { unknown::REDACTED.into() } else { unknown::shown(&option) };
-            return Err(InvalidRequest::Other(format!("Syntax error in HELLO option '{option}'")));
+            name = Some(connection_name(arguments.word()).or_else(|it| earlier.and(Err(it)))?);
+            continue;
         }
+        earlier?;
+        if !is(&option, "AUTH") || arguments.count() < 2 {
+            return Err(invalid_hello_option(&option, arguments.has_users));
+        }
+        let (user, password) = (Some(arguments.word()), arguments.word().into());
+        credentials = Some(Credentials { user, password });
     }
     Ok(Invocation::Session(SessionCommand::Hello(Hello { version, name }, credentials)))
+}
+
+/// The word may be a password that is out of place, or the rest of one that has a space.
+fn invalid_hello_option(word: &[u8], has_users: bool) -> InvalidRequest {
+    let is_hidden = has_users && !is(word, "AUTH") && !is(word, "SETNAME");
+    let word = if is_hidden { unknown::REDACTED.into() } else { unknown::shown(word, false) };
+    InvalidRequest::Other(format!("Syntax error in HELLO option '{word}'"))
 }
 
 /// AUTH [username] password

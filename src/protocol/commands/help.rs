@@ -36,7 +36,7 @@ pub fn help(command: Option<&Bytes>) -> Reply {
     match command {
         None => Reply::Lines(overview()),
         Some(word) => match find(word) {
-            None => Reply::from(unknown::command(word, &[], true)),
+            None => Reply::from(unknown::command(word, &[], false)),
             Some(spec) => Reply::Lines(explanation(spec)),
         },
     }

@@ -10,6 +10,7 @@
 //! | `permission` | the columns that access control uses |
 //! | `data`, `options`, `scripts`, `connection`, `server`, `fault` | the parsing functions |
 //! | `acl`, `rules` | those of ACL, and of the rules of ACL SETUSER |
+//! | `redis_only` | the names of the commands that only Redis has |
 //! | `arguments` | the argument cursor, with the checks that many commands share |
 //! | `help`, `docs`, `unknown`, `suggest` | HELP, COMMAND, unknown commands, and "did you mean" |
 
@@ -24,6 +25,7 @@ pub mod help;
 mod options;
 pub(super) mod permission;
 mod range;
+mod redis_only;
 mod rules;
 mod scripts;
 mod server;
@@ -104,6 +106,19 @@ pub(super) enum Invocation {
     Session(SessionCommand),
 }
 
+impl Invocation {
+    /// Fails for an AUTH or HELLO that cannot succeed in a cluster without users. Where such a
+    /// command is not executed, this error takes precedence over the reason for that.
+    pub(super) fn check_without_users(&self) -> Result<(), InvalidRequest> {
+        match self {
+            Invocation::Session(
+                SessionCommand::Auth(credentials) | SessionCommand::Hello(_, Some(credentials)),
+            ) => credentials.check_without_users(),
+            _ => Ok(()),
+        }
+    }
+}
+
 /// A command that the session executes without the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum SessionCommand {
@@ -146,8 +161,9 @@ pub(super) struct Context<'a> {
     pub scripts: &'a dyn ScriptCache,
     /// `None` allows everything.
     pub guard: Option<&'a dyn Guard>,
-    /// Passwords are in use, so an error must not quote an argument whose meaning is unknown.
-    pub is_discreet: bool,
+    /// There is a password, or a user besides `default`. An error must then not quote an argument
+    /// whose meaning is unknown.
+    pub has_users: bool,
 }
 
 /// Parses a request. `arguments` must not be empty; the first is the command name.
@@ -163,7 +179,7 @@ pub(super) fn parse(
 /// Consumes the command name and looks it up.
 fn take_command(arguments: &mut Arguments<'_>) -> Result<CommandId, InvalidRequest> {
     let word = arguments.word();
-    let unknown = || unknown::command(&word, arguments.words(), arguments.is_discreet);
+    let unknown = || unknown::command(&word, arguments.words(), arguments.has_users);
     CommandId::find(&word).ok_or_else(unknown)
 }
 
@@ -178,7 +194,9 @@ fn build(
         return Err(InvalidRequest::Arity { command: spec.name, arity: spec.arity, got });
     }
     if let Some(word) = arguments.words().first().filter(|_| !spec.subcommands.is_empty()) {
-        id = id.subcommand(word).ok_or_else(|| unknown::subcommand(spec, word))?;
+        id = id
+            .subcommand(word)
+            .ok_or_else(|| unknown::subcommand(spec, word, arguments.has_users))?;
     }
     arguments.command = spec.name;
     let Some(guard) = arguments.guard else { return Ok((id, (spec.build)(arguments)?)) };

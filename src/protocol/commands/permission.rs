@@ -53,25 +53,36 @@ impl AclCategory {
     }
 }
 
-/// The kinds of access that a command needs to a key, or that a key pattern gives.
+/// The access that a command needs to a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Access {
-    pub read: bool,
-    pub write: bool,
+pub enum KeyAccess {
+    /// The reply reveals the key's value or its expiry.
+    Read,
+    /// The command changes the key without revealing its value.
+    Write,
+    /// The command changes the key, and reveals, compares or moves its value.
+    ReadAndWrite,
+    /// The command reveals no more than a write could, such as whether the key exists.
+    ReadOrWrite,
 }
 
-/// The reply reveals the key's value or its expiry.
-pub const READ: Access = Access { read: true, write: false };
-/// The command changes the key without revealing its value.
-pub const WRITE: Access = Access { read: false, write: true };
-/// The command changes the key, and reveals, compares or moves its value.
-pub const BOTH: Access = Access { read: true, write: true };
-/// The command reveals no more than a write could, such as whether the key exists.
-pub const EITHER: Access = Access { read: false, write: false };
+impl KeyAccess {
+    /// Whether a key pattern with these flags gives this access.
+    pub fn is_given_by(self, may_read: bool, may_write: bool) -> bool {
+        match self {
+            KeyAccess::Read => may_read,
+            KeyAccess::Write => may_write,
+            KeyAccess::ReadAndWrite => may_read && may_write,
+            KeyAccess::ReadOrWrite => may_read || may_write,
+        }
+    }
 
-impl Access {
-    pub fn includes(self, needed: Access) -> bool {
-        (self.read || !needed.read) && (self.write || !needed.write)
+    /// This access, and read access too.
+    pub fn and_read(self) -> KeyAccess {
+        match self {
+            KeyAccess::Read | KeyAccess::ReadOrWrite => KeyAccess::Read,
+            KeyAccess::Write | KeyAccess::ReadAndWrite => KeyAccess::ReadAndWrite,
+        }
     }
 }
 
@@ -80,18 +91,18 @@ impl Access {
 pub enum Keys {
     /// It names no key.
     Keyless,
-    /// This access to each key that it names. An option that reads the old value adds [`READ`].
-    Named(Access),
+    /// This access to each key that it names. An option that reads the old value adds `Read`.
+    Named(KeyAccess),
     /// This access to its source, and this to its destination.
-    FromTo(Access, Access),
+    FromTo(KeyAccess, KeyAccess),
     /// Read access to every possible key in its range.
     Range,
-    /// None: the keys that the user cannot read are removed from its reply.
+    /// None: it skips the keys that the user cannot read. In a transaction it is like `Range`.
     Filtered,
     /// This access to every possible key.
-    All(Access),
-    /// [`BOTH`] to its key. As in Redis, it also needs the right to the command that the script
-    /// writes with, or `-@write` would not make a user read-only.
+    All(KeyAccess),
+    /// `ReadAndWrite` to its key. As in Redis, it also needs the right to the command that the
+    /// script writes with, or `-@write` would not make a user read-only.
     Script,
     /// Whatever the commands that it wraps need.
     Inner,

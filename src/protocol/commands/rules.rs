@@ -1,14 +1,15 @@
 //! The rules of ACL SETUSER, in the syntax of Redis 7.
 //!
-//! An error names a rule by its position and never quotes it: any word that is not a valid rule may
-//! be a password without its `>`.
+//! A word that is not a valid rule may be a password without its `>`. So an error names a rule by
+//! its position, unless it is plainly a command or category.
 
 use super::arguments::is;
 use super::permission::{AclCategory, CommandId};
+use super::redis_only;
 use crate::kv::command::Bytes;
 use crate::kv::users::{Commands, KeyPattern, Rule};
 use crate::limits::ACL_PASSWORD_BYTES_MAX;
-use crate::protocol::types::{Credential, InvalidRequest, ParsedRule};
+use crate::protocol::types::{Credential, InvalidRequest, ParsedRule, excerpt};
 
 const SYNTAX: &str = "Syntax error";
 const UNKNOWN_NAME: &str = "Unknown command or category name in ACL";
@@ -43,10 +44,21 @@ pub fn parse(words: &[Bytes]) -> Result<Vec<ParsedRule>, InvalidRequest> {
         (1..).zip(words).filter(|(_, word)| !WITHOUT_EFFECT.iter().any(|it| is(word, it)));
     let rules = effective.map(|(number, word): (usize, _)| {
         parse_rule(word).map_err(|why| {
-            InvalidRequest::Other(format!("Error in ACL SETUSER modifier number {number}: {why}"))
+            let rule = match is_command_rule(word) {
+                true => format!("'{}'", excerpt(word)),
+                false => format!("number {number}"),
+            };
+            InvalidRequest::Other(format!("Error in ACL SETUSER modifier {rule}: {why}"))
         })
     });
     rules.collect()
+}
+
+/// A generated password may start with `+` or `-` too, but it has digits or mixes cases.
+fn is_command_rule(word: &[u8]) -> bool {
+    let [b'+' | b'-', name @ ..] = word else { return false };
+    let letters = || name.iter().filter(|byte| !b"@|_-.".contains(byte));
+    letters().all(u8::is_ascii_lowercase) || letters().all(u8::is_ascii_uppercase)
 }
 
 fn parse_rule(word: &[u8]) -> Result<ParsedRule, String> {
@@ -111,6 +123,9 @@ fn limited_keys(text: &[u8]) -> Result<KeyPattern, &'static str> {
 fn commands(name: &[u8]) -> Option<Commands> {
     Some(match name {
         [b'@', category @ ..] => Commands::Category(AclCategory::named(category)?.name().into()),
+        _ if redis_only::contains(name) => {
+            Commands::Named(String::from_utf8_lossy(name).to_ascii_lowercase())
+        }
         _ => Commands::Named(CommandId::named(name)?.name()),
     })
 }

@@ -40,7 +40,14 @@ pub fn explain(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidReques
     // Checked before parsing the inner command, so that nested EXPLAINs cannot recurse deeply.
     let route = match spec.name {
         "EXPLAIN" => Route::Local,
-        _ => route_of(&build(id, arguments)?.1),
+        _ => {
+            let has_users = arguments.has_users;
+            let (_, invocation) = build(id, arguments)?;
+            if !has_users {
+                invocation.check_without_users()?;
+            }
+            route_of(&invocation)
+        }
     };
     introspect(Introspection::Explain { command: spec.name, route })
 }

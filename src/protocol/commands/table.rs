@@ -10,8 +10,9 @@
 use crate::kv::command::{Command, DeadlineFormat, Query};
 use crate::protocol::types::{Arity, ClientRequest};
 
+use super::permission::AclCategory;
+use super::permission::KeyAccess::{Read, ReadAndWrite, ReadOrWrite, Write};
 use super::permission::Keys::{All, Filtered, FromTo, Inner, Keyless, Named, Range, Script};
-use super::permission::{AclCategory, BOTH, EITHER, READ, WRITE};
 use super::{Category, CommandSpec, Invocation, SessionCommand, compat, subcommands};
 use super::{acl, connection, data, fault, options, range, scripts, server};
 
@@ -40,102 +41,102 @@ macro_rules! table {
 
 table! {
     "GET" "key [STALE]", Arity::between(1, 2), Data, false, data::get,
-        [Read String Fast] Named(READ),
+        [Read String Fast] Named(Read),
         "returns the key's value, or _ if there is none";
     "SET" "key value [NX|XX|IFEQ old|IFVER version] [GET] \
         [EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds|KEEPTTL]",
         Arity::at_least(2), Data, true, options::set,
-        [Write String Slow] Named(WRITE),
+        [Write String Slow] Named(Write),
         "sets the key to the value if the conditions hold";
     "DEL" "key [key ...]", Arity::at_least(1), Data, true, data::delete,
-        [Keyspace Write Slow] Named(WRITE),
+        [Keyspace Write Slow] Named(Write),
         "deletes the keys and returns how many existed";
     "EXISTS" "key [key ...]", Arity::at_least(1), Data, false, data::exists,
-        [Keyspace Read Fast] Named(EITHER),
+        [Keyspace Read Fast] Named(ReadOrWrite),
         "returns how many of the keys exist";
     "INCR" "key", Arity::exactly(1), Data, true, |a| data::increment_by_one(a, 1),
-        [Write String Fast] Named(BOTH),
+        [Write String Fast] Named(ReadAndWrite),
         "adds 1 to the key's integer value and returns the result";
     "DECR" "key", Arity::exactly(1), Data, true, |a| data::increment_by_one(a, -1),
-        [Write String Fast] Named(BOTH),
+        [Write String Fast] Named(ReadAndWrite),
         "subtracts 1 from the key's integer value and returns the result";
     "INCRBY" "key increment", Arity::exactly(2), Data, true, data::increment,
-        [Write String Fast] Named(BOTH),
+        [Write String Fast] Named(ReadAndWrite),
         "adds to the key's integer value and returns the result";
     "DECRBY" "key decrement", Arity::exactly(2), Data, true, data::decrement,
-        [Write String Fast] Named(BOTH),
+        [Write String Fast] Named(ReadAndWrite),
         "subtracts from the key's integer value and returns the result";
     "APPEND" "key value", Arity::exactly(2), Data, true, data::append,
-        [Write String Fast] Named(WRITE),
+        [Write String Fast] Named(Write),
         "appends to the key's value and returns the new length";
     "STRLEN" "key", Arity::exactly(1), Data, false,
         |a| data::read_key(a, |key| Query::Length { key }),
-        [Read String Fast] Named(EITHER),
+        [Read String Fast] Named(ReadOrWrite),
         "returns the length of the key's value in bytes, or 0 if there is none";
     "GETRANGE" "key start end", Arity::exactly(3), Data, false, data::get_range,
-        [Read String Slow] Named(READ),
+        [Read String Slow] Named(Read),
         "returns the bytes of the value from start to end; -1 is the last byte";
     "SETRANGE" "key offset value", Arity::exactly(3), Data, true, data::set_range,
-        [Write String Slow] Named(WRITE),
+        [Write String Slow] Named(Write),
         "overwrites the value starting at offset and returns the new length";
     "GETV" "key", Arity::exactly(1), Data, false,
         |a| data::read_key(a, |key| Query::GetVersioned { key }),
-        [Read String Fast] Named(READ),
+        [Read String Fast] Named(Read),
         "returns the value and its version, the log index of its last write";
     "MGET" "key [key ...]", Arity::at_least(1), Data, false, data::get_many,
-        [Read String Fast] Named(READ),
+        [Read String Fast] Named(Read),
         "returns the values of the keys, with _ for each missing key";
     "MSET" "key value [key value ...]", Arity::at_least(2), Data, true,
         |a| data::set_many(a, false),
-        [Write String Slow] Named(WRITE),
+        [Write String Slow] Named(Write),
         "sets all the keys atomically";
     "MSETNX" "key value [key value ...]", Arity::at_least(2), Data, true,
         |a| data::set_many(a, true),
-        [Write String Slow] Named(WRITE),
+        [Write String Slow] Named(Write),
         "sets all the keys if none of them exists: 1 if set, otherwise 0";
     "SETNX" "key value", Arity::exactly(2), Data, true, options::set_if_absent,
-        [Write String Fast] Named(WRITE),
+        [Write String Fast] Named(Write),
         "sets the key if it does not exist: 1 if set, otherwise 0";
     "GETSET" "key value", Arity::exactly(2), Data, true, options::get_and_set,
-        [Write String Fast] Named(BOTH),
+        [Write String Fast] Named(ReadAndWrite),
         "sets the key and returns its previous value";
     "GETDEL" "key", Arity::exactly(1), Data, true,
         |a| data::write_key(a, |key| Command::GetAndDelete { key }),
-        [Write String Fast] Named(BOTH),
+        [Write String Fast] Named(ReadAndWrite),
         "deletes the key and returns its value";
     "UNLINK" "key [key ...]", Arity::at_least(1), Data, true, data::delete,
-        [Keyspace Write Fast] Named(WRITE),
+        [Keyspace Write Fast] Named(Write),
         "the same as DEL";
     "TOUCH" "key [key ...]", Arity::at_least(1), Data, false, data::exists,
-        [Keyspace Read Fast] Named(EITHER),
+        [Keyspace Read Fast] Named(ReadOrWrite),
         "the same as EXISTS";
     "TYPE" "key", Arity::exactly(1), Data, false, |a| data::read_key(a, |key| Query::Type { key }),
-        [Keyspace Read Fast] Named(EITHER),
+        [Keyspace Read Fast] Named(ReadOrWrite),
         "returns string, or none if there is no such key";
     "SUBSTR" "key start end", Arity::exactly(3), Data, false, data::get_range,
-        [Read String Slow] Named(READ),
+        [Read String Slow] Named(Read),
         "the same as GETRANGE";
     "RENAME" "key newkey", Arity::exactly(2), Data, true, |a| data::rename(a, false),
-        [Keyspace Write Slow] FromTo(BOTH, WRITE),
+        [Keyspace Write Slow] FromTo(ReadAndWrite, Write),
         "renames the key, keeping its time to live";
     "RENAMENX" "key newkey", Arity::exactly(2), Data, true, |a| data::rename(a, true),
-        [Keyspace Write Fast] FromTo(BOTH, WRITE),
+        [Keyspace Write Fast] FromTo(ReadAndWrite, Write),
         "renames the key if newkey does not exist: 1 if renamed, otherwise 0";
     "COPY" "key newkey [REPLACE] [DB 0]", Arity::at_least(2), Data, true, data::copy,
-        [Keyspace Write Slow] FromTo(READ, WRITE),
+        [Keyspace Write Slow] FromTo(Read, Write),
         "copies the value and its expiry: 1 if copied, 0 if no key or newkey exists";
     "FLUSHALL" "[ASYNC|SYNC]", Arity::between(0, 1), Data, true, data::flush,
-        [Keyspace Write Slow Dangerous] All(WRITE),
+        [Keyspace Write Slow Dangerous] All(Write),
         "deletes every key";
     "FLUSHDB" "[ASYNC|SYNC]", Arity::between(0, 1), Data, true, data::flush,
-        [Keyspace Write Slow Dangerous] All(WRITE),
+        [Keyspace Write Slow Dangerous] All(Write),
         "the same as FLUSHALL";
 
     "CAS" "key old new", Arity::exactly(3), Transactions, true, data::compare_and_set,
-        [Write String Fast] Named(BOTH),
+        [Write String Fast] Named(ReadAndWrite),
         "sets the key if its value equals old: 1 if set, 0 if not, _ if no such key";
     "DELEX" "key IFEQ old", Arity::exactly(3), Transactions, true, data::delete_if_equal,
-        [Write String Fast] Named(BOTH),
+        [Write String Fast] Named(ReadAndWrite),
         "deletes the key if its value equals old: 1 if deleted, otherwise 0";
     "EVAL" "script numkeys [key argument…]", Arity::at_least(2), Transactions, true, scripts::eval,
         [Slow Scripting] Script,
@@ -160,7 +161,7 @@ table! {
         [Fast Transaction] Keyless,
         "discards the queued commands";
     "WATCH" "key [key ...]", Arity::at_least(1), Transactions, false, connection::watch,
-        [Fast Transaction] Named(EITHER),
+        [Fast Transaction] Named(ReadOrWrite),
         "makes the next EXEC abort if any of these keys changes before it";
     "UNWATCH" "", Arity::exactly(0), Transactions, false,
         |_| Ok(Invocation::Session(SessionCommand::Unwatch)),
@@ -173,49 +174,49 @@ table! {
 
     "TTL" "key", Arity::exactly(1), Expiry, false,
         |a| data::time_to_live(a, DeadlineFormat::Seconds),
-        [Keyspace Read Fast] Named(READ),
+        [Keyspace Read Fast] Named(Read),
         "returns the seconds until the key expires; -1 never, -2 no such key";
     "PTTL" "key", Arity::exactly(1), Expiry, false,
         |a| data::time_to_live(a, DeadlineFormat::Milliseconds),
-        [Keyspace Read Fast] Named(READ),
+        [Keyspace Read Fast] Named(Read),
         "returns the milliseconds until the key expires; -1 never, -2 no such key";
     "EXPIRE" "key seconds [NX|XX|GT|LT]", Arity::at_least(2), Expiry, true,
         |a| options::expire(a, 1000, false),
-        [Keyspace Write Fast] Named(WRITE),
+        [Keyspace Write Fast] Named(Write),
         "sets the key's time to live in seconds: 1 if set, otherwise 0";
     "PEXPIRE" "key milliseconds [NX|XX|GT|LT]", Arity::at_least(2), Expiry, true,
         |a| options::expire(a, 1, false),
-        [Keyspace Write Fast] Named(WRITE),
+        [Keyspace Write Fast] Named(Write),
         "sets the key's time to live in milliseconds: 1 if set, otherwise 0";
     "EXPIREAT" "key seconds [NX|XX|GT|LT]", Arity::at_least(2), Expiry, true,
         |a| options::expire(a, 1000, true),
-        [Keyspace Write Fast] Named(WRITE),
+        [Keyspace Write Fast] Named(Write),
         "sets the key's expiry as a Unix time in seconds";
     "PEXPIREAT" "key milliseconds [NX|XX|GT|LT]", Arity::at_least(2), Expiry, true,
         |a| options::expire(a, 1, true),
-        [Keyspace Write Fast] Named(WRITE),
+        [Keyspace Write Fast] Named(Write),
         "sets the key's expiry as a Unix time in milliseconds";
     "EXPIRETIME" "key", Arity::exactly(1), Expiry, false,
         |a| data::time_to_live(a, DeadlineFormat::UnixSeconds),
-        [Keyspace Read Fast] Named(READ),
+        [Keyspace Read Fast] Named(Read),
         "returns the expiry as a Unix time in seconds; -1 never, -2 no such key";
     "PEXPIRETIME" "key", Arity::exactly(1), Expiry, false,
         |a| data::time_to_live(a, DeadlineFormat::UnixMilliseconds),
-        [Keyspace Read Fast] Named(READ),
+        [Keyspace Read Fast] Named(Read),
         "returns the expiry as a Unix time in milliseconds; -1 never, -2 no such key";
     "PERSIST" "key", Arity::exactly(1), Expiry, true,
         |a| data::write_key(a, |key| Command::Persist { key }),
-        [Keyspace Write Fast] Named(WRITE),
+        [Keyspace Write Fast] Named(Write),
         "removes the key's expiry: 1 if removed, 0 if there was none";
     "SETEX" "key seconds value", Arity::exactly(3), Expiry, true, |a| options::set_for(a, 1000),
-        [Write String Slow] Named(WRITE),
+        [Write String Slow] Named(Write),
         "the same as SET key value EX seconds";
     "PSETEX" "key milliseconds value", Arity::exactly(3), Expiry, true, |a| options::set_for(a, 1),
-        [Write String Slow] Named(WRITE),
+        [Write String Slow] Named(Write),
         "the same as SET key value PX milliseconds";
     "GETEX" "key [PERSIST|EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds]",
         Arity::at_least(1), Expiry, true, options::get_and_expire,
-        [Write String Fast] Named(BOTH),
+        [Write String Fast] Named(ReadAndWrite),
         "returns the key's value and changes its expiry";
     "TIME" "", Arity::exactly(0), Expiry, false, |_| data::read(Query::time()),
         [Fast] Keyless,
@@ -254,7 +255,7 @@ table! {
         [Slow Dangerous] Keyless,
         "shows STATUS and more, in the format of Redis";
     "LOG" "index [count]", Arity::between(1, 2), Server, false, server::log,
-        [Admin Slow Dangerous] All(READ),
+        [Admin Slow Dangerous] All(Read),
         "shows entries of the replicated log, starting at this index";
     "LASTINDEX" "", Arity::exactly(0), Server, false, |_| data::read(Query::AppliedIndex),
         [Read Fast] Keyless,
@@ -272,7 +273,7 @@ table! {
         "transfers leadership, changes membership or takes a snapshot";
     "BACKUP" "BEGIN index|READ index offset count", Arity::between(2, 4), Server, false,
         server::backup,
-        [Admin Slow Dangerous] All(READ) => subcommands::BACKUP,
+        [Admin Slow Dangerous] All(Read) => subcommands::BACKUP,
         "reads a snapshot that covers at least this index";
 
     "FAULT" "PARTITION a,b | c|HEAL|PAUSE ms|DISK ms|DROP percent", Arity::at_least(1),

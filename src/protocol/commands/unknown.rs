@@ -1,10 +1,11 @@
 //! The errors for unknown commands and subcommands.
 //!
 //! They quote the request, as Redis does. But a mistyped AUTH is an unknown command with a password
-//! in it, and client programs write errors to their logs. So nothing is quoted that may be a
-//! password.
+//! in it, and client programs write errors to their logs. So a cluster with users quotes no
+//! arguments. One without users omits only those that clearly hold a password.
 
-use super::{CommandSpec, suggest};
+use super::arguments::is;
+use super::{CommandSpec, redis_only, suggest};
 use crate::kv::command::Bytes;
 use crate::protocol::types::{InvalidRequest, excerpt};
 
@@ -17,61 +18,69 @@ const SHOWN_ARGUMENTS_MAX: usize = 4;
 const SHOWN_PARTS_MAX: usize = 33;
 
 /// The words after which a request may have a password, and those that people guess for them.
-const BEFORE_PASSWORD: [&str; 7] =
-    ["AUTH", "HELLO", "ACL", "SETUSER", "LOGIN", "PASS", "REQUIREPASS"];
+const BEFORE_PASSWORD: [&str; 9] =
+    ["AUTH", "AUTHENTICATE", "HELLO", "ACL", "SETUSER", "LOGIN", "PASS", "PASSWORD", "REQUIREPASS"];
 
-/// The subcommands of ACL that only Redis has.
-const UNSUPPORTED_ACL: [&str; 2] = ["LOAD", "SAVE"];
-
-/// With `is_discreet`, no argument is quoted.
-pub fn command(word: &[u8], arguments: &[Bytes], is_discreet: bool) -> InvalidRequest {
-    let nearest = suggest::nearest(word);
-    let quoted = &arguments[..arguments.len().min(SHOWN_ARGUMENTS_MAX)];
-    let is_hidden = is_discreet
-        || suggests_password(word)
-        || nearest.is_some_and(|name| BEFORE_PASSWORD.contains(&name))
-        || quoted.iter().any(|argument| suggests_password(argument));
-    let quoted = quoted.iter().filter(|_| !is_hidden);
+pub fn command(word: &[u8], arguments: &[Bytes], has_users: bool) -> InvalidRequest {
+    let arguments = &arguments[..arguments.len().min(SHOWN_ARGUMENTS_MAX)];
+    let quoted = if has_users { &[] } else { before_password(word, arguments) };
     InvalidRequest::UnknownCommand {
-        word: shown(word),
-        arguments: quoted.map(|argument| format!("'{}' ", excerpt(argument))).collect(),
-        nearest,
+        word: shown(word, has_users),
+        arguments: quoted.iter().map(|argument| format!("'{}' ", excerpt(argument))).collect(),
+        nearest: suggest::nearest(word),
     }
 }
 
-pub fn subcommand(spec: &CommandSpec, word: &[u8]) -> InvalidRequest {
-    let mut names = spec.subcommands.iter().map(|it| it.name).chain(UNSUPPORTED_ACL);
-    let is_safe = spec.name != "ACL" || names.any(|name| resembles(word, name));
-    let word = if is_safe { shown(word) } else { REDACTED.to_owned() };
+/// The arguments up to the first that may be a password.
+fn before_password<'a>(word: &[u8], arguments: &'a [Bytes]) -> &'a [Bytes] {
+    // The name of a Redis command is no typo. Only MIGRATE takes a password, after these arguments.
+    if redis_only::contains(word) {
+        return arguments;
+    }
+    let previous = std::iter::once(word).chain(arguments.iter().map(|it| &**it));
+    let safe = previous.zip(arguments).take_while(|(previous, it)| !is_password(previous, it));
+    &arguments[..safe.count()]
+}
+
+pub fn subcommand(spec: &CommandSpec, word: &[u8], has_users: bool) -> InvalidRequest {
+    if spec.name == "ACL" && (is(word, "SAVE") || is(word, "LOAD")) {
+        let text = "ACL SAVE and ACL LOAD are not needed: users are kept in the replicated log, so \
+                    every acknowledged change is already durable";
+        return InvalidRequest::Other(text.to_owned());
+    }
+    let is_safe = spec.name != "ACL" || spec.subcommands.iter().any(|it| resembles(word, it.name));
+    let word = if is_safe { shown(word, has_users) } else { REDACTED.to_owned() };
     InvalidRequest::UnknownSubcommand { command: spec.name, word }
 }
 
-/// Whether the word has the form of a rule of ACL SETUSER that holds a password or its hash.
-pub fn is_password_rule(word: &[u8]) -> bool {
-    matches!(word, [b'>' | b'<' | b'#' | b'!', _, ..])
+/// Whether a name is, or has run into, a rule of ACL SETUSER that holds a password or its hash.
+pub fn holds_password_rule(name: &[u8]) -> bool {
+    matches!(name, [b'#' | b'!', _, ..]) || name.contains(&b'>') || name.contains(&b'<')
 }
 
 /// A word as an error quotes it. A whole request may have been sent as one word, with or
 /// without its spaces.
-pub fn shown(word: &[u8]) -> String {
-    if is_password_rule(word) {
+pub fn shown(word: &[u8], has_users: bool) -> String {
+    if adds_password(word) || has_users && holds_password_rule(word) {
         return REDACTED.to_owned();
     }
-    let mut parts = word.split(u8::is_ascii_whitespace).take(SHOWN_PARTS_MAX);
-    let first = parts.clone().next().unwrap_or_default();
+    let parts: Vec<&[u8]> = word.split(u8::is_ascii_whitespace).take(SHOWN_PARTS_MAX).collect();
     let safe = match leading_keyword(word) {
-        Some(keyword) if word.len() > keyword.len() + 1 => &word[..keyword.len()],
-        _ if first.len() < word.len() && parts.any(suggests_password) => first,
+        Some(keyword) if has_users && word.len() > keyword.len() + 1 => &word[..keyword.len()],
+        _ if has_users && parts.len() > 1 => parts[0],
+        _ if parts.windows(2).any(|pair| is_password(pair[0], pair[1])) => parts[0],
         _ => return excerpt(word),
     };
     format!("{}...", excerpt(safe))
 }
 
-/// Whether the word is a password, or may be followed by one.
-fn suggests_password(word: &[u8]) -> bool {
-    is_password_rule(word)
-        || leading_keyword(word).is_some()
-        || BEFORE_PASSWORD.iter().any(|keyword| resembles(word, keyword))
+/// Whether a word may be a password, judging by its form and by the word before it.
+fn is_password(previous: &[u8], word: &[u8]) -> bool {
+    adds_password(word) || BEFORE_PASSWORD.iter().any(|keyword| resembles(previous, keyword))
+}
+
+fn adds_password(word: &[u8]) -> bool {
+    matches!(word, [b'>', _, ..])
 }
 
 /// Whether the word is at most one typo away from `name`.
@@ -81,8 +90,6 @@ fn resembles(word: &[u8], name: &str) -> bool {
 }
 
 fn leading_keyword(word: &[u8]) -> Option<&'static str> {
-    let leads = |keyword: &&str| {
-        word.get(..keyword.len()).is_some_and(|it| it.eq_ignore_ascii_case(keyword.as_bytes()))
-    };
+    let leads = |keyword: &&str| word.get(..keyword.len()).is_some_and(|it| is(it, keyword));
     BEFORE_PASSWORD.into_iter().find(leads)
 }

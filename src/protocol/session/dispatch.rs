@@ -107,6 +107,9 @@ impl Session {
         invocation: Invocation,
         framing: Framing,
     ) -> Result<Step, InvalidRequest> {
+        if (self.has_feed || self.transaction.is_open()) && !self.login.has_users() {
+            invocation.check_without_users()?;
+        }
         if self.has_feed && !is_allowed_during_feed(&invocation) {
             let text = "after FEED only PING and QUIT are accepted; open another connection";
             return Err(InvalidRequest::Other(text.to_owned()));

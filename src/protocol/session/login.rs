@@ -24,7 +24,9 @@ pub(super) struct Login {
     /// The rights of `default`, if it needs no password.
     default_rights: Option<Arc<Rights>>,
     /// The caller provides rights. Otherwise `default` is the only user, and may do everything.
-    has_users: bool,
+    is_managed: bool,
+    /// The cluster has a user besides `default`.
+    has_other_users: bool,
     has_logged_in: bool,
     attempt: Option<Box<Attempt>>,
     denial: Option<Box<Denial>>,
@@ -45,7 +47,8 @@ impl Login {
         Login {
             rights: Some(Rights::initial()),
             default_rights: None,
-            has_users: false,
+            is_managed: false,
+            has_other_users: false,
             has_logged_in: false,
             attempt: None,
             denial: None,
@@ -54,7 +57,12 @@ impl Login {
 
     /// Whether `default` needs no password.
     fn is_open(&self) -> bool {
-        !self.has_users || self.default_rights.is_some()
+        !self.is_managed || self.default_rights.is_some()
+    }
+
+    /// Whether there is a password, or a user besides `default`.
+    pub(super) fn has_users(&self) -> bool {
+        !self.is_open() || self.has_other_users || self.has_logged_in
     }
 
     /// Whether an AUTH with these credentials succeeds and changes nothing.
@@ -79,12 +87,17 @@ impl Session {
                 self.parser.set_limits(unauthenticated(&self.limits), Some("not authenticated"))
             }
         }
-        (self.login.rights, self.login.has_users) = (rights, true);
+        (self.login.rights, self.login.is_managed) = (rights, true);
     }
 
     /// Sets the rights to which RESET returns: those of `default` if it needs no password.
     pub fn set_default_rights(&mut self, rights: Option<Arc<Rights>>) {
-        (self.login.default_rights, self.login.has_users) = (rights, true);
+        (self.login.default_rights, self.login.is_managed) = (rights, true);
+    }
+
+    /// Sets whether the cluster has a user besides `default`. This affects only error replies.
+    pub fn set_has_other_users(&mut self, has_other_users: bool) {
+        self.login.has_other_users = has_other_users;
     }
 
     /// The current user's rights, or `None` if the connection must authenticate.
@@ -130,9 +143,9 @@ impl Session {
         if arguments.is_empty() {
             return Reply::err("ACL DRYRUN takes a user and a command");
         }
-        let (checker, scripts) = (Checker::new(&rights), &ReadOnlyCache(&*self.scripts));
+        let (checker, scripts) = (Checker::new(&rights, false), &ReadOnlyCache(&*self.scripts));
         let context =
-            Context { limits: &self.limits, scripts, guard: Some(&checker), is_discreet: true };
+            Context { limits: &self.limits, scripts, guard: Some(&checker), has_users: true };
         let parsed = commands::parse(arguments, context);
         match checker.into_forbidden() {
             Some(forbidden) => Reply::Value(forbidden.explain(user).into()),
@@ -152,14 +165,14 @@ impl Session {
         arguments: Vec<Bytes>,
         framing: Framing,
     ) -> Result<(CommandId, Invocation), InvalidRequest> {
-        let is_discreet = !self.login.is_open() || self.login.has_logged_in;
+        let has_users = self.login.has_users();
         let context =
-            Context { limits: &self.limits, scripts: &*self.scripts, guard: None, is_discreet };
+            Context { limits: &self.limits, scripts: &*self.scripts, guard: None, has_users };
         let Some(rights) = self.login.restrictions() else {
             return commands::parse(arguments, context);
         };
         let is_exec = arguments[0].eq_ignore_ascii_case(b"EXEC");
-        let checker = Checker::new(rights);
+        let checker = Checker::new(rights, self.transaction.is_open());
         let parsed = commands::parse(arguments, Context { guard: Some(&checker), ..context });
         let Some(forbidden) = checker.into_forbidden() else { return parsed };
         let user = rights.name().clone();
@@ -191,7 +204,7 @@ impl Session {
         hello: Option<Hello>,
         framing: Framing,
     ) -> Result<Step, InvalidRequest> {
-        if !self.login.has_users || self.login.is_open() && credentials.is_for_default() {
+        if !self.login.is_managed || self.login.is_open() && credentials.is_for_default() {
             credentials.check_without_users()?;
             self.log_out();
             return Ok(Step::Reply(hello.map_or(Reply::Ok, |hello| self.hello(hello, framing))));
@@ -206,7 +219,7 @@ impl Session {
 
     /// Returns to the user of a new connection.
     pub(super) fn log_out(&mut self) {
-        if self.login.has_users {
+        if self.login.is_managed {
             self.set_rights(self.login.default_rights.clone());
         }
         self.login.has_logged_in = false;

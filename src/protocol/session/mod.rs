@@ -72,7 +72,8 @@ pub struct Incoming {
     pub protocol: Protocol,
     /// The memory that the request occupies until it is answered, in bytes.
     pub bytes: usize,
-    /// What the reply must go through before it is encoded, if the user cannot read all keys.
+    /// For a SCAN or KEYS of a user who cannot read all keys. The request then yields a deferred
+    /// query over all keys, which must be run with [`KeyFilter::run`].
     pub filter: Option<KeyFilter>,
 }
 

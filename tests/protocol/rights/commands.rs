@@ -35,9 +35,7 @@ fn an_invalid_rule_is_named_by_its_position_and_changes_nothing() {
         ("%X~k", "Syntax error"),
         ("%~k", "Syntax error"),
         ("\"~a b\"", "Syntax error: a pattern cannot contain spaces"),
-        ("+nope", "Unknown command or category name in ACL"),
-        ("-@nope", "Unknown command or category name in ACL"),
-        ("+client|nope", "Unknown command or category name in ACL"),
+        ("+NoPe", "Unknown command or category name in ACL"),
         ("+select|0", "Unknown command or category name in ACL"),
         ("(+get ~k)", "Selectors are not supported"),
         (&format!("#{}", "A".repeat(64)), "The password hash must be exactly 64 characters"),
@@ -46,6 +44,20 @@ fn an_invalid_rule_is_named_by_its_position_and_changes_nothing() {
         admin.expect(&[(&format!("ACL SETUSER ann on {rule}"), &expected)]);
     }
     admin.expect(&[("ACL USERS", "*1 +default")]);
+}
+
+#[test]
+fn a_rule_may_name_any_command_of_redis() {
+    let mut admin = Secured::admin();
+    let rules = "+get -debug -shutdown +config|set -client|kill +publish +hget +xinfo|stream";
+    admin.become_user("ann", &format!("~* +acl|list {}", rules.to_uppercase()));
+    assert!(admin.call("ACL LIST").contains(rules));
+    admin.expect(&[("GET k", "_"), ("CONFIG GET x", "-NOPERM"), ("AUTH root", "+OK")]);
+    for rule in ["+nope", "-@nope", "+client|nope", "-DEBUG|SLEEP", "+"] {
+        let why = "Unknown command or category name in ACL";
+        let expected = format!("-ERR Error in ACL SETUSER modifier '{rule}': {why}");
+        admin.expect(&[(&format!("ACL SETUSER ann {rule}"), &expected)]);
+    }
 }
 
 #[test]
@@ -69,7 +81,8 @@ fn the_small_subcommands_check_their_arguments() {
         ("ACL GENPASS 4097", "-ERR ACL GENPASS argument must be"),
         ("ACL LOG many", "-NOTINT"),
         ("ACL GETUSER", "-ERR ACL GETUSER takes 1 argument, got 0"),
-        ("ACL SAVE", "-ERR ACL: unknown subcommand SAVE"),
+        ("ACL SAVE", "-ERR ACL SAVE and ACL LOAD are not needed"),
+        ("ACL load", "-ERR ACL SAVE and ACL LOAD are not needed"),
     ]);
     let digits = ["", " 1", " 5", " 4096"].map(|it| admin.call(&format!("ACL GENPASS{it}")).len());
     assert_eq!(digits, [1 + 64, 1 + 1, 1 + 2, 1 + 1024]);

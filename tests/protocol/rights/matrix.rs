@@ -73,7 +73,8 @@ fn a_new_user_may_run_nothing() {
     }
 }
 
-/// Whatever can be queued gets the same verdict from the check at EXEC as on its own.
+/// Whatever can be queued gets the same verdict from the check at EXEC as on its own, except that
+/// a listing cannot skip forbidden keys there.
 #[test]
 fn exec_checks_every_command_under_the_rights_of_that_moment() {
     let mut queued = 0;
@@ -87,7 +88,10 @@ fn exec_checks_every_command_under_the_rights_of_that_moment() {
             secured.set_user("ann", &format!("resetkeys -@all {rules} +exec"));
             let reply = secured.call("EXEC");
             let is_denied = reply.starts_with("-NOPERM ACLs rules changed");
-            assert_eq!(!is_denied, example.is_allowed_for(user), "{name}: {line}: {reply}");
+            let lists_all = ["SCAN 0", "KEYS *"].contains(&line.as_str());
+            let reads_all = ["reader", "read-keys"].contains(&name);
+            let is_allowed = example.is_allowed_for(user) && (reads_all || !lists_all);
+            assert_eq!(!is_denied, is_allowed, "{name}: {line}: {reply}");
             assert_eq!(secured.server.machine.applied_index(), u64::from(!is_denied), "{line}");
         }
     }

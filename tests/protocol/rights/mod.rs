@@ -7,10 +7,13 @@ mod matrix;
 mod paths;
 mod rules;
 mod secrets;
+mod without_users;
 
 use std::sync::Arc;
 
+use raft_server::kv::command::Outcome;
 use raft_server::kv::users::{PasswordHash, Rule, UserChange, Users};
+use raft_server::limits::REPLY_BYTES_MAX;
 use raft_server::protocol::acl::{self, AclCommand, Credential, DenialLog, ParsedRule, Rights};
 use raft_server::protocol::{ClientRequest, Incoming, Reply, Step};
 
@@ -105,10 +108,14 @@ impl Secured {
                 self.server.session.complete_authentication(rights)
             }
             Step::Execute(ClientRequest::Acl(command)) => (self.acl(command), incoming.protocol),
+            Step::Execute(ClientRequest::Read(query)) if incoming.filter.is_some() => {
+                let outcome = self.server.machine.query(&query, 0, REPLY_BYTES_MAX);
+                let Outcome::Frozen(view) = outcome else { panic!("{outcome:?}") };
+                (incoming.filter.expect("a filter").run(&view).into(), incoming.protocol)
+            }
             Step::Execute(request) => (self.server.execute(request), incoming.protocol),
             other => panic!("unexpected {other:?}"),
         };
-        let reply = incoming.filter.iter().fold(reply, |reply, filter| filter.apply(reply));
         protocol.encode(&reply, output);
     }
 
@@ -145,6 +152,7 @@ impl Secured {
         let (session, users) = (&mut self.server.session, &self.users);
         let rights = |name: &[u8]| Some(Arc::new(Rights::of(name, users.get(name)?)));
         session.set_default_rights(rights(b"default").filter(|_| !users.requires_authentication()));
+        session.set_has_other_users(users.iter().count() > 1);
         session.set_rights(session.rights().and_then(|old| rights(old.name())));
     }
 }

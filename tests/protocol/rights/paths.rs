@@ -110,11 +110,7 @@ fn scan_and_keys_list_only_readable_keys() {
         keys.sort_unstable();
         assert_eq!(keys, ["a:1", "a:2", "b:2"], "{line}");
     }
-    secured.expect(&[
-        ("KEYS b:1", "*0"),
-        ("MULTI\nMGET a:1 a:2\nKEYS b*\nSCAN 0 MATCH b:1\nECHO b:1", "+OK +QUEUED"),
-        ("EXEC", "*4 *2 +x +x *1 +b:2 *2 +0 *0 +b:1"),
-    ]);
+    secured.expect(&[("KEYS b:1", "*0")]);
     assert_eq!(with_keys("+@all").call("KEYS *"), "*0");
 }
 
@@ -125,6 +121,48 @@ fn the_keys_of_others_do_not_make_keys_fail() {
     secured.expect(&[("MSET a[1]x x a[1]y x a1x x", "+OK"), ("KEYS *", "-TOOBIG")]);
     secured.become_user("ann", r"+@all ~a\[1\]x* ~a\[1\]y*");
     secured.expect(&[("KEYS *", "*2 +a[1]x +a[1]y"), ("KEYS a1*", "*0")]);
+}
+
+/// Cursors and errors included. The second user needs no filter, because it has nothing else.
+#[test]
+fn a_listing_is_as_if_the_forbidden_keys_did_not_exist() {
+    let fill = |secured: &mut Secured, prefix: &str, count: usize| {
+        let pairs: Vec<String> = (0..count).map(|it| format!("{prefix}{it} x")).collect();
+        pairs
+            .chunks(200)
+            .for_each(|it| secured.expect(&[(&format!("MSET {}", it.join(" ")), "+")]));
+    };
+    let (mut shared, mut alone) = (Secured::admin(), Secured::admin());
+    for secured in [&mut shared, &mut alone] {
+        [("a:", 1000), ("c:x", 20)].into_iter().for_each(|(it, count)| fill(secured, it, count));
+    }
+    [("big:", 1001), ("c:y", 50)].into_iter().for_each(|(it, count)| fill(&mut shared, it, count));
+    shared.become_user("ann", "+@all ~a:* ~a:1* %R~c:[x]* %W~big:*");
+    for line in ["KEYS big:*", "KEYS [ab]*", "KEYS *", "KEYS c*", "KEYS a:1?", "KEYS *:?1"] {
+        assert_eq!(shared.call(line), alone.call(line), "{line}");
+    }
+    for options in ["COUNT 1", "COUNT 70", "MATCH *1 COUNT 300", "MATCH big:* COUNT 1000"] {
+        let mut cursor = "0".to_owned();
+        loop {
+            let line = format!("SCAN {cursor} {options}");
+            let page = shared.call(&line);
+            assert_eq!(page, alone.call(&line), "{line}");
+            cursor = page.split([' ', '+']).nth(2).expect("a cursor").to_owned();
+            if cursor == "0" {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_listing_in_a_transaction_may_visit_only_readable_keys() {
+    let mut secured = with_keys("+@all ~a:* ~b:1");
+    for line in ["KEYS *", "KEYS a*", "KEYS b:1", "SCAN 0", "SCAN 0 MATCH a:*"] {
+        let refusal = format!("+OK {KEY}: in a transaction");
+        secured.expect(&[(&format!("MULTI\n{line}"), &refusal), ("EXEC", "-EXECABORT")]);
+    }
+    secured.expect(&[("MULTI\nKEYS a:?\nEXEC", "+OK +QUEUED *1 *2 +a:1 +a:2")]);
 }
 
 #[test]

@@ -14,7 +14,6 @@ const REQUESTS: &[&str] = &[
     "AUTH ann $ $",
     "AUHT $",
     "ATUH ann $",
-    "AUTH$",
     "AUTHENTICATE ann $",
     "LOGIN ann $",
     "HELLO $",
@@ -32,6 +31,12 @@ const REQUESTS: &[&str] = &[
     "ADDUSER ann >$",
     ">$",
     "ACL SETUSER >$",
+    "ACL SETUSER ann>$ on",
+    "ACL SETUSER ann<$",
+    "ACL DELUSER ann >$",
+    "ACL DRYRUN >$ GET a",
+    "ACL CAT >$",
+    "ACL CAT ann>$",
     "ACL SETUSER ann >$",
     "ACL SETUSER ann >$ bogus",
     "ACL SETUSER ann on $",
@@ -88,11 +93,17 @@ fn no_reply_shows_a_password() {
 }
 
 #[test]
-fn with_authentication_an_unknown_word_never_quotes_its_arguments() {
-    for line in ["SIGNIN ann $", "HELLO 3 $"] {
-        let request = words(&line.replace('$', PASSWORD));
-        assert_hidden(&Secured::admin().receive(&request), &request);
-        assert_hidden(&Secured::unauthenticated().receive(&request), &request);
+fn with_users_an_unknown_word_never_quotes_its_arguments() {
+    let lines = ["SIGNIN ann $", "HELLO 3 $", "AUTH$", "HELLO 3 AUTH default two $", "<$", "a>$"];
+    for (line, wrapper) in lines.iter().flat_map(|it| WRAPPERS.map(|wrapper| (it, wrapper))) {
+        let line = format!("{wrapper}{}", line.replace('$', PASSWORD));
+        for request in [words(&line), array(&[&line])] {
+            let mut open = Secured::open();
+            open.set_user("ann", "on >other");
+            for mut secured in [Secured::admin(), Secured::unauthenticated(), open] {
+                assert_hidden(&secured.receive(&request), &request);
+            }
+        }
     }
 }
 

@@ -114,6 +114,7 @@ impl Connection {
         };
         self.session.set_rights(rights.cloned());
         self.session.set_default_rights(accounts.anonymous_rights().cloned());
+        self.session.set_has_other_users(accounts.users.iter().len() > 1);
         self.access.register(self.id, &self.session);
         let is_lost = |revision| rights.is_none() || !accounts.users.has_revision(revision);
         if self.access.revision.is_some_and(is_lost) {

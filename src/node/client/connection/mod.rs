@@ -310,11 +310,13 @@ impl Connection {
         is_needed
     }
 
-    /// The next query to be answered and passed to `complete`.
-    pub fn next_long_query(&mut self) -> Option<(Slot, DeferredQuery)> {
+    /// The next query. Run it without the lock, and pass its outcome to `complete`.
+    pub fn next_long_query(&mut self) -> Option<(Slot, impl FnOnce() -> Outcome + use<>)> {
         let next = self.long_queries.pop_front();
         self.is_running_queries = next.is_some();
-        next
+        let (slot, query) = next?;
+        let filter = self.replies.filter(slot);
+        Some((slot, move || filter.map_or_else(|| query.run(), |filter| filter.run(&query))))
     }
 
     // ---- Bytes out. ----

@@ -1,0 +1,59 @@
+//! The commands and subcommands of Redis 7 that this server lacks.
+//!
+//! ACL rules written for Redis name them, as in `-debug` or `-config|set`. Such a rule is stored,
+//! and has no effect until the command exists.
+
+use super::arguments::is;
+
+const COMMANDS: &str = "\
+    asking bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop \
+    brpop brpoplpush bzmpop bzpopmax bzpopmin cluster debug dump eval_ro evalsha_ro failover \
+    fcall fcall_ro function geoadd geodist geohash geopos georadius georadius_ro \
+    georadiusbymember georadiusbymember_ro geosearch geosearchstore getbit hdel hexists hexpire \
+    hexpireat hexpiretime hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hpersist \
+    hpexpire hpexpireat hpexpiretime hpttl hrandfield hscan hset hsetnx hstrlen httl hvals \
+    incrbyfloat lastsave latency lcs lindex linsert llen lmove lmpop lolwut lpop lpos lpush \
+    lpushx lrange lrem lset ltrim memory migrate module monitor move object pfadd pfcount \
+    pfdebug pfmerge pfselftest psubscribe psync publish pubsub punsubscribe randomkey replconf \
+    replicaof restore restore-asking role rpop rpoplpush rpush rpushx sadd save scard sdiff \
+    sdiffstore setbit shutdown sinter sintercard sinterstore sismember slaveof slowlog smembers \
+    smismember smove sort sort_ro spop spublish srandmember srem sscan ssubscribe subscribe \
+    sunion sunionstore sunsubscribe swapdb sync unsubscribe wait waitaof xack xadd xautoclaim \
+    xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim zadd \
+    zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore zlexcount zmpop zmscore \
+    zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem \
+    zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore \
+    zrevrank zscan zscore zunion zunionstore";
+
+#[rustfmt::skip]
+const SUBCOMMANDS: &[(&str, &str)] = &[
+    ("acl", "load save"),
+    ("client", "caching getredir help kill no-evict no-touch pause tracking trackinginfo unblock \
+        unpause"),
+    ("cluster", "addslots addslotsrange bumpepoch count-failure-reports countkeysinslot delslots \
+        delslotsrange failover flushslots forget getkeysinslot help info keyslot links meet myid \
+        myshardid nodes replicas replicate reset saveconfig set-config-epoch setslot shards \
+        slaves slots"),
+    ("command", "getkeys getkeysandflags help"),
+    ("config", "help resetstat rewrite set"),
+    ("function", "delete dump flush help kill list load restore stats"),
+    ("latency", "doctor graph help histogram history latest reset"),
+    ("memory", "doctor help malloc-stats purge stats usage"),
+    ("module", "help list load loadex unload"),
+    ("object", "encoding freq help idletime refcount"),
+    ("pubsub", "channels help numpat numsub shardchannels shardnumsub"),
+    ("script", "debug flush help kill"),
+    ("slowlog", "get help len reset"),
+    ("xgroup", "create createconsumer delconsumer destroy help setid"),
+    ("xinfo", "consumers groups help stream"),
+];
+
+/// Whether only Redis has the command with a name such as `debug` or `config|set`.
+pub fn contains(name: &[u8]) -> bool {
+    let is_listed = |name, list: &str| list.split(' ').any(|it| is(name, it));
+    let Some(bar) = name.iter().position(|byte| *byte == b'|') else {
+        return is_listed(name, COMMANDS);
+    };
+    let (command, subcommand) = (&name[..bar], &name[bar + 1..]);
+    SUBCOMMANDS.iter().any(|(it, list)| is(command, it) && is_listed(subcommand, list))
+}
