@@ -187,6 +187,7 @@ remove_old_data() {
     for ((i = 1; i <= servers; i++)); do rm -rf -- "${directory:?}/$i" "${directory:?}/$i.log"; done
     if was_secure; then
         rm -f -- "$password_file" "$directory"/tls/{ca,ca-new,ca-old,server-?,client-default}.{pem,key}
+        rm -f -- "$directory"/tls/ca-old-[0-9]*.key
         rmdir -- "$directory/tls" 2>/dev/null || true
     fi
     rm -f -- "$file"

@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use std::io::{self, IsTerminal};
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use clap::Args;
 use raft_server::config::{ClusterFile, Password, Tls, TlsMode, is_standard_stream, read_password};
@@ -17,10 +17,13 @@ use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 
 use super::exit::Failure;
-use super::values;
+use super::{output, values};
 
 /// In order of precedence. Neither starts with `RAFT_SERVER_`, which `serve` would reject.
-const PASSWORD_VARIABLES: [&str; 2] = ["RAFT_PASSWORD", "REDISCLI_AUTH"];
+const PASSWORD_VARIABLES: [&str; 2] = ["RAFT_PASSWORD", REDIS_VARIABLE];
+
+/// It may be set for some other server, so it is used only if this one needs a password.
+const REDIS_VARIABLE: &str = "REDISCLI_AUTH";
 
 /// Where Debian and Alpine, Red Hat, SUSE, and macOS keep the public CAs.
 const SYSTEM_CA_FILES: [&str; 4] = [
@@ -82,6 +85,7 @@ impl ConnectionArguments {
         connector.tls = self.tls_config(file.as_ref())?;
         connector.server_name = self.sni.clone();
         connector.login = self.login(file.as_ref())?.map(Arc::new);
+        connector.on_exposed_password = Some(warn_of_exposed_password);
         Ok((addresses, connector))
     }
 
@@ -114,7 +118,9 @@ impl ConnectionArguments {
         }
         for name in PASSWORD_VARIABLES {
             if let Some(value) = env::var_os(name).filter(|value| !value.is_empty()) {
-                return Ok(Some(Login::new(user, Password::new(value.into_vec()), name)));
+                let login = Login::new(user, Password::new(value.into_vec()), name);
+                let is_on_demand = name == REDIS_VARIABLE && self.user.is_none();
+                return Ok(Some(if is_on_demand { login.on_demand() } else { login }));
             }
         }
         if user != "default" {
@@ -127,6 +133,13 @@ impl ConnectionArguments {
         let path = paths.min_by_key(|path| !path.exists());
         path.map(|path| login_from_file(user, &path)).transpose()
     }
+}
+
+fn warn_of_exposed_password(address: &str) {
+    static WARNED: Once = Once::new();
+    WARNED.call_once(|| {
+        output::note(&format!("warning: sending the password to {address} without TLS"));
+    });
 }
 
 fn login_from_file(user: &str, path: &Path) -> Result<Login, Failure> {

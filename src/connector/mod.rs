@@ -5,15 +5,18 @@
 
 mod rejection;
 mod stream;
+#[cfg(test)]
+mod tests;
 
 use std::io;
-use std::net::TcpStream;
+use std::net::{IpAddr, TcpStream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection};
 
+use self::stream::PendingAuth;
 use crate::config::Password;
 
 pub use rejection::Rejection;
@@ -31,12 +34,20 @@ pub struct Login {
     password: Password,
     /// Where the password came from, for the message that says it is wrong.
     source: String,
+    is_on_demand: bool,
 }
 
 impl Login {
     /// `source` names the file or the variable that held the password.
     pub fn new(user: &str, password: Password, source: &str) -> Login {
-        Login { user: user.to_owned(), password, source: source.to_owned() }
+        Login { user: user.to_owned(), password, source: source.to_owned(), is_on_demand: false }
+    }
+
+    /// For a password that may be meant for another service: it is sent only to a server that
+    /// answers PING with NOAUTH.
+    #[must_use]
+    pub fn on_demand(self) -> Login {
+        Login { is_on_demand: true, ..self }
     }
 
     /// In RESP, so that any bytes can be sent. The form with a user name also succeeds on a cluster
@@ -60,6 +71,8 @@ pub struct Connector {
     pub server_name: Option<ServerName<'static>>,
     /// Sent with AUTH before any other request.
     pub login: Option<Arc<Login>>,
+    /// Called with the address before the password goes to another host without TLS.
+    pub on_exposed_password: Option<fn(&str)>,
 }
 
 impl Connector {
@@ -74,7 +87,11 @@ impl Connector {
             let name = self.server_name.clone().map_or_else(|| server_name(address), Ok)?;
             ClientConnection::new(config, name).map_err(io::Error::other)
         });
-        Ok(Stream::new(socket, handshake.transpose()?, self.login.clone()))
+        let is_exposed = self.tls.is_none() && !is_loopback(host(address));
+        let warning = self.on_exposed_password.filter(|_| is_exposed);
+        let warning = warning.map(|warn| (warn, address.to_owned()));
+        let auth = self.login.clone().map(|login| PendingAuth::new(login, warning));
+        Ok(Stream::new(socket, handshake.transpose()?, auth))
     }
 
     /// Makes a blocking socket ready for requests. `timeout` applies to each read and write,
@@ -109,6 +126,11 @@ pub fn host(address: &str) -> &str {
     let host = address.rsplit_once(':').map_or(address, |(host, _port)| host);
     let host = host.trim_matches(['[', ']']);
     host.split_once('%').map_or(host, |(host, _zone)| host)
+}
+
+fn is_loopback(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost")
+        || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
 }
 
 fn server_name(address: &str) -> io::Result<ServerName<'static>> {

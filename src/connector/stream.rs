@@ -13,6 +13,8 @@ use crate::tls::Encryption;
 /// A reply to AUTH is one short line.
 const AUTH_REPLY_BYTES_MAX: usize = 4096;
 
+const PING: &[u8] = b"*1\r\n$4\r\nPING\r\n";
+
 /// Reads and writes like the socket inside it, once [`Stream::establish`] has succeeded.
 pub struct Stream<S> {
     socket: S,
@@ -22,20 +24,32 @@ pub struct Stream<S> {
     has_received: bool,
 }
 
-struct PendingAuth {
+/// A function to call before the password is sent, and its argument.
+type Warning = (fn(&str), String);
+
+pub(super) struct PendingAuth {
     login: Arc<Login>,
+    /// The request is PING, which shows whether the server needs a password.
+    is_probe: bool,
+    warning: Option<Warning>,
     unsent: Vec<u8>,
     reply: Vec<u8>,
+}
+
+impl PendingAuth {
+    pub(super) fn new(login: Arc<Login>, warning: Option<Warning>) -> PendingAuth {
+        let is_probe = login.is_on_demand;
+        let unsent = if is_probe { PING.to_vec() } else { login.request() };
+        PendingAuth { login, is_probe, warning, unsent, reply: Vec::new() }
+    }
 }
 
 impl<S> Stream<S> {
     pub(super) fn new(
         socket: S,
         handshake: Option<ClientConnection>,
-        login: Option<Arc<Login>>,
+        auth: Option<PendingAuth>,
     ) -> Stream<S> {
-        let auth =
-            login.map(|login| PendingAuth { unsent: login.request(), reply: Vec::new(), login });
         let handshake = handshake.map(Box::new);
         Stream { socket, handshake, encryption: None, auth, has_received: false }
     }
@@ -110,6 +124,9 @@ impl<S: Read + Write> Stream<S> {
 
     /// Nothing else has been sent, so no byte follows the reply.
     fn exchange(&mut self, auth: &mut PendingAuth) -> io::Result<()> {
+        if let Some((warn, address)) = auth.warning.take_if(|_| !auth.is_probe) {
+            warn(&address);
+        }
         while !auth.unsent.is_empty() {
             let count = self.write(&auth.unsent)?;
             auth.unsent.drain(..count);
@@ -123,6 +140,14 @@ impl<S: Read + Write> Stream<S> {
         }
         match auth.reply.trim_ascii_end() {
             b"+OK" => Ok(()),
+            reply if auth.is_probe && reply.starts_with(b"-NOAUTH") => {
+                (auth.is_probe, auth.unsent, auth.reply) =
+                    (false, auth.login.request(), Vec::new());
+                self.exchange(auth)
+            }
+            reply if auth.is_probe && (reply == b"+PONG" || reply.starts_with(b"-NOPERM")) => {
+                Ok(())
+            }
             [b'-', error @ ..] => Err(Rejection::of_auth(error, &auth.login).into()),
             other => {
                 let text = format!("is not a raft-server: it replied {:?}", excerpt(other));

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
+use std::thread;
 use std::time::{Duration, SystemTime};
 
 use raft_server::tls::issue::{Authority, days};
@@ -123,8 +126,39 @@ fn certs_replaces_no_key_unasked() {
     assert_eq!(site.changes("certs --renew", 3), "", "the CA's key has no certificate");
     fs::remove_file(site.path("tls/ca.key")).expect("a file");
     assert_eq!(site.changes("certs", 3), "", "a new CA would not match the servers' files");
-    site.run("certs --renew", 0);
+    for some in ["--renew --id 2", "--renew --client app"] {
+        assert_eq!(site.changes(&format!("certs {some}"), 3), "", "server 1 would be cut off");
+    }
+    fs::remove_file(site.path("tls/server-2.key")).expect("a file");
+    assert_eq!(site.changes("certs --id 2", 3), "", "server 1 would be cut off");
+    site.run("certs --renew --id 1 --id 2", 0);
     site.assert_server_accepts_its_files(1);
+}
+
+#[test]
+fn certs_refuses_a_ca_key_in_the_ca_file() {
+    let site = Site::new(1, "[tls]");
+    assert!(site.run("certs --ca-key ./tls/ca.pem", 3).contains("a file of its own"));
+    site.run("certs", 0);
+    let files = site.files();
+    site.write("tls/ca.pem", &(files["ca.pem"].clone() + &files["ca.key"]));
+    assert_eq!(site.changes("certs --renew --ca-key tls/ca.pem", 3), "");
+    assert_eq!(site.changes("certs --rotate-ca add", 3), "");
+}
+
+#[test]
+fn the_advice_to_renew_works_and_the_group_can_still_read_the_key() {
+    let site = Site::new(2, "[tls]");
+    let missing = site.run("serve --check-config --id 2", 3);
+    assert!(missing.contains("create it with `raft-server certs`, or copy it"), "{missing}");
+    site.run("certs --days 5", 0);
+    assert!(site.run("certs", 0).contains("renew it with `raft-server certs --renew --id 2`"));
+    let key = site.path("tls/server-2.key");
+    for (before, after) in [(0o640, 0o640), (0o666, 0o640), (0o600, 0o600)] {
+        fs::set_permissions(&key, fs::Permissions::from_mode(before)).expect("a file");
+        assert!(!site.run("certs --renew --id 2", 0).contains("SOON"));
+        assert_eq!(fs::metadata(&key).expect("a file").permissions().mode() & 0o777, after);
+    }
 }
 
 #[test]
@@ -171,6 +205,20 @@ fn the_steps_of_a_rotation_run_only_in_order_and_drop_only_the_old_ca() {
     assert!(new["ca.pem"].contains(&company) && !new["ca.pem"].contains(&old["ca.pem"]));
     assert_eq!(new["ca-old-1.key"], old["ca.key"]);
     assert_eq!(site.changes("certs --client app", 0), "");
+}
+
+#[test]
+fn the_password_variable_of_redis_is_not_sent_unasked() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = listener.local_addr().expect("it is bound").to_string();
+    let server = thread::spawn(move || {
+        let (mut socket, mut request) = (listener.accept().expect("a client").0, [0; 14]);
+        socket.read_exact(&mut request).expect("a request");
+        socket.write_all(b"-LOADING starting\r\n").expect("an open socket");
+        request
+    });
+    run(raft_server(&["status", &address]).env("REDISCLI_AUTH", "hunter2"));
+    assert_eq!(&server.join().expect("no panic"), b"*1\r\n$4\r\nPING\r\n");
 }
 
 #[test]

@@ -103,6 +103,7 @@ fn a_cluster_becomes_secure_with_its_data_and_stays_secure_until_it_is_cleaned()
     assert_eq!(running.call(&with_password(&data), "GET color"), "+blue");
     drop(running);
 
+    fs::copy(data.join("tls/ca.key"), data.join("tls/ca-old-1.key")).expect("a file"); // a rotation
     assert_eq!(Running::start(root, &["--clean"]).call(&plain, "GET color"), "_");
     assert!(!data.join("password").exists() && !data.join("tls").exists());
 }

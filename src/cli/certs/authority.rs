@@ -7,7 +7,7 @@ use raft_server::tls::issue::{self, Authority, IssueError};
 use raft_server::tls::{TlsError, pem};
 
 use super::certificate::Certificate;
-use super::files::{self, Draft};
+use super::files::{self, TempFile};
 use super::layout::Layout;
 use crate::cli::exit::{CONFIG, FAILED, Failure};
 use crate::cli::output;
@@ -53,24 +53,26 @@ impl Ca {
 }
 
 /// Writes a new CA. The certificates of an earlier one would become useless, so with any of them
-/// present this needs `is_renewing`.
-pub fn create(layout: &Layout, days: u16, is_renewing: bool) -> Result<(), Failure> {
+/// present, `renews_all_servers` must hold.
+pub fn create(layout: &Layout, days: u16, renews_all_servers: bool) -> Result<(), Failure> {
     let (ca_file, ca_key) = (layout.ca_file.display(), layout.ca_key.display());
     if files::exists(&layout.ca_key) {
         let text = format!("{ca_key} exists, but not {ca_file}: restore it, or move the key away");
         return Err(Failure::new(CONFIG, text));
     }
-    if let Some(holder) = layout.holders.iter().find(|it| !it.is_missing() && !is_renewing) {
+    let selected = layout.holders.iter().flat_map(|it| [&it.cert_file, &it.key_file]);
+    let existing = selected.chain(&layout.other_files).find(|path| files::exists(path));
+    if let Some(path) = existing.filter(|_| !renews_all_servers) {
         let text = format!(
-            "{} has a certificate or a key, but {ca_file} is missing: restore it, or use --renew \
-             to start again with a new CA",
-            holder.role
+            "{} exists, but {ca_file} is missing: restore it, or start again with a new CA by \
+             renewing all servers, with --renew alone",
+            path.display()
         );
         return Err(Failure::new(CONFIG, text));
     }
     let Ca { authority, certificate } = Ca::generate(layout, days)?;
-    let key = Draft::key(&layout.ca_key, &authority.own().key)?;
-    files::publish([key, Draft::certificates(&layout.ca_file, &certificate.pem)?])?;
+    let key = TempFile::key(&layout.ca_key, &authority.own().key)?;
+    files::publish([key, TempFile::certificates(&layout.ca_file, &certificate.pem)?])?;
     output::confirm(&format!("wrote {ca_file} and {ca_key}: {}", describe(&certificate)));
     Ok(())
 }

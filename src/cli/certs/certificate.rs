@@ -54,14 +54,17 @@ impl Certificate {
         self.info.not_after < SystemTime::now()
     }
 
+    pub fn expires_soon(&self) -> bool {
+        let left = self.info.not_after.duration_since(SystemTime::now());
+        left.is_ok_and(|left| left.as_secs() / 86_400 < CERTIFICATE_WARNING_DAYS)
+    }
+
     /// For example `expires 2031-05-04T10:00:00Z`.
     pub fn expiry(&self) -> String {
         let date = humantime::format_rfc3339_seconds(self.info.not_after);
         match self.info.not_after.duration_since(SystemTime::now()) {
             Err(_) => format!("expired {date}"),
-            Ok(left) if left.as_secs() / 86_400 < CERTIFICATE_WARNING_DAYS => {
-                format!("expires SOON, {date}")
-            }
+            Ok(_) if self.expires_soon() => format!("expires SOON, {date}"),
             Ok(_) => format!("expires {date}"),
         }
     }

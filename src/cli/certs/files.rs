@@ -1,44 +1,56 @@
 //! Writes files so that a reader sees the old or the new content, and nobody else sees a key.
 
-use std::fs::{self, DirBuilder, File, TryLockError};
+use std::fs::{self, DirBuilder, File, Metadata, Permissions, TryLockError};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use crate::cli::exit::{FAILED, Failure};
 
 /// A complete and durable file under a temporary name. It is removed unless it is published.
-pub struct Draft {
+pub struct TempFile {
     temporary: PathBuf,
     path: PathBuf,
 }
 
-impl Draft {
-    pub fn key(path: &Path, text: &str) -> Result<Draft, Failure> {
-        Draft::new(path, text, 0o600).map_err(failed("write", path))
+impl TempFile {
+    pub fn key(path: &Path, text: &str) -> Result<TempFile, Failure> {
+        TempFile::new(path, text, 0o600).map_err(failed("write", path))
     }
 
-    pub fn certificates(path: &Path, text: &str) -> Result<Draft, Failure> {
-        Draft::new(path, text, 0o644).map_err(failed("write", path))
+    pub fn certificates(path: &Path, text: &str) -> Result<TempFile, Failure> {
+        TempFile::new(path, text, 0o644).map_err(failed("write", path))
     }
 
-    fn new(path: &Path, text: &str, mode: u32) -> io::Result<Draft> {
+    fn new(path: &Path, text: &str, mode: u32) -> io::Result<TempFile> {
         create_directory(parent(path))?;
         // A link stays a link: what it points to is replaced.
         let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let temporary = path.with_added_extension(format!("{:016x}.tmp", fastrand::u64(..)));
         let mut file = File::options().write(true).create_new(true).mode(mode).open(&temporary)?;
-        let draft = Draft { temporary, path };
-        // A server must still be able to read a key that root has renewed.
-        if let Ok(old) = fs::metadata(&draft.path) {
-            let _only_root_can = fchown(&file, Some(old.uid()), Some(old.gid()));
+        let temp_file = TempFile { temporary, path };
+        if let Ok(old) = fs::metadata(&temp_file.path) {
+            keep_access(&file, &old)?;
         }
         file.write_all(text.as_bytes())?;
-        file.sync_all().map(|()| draft)
+        file.sync_all().map(|()| temp_file)
     }
 }
 
-impl Drop for Draft {
+/// A server must still be able to read a file that someone else has renewed, as its owner or
+/// through its group. A different group gets no access.
+fn keep_access(file: &File, old: &Metadata) -> io::Result<()> {
+    const GROUP_READ: u32 = 0o040;
+    let _only_members_can = fchown(file, None, Some(old.gid()));
+    let new = file.metadata()?;
+    if new.gid() == old.gid() && old.mode() & GROUP_READ != 0 {
+        file.set_permissions(Permissions::from_mode(new.mode() | GROUP_READ))?;
+    }
+    let _only_root_can = fchown(file, Some(old.uid()), None);
+    Ok(())
+}
+
+impl Drop for TempFile {
     fn drop(&mut self) {
         let _already_renamed = fs::remove_file(&self.temporary);
     }
@@ -46,8 +58,8 @@ impl Drop for Draft {
 
 /// Gives the files their names, in order. A full disk cannot separate a key from its certificate,
 /// because both are written before either is renamed.
-pub fn publish<const N: usize>(drafts: [Draft; N]) -> Result<(), Failure> {
-    drafts.iter().try_for_each(|draft| rename(&draft.temporary, &draft.path))
+pub fn publish<const N: usize>(files: [TempFile; N]) -> Result<(), Failure> {
+    files.iter().try_for_each(|temp_file| rename(&temp_file.temporary, &temp_file.path))
 }
 
 pub fn rename(from: &Path, to: &Path) -> Result<(), Failure> {
@@ -75,6 +87,14 @@ pub fn lock(directory: &Path) -> Result<File, Failure> {
 /// In doubt a file exists, so that it is not overwritten.
 pub fn exists(path: &Path) -> bool {
     !path.symlink_metadata().is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+}
+
+/// One spelling for each file, even if it does not exist yet.
+pub fn resolve(path: &Path) -> PathBuf {
+    fs::canonicalize(path).unwrap_or_else(|_| match path.file_name() {
+        Some(name) => resolve(parent(path)).join(name),
+        None => path.to_owned(),
+    })
 }
 
 pub fn parent(path: &Path) -> &Path {

@@ -9,7 +9,7 @@ use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 
 use super::authority::{self, Ca};
 use super::certificate::Certificate;
-use super::files::{self, Draft};
+use super::files::{self, TempFile};
 use super::layout::{self, Holder, Layout, Role};
 use crate::cli::exit::{CONFIG, Failure};
 use crate::cli::output;
@@ -42,8 +42,8 @@ pub fn issue(holder: &Holder, ca: &Ca, days: u16) -> Result<(), Failure> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates([ca.certificate.der.clone()]);
     verify_as_client(std::slice::from_ref(&new), roots).map_err(failed)?;
-    let key = Draft::key(key_file, &issued.key)?;
-    files::publish([key, Draft::certificates(cert_file, &issued.certificate)?])?;
+    let key = TempFile::key(key_file, &issued.key)?;
+    files::publish([key, TempFile::certificates(cert_file, &issued.certificate)?])?;
     let (cert_file, key_file) = (cert_file.display(), key_file.display());
     output::confirm(&format!("wrote {cert_file} and {key_file}: {}", describe(role, &new)));
     Ok(())
@@ -52,8 +52,16 @@ pub fn issue(holder: &Holder, ca: &Ca, days: u16) -> Result<(), Failure> {
 /// Prints the state of an existing certificate, and returns whether it is usable.
 pub fn report(holder: &Holder, layout: &Layout) -> bool {
     let result = check(holder, layout);
+    let kept = |it| format!("kept {}: {}", holder.cert_file.display(), describe(&holder.role, it));
     output::confirm(&match &result {
-        Ok(it) => format!("kept {}: {}", holder.cert_file.display(), describe(&holder.role, it)),
+        Ok(it) if it.expires_soon() => {
+            format!(
+                "{}; renew it with `raft-server certs --renew {}`",
+                kept(it),
+                holder.role.option()
+            )
+        }
+        Ok(it) => kept(it),
         Err(error) => format!("UNUSABLE {error}"),
     });
     result.is_ok()

@@ -7,7 +7,7 @@ use std::{fmt, fs};
 
 use raft_server::config::{ClusterFile, Server, TlsMode};
 use raft_server::connector;
-use raft_server::tls::PeerName;
+use raft_server::tls::{PeerName, TlsError, pem};
 use rustls::pki_types::DnsName;
 
 use super::{CertsArguments, files};
@@ -25,6 +25,8 @@ pub struct Layout {
     /// Whether servers show their certificates to each other.
     pub is_for_peers: bool,
     pub holders: Vec<Holder>,
+    /// The certificate and key files of the servers that `--id` leaves out.
+    pub other_files: Vec<PathBuf>,
 }
 
 /// The owner of a certificate, and its files.
@@ -51,16 +53,16 @@ impl Layout {
             let text = format!("{}: no [[server]] has id {id}", file.path.display());
             return Err(Failure::new(CONFIG, text));
         }
-        let (mut holders, mut ca_files) = (Vec::new(), BTreeSet::new());
-        for server in file.servers.iter().filter(|it| ids.is_empty() || ids.contains(&it.id)) {
-            let role = Role::of_server(&file.cluster.id, server, &arguments.host)?;
-            if let Some(out) = &arguments.out {
-                ca_files.insert(out.join("ca.pem"));
-                holders.push(Holder::in_directory(role, out, &format!("server-{}", server.id)));
+        let (mut holders, mut other_files, mut ca_files) =
+            (Vec::new(), Vec::new(), BTreeSet::new());
+        for server in &file.servers {
+            let [ca_file, cert_file, key_file] = files_of(file, server.id, arguments)?;
+            if ids.is_empty() || ids.contains(&server.id) {
+                let role = Role::of_server(&file.cluster.id, server, &arguments.host)?;
+                ca_files.insert(ca_file);
+                holders.push(Holder { role, cert_file, key_file });
             } else {
-                let tls = file.tls_of(server.id)?;
-                ca_files.insert(tls.ca_file);
-                holders.push(Holder { role, cert_file: tls.cert_file, key_file: tls.key_file });
+                other_files.extend([cert_file, key_file]);
             }
         }
         let ca_file = ca_files.pop_first().filter(|_| ca_files.is_empty()).ok_or_else(|| {
@@ -72,18 +74,33 @@ impl Layout {
             ca_file,
             is_for_peers: file.tls.as_ref().is_none_or(|tls| tls.peers != TlsMode::Off),
             holders,
+            other_files,
         };
         for name in BTreeSet::from_iter(&arguments.client) {
             layout.holders.push(layout.client(name));
         }
+        layout.check_ca_key_is_separate()?;
         layout.check_distinct().map(|()| layout)
+    }
+
+    /// The CA file is copied to every client, and a rotation rewrites it with certificates only.
+    fn check_ca_key_is_separate(&self) -> Result<(), TlsError> {
+        let has_key = pem::text(&self.ca_file).is_ok_and(|text| text.contains("PRIVATE KEY-----"));
+        if has_key || files::resolve(&self.ca_key) == files::resolve(&self.ca_file) {
+            let text = "the CA file is public, and must not hold a private key: keep the CA's key \
+                        in a file of its own, and name that with --ca-key";
+            return Err(TlsError::new(&self.ca_file, text));
+        }
+        Ok(())
     }
 
     /// Hosts often use one path for different files. Here they would overwrite each other.
     fn check_distinct(&self) -> Result<(), Failure> {
-        let mut seen = BTreeSet::from([&self.ca_file, &self.ca_key]);
+        let mut seen = BTreeSet::from([&self.ca_file, &self.ca_key].map(|it| files::resolve(it)));
         let mut paths = self.holders.iter().flat_map(|it| [&it.cert_file, &it.key_file]);
-        let Some(path) = paths.find(|path| !seen.insert(path)) else { return Ok(()) };
+        let Some(path) = paths.find(|path| !seen.insert(files::resolve(path))) else {
+            return Ok(());
+        };
         Err(Failure::new(
             CONFIG,
             format!(
@@ -118,6 +135,20 @@ impl Layout {
         let names = files.iter().filter_map(|it| it.strip_prefix("client-")?.strip_suffix(".pem"));
         names.filter(|name| parse_client_name(name).is_ok()).map(|name| self.client(name)).collect()
     }
+}
+
+/// A server's CA file, certificate and key.
+fn files_of(
+    file: &ClusterFile,
+    id: u32,
+    arguments: &CertsArguments,
+) -> Result<[PathBuf; 3], Failure> {
+    if let Some(out) = &arguments.out {
+        let names = ["ca.pem".to_owned(), format!("server-{id}.pem"), format!("server-{id}.key")];
+        return Ok(names.map(|name| out.join(name)));
+    }
+    let tls = file.tls_of(id)?;
+    Ok([tls.ca_file, tls.cert_file, tls.key_file])
 }
 
 impl Holder {

@@ -114,7 +114,8 @@ fn complete(layout: &Layout, arguments: &CertsArguments) -> Result<String, Failu
     if files::exists(&layout.ca_file) {
         authority::report(layout)?;
     } else {
-        authority::create(layout, arguments.days, arguments.renew)?;
+        let renews_all_servers = arguments.renew && renews_servers && layout.other_files.is_empty();
+        authority::create(layout, arguments.days, renews_all_servers)?;
     }
     let unusable = kept.iter().filter(|holder| !holders::report(holder, layout));
     let options: Vec<String> = unusable.map(|holder| holder.role.option()).collect();

@@ -18,7 +18,7 @@ use clap::ValueEnum;
 
 use super::authority::{self, Ca};
 use super::certificate::Certificate;
-use super::files::{self, Draft};
+use super::files::{self, TempFile};
 use super::layout::{Holder, Layout};
 use super::{holders, print_destinations};
 use crate::cli::exit::{FAILED, Failure};
@@ -66,9 +66,9 @@ impl Rotation<'_> {
             let new = Ca::generate(self.layout, days)?;
             // The key comes last, because its presence says that this step is complete.
             files::publish([
-                Draft::certificates(&self.old_file, &join(self.in_use(&trusted)))?,
-                Draft::certificates(ca_file, &(join(&trusted) + &new.certificate.pem))?,
-                Draft::key(&self.new_key, &new.authority.own().key)?,
+                TempFile::certificates(&self.old_file, &join(self.in_use(&trusted)))?,
+                TempFile::certificates(ca_file, &(join(&trusted) + &new.certificate.pem))?,
+                TempFile::key(&self.new_key, &new.authority.own().key)?,
             ])?;
         }
         let new = authority::describe(&Ca::open(self.layout, &self.new_key)?.certificate);
@@ -146,7 +146,7 @@ impl Rotation<'_> {
         let ca_file = &self.layout.ca_file;
         let mut trusted = Certificate::read_all(ca_file)?;
         trusted.retain(|ca| old.iter().all(|old| old.der != ca.der));
-        files::publish([Draft::certificates(ca_file, &join(&trusted))?])?;
+        files::publish([TempFile::certificates(ca_file, &join(&trusted))?])?;
         files::remove(&self.old_file)?;
         let ca_file = ca_file.display();
         for ca in &old {
