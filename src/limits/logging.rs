@@ -8,3 +8,9 @@ pub const LOG_MESSAGE_BYTES_MAX: usize = 4096;
 
 /// Dropped lines are reported within this time, even if nothing else is logged.
 pub const LOG_DROPPED_REPORT_MS: u64 = 1000;
+
+/// How many lines about recurring events of one kind, such as failed handshakes, may come at once.
+pub(crate) const SAMPLED_LINES_BURST: u32 = 64;
+
+/// After [`SAMPLED_LINES_BURST`], one such line is logged in this time.
+pub(crate) const SAMPLED_LINE_INTERVAL_MS: u64 = 1000;

@@ -11,7 +11,7 @@ pub const TLS_HANDSHAKE_MS: u64 = 5000;
 pub(crate) const CLIENT_HANDSHAKES_MAX: usize = 4096;
 
 /// At [`CLIENT_HANDSHAKES_MAX`], a handshake older than this is evicted for a new connection. It
-/// covers two round trips between continents.
+/// covers two round trips between continents. Under a lower limit it shrinks in proportion.
 pub(crate) const CLIENT_HANDSHAKE_GRACE_MS: u64 = 750;
 
 /// The most that a client may send in its handshake. One with post-quantum key shares and a chain

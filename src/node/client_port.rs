@@ -8,6 +8,7 @@
 //! These threads start before recovery, so that a client learns of a slow start. The handshake
 //! comes first, so that every refusal reaches a TLS client inside TLS.
 
+use std::net::{SocketAddr, TcpStream};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -54,7 +55,7 @@ impl ClientPort {
                 entry.gate.wait_for_capacity();
                 match &handshakes {
                     Some(handshakes) => handshakes.start(socket, address),
-                    None => entry.gate.enter(ClientSocket::plain(socket), address),
+                    None => entry.enter_plain(socket, address),
                 }
             });
         })?;
@@ -68,6 +69,13 @@ impl ClientPort {
         self.gate.open(Box::new(move |socket, address| {
             client_acceptor::admit(&node, socket, address);
         }));
+    }
+
+    fn enter_plain(&self, socket: TcpStream, address: SocketAddr) {
+        self.gate.enter(ClientSocket::plain(socket), address);
+        if let Some(node) = self.node.get() {
+            client_acceptor::wait_for_evicted(node);
+        }
     }
 
     fn start_handshaker(
@@ -92,7 +100,11 @@ impl ClientPort {
 
     /// Handshakes have descriptors of their own, and may use those of clients that are not there.
     fn handshakes_max(&self, budget: Budget) -> usize {
-        let unused = |node: &Arc<Node>| budget.clients.saturating_sub(node.clients.count());
-        (budget.client_handshakes + self.node.get().map_or(0, unused)).min(CLIENT_HANDSHAKES_MAX)
+        let in_use = match self.node.get() {
+            Some(node) => node.clients.count(),
+            None => self.gate.waiting_count(),
+        };
+        let unused = (budget.client_handshakes + budget.clients).saturating_sub(in_use);
+        unused.clamp(1, CLIENT_HANDSHAKES_MAX)
     }
 }

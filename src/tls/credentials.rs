@@ -81,6 +81,11 @@ impl Credentials {
         Ok(())
     }
 
+    /// The server that they belong to.
+    pub(crate) fn name(&self) -> &PeerName {
+        &self.settings.name
+    }
+
     /// The server's own certificate.
     pub fn certificate(&self) -> CertificateInfo {
         self.loaded.lock().certificate.clone()

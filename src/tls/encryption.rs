@@ -63,10 +63,15 @@ impl Encryption {
         let (mut connection, mut input) = (connection.into(), Input::default());
         connection.set_buffer_limit(None);
         input.take_plaintext(&mut connection);
-        let (input_bytes, output_bytes, output, is_closed) = Default::default();
-        let has_input = input.is_readable().into();
-        let (connection, input) = (connection.into(), input.into());
-        Encryption { connection, input, output, has_input, input_bytes, output_bytes, is_closed }
+        Encryption {
+            has_input: AtomicBool::new(input.is_readable()),
+            connection: Mutex::new(connection),
+            input: Mutex::new(input),
+            output: Mutex::default(),
+            input_bytes: AtomicUsize::new(0),
+            output_bytes: AtomicUsize::new(0),
+            is_closed: AtomicBool::new(false),
+        }
     }
 
     /// Reads like a socket, with at most one call of `receive`. If that brought only part of a

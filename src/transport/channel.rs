@@ -3,14 +3,14 @@
 use std::io::{self, ErrorKind};
 use std::net::TcpStream;
 
-use super::secure::Session;
+use super::secure::TlsSession;
 use crate::raft::types::ServerId;
 
 /// A socket, and the TLS session on it if there is one.
 #[derive(Clone, Copy)]
 pub(super) struct Channel<'a> {
     pub(super) socket: &'a TcpStream,
-    pub(super) session: Option<&'a Session>,
+    pub(super) session: Option<&'a TlsSession>,
 }
 
 impl<'a> Channel<'a> {

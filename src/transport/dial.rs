@@ -16,7 +16,7 @@ use thiserror::Error;
 
 use super::channel::Channel;
 use super::handshake::{self, ClusterFault, HandshakeError, Identity, PeerHistory};
-use super::secure::{self, PeerTls, Session};
+use super::secure::{self, Negotiated, PeerTls, TlsSession};
 use super::socket;
 use crate::limits::{CONNECT_FAR_MS_MAX, CONNECT_MS_MAX, DIAL_BACKOFF_MS_MAX, DIAL_BACKOFF_MS_MIN};
 use crate::raft::types::ServerId;
@@ -109,7 +109,7 @@ impl Dialler<'_> {
         name: &str,
         last_address: Option<SocketAddr>,
         history: &dyn PeerHistory,
-    ) -> Result<(Dialled, Option<Session>), DialError> {
+    ) -> Result<(Dialled, Option<TlsSession>), DialError> {
         try_addresses(name, last_address, |address| {
             match self.dial_in_version(address, handshake::PEER_PROTOCOL_VERSION, history) {
                 Err(DialError::Hello { source: HandshakeError::Older(version), .. }) => {
@@ -147,7 +147,7 @@ impl Dialler<'_> {
         address: SocketAddr,
         version: u32,
         history: &dyn PeerHistory,
-    ) -> Result<(Dialled, Option<Session>), DialError> {
+    ) -> Result<(Dialled, Option<TlsSession>), DialError> {
         let (stream, session) = self.connect(address)?;
         let channel = Channel { socket: &stream, session: session.as_ref() };
         let deadline = Instant::now() + handshake::HANDSHAKE_TIMEOUT;
@@ -158,13 +158,13 @@ impl Dialler<'_> {
     }
 
     /// Connects with TLS if this server uses it, unless it is optional and the peer does not.
-    fn connect(&self, address: SocketAddr) -> Result<(TcpStream, Option<Session>), DialError> {
+    fn connect(&self, address: SocketAddr) -> Result<(TcpStream, Option<TlsSession>), DialError> {
         if let Some(tls) = self.tls {
             let stream = self.connect_socket(address)?;
-            let session = secure::initiate(&stream, tls, self.peer)
+            let negotiated = secure::initiate(&stream, tls, self.peer)
                 .map_err(|source| DialError::Hello { address, source })?;
-            if session.is_some() {
-                return Ok((stream, session));
+            if let Negotiated::Tls(session) = negotiated {
+                return Ok((stream, Some(*session)));
             }
         }
         Ok((self.connect_socket(address)?, None))

@@ -18,7 +18,7 @@ use super::channel::Channel;
 pub use super::compat::link_names::*;
 use super::dial::Dialled;
 use super::frame::{Frame, Notice};
-use super::secure::Session;
+use super::secure::TlsSession;
 use super::socket;
 use crate::limits::{LINK_IDLE_BYTES_MAX, LINK_SEND_MS_MAX};
 
@@ -35,7 +35,7 @@ struct State {
     /// `None` while the link is down.
     stream: Option<TcpStream>,
     /// `None` on a plain connection.
-    session: Option<Session>,
+    session: Option<TlsSession>,
     /// The current frame, of which the socket has accepted the first `sent` bytes.
     bytes: Vec<u8>,
     sent: usize,
@@ -71,7 +71,7 @@ impl PeerLink {
         self.install_stream(dialled.stream, None);
     }
 
-    pub(crate) fn install_stream(&self, stream: TcpStream, session: Option<Session>) {
+    pub(crate) fn install_stream(&self, stream: TcpStream, session: Option<TlsSession>) {
         let mut state = self.state.lock();
         state.close();
         (state.stream, state.session) = (Some(stream), session);

@@ -20,7 +20,7 @@ use super::handshake::wire::{self, Packet};
 use super::handshake::{
     self, ClusterFault, HANDSHAKE_TIMEOUT, HandshakeError, Identity, PeerHistory, Standing,
 };
-use super::secure::{self, PeerTls, Session};
+use super::secure::{self, PeerTls, TlsSession};
 use super::socket;
 use crate::limits::ACCEPT_BACKOFF_MS;
 use crate::raft::types::ServerId;
@@ -188,7 +188,7 @@ pub struct Inbound {
     pub standing: Option<Standing>,
     stream: Arc<TcpStream>,
     /// `None` on a plain connection.
-    session: Option<Session>,
+    session: Option<TlsSession>,
     reader: FrameReader,
 }
 
@@ -220,7 +220,7 @@ pub fn accept_peer(
 /// An accepted connection whose first packet has arrived, but has not been looked at.
 pub(crate) struct Opening {
     stream: Arc<TcpStream>,
-    session: Option<Session>,
+    session: Option<TlsSession>,
     packet: Packet,
     deadline: Instant,
 }
@@ -231,13 +231,13 @@ impl Opening {
         stream: Arc<TcpStream>,
         tls: Option<&PeerTls>,
     ) -> Result<Opening, HandshakeError> {
-        let (session, deadline) = secure::accept(&stream, tls)?;
-        Opening::read(stream, session, deadline)
+        let (negotiated, deadline) = secure::accept(&stream, tls)?;
+        Opening::read(stream, negotiated.into_session(), deadline)
     }
 
     fn read(
         stream: Arc<TcpStream>,
-        session: Option<Session>,
+        session: Option<TlsSession>,
         deadline: Instant,
     ) -> Result<Opening, HandshakeError> {
         let channel = Channel { socket: &stream, session: session.as_ref() };

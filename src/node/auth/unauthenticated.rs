@@ -43,9 +43,9 @@ impl Unauthenticated {
         deadlines.iter().take_while(|(at, _)| *at <= now).map(|(_, client)| *client).collect()
     }
 
-    /// The connection that has had the most time.
-    pub fn oldest(&self) -> Option<ClientId> {
-        self.deadlines.lock().first().map(|(_, client)| *client)
+    /// The connection that has had the most time, apart from `excluded`.
+    pub fn oldest_except(&self, excluded: &BTreeSet<ClientId>) -> Option<ClientId> {
+        self.deadlines.lock().iter().map(|(_, client)| *client).find(|it| !excluded.contains(it))
     }
 
     /// How many are listed.

@@ -1,6 +1,6 @@
 //! The table of open client connections.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,7 +17,7 @@ use crate::protocol::{self, Session};
 
 /// All open client connections.
 pub struct Clients {
-    open: RwLock<HashMap<ClientId, Arc<Client>>>,
+    table: RwLock<Table>,
     own_requests: OwnRequests,
     connections_max: usize,
     limits: Limits,
@@ -27,11 +27,24 @@ pub struct Clients {
     requests_total: AtomicU64,
 }
 
+#[derive(Default)]
+struct Table {
+    open: HashMap<ClientId, Arc<Client>>,
+    /// Those in `open` that have lost their places, and that their drivers have yet to close.
+    evicted: BTreeSet<ClientId>,
+}
+
+impl Table {
+    fn places_taken(&self) -> usize {
+        self.open.len() - self.evicted.len()
+    }
+}
+
 impl Clients {
     /// An empty table. `connections_max` may be lower than configured, for lack of descriptors.
     pub fn new(limits: Limits, connections_max: usize, memory: Arc<MemoryBudget>) -> Clients {
         Clients {
-            open: RwLock::default(),
+            table: RwLock::default(),
             own_requests: OwnRequests::default(),
             connections_max,
             limits,
@@ -62,17 +75,33 @@ impl Clients {
         let may_be_operator =
             client.is_local || client.with_connection(|it| it.is_unauthenticated());
         let reserved = if may_be_operator { 0 } else { CONNECTIONS_FOR_OPERATORS };
-        let mut open = self.open.write();
-        let has_capacity = open.len() + reserved < self.connections_max;
+        let mut table = self.table.write();
+        let has_capacity = table.places_taken() + reserved < self.connections_max;
         if has_capacity {
-            open.insert(client.id, Arc::clone(client));
+            table.open.insert(client.id, Arc::clone(client));
         }
         has_capacity
     }
 
     /// Removes a closed connection.
     pub fn remove(&self, client: ClientId) {
-        self.open.write().remove(&client);
+        let mut table = self.table.write();
+        table.open.remove(&client);
+        table.evicted.remove(&client);
+    }
+
+    /// Aborts a connection and frees its place at once. Its driver closes it later.
+    pub fn evict(&self, client: &Client) {
+        client.abort();
+        let mut table = self.table.write();
+        if table.open.contains_key(&client.id) {
+            table.evicted.insert(client.id);
+        }
+    }
+
+    /// The evicted connections that are not closed yet.
+    pub fn evicted(&self) -> BTreeSet<ClientId> {
+        self.table.read().evicted.clone()
     }
 
     /// Gives each answer to its connection. Returns those clients, whose drivers must be woken.
@@ -101,12 +130,12 @@ impl Clients {
 
     /// The client with this id, unless it has been closed.
     pub fn get(&self, client: ClientId) -> Option<Arc<Client>> {
-        self.open.read().get(&client).cloned()
+        self.table.read().open.get(&client).cloned()
     }
 
     /// All clients, ordered by id.
     pub fn all(&self) -> Vec<Arc<Client>> {
-        let mut clients: Vec<Arc<Client>> = self.open.read().values().cloned().collect();
+        let mut clients: Vec<Arc<Client>> = self.table.read().open.values().cloned().collect();
         clients.sort_by_key(|client| client.id);
         clients
     }
@@ -116,9 +145,9 @@ impl Clients {
         &self.own_requests
     }
 
-    /// How many connections are open.
+    /// How many connections are open, including the evicted ones.
     pub fn count(&self) -> usize {
-        self.open.read().len()
+        self.table.read().open.len()
     }
 
     /// How many connections may be open.

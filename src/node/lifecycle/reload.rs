@@ -25,7 +25,14 @@ pub fn credentials(config: &Effective) -> Result<Option<Credentials>, TlsError> 
     let mut settings = Settings::new(name, &tls.ca_file, &tls.cert_file, &tls.key_file);
     settings.is_for_peers = tls.peers != TlsMode::Off;
     settings.client_certificates = tls.client_certificates;
-    Credentials::load(settings).map(Some)
+    Credentials::load(settings).map(Some).map_err(advise_if_missing)
+}
+
+fn advise_if_missing(mut error: TlsError) -> TlsError {
+    if error.file.try_exists().is_ok_and(|exists| !exists) {
+        error.problem += "; create it with `raft-server certs`, or copy it to this host";
+    }
+    error
 }
 
 /// The first load. A server with unusable certificates does not start.
@@ -72,7 +79,8 @@ fn describe(event: &str, credentials: &Credentials) {
 
 /// Warns if the server's certificate expires soon, or has expired.
 fn warn_of_expiry(credentials: &Credentials) {
-    let advice = "renew it with `raft-server certs`, then send SIGHUP";
+    let id = credentials.name().server;
+    let advice = format!("renew it with `raft-server certs --renew --id {id}`, then send SIGHUP");
     let left = credentials.certificate().not_after.duration_since(SystemTime::now());
     match left.map(|left| left.as_secs().div_ceil(DAY.as_secs())) {
         Ok(days @ ..=CERTIFICATE_WARNING_DAYS) => {

@@ -64,6 +64,11 @@ impl StartupGate {
         }
     }
 
+    /// How many clients wait.
+    pub fn waiting_count(&self) -> usize {
+        self.state.lock().waiting.len()
+    }
+
     /// Admits a new connection, or holds it while the gate is closed.
     pub fn enter(&self, socket: ClientSocket, address: SocketAddr) {
         let mut state = self.state.lock();

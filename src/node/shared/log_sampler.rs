@@ -1,12 +1,17 @@
 //! Keeps recurring events from flooding the log.
 //!
 //! A refused peer redials and a refused client reconnects for as long as they run. Such an event is
-//! logged the 1st, 2nd, 4th, 8th … time that it happens.
+//! logged the 1st, 2nd, 4th, 8th … time that it happens. Its text can come from the network and
+//! differ each time, so the rate of all lines of one sampler is limited too.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+
+use crate::limits::{SAMPLED_LINE_INTERVAL_MS, SAMPLED_LINES_BURST};
+
+const LINE_INTERVAL: Duration = Duration::from_millis(SAMPLED_LINE_INTERVAL_MS);
 
 /// An event's count restarts after this long without an occurrence.
 const RESET_AFTER: Duration = Duration::from_secs(60);
@@ -17,24 +22,50 @@ const EVENTS_MAX: usize = 64;
 /// Counts events by their text.
 #[derive(Debug, Default)]
 pub struct LogSampler {
-    /// Each event's count and the time of its last occurrence.
-    events: Mutex<BTreeMap<String, (u64, Instant)>>,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    events: BTreeMap<String, Event>,
+    /// A leaky bucket: each line adds [`LINE_INTERVAL`], and it is empty at this time.
+    empty_at: Option<Instant>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Event {
+    times: u64,
+    /// The count in its last line.
+    logged_times: u64,
+    last: Instant,
 }
 
 impl LogSampler {
     /// Counts an occurrence. Returns the count if this one should be logged.
-    pub fn count(&self, event: &str, now: Instant) -> Option<u64> {
-        let mut events = self.events.lock();
-        let before = match events.get(event) {
-            Some((times, last)) if now.duration_since(*last) < RESET_AFTER => *times,
-            _ => 0,
-        };
-        if before == 0 && events.len() >= EVENTS_MAX {
-            events.clear();
+    pub fn count(&self, text: &str, now: Instant) -> Option<u64> {
+        let mut state = self.state.lock();
+        let known = state.events.get(text).copied();
+        let known = known.filter(|event| now.duration_since(event.last) < RESET_AFTER);
+        if known.is_none() && state.events.len() >= EVENTS_MAX {
+            state.events.clear();
         }
-        let times = before + 1;
-        events.insert(event.to_owned(), (times, now));
-        times.is_power_of_two().then_some(times)
+        let (times, logged_times) = known.map_or((1, 0), |it| (it.times + 1, it.logged_times));
+        let is_logged = times >= 2 * logged_times && state.take_line(now);
+        let logged_times = if is_logged { times } else { logged_times };
+        state.events.insert(text.to_owned(), Event { times, logged_times, last: now });
+        is_logged.then_some(times)
+    }
+}
+
+impl State {
+    /// Whether the rate allows another line.
+    fn take_line(&mut self, now: Instant) -> bool {
+        let empty_at = self.empty_at.map_or(now, |at| at.max(now)) + LINE_INTERVAL;
+        let is_allowed = empty_at - now <= LINE_INTERVAL * SAMPLED_LINES_BURST;
+        if is_allowed {
+            self.empty_at = Some(empty_at);
+        }
+        is_allowed
     }
 }
 
@@ -54,11 +85,21 @@ mod tests {
     }
 
     #[test]
+    fn the_rate_of_lines_is_bounded_whatever_their_text() {
+        let (sampler, start) = (LogSampler::default(), Instant::now());
+        let logged = (0..512).filter_map(|i| sampler.count(&i.to_string(), start));
+        assert_eq!(logged.count(), SAMPLED_LINES_BURST as usize);
+        assert_eq!([(); 2].map(|()| sampler.count("refused", start)), [None; 2]);
+        assert_eq!(sampler.count("refused", start + LINE_INTERVAL), Some(3), "it was overdue");
+        assert_eq!(sampler.count("another", start + LINE_INTERVAL), None);
+    }
+
+    #[test]
     fn distinct_events_take_bounded_memory() {
         let sampler = LogSampler::default();
         for i in 0..1000 {
             sampler.count(&i.to_string(), Instant::now());
-            assert!(sampler.events.lock().len() <= EVENTS_MAX);
+            assert!(sampler.state.lock().events.len() <= EVENTS_MAX);
         }
     }
 }

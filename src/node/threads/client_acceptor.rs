@@ -14,7 +14,7 @@ use crate::transport::socket::prepare_for_client;
 /// The exact text of Redis. Clients compare all of it to decide whether to retry.
 const REFUSAL: &[u8] = b"-ERR max number of clients reached\r\n";
 
-/// How long a new connection waits for the driver of an evicted one to release its descriptor.
+/// How long the acceptor waits for the driver of an evicted one to release its descriptor.
 const EVICTION_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The body of the thread. It runs from before recovery until the listener is closed.
@@ -51,23 +51,33 @@ pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
 }
 
 /// Gives `client` the place of the oldest connection that has not authenticated, so that such
-/// connections cannot keep users out.
+/// connections cannot keep users out. It must not wait: the handshake thread calls it.
 fn replace_unauthenticated(node: &Node, client: &Arc<Client>) -> bool {
-    let oldest = node.auth.unauthenticated.oldest().and_then(|id| node.clients.get(id));
-    let Some(oldest) = oldest else { return false };
-    let start = Instant::now();
-    if let Some(times) = node.client_warnings.count("evicted before authentication", start) {
+    let oldest = node.auth.unauthenticated.oldest_except(&node.clients.evicted());
+    let Some(oldest) = oldest.and_then(|id| node.clients.get(id)) else {
+        return node.clients.add(client); // it may have closed in the meantime
+    };
+    let event = "evicted before authentication";
+    if let Some(times) = node.client_warnings.count(event, Instant::now()) {
         log::warn!(
             "closing client {} times={times}: it has not authenticated, and limits.connections is \
              reached",
             oldest.address
         );
     }
-    oldest.abort();
-    while node.clients.get(oldest.id).is_some() && start.elapsed() < EVICTION_TIMEOUT {
+    node.clients.evict(&oldest);
+    node.clients.add(client)
+}
+
+/// Keeps the acceptor of a plain port from taking descriptors faster than evicted connections
+/// release theirs. With TLS, the limit on pending handshakes does that.
+pub fn wait_for_evicted(node: &Node) {
+    let start = Instant::now();
+    while node.clients.count() > node.clients.connections_max()
+        && start.elapsed() < EVICTION_TIMEOUT
+    {
         thread::sleep(Duration::from_micros(100));
     }
-    node.clients.add(client)
 }
 
 /// These are the first few bytes, so the socket takes them all unless the client is gone.

@@ -31,13 +31,16 @@ pub struct PeerAcceptor {
     /// To the discovery thread.
     connected_peers: Sender<ServerId>,
     events: LogSampler,
+    /// Apart from `events`, so that a flood of failures does not hide what the peers do.
+    failures: LogSampler,
 }
 
 impl PeerAcceptor {
     /// An acceptor that allows `handshakes_max` handshakes at a time.
     pub fn new(node: Arc<Node>, handshakes_max: usize, connected_peers: Sender<ServerId>) -> Self {
         let handshakes = PendingHandshakes::new(handshakes_max);
-        PeerAcceptor { node, handshakes, connected_peers, events: LogSampler::default() }
+        let (events, failures) = (LogSampler::default(), LogSampler::default());
+        PeerAcceptor { node, handshakes, connected_peers, events, failures }
     }
 
     /// The body of the thread.
@@ -57,7 +60,7 @@ impl PeerAcceptor {
     fn start(self: &Arc<Self>, id: ConnectionId, socket: TcpStream, address: SocketAddr) {
         let socket = Arc::new(socket);
         if self.handshakes.add(id, address.ip(), &socket)
-            && let Some(times) = self.events.count("too many handshakes", Instant::now())
+            && let Some(times) = self.failures.count("too many handshakes", Instant::now())
         {
             log::warn!("too many connections to the peer port send no handshake times={times}");
         }
@@ -83,7 +86,7 @@ impl PeerAcceptor {
         let result = self.answer(Arc::clone(&socket), address);
         if let Err(error) = &result {
             let is_about_tls = TlsFailure::of(error).is_some();
-            if let Some(times) = self.events.count(&error.to_string(), Instant::now()) {
+            if let Some(times) = self.failures.count(&error.to_string(), Instant::now()) {
                 let from =
                     if is_about_tls { format!(" from={}", address.ip()) } else { String::new() };
                 log::warn!("a connection to the peer port failed{from} times={times}: {error}");

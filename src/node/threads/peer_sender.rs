@@ -21,7 +21,7 @@ use crate::transport::dial::{
 use crate::transport::frame::{Frame, Notice};
 use crate::transport::handshake::HandshakeError;
 use crate::transport::link::{LinkGuard, Sent};
-use crate::transport::secure::{Session, TlsFailure};
+use crate::transport::secure::{TlsFailure, TlsSession};
 
 /// How often a sender checks that its connection is still open, and that its peer is a member.
 const CHECK_INTERVAL: Duration = Duration::from_millis(REMOVAL_NOTICE_EVERY_MS);
@@ -124,7 +124,7 @@ impl PeerSender {
     }
 
     /// Dials with exponential backoff until the peer accepts.
-    fn connect(&self, history: &mut DialHistory) -> (Dialled, Option<Session>) {
+    fn connect(&self, history: &mut DialHistory) -> (Dialled, Option<TlsSession>) {
         let mut attempt = if history.is_slow { LONG_TIMEOUT_EVERY } else { 1 };
         loop {
             let start = Instant::now();
@@ -155,7 +155,7 @@ impl PeerSender {
         &self,
         last: Option<SocketAddr>,
         timeout: Duration,
-    ) -> Result<(Dialled, Option<Session>), DialError> {
+    ) -> Result<(Dialled, Option<TlsSession>), DialError> {
         let (peers, peer) = (&*self.peers, self.peer);
         let dial = |name: &str, last| peers.dialler(peer, timeout).dial(name, last, peers);
         let result = dial(&peers.address(peer), last);

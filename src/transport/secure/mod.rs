@@ -51,25 +51,41 @@ pub(crate) struct PeerTls {
 }
 
 /// An established TLS connection with a server of this cluster.
-pub(crate) struct Session {
+pub(crate) struct TlsSession {
     pub(super) encryption: Encryption,
     /// The server that the other side's certificate names.
     pub(super) peer: ServerId,
 }
 
-impl fmt::Debug for Session {
+impl fmt::Debug for TlsSession {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.debug_struct("Session").field("peer", &self.peer).finish_non_exhaustive()
+        out.debug_struct("TlsSession").field("peer", &self.peer).finish_non_exhaustive()
     }
 }
 
-/// Runs the dialler's side of the TLS handshake. `None` means that the other side does not speak
-/// TLS, and that a new connection may be made without it.
+/// What the two sides have agreed on.
+#[derive(Debug)]
+pub(super) enum Negotiated {
+    Tls(Box<TlsSession>),
+    /// The other side does not use TLS, and this server's settings allow that.
+    PlainText,
+}
+
+impl Negotiated {
+    pub(super) fn into_session(self) -> Option<TlsSession> {
+        match self {
+            Negotiated::Tls(session) => Some(*session),
+            Negotiated::PlainText => None,
+        }
+    }
+}
+
+/// Runs the dialler's side of the TLS handshake. Plain text needs a new connection.
 pub(super) fn initiate(
     socket: &TcpStream,
     settings: &PeerTls,
     peer: ServerId,
-) -> Result<Option<Session>, HandshakeError> {
+) -> Result<Negotiated, HandshakeError> {
     let deadline = Instant::now() + settings.timeout;
     // The verifier looks at the cluster and the server id, and ignores the host.
     let host = ServerName::from(socket.peer_addr()?.ip());
@@ -83,40 +99,40 @@ pub(super) fn initiate(
         .and_then(|()| wire::peek(socket, deadline));
     match answer {
         Ok(byte) if tls::is_handshake(byte) || byte == ALERT => {
-            complete(connection.into(), socket, deadline).map(Some)
+            complete(connection.into(), socket, deadline)
         }
         // An older server closes the connection without a reply.
         Err(error) if !is_closed(&error) => Err(error),
         _ if settings.is_required => Err(TlsFailure::NoAnswer.into()),
-        _ => Ok(None),
+        _ => Ok(Negotiated::PlainText),
     }
 }
 
-/// Runs the acceptor's side of the TLS handshake. `None` means that the connection is plain, and
-/// may be. Also returns the deadline for the ordinary handshake.
+/// Runs the acceptor's side of the TLS handshake. Also returns the deadline for the ordinary
+/// handshake.
 pub(super) fn accept(
     socket: &TcpStream,
     settings: Option<&PeerTls>,
-) -> Result<(Option<Session>, Instant), HandshakeError> {
+) -> Result<(Negotiated, Instant), HandshakeError> {
     let start = Instant::now();
     let deadline = start + settings.map_or(HANDSHAKE_TIMEOUT, |it| it.timeout);
     let refuse = |failure: TlsFailure| {
         handshake::send_refusal(Channel::plain(socket), &failure.to_string(), deadline);
         Err(failure.into())
     };
-    let session = match (tls::is_handshake(wire::peek(socket, deadline)?), settings) {
+    let negotiated = match (tls::is_handshake(wire::peek(socket, deadline)?), settings) {
         (true, Some(settings)) => {
             socket.set_nodelay(true)?;
             let connection = ServerConnection::new(settings.credentials.for_accepting_peers());
             let connection = connection.map_err(|error| TlsFailure::from(&error))?;
-            Some(complete(connection.into(), socket, deadline)?)
+            complete(connection.into(), socket, deadline)?
         }
         (true, None) => return refuse(TlsFailure::NotEnabled),
         (false, Some(PeerTls { is_required: true, .. })) => return refuse(TlsFailure::PlainText),
-        (false, Some(_)) => None,
-        (false, None) => return Ok((None, deadline)),
+        (false, Some(_)) => Negotiated::PlainText,
+        (false, None) => return Ok((Negotiated::PlainText, deadline)),
     };
-    Ok((session, Instant::now() + HANDSHAKE_TIMEOUT))
+    Ok((negotiated, Instant::now() + HANDSHAKE_TIMEOUT))
 }
 
 /// Checks the id that a handshake packet claims for its sender against the certificate.
@@ -133,11 +149,11 @@ fn complete(
     mut connection: Connection,
     socket: &TcpStream,
     deadline: Instant,
-) -> Result<Session, HandshakeError> {
+) -> Result<Negotiated, HandshakeError> {
     tls::handshake(&mut connection, socket, deadline).map_err(wire::classify)?;
     let unnamed = || TlsFailure::Protocol("the certificate names no server".to_owned());
     let peer = ServerId(tls::peer_name(&connection).ok_or_else(unnamed)?.server);
-    Ok(Session { encryption: Encryption::new(connection), peer })
+    Ok(Negotiated::Tls(Box::new(TlsSession { encryption: Encryption::new(connection), peer })))
 }
 
 /// Whether the other side has closed the connection.

@@ -156,13 +156,14 @@ fn accept_as_first(
 fn dial_first(
     address: SocketAddr,
     tls: Option<&PeerTls>,
-) -> Result<(Dialled, Option<Session>), DialError> {
+) -> Result<(Dialled, Option<TlsSession>), DialError> {
     let dialler = Dialler { ours: &identity(CLUSTER, 2), peer: ServerId(1), timeout: TIMEOUT, tls };
     dialler.dial(&address.to_string(), None, &History::default())
 }
 
-fn secure_with_first(socket: &TcpStream, tls: &PeerTls) -> Session {
-    initiate(socket, tls, ServerId(1)).expect("a TLS handshake").expect("TLS is required")
+fn secure_with_first(socket: &TcpStream, tls: &PeerTls) -> TlsSession {
+    let negotiated = initiate(socket, tls, ServerId(1)).expect("a TLS handshake");
+    negotiated.into_session().expect("TLS is required")
 }
 
 #[track_caller]

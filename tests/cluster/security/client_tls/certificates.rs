@@ -1,10 +1,11 @@
 //! Whose certificates are accepted, and how they are replaced.
 
 use std::io;
+use std::process::Command;
 
 use super::{expect_log, open, start};
 use crate::support::{
-    Access, Authority, Cluster, Connection, Protocol, REPLY_TIMEOUT, Subject, wait_for,
+    Access, Authority, BINARY, Cluster, Connection, Protocol, REPLY_TIMEOUT, Subject, wait_for,
     write_private,
 };
 
@@ -41,6 +42,17 @@ fn a_refused_certificate_is_logged_with_the_reason() {
         expect_log(&cluster, &["refusing client 127.0.0.1:", reason]);
     }
     assert_eq!(call(&cluster, &with(Some(ours.issue(&app))), "GET a").expect("it is valid"), "_");
+}
+
+#[test]
+fn the_warning_before_expiry_names_the_command_that_renews() {
+    let cluster = super::prepare("");
+    let certs = ["certs", "--days", "5"];
+    std::fs::remove_dir_all(cluster.path().join("tls")).expect("a directory");
+    let output = Command::new(BINARY).args(certs).current_dir(cluster.path()).output();
+    assert!(output.expect("start the binary").status.success());
+    cluster.start_all();
+    expect_log(&cluster, &["expires within days=5", "`raft-server certs --renew --id 1`"]);
 }
 
 #[test]

@@ -81,11 +81,52 @@ fn at_the_limit_the_oldest_handshakes_are_evicted_and_descriptors_do_not_run_out
     assert!(!cluster.log_text(1).contains("cannot accept"));
 }
 
+/// With so few descriptors, about 40 handshakes can be pending.
+#[test]
+fn silent_connections_at_the_limit_neither_delay_nor_displace_a_healthy_client() {
+    let cluster = prepare(NO_DEADLINE);
+    cluster.init(1);
+    cluster.serve_after(1, "ulimit -n 100");
+    cluster.leader();
+    let (mut slow, mut tls) = (connect(&cluster), new_client(&config(&cluster)));
+    slow.write_all(&take_output(&mut tls)).expect("an open socket");
+    receive(&mut tls, &mut slow, "the server's answer");
+
+    let started = Instant::now();
+    let _silent: Vec<_> = (0..600).map(|_| connect(&cluster)).collect();
+    assert_eq!(open(&cluster).call("PING"), "+PONG");
+    // With the full grace period for each, it would take over 10 s.
+    assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
+
+    let (mut stream, mut reply) = (rustls::Stream::new(&mut tls, &mut slow), [0; 6]);
+    stream.write_all(b"PING\n").and_then(|()| stream.read_exact(&mut reply)).expect("a reply");
+    assert_eq!(&reply, b"+PONG\n");
+}
+
+#[test]
+fn on_a_full_server_new_tls_clients_replace_those_that_have_not_authenticated() {
+    let cluster = prepare(NO_DEADLINE);
+    cluster.enable_password("timeout_ms = 600000");
+    cluster.limit("connections = 8");
+    cluster.start_all();
+    let mut admin = open(&cluster);
+    let mut anonymous: Vec<_> = (0..30).map(|_| cluster.connect_unauthenticated(1)).collect();
+    assert_eq!(open(&cluster).call("PING"), "+PONG");
+    wait_for("the evicted are closed", REPLY_TIMEOUT, || {
+        (info(&mut admin, "connected_clients") <= 8).then_some(())
+    });
+    expect_closed(anonymous[0].socket(), "the oldest");
+    assert!(anonymous[29].call("PING").starts_with("-NOAUTH"));
+}
+
 /// All connect before the first begins its handshake, so for a while all look stalled.
 #[test]
 #[ignore = "2,000 handshakes take some seconds"]
 fn a_burst_of_healthy_clients_all_get_in() {
-    let cluster = start(NO_DEADLINE);
+    let cluster = prepare(NO_DEADLINE);
+    cluster.init(1);
+    cluster.serve_after(1, "ulimit -n 2300"); // barely enough
+    cluster.leader();
     let config = config(&cluster);
     let serve = |socket| {
         let mut stream = Stream::encrypted(socket, Arc::clone(&config)).expect("a handshake");

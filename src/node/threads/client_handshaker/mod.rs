@@ -5,8 +5,9 @@
 //! operations run here too, so they delay no request.
 //!
 //! While the limit on pending handshakes is exceeded, new connections wait in the listen backlog.
-//! That is all a burst of healthy clients needs. Stalled clients would make the others wait for
-//! their deadlines, so the oldest handshake is evicted once it has had a grace period.
+//! Stalled clients would make them wait for long, so `eviction.rs` picks a handshake to end early.
+
+mod eviction;
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -20,13 +21,14 @@ use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token, Waker};
 use parking_lot::{Condvar, Mutex};
 
-use crate::limits::CLIENT_HANDSHAKE_GRACE_MS;
+use self::eviction::{Candidates, Group};
 use crate::node::client::ClientSocket;
 use crate::node::client::handshake::{Failure, Handshake, Step};
 use crate::node::shared::log_sampler::LogSampler;
 use crate::tls::Credentials;
 
-const GRACE: Duration = Duration::from_millis(CLIENT_HANDSHAKE_GRACE_MS);
+/// How often a blocked acceptor checks whether the limit has risen.
+const LIMIT_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Sockets reported per round.
 const EVENTS_MAX: usize = 1024;
@@ -70,7 +72,7 @@ impl Handshakes {
         }
         let mut count = self.count.lock();
         while *count > (self.policy.pending_max)() {
-            self.ended.wait_for(&mut count, GRACE); // the limit may also rise
+            self.ended.wait_for(&mut count, LIMIT_CHECK_INTERVAL);
         }
     }
 
@@ -87,6 +89,8 @@ pub struct Handshaker {
     queue: Receiver<(TcpStream, SocketAddr)>,
     /// Tokens increase, so the first entry is the oldest and has the next deadline.
     pending: BTreeMap<Token, Handshake>,
+    /// The same handshakes, grouped for eviction.
+    candidates: Candidates,
     last_token: Token,
     /// The total time spent on signatures. See [`now`](Self::now).
     signing_time: Duration,
@@ -99,12 +103,19 @@ impl Handshaker {
         let poll = Poll::new()?;
         let waker = Waker::new(poll.registry(), WAKER)?;
         let (connections, queue) = unbounded();
-        let (count, ended, pending, signing_time, warnings) = Default::default();
+        let (count, ended) = (Mutex::new(0), Condvar::new());
         let shared = Arc::new(Handshakes { policy, connections, waker, count, ended });
-        let (handle, last_token) = (Arc::clone(&shared), WAKER);
-        let thread =
-            Handshaker { shared, poll, queue, pending, last_token, signing_time, warnings };
-        Ok((thread, handle))
+        let thread = Handshaker {
+            shared: Arc::clone(&shared),
+            poll,
+            queue,
+            pending: BTreeMap::new(),
+            candidates: Candidates::default(),
+            last_token: WAKER,
+            signing_time: Duration::ZERO,
+            warnings: LogSampler::default(),
+        };
+        Ok((thread, shared))
     }
 
     /// The body of the thread.
@@ -133,15 +144,23 @@ impl Handshaker {
         Instant::now() - self.signing_time
     }
 
-    /// The oldest handshake, the time that it has left, and why it fails then.
+    /// The handshake that must end first, the time that it has left, and why it fails then.
     fn next_deadline(&self) -> Option<(Token, Duration, Failure)> {
-        let (token, oldest) = self.pending.first_key_value()?;
         let Policy { timeout, pending_max, .. } = &self.shared.policy;
-        let (age_max, failure) = match self.pending.len() > pending_max() && GRACE < *timeout {
-            true => (GRACE, Failure::Evicted),
-            false => (*timeout, Failure::TimedOut(timeout.as_millis())),
-        };
-        Some((*token, age_max.saturating_sub(self.now() - oldest.started), failure))
+        let (now, pending_max) = (self.now(), pending_max());
+        let time_left =
+            |token, age_max: Duration| age_max.saturating_sub(now - self.pending[&token].started);
+        let oldest = *self.pending.first_key_value()?.0;
+        let until_timeout = time_left(oldest, *timeout);
+        if self.pending.len() > pending_max
+            && let Some(victim) = self.candidates.victim()
+        {
+            let until_eviction = time_left(victim, eviction::grace(pending_max));
+            if until_eviction < until_timeout {
+                return Some((victim, until_eviction, Failure::Evicted));
+            }
+        }
+        Some((oldest, until_timeout, Failure::TimedOut(timeout.as_millis())))
     }
 
     fn register(&mut self, handshake: Handshake) {
@@ -149,7 +168,10 @@ impl Handshaker {
         let (token, interest) = (self.last_token, Interest::READABLE | Interest::WRITABLE);
         let mut source = SourceFd(&handshake.socket().as_raw_fd());
         match self.poll.registry().register(&mut source, token, interest) {
-            Ok(()) => drop(self.pending.insert(token, handshake)),
+            Ok(()) => {
+                self.candidates.insert(Group::of(&handshake), token);
+                self.pending.insert(token, handshake);
+            }
             Err(error) => {
                 log::warn!("closing client {}: cannot poll its socket: {error}", handshake.address);
                 self.shared.end();
@@ -159,10 +181,12 @@ impl Handshaker {
 
     fn advance(&mut self, token: Token) {
         let Some(handshake) = self.pending.get_mut(&token) else { return };
-        let (began, had_answered) = (Instant::now(), handshake.has_answered());
+        let (began, group) = (Instant::now(), Group::of(handshake));
         let step = handshake.advance(&self.shared.policy.credentials);
-        if handshake.has_answered() && !had_answered {
+        if handshake.has_answered() && !group.is_answered {
             self.signing_time += began.elapsed();
+            self.candidates.remove(group, token);
+            self.candidates.insert(Group::of(handshake), token);
         }
         let failure = match step {
             Step::Pending => return,
@@ -181,6 +205,9 @@ impl Handshaker {
     fn give_up(&mut self, token: Token, failure: &Failure) {
         // Bytes that have already arrived are not late, even if this process was paused.
         self.advance(token);
+        if self.next_deadline().is_none_or(|(next, ..)| next != token) {
+            return;
+        }
         let Some(handshake) = self.remove(token) else { return };
         if handshake.is_silent() && self.shared.policy.allows_plain_text {
             // A TLS client would have begun by now, and a plain one may idle indefinitely.
@@ -200,6 +227,7 @@ impl Handshaker {
 
     fn remove(&mut self, token: Token) -> Option<Handshake> {
         let handshake = self.pending.remove(&token)?;
+        self.candidates.remove(Group::of(&handshake), token);
         let _only_causes_ignored_events =
             self.poll.registry().deregister(&mut SourceFd(&handshake.socket().as_raw_fd()));
         self.shared.end();
