@@ -45,7 +45,6 @@ pub use command::encoding::{DecodeError, check};
 pub use command::{DeferredQuery, ReadClock, encoding};
 #[doc(hidden)]
 pub use compat::*;
-pub(crate) use exec::KeySubset;
 pub use exec::glob;
 pub use machine::{Applied, StateMachine};
 pub use restore_index::restore_index;

@@ -27,6 +27,7 @@ pub use compat::*;
 pub(crate) use outcome::TooOld;
 pub(super) use outcome::{Deferral, QueryContext, SlowQuery};
 pub use outcome::{DeferredQuery, Outcome, ReadClock};
+pub(crate) use query::KeySubset;
 pub use query::{DeadlineFormat, Query};
 pub use range::RangeLimit;
 pub use write::{

@@ -120,6 +120,13 @@ pub enum Query {
     },
 }
 
+/// The keys to which a SCAN or KEYS is restricted.
+pub(crate) struct KeySubset<'a> {
+    /// Each key in the subset starts with exactly one of these.
+    pub(crate) prefixes: &'a [&'a [u8]],
+    pub(crate) contains: &'a dyn Fn(&[u8]) -> bool,
+}
+
 impl Query {
     /// The number of client requests that this query stands for.
     pub fn requests(&self) -> usize {

@@ -30,7 +30,6 @@ mod transaction;
 
 use super::command::{Command, Outcome};
 use super::store::{EntryContext, Store};
-pub(crate) use subset::KeySubset;
 
 impl Store {
     /// Executes a command as part of `entry`.

@@ -4,14 +4,7 @@
 //! depends on them. Any number may have to be skipped, so this runs only on a deferred view.
 
 use super::{glob, scan};
-use crate::kv::command::{Deferral, DeferredQuery, Outcome, Query, SlowQuery};
-
-/// Some of the possible keys.
-pub(crate) struct KeySubset<'a> {
-    /// Each key in the subset starts with exactly one of these.
-    pub(crate) prefixes: &'a [&'a [u8]],
-    pub(crate) contains: &'a dyn Fn(&[u8]) -> bool,
-}
+use crate::kv::command::{Deferral, DeferredQuery, KeySubset, Outcome, Query, SlowQuery};
 
 impl DeferredQuery {
     /// Runs a SCAN or KEYS in place of the KEYS that was deferred, on its view.

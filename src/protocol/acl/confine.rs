@@ -11,9 +11,8 @@
 use std::sync::Arc;
 
 use super::rights::Rights;
-use crate::kv::command::{Bytes, Outcome, Query, Write};
+use crate::kv::command::{Bytes, DeferredQuery, KeySubset, Outcome, Query, Write};
 use crate::kv::users::DEFAULT_USER;
-use crate::kv::{DeferredQuery, KeySubset};
 use crate::protocol::commands::permission::KeyAccess;
 use crate::protocol::types::ClientRequest;
 
