@@ -31,6 +31,8 @@ pub(super) struct Reads {
     confirmed: BTreeMap<Index, Vec<PendingRead>>,
     /// The WAITINDEX requests and retries in `confirmed`, by the tick at which they stop waiting.
     waits: BTreeSet<(u64, Index, ClientId, Slot)>,
+    /// The lowest read index that has been confirmed since this server started.
+    lowest_read_index: Option<Index>,
     /// The index at which reads were last released.
     applied: Index,
     /// The tick at which `applied` last rose.
@@ -275,7 +277,15 @@ impl Gateway {
             let reads = entry.remove();
             self.reads.confirmed.entry(read_index).or_default().extend(reads);
             self.reads.progress_at = self.now;
+            let lowest = self.reads.lowest_read_index.get_or_insert(read_index);
+            *lowest = read_index.min(*lowest);
         }
+    }
+
+    /// Whether a state at this index has every entry that was committed when this server started,
+    /// according to a linearizable read. That is so for every state that such a read executes on.
+    pub(crate) fn has_reached_read_index(&self, applied: Index) -> bool {
+        self.reads.lowest_read_index.is_some_and(|index| applied >= index)
     }
 
     /// A read executes only after the earlier requests of its connection.

@@ -64,15 +64,22 @@ impl StateMachine {
             let (request, low_water_mark, change) =
                 expect_decoded(index, encoding::decode_user_change(command));
             let is_new = self.sessions.admit(request, low_water_mark);
-            let apply =
-                || apply_user_change(&mut self.users, entry.version, index, revision, change);
+            let apply = || {
+                apply_user_change(
+                    &mut self.users,
+                    entry.version,
+                    (index, timestamp_ms),
+                    revision,
+                    change,
+                )
+            };
             return Applied { request, outcome: is_new.then(apply) };
         }
         let (request, low_water_mark, write) =
             expect_decoded(index, encoding::decode_shared(command));
         let is_new = self.sessions.admit(request, low_water_mark);
         let outcome = is_new.then(|| {
-            if !self.users.has_revision(revision) {
+            if !self.users.allows_write(revision, timestamp_ms) {
                 return UsersError::Revoked.into();
             }
             self.execute(&mut entry, write)
@@ -154,11 +161,14 @@ impl StateMachine {
         &self.users
     }
 
-    /// The users that this state will have after the given commands, each with its log index. Those
-    /// that are already applied are skipped. No write is executed, and the state does not change.
-    pub fn users_after<'a>(&self, commands: impl IntoIterator<Item = (u64, &'a [u8])>) -> Users {
+    /// The users that this state will have after the given commands, each with its log index and
+    /// timestamp. Those that are already applied are skipped. No write is executed.
+    pub fn users_after<'a>(
+        &self,
+        commands: impl IntoIterator<Item = (u64, u64, &'a [u8])>,
+    ) -> Users {
         let start = (self.users.clone(), self.sessions.clone(), self.cluster.version());
-        let commands = commands.into_iter().filter(|(index, _)| *index > self.applied_index);
+        let commands = commands.into_iter().filter(|(index, ..)| *index > self.applied_index);
         user_entries::replay(start, commands)
     }
 

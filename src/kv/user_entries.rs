@@ -9,7 +9,7 @@ use super::users::{UserChange, Users, UsersError};
 pub(super) fn apply_user_change(
     users: &mut Users,
     version: ClusterVersion,
-    index: u64,
+    (index, timestamp_ms): (u64, u64),
     revision: u64,
     change: UserChange,
 ) -> Outcome {
@@ -20,7 +20,7 @@ pub(super) fn apply_user_change(
         return UsersError::Revoked.into();
     }
     let is_deletion = matches!(change, UserChange::Delete { .. });
-    match users.apply(index, change) {
+    match users.apply_at(index, timestamp_ms, change) {
         Ok(count) if is_deletion => Outcome::Integer(count as i64),
         Ok(0) => Outcome::Nothing,
         Ok(_) => Outcome::Done,
@@ -28,14 +28,14 @@ pub(super) fn apply_user_change(
     }
 }
 
-/// The users after these commands, each given with its index, starting from the parts of a state
-/// that they depend on. Of a write only the header is read, because it can make a later change a
-/// duplicate. A command that cannot be decoded is skipped.
+/// The users after these commands, each given with its index and timestamp, starting from the parts
+/// of a state that they depend on. Of a write only the header is read, because it can make a later
+/// change a duplicate. A command that cannot be decoded is skipped.
 pub(super) fn replay<'a>(
     (mut users, mut sessions, mut version): (Users, Sessions, ClusterVersion),
-    commands: impl Iterator<Item = (u64, &'a [u8])>,
+    commands: impl Iterator<Item = (u64, u64, &'a [u8])>,
 ) -> Users {
-    for (index, command) in commands {
+    for (index, timestamp_ms, command) in commands {
         if let Some(Control::RaiseVersion(raised)) = encoding::decode_control(command) {
             version = version.max(raised);
         } else if let Ok(request) = encoding::request_id(command)
@@ -43,7 +43,13 @@ pub(super) fn replay<'a>(
             && encoding::is_user_change(command)
             && let Ok((_, _, change)) = encoding::decode_user_change(command)
         {
-            apply_user_change(&mut users, version, index, encoding::revision(command), change);
+            apply_user_change(
+                &mut users,
+                version,
+                (index, timestamp_ms),
+                encoding::revision(command),
+                change,
+            );
         }
     }
     users

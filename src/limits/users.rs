@@ -27,3 +27,10 @@ pub const USER_CHANGE_RULES_MAX: usize = 4096;
 
 /// Maximum number of iterations in a stored password hash, which bounds the time to verify it.
 pub const STORED_HASH_ITERATIONS_MAX: u32 = 10_000_000;
+
+/// For how long after the first password a write without a revision is still executed. It covers
+/// the writes in flight of clients that have authenticated with a server's password file.
+pub const FIRST_PASSWORD_GRACE_MS: u64 = 10_000;
+
+/// Number of resets of `default` that are recognized when a server submits them again.
+pub const RESETS_REMEMBERED: usize = 16;

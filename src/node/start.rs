@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::{Sender, bounded};
 use parking_lot::Mutex;
 
-use super::auth::password_file::FirstPassword;
+use super::auth::password_file::PasswordFile;
 use super::auth::{Attempt, Auth};
 use super::client::{Clients, MemoryBudget, PollQueue};
 use super::context::Node;
@@ -132,11 +132,11 @@ fn create_auth(
     reset_check: Notifier,
 ) -> Result<Auth, ServeError> {
     let recovered = state.server.recovered_users(&state.state_machine);
-    let first_password = FirstPassword::load(config, &recovered.users).map_err(|error| {
+    let password_file = PasswordFile::load(config, &recovered.users).map_err(|error| {
         ServeError::System { doing: "[auth] password_file", source: io::Error::other(error) }
     })?;
     let timeout = Duration::from_millis(config.auth.timeout_ms);
-    Ok(Auth::new(recovered, first_password, timeout, attempts, reset_check))
+    Ok(Auth::new(recovered, password_file, timeout, attempts, reset_check))
 }
 
 fn build_node(

@@ -20,10 +20,6 @@ const DEADLINE_FACTOR: u32 = 2;
 /// Puts the state machine's users in force on every connection. The applier calls this before it
 /// passes on the answers and changes that it has produced with them.
 pub fn publish(node: &Node, users: Users, applied_index: Index) {
-    if users.was_ever_protected() && node.auth.directory.current().awaits_first_password {
-        // Once, and before the connections look: those that came in with it stay if it is right.
-        node.auth.compare_first_password(&users);
-    }
     let published = node.auth.directory.publish(users, |recovered| {
         node.server.read(|server| recovered.is_superseded(server, applied_index))
     });

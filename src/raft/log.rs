@@ -231,7 +231,7 @@ impl Log {
         if count == 0 { self.base() } else { self.entries[count - 1].id }
     }
 
-    fn entry_at(&self, index: Index) -> Option<&Entry> {
+    pub(crate) fn entry_at(&self, index: Index) -> Option<&Entry> {
         if index <= self.base().index { None } else { self.entries.get(self.offset(index)) }
     }
 

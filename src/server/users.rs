@@ -21,15 +21,19 @@ pub struct RecoveredUsers {
     pub users: Users,
     /// The last entry of the recovered log.
     pub last: EntryId,
+    /// They differ from the snapshot's, so they may hold a grant that never commits.
+    pub is_provisional: bool,
 }
 
 impl RecoveredUsers {
     /// Whether a state machine that has applied `applied_index` has users at least as new.
     ///
     /// An entry of a later term also ends the wait. The recovered entries after it have been
-    /// overwritten, and the log may not grow back to its old length for a long time.
+    /// overwritten, and the log may not grow back to its old length for a long time. So does a
+    /// linearizable read, so that none is answered under these users.
     pub fn is_superseded(&self, server: &Server, applied_index: Index) -> bool {
         applied_index >= self.last.index
+            || server.gateway.has_reached_read_index(applied_index)
             || server.raft.log().term_at(applied_index).is_some_and(|term| term > self.last.term)
     }
 }
@@ -40,11 +44,13 @@ impl Server {
     pub fn recovered_users(&self, machine: &StateMachine) -> RecoveredUsers {
         let log = self.raft.log();
         let indexes = log.base().index.next().0..=log.last_index().0;
-        let commands = indexes.filter_map(|index| match log.payload_at(Index(index)) {
-            Payload::Command(command) => Some((index, &command.0[..])),
+        let entries = indexes.filter_map(|index| log.entry_at(Index(index)));
+        let commands = entries.filter_map(|entry| match &entry.payload {
+            Payload::Command(command) => Some((entry.id.index.0, entry.stamp.0, &command.0[..])),
             Payload::Noop | Payload::Membership(_) => None,
         });
-        RecoveredUsers { users: machine.users_after(commands), last: log.last() }
+        let users = machine.users_after(commands);
+        RecoveredUsers { is_provisional: users != *machine.users(), users, last: log.last() }
     }
 
     /// The index of the last entry after which this server has hashed its state. Every server does

@@ -4,7 +4,7 @@ use byteview::ByteView;
 use raft_server::gateway::message::GatewayMessage;
 use raft_server::gateway::{Answer, Level, Request, Slot};
 use raft_server::kv::cluster::{ClusterVersion, Control};
-use raft_server::kv::command::{Command, RequestId};
+use raft_server::kv::command::{Command, Query, RequestId};
 use raft_server::kv::users::UserChange;
 use raft_server::kv::{StateMachine, encoding};
 use raft_server::raft::message::{AppendEntries, HeartbeatSeq, Message};
@@ -118,7 +118,31 @@ fn recovered_users_stand_in_until_their_entries_are_applied_or_overwritten() {
     let recovered = server.recovered_users(&StateMachine::default());
     assert_eq!(recovered.users.iter().len(), 4);
     assert!(!recovered.is_superseded(&server, Index(3)));
-    assert!(recovered.is_superseded(&server, Index(4)));
+    assert!(recovered.is_superseded(&server, Index(4)) && recovered.is_provisional);
+
+    // The leader of term 1 confirms a read, and has not committed the last entries.
+    let mut reader = server.clone();
+    let heartbeat = AppendEntries {
+        term: Term(1),
+        prev: EntryId::new(Term(1), Index(4)),
+        leader_commit: Index(2),
+        round: HeartbeatSeq(0),
+        entries: Vec::new(),
+    };
+    reader
+        .step(LEADER, Messages { raft: vec![Message::AppendEntries(heartbeat)], gateway: vec![] });
+    reader.submit([(ALICE, Slot(0), Request::Read(Query::AppliedIndex))]);
+    let answer = |message| match message {
+        GatewayMessage::ReadQuestion { question } => {
+            Some(GatewayMessage::ReadAnswer { question, read_index: Index(2) })
+        }
+        _ => None,
+    };
+    let gateway = reader.take_messages(LEADER).gateway.into_iter().filter_map(answer).collect();
+    assert!(!recovered.is_superseded(&reader, Index(2)));
+    reader.step(LEADER, Messages { raft: Vec::new(), gateway });
+    assert!(!recovered.is_superseded(&reader, Index(1)));
+    assert!(recovered.is_superseded(&reader, Index(2)));
 
     let append = AppendEntries {
         term: Term(2),

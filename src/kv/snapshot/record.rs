@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use crate::kv::cluster::{ClusterState, ClusterVersion};
 use crate::kv::command::{Bytes, Outcome};
-use crate::kv::users::User;
+use crate::kv::users::{History, User};
 
 /// The newest encoding, including the hash function. A state is encoded in the encoding with the
 /// number of its cluster version, so every member can read it.
@@ -67,6 +67,7 @@ pub(in crate::kv) enum Record<'a> {
         name: ByteSlice<'a>,
         user: Box<User>,
     },
+    UsersHistory(History),
 }
 
 /// The outcomes that a single command can have, and that ONCE can therefore cache.

@@ -158,6 +158,10 @@ impl Restore {
                 let users = self.users.as_mut().ok_or("a record is out of order")?;
                 users.load(name, *user, self.applied_index)
             }
+            Record::UsersHistory(history) => {
+                self.begin(Stage::Users, Stage::Pairs)?;
+                self.users.as_mut().ok_or("a record is out of order")?.load_history(history)
+            }
             Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline_ms } => {
                 self.advance(Stage::Pairs)?;
                 self.store.pair(key, value, version, deadline_ms)

@@ -101,5 +101,8 @@ fn user_records(users: &Users) -> impl Iterator<Item = Record<'_>> {
         name: ByteSlice(name),
         user: Box::new(User::clone(user)),
     });
-    iter::once(Record::Users { was_ever_protected: users.was_ever_protected() }).chain(each)
+    let history = (!users.history().is_empty()).then(|| users.history().clone());
+    iter::once(Record::Users { was_ever_protected: users.was_ever_protected() })
+        .chain(each)
+        .chain(history.map(Record::UsersHistory))
 }

@@ -11,6 +11,7 @@ use crate::kv::snapshot::{RestoreError, UserCount};
 use crate::kv::users::{
     Commands, KeyPattern, PasswordHash, Rule, User, UserChange, Users, UsersError,
 };
+use crate::limits::{FIRST_PASSWORD_GRACE_MS, RESETS_REMEMBERED};
 
 fn password(text: &str) -> PasswordHash {
     let mut hash = [0; 32];
@@ -69,8 +70,13 @@ impl Server {
     }
 
     fn apply_new(&mut self, command: ByteView) -> Outcome {
+        self.apply_new_at(0, command)
+    }
+
+    fn apply_new_at(&mut self, time_ms: u64, command: ByteView) -> Outcome {
         let index = self.machine.applied_index() + 1;
-        let applied = self.machine.apply(index, 0, &tagged(command, index), &mut self.changes);
+        let applied =
+            self.machine.apply(index, time_ms, &tagged(command, index), &mut self.changes);
         applied.outcome.expect("each request is new")
     }
 
@@ -141,7 +147,6 @@ fn turning_authentication_on_revokes_the_requests_of_anonymous_clients() {
 fn the_first_password_is_set_once_and_a_reset_always() {
     let mut server = Server::at_version_3();
     assert_eq!(server.change(UserChange::FirstPassword(password("one"))), Outcome::Done);
-    assert_eq!(server.write(set("k", "1")), Outcome::Done, "the revision stays");
     assert_eq!(server.change(UserChange::FirstPassword(password("two"))), Outcome::Nothing);
     assert_eq!(server.user("default").passwords(), [password("one")]);
 
@@ -155,6 +160,42 @@ fn the_first_password_is_set_once_and_a_reset_always() {
     let user = server.user("default");
     assert_eq!(user.passwords(), [password("new")]);
     assert!(user.is_enabled() && user.has_all_keys() && user.starts_with_all_commands());
+}
+
+#[test]
+fn the_first_password_ends_revision_0_after_a_grace_period_or_at_a_revocation() {
+    const START_MS: u64 = 50_000;
+    let write = || encoding::encode(&set("k", "1").into());
+    let first = || encoding::encode_user_change(&UserChange::FirstPassword(password("one")), 0);
+    for is_restricted in [false, true] {
+        let mut server = Server::at_version_3();
+        let recovered = server.machine.users_after([(2, START_MS, &tagged(first(), 2)[..])]);
+        server.apply_new_at(START_MS, first());
+        assert_eq!(*server.machine.users(), recovered);
+        server.machine = round_trip(&server.machine);
+        let mut end_ms = START_MS + FIRST_PASSWORD_GRACE_MS;
+        assert_eq!(server.apply_new_at(end_ms - 1, write()), Outcome::Done);
+        assert_eq!(server.change_as(0, &set_user("ana", "on")), UsersError::Revoked.into());
+        if is_restricted {
+            server.change(set_user("default", "-set"));
+            end_ms -= 1;
+        }
+        assert_eq!(server.apply_new_at(end_ms, write()), UsersError::Revoked.into());
+    }
+}
+
+#[test]
+fn a_reset_that_is_submitted_again_does_not_bring_its_password_back() {
+    let reset = |salt| UserChange::ResetDefault(PasswordHash::new(1, [salt as u8; 16], [0; 32]));
+    let mut server = Server::at_version_3();
+    for salt in 0..=RESETS_REMEMBERED {
+        assert_eq!(server.change(reset(salt)), Outcome::Done);
+    }
+    server.change(set_user("default", "resetpass >final"));
+    server.machine = round_trip(&server.machine);
+    assert_eq!(server.change(reset(1)), Outcome::Nothing);
+    assert_eq!(server.user("default").passwords(), [password("final")]);
+    assert_eq!(server.change(reset(0)), Outcome::Done, "only the last ones are kept");
 }
 
 #[test]
@@ -189,7 +230,7 @@ fn duplicates_are_ignored_by_the_state_machine_and_by_a_restart() {
     assert_eq!(users, states[3].users());
     assert_eq!(users.iter().len(), 2);
     for snapshot in &states {
-        assert_eq!(snapshot.users_after((1..).zip(log.iter().map(|it| &it[..]))), *users);
+        assert_eq!(snapshot.users_after((1..).zip(&log).map(|(at, it)| (at, 0, &it[..]))), *users);
     }
 }
 

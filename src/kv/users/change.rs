@@ -28,7 +28,8 @@ pub enum UserChange {
     /// Gives `default` the password from a server's configuration → `Done`, or `Nothing` if
     /// authentication has ever been on.
     FirstPassword(PasswordHash),
-    /// Makes `default` a user with all rights and only this password → `Done`.
+    /// Makes `default` a user with all rights and only this password → `Done`, or `Nothing` if a
+    /// recent reset had the same salt. A server that crashes may submit its reset twice.
     ResetDefault(PasswordHash),
 }
 

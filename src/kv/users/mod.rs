@@ -16,15 +16,18 @@
 //! | `user.rs` | one user, and what each rule does to it |
 //! | `revocation.rs` | whether a change takes a right away |
 //! | `table.rs` | all users |
+//! | `history.rs` | the first password and the resets of `default` |
 //! | `error.rs` | why a change or a write was not executed |
 
 mod change;
 mod error;
+mod history;
 mod revocation;
 mod table;
 mod user;
 
 pub use change::{CommandRule, Commands, KeyPattern, PasswordHash, Rule, UserChange};
 pub use error::UsersError;
+pub(in crate::kv) use history::History;
 pub use table::{DEFAULT_USER, Users};
 pub use user::User;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::revocation::keeps_rights;
-use super::{PasswordHash, Rule, User, UserChange, UsersError};
+use super::{History, Rule, User, UserChange, UsersError};
 use crate::kv::bytes::Bytes;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
@@ -26,6 +26,7 @@ struct Table {
     /// The total size of the names and the encoded users.
     bytes: usize,
     was_ever_protected: bool,
+    history: History,
     by_name: BTreeMap<Bytes, Arc<User>>,
     revisions: BTreeSet<u64>,
 }
@@ -74,18 +75,58 @@ impl Users {
         self.0.revisions.contains(&revision)
     }
 
+    /// Whether a write in an entry with this timestamp is executed.
+    ///
+    /// Servers enforce their password file before the first password is stored, and below cluster
+    /// version 3 a write cannot carry a revision. So the writes of clients that know the password
+    /// have revision 0 like anonymous ones, and it ends only after a grace period.
+    pub(in crate::kv) fn allows_write(&self, revision: u64, timestamp_ms: u64) -> bool {
+        self.has_revision(revision)
+            || self.only_first_password_ended(revision)
+                && self.0.history.is_in_grace_period(timestamp_ms)
+    }
+
+    /// Whether only the first password has ended this revision, so that those who know the password
+    /// have lost no right.
+    pub(crate) fn only_first_password_ended(&self, revision: u64) -> bool {
+        revision == 0 && self.0.history.first_password_index() == Some(self.default_user().revision)
+    }
+
+    /// Whether the user with this name has every right that it has in `other`, under the same
+    /// revision, and needs no password if it needs none there.
+    pub(crate) fn confirms(&self, other: &Users, name: &[u8]) -> bool {
+        self.get(name).zip(other.get(name)).is_some_and(|(user, other)| {
+            user.revision == other.revision
+                && keeps_rights(other, user)
+                && (user.is_open() || !other.is_open())
+        })
+    }
+
+    /// Like [`apply_at`](Self::apply_at), for users outside a state machine, which have no time.
+    pub fn apply(&mut self, index: u64, change: UserChange) -> Result<usize, UsersError> {
+        self.apply_at(index, 0, change)
+    }
+
     /// Applies the change in the entry at `index`, which must be above that of every earlier one.
     /// Returns the number of users that it set or deleted.
-    pub fn apply(&mut self, index: u64, change: UserChange) -> Result<usize, UsersError> {
+    pub fn apply_at(
+        &mut self,
+        index: u64,
+        timestamp_ms: u64,
+        change: UserChange,
+    ) -> Result<usize, UsersError> {
         match change {
             UserChange::Set { name, rules } => self.set(index, name, rules)?,
             UserChange::Delete { names } => return self.delete(&names),
             UserChange::FirstPassword(_) if self.was_ever_protected() => return Ok(0),
-            UserChange::FirstPassword(hash) => self.set_first_password(hash)?,
+            UserChange::FirstPassword(hash) => {
+                self.set(index, DEFAULT_USER.into(), vec![Rule::AddPassword(hash)])?;
+                Arc::make_mut(&mut self.0).history.record_first_password(index, timestamp_ms);
+            }
+            UserChange::ResetDefault(hash) if self.0.history.has_reset(&hash) => return Ok(0),
             UserChange::ResetDefault(hash) => {
-                let user = self.default_user().after(all_rights(Rule::AddPassword(hash)))?;
-                let user = self.revised(index, DEFAULT_USER, user);
-                self.put(DEFAULT_USER.into(), user);
+                self.set(index, DEFAULT_USER.into(), all_rights(Rule::AddPassword(hash)).into())?;
+                Arc::make_mut(&mut self.0).history.record_reset(&hash);
             }
         }
         Ok(1)
@@ -126,14 +167,6 @@ impl Users {
         user
     }
 
-    /// The revision stays: servers enforce their configured password before this entry is applied,
-    /// so the requests in flight come from clients that know it.
-    fn set_first_password(&mut self, hash: PasswordHash) -> Result<(), UsersError> {
-        let user = self.default_user().after([Rule::AddPassword(hash)])?;
-        self.put(DEFAULT_USER.into(), user);
-        Ok(())
-    }
-
     fn put(&mut self, name: Bytes, user: User) {
         if self.get(&name).is_none_or(|old| **old != user) {
             let table = Arc::make_mut(&mut self.0);
@@ -158,7 +191,12 @@ impl Users {
 
     pub(in crate::kv) fn hash(&self) -> u64 {
         let digest = Digest::of(Kind::Table).number(self.0.by_name.len() as u64);
+        let digest = self.0.history.add_to(digest);
         digest.number(self.0.sum.value()).number(u64::from(self.0.was_ever_protected)).value()
+    }
+
+    pub(in crate::kv) fn history(&self) -> &History {
+        &self.0.history
     }
 
     pub(in crate::kv) fn recompute_sums(&mut self) {
@@ -183,6 +221,11 @@ impl Users {
         ensure(!self.has_revision(user.revision), "two users have the same revision")?;
         Arc::make_mut(&mut self.0).insert(name.into(), user);
         Ok(())
+    }
+
+    pub(in crate::kv) fn load_history(&mut self, history: History) -> Validation {
+        Arc::make_mut(&mut self.0).history = history;
+        self.0.history.validate()
     }
 
     pub(in crate::kv) fn check_loaded(&self) -> Validation {

@@ -1,9 +1,10 @@
 //! The users in force at this server, with their rights evaluated.
 //!
-//! They are the state machine's, with two exceptions, both of which fail closed:
+//! They are the state machine's, with two exceptions:
 //!
 //! - A restarted server applies its log again from its snapshot. Until it has, the users as of the
-//!   end of that log are in force, so that a removed password does not come back.
+//!   end of that log are in force, so that a removed password does not come back. They are
+//!   *provisional* if they differ from the snapshot's, because the last entries may never commit.
 //! - The password from `[auth] password_file` is in force before the cluster has stored one.
 
 use std::collections::BTreeMap;
@@ -23,12 +24,12 @@ pub struct Directory {
     generation: AtomicU64,
     current: RwLock<Arc<Accounts>>,
     /// Only the holder of the apply batch locks this.
-    source: Mutex<Source>,
+    published: Mutex<Published>,
     /// What `default` needs for as long as the replicated users have never had a password.
     first_password: Option<PasswordHash>,
 }
 
-struct Source {
+struct Published {
     /// The users that `current` was made from.
     users: Users,
     /// Present until the state machine's users are at least as new.
@@ -43,6 +44,8 @@ pub struct Accounts {
     pub users: Users,
     /// The password of `default` is this server's own, and not yet replicated.
     pub awaits_first_password: bool,
+    /// They come from the recovered log, and may hold a grant that never commits.
+    pub is_provisional: bool,
     rights: BTreeMap<Bytes, Arc<Rights>>,
 }
 
@@ -50,11 +53,12 @@ impl Directory {
     /// Starts with the users as of the end of the recovered log.
     pub fn new(recovered: RecoveredUsers, first_password: Option<PasswordHash>) -> Directory {
         let users = recovered.users.clone();
-        let accounts = Accounts::new(users.clone(), first_password, None);
+        let mut accounts = Accounts::new(users.clone(), first_password, None);
+        accounts.is_provisional = recovered.is_provisional;
         Directory {
             generation: AtomicU64::new(accounts.generation),
             current: RwLock::new(Arc::new(accounts)),
-            source: Mutex::new(Source { users, recovered: Some(recovered) }),
+            published: Mutex::new(Published { users, recovered: Some(recovered) }),
             first_password,
         }
     }
@@ -81,12 +85,13 @@ impl Directory {
         users: Users,
         is_superseded: impl FnOnce(&RecoveredUsers) -> bool,
     ) -> Option<Arc<Accounts>> {
-        let recovered = self.source.lock().recovered.clone();
+        let recovered = self.published.lock().recovered.clone();
         if recovered.is_some_and(|recovered| !is_superseded(&recovered)) {
             return None;
         }
-        let source = Source { users: users.clone(), recovered: None };
-        if std::mem::replace(&mut *self.source.lock(), source).users == users {
+        let published = Published { users: users.clone(), recovered: None };
+        let old = std::mem::replace(&mut *self.published.lock(), published);
+        if old.users == users && !old.recovered.is_some_and(|recovered| recovered.is_provisional) {
             return None;
         }
         let accounts = Arc::new(Accounts::new(users, self.first_password, Some(&self.current())));
@@ -116,6 +121,7 @@ impl Accounts {
             generation: previous.map_or(1, |previous| previous.generation + 1),
             rights: rights.collect(),
             awaits_first_password: first.is_some(),
+            is_provisional: false,
             users,
         }
     }
@@ -123,6 +129,12 @@ impl Accounts {
     /// The rights of the user with this name.
     pub fn rights(&self, name: &[u8]) -> Option<&Arc<Rights>> {
         self.rights.get(name)
+    }
+
+    /// Whether `default` is the only user and is open, as in a cluster that does not use users.
+    /// There is then no password to guess and no name to hide.
+    pub fn has_no_secrets(&self) -> bool {
+        self.rights.len() == 1 && !self.users.requires_authentication()
     }
 
     /// The rights of a connection that has not authenticated: none if authentication is on.
@@ -139,7 +151,7 @@ mod tests {
     use crate::raft::types::{EntryId, Index, Term};
 
     fn recovered(users: Users) -> RecoveredUsers {
-        RecoveredUsers { users, last: EntryId::new(Term(1), Index(10)) }
+        RecoveredUsers { users, last: EntryId::new(Term(1), Index(10)), is_provisional: true }
     }
 
     fn default_with(rules: &[Rule]) -> Users {

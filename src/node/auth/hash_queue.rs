@@ -7,7 +7,7 @@ use std::collections::{HashMap, VecDeque};
 
 use parking_lot::{Condvar, Mutex};
 
-use super::Source;
+use super::ClientHost;
 use crate::limits::{HASH_QUEUE_MAX, HASH_QUEUE_PER_REQUESTER_MAX};
 
 /// Work that computes a slow hash.
@@ -20,7 +20,7 @@ pub enum Requester {
     Operator,
     /// The attempts from one address for one user. Connections that have failed before queue
     /// separately, so that a new connection does not wait behind them.
-    Attempts { source: Source, user_id: Option<u64>, is_retry: bool },
+    Attempts { host: ClientHost, user_id: Option<u64>, is_retry: bool },
 }
 
 /// A bounded queue that is fair among requesters.
@@ -92,8 +92,8 @@ mod tests {
     use super::*;
 
     fn attempts(user_id: u64) -> Requester {
-        let source = Source::of(Ipv4Addr::LOCALHOST.into());
-        Requester::Attempts { source, user_id: Some(user_id), is_retry: false }
+        let host = ClientHost::of(Ipv4Addr::LOCALHOST.into());
+        Requester::Attempts { host, user_id: Some(user_id), is_retry: false }
     }
 
     #[test]

@@ -10,6 +10,16 @@
 //!         throttle allows               password is in the cache
 //! ```
 //!
+//! The users in force can differ from the committed ones. One mechanism covers each case:
+//!
+//! | case | mechanism |
+//! |---|---|
+//! | a lagging server allows a revoked right | the request's *revision* has ended (`kv::users`) |
+//! | a restarted server has its snapshot's users | *recovered users* stand in (`directory.rs`) |
+//! | those hold a grant that never commits | they are *provisional* (`connection/confirm.rs`) |
+//! | a lagging server accepts a removed password | the login is *unconfirmed* (the same file) |
+//! | the first password is not stored yet | the *password file* is in force (`directory.rs`) |
+//!
 //! | file | contents |
 //! |---|---|
 //! | `directory.rs` | the users in force, and their rights |
@@ -33,7 +43,7 @@ mod throttle;
 mod unauthenticated;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::Sender;
@@ -42,13 +52,13 @@ pub use self::cache::{Fingerprint, Lookup, PasswordCache};
 use self::denials::Denials;
 pub use self::directory::{Accounts, Directory};
 pub use self::hash_queue::{HashQueue, Requester};
-use self::password_file::FirstPassword;
-pub use self::throttle::{Source, Throttle};
+use self::password_file::PasswordFile;
+pub use self::throttle::{ClientHost, Throttle};
 pub use self::unauthenticated::{Registration, Unauthenticated};
 use super::shared::notifier::Notifier;
 use crate::gateway::ClientId;
 use crate::kv::command::Bytes;
-use crate::kv::users::{PasswordHash, User, Users};
+use crate::kv::users::{PasswordHash, User};
 use crate::server::RecoveredUsers;
 
 /// What the threads share for authentication. Each part has a lock of its own, and no other lock is
@@ -57,7 +67,10 @@ pub struct Auth {
     /// The users in force.
     pub directory: Directory,
     /// The password from this server's configuration.
-    pub first_password: FirstPassword,
+    pub password_file: PasswordFile,
+    /// Set by [`compare_password_file`](Self::compare_password_file): the stored hash of that
+    /// password, if there is one.
+    stored_file_password: OnceLock<Option<PasswordHash>>,
     /// The passwords that have been verified.
     pub cache: PasswordCache,
     /// The slow hashes that wait for a thread.
@@ -92,19 +105,20 @@ impl Auth {
     /// `timeout` is the time that a connection has to authenticate.
     pub fn new(
         recovered: RecoveredUsers,
-        first_password: FirstPassword,
+        password_file: PasswordFile,
         timeout: Duration,
         attempts: Sender<Attempt>,
         reset_check: Notifier,
     ) -> Auth {
-        let directory = Directory::new(recovered, first_password.hash_in_force());
+        let directory = Directory::new(recovered, password_file.hash_in_force());
         let cache = PasswordCache::new();
-        if let FirstPassword::Read { password, hash } = &first_password {
+        if let PasswordFile::Read { password, hash } = &password_file {
             cache.remember(password, hash, directory.current().users.default_user().passwords());
         }
         Auth {
             directory,
-            first_password,
+            password_file,
+            stored_file_password: OnceLock::new(),
             cache,
             hash_queue: HashQueue::default(),
             unauthenticated: Arc::new(Unauthenticated::new(timeout)),
@@ -114,28 +128,32 @@ impl Auth {
         }
     }
 
-    /// Finds out whether the replicated `default` has the password from this server's file. Another
-    /// server may have stored it, under another salt. Blocks for a slow hash.
-    pub fn compare_first_password(self: &Arc<Self>, users: &Users) -> Option<bool> {
-        let FirstPassword::Read { password, .. } = self.first_password else { return None };
-        let (auth, default) = (Arc::clone(self), Arc::clone(users.default_user()));
-        match self.cache.look_up(&password, default.passwords()) {
-            Lookup::Right(_) => Some(true),
-            Lookup::Wrong => Some(false),
-            Lookup::Unknown => {
-                self.hash_queue.run(move || auth.cache.verify(&password, default.passwords()))
+    /// Whether the replicated `default` has the password from this server's file. Another server
+    /// may have stored it, under another salt. Computes a slow hash, so it is for a hashing thread.
+    pub fn compare_password_file(&self) -> bool {
+        let default = Arc::clone(self.directory.current().users.default_user());
+        let stored = match &self.password_file {
+            PasswordFile::Read { password, .. }
+                if self.cache.verify(password, default.passwords()) =>
+            {
+                self.cache.look_up(password, default.passwords())
             }
-        }
+            _ => Lookup::Wrong,
+        };
+        let hash = if let Lookup::Right(hash) = stored { Some(hash) } else { None };
+        self.stored_file_password.get_or_init(|| hash).is_some()
     }
 
-    /// Whether `user` still has the password that has matched `hash`.
-    pub fn has_password(&self, user: &User, hash: &PasswordHash) -> bool {
-        match &self.first_password {
-            _ if user.passwords().contains(hash) => true,
-            FirstPassword::Read { password, hash: first } if first == hash => {
-                matches!(self.cache.look_up(password, user.passwords()), Lookup::Right(_))
+    /// Whether `user` still has the password that has matched `hash`. `None` if only
+    /// [`compare_password_file`](Self::compare_password_file) can tell.
+    pub fn has_password(&self, user: &User, hash: &PasswordHash) -> Option<bool> {
+        match &self.password_file {
+            _ if user.passwords().contains(hash) => Some(true),
+            PasswordFile::Read { hash: local, .. } if local == hash => {
+                let stored = self.stored_file_password.get()?;
+                Some(stored.is_some_and(|stored| user.passwords().contains(&stored)))
             }
-            _ => false,
+            _ => Some(false),
         }
     }
 }

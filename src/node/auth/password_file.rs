@@ -9,7 +9,7 @@ use crate::kv::users::{PasswordHash, Users};
 
 /// What a server has made of its password file.
 #[derive(Clone, Copy)]
-pub enum FirstPassword {
+pub enum PasswordFile {
     /// No file is configured.
     None,
     /// The password in the file.
@@ -18,19 +18,19 @@ pub enum FirstPassword {
     Unreadable,
 }
 
-impl FirstPassword {
+impl PasswordFile {
     /// Reads the file and computes the slow hash. `users` are those of the recovered log.
-    pub fn load(config: &Effective, users: &Users) -> Result<FirstPassword, ConfigError> {
-        let Some(file) = &config.auth.password_file else { return Ok(FirstPassword::None) };
+    pub fn load(config: &Effective, users: &Users) -> Result<PasswordFile, ConfigError> {
+        let Some(file) = &config.auth.password_file else { return Ok(PasswordFile::None) };
         match config::read_password(file) {
             Ok(password) => {
                 let password = Digest::of(password.as_bytes());
                 let hash = Parameters::for_user(Some(users.default_user())).hash(&password);
-                Ok(FirstPassword::Read { password, hash })
+                Ok(PasswordFile::Read { password, hash })
             }
             Err(error) if users.was_ever_protected() => {
                 log::info!("[auth] password_file is ignored, the cluster has its users: {error}");
-                Ok(FirstPassword::Unreadable)
+                Ok(PasswordFile::Unreadable)
             }
             Err(error) => Err(error),
         }
@@ -40,9 +40,9 @@ impl FirstPassword {
     /// so even without a readable file, if the recovered entry turns out not to be committed.
     pub fn hash_in_force(&self) -> Option<PasswordHash> {
         match self {
-            FirstPassword::None => None,
-            FirstPassword::Read { hash, .. } => Some(*hash),
-            FirstPassword::Unreadable => Some(password::unmatchable()),
+            PasswordFile::None => None,
+            PasswordFile::Read { hash, .. } => Some(*hash),
+            PasswordFile::Unreadable => Some(password::unmatchable()),
         }
     }
 }

@@ -21,49 +21,49 @@ const FAILURES_MAX: u32 = FAILURES_BEFORE_THROTTLING + 4;
 
 /// An IPv4 address or an IPv6 /64 network, which is what one host can typically use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Source(IpAddr);
+pub struct ClientHost(IpAddr);
 
-impl Source {
-    /// The source that `address` belongs to.
-    pub fn of(address: IpAddr) -> Source {
-        Source(match address.to_canonical() {
+impl ClientHost {
+    /// The host that `address` belongs to.
+    pub fn of(address: IpAddr) -> ClientHost {
+        ClientHost(match address.to_canonical() {
             IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
             address => address,
         })
     }
 }
 
-/// Recent failures, as a leaky bucket per source.
+/// Recent failures, as a leaky bucket per host.
 #[derive(Default)]
 pub struct Throttle {
-    /// When all of a source's failures will have been forgotten.
-    forgotten_at: HashMap<Source, Instant>,
+    /// When all of a host's failures will have been forgotten.
+    forgotten_at: HashMap<ClientHost, Instant>,
 }
 
 impl Throttle {
     /// How long after its arrival a right password is answered.
-    pub fn success_delay(&self, source: Source, now: Instant) -> Duration {
-        self.failure_delay(source, now).min(DELAY_MIN)
+    pub fn success_delay(&self, host: ClientHost, now: Instant) -> Duration {
+        self.failure_delay(host, now).min(DELAY_MIN)
     }
 
     /// Counts a failure. Returns how long after its arrival it is answered.
-    pub fn count_failure(&mut self, source: Source, now: Instant) -> Duration {
-        let delay = self.failure_delay(source, now);
-        if !self.is_full() || self.forgotten_at.contains_key(&source) {
-            let at = self.forgotten_at.entry(source).or_insert(now);
+    pub fn count_failure(&mut self, host: ClientHost, now: Instant) -> Duration {
+        let delay = self.failure_delay(host, now);
+        if !self.is_full() || self.forgotten_at.contains_key(&host) {
+            let at = self.forgotten_at.entry(host).or_insert(now);
             *at = (now.max(*at) + FAILURE).min(now + FAILURE * FAILURES_MAX);
         }
         delay
     }
 
-    /// Removes the sources that have no failures left.
+    /// Removes the hosts that have no failures left.
     pub fn expire(&mut self, now: Instant) {
         self.forgotten_at.retain(|_, at| *at > now);
     }
 
-    /// While the table is full, a source that is not in it counts as throttled.
-    fn failure_delay(&self, source: Source, now: Instant) -> Duration {
-        let Some(at) = self.forgotten_at.get(&source) else {
+    /// While the table is full, a host that is not in it counts as throttled.
+    fn failure_delay(&self, host: ClientHost, now: Instant) -> Duration {
+        let Some(at) = self.forgotten_at.get(&host) else {
             return if self.is_full() { DELAY_MAX } else { Duration::ZERO };
         };
         let failures = at.saturating_duration_since(now).as_millis().div_ceil(FAILURE.as_millis());
@@ -84,14 +84,14 @@ mod tests {
 
     use super::*;
 
-    fn source(text: &str) -> Source {
-        Source::of(text.parse().expect("an address"))
+    fn host(text: &str) -> ClientHost {
+        ClientHost::of(text.parse().expect("an address"))
     }
 
     #[test]
     fn delays_grow_with_the_failures_of_one_source_and_end_after_them() {
         let (mut throttle, now) = (Throttle::default(), Instant::now());
-        let (guesser, other) = (source("192.0.2.1"), source("192.0.2.2"));
+        let (guesser, other) = (host("192.0.2.1"), host("192.0.2.2"));
         let delays = (0..100).map(|_| throttle.count_failure(guesser, now).as_millis());
         assert_eq!(delays.collect::<Vec<_>>()[..9], [0, 0, 0, 0, 0, 250, 500, 1000, 1000]);
         assert_eq!(throttle.success_delay(guesser, now), DELAY_MIN);
@@ -101,19 +101,19 @@ mod tests {
 
     #[test]
     fn a_host_cannot_escape_by_changing_its_address() {
-        assert_eq!(source("2001:db8::1"), source("2001:db8::ffff:2"));
-        assert_ne!(source("2001:db8::1"), source("2001:db8:0:1::1"));
-        assert_eq!(source("::ffff:192.0.2.1"), source("192.0.2.1"));
+        assert_eq!(host("2001:db8::1"), host("2001:db8::ffff:2"));
+        assert_ne!(host("2001:db8::1"), host("2001:db8:0:1::1"));
+        assert_eq!(host("::ffff:192.0.2.1"), host("192.0.2.1"));
     }
 
     #[test]
     fn many_sources_take_bounded_memory_and_are_all_throttled() {
         let (mut throttle, now) = (Throttle::default(), Instant::now());
         for number in 0..100_000 {
-            throttle.count_failure(Source::of(Ipv4Addr::from_bits(number).into()), now);
+            throttle.count_failure(ClientHost::of(Ipv4Addr::from_bits(number).into()), now);
         }
         assert_eq!(throttle.forgotten_at.len(), THROTTLED_ADDRESSES_MAX);
-        assert_eq!(throttle.count_failure(source("192.0.2.1"), now), DELAY_MAX);
+        assert_eq!(throttle.count_failure(host("192.0.2.1"), now), DELAY_MAX);
         throttle.expire(now + FAILURE);
         assert!(throttle.forgotten_at.is_empty());
     }

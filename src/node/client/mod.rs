@@ -28,7 +28,9 @@ mod scripts;
 mod socket;
 
 pub use self::answer::to_reply;
-pub use self::connection::{Action, Command, Connection, Credentials, Stall, Submission, Verdict};
+pub use self::connection::{
+    Action, Command, Connection, LoginRequest, LoginVerdict, Stall, Submission,
+};
 pub use self::handle::{Client, Flushed, wake_all};
 pub use self::memory::MemoryBudget;
 pub use self::poll_queue::{PollEvent, PollQueue};

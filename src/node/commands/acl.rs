@@ -1,7 +1,8 @@
 //! The ACL subcommands that need the server. Those that show or change users block their thread.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use crate::gateway::{Answer, Refusal};
 use crate::kv::command::Outcome;
@@ -9,7 +10,7 @@ use crate::kv::users::{DEFAULT_USER, PasswordHash, Rule, UserChange, UsersError}
 use crate::limits::{AUTHENTICATION_READ_MS_MAX, USER_PASSWORDS_MAX};
 use crate::node::auth::Accounts;
 use crate::node::auth::password::{self, Digest, Parameters};
-use crate::node::auth::password_file::FirstPassword;
+use crate::node::auth::password_file::PasswordFile;
 use crate::node::client::{Client, Connection, to_reply};
 use crate::node::context::Node;
 use crate::node::users;
@@ -57,8 +58,20 @@ fn current_users(node: &Node, client: &Client) -> Result<Arc<Accounts>, Reply> {
             answer => return Err(refusal(answer)),
         }
     }
+    authorize(node, client)
+}
+
+/// The users in force, if the client still has the rights under which its command was parsed.
+fn authorize(node: &Node, client: &Client) -> Result<Arc<Accounts>, Reply> {
+    let (accounts, start) = (node.auth.directory.current(), Instant::now());
+    client.with_connection(Connection::follow_users);
+    while client.with_connection(|connection| connection.is_suspended())
+        && start.elapsed() < users::gateway_timeout(node)
+    {
+        thread::sleep(Duration::from_millis(1));
+    }
     client.with_connection(|connection| connection.authorized_revision())?;
-    Ok(node.auth.directory.current())
+    Ok(accounts)
 }
 
 /// The reply if a step fails before the client's change is submitted. It is never unknown.
@@ -85,17 +98,16 @@ fn prepare_change(node: &Node, client: &Client, subcommand: &str) -> Result<Arc<
              upgrade every server; STATUS shows which are left"
         ))
     })?;
-    client.with_connection(|connection| connection.authorized_revision())?;
     // The change must apply to the `default` that the client sees, which has the file's password.
     if node.auth.directory.current().awaits_first_password
-        && let FirstPassword::Read { hash, .. } = node.auth.first_password
+        && let PasswordFile::Read { hash, .. } = node.auth.password_file
     {
         match users::submit(node, &UserChange::FirstPassword(hash), 0) {
             Answer::Done(Outcome::Done | Outcome::Nothing) => {}
             answer => return Err(refusal(answer)),
         }
     }
-    Ok(node.auth.directory.current())
+    authorize(node, client)
 }
 
 fn set_user(

@@ -15,8 +15,8 @@ use crate::kv::users::PasswordHash;
 use crate::limits::{
     AUTHENTICATION_READ_MS_MAX, CONNECTIONS_FOR_OPERATORS, HASH_QUEUE_MAX, THROTTLE_DELAY_MS,
 };
-use crate::node::auth::{Attempt, Fingerprint, Lookup, Requester, Source, Throttle, password};
-use crate::node::client::{Connection, Verdict};
+use crate::node::auth::{Attempt, ClientHost, Fingerprint, Lookup, Requester, Throttle, password};
+use crate::node::client::{Connection, LoginVerdict};
 use crate::node::context::Node;
 use crate::node::users;
 use crate::protocol::Reply;
@@ -33,11 +33,13 @@ pub struct Authenticator {
     /// Where the hashers report. It has a place for each of `hashing`.
     hashed: (Sender<Fingerprint>, Receiver<Fingerprint>),
     /// The verdicts, by the time at which they are due.
-    verdicts: BTreeMap<(Instant, ClientId), Verdict>,
-    /// The connections that were let in without a linearizable read.
+    verdicts: BTreeMap<(Instant, ClientId), LoginVerdict>,
+    /// The connections that were let in without a linearizable read. The next one confirms them.
     unconfirmed: HashSet<ClientId>,
     /// The last such read was not done in time.
     has_read_failed: bool,
+    /// The password file has been given to a hasher, for the sake of a suspended connection.
+    is_comparing_password_file: bool,
 }
 
 struct Pending {
@@ -48,7 +50,7 @@ struct Pending {
 
 /// What is known about an attempt without a slow hash.
 enum Check {
-    Right(Verdict),
+    Right(LoginVerdict),
     /// It fails, whatever the slow hash is.
     Wrong,
     /// It may match one of these hashes of the user with this id.
@@ -66,6 +68,7 @@ impl Authenticator {
             verdicts: BTreeMap::new(),
             unconfirmed: HashSet::new(),
             has_read_failed: false,
+            is_comparing_password_file: false,
         }
     }
 
@@ -102,8 +105,10 @@ impl Authenticator {
         let answer = users::catch_up(&self.node, Duration::from_millis(AUTHENTICATION_READ_MS_MAX));
         self.has_read_failed = !matches!(answer, Answer::Done(_));
         if !self.has_read_failed {
-            let clients = self.unconfirmed.drain().filter_map(|id| self.node.clients.get(id));
-            clients.for_each(|client| client.with_connection(Connection::confirm_login));
+            let clients = &self.node.clients;
+            self.unconfirmed.retain(|id| {
+                clients.get(*id).is_some_and(|it| !it.with_connection(Connection::confirm_login))
+            });
         }
         !self.has_read_failed
     }
@@ -121,13 +126,18 @@ impl Authenticator {
             Lookup::Unknown => return Check::Unknown(user.id(), user.passwords().to_vec()),
         };
         let (rights, is_confirmed) = (Arc::clone(rights), *is_confirmed);
-        Check::Right(Verdict::Accepted { rights, password, is_confirmed })
+        Check::Right(LoginVerdict::Accepted { rights, password, is_confirmed })
     }
 
     fn begin(&mut self, pending: Pending) {
         match self.check(&pending) {
             Check::Right(verdict) => self.accept(&pending.attempt, verdict),
             Check::Unknown(user_id, stored) => self.hash(pending, Some(user_id), stored),
+            Check::Wrong if self.node.auth.directory.current().has_no_secrets() => {
+                let Attempt { received, client, .. } = pending.attempt;
+                self.verdicts
+                    .insert((received, client), LoginVerdict::Wrong { is_known_user: false });
+            }
             // The time of the reply must not show whether the user exists, so this costs a slow
             // hash too. In a flood a delay stands in for it, and leaves the hashers free.
             Check::Wrong if self.is_calm(&pending.attempt) => {
@@ -141,7 +151,7 @@ impl Authenticator {
 
     fn is_calm(&self, attempt: &Attempt) -> bool {
         self.hashing.is_empty()
-            && self.throttle.success_delay(source(attempt), Instant::now()).is_zero()
+            && self.throttle.success_delay(host(attempt), Instant::now()).is_zero()
     }
 
     /// Lets the attempt wait for the slow hashes that compare it with `stored`.
@@ -155,7 +165,7 @@ impl Authenticator {
                 auth.cache.verify(&password, &stored);
                 hashed.send(key).expect("the authenticator runs until the process ends");
             });
-            let requester = Requester::Attempts { source: source(attempt), user_id, is_retry };
+            let requester = Requester::Attempts { host: host(attempt), user_id, is_retry };
             if !self.node.auth.hash_queue.push(requester, job) {
                 return self.refuse(attempt);
             }
@@ -185,15 +195,15 @@ impl Authenticator {
         }
     }
 
-    fn accept(&mut self, attempt: &Attempt, verdict: Verdict) {
-        let delay = self.throttle.success_delay(source(attempt), Instant::now());
+    fn accept(&mut self, attempt: &Attempt, verdict: LoginVerdict) {
+        let delay = self.throttle.success_delay(host(attempt), Instant::now());
         self.verdicts.insert((attempt.received + delay, attempt.client), verdict);
     }
 
     /// An unknown name may be a mistyped password, so it is never shown.
     fn reject(&mut self, attempt: &Attempt, delay_min: Duration) {
         let now = Instant::now();
-        let delay = self.throttle.count_failure(source(attempt), now).max(delay_min);
+        let delay = self.throttle.count_failure(host(attempt), now).max(delay_min);
         let is_known_user = self.node.auth.directory.current().users.get(&attempt.user).is_some();
         if let Some(times) = self.node.client_warnings.count("authentication failed", now) {
             let user = match is_known_user {
@@ -202,14 +212,14 @@ impl Authenticator {
             };
             log::warn!("authentication failed for {user} client={} times={times}", attempt.address);
         }
-        let verdict = Verdict::Wrong { is_known_user };
+        let verdict = LoginVerdict::Wrong { is_known_user };
         self.verdicts.insert((attempt.received + delay, attempt.client), verdict);
     }
 
     fn refuse(&mut self, attempt: &Attempt) {
         let due = attempt.received + Duration::from_millis(*THROTTLE_DELAY_MS.end());
         let reply = Reply::busy("too many passwords are waiting to be checked; try again");
-        self.verdicts.insert((due, attempt.client), Verdict::Refused(reply));
+        self.verdicts.insert((due, attempt.client), LoginVerdict::Refused(reply));
     }
 
     fn deliver_verdicts(&mut self) {
@@ -217,7 +227,7 @@ impl Authenticator {
         while let Some(entry) = self.verdicts.first_entry().filter(|entry| entry.key().0 <= now) {
             let ((_, id), mut verdict) = entry.remove_entry();
             let Some(client) = self.node.clients.get(id) else { continue };
-            if let Verdict::Accepted { rights, is_confirmed, .. } = &verdict {
+            if let LoginVerdict::Accepted { rights, is_confirmed, .. } = &verdict {
                 if !*is_confirmed {
                     self.unconfirmed.insert(id);
                 }
@@ -225,7 +235,7 @@ impl Authenticator {
                     && self.has_only_reserved_places()
                     && client.with_connection(|connection| connection.is_unauthenticated())
                 {
-                    verdict = Verdict::Closed(Reply::err("max number of clients reached"));
+                    verdict = LoginVerdict::Closed(Reply::err("max number of clients reached"));
                 }
             }
             client.with_connection(|connection| connection.complete_authentication(verdict, now));
@@ -262,11 +272,33 @@ impl Authenticator {
         self.throttle.expire(now);
         self.unconfirmed.retain(|id| node.clients.get(*id).is_some());
         if !self.unconfirmed.is_empty() {
+            self.resume_suspended();
             self.catch_up();
+        }
+    }
+
+    /// Has the password file compared with the stored passwords, and lets the connections that wait
+    /// for that look at the result.
+    fn resume_suspended(&mut self) {
+        for client in self.unconfirmed.iter().filter_map(|id| self.node.clients.get(*id)) {
+            if !client.with_connection(|connection| connection.is_suspended()) {
+                continue;
+            }
+            if !self.is_comparing_password_file {
+                let auth = Arc::clone(&self.node.auth);
+                let job = Box::new(move || _ = auth.compare_password_file());
+                self.is_comparing_password_file =
+                    self.node.auth.hash_queue.push(Requester::Operator, job);
+            }
+            client.with_connection(Connection::recheck_user);
+            match client.with_connection(|connection| connection.is_closed()) {
+                true => client.abort(),
+                false => client.wake(),
+            }
         }
     }
 }
 
-fn source(attempt: &Attempt) -> Source {
-    Source::of(attempt.address.ip())
+fn host(attempt: &Attempt) -> ClientHost {
+    ClientHost::of(attempt.address.ip())
 }

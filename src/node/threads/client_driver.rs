@@ -8,7 +8,9 @@ use std::time::Instant;
 
 use crate::node::auth::Attempt;
 use crate::node::auth::password::Digest;
-use crate::node::client::{Action, Client, Command, Credentials, PollQueue, Submission, Verdict};
+use crate::node::client::{
+    Action, Client, Command, LoginRequest, LoginVerdict, PollQueue, Submission,
+};
 use crate::node::context::Node;
 use crate::node::{commands, fast_path};
 use crate::protocol::Reply;
@@ -98,7 +100,7 @@ fn execute(node: &Arc<Node>, client: &Arc<Client>, command: Command) {
 }
 
 /// Passes an AUTH to the authenticator.
-fn authenticate(node: &Node, client: &Client, credentials: Credentials, now: Instant) {
+fn authenticate(node: &Node, client: &Client, credentials: LoginRequest, now: Instant) {
     let attempt = Attempt {
         client: client.id,
         address: client.address,
@@ -108,7 +110,7 @@ fn authenticate(node: &Node, client: &Client, credentials: Credentials, now: Ins
         received: now,
     };
     if node.auth.attempts.try_send(attempt).is_err() {
-        let verdict = Verdict::Refused(Reply::busy("too many clients are authenticating"));
+        let verdict = LoginVerdict::Refused(Reply::busy("too many clients are authenticating"));
         client.with_connection(|connection| connection.complete_authentication(verdict, now));
     }
 }

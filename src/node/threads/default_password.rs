@@ -1,13 +1,14 @@
 //! Submits the passwords of `default` that come from this server's files: the first password, and
 //! a reset.
 
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
 use crate::gateway::Answer;
 use crate::kv::command::Outcome;
 use crate::kv::users::UserChange;
-use crate::node::auth::password_file::FirstPassword;
+use crate::node::auth::password_file::PasswordFile;
 use crate::node::auth::reset;
 use crate::node::context::Node;
 use crate::node::shared::notifier::Wakeups;
@@ -20,7 +21,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// The body of the thread. It is woken at each SIGHUP.
 pub fn run(node: &Node, sighups: &Wakeups) {
     reset_if_requested(node);
-    if let FirstPassword::Read { hash, .. } = node.auth.first_password {
+    if let PasswordFile::Read { hash, .. } = node.auth.password_file {
         // The recovered log may end in a first password that was never committed.
         while !(has_leader(node) && matches!(users::catch_up(node, READ_TIMEOUT), Answer::Done(_)))
         {
@@ -47,7 +48,8 @@ fn warn_if_ignored(node: &Node) {
              given nopass since; turn it on with ACL SETUSER default"
         );
     }
-    if node.auth.compare_first_password(&accounts.users) == Some(false) {
+    let auth = Arc::clone(&node.auth);
+    if node.auth.hash_queue.run(move || auth.compare_password_file()) == Some(false) {
         log::warn!(
             "[auth] password_file is ignored: the user default has another password. Change it \
              with ACL SETUSER, or with `raft-server reset-password` if it is lost"
@@ -64,13 +66,17 @@ fn reset_if_requested(node: &Node) {
         Err(error) => return log::error!("the password is not reset: cannot read {file}: {error}"),
     };
     log::info!("found {file}: the reset waits for a leader and cluster version 3");
-    if let Some((_, error)) = submit(node, &UserChange::ResetDefault(hash)).as_error() {
+    let outcome = submit(node, &UserChange::ResetDefault(hash));
+    if let Some((_, error)) = outcome.as_error() {
         return log::error!("the password is not reset: {file}: {error}");
     }
-    users::wait_for_peers(node);
     if let Err(error) = reset::remove(data, &hash) {
-        log::error!("cannot remove {file}, so the reset will be repeated; remove it: {error}");
+        log::error!("cannot remove {file}, which has been used; remove it: {error}");
     }
+    if outcome == Outcome::Nothing {
+        return log::info!("the reset in {file} was already done");
+    }
+    users::wait_for_peers(node);
     log::warn!("the user default has been reset: it has all rights, and only the new password");
 }
 

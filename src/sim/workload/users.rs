@@ -111,7 +111,11 @@ impl UserRequests {
     fn change_as_default(&mut self, key: Bytes) -> UserChange {
         match self.random.below(12) {
             0 => UserChange::Delete { names: vec![self.random.pick(&NAMES).into()] },
-            1 => UserChange::FirstPassword(self.password()),
+            // Not for `default`: the other clients of the run write without a revision.
+            1 => UserChange::Set {
+                name: "idle".into(),
+                rules: vec![Rule::AddPassword(self.password())],
+            },
             _ => self.set_user(key, []),
         }
     }

@@ -215,3 +215,16 @@ fn a_flood_of_guesses_is_throttled_and_locks_nobody_out() {
     assert!(guesses.load(Ordering::Relaxed) <= guesses_max, "{guesses:?} guesses");
     assert!(cluster.log_text(1).matches("authentication failed").count() < 12);
 }
+
+#[test]
+fn a_cluster_without_users_neither_counts_nor_throttles_failures() {
+    let cluster = Cluster::prepare(1);
+    cluster.disable_password();
+    cluster.start_all();
+    let mut client = cluster.connect_unauthenticated(1);
+    for _ in 0..20 {
+        assert!(client.call("AUTH bob x").starts_with("-WRONGPASS"));
+    }
+    assert_eq!(client.call("PING"), "+PONG");
+    assert!(!cluster.log_text(1).contains("authentication failed"));
+}

@@ -8,6 +8,7 @@
 
 use std::sync::Arc;
 
+use super::confirm::Standing;
 use super::{Connection, Phase};
 use crate::gateway::{Answer, ClientId, Slot};
 use crate::kv::command::Outcome;
@@ -18,13 +19,11 @@ use crate::protocol::{Reply, Session};
 
 /// A connection's state with regard to users.
 #[derive(Default)]
-pub(super) struct Access {
+pub(super) struct AccessState {
     /// `None` for a connection that may do everything.
     pub(super) auth: Option<Arc<Auth>>,
-    /// The generation of the users that the session's rights come from.
-    pub(super) generation: u64,
-    /// Authentication is on, in that generation.
-    is_required: bool,
+    /// The users that the session's rights come from.
+    pub(super) accounts: Option<Arc<Accounts>>,
     /// The revision of the requests in flight; `None` before authentication.
     pub(super) revision: Option<u64>,
     /// That revision does not hold any more.
@@ -35,6 +34,10 @@ pub(super) struct Access {
     pub(super) is_exempt: bool,
     /// What the last successful AUTH has shown.
     pub(super) proof: Proof,
+    /// The slot of the linearizable read ahead of the writes of an unconfirmed connection.
+    pub(super) confirming_read: Option<Slot>,
+    /// See [`Standing::Undecided`].
+    pub(super) is_suspended: bool,
     /// Present until the connection has authenticated.
     pub(super) registration: Option<Registration>,
     /// Requests since `registration` began.
@@ -51,12 +54,18 @@ pub enum Proof {
     None,
     /// With a password.
     Password,
-    /// With this password, according to users that may have been out of date. `read` is the slot of
-    /// a linearizable read that will tell.
-    Unconfirmed { password: Option<PasswordHash>, read: Option<Slot> },
+    /// With this password, according to users that may have been out of date.
+    Unconfirmed { password: Option<PasswordHash> },
 }
 
-impl Access {
+impl Proof {
+    /// With this password, if any, according to users that were up to date.
+    pub(super) fn confirmed(password: Option<PasswordHash>) -> Proof {
+        password.map_or(Proof::None, |_| Proof::Password)
+    }
+}
+
+impl AccessState {
     /// Keeps the connection listed for as long as it has no rights.
     pub(super) fn register(&mut self, id: ClientId, session: &Session) {
         match (&self.auth, session.rights(), &self.registration) {
@@ -73,70 +82,59 @@ impl Access {
 impl Connection {
     /// Subjects a new connection to the server's users.
     pub fn with_users(mut self, auth: &Arc<Auth>) -> Connection {
-        let accounts = auth.directory.current();
-        self.session.set_rights(accounts.anonymous_rights().cloned());
+        self.session.set_rights(None);
         self.access.auth = Some(Arc::clone(auth));
-        self.follow(&accounts);
+        self.adopt_users();
         self
     }
 
     /// Adopts the users in force, if they have changed. The connection of a deleted user is closed.
     pub fn follow_users(&mut self) {
-        if !self.keeps_user() {
+        let followed = self.access.auth.as_ref().zip(self.access.accounts.as_ref());
+        if followed.is_some_and(|(auth, old)| auth.directory.generation() != old.generation) {
+            self.recheck_user();
+        }
+    }
+
+    /// Like `follow_users`, after a change that is not one of the users.
+    pub fn recheck_user(&mut self) {
+        if !self.access.is_changing_users && !self.is_closed() && !self.adopt_users() {
             self.abort();
         }
     }
 
-    /// Like `follow_users`, but returns `false` instead of closing the connection.
-    fn keeps_user(&mut self) -> bool {
+    /// Takes the rights from the users in force. Returns `false` if the connection must be closed.
+    fn adopt_users(&mut self) -> bool {
         let Some(auth) = &self.access.auth else { return true };
-        if auth.directory.generation() == self.access.generation || self.access.is_changing_users {
-            return true;
-        }
         let accounts = auth.directory.current();
-        self.is_closed() || self.follow(&accounts)
-    }
+        let standing = self.standing(auth, &accounts);
+        self.access.is_suspended = standing == Standing::Undecided;
+        self.access.is_exempt &= accounts.users.requires_authentication();
 
-    /// Returns `false` if the user is gone.
-    fn follow(&mut self, accounts: &Accounts) -> bool {
-        self.access.generation = accounts.generation;
-        self.access.is_required = accounts.users.requires_authentication();
-        self.access.is_exempt &= self.access.is_required;
-        let old = self.session.rights().cloned();
-        let is_gone = old.as_ref().is_some_and(|old| !self.is_still_valid(old, accounts));
-        let is_anonymous = |old: &Rights| {
-            **old.name() == *DEFAULT_USER && !self.has_proved_password() && !self.access.is_exempt
-        };
-        let rights = match &old {
-            _ if is_gone => None,
-            Some(old) if !is_anonymous(old) => accounts.rights(old.name()),
-            _ => accounts.anonymous_rights(),
-        };
+        let rights = self.rights_in(&accounts).filter(|_| standing != Standing::Invalid);
         self.session.set_rights(rights.cloned());
         self.session.set_default_rights(accounts.anonymous_rights().cloned());
         self.session.set_has_other_users(accounts.users.iter().len() > 1);
         self.access.register(self.id, &self.session);
-        let is_lost = |revision| rights.is_none() || !accounts.users.has_revision(revision);
-        if self.access.revision.is_some_and(is_lost) {
+
+        if self.access.revision.is_some_and(|it| rights.is_none() || !holds(it, &accounts.users)) {
             self.access.is_revoked = true;
             self.refuse_paused_request(revoked());
-            self.check_feed();
         }
-        !is_gone
+        self.check_feed();
+        self.access.accounts = Some(accounts);
+        standing != Standing::Invalid
     }
 
-    /// Whether the user exists, and would have been let in if this server had been up to date.
-    fn is_still_valid(&self, rights: &Rights, accounts: &Accounts) -> bool {
-        let Some(user) = accounts.users.get(rights.name()) else { return false };
-        user.id() == rights.id()
-            && match self.proof() {
-                Proof::None | Proof::Password => true,
-                Proof::Unconfirmed { password, .. } => {
-                    let known = self.access.auth.as_ref().zip(password);
-                    let is_stored = known.is_some_and(|(auth, it)| auth.has_password(user, &it));
-                    user.is_enabled() && (is_stored || user.accepts_any_password())
-                }
-            }
+    /// Those of the connection's user. Being `default` without a password is being anonymous.
+    fn rights_in<'a>(&self, accounts: &'a Accounts) -> Option<&'a Arc<Rights>> {
+        let is_named = |name: &[u8]| {
+            name != DEFAULT_USER || self.has_proved_password() || self.access.is_exempt
+        };
+        match self.session.rights() {
+            Some(rights) if is_named(rights.name()) => accounts.rights(rights.name()),
+            _ => accounts.anonymous_rights(),
+        }
     }
 
     /// RESET ends a login without telling the connection.
@@ -146,13 +144,15 @@ impl Connection {
 
     /// Whether the connection has authenticated with a password.
     fn has_proved_password(&self) -> bool {
-        matches!(self.proof(), Proof::Password | Proof::Unconfirmed { password: Some(_), .. })
+        matches!(self.proof(), Proof::Password | Proof::Unconfirmed { password: Some(_) })
     }
 
     /// Whether the user's rights alone decide about admin commands. While anyone can connect as
     /// `default`, a client without a password must also be on the server's own host.
     pub fn is_identified(&self) -> bool {
-        self.access.is_required || self.has_proved_password()
+        let accounts = self.access.accounts.as_ref();
+        accounts.is_some_and(|accounts| accounts.users.requires_authentication())
+            || self.has_proved_password()
     }
 
     /// ACL DRYRUN.
@@ -182,18 +182,17 @@ impl Connection {
         may_move
     }
 
-    /// The revision under which the current request was authorized, or its refusal.
+    /// The revision of the current command, or its refusal if it has lost a right since it was
+    /// parsed.
     pub fn authorized_revision(&self) -> Result<u64, Reply> {
-        let is_valid = !self.access.is_revoked && !self.is_closed();
-        self.access.revision.filter(|_| is_valid).ok_or_else(revoked)
+        let is_valid = !self.access.is_revoked && !self.is_suspended() && !self.is_closed();
+        let revision = self.session.rights().map(|rights| rights.revision());
+        revision.filter(|_| is_valid).ok_or_else(revoked)
     }
 
     /// Replaces the answer to a read whose right may be gone.
     pub(super) fn check_answer(&mut self, slot: Slot, answer: Answer) -> Answer {
-        if matches!(self.access.proof, Proof::Unconfirmed { read: Some(read), .. } if read == slot)
-        {
-            self.settle_confirming_read(matches!(answer, Answer::Done(_)));
-        }
+        self.settle_confirming_read(slot, &answer);
         match answer {
             Answer::Done(_) if self.access.is_revoked && !self.replies.is_write(slot) => {
                 // A later write may have been executed, so the pipeline must not be sent again.
@@ -233,12 +232,17 @@ impl Connection {
     /// The reply to a command has been queued.
     pub(super) fn end_user_change(&mut self) {
         if std::mem::take(&mut self.access.is_changing_users) {
-            self.access.generation = 0; // so that an exemption without a reason is dropped
-            if !self.keeps_user() && self.phase == Phase::Open {
+            // Even if the users are unchanged, so that an exemption without a reason is dropped.
+            if !self.adopt_users() && self.phase == Phase::Open {
                 self.phase = Phase::Draining { then_linger: true };
             }
         }
     }
+}
+
+/// Whether the requests in flight of a connection that still has rights stay authorized.
+fn holds(revision: u64, users: &Users) -> bool {
+    users.has_revision(revision) || users.only_first_password_ended(revision)
 }
 
 fn revoked() -> Reply {

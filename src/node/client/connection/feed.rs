@@ -66,6 +66,7 @@ impl Connection {
         };
         self.feed.as_ref().is_some_and(is_ready)
             && !self.is_closed()
+            && !self.is_suspended()
             && self.unsent_bytes() <= UNSENT_BYTES_MAX
     }
 

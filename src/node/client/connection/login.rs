@@ -17,7 +17,7 @@ const CLOSE_GRACE: Duration = Duration::from_secs(1);
 
 /// The result of an attempt to authenticate.
 #[derive(Clone, Debug)]
-pub enum Verdict {
+pub enum LoginVerdict {
     /// The connection becomes this user.
     Accepted {
         rights: Arc<Rights>,
@@ -54,27 +54,28 @@ impl Connection {
     }
 
     /// Takes the result of the last [`Action::Authenticate`](super::Action::Authenticate).
-    pub fn complete_authentication(&mut self, verdict: Verdict, now: Instant) {
+    pub fn complete_authentication(&mut self, verdict: LoginVerdict, now: Instant) {
         let Some(Blocked::Authentication(slot)) = self.blocked.take() else {
             unreachable!("an attempt is completed once, after it was handed out");
         };
         if self.is_closed() {
             return;
         }
-        let mut must_close = matches!(verdict, Verdict::Closed(_));
-        self.access.failures += 1;
+        let mut must_close = matches!(verdict, LoginVerdict::Closed(_));
+        let is_harmless = self.access.accounts.as_ref().is_some_and(|it| it.has_no_secrets());
+        self.access.failures += u32::from(!is_harmless);
         let reply = match verdict {
-            Verdict::Accepted { rights, password, is_confirmed } => {
+            LoginVerdict::Accepted { rights, password, is_confirmed } => {
                 let (reply, protocol) = self.session.complete_authentication(Some(rights));
                 self.replies.set_protocol(slot, protocol);
-                self.access.proof = Proof::Unconfirmed { password, read: None };
+                self.access.proof = match is_confirmed {
+                    true => Proof::confirmed(password),
+                    false => Proof::Unconfirmed { password },
+                };
                 (self.access.failures, self.access.is_exempt) = (0, false);
-                if is_confirmed {
-                    self.confirm_login();
-                }
                 reply
             }
-            Verdict::Wrong { is_known_user } => {
+            LoginVerdict::Wrong { is_known_user } => {
                 let (reply, _) = self.session.complete_authentication(None);
                 if let (Some(auth), Some(denial)) = (&self.access.auth, self.session.take_denial())
                 {
@@ -82,11 +83,10 @@ impl Connection {
                 }
                 reply
             }
-            Verdict::Refused(reply) | Verdict::Closed(reply) => reply,
+            LoginVerdict::Refused(reply) | LoginVerdict::Closed(reply) => reply,
         };
         self.reply(slot, reply);
-        self.access.generation = 0; // the user may have changed since the verdict
-        self.follow_users();
+        self.recheck_user(); // the user may have changed since the verdict
         must_close |= self.access.failures >= CONNECTION_FAILURES_MAX;
         must_close |= self.access.registration.as_ref().is_some_and(|it| it.deadline() <= now);
         if must_close && self.phase == Phase::Open {
@@ -97,35 +97,6 @@ impl Connection {
     /// Whether the last attempt has failed.
     pub fn has_failed_attempt(&self) -> bool {
         self.access.failures > 0
-    }
-
-    // ---- A login that was checked against users that may have been out of date. ----
-
-    /// This server has caught up since the login, and the login is still valid.
-    pub fn confirm_login(&mut self) {
-        if let Proof::Unconfirmed { password, .. } = self.access.proof {
-            self.access.proof = password.map_or(Proof::None, |_| Proof::Password);
-        }
-    }
-
-    /// Whether a linearizable read must go ahead of the next write. A password change leaves the
-    /// revision, so the state machine would execute a write that a removed password has let in.
-    /// Behind a read, the write waits until this server knows of the removal.
-    pub(super) fn needs_confirming_read(&mut self) -> bool {
-        let is_needed = matches!(self.proof(), Proof::Unconfirmed { read: None, .. });
-        if is_needed && let Proof::Unconfirmed { read, .. } = &mut self.access.proof {
-            *read = Some(self.replies.next_slot());
-        }
-        is_needed
-    }
-
-    /// That read has been answered.
-    pub(super) fn settle_confirming_read(&mut self, is_done: bool) {
-        if is_done {
-            self.confirm_login();
-        } else if let Proof::Unconfirmed { read, .. } = &mut self.access.proof {
-            *read = None;
-        }
     }
 
     // ---- Before authentication. ----

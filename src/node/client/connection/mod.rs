@@ -13,6 +13,7 @@
 //! ```
 
 mod access;
+mod confirm;
 mod feed;
 mod login;
 mod memory;
@@ -25,9 +26,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use self::access::Access;
+use self::access::AccessState;
 use self::feed::Feed;
-pub use self::login::Verdict;
+pub use self::login::LoginVerdict;
 use self::memory::Memory;
 pub use self::memory::Stall;
 use self::pipeline::Pipeline;
@@ -61,7 +62,7 @@ pub enum Action {
     /// Execute this command and pass its reply to `complete_command`.
     Execute(Box<Command>),
     /// Have this password checked, and pass the verdict to `complete_authentication`.
-    Authenticate(Box<Credentials>),
+    Authenticate(Box<LoginRequest>),
     /// Tell the gateway that a refused pipeline has ended, then continue.
     EndPipeline,
     /// Shut down the sending side of the socket, then continue.
@@ -72,7 +73,7 @@ pub enum Action {
 
 /// The arguments of an AUTH.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Credentials {
+pub struct LoginRequest {
     /// The name of the user, who may not exist.
     pub user: Bytes,
     /// The password.
@@ -96,7 +97,7 @@ pub enum Command {
 pub struct Connection {
     id: ClientId,
     session: Session,
-    access: Access,
+    access: AccessState,
     replies: ReplyQueue,
     memory: Memory,
     phase: Phase,
@@ -143,7 +144,7 @@ enum Blocked {
     /// The command is being executed.
     Command(Slot),
     /// The earlier requests must be answered before the user changes.
-    BeforeAuthentication(Slot, Box<Credentials>),
+    BeforeAuthentication(Slot, Box<LoginRequest>),
     /// The password is being checked.
     Authentication(Slot),
 }
@@ -159,7 +160,7 @@ impl Connection {
         Connection {
             id,
             session,
-            access: Access::default(),
+            access: AccessState::default(),
             replies: ReplyQueue::new(limits, budget),
             memory: Memory::new(budget, id, limits),
             phase: Phase::Open,

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use super::feed::Feed;
 use super::memory::Next;
-use super::{Action, Blocked, Command, Connection, Credentials, Phase, Submission};
+use super::{Action, Blocked, Command, Connection, LoginRequest, Phase, Submission};
 use crate::gateway::{Request, Slot};
 use crate::kv::command::Query;
 use crate::limits::TICK_MS;
@@ -89,6 +89,9 @@ impl Connection {
 
     /// What must happen before the next request is parsed, if anything.
     fn obstacle(&mut self, turn: &Turn<'_>) -> Option<Action> {
+        if self.is_suspended() {
+            return Some(Action::Wait);
+        }
         if self.pipeline.take_end() {
             return Some(Action::EndPipeline);
         }
@@ -186,7 +189,7 @@ impl Connection {
             ClientRequest::Acl(command) => self.schedule(Command::Acl(command), place),
             ClientRequest::Authenticate { user, password } => {
                 let (slot, credentials) =
-                    (self.replies.push(place), Credentials { user, password });
+                    (self.replies.push(place), LoginRequest { user, password });
                 self.blocked = Some(Blocked::BeforeAuthentication(slot, Box::new(credentials)));
             }
             ClientRequest::Quit => self.respond(Response::Reply(Reply::Ok), place, turn),

@@ -143,6 +143,7 @@ impl Connection {
     /// Whether no output may be sent now. No request can follow a FEED.
     pub(super) fn is_withholding(&self) -> bool {
         self.pipeline.is_withholding && self.phase == Phase::Open && self.feed.is_none()
+            || self.is_suspended()
     }
 
     /// Adjusts the result of parsing, so that a refused pipeline comes to an end.

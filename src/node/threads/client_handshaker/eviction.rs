@@ -14,7 +14,7 @@ use std::time::Duration;
 use mio::Token;
 
 use crate::limits::{CLIENT_HANDSHAKE_GRACE_MS, CLIENT_HANDSHAKES_MAX};
-use crate::node::auth::Source;
+use crate::node::auth::ClientHost;
 use crate::node::client::handshake::Handshake;
 
 /// The age below which no handshake is evicted. At most `pending_max` stalled connections leave
@@ -28,13 +28,16 @@ pub fn grace(pending_max: usize) -> Duration {
 /// Handshakes from one host that have come equally far.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Group {
-    host: Source,
+    host: ClientHost,
     pub is_answered: bool,
 }
 
 impl Group {
     pub fn of(handshake: &Handshake) -> Group {
-        Group { host: Source::of(handshake.address.ip()), is_answered: handshake.has_answered() }
+        Group {
+            host: ClientHost::of(handshake.address.ip()),
+            is_answered: handshake.has_answered(),
+        }
     }
 }
 
@@ -68,7 +71,10 @@ mod tests {
     #[test]
     fn the_victim_is_the_oldest_of_the_largest_group() {
         let groups = [(1, false), (2, true), (2, false), (2, false), (2, false)].map(
-            |(host, is_answered)| Group { host: Source::of([192, 0, 2, host].into()), is_answered },
+            |(host, is_answered)| Group {
+                host: ClientHost::of([192, 0, 2, host].into()),
+                is_answered,
+            },
         );
         let mut candidates = Candidates::default();
         (0..groups.len()).for_each(|number| candidates.insert(groups[number], Token(number)));

@@ -31,6 +31,7 @@ fn every_server_enforces_a_change_to_the_users() {
         cluster.serve(id);
     }
     cluster.leader();
+    wait_for("all have started", TIMEOUT, || cluster.status(2).and(cluster.status(3)));
     early.extend([admin(&cluster, 2), admin(&cluster, 3)]);
     assert_eq!(retry(&cluster, 1, "ACL SETUSER alice on nopass ~* +@all"), "+OK");
     for connection in &mut early {

@@ -1,5 +1,7 @@
 //! A connection whose user authenticates, changes or is deleted.
 
+mod restart;
+
 use super::*;
 use crate::kv::encoding;
 use crate::kv::users::{Commands, PasswordHash, Rule, UserChange, Users, UsersError};
@@ -7,7 +9,7 @@ use crate::limits::{
     CONNECTION_FAILURES_MAX, UNAUTHENTICATED_REPLY_BYTES_MAX, UNAUTHENTICATED_REQUESTS_MAX,
 };
 use crate::node::auth::Auth;
-use crate::node::auth::password_file::FirstPassword;
+use crate::node::auth::password_file::PasswordFile;
 use crate::node::shared::notifier::notifier;
 use crate::raft::types::{EntryId, Index, Term};
 use crate::server::RecoveredUsers;
@@ -31,13 +33,18 @@ fn deny(command: &str) -> Rule {
 
 impl Server {
     fn new() -> Server {
-        let last = EntryId::new(Term(0), Index(0));
-        let recovered = RecoveredUsers { users: Users::default(), last };
-        let (attempts, reset_check) = (crossbeam_channel::bounded(0).0, notifier().0);
-        let auth = Auth::new(recovered, FirstPassword::None, TIMEOUT, attempts, reset_check);
-        let mut server = Server { auth: Arc::new(auth), users: Users::default(), index: 0 };
+        let mut server = Server::restarted(Users::default(), PasswordFile::None);
         server.create_alice();
         server
+    }
+
+    /// With these users at the end of its log, and none in its snapshot.
+    fn restarted(users: Users, password_file: PasswordFile) -> Server {
+        let (last, is_provisional) = (EntryId::new(Term(0), Index(0)), users != Users::default());
+        let recovered = RecoveredUsers { users: users.clone(), last, is_provisional };
+        let (attempts, reset_check) = (crossbeam_channel::bounded(0).0, notifier().0);
+        let auth = Auth::new(recovered, password_file, TIMEOUT, attempts, reset_check);
+        Server { auth: Arc::new(auth), users, index: 0 }
     }
 
     fn with_authentication() -> Server {
@@ -70,9 +77,9 @@ impl Server {
         Driver { connection: driver.connection.with_users(&self.auth), ..driver }
     }
 
-    fn accept_alice(&self, is_confirmed: bool) -> Verdict {
+    fn accept_alice(&self, is_confirmed: bool) -> LoginVerdict {
         let rights = self.auth.directory.current().rights(b"alice").cloned().expect("she exists");
-        Verdict::Accepted { rights, password: Some(hash()), is_confirmed }
+        LoginVerdict::Accepted { rights, password: Some(hash()), is_confirmed }
     }
 
     /// A connection whose next request has slot 1.
@@ -240,7 +247,7 @@ fn a_connection_is_closed_after_a_few_failures() {
     let mut driver = Server::with_authentication().connect();
     let mut action = driver.receive(&"AUTH guess\n".repeat(100));
     while matches!(action, Action::Authenticate(_)) {
-        let verdict = Verdict::Wrong { is_known_user: true };
+        let verdict = LoginVerdict::Wrong { is_known_user: true };
         driver.connection.complete_authentication(verdict, driver.now);
         action = driver.receive("");
     }
@@ -275,4 +282,13 @@ fn a_connection_has_a_deadline_whenever_it_has_no_user() {
     assert_eq!(driver.send_words(), ["+RESET", "-NOAUTH"]);
     drop(driver);
     assert_eq!(server.auth.unauthenticated.count(), 0);
+}
+
+#[test]
+fn reset_does_not_save_the_write_of_a_login_with_a_removed_password() {
+    let mut server = Server::with_authentication();
+    let mut driver = server.log_in(false);
+    driver.receive("INCR n\nRESET\n");
+    server.set("alice", Rule::ResetPasswords);
+    assert_eq!(driver.receive(""), Action::Close);
 }
