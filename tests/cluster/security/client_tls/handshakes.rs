@@ -95,7 +95,7 @@ fn silent_connections_at_the_limit_neither_delay_nor_displace_a_healthy_client()
     let started = Instant::now();
     let _silent: Vec<_> = (0..600).map(|_| connect(&cluster)).collect();
     assert_eq!(open(&cluster).call("PING"), "+PONG");
-    // With the full grace period for each, it would take over 10 s.
+    // With the full grace period for each, it would take about 10 s.
     assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
 
     let (mut stream, mut reply) = (rustls::Stream::new(&mut tls, &mut slow), [0; 6]);
