@@ -23,7 +23,7 @@ use super::threads::client_acceptor;
 use super::threads::client_handshaker::{Handshaker, Handshakes, Policy};
 use crate::config::{self, Effective, TlsMode};
 use crate::limits::CLIENT_HANDSHAKES_MAX;
-use crate::tls::Credentials;
+use crate::tls::TlsCredentials;
 use crate::transport::listener::Listener;
 
 /// A client port that accepts connections.
@@ -38,7 +38,7 @@ impl ClientPort {
     pub fn start(
         listener: Listener,
         config: &Effective,
-        credentials: Option<&Arc<Credentials>>,
+        credentials: Option<&Arc<TlsCredentials>>,
         budget: Budget,
         progress: Progress,
     ) -> Result<Arc<ClientPort>, ServeError> {
@@ -81,7 +81,7 @@ impl ClientPort {
     fn start_handshaker(
         self: &Arc<Self>,
         tls: &config::Tls,
-        credentials: &Arc<Credentials>,
+        credentials: &Arc<TlsCredentials>,
         budget: Budget,
     ) -> Result<Arc<Handshakes>, ServeError> {
         let (counter, entry) = (Arc::clone(self), Arc::clone(self));

@@ -19,7 +19,7 @@ use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
 use crate::config::Effective;
 use crate::kv::StateMachine;
-use crate::tls::Credentials;
+use crate::tls::TlsCredentials;
 
 /// One running server.
 pub struct Node {
@@ -28,7 +28,7 @@ pub struct Node {
     /// When the server began to serve.
     pub started: Instant,
     /// The certificates, if either port uses TLS.
-    pub tls: Option<Arc<Credentials>>,
+    pub tls: Option<Arc<TlsCredentials>>,
     /// The users in force, and what it takes to check their passwords.
     pub auth: Arc<Auth>,
 

@@ -39,7 +39,7 @@ use crate::kv::cluster::ClusterVersion;
 use crate::limits::ATTEMPT_QUEUE_MAX;
 use crate::server::StoreStats;
 use crate::storage::disk::Throttle;
-use crate::tls::Credentials;
+use crate::tls::TlsCredentials;
 use crate::transport::listener::Listener;
 
 /// Starts all fixed threads. The acceptors start the threads of each connection later.
@@ -49,7 +49,7 @@ pub fn start_threads(
     storage: Storage,
     peer_listener: Listener,
     budget: Budget,
-    tls: Option<Arc<Credentials>>,
+    tls: Option<Arc<TlsCredentials>>,
     shutdown: Sender<ShutdownReason>,
 ) -> Result<Arc<Node>, ServeError> {
     // The channels.
@@ -97,7 +97,7 @@ pub fn start_threads(
         node.discovery.add_peer(member.clone())?; // starts `peer-send-N`
     }
     start(&node, "peer-accept", move |node| {
-        PeerAcceptor::new(node, budget.handshakes, discovery).run(peer_listener);
+        PeerAcceptor::new(node, budget.peer_handshakes, discovery).run(peer_listener);
     })?;
     start(&node, "client-memory", move |node| client_memory::run(&node, &memory_wakeups))?;
     start(&node, "authenticator", move |node| Authenticator::new(node).run(&attempts))?;
@@ -145,7 +145,7 @@ fn build_node(
     channels: Channels,
     poller: Option<PollQueue>,
     clients: Clients,
-    tls: Option<Arc<Credentials>>,
+    tls: Option<Arc<TlsCredentials>>,
     auth: Arc<Auth>,
 ) -> Node {
     let RecoveredState { mut server, state_machine, identity, known_peers, founding, snapshot } =

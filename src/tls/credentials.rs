@@ -53,7 +53,7 @@ impl Settings {
 
 /// The TLS configurations of one server.
 #[derive(Debug)]
-pub struct Credentials {
+pub struct TlsCredentials {
     settings: Settings,
     loaded: Mutex<Arc<Loaded>>,
 }
@@ -67,11 +67,11 @@ struct Loaded {
     for_accepting_peers: Arc<ServerConfig>,
 }
 
-impl Credentials {
+impl TlsCredentials {
     /// Reads the files. Refuses a certificate that has expired, or that the peers would refuse.
-    pub fn load(settings: Settings) -> Result<Credentials, TlsError> {
+    pub fn load(settings: Settings) -> Result<TlsCredentials, TlsError> {
         let loaded = Mutex::new(Arc::new(Loaded::read(&settings)?));
-        Ok(Credentials { settings, loaded })
+        Ok(TlsCredentials { settings, loaded })
     }
 
     /// Reads the files again. After an error the old credentials stay in use.

@@ -30,7 +30,7 @@ mod tests;
 mod verify;
 
 pub use certificate::{CertificateInfo, PeerName, peer_name};
-pub use credentials::{Credentials, Settings, client_config, provider};
+pub use credentials::{Settings, TlsCredentials, client_config, provider};
 pub use encryption::Encryption;
 pub use explain::{TlsError, explain};
 pub use handshake::{handshake, is_handshake};

@@ -45,13 +45,13 @@ impl Site {
         self.write("key", &issued.key);
     }
 
-    fn load(&self, server: u32) -> Result<Credentials, String> {
+    fn load(&self, server: u32) -> Result<TlsCredentials, String> {
         let [ca, cert, key] = ["ca", "cert", "key"].map(|name| self.path(name));
         let settings = Settings::new(PeerName::new("c", server), &ca, &cert, &key);
-        Credentials::load(settings).map_err(|error| error.to_string())
+        TlsCredentials::load(settings).map_err(|error| error.to_string())
     }
 
-    fn server(&self, server: u32) -> Credentials {
+    fn server(&self, server: u32) -> TlsCredentials {
         self.install(&self.issue("c", server, days(1)));
         self.load(server).expect("the files belong together")
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raft_server::tls::{self, Credentials, Settings, TlsError, issue, pem};
+use raft_server::tls::{self, Settings, TlsCredentials, TlsError, issue, pem};
 use rustls::RootCertStore;
 use rustls::pki_types::{ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
@@ -77,7 +77,7 @@ fn check(holder: &Holder, layout: &Layout) -> Result<Certificate, TlsError> {
         Role::Server { name, .. } if has_key => {
             let mut settings = Settings::new(name.clone(), &layout.ca_file, cert_file, key_file);
             settings.is_for_peers = layout.is_for_peers;
-            Credentials::load(settings)?;
+            TlsCredentials::load(settings)?;
         }
         Role::Server { name, .. } if chain[0].info.peer.as_ref() != Some(name) => {
             return Err(problem(format!("the certificate does not have the name {name}")));

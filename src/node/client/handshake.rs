@@ -17,7 +17,7 @@ use thiserror::Error;
 
 use super::ClientSocket;
 use crate::limits::CLIENT_HANDSHAKE_BYTES_MAX;
-use crate::tls::{self, Credentials, Encryption};
+use crate::tls::{self, Encryption, TlsCredentials};
 use crate::transport::socket::{Nonblocking, peek_nonblocking, send_nonblocking};
 
 /// All that a client without TLS learns. It is an error in RESP and in the line protocol.
@@ -112,7 +112,7 @@ impl Handshake {
     }
 
     /// Continues until the socket has no more input, or takes no more output.
-    pub fn advance(&mut self, credentials: &Credentials) -> Step {
+    pub fn advance(&mut self, credentials: &TlsCredentials) -> Step {
         let step = match self.stage {
             Stage::Silent => self.begin(credentials),
             Stage::Negotiating(_) => self.negotiate(),
@@ -128,7 +128,7 @@ impl Handshake {
         }
     }
 
-    fn begin(&mut self, credentials: &Credentials) -> io::Result<Step> {
+    fn begin(&mut self, credentials: &TlsCredentials) -> io::Result<Step> {
         match peek_nonblocking(&self.socket)? {
             None => Ok(Step::Closed), // a health check
             Some(byte) if !tls::is_handshake(byte) => Ok(Step::PlainText),

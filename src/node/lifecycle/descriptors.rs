@@ -24,7 +24,7 @@ const FOR_PEER: usize = 4;
 const NEW_PEERS_MAX: usize = 2;
 
 /// Connections to the peer port that have not finished their handshake.
-const HANDSHAKES_MAX: usize = 64;
+const PEER_HANDSHAKES_MAX: usize = 64;
 
 /// Under a low limit, each optional use gets at most one in this many descriptors.
 const OPTIONAL_SHARE: usize = 16;
@@ -37,7 +37,7 @@ pub struct Budget {
     /// Pending handshakes on the client port, even while all client connections are open.
     pub client_handshakes: usize,
     /// Pending handshakes on the peer port.
-    pub handshakes: usize,
+    pub peer_handshakes: usize,
     /// Obsolete segments kept for reuse.
     pub recycled_segments: usize,
 }
@@ -69,16 +69,17 @@ impl Budget {
         limit: Option<u64>,
     ) -> Budget {
         let limit = limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
-        let handshakes = HANDSHAKES_MAX.min(limit / OPTIONAL_SHARE);
+        let peer_handshakes = PEER_HANDSHAKES_MAX.min(limit / OPTIONAL_SHARE);
         let recycled_segments = RECYCLED_SEGMENTS_MAX.min(limit / OPTIONAL_SHARE);
-        let others = FOR_SERVER + peers * FOR_PEER + BACKUPS_MAX + handshakes + recycled_segments;
+        let others =
+            FOR_SERVER + peers * FOR_PEER + BACKUPS_MAX + peer_handshakes + recycled_segments;
         let (for_tls, client_handshakes) = match has_client_tls {
             true => (FOR_CLIENT_TLS, CLIENT_HANDSHAKES_MAX.min(limit / OPTIONAL_SHARE)),
             false => (0, 0),
         };
         let clients =
             clients_wanted.min(limit.saturating_sub(others + for_tls + client_handshakes));
-        Budget { clients, client_handshakes, handshakes, recycled_segments }
+        Budget { clients, client_handshakes, peer_handshakes, recycled_segments }
     }
 }
 
@@ -89,8 +90,12 @@ mod tests {
     /// S65
     #[test]
     fn clients_leave_the_journal_and_the_peers_their_descriptors() {
-        let plenty =
-            Budget { clients: 4096, client_handshakes: 0, handshakes: 64, recycled_segments: 10 };
+        let plenty = Budget {
+            clients: 4096,
+            client_handshakes: 0,
+            peer_handshakes: 64,
+            recycled_segments: 10,
+        };
         assert_eq!(Budget::divide(4096, 2, false, None), plenty);
         assert_eq!(Budget::divide(4096, 2, false, Some(1 << 20)), plenty);
         let some = Budget { clients: 1024 - 28 - 8 - 4 - 64 - 10, ..plenty };
@@ -98,7 +103,7 @@ mod tests {
         let with_tls = Budget { clients: some.clients - 3 - 64, client_handshakes: 64, ..some };
         assert_eq!(Budget::divide(4096, 2, true, Some(1024)), with_tls);
         let clients = 64 - 28 - 8 - 4 - 4 - 4;
-        let few = Budget { clients, handshakes: 4, recycled_segments: 4, ..plenty };
+        let few = Budget { clients, peer_handshakes: 4, recycled_segments: 4, ..plenty };
         assert_eq!(Budget::divide(4096, 2, false, Some(64)), few);
         assert_eq!(Budget::divide(4096, 8, false, Some(10)).clients, 0);
     }

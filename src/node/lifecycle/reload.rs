@@ -10,7 +10,7 @@ use crate::config::{Effective, TlsMode};
 use crate::limits::CERTIFICATE_WARNING_DAYS;
 use crate::node::context::Node;
 use crate::node::error::{ServeError, ShutdownReason};
-use crate::tls::{Credentials, PeerName, Settings, TlsError};
+use crate::tls::{PeerName, Settings, TlsCredentials, TlsError};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -18,14 +18,14 @@ const DAY: Duration = Duration::from_secs(86_400);
 const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(6 * 3600);
 
 /// Reads and checks the server's certificates. `None` if neither port uses TLS.
-pub fn credentials(config: &Effective) -> Result<Option<Credentials>, TlsError> {
+pub fn credentials(config: &Effective) -> Result<Option<TlsCredentials>, TlsError> {
     let is_used = [config.client_tls(), config.peer_tls()] != [TlsMode::Off; 2];
     let Some(tls) = config.tls.as_ref().filter(|_| is_used) else { return Ok(None) };
     let name = PeerName::new(&config.cluster, config.id);
     let mut settings = Settings::new(name, &tls.ca_file, &tls.cert_file, &tls.key_file);
     settings.is_for_peers = tls.peers != TlsMode::Off;
     settings.client_certificates = tls.client_certificates;
-    Credentials::load(settings).map(Some).map_err(advise_if_missing)
+    TlsCredentials::load(settings).map(Some).map_err(advise_if_missing)
 }
 
 fn advise_if_missing(mut error: TlsError) -> TlsError {
@@ -36,7 +36,7 @@ fn advise_if_missing(mut error: TlsError) -> TlsError {
 }
 
 /// The first load. A server with unusable certificates does not start.
-pub fn load(config: &Effective) -> Result<Option<Arc<Credentials>>, ServeError> {
+pub fn load(config: &Effective) -> Result<Option<Arc<TlsCredentials>>, ServeError> {
     let credentials = credentials(config).map_err(|error| ServeError::System {
         doing: "loading the certificates",
         source: io::Error::other(error),
@@ -70,7 +70,7 @@ fn reload(node: &Arc<Node>) {
     }
 }
 
-fn describe(event: &str, credentials: &Credentials) {
+fn describe(event: &str, credentials: &TlsCredentials) {
     let certificate = credentials.certificate();
     let expires = humantime::format_rfc3339_seconds(certificate.not_after);
     log::info!("{event} subject=\"{}\" expires={expires}", certificate.subject);
@@ -78,7 +78,7 @@ fn describe(event: &str, credentials: &Credentials) {
 }
 
 /// Warns if the server's certificate expires soon, or has expired.
-fn warn_of_expiry(credentials: &Credentials) {
+fn warn_of_expiry(credentials: &TlsCredentials) {
     let id = credentials.name().server;
     let advice = format!("renew it with `raft-server certs --renew --id {id}`, then send SIGHUP");
     let left = credentials.certificate().not_after.duration_since(SystemTime::now());

@@ -15,7 +15,7 @@ use crate::raft::types::ServerId;
 use crate::server::RemovalNotice;
 use crate::storage::directory::{KnownPeers, PeerIncarnation};
 use crate::storage::journal::REPLACEMENT_ADVICE;
-use crate::tls::Credentials;
+use crate::tls::TlsCredentials;
 use crate::transport::dial::Dialler;
 use crate::transport::handshake::{ClusterVersions, Identity, PeerHistory, Run, Standing, Verdict};
 use crate::transport::secure::PeerTls;
@@ -183,7 +183,7 @@ impl PeerHistory for Peers {
 }
 
 /// The settings for TLS between servers; `None` if it is off.
-pub fn peer_tls(config: &Effective, credentials: Option<&Arc<Credentials>>) -> Option<PeerTls> {
+pub fn peer_tls(config: &Effective, credentials: Option<&Arc<TlsCredentials>>) -> Option<PeerTls> {
     let tls = config.tls.as_ref().filter(|tls| tls.peers != TlsMode::Off)?;
     Some(PeerTls {
         credentials: Arc::clone(credentials.expect("they are loaded if a port uses TLS")),

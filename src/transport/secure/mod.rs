@@ -34,7 +34,7 @@ pub(crate) use self::failure::TlsFailure;
 use super::channel::Channel;
 use super::handshake::{self, HANDSHAKE_TIMEOUT, HandshakeError, wire};
 use crate::raft::types::ServerId;
-use crate::tls::{self, Credentials, Encryption};
+use crate::tls::{self, Encryption, TlsCredentials};
 
 /// The first byte of a TLS record that holds an alert.
 const ALERT: u8 = 0x15;
@@ -43,7 +43,7 @@ const ALERT: u8 = 0x15;
 #[derive(Clone)]
 pub(crate) struct PeerTls {
     /// Consulted for each new connection, so a reload takes effect at once.
-    pub(crate) credentials: Arc<Credentials>,
+    pub(crate) credentials: Arc<TlsCredentials>,
     /// Whether plain connections are ruled out.
     pub(crate) is_required: bool,
     /// The time allowed for a whole TLS handshake.

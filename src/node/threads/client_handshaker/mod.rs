@@ -25,7 +25,7 @@ use self::eviction::{Candidates, Group};
 use crate::node::client::ClientSocket;
 use crate::node::client::handshake::{Failure, Handshake, Step};
 use crate::node::shared::log_sampler::LogSampler;
-use crate::tls::Credentials;
+use crate::tls::TlsCredentials;
 
 /// How often a blocked acceptor checks whether the limit has risen.
 const LIMIT_CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -39,7 +39,7 @@ const WAKER: Token = Token(0);
 /// How the thread treats connections.
 pub struct Policy {
     /// The certificate. Each handshake uses the one that is current at its first byte.
-    pub credentials: Arc<Credentials>,
+    pub credentials: Arc<TlsCredentials>,
     /// `tls.handshake_ms`.
     pub timeout: Duration,
     /// Clients without TLS are served too.

@@ -60,7 +60,7 @@ impl Pki {
         let (certificate, key) = self.write(&self.issue(cluster, id, days(1)));
         let settings =
             Settings::new(PeerName::new(cluster, id), &self.path("ca"), &certificate, &key);
-        let credentials = Arc::new(Credentials::load(settings).expect("valid files"));
+        let credentials = Arc::new(TlsCredentials::load(settings).expect("valid files"));
         PeerTls { credentials, is_required: true, timeout: TIMEOUT }
     }
 }
