@@ -38,7 +38,10 @@ fn connections_above_the_limit_are_refused() {
         assert_eq!(above.line(), "-ERR max number of clients reached");
         assert_eq!(above.line(), "", "the server closes");
     }
-    let log = cluster.log_text(1);
+    // A thread of its own writes the log.
+    let log = wait_for("the 32nd refusal is logged", REPLY_TIMEOUT, || {
+        Some(cluster.log_text(1)).filter(|log| log.contains("times=32: too many connections"))
+    });
     let lines = log.lines().filter(|line| line.contains("refusing client")).count();
     assert!((1..16).contains(&lines), "repeated refusals must not flood the log:\n{log}");
     clients.pop();
