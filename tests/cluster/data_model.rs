@@ -9,6 +9,11 @@ fn connect_to_all(cluster: &Cluster) -> Vec<Connection> {
     cluster.addresses().iter().map(|address| Connection::open(address)).collect()
 }
 
+/// Whether a line of LOG is this command. With a password, the user's revision follows it.
+fn shows(entry: &str, command: &str) -> bool {
+    entry.split(" (user revision ").next().is_some_and(|entry| entry.ends_with(command))
+}
+
 /// S63: the log decides whether a key exists. An expired key is gone on all servers without any
 /// client write, and no later leader brings it back.
 #[test]
@@ -347,7 +352,7 @@ fn introspection_commands_report_the_servers_state() {
     // The SET follows the leader's no-op, and perhaps a clock entry for a late server.
     let log = client.request("LOG 1");
     let set =
-        log.iter().position(|entry| entry.ends_with("SET color blue")).expect("an existing entry");
+        log.iter().position(|entry| shows(entry, "SET color blue")).expect("an existing entry");
     assert!(log[set].starts_with(&format!("+{set} T")), "{log:?}");
     assert_eq!(
         client.request("CONFIG GET append*"),
@@ -369,7 +374,7 @@ fn introspection_sees_earlier_pipelined_commands() {
         client.send(&format!("SET t {next}\nLOG {next} 1\nGET t\n"));
         assert_eq!(client.line(), "+OK");
         let log = client.reply();
-        assert!(log.len() == 2 && log[1].ends_with(&format!("SET t {next}")), "{log:?}");
+        assert!(log.len() == 2 && shows(&log[1], &format!("SET t {next}")), "{log:?}");
         assert_eq!(client.line(), format!("+{next}"));
     }
     client.send("CLIENT SETNAME painter\nCLIENT LIST\n");

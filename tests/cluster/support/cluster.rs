@@ -74,6 +74,9 @@ impl Cluster {
             self.serve(id);
         }
         self.leader();
+        if secure() {
+            self.wait_for_first_password();
+        }
     }
 
     /// Writes cluster.toml for servers on loopback and starts nothing.

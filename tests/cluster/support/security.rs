@@ -8,7 +8,7 @@ use rustix::process::Signal;
 
 use super::access::Access;
 use super::certificates::{Authority, Identity, Subject, write_private};
-use super::{Cluster, Connection, secure};
+use super::{Cluster, Connection, LEADER_TIMEOUT, secure, wait_for};
 
 /// The password of `default` in a cluster that has one.
 pub const PASSWORD: &str = "correct-horse-battery-staple";
@@ -47,6 +47,16 @@ impl Cluster {
         self.replace_section("auth", Some(&format!("password_file = \"password\"\n{settings}")));
         *self.security.login.lock().expect("an unpoisoned lock") =
             Access::default().as_user("default", PASSWORD).login;
+    }
+
+    /// Waits until a new cluster has stored its password, if it has one. A test would otherwise
+    /// find that write among its own.
+    pub fn wait_for_first_password(&self) {
+        let is_open = self.security.login.lock().expect("an unpoisoned lock").is_none();
+        let has_stored = |id| self.log_text(id).contains("has its first password");
+        wait_for("the first password is stored", LEADER_TIMEOUT, || {
+            (is_open || (1..=self.len()).any(has_stored)).then_some(())
+        });
     }
 
     /// Removes the `[auth]` section, which `RAFT_TEST_SECURE` gives every cluster.
