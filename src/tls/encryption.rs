@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead, ErrorKind, Read, Write};
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use parking_lot::Mutex;
@@ -35,6 +35,8 @@ pub struct Encryption {
     output_bytes: AtomicUsize,
     /// `close` has been called. Used only while `connection` is locked.
     is_closed: AtomicBool,
+    /// A KeyUpdate waits for the write in progress.
+    needs_key_update: AtomicBool,
 }
 
 #[derive(Default)]
@@ -71,6 +73,7 @@ impl Encryption {
             input_bytes: AtomicUsize::new(0),
             output_bytes: AtomicUsize::new(0),
             is_closed: AtomicBool::new(false),
+            needs_key_update: AtomicBool::new(false),
         }
     }
 
@@ -119,6 +122,18 @@ impl Encryption {
         bytes: &[u8],
         mut send: impl FnMut(&[u8]) -> io::Result<usize>,
     ) -> io::Result<usize> {
+        let written = self.write_records(bytes, &mut send);
+        if self.needs_key_update.load(SeqCst) {
+            self.update_keys(send)?;
+        }
+        written
+    }
+
+    fn write_records(
+        &self,
+        bytes: &[u8],
+        mut send: impl FnMut(&[u8]) -> io::Result<usize>,
+    ) -> io::Result<usize> {
         let (mut output, mut written) = (self.output.lock(), 0);
         while written < bytes.len() {
             let rest = &bytes[written..];
@@ -152,9 +167,15 @@ impl Encryption {
         let _best_effort = self.send_message(queue, send);
     }
 
-    /// Sends a KeyUpdate, which the other side's reader does not see. TLS 1.2 has none.
+    /// Sends a KeyUpdate, which the other side's reader does not see. TLS 1.2 has none. If a write
+    /// is in progress, the writing thread sends it afterwards.
     pub fn update_keys(&self, send: impl FnMut(&[u8]) -> io::Result<usize>) -> io::Result<()> {
-        self.send_message(|connection| drop(connection.refresh_traffic_keys()), send)
+        self.needs_key_update.store(true, SeqCst);
+        let queue = |connection: &mut Connection| {
+            self.needs_key_update.store(false, SeqCst);
+            drop(connection.refresh_traffic_keys());
+        };
+        self.send_message(queue, send)
     }
 
     /// Sends a message of TLS itself, unless a write is in progress. What the socket does not take

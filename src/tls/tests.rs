@@ -234,3 +234,17 @@ fn the_input_ends_after_its_data_with_a_close_or_an_error() {
         assert_eq!(read().map_err(|error| error.kind()), expected);
     }
 }
+
+#[test]
+fn a_key_update_during_a_write_follows_it() {
+    let ([writer, _], mut records) = (encrypted_pair(), 0);
+    let send = |bytes: &[u8]| {
+        records += 1;
+        if records == 1 {
+            writer.update_keys(|_| panic!("the write is in progress"))?;
+        }
+        Ok(bytes.len())
+    };
+    assert_eq!(writer.write(b"PING\n", send).expect("it fits"), 5);
+    assert_eq!(records, 2);
+}
