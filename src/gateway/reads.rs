@@ -283,7 +283,7 @@ impl Gateway {
     }
 
     /// Whether a state at this index has every entry that was committed when this server started,
-    /// according to a linearizable read. That is so for every state that such a read executes on.
+    /// according to a linearizable read. That holds in each state that such a read executes on.
     pub(crate) fn has_reached_read_index(&self, applied: Index) -> bool {
         self.reads.lowest_read_index.is_some_and(|index| applied >= index)
     }
