@@ -16,10 +16,7 @@ use crate::support::{
 fn a_recovering_server_replies_loading() {
     let cluster = Cluster::prepare(1);
     cluster.init(1);
-    // Recovery blocks on this segment, because it is a named pipe.
-    let segment = cluster.data(1).join("journal/00000002.seg");
-    let mkfifo = Command::new("mkfifo").args(["-m", "600"]).arg(&segment).status();
-    assert!(mkfifo.expect("start mkfifo").success());
+    let segment = cluster.block_recovery(1);
     cluster.serve(1);
     let connect = || Connection::try_open(&cluster.address(1), Protocol::Line, REPLY_TIMEOUT).ok();
     let mut idle = wait_for("the server listens", LEADER_TIMEOUT, connect);

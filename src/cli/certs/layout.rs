@@ -128,7 +128,7 @@ impl Layout {
         Holder::in_directory(Role::Client(name.to_owned()), directory, &format!("client-{name}"))
     }
 
-    /// The clients that earlier runs issued a certificate for.
+    /// The clients that have a `client-NAME.pem` in the directory.
     pub fn existing_clients(&self) -> Vec<Holder> {
         let entries = fs::read_dir(self.directory()).into_iter().flatten().flatten();
         let files: BTreeSet<String> = entries.flat_map(|it| it.file_name().into_string()).collect();

@@ -79,6 +79,15 @@ impl Cluster {
         }
     }
 
+    /// Makes the first start of an initialized server block in recovery, on a segment that is a
+    /// named pipe. Opening the returned path for writing lets it go on.
+    pub fn block_recovery(&self, id: usize) -> PathBuf {
+        let segment = self.data(id).join("journal/00000002.seg");
+        let mkfifo = Command::new("mkfifo").args(["-m", "600"]).arg(&segment).status();
+        assert!(mkfifo.expect("start mkfifo").success());
+        segment
+    }
+
     /// Writes cluster.toml for servers on loopback and starts nothing.
     pub fn prepare(count: usize) -> Cluster {
         let ports = free_ports(2 * count);

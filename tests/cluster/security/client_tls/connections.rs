@@ -3,7 +3,6 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::Shutdown;
-use std::process::Command;
 
 use rustix::process::Signal;
 use socket2::SockRef;
@@ -255,10 +254,7 @@ fn refusals_reach_a_tls_client_inside_tls() {
     let cluster = prepare("");
     cluster.limit("connections = 6");
     cluster.init(1);
-    // Recovery blocks on this segment, because it is a named pipe.
-    let segment = cluster.data(1).join("journal/00000002.seg");
-    let mkfifo = Command::new("mkfifo").args(["-m", "600"]).arg(&segment).status();
-    assert!(mkfifo.expect("start mkfifo").success());
+    let segment = cluster.block_recovery(1);
     cluster.serve(1);
     let connect = || Connection::try_open(&cluster.address(1), Protocol::Line, REPLY_TIMEOUT).ok();
     let mut idle = wait_for("the server listens", LEADER_TIMEOUT, connect);
