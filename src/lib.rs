@@ -39,6 +39,7 @@
 //! | [`tls`] | certificates, and encrypted connections | |
 //! | [`transport`] | connections between servers | `tls`; messages of `raft`, `gateway` |
 //! | [`config`], [`limits`] | `cluster.toml`; every bound, with its reason | |
+//! | [`naming`] | the ids of replaced servers and restored clusters (pure) | |
 //! | [`node`] | the threads of the real server | all of the above |
 //! | [`sim`], [`lab`] | the deterministic simulator; its mutants | `server`, `storage` |
 //!
@@ -122,6 +123,7 @@ pub mod config;
 pub mod docs;
 pub mod lab;
 pub mod limits;
+pub mod naming;
 pub mod node;
 pub mod protocol;
 pub mod sim;

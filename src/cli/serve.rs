@@ -4,7 +4,7 @@ use std::env;
 use std::path::PathBuf;
 
 use clap::Args;
-use raft_server::config::{self, Effective, Origin, Overrides};
+use raft_server::config::{self, Effective, ExtraOverrides, LogFormat, Origin, Overrides};
 use raft_server::node;
 use raft_server::storage::directory;
 
@@ -30,6 +30,13 @@ pub struct ServerArguments {
     /// Listen address for peers [env: RAFT_SERVER_PEER_LISTEN] [default: from the file]
     #[arg(long, value_name = "HOST:PORT")]
     peer_listen: Option<String>,
+    /// Listen address for probes and metrics [env: RAFT_SERVER_HTTP_LISTEN] [default: from the
+    /// file]
+    #[arg(long, value_name = "HOST:PORT")]
+    http_listen: Option<String>,
+    /// text or json [env: RAFT_SERVER_LOG_FORMAT] [default: from the file]
+    #[arg(long, value_name = "FORMAT")]
+    log_format: Option<LogFormat>,
 }
 
 impl ServerArguments {
@@ -38,29 +45,35 @@ impl ServerArguments {
         if self.reads_stdin()? {
             output::require_reader();
         }
-        let ServerArguments { config, id, data, client_listen, peer_listen } = self;
+        let ServerArguments { config, id, data, client_listen, peer_listen, .. } = self;
         let flags = Overrides { config, id, data, client_listen, peer_listen };
-        Ok(config::effective(&flags, &environment()?, sample_allowed)?)
+        let mut extra_flags = ExtraOverrides::default();
+        (extra_flags.http_listen, extra_flags.log_format) = (self.http_listen, self.log_format);
+        let (environment, extra_environment) = environment()?;
+        let mut config = config::effective(&flags, &environment, sample_allowed)?;
+        config.apply(&extra_environment, Origin::Environment)?;
+        config.apply(&extra_flags, Origin::Flag)?;
+        Ok(config)
     }
 
     /// Whether the configuration comes from standard input.
     pub fn reads_stdin(&self) -> Result<bool, Failure> {
-        let file = self.config.clone().or(environment()?.config);
+        let file = self.config.clone().or(environment()?.0.config);
         Ok(file.is_some_and(|file| config::is_standard_stream(&file)))
     }
 }
 
 /// The configuration file of a command that concerns all servers.
 pub fn config_path(flag: Option<PathBuf>) -> Result<PathBuf, Failure> {
-    let path = flag.or(environment()?.config).unwrap_or_else(|| "cluster.toml".into());
+    let path = flag.or(environment()?.0.config).unwrap_or_else(|| "cluster.toml".into());
     config::expand_home(&path).map_err(Failure::usage)
 }
 
-fn environment() -> Result<Overrides, Failure> {
+fn environment() -> Result<(Overrides, ExtraOverrides), Failure> {
     let variables = env::vars_os().map(|(name, value)| {
         (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())
     });
-    Ok(Overrides::from_environment(variables)?)
+    Ok(Overrides::all_from_environment(variables)?)
 }
 
 /// The settings in force. With a server id, that server's certificates are checked too.

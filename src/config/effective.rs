@@ -3,6 +3,7 @@
 //! The origin of every value is recorded, because it is the first thing to check when a server
 //! behaves unexpectedly. `serve --check-config` prints it.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
@@ -11,8 +12,9 @@ use serde::Serialize;
 use super::paths::{data_directory, expand_home};
 use super::validate::check_address;
 use super::{
-    Auth, ClusterFile, ConfigError, ExtraLimits, Limits, Member, Overrides, PLACEHOLDER_CLUSTER,
-    Storage, Teaching, Timings, Tls, TlsMode, Tuning,
+    Auth, Backup, ClusterFile, ConfigError, ExtraLimits, ExtraOverrides, ExtraServer, Limits, Log,
+    Member, Overrides, PLACEHOLDER_CLUSTER, Redis, Storage, Teaching, Timings, Tls, TlsMode,
+    Tuning,
 };
 
 const DEFAULT_FILE: &str = "cluster.toml";
@@ -33,6 +35,10 @@ pub struct Effective {
     pub client_listen: String,
     /// The listen address for peers.
     pub peer_listen: String,
+    /// The listen address for HTTP; `None` turns it off.
+    pub http_listen: Option<String>,
+    /// The advertised HTTP addresses in the file, by place.
+    pub http_addresses: BTreeMap<u32, String>,
     /// The data directory.
     pub data: PathBuf,
     /// `[raft]`.
@@ -47,12 +53,18 @@ pub struct Effective {
     pub teaching: Teaching,
     /// `[tuning]`.
     pub tuning: Tuning,
+    /// `[log]`.
+    pub log: Log,
+    /// `[redis]`.
+    pub redis: Redis,
     /// `[tls]`, with this server's paths; `None` without that section.
     pub tls: Option<Tls>,
     /// `[auth]`, with this server's path.
     pub auth: Auth,
-    /// The same two sections as they are in the file.
-    as_written: (Option<Tls>, Auth),
+    /// `[backup]`, with this server's path.
+    pub backup: Backup,
+    /// The same three sections as they are in the file.
+    as_written: (Option<Tls>, Auth, Backup),
     /// The origin of each value, keyed by its name in [`Effective::to_lines`].
     origins: Vec<(String, Origin)>,
 }
@@ -161,6 +173,9 @@ impl Effective {
             check_address(address).map_err(|why| ConfigError::Override(format!("{key}: {why}")))?;
         }
         let id_origin = choose(&flags.id, &environment.id, None, || id).1;
+        let ExtraServer { http, http_listen } = config.extra_servers[&id].clone();
+        let http_origin = if http_listen.is_some() { Origin::File } else { Origin::Default };
+        let http_of = |id: &u32| Some((*id, config.http_of(*id)?.to_owned()));
         let mut effective = Effective {
             file: config.path.clone(),
             cluster: config.cluster.id.clone(),
@@ -168,6 +183,8 @@ impl Effective {
             members: config.members(),
             client_listen,
             peer_listen,
+            http_listen: http_listen.or(http),
+            http_addresses: config.extra_servers.keys().filter_map(http_of).collect(),
             data,
             raft: config.raft.clone(),
             limits: config.limits.clone(),
@@ -175,15 +192,19 @@ impl Effective {
             storage: config.storage.clone(),
             teaching: config.teaching.clone(),
             tuning: config.tuning.clone(),
+            log: config.log.clone(),
+            redis: config.redis.clone(),
             tls: config.tls.is_some().then(|| config.tls_of(id)).transpose()?,
             auth: config.auth_of(id)?,
-            as_written: (config.tls.clone(), config.auth.clone()),
+            backup: config.backup_of(id)?,
+            as_written: (config.tls.clone(), config.auth.clone(), config.backup.clone()),
             origins: vec![
                 ("cluster.id".into(), Origin::File),
                 ("id".into(), id_origin),
                 ("data".into(), data_origin),
                 ("client_listen".into(), client_origin),
                 ("peer_listen".into(), peer_origin),
+                ("http_listen".into(), http_origin),
             ],
         };
         for (section, key, _) in effective.settings() {
@@ -192,6 +213,21 @@ impl Effective {
             effective.origins.push((format!("{section}.{key}"), origin));
         }
         Ok(effective)
+    }
+
+    /// Applies the overrides that [`effective`] does not take, from a flag or the environment.
+    pub fn apply(&mut self, extra: &ExtraOverrides, origin: Origin) -> Result<(), ConfigError> {
+        if let Some(address) = &extra.http_listen {
+            let invalid = |why| ConfigError::Override(format!("http_listen: {why}"));
+            check_address(address).map_err(invalid)?;
+            self.http_listen = Some(address.clone());
+            self.origins.insert(0, ("http_listen".into(), origin));
+        }
+        if let Some(format) = extra.log_format {
+            self.log.format = format;
+            self.origins.insert(0, ("log.format".into(), origin));
+        }
+        Ok(())
     }
 
     /// This server's id and advertised addresses.
@@ -236,6 +272,7 @@ impl Effective {
         for Member { id, client, peer } in &self.members {
             lines.extend([String::new(), "[[server]]".to_owned(), format!("id = {id}")]);
             lines.extend([format!("client = {client:?}"), format!("peer = {peer:?}")]);
+            lines.extend(self.http_addresses.get(id).map(|http| format!("http = {http:?}")));
         }
         lines.extend([String::new(), "# this server".to_owned()]);
         let data = self.data.display().to_string();
@@ -245,6 +282,8 @@ impl Effective {
             ("client_listen", format!("{:?}", self.client_listen)),
             ("peer_listen", format!("{:?}", self.peer_listen)),
         ];
+        let http = self.http_listen.as_ref().map(|address| ("http_listen", format!("{address:?}")));
+        let own = own.into_iter().chain(http);
         lines.extend(own.map(|(name, value)| format!("# {}", self.line(name, name, &value))));
         lines
     }
@@ -262,7 +301,10 @@ impl Effective {
         settings.extend(section_settings("storage", &self.storage));
         settings.extend(section_settings("teaching", &self.teaching));
         settings.extend(section_settings("tuning", &self.tuning));
-        let (tls, auth) = &self.as_written;
+        settings.extend(section_settings("log", &self.log));
+        settings.extend(section_settings("redis", &self.redis));
+        let (tls, auth, backup) = &self.as_written;
+        settings.extend(section_settings("backup", backup));
         settings.extend(tls.iter().flat_map(|tls| section_settings("tls", tls)));
         settings.extend(section_settings("auth", auth));
         settings

@@ -1,5 +1,6 @@
 //! Reads and parses `cluster.toml`.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -11,7 +12,9 @@ use toml::de::{DeTable, DeValue, Deserializer};
 
 use super::sections::{Cluster, ExtraLimits, Limits, Server, Storage, Teaching, Timings, Tuning};
 use super::text::{self, Problem, with_lookalike};
-use super::{Auth, ConfigError, Tls, is_standard_stream, suggest, values};
+use super::{
+    Auth, Backup, ConfigError, ExtraServer, Log, Redis, Tls, is_standard_stream, suggest, values,
+};
 
 /// Thousands of times what a cluster needs. A longer file was given by mistake.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -50,9 +53,21 @@ pub struct ClusterFile {
     /// `[auth]`, as written. See [`auth_of`](Self::auth_of).
     #[serde(default)]
     pub auth: Auth,
+    /// `[log]`: the log format and the slow log.
+    #[serde(default)]
+    pub log: Log,
+    /// `[redis]`: how Redis clients find a server.
+    #[serde(default)]
+    pub redis: Redis,
+    /// `[backup]`, as written. See [`backup_of`](Self::backup_of).
+    #[serde(default)]
+    pub backup: Backup,
     /// `[[server]]`, one for each member.
     #[serde(default, rename = "server")]
     pub servers: Vec<Server>,
+    /// The rest of each `[[server]]`, by its id.
+    #[serde(skip)]
+    pub extra_servers: BTreeMap<u32, ExtraServer>,
     /// The file's own path. Paths in the file are relative to its directory.
     #[serde(skip)]
     pub path: PathBuf,
@@ -119,7 +134,7 @@ pub(super) fn members(servers: &[Server]) -> Vec<Member> {
     members
 }
 
-/// Deserializes the file, dividing the keys of `[limits]` between its two structs.
+/// Deserializes the file, dividing the keys of `[limits]` and `[[server]]` between two structs.
 fn deserialize(text: &str) -> Result<ClusterFile, toml::de::Error> {
     let mut document = DeTable::parse(text)?;
     let mut extra = Spanned::new(document.span(), DeTable::new());
@@ -128,8 +143,28 @@ fn deserialize(text: &str) -> Result<ClusterFile, toml::de::Error> {
         let entries = suggest::extra_limits().filter_map(|key| limits.remove_entry(key));
         extra.get_mut().extend(entries);
     }
+    let extra_servers = take_extra_servers(document.get_mut())?;
     let file = ClusterFile::deserialize(Deserializer::from(document))?;
-    Ok(ClusterFile { extra_limits: ExtraLimits::deserialize(Deserializer::from(extra))?, ..file })
+    Ok(ClusterFile {
+        extra_limits: ExtraLimits::deserialize(Deserializer::from(extra))?,
+        extra_servers: file.servers.iter().map(|server| server.id).zip(extra_servers).collect(),
+        ..file
+    })
+}
+
+fn take_extra_servers(document: &mut DeTable<'_>) -> Result<Vec<ExtraServer>, toml::de::Error> {
+    let Some(DeValue::Array(servers)) = document.get_mut("server").map(Spanned::get_mut) else {
+        return Ok(Vec::new());
+    };
+    let take = |server: &mut Spanned<DeValue<'_>>| {
+        let mut extra = Spanned::new(server.span(), DeTable::new());
+        if let DeValue::Table(keys) = server.get_mut() {
+            let entries = suggest::EXTRA_SERVER_KEYS.map(|key| keys.remove_entry(key));
+            extra.get_mut().extend(entries.into_iter().flatten());
+        }
+        ExtraServer::deserialize(Deserializer::from(extra))
+    };
+    servers.iter_mut().map(take).collect()
 }
 
 /// A running server reads its file again to find new peers. Standard input can be read only once,
@@ -201,8 +236,7 @@ fn mistake(key: &str, value: &str) -> Option<String> {
         return None;
     }
     let name = key.rsplit('.').next().unwrap_or(key);
-    let is_text = ["id", "client", "peer", "client_listen", "peer_listen", "data"].contains(&name)
-        || super::suggest::is_text(name);
+    let is_text = name == "id" || suggest::is_text(name);
     Some(match values::plain_value(name, value) {
         _ if value.starts_with('[') && !is_text => {
             format!("{value} is not a list such as [300, 500] or [\"300ms\", \"1s\"]")

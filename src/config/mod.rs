@@ -18,6 +18,7 @@ mod compat;
 mod effective;
 mod error;
 mod file;
+mod operations;
 mod overrides;
 mod paths;
 mod sections;
@@ -33,11 +34,13 @@ pub use compat::*;
 pub use effective::{Effective, Origin, effective};
 pub use error::ConfigError;
 pub use file::{ClusterFile, Member, PLACEHOLDER_CLUSTER};
-pub use overrides::{ENVIRONMENT_PREFIX, Overrides};
+pub use operations::{Backup, ExtraServer, Log, LogFormat, Redis};
+pub use overrides::{ENVIRONMENT_PREFIX, ExtraOverrides, Overrides};
 pub use paths::{expand_home, is_standard_stream};
 pub use sections::{Cluster, ExtraLimits, Limits, Server, Storage, Teaching, Timings, Tuning};
 pub use security::{Auth, Password, Tls, TlsMode, read_password};
 pub use units::{parse_bytes, parse_duration, parse_server_id};
+pub use validate::check_address;
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::suggest::nearest;
-use super::{ConfigError, parse_server_id};
+use super::{ConfigError, LogFormat, parse_server_id};
 
 /// The prefix of this program's environment variables. An unknown variable with it is an error,
 /// unless a container platform has set it.
@@ -24,6 +24,17 @@ pub struct Overrides {
     pub peer_listen: Option<String>,
 }
 
+/// More such settings. Programs construct [`Overrides`] by naming its fields, so it gets no new
+/// ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ExtraOverrides {
+    /// `--http-listen`, `RAFT_SERVER_HTTP_LISTEN`: the listen address for HTTP.
+    pub http_listen: Option<String>,
+    /// `--log-format`, `RAFT_SERVER_LOG_FORMAT`: the form of log lines.
+    pub log_format: Option<LogFormat>,
+}
+
 impl Overrides {
     /// Reads the variables that start with [`ENVIRONMENT_PREFIX`]. An unknown name or an invalid
     /// value is an error. An empty value, as in `NAME=$UNSET`, is ignored, and so are the variables
@@ -31,18 +42,28 @@ impl Overrides {
     pub fn from_environment(
         variables: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Overrides, ConfigError> {
-        const SUFFIXES: [&str; 5] = ["CONFIG", "ID", "DATA", "CLIENT_LISTEN", "PEER_LISTEN"];
-        let mut overrides = Overrides::default();
+        Overrides::all_from_environment(variables).map(|(overrides, _)| overrides)
+    }
+
+    /// Like [`from_environment`](Self::from_environment), with the [`ExtraOverrides`].
+    pub fn all_from_environment(
+        variables: impl IntoIterator<Item = (String, String)>,
+    ) -> Result<(Overrides, ExtraOverrides), ConfigError> {
+        const SUFFIXES: [&str; 7] =
+            ["CONFIG", "ID", "DATA", "CLIENT_LISTEN", "PEER_LISTEN", "HTTP_LISTEN", "LOG_FORMAT"];
+        let (mut overrides, mut extra) = (Overrides::default(), ExtraOverrides::default());
         for (name, value) in variables {
             let Some(suffix) = name.strip_prefix(ENVIRONMENT_PREFIX) else { continue };
             let value = unquoted(&value).to_owned();
             match suffix {
                 _ if value.is_empty() && SUFFIXES.contains(&suffix) => {}
                 "CONFIG" => overrides.config = Some(value.into()),
-                "ID" => overrides.id = Some(parse_id(&name, &value)?),
+                "ID" => overrides.id = Some(parsed(&name, parse_server_id(&value))?),
                 "DATA" => overrides.data = Some(value.into()),
                 "CLIENT_LISTEN" => overrides.client_listen = Some(value),
                 "PEER_LISTEN" => overrides.peer_listen = Some(value),
+                "HTTP_LISTEN" => extra.http_listen = Some(value),
+                "LOG_FORMAT" => extra.log_format = Some(parsed(&name, value.parse())?),
                 _ if is_service_variable(suffix, &value) => {}
                 _ => {
                     let known =
@@ -56,13 +77,12 @@ impl Overrides {
                 }
             }
         }
-        Ok(overrides)
+        Ok((overrides, extra))
     }
 }
 
-fn parse_id(name: &str, value: &str) -> Result<u32, ConfigError> {
-    parse_server_id(value)
-        .map_err(|why| ConfigError::Override(format!("environment: {name}: {why}")))
+fn parsed<T>(name: &str, value: Result<T, String>) -> Result<T, ConfigError> {
+    value.map_err(|why| ConfigError::Override(format!("environment: {name}: {why}")))
 }
 
 /// A file of variables may pass on its quotes (`docker run --env-file`) or its line ending.

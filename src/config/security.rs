@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClusterFile, ConfigError, is_standard_stream, paths, text};
 use crate::limits;
+use crate::naming::place;
 
 /// The longest password in a file. AUTH must fit in what a connection may send before it.
 const PASSWORD_BYTES_MAX: usize = 1024;
@@ -100,11 +101,11 @@ impl ClusterFile {
         Ok(Auth { password_file: file, ..self.auth })
     }
 
-    fn path_of(&self, id: u32, key: &str, path: &Path) -> Result<PathBuf, ConfigError> {
+    pub(super) fn path_of(&self, id: u32, key: &str, path: &Path) -> Result<PathBuf, ConfigError> {
         if is_standard_stream(path) || path.as_os_str().is_empty() {
             return Err(self.invalid(format!("{key} must name a file")));
         }
-        let path = PathBuf::from(path.to_string_lossy().replace("{id}", &id.to_string()));
+        let path = PathBuf::from(path.to_string_lossy().replace("{id}", &place(id).to_string()));
         let directory = self.path.parent().unwrap_or(Path::new(""));
         paths::resolve(directory, &path, std::env::home_dir())
             .map_err(|why| self.invalid(format!("{key}: {why}")))

@@ -4,7 +4,9 @@ use std::sync::LazyLock;
 
 use serde::Serialize;
 
-use super::{Auth, ExtraLimits, Limits, Storage, Teaching, Timings, Tls, Tuning};
+use super::{
+    Auth, Backup, ExtraLimits, Limits, Log, Redis, Storage, Teaching, Timings, Tls, Tuning,
+};
 
 /// The known word with the smallest edit distance to `word`, if it is close enough to be a typo.
 pub(super) fn nearest<'a>(word: &str, known: &[&'a str]) -> Option<&'a str> {
@@ -26,6 +28,9 @@ static DEFAULTS: LazyLock<toml::Table> = LazyLock::new(|| {
         ("storage", table(Storage::default())),
         ("teaching", table(Teaching::default())),
         ("tuning", table(Tuning::default())),
+        ("log", table(Log::default())),
+        ("redis", table(Redis::default())),
+        ("backup", table(Backup { directory: Some("backups".into()), ..Backup::default() })),
         ("tls", table(Tls::default())),
         ("auth", table(Auth { password_file: Some("password".into()), ..Auth::default() })),
     ];
@@ -41,7 +46,11 @@ pub(super) fn extra_limits() -> impl Iterator<Item = &'static str> {
     EXTRA_LIMITS.keys().map(String::as_str)
 }
 
-const SERVER_KEYS: [&str; 5] = ["client", "peer", "client_listen", "peer_listen", "data"];
+const SERVER_KEYS: [&str; 7] =
+    ["client", "peer", "http", "client_listen", "peer_listen", "http_listen", "data"];
+
+/// The keys of a `[[server]]` that belong to [`ExtraServer`](super::ExtraServer).
+pub(super) const EXTRA_SERVER_KEYS: [&str; 2] = ["http", "http_listen"];
 
 pub(super) fn is_section(name: &str) -> bool {
     name == "cluster" || DEFAULTS.contains_key(name)
@@ -56,7 +65,8 @@ pub(super) fn is_switch(key: &str) -> bool {
 }
 
 pub(super) fn is_text(key: &str) -> bool {
-    DEFAULTS.values().any(|section| section.get(key).is_some_and(toml::Value::is_str))
+    SERVER_KEYS.contains(&key)
+        || DEFAULTS.values().any(|section| section.get(key).is_some_and(toml::Value::is_str))
 }
 
 /// Every key, and the header of the section that it belongs in.
@@ -77,6 +87,9 @@ pub(super) fn unknown_key(key: &str, valid: &[&str]) -> String {
         for key in extra_limits() {
             valid.push(key);
         }
+    }
+    if valid.contains(&"peer_listen") {
+        valid.extend(EXTRA_SERVER_KEYS);
     }
     let valid = valid.as_slice();
     let all = all_keys();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 
 use super::text::with_lookalike;
-use super::{ClusterFile, ConfigError, PLACEHOLDER_CLUSTER, Server};
+use super::{ClusterFile, ConfigError, ExtraServer, PLACEHOLDER_CLUSTER, Server};
 use crate::limits::{self, CLUSTER_ID_BYTES_MAX, TICK_MS};
 
 /// Timings above a minute indicate a wrong unit rather than a slow network.
@@ -26,6 +26,7 @@ impl ClusterFile {
             .and_then(|()| self.check_storage())
             .and_then(|()| self.check_servers())
             .and_then(|()| self.check_security())
+            .and_then(|()| self.check_operations())
             .map_err(|problem| self.invalid(problem))
     }
 
@@ -178,8 +179,10 @@ impl ClusterFile {
             if ids.insert(id, ()).is_some() {
                 return Err(format!("server id {id} is given twice"));
             }
-            check_addresses(server)?;
-            for (key, address) in [("client", &server.client), ("peer", &server.peer)] {
+            let ports = ports(server, &self.extra_servers[&id]);
+            check_ports(id, &ports)?;
+            for Port { key, advertised, .. } in ports {
+                let Some(address) = advertised else { continue };
                 let user = format!("{key} of server {id}");
                 if let Some(other) = addresses.insert(address.to_ascii_lowercase(), user.clone()) {
                     return Err(format!("{user} and {other} are both {address}"));
@@ -209,28 +212,50 @@ fn check_cluster_id(id: &str) -> Result<(), String> {
     Err(with_lookalike(problem, id))
 }
 
-fn check_addresses(server: &Server) -> Result<(), String> {
-    let id = server.id;
-    for (key, address) in [("client", &server.client), ("peer", &server.peer)] {
-        let host = check_address(address).map_err(|why| format!("{key} of server {id}: {why}"))?;
-        // Clients or peers connect to this address.
-        if host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) {
-            return Err(format!(
-                "{key} of server {id}: {address} is not reachable from other hosts; \
-                 use it as {key}_listen, and set {key} to a reachable name or address"
-            ));
+/// The settings for one of a server's ports.
+struct Port<'a> {
+    key: &'static str,
+    users: &'static str,
+    advertised: Option<&'a String>,
+    listen: Option<&'a String>,
+}
+
+fn ports<'a>(server: &'a Server, extra: &'a ExtraServer) -> [Port<'a>; 3] {
+    [
+        ("client", "clients", Some(&server.client), &server.client_listen),
+        ("peer", "peers", Some(&server.peer), &server.peer_listen),
+        ("http", "HTTP", extra.http.as_ref(), &extra.http_listen),
+    ]
+    .map(|(key, users, advertised, listen)| Port {
+        key,
+        users,
+        advertised,
+        listen: listen.as_ref(),
+    })
+}
+
+fn check_ports(id: u32, ports: &[Port<'_>]) -> Result<(), String> {
+    let mut bound = BTreeMap::new();
+    for &Port { key, users, advertised, listen } in ports {
+        if let Some(address) = advertised {
+            let host =
+                check_address(address).map_err(|why| format!("{key} of server {id}: {why}"))?;
+            // Others connect to this address.
+            if host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) {
+                return Err(format!(
+                    "{key} of server {id}: {address} is not reachable from other hosts; \
+                     use it as {key}_listen, and set {key} to a reachable name or address"
+                ));
+            }
         }
-    }
-    let listens = [("client_listen", &server.client_listen), ("peer_listen", &server.peer_listen)];
-    for (key, address) in listens {
-        if let Some(address) = address {
-            check_address(address).map_err(|why| format!("{key} of server {id}: {why}"))?;
+        if let Some(address) = listen {
+            check_address(address).map_err(|why| format!("{key}_listen of server {id}: {why}"))?;
         }
-    }
-    let client = server.client_listen.as_ref().unwrap_or(&server.client);
-    let peer = server.peer_listen.as_ref().unwrap_or(&server.peer);
-    if client == peer {
-        return Err(format!("server {id} listens for both clients and peers on {client}"));
+        if let Some(address) = listen.or(advertised)
+            && let Some(others) = bound.insert(address, users)
+        {
+            return Err(format!("server {id} listens for both {others} and {users} on {address}"));
+        }
     }
     Ok(())
 }
@@ -238,7 +263,7 @@ fn check_addresses(server: &Server) -> Result<(), String> {
 /// Checks `host:port` (a name, an IPv4 address or a bracketed IPv6 address) and returns the host.
 ///
 /// The name is not resolved: it may not resolve yet, and every connection resolves it anyway.
-pub(super) fn check_address(address: &str) -> Result<&str, String> {
+pub fn check_address(address: &str) -> Result<&str, String> {
     host_of(address).map_err(|problem| with_lookalike(problem, address))
 }
 

@@ -13,6 +13,7 @@ mod compaction;
 mod connections;
 mod data_model;
 mod drivers;
+mod ecosystem;
 #[cfg(target_os = "linux")]
 mod failed_syncs;
 mod failover;
@@ -25,6 +26,7 @@ mod many_clients;
 mod membership;
 #[cfg(target_os = "linux")]
 mod memory;
+mod operations;
 #[cfg(target_os = "linux")]
 mod overload;
 mod paging;

@@ -2,9 +2,10 @@
 
 use crate::source::{assert_none, module, paths_after, shipped_code};
 
-/// The paths that each top-level module may use, besides itself and `limits`. `*` is everything.
-const LAYERS: [(&str, &[&str]); 20] = [
+/// The paths that each top-level module may use, besides itself, `limits` and `naming`. `*` is all.
+const LAYERS: [(&str, &[&str]); 21] = [
     ("limits", &[]),
+    ("naming", &[]),
     ("docs", &[]),
     ("lab", &[]),
     ("raft", &[]),
@@ -51,7 +52,8 @@ fn allowed(module: &str, path: &str) -> bool {
     let (_, edges) = LAYERS.iter().find(|(known, _)| *known == module).unwrap_or(&("", &[]));
     let first = path.split("::").next().unwrap_or_default();
     let below = |edge: &str| path == edge || path.starts_with(&format!("{edge}::"));
-    first == module || first == "limits" || edges.iter().any(|edge| *edge == "*" || below(edge))
+    [module, "limits", "naming"].contains(&first)
+        || edges.iter().any(|edge| *edge == "*" || below(edge))
 }
 
 #[test]

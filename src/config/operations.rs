@@ -1,0 +1,151 @@
+//! The sections `[log]`, `[redis]` and `[backup]`, and a server's HTTP address.
+
+use std::path::PathBuf;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use super::{ClusterFile, ConfigError};
+
+/// The slow log is kept in memory, at up to a few KiB per entry.
+const SLOW_ENTRIES_MAX: usize = 10_000;
+
+/// The name is repeated in every reply of `SENTINEL`.
+const SENTINEL_NAME_BYTES_MAX: usize = 128;
+
+/// A year. A longer interval indicates a wrong unit.
+const BACKUP_INTERVAL_S_MAX: u64 = 366 * 24 * 3600;
+
+/// The directory is listed after every backup.
+const BACKUPS_KEPT_MAX: usize = 100_000;
+
+/// `[log]`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Log {
+    /// The form of log lines.
+    pub format: LogFormat,
+    /// A request that takes at least this long, in milliseconds, enters the slow log.
+    pub slow_ms: u64,
+    /// The length of the slow log. 0 turns it off.
+    pub slow_entries: usize,
+}
+
+/// The form of log lines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum LogFormat {
+    /// For people.
+    Text,
+    /// One JSON object per line.
+    Json,
+}
+
+/// `[redis]`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Redis {
+    /// The name under which Sentinel clients ask for this cluster.
+    pub sentinel_name: String,
+    /// Whether the servers present themselves as a Redis Cluster with one shard.
+    pub cluster_mode: bool,
+}
+
+/// `[backup]`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Backup {
+    /// Where scheduled backups go; `None` turns them off. `{id}` stands for the server's place.
+    pub directory: Option<PathBuf>,
+    /// The time between two backups, in seconds.
+    pub interval_s: u64,
+    /// How many backups are kept.
+    pub keep: usize,
+}
+
+/// More keys of a `[[server]]`. Programs construct [`Server`](super::Server) by naming its fields,
+/// so it gets no new ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ExtraServer {
+    /// The address of the probes and metrics; `None` turns them off.
+    pub http: Option<String>,
+    /// The listen address for HTTP, if it differs from `http`.
+    pub http_listen: Option<String>,
+}
+
+impl Default for Log {
+    fn default() -> Log {
+        Log { format: LogFormat::Text, slow_ms: 100, slow_entries: 128 }
+    }
+}
+
+impl Default for Redis {
+    fn default() -> Redis {
+        Redis { sentinel_name: "mymaster".to_owned(), cluster_mode: false }
+    }
+}
+
+impl Default for Backup {
+    fn default() -> Backup {
+        Backup { directory: None, interval_s: 3600, keep: 24 }
+    }
+}
+
+impl FromStr for LogFormat {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<LogFormat, String> {
+        match text.to_ascii_lowercase().as_str() {
+            "text" => Ok(LogFormat::Text),
+            "json" => Ok(LogFormat::Json),
+            _ => Err(format!("{text:?} is not a log format; use text or json")),
+        }
+    }
+}
+
+impl ClusterFile {
+    /// `[backup]`, with the path that the server in this place uses.
+    pub fn backup_of(&self, id: u32) -> Result<Backup, ConfigError> {
+        let directory = self.backup.directory.as_ref();
+        let directory = directory.map(|it| self.path_of(id, "[backup] directory", it));
+        Ok(Backup { directory: directory.transpose()?, ..self.backup })
+    }
+
+    /// The advertised HTTP address of the `[[server]]` with this id.
+    pub fn http_of(&self, id: u32) -> Option<&str> {
+        self.extra_servers.get(&id)?.http.as_deref()
+    }
+
+    pub(super) fn check_operations(&self) -> Result<(), String> {
+        let bounds = [
+            ("[log] slow_entries", self.log.slow_entries as u64, 0, SLOW_ENTRIES_MAX as u64),
+            ("[backup] interval_s", self.backup.interval_s, 1, BACKUP_INTERVAL_S_MAX),
+            ("[backup] keep", self.backup.keep as u64, 1, BACKUPS_KEPT_MAX as u64),
+        ];
+        for (key, value, min, max) in bounds {
+            if !(min..=max).contains(&value) {
+                return Err(format!("{key} is {value}; it must be between {min} and {max}"));
+            }
+        }
+        // Sentinel's events separate their fields with spaces.
+        let name = &self.redis.sentinel_name;
+        if !(1..=SENTINEL_NAME_BYTES_MAX).contains(&name.len())
+            || !name.bytes().all(|byte| byte.is_ascii_graphic())
+        {
+            return Err(format!(
+                "[redis] sentinel_name {name:?} must be 1 to {SENTINEL_NAME_BYTES_MAX} ASCII \
+                 characters without spaces"
+            ));
+        }
+        if self.backup.directory.is_none() && self.backup != Backup::default() {
+            return Err("[backup] has no `directory`, so no backups would be taken".to_owned());
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,1 @@
+//! Tests with other programs, which `.ci/run` installs. They are `#[ignore]`d.

@@ -1,0 +1,1 @@
+//! Operating a cluster: monitoring, membership, bootstrap, backups, and how clients find a server.
