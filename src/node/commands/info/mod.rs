@@ -1,5 +1,7 @@
 //! INFO, in the format that Redis clients parse: sections of `name:value` lines.
 
+mod topology;
+
 use std::fs;
 
 use super::status::status;
@@ -18,6 +20,9 @@ pub fn info(node: &Node, requested: &[Bytes]) -> Vec<String> {
     let wants_all = requested.is_empty() || ALL_SECTIONS.into_iter().any(names);
     let mut lines = Vec::new();
     for (name, body) in sections(node).into_iter().filter(|(name, _)| wants_all || names(name)) {
+        if body.is_empty() {
+            continue;
+        }
         if !lines.is_empty() {
             lines.push(String::new());
         }
@@ -33,7 +38,7 @@ pub fn store_bytes_max(node: &Node) -> u64 {
     if bytes == u64::MAX { 0 } else { bytes }
 }
 
-fn sections(node: &Node) -> [(&'static str, Vec<String>); 8] {
+fn sections(node: &Node) -> [(&'static str, Vec<String>); 10] {
     let status = status(node);
     let store = node.server.read(Server::store);
     let (connections, requests) = node.clients.totals();
@@ -58,19 +63,15 @@ fn sections(node: &Node) -> [(&'static str, Vec<String>); 8] {
         format!("total_commands_processed:{requests}"),
         format!("evicted_clients:{}", client_memory.evictions()),
     ];
-    // Every server accepts writes, which is what clients mean by master.
-    let replication = vec![
-        "role:master".to_owned(),
-        "connected_slaves:0".to_owned(),
-        format!("master_repl_offset:{}", status.applied),
-    ];
     [
         ("Server", server_section(node)),
         ("Clients", clients),
         ("Memory", memory),
         ("Persistence", vec!["loading:0".to_owned(), "aof_enabled:1".to_owned()]),
         ("Stats", stats),
-        ("Replication", replication),
+        ("Replication", topology::replication(node, &status)),
+        ("Sentinel", topology::sentinel(node)),
+        ("Cluster", topology::cluster(node)),
         ("Raft", raft_section(node, &status)),
         ("Keyspace", vec![format!("db0:keys={},expires={},avg_ttl=0", store.keys, store.expiring)]),
     ]
@@ -84,7 +85,7 @@ fn server_section(node: &Node) -> Vec<String> {
     });
     vec![
         format!("redis_version:{REDIS_VERSION}"),
-        "redis_mode:standalone".to_owned(),
+        format!("redis_mode:{}", topology::mode(node)),
         format!("raft_server_version:{}", env!("CARGO_PKG_VERSION")),
         format!("process_id:{}", std::process::id()),
         // A new run id tells clients that their cached scripts are gone.
