@@ -11,6 +11,7 @@ mod client;
 mod connection;
 mod exit;
 mod files;
+mod host;
 mod journal;
 mod lab;
 mod output;

@@ -4,12 +4,14 @@ use std::env;
 use std::path::PathBuf;
 
 use clap::Args;
-use raft_server::config::{self, Effective, ExtraOverrides, LogFormat, Origin, Overrides};
+use raft_server::config::{
+    self, ClusterFile, Effective, ExtraOverrides, LogFormat, Origin, Overrides,
+};
 use raft_server::node;
 use raft_server::storage::directory;
 
 use super::exit::{Failure, OK, failure, serve_exit_code};
-use super::{files, output};
+use super::{files, host, output};
 
 /// A flag overrides the environment variable of the same name, which overrides the file.
 #[derive(Args)]
@@ -54,6 +56,18 @@ impl ServerArguments {
         config.apply(&extra_environment, Origin::Environment)?;
         config.apply(&extra_flags, Origin::Flag)?;
         Ok(config)
+    }
+
+    /// Takes the place from the host's name, unless a flag or the environment gives it.
+    #[allow(dead_code)]
+    pub fn on_this_host(mut self) -> Result<ServerArguments, Failure> {
+        if self.id.or(environment()?.0.id).is_none() {
+            if self.reads_stdin()? {
+                output::require_reader();
+            }
+            self.id = Some(host::place(&ClusterFile::load(&config_path(self.config.clone())?)?)?);
+        }
+        Ok(self)
     }
 
     /// Whether the configuration comes from standard input.
