@@ -4,4 +4,5 @@
 //! writes the lines to stderr without ever blocking the thread that logs.
 
 pub mod events;
+pub(crate) mod histogram;
 pub mod logger;

@@ -83,13 +83,19 @@ impl Client {
     pub fn with_connection<R>(&self, access: impl FnOnce(&mut Connection) -> R) -> R {
         let connection = &mut self.state.lock().connection;
         let result = access(connection);
+        connection.meter().publish();
         connection.charge_memory();
         result
     }
 
     /// Takes the gateway's answers. The caller then wakes the driver.
-    pub fn complete(self: &Arc<Self>, answers: impl IntoIterator<Item = (Slot, Answer)>) {
+    pub fn complete(
+        self: &Arc<Self>,
+        answers: impl IntoIterator<Item = (Slot, Answer)>,
+        now: Instant,
+    ) {
         let needs_query_thread = self.with_connection(|connection| {
+            connection.meter().set_time(now);
             answers.into_iter().for_each(|(slot, answer)| connection.complete(slot, answer));
             connection.needs_query_thread()
         });
@@ -117,7 +123,7 @@ impl Client {
 
     fn answer_long_queries(self: &Arc<Self>) {
         while let Some((slot, run)) = self.with_connection(Connection::next_long_query) {
-            self.complete([(slot, Answer::Done(run()))]);
+            self.complete([(slot, Answer::Done(run()))], Instant::now());
             self.wake();
         }
         self.wake(); // a closed connection waits for this thread
@@ -202,7 +208,10 @@ impl Client {
 
     /// Closes the connection without sending the remaining replies.
     pub fn abort(&self) {
-        self.with_connection(Connection::abort);
+        self.with_connection(|connection| {
+            connection.meter().set_time(Instant::now());
+            connection.abort();
+        });
         // Also ends a blocking read or write.
         let _already_closed = self.socket.tcp().shutdown(Shutdown::Both);
         self.wake();

@@ -4,10 +4,13 @@ use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
 
 use parking_lot::RwLock;
 
+use super::meter::RequestMeter;
 use super::own_requests::OwnRequests;
+use super::request_stats::RequestStats;
 use super::{Client, ClientSocket, Connection, MemoryBudget, Scripts};
 use crate::config::Limits;
 use crate::gateway::{Answered, ClientId};
@@ -23,6 +26,7 @@ pub struct Clients {
     limits: Limits,
     memory: Arc<MemoryBudget>,
     scripts: Arc<Scripts>,
+    stats: Arc<RequestStats>,
     connections_total: AtomicU64,
     requests_total: AtomicU64,
 }
@@ -50,6 +54,7 @@ impl Clients {
             limits,
             memory,
             scripts: Arc::default(),
+            stats: Arc::default(),
             connections_total: AtomicU64::new(0),
             requests_total: AtomicU64::new(0),
         }
@@ -65,7 +70,9 @@ impl Clients {
         let id = ClientId(self.connections_total.fetch_add(1, Ordering::Relaxed) + 1);
         let (limits, scripts) = (protocol_limits(&self.limits), Arc::clone(&self.scripts));
         let session = Session::new(id.0, address.to_string(), limits, scripts);
-        let connection = Connection::new(id, session, &self.limits, &self.memory).with_users(auth);
+        let mut connection =
+            Connection::new(id, session, &self.limits, &self.memory).with_users(auth);
+        *connection.meter() = RequestMeter::new(Some(Arc::clone(&self.stats)));
         Arc::new(Client::new(id, address, socket, connection))
     }
 
@@ -106,13 +113,16 @@ impl Clients {
 
     /// Gives each answer to its connection. Returns those clients, whose drivers must be woken.
     pub fn complete(&self, answers: Vec<Answered>) -> Vec<Arc<Client>> {
-        let mut clients = Vec::with_capacity(answers.len());
+        if answers.is_empty() {
+            return Vec::new();
+        }
+        let (mut clients, now) = (Vec::with_capacity(answers.len()), Instant::now());
         let mut answers = answers.into_iter().peekable();
         while let Some(id) = answers.peek().map(|answered| answered.client) {
             let consecutive = std::iter::from_fn(|| answers.next_if(|next| next.client == id));
             match self.get(id) {
                 Some(client) => {
-                    client.complete(consecutive.map(|it| (it.slot, it.answer)));
+                    client.complete(consecutive.map(|it| (it.slot, it.answer)), now);
                     clients.push(client);
                 }
                 None => consecutive.for_each(|it| self.own_requests.complete(id, it.answer)),
@@ -158,6 +168,11 @@ impl Clients {
     /// The memory budget of all connections.
     pub fn memory(&self) -> &MemoryBudget {
         &self.memory
+    }
+
+    /// The finished requests, by command.
+    pub fn stats(&self) -> &RequestStats {
+        &self.stats
     }
 
     /// Adds to the total of requests.

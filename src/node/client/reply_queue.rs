@@ -9,8 +9,10 @@ use std::iter;
 use std::sync::Arc;
 
 use super::memory::MemoryBudget;
+use super::meter::{Arrival, RequestMeter};
 use super::output::Output;
 use super::read_window::ReadWindow;
+use super::request_stats::RequestOutcome;
 use crate::config::Limits;
 use crate::gateway::Slot;
 use crate::protocol::acl::KeyFilter;
@@ -37,6 +39,8 @@ pub struct ReplyQueue {
     places_max: usize,
     places_bytes_max: usize,
     output_bytes_max: usize,
+    /// Sees each request leave the queue.
+    pub meter: RequestMeter,
 }
 
 /// The place of one request.
@@ -53,6 +57,8 @@ pub struct Place {
     pub is_write: bool,
     /// For a SCAN or KEYS that must skip the keys that its user cannot read.
     pub filter: Option<KeyFilter>,
+    /// `None` if the client has not sent the request.
+    pub arrival: Option<Arrival>,
     /// `None` until the reply is known.
     pub response: Option<Response>,
 }
@@ -67,6 +73,7 @@ impl Place {
             returns_values: false,
             is_write: false,
             filter: None,
+            arrival: None,
             response,
         }
     }
@@ -82,6 +89,16 @@ pub enum Response {
     Encoded(Box<Output>),
 }
 
+impl Response {
+    fn outcome(&self) -> RequestOutcome {
+        match self {
+            Response::Reply(reply) => RequestOutcome::of(reply),
+            Response::Close(_) => RequestOutcome::Error,
+            Response::Encoded(_) => RequestOutcome::Ok, // no error is large
+        }
+    }
+}
+
 impl ReplyQueue {
     /// An empty queue.
     pub fn new(limits: &Limits, budget: &Arc<MemoryBudget>) -> ReplyQueue {
@@ -95,6 +112,7 @@ impl ReplyQueue {
             places_max: limits.pipeline_commands,
             places_bytes_max: limits.pipeline_bytes,
             output_bytes_max: limits.unread_reply_bytes,
+            meter: RequestMeter::new(None),
         }
     }
 
@@ -246,15 +264,30 @@ impl ReplyQueue {
 
     /// Drops all replies, because the client is gone.
     pub fn discard(&mut self) {
-        (self.places, self.places_bytes, self.places_shared_bytes) = (VecDeque::new(), 0, 0);
+        for Place { arrival, response, .. } in std::mem::take(&mut self.places) {
+            self.finish(arrival, response.as_ref());
+        }
+        (self.places_bytes, self.places_shared_bytes) = (0, 0);
         self.output = self.output.empty();
+    }
+
+    /// A request leaves the queue. It has no response if its client has not waited for one.
+    fn finish(&mut self, arrival: Option<Arrival>, response: Option<&Response>) {
+        let Some(arrival) = arrival else { return };
+        self.meter.finish(arrival, response.map_or(RequestOutcome::Unknown, Response::outcome));
     }
 
     fn encode_ready(&mut self) {
         while let Some(Place {
-            protocol, bytes, returns_values, response: Some(response), ..
+            protocol,
+            bytes,
+            returns_values,
+            arrival,
+            response: Some(response),
+            ..
         }) = self.places.pop_front_if(|place| place.response.is_some())
         {
+            self.finish(arrival, Some(&response));
             self.first_slot += 1;
             self.places_bytes -= bytes;
             let earlier_bytes = self.output.unsent_bytes();

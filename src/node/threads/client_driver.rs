@@ -84,7 +84,10 @@ fn execute(node: &Arc<Node>, client: &Arc<Client>, command: Command) {
     let node = Arc::clone(node);
     let run = move |client: &Arc<Client>| {
         let reply = commands::execute(&node, client, &command);
-        client.with_connection(|connection| connection.complete_command(reply));
+        client.with_connection(|connection| {
+            connection.meter().set_time(Instant::now());
+            connection.complete_command(reply);
+        });
     };
     if !may_block {
         return run(client);

@@ -156,6 +156,11 @@ impl CommandId {
         std::iter::once(self).chain(parts)
     }
 
+    /// The row in the table, and the position among [`with_subcommands`](Self::with_subcommands).
+    pub fn position(self) -> (usize, usize) {
+        (usize::from(self.row), usize::from(self.part))
+    }
+
     pub fn spec(self) -> &'static CommandSpec {
         &COMMANDS[usize::from(self.row)]
     }

@@ -28,6 +28,12 @@ impl Session {
 
     pub(super) fn handle(&mut self, decoded: Decoded) -> Incoming {
         let Decoded { what, form: framing, bytes } = decoded;
+        let name = match &what {
+            DecodedKind::Arguments(arguments) => Some(arguments[0].clone()),
+            DecodedKind::Wrong { word, .. } => Some(word.clone()),
+            DecodedKind::Close(_) => None,
+        };
+        let mut command = None;
         let mut step = match what {
             DecodedKind::Close(reason) => Step::Close(reason),
             DecodedKind::Wrong { word, .. } if self.needs_authentication(&word) => {
@@ -40,6 +46,7 @@ impl Session {
             DecodedKind::Arguments(arguments) => {
                 let is_watch = is_watch(&arguments[0]);
                 let parsed = self.parse(arguments, framing);
+                command = parsed.as_ref().ok().map(|(id, _)| *id);
                 match parsed.and_then(|(id, invocation)| self.dispatch(id, invocation, framing)) {
                     Ok(step) => step,
                     Err(error) => self.reject(is_watch, error),
@@ -58,7 +65,8 @@ impl Session {
             _ => self.protocol(framing),
         };
         self.suppressed_replies = self.suppressed_replies.saturating_sub(1);
-        Incoming { step, protocol, bytes, filter }
+        let command = command.or_else(|| CommandId::find(&name?));
+        Incoming { step, protocol, bytes, filter, command }
     }
 
     /// The protocol in which a request with this framing is answered.

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use crate::kv::command::{Bytes, Watch};
 use crate::protocol::acl::KeyFilter;
-use crate::protocol::commands::{self, ScriptCache};
+use crate::protocol::commands::{self, CommandId, ScriptCache};
 use crate::protocol::types::{ClientRequest, Limits, Reply};
 use crate::protocol::wire::{CloseReason, Parser, Protocol};
 
@@ -75,6 +75,8 @@ pub struct Incoming {
     /// For a SCAN or KEYS of a user who cannot read all keys. The request then yields a deferred
     /// query over all keys, which must be run with [`KeyFilter::run`].
     pub filter: Option<KeyFilter>,
+    /// The command that the request names, even if the request is invalid.
+    pub(crate) command: Option<CommandId>,
 }
 
 /// What the caller must do for one request. Replies must be sent in request order.

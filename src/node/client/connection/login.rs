@@ -61,6 +61,7 @@ impl Connection {
         if self.is_closed() {
             return;
         }
+        self.meter().set_time(now);
         let mut must_close = matches!(verdict, LoginVerdict::Closed(_));
         let is_harmless = self.access.accounts.as_ref().is_some_and(|it| it.has_no_secrets());
         self.access.failures += u32::from(!is_harmless);

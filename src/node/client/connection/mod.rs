@@ -34,6 +34,7 @@ pub use self::memory::Stall;
 use self::pipeline::Pipeline;
 use super::answer::to_reply;
 use super::memory::MemoryBudget;
+use super::meter::RequestMeter;
 use super::reply_queue::{Place, ReplyQueue, Response};
 use crate::config::Limits;
 use crate::gateway::{self, Answer, ClientId, Slot};
@@ -187,6 +188,7 @@ impl Connection {
         now: Instant,
         requests: &mut Vec<Submission>,
     ) -> Action {
+        self.meter().set_time(now);
         self.follow_users();
         let is_in_use = self.has_work_in_progress();
         self.memory.count_transfer(received.len());
@@ -379,6 +381,11 @@ impl Connection {
     /// The name from CLIENT SETNAME; empty if there is none.
     pub fn name(&self) -> &[u8] {
         self.session.name()
+    }
+
+    /// Measures the requests. Give it the time before each batch of answers.
+    pub fn meter(&mut self) -> &mut RequestMeter {
+        &mut self.replies.meter
     }
 
     /// How many requests have been parsed since the last call.

@@ -132,8 +132,9 @@ impl Connection {
     }
 
     fn route(&mut self, incoming: Incoming, turn: &mut Turn<'_>) {
-        let Incoming { step, protocol, bytes, filter } = incoming;
-        let place = Place::new(protocol, bytes, None);
+        let Incoming { step, protocol, bytes, filter, command } = incoming;
+        let arrival = Some(self.replies.meter.begin(command));
+        let place = Place { arrival, ..Place::new(protocol, bytes, None) };
         self.requests_parsed += 1;
         self.report_denial();
         self.count_unauthenticated_request();

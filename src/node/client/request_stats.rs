@@ -1,0 +1,113 @@
+//! The server's totals of requests by command: how they ended, and how long they took.
+//!
+//! The counters are indexed by the position in the command table, so there is a fixed number of
+//! them. Each connection adds to them in batches, through its [meter](super::meter).
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use crate::observe::histogram::{Distribution, Histogram};
+use crate::protocol::commands::CommandId;
+use crate::protocol::{Error, Reply};
+
+/// The name under which requests are counted that name no command of the table.
+const UNKNOWN_COMMAND: &str = "unknown";
+
+/// How a request has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RequestOutcome {
+    /// It was executed.
+    Ok,
+    /// It is invalid, or its user may not send it.
+    Error,
+    /// It was not executed, and a retry may succeed.
+    Refused,
+    /// It may have been executed. The server does not know, or the client has not waited.
+    Unknown,
+}
+
+impl RequestOutcome {
+    pub const ALL: [RequestOutcome; 4] = [Self::Ok, Self::Error, Self::Refused, Self::Unknown];
+
+    pub fn of(reply: &Reply) -> RequestOutcome {
+        match reply {
+            Reply::Error(Error::Wrong(_)) => Self::Error,
+            Reply::Error(Error::Refused(_)) => Self::Refused,
+            Reply::Error(Error::Unknown(_)) => Self::Unknown,
+            _ => Self::Ok,
+        }
+    }
+}
+
+/// The counters of all commands.
+pub struct RequestStats {
+    /// By [`CommandId::position`].
+    commands: Vec<Vec<Counters>>,
+    unknown: Counters,
+}
+
+#[derive(Default)]
+struct Counters {
+    outcomes: [AtomicU64; RequestOutcome::ALL.len()],
+    latency: Histogram,
+}
+
+/// The requests of one command since the start.
+pub struct CommandTotals {
+    /// `None` for requests that name no command.
+    pub command: Option<CommandId>,
+    outcomes: [u64; RequestOutcome::ALL.len()],
+    /// From the arrival of a request until its reply could be sent.
+    pub latency: Distribution,
+}
+
+impl CommandTotals {
+    /// `get`, `config|get` or `unknown`.
+    pub fn name(&self) -> String {
+        self.command.map_or(UNKNOWN_COMMAND.to_owned(), CommandId::name)
+    }
+
+    pub fn count(&self, outcome: RequestOutcome) -> u64 {
+        self.outcomes[outcome as usize]
+    }
+}
+
+impl Default for RequestStats {
+    fn default() -> RequestStats {
+        let mut commands: Vec<Vec<Counters>> = Vec::new();
+        for (row, _) in CommandId::all().map(CommandId::position) {
+            commands.resize_with(row + 1, Vec::new);
+            commands[row].push(Counters::default());
+        }
+        RequestStats { commands, unknown: Counters::default() }
+    }
+}
+
+impl RequestStats {
+    /// Records `count` requests that are alike.
+    pub(super) fn record(
+        &self,
+        command: Option<CommandId>,
+        outcome: RequestOutcome,
+        latency: Duration,
+        count: u64,
+    ) {
+        let counters = self.counters(command);
+        counters.outcomes[outcome as usize].fetch_add(count, Ordering::Relaxed);
+        counters.latency.record(latency, count);
+    }
+
+    /// The totals of every command, in the order of the table, whether or not it has been used.
+    pub fn totals(&self) -> impl Iterator<Item = CommandTotals> {
+        CommandId::all().map(Some).chain([None]).map(|command| {
+            let Counters { outcomes, latency } = self.counters(command);
+            let outcomes = outcomes.each_ref().map(|count| count.load(Ordering::Relaxed));
+            CommandTotals { command, outcomes, latency: latency.read() }
+        })
+    }
+
+    fn counters(&self, command: Option<CommandId>) -> &Counters {
+        let position = command.map(CommandId::position);
+        position.map_or(&self.unknown, |(row, part)| &self.commands[row][part])
+    }
+}
