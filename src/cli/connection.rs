@@ -1,4 +1,5 @@
-//! The TLS and password options of `status`, `backup` and `bench`. Their names are redis-cli's.
+//! The TLS and password options of the commands that connect to servers. Their names are
+//! redis-cli's.
 //!
 //! A flag overrides the environment, which overrides the file given with `--config`.
 
@@ -17,7 +18,7 @@ use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 
 use super::exit::Failure;
-use super::{output, values};
+use super::{output, serve, values};
 
 /// In order of precedence. Neither starts with `RAFT_SERVER_`, which `serve` would reject.
 const PASSWORD_VARIABLES: [&str; 2] = ["RAFT_PASSWORD", REDIS_VARIABLE];
@@ -67,16 +68,53 @@ fn server_name(text: &str) -> Result<ServerName<'static>, &'static str> {
     ServerName::try_from(text.to_owned()).map_err(|_| "not a host name or an IP address")
 }
 
+/// The servers to connect to, and how.
+pub struct Target {
+    pub addresses: Vec<String>,
+    pub connector: Connector,
+    /// The file that the addresses are from, unless they were given.
+    pub file: Option<ClusterFile>,
+}
+
 impl ConnectionArguments {
     /// The addresses to connect to, and how.
     pub fn resolve(&self, given: &[String]) -> Result<(Vec<String>, Connector), Failure> {
+        let target = self.target_in(self.config.as_deref(), given)?;
+        Ok((target.addresses, target.connector))
+    }
+
+    /// Like [`resolve`](Self::resolve), but without addresses it reads the file that `serve` would.
+    /// `argument` is how this command takes addresses.
+    pub fn target(&self, given: &[String], argument: &str) -> Result<Target, Failure> {
+        if !given.is_empty() {
+            return self.target_in(self.config.as_deref(), given);
+        }
+        let path = self.config_path()?.ok_or_else(|| {
+            Failure::usage(format!(
+                "there is no cluster.toml in the current directory: give {argument}, or name the \
+                 file with --config or RAFT_SERVER_CONFIG"
+            ))
+        })?;
+        self.target_in(Some(&path), given)
+    }
+
+    /// The file named by `--config` or the environment, or else the default file if it exists.
+    pub fn config_path(&self) -> Result<Option<PathBuf>, Failure> {
+        if self.config.is_some() {
+            return Ok(self.config.clone());
+        }
+        let is_named = env::var_os("RAFT_SERVER_CONFIG").is_some_and(|name| !name.is_empty());
+        Ok(Some(serve::config_path(None)?).filter(|path| is_named || path.exists()))
+    }
+
+    fn target_in(&self, config: Option<&Path>, given: &[String]) -> Result<Target, Failure> {
         check_addresses(given)?;
-        let is_stdin = |file: &Option<PathBuf>| file.as_deref().is_some_and(is_standard_stream);
-        if is_stdin(&self.config) && is_stdin(&self.password_file) {
+        let is_stdin = |file: Option<&Path>| file.is_some_and(is_standard_stream);
+        if is_stdin(config) && is_stdin(self.password_file.as_deref()) {
             let text = "--config and --password-file cannot both be standard input";
             return Err(Failure::usage(text));
         }
-        let file = self.config.as_deref().map(ClusterFile::load).transpose()?;
+        let file = config.map(ClusterFile::load).transpose()?;
         let addresses = match (given, &file) {
             ([], Some(file)) => file.members().into_iter().map(|it| it.client).collect(),
             _ => given.to_vec(),
@@ -86,7 +124,7 @@ impl ConnectionArguments {
         connector.server_name = self.sni.clone();
         connector.login = self.login(file.as_ref())?.map(Arc::new);
         connector.on_exposed_password = Some(warn_of_exposed_password);
-        Ok((addresses, connector))
+        Ok(Target { addresses, connector, file: file.filter(|_| given.is_empty()) })
     }
 
     fn tls_config(&self, file: Option<&ClusterFile>) -> Result<Option<Arc<ClientConfig>>, Failure> {

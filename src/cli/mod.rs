@@ -24,11 +24,9 @@ mod spool;
 mod status;
 mod values;
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use raft_server::config::is_standard_stream;
 use raft_server::kv::cluster::ClusterVersion;
 use raft_server::storage::journal::batch::FORMAT_VERSION;
 use raft_server::transport::handshake::PEER_PROTOCOL_VERSION;
@@ -87,22 +85,16 @@ enum Command {
     Backup(backup::BackupArguments),
     /// Create a new cluster's data directory from a backup or a surviving server
     ///
-    /// Run it once per server, instead of `init`. Restore ALL servers of the new cluster from the
-    /// same file before starting any: restored servers do not connect to servers created by `init`
-    /// or from another file. Keys, values, versions, log time and the replies remembered for ONCE
-    /// are preserved. The new log starts at a much higher index, so no old index is reused.
+    /// With --replace, run the same command on every host, and edit nothing. Without it, the
+    /// directory must be empty, and cluster.toml must have a new cluster id. Restore ALL servers
+    /// from the same file: restored servers do not connect to servers created by `init` or from
+    /// another file. Keys, values, versions, log time and the replies remembered for ONCE are
+    /// preserved. The new log starts at a much higher index, so no old index is reused.
     ///
     /// If a majority of servers is permanently lost, pass the data directory of a survivor, or a
     /// copy of it, instead of a file. That server must be stopped. Its whole log is applied,
     /// committed or not.
-    #[command(after_help = restore::EXIT_CODES)]
-    Restore {
-        /// A backup file, - for standard input, or the data directory of a stopped server
-        #[arg(value_name = "FILE", value_parser = values::path())]
-        source: PathBuf,
-        #[command(flatten)]
-        server: ServerArguments,
-    },
+    Restore(restore::RestoreArguments),
     /// Give the user `default` a new password and all rights, if the password is lost
     ///
     /// Run it on the host of any one server, with write access to its data directory. It leaves the
@@ -161,15 +153,7 @@ fn dispatch(arguments: Arguments) -> Result<i32, Failure> {
         Some(Command::Init { server, join }) => serve::init(&server.effective(false)?, join),
         Some(Command::Certs(arguments)) => certs::run(&arguments),
         Some(Command::Backup(arguments)) => backup::run(&arguments),
-        Some(Command::Restore { source, server }) => {
-            if is_standard_stream(&source) && server.reads_stdin()? {
-                return Err(Failure::usage(
-                    "the backup and --config cannot both be standard input",
-                ));
-            }
-            let config = server.effective(false)?;
-            restore::run(&source, &config).inspect(|_| files::print_warnings(&config.data))
-        }
+        Some(Command::Restore(arguments)) => restore::run(arguments),
         Some(Command::ResetPassword(arguments)) => reset_password::run(arguments),
         Some(Command::Status(arguments)) => status::run(&arguments),
         Some(Command::Bench(arguments)) => bench::run(&arguments),

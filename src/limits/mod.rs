@@ -11,6 +11,7 @@
 //! | `replication.rs` | the Raft log: replication, applying, snapshots, compaction |
 //! | `transport.rs` | frames, handshakes and timeouts between servers |
 //! | `storage.rs` | journal segments, snapshot files, background disk work |
+//! | `restore.rs` | the id of a restored cluster |
 //! | `state_machine.rs` | the work of one entry or query, tombstones, ONCE |
 //! | `tls.rs` | certificates and TLS handshakes |
 //! | `users.rs` | users and their rules |
@@ -25,6 +26,7 @@ mod compat;
 mod logging;
 mod replication;
 mod requests;
+mod restore;
 mod state_machine;
 mod storage;
 mod tls;
@@ -39,6 +41,7 @@ pub use compat::*;
 pub use logging::*;
 pub use replication::*;
 pub use requests::*;
+pub use restore::*;
 pub use state_machine::*;
 pub use storage::*;
 pub use tls::*;

@@ -97,8 +97,10 @@ fn wrong_usage_is_exit_2() {
         &["log", "dump"],
         &["snapshot", "verify"],
     ];
+    let without_config = tempfile::tempdir().expect("a temporary directory");
     for arguments in cases {
-        assert_eq!(run(&mut raft_server(arguments)).0, Some(2), "{arguments:?}");
+        let (code, ..) = run(raft_server(arguments).current_dir(&without_config));
+        assert_eq!(code, Some(2), "{arguments:?}");
     }
 }
 

@@ -18,10 +18,10 @@ use raft_server::connector::Connector;
 use raft_server::storage::snapshot::Header;
 use serde::Serialize;
 
-use super::connection::ConnectionArguments;
+use super::connection::{ConnectionArguments, Target};
 use super::exit::{self, FAILED, Failure, REFUSED};
 use super::spool::Spool;
-use super::{output, values};
+use super::{output, status, values};
 use download::{DownloadError, download};
 use temp_file::TempFile;
 
@@ -35,8 +35,9 @@ FILE is complete; otherwise it is untouched, or complete but perhaps not durable
 With --to -, any other code means that the output must be discarded.")]
 pub struct BackupArguments {
     /// Client addresses of servers, tried in order. If the cluster has no password, they must be
-    /// on this host
-    #[arg(required_unless_present = "config", value_name = "ADDRESS")]
+    /// on this host [default: the current members of the cluster in --config, RAFT_SERVER_CONFIG
+    /// or ./cluster.toml]
+    #[arg(value_name = "ADDRESS")]
     addresses: Vec<String>,
     /// The file to write; named FILE.new until it is complete. With -, the backup goes to standard
     /// output and the report to standard error
@@ -67,9 +68,15 @@ struct Report<'a> {
 /// Takes a backup from the first server that provides one.
 pub fn run(arguments: &BackupArguments) -> Result<i32, Failure> {
     let BackupArguments { addresses, to, force, json, connection } = arguments;
-    let (addresses, connector) = connection.resolve(addresses)?;
+    let Target { mut addresses, connector, file } = connection.target(addresses, "an ADDRESS")?;
     let start = Instant::now();
     check_destination(to, *force)?;
+    if let Some(file) = file {
+        let mut members = status::members::probe(&file, &connector);
+        // A frozen server would hold up the others for the whole timeout of a download.
+        members.sort_by_key(|probe| probe.code != exit::OK);
+        addresses = members.into_iter().map(|probe| probe.address).collect();
+    }
     let (address, header, bytes) = if is_standard_stream(to) {
         let spool = Spool::temporary("(temporary file in TMPDIR)");
         let (address, header) = download_from_any(&addresses, &connector, &spool)?;

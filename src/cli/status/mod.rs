@@ -1,6 +1,7 @@
 //! `raft-server status`: queries servers on their client ports, and optionally waits for them.
 
-mod probe;
+pub mod members;
+pub mod probe;
 mod readiness;
 mod render;
 #[cfg(test)]
@@ -11,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 
-use super::connection::ConnectionArguments;
+use super::connection::{ConnectionArguments, Target};
 use super::exit::{self, Failure};
 use super::output;
 use probe::{Probe, Unready};
@@ -27,8 +28,9 @@ configuration, certificate or password file, 9 TLS or authentication failed, or 
 right, 10 some refused or are not part of the cluster, 12 --wait-leader or --wait-ready timed
 out.")]
 pub struct StatusArguments {
-    /// Client addresses of the servers, each as host:port
-    #[arg(required_unless_present = "config", value_name = "ADDRESS")]
+    /// Client addresses of the servers, each as host:port [default: the current members of the
+    /// cluster in --config, RAFT_SERVER_CONFIG or ./cluster.toml]
+    #[arg(value_name = "ADDRESS")]
     addresses: Vec<String>,
     /// Print JSON: an object for one address, an array for several
     #[arg(long)]
@@ -53,12 +55,15 @@ fn seconds(text: &str) -> Result<u64, String> {
 
 pub fn run(arguments: &StatusArguments) -> Result<i32, Failure> {
     let StatusArguments { addresses, json, wait_leader, wait_ready, connection } = arguments;
-    let (addresses, connector) = connection.resolve(addresses)?;
+    let Target { addresses, connector, file } = connection.target(addresses, "an ADDRESS")?;
     let start = Instant::now();
     let limit = wait_leader.or(*wait_ready).map(Duration::from_secs);
     let mut readiness = Readiness::default();
     let (probes, result) = loop {
-        let probes = Probe::of_all(addresses.iter().map(String::as_str), &connector);
+        let probes = match &file {
+            Some(file) => members::probe(file, &connector),
+            None => Probe::of_all(addresses.iter().map(String::as_str), &connector),
+        };
         let result = match (wait_leader, wait_ready, denial(&probes)) {
             (None, None, _) => Ok(()),
             (Some(_), ..) if probes.iter().any(Probe::is_serving_leader) => Ok(()),

@@ -15,8 +15,11 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// One server's report, or the reason why there is none.
 #[derive(Serialize)]
-pub struct Probe<'a> {
-    pub address: &'a str,
+pub struct Probe {
+    pub address: String,
+    /// The member that should have answered, if it is known and has not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub member: Option<u32>,
     #[serde(flatten)]
     pub report: Option<StatusReport>,
     #[serde(flatten)]
@@ -28,29 +31,31 @@ pub struct Probe<'a> {
     pub code: i32,
 }
 
-impl<'a> Probe<'a> {
-    pub fn of(address: &'a str, connector: &Connector) -> Probe<'a> {
-        match query(address, connector) {
+impl Probe {
+    pub fn of(address: &str, connector: &Connector) -> Probe {
+        match Connection::open(address, connector).and_then(|mut it| query(&mut it)) {
             Ok((report, details)) => Probe::answered(address, report, details),
             Err(error) => {
                 let code = client::exit_code(&error);
-                Probe { address, report: None, details: None, error: Some(error.to_string()), code }
+                let (address, error) = (address.to_owned(), Some(error.to_string()));
+                Probe { address, member: None, report: None, details: None, error, code }
             }
         }
     }
 
-    pub fn answered(address: &'a str, report: StatusReport, details: StatusDetails) -> Probe<'a> {
+    pub fn answered(address: &str, report: StatusReport, details: StatusDetails) -> Probe {
         // Such a server refuses every request, and waiting does not change that.
         let is_excluded = matches!(details.health.as_deref(), Some("removed" | "cluster-exists"));
         let code = if is_excluded { exit::REFUSED } else { exit::OK };
-        Probe { address, report: Some(report), details: Some(details), error: None, code }
+        let (address, report, details) = (address.to_owned(), Some(report), Some(details));
+        Probe { address, member: None, report, details, error: None, code }
     }
 
     /// Queries all at once, so that the reports can be compared.
-    pub fn of_all(
+    pub fn of_all<'a>(
         addresses: impl IntoIterator<Item = &'a str>,
         connector: &Connector,
-    ) -> Vec<Probe<'a>> {
+    ) -> Vec<Probe> {
         in_parallel(addresses, |address| Probe::of(address, connector))
     }
 
@@ -111,9 +116,10 @@ fn in_parallel<'a, T: Send>(
     })
 }
 
-fn query(address: &str, connector: &Connector) -> io::Result<(StatusReport, StatusDetails)> {
+/// Sends STATUS.
+pub fn query(connection: &mut Connection) -> io::Result<(StatusReport, StatusDetails)> {
     let unexpected = |reply: Reply| client::unexpected(&format!("{reply:?}"));
-    let items = match Connection::open(address, connector)?.call_line("STATUS", REPLY_TIMEOUT)? {
+    let items = match connection.call_line("STATUS", REPLY_TIMEOUT)? {
         Reply::Array(items) => items,
         Reply::Error(error) => return Err(Rejection::Refused(error).into()),
         other => return Err(unexpected(other)),

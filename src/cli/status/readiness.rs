@@ -39,7 +39,7 @@ impl Readiness {
         let found = address_of_missing_leader(given).map(|address| Probe::of(address, connector));
         let read_timeout =
             self.check_reports(given, found.as_ref(), now).map_err(Unready::NotYet)?;
-        let addresses = given.iter().map(|probe| probe.address);
+        let addresses = given.iter().map(|probe| probe.address.as_str());
         probe::confirm_all(addresses, connector, read_timeout)
             .inspect_err(|_| self.committed.clear())
     }
@@ -117,7 +117,7 @@ fn find_leader<'a>(
     let first = given[0].report()?;
     for probe in given {
         if probe.report()?.cluster != first.cluster || have_no_address_in_common(&given[0], probe) {
-            let (one, other) = (given[0].address, probe.address);
+            let (one, other) = (&given[0].address, &probe.address);
             return Err(format!("{one} and {other} belong to different clusters"));
         }
     }
@@ -141,7 +141,7 @@ fn have_no_address_in_common(one: &Probe, other: &Probe) -> bool {
 }
 
 /// The client address that the first server has for its leader, unless that leader was given.
-fn address_of_missing_leader<'a>(given: &'a [Probe]) -> Option<&'a str> {
+fn address_of_missing_leader(given: &[Probe]) -> Option<&str> {
     let id = given[0].report.as_ref()?.leader?;
     let is_given = given.iter().flat_map(|probe| &probe.report).any(|report| report.server == id);
     let address = given[0].details.as_ref()?.client_addresses.get(&id);

@@ -1,5 +1,7 @@
 //! Formats the results as a table or as JSON.
 
+use std::collections::BTreeSet;
+
 use raft_server::protocol::introspect::{PeerReport, StatusDetails, StatusReport};
 
 use super::probe::Probe;
@@ -21,9 +23,11 @@ pub fn to_table(probes: &[Probe]) -> Vec<String> {
         "{:width$}  {:6}  {:13}  {:>6}  {:6}  {:>digits$}  {:>digits$}  peers",
         "address", "server", "role", "term", "leader", "commit", "applied"
     )];
-    for Probe { address, report, details, error, .. } in probes {
+    for Probe { address, member, report, details, error, .. } in probes {
         let Some(report) = report else {
-            lines.push(format!("{address:width$}  {}", error.as_deref().unwrap_or_default()));
+            let member = member.map_or(String::new(), |id| format!("{:6}  ", format!("n{id}")));
+            let error = error.as_deref().unwrap_or_default();
+            lines.push(format!("{address:width$}  {member}{error}"));
             continue;
         };
         let StatusReport { term, commit, applied, role, .. } = report;
@@ -51,6 +55,10 @@ pub fn to_table(probes: &[Probe]) -> Vec<String> {
                 lines.push(format!("{:width$}  {server:6}  {what} FULL: writes are refused", ""));
             }
         }
+    }
+    let details = probes.iter().filter_map(|probe| probe.details.as_ref());
+    for id in details.flat_map(|details| &details.admitted).collect::<BTreeSet<_>>() {
+        lines.push(format!("n{id} is admitted, and votes once it runs and has caught up"));
     }
     if are_all_links_encrypted(probes) {
         lines.push("links between servers: all TLS".to_owned());

@@ -6,7 +6,7 @@ use raft_server::protocol::introspect::{StatusDetails, StatusReport};
 
 use super::*;
 
-fn probe_of(address: &str) -> Probe<'_> {
+fn probe_of(address: &str) -> Probe {
     Probe::of(address, &Connector::default())
 }
 
@@ -43,9 +43,8 @@ fn a_leader_is_recognized_and_shown() {
 fn the_table_shows_a_full_disk_and_full_memory() {
     let healthy = probe_of(&mock_server(LEADER)).report.expect("the mock replies");
     let table = |disk_full, memory_full| {
-        let report = Some(StatusReport { disk_full, memory_full, ..healthy.clone() });
-        to_table(&[Probe { address: "a:1", details: None, report, error: None, code: exit::OK }])
-            .concat()
+        let report = StatusReport { disk_full, memory_full, ..healthy.clone() };
+        to_table(&[Probe::answered("a:1", report, StatusDetails::default())]).concat()
     };
     assert!(table(true, false).contains("DISK FULL"));
     assert!(table(false, true).contains("MEMORY FULL"));

@@ -162,7 +162,7 @@ fn check_initializable(path: &Path, origin: Option<&Origin>) -> Result<(), Direc
 }
 
 /// The journal of an interrupted `init` holds only its first `Start` record and a seal.
-fn check_unused(path: &Path, journal: &Path) -> Result<(), DirectoryError> {
+pub(super) fn check_unused(path: &Path, journal: &Path) -> Result<(), DirectoryError> {
     let names = names(journal)?;
     let first = segment_name(1);
     for name in &names {

@@ -29,6 +29,7 @@ mod known_peers;
 mod layout;
 mod lock;
 mod open;
+mod replace;
 mod volume;
 
 pub(crate) use clock::ClockFile;
@@ -44,5 +45,6 @@ pub use layout::{
 };
 pub use lock::lock_holder;
 pub use open::{DataDirectory, check_layout};
+pub use replace::Replacement;
 pub(crate) use volume::is_volume_entry;
 pub use volume::warnings;

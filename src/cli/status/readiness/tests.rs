@@ -39,7 +39,7 @@ fn cluster(size: u32, index: u64) -> Vec<StatusReport> {
     (1..=size).map(report).collect()
 }
 
-fn probe(report: &StatusReport) -> Probe<'static> {
+fn probe(report: &StatusReport) -> Probe {
     Probe::answered("a:1", report.clone(), StatusDetails::default())
 }
 

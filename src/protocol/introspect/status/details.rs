@@ -21,7 +21,7 @@ pub struct StatusDetails {
     pub upgrade_waits_for: Vec<u32>,
     /// `ok`, or why clients should use another server, such as `cut-off`, `behind` or `stopping`.
     pub health: Option<String>,
-    /// The client address of each server in this server's `cluster.toml`, by id.
+    /// The client address of each server that this one knows, by id.
     pub client_addresses: BTreeMap<u32, String>,
     /// For each peer, `tls` if the connections in both directions are encrypted, `plain` if one is
     /// not, or `down`. Empty if this server has no `[tls]` section.
@@ -30,6 +30,9 @@ pub struct StatusDetails {
     /// Whether clients must authenticate. It is left out if they need not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub authentication: bool,
+    /// The servers that have been admitted, but are not voters yet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub admitted: Vec<u32>,
 }
 
 impl Default for StatusDetails {
@@ -42,6 +45,7 @@ impl Default for StatusDetails {
             client_addresses: BTreeMap::new(),
             peer_links: BTreeMap::new(),
             authentication: false,
+            admitted: Vec::new(),
         }
     }
 }
@@ -53,9 +57,10 @@ impl StatusDetails {
             format!("cluster_version: {}", self.cluster_version),
             format!("cluster_version_max: {}", self.cluster_version_max),
         ];
-        if !self.upgrade_waits_for.is_empty() {
-            let servers: Vec<String> = self.upgrade_waits_for.iter().map(u32::to_string).collect();
-            lines.push(format!("upgrade_waits_for: {}", servers.join(" ")));
+        let lists = [("upgrade_waits_for", &self.upgrade_waits_for), ("admitted", &self.admitted)];
+        for (key, list) in lists.into_iter().filter(|(_, list)| !list.is_empty()) {
+            let servers: Vec<String> = list.iter().map(u32::to_string).collect();
+            lines.push(format!("{key}: {}", servers.join(" ")));
         }
         lines.extend(self.health.iter().map(|health| format!("health: {health}")));
         lines.extend(self.authentication.then(|| "authentication: on".to_owned()));
@@ -85,6 +90,7 @@ impl StatusDetails {
             client_addresses: fields.or("client_addresses", BTreeMap::new(), pairs)?,
             peer_links: fields.or("peer_links", BTreeMap::new(), pairs)?,
             authentication: fields.text("authentication").is_ok_and(|text| text == "on"),
+            admitted: fields.or("admitted", Vec::new(), numbers)?,
         })
     }
 }
@@ -100,7 +106,7 @@ mod tests {
         (details.cluster_version_max, details.upgrade_waits_for) = (2, vec![2, 3]);
         details.health = Some("cut-off".to_owned());
         details.client_addresses = [(1, "a:1".to_owned()), (2, "[::1]:2".to_owned())].into();
-        details.authentication = true;
+        (details.authentication, details.admitted) = (true, vec![1002]);
         details.peer_links = [(2, "tls".to_owned()), (3, "plain".to_owned())].into();
         assert_eq!(StatusDetails::parse_lines(&details.to_lines()), Ok(details));
     }

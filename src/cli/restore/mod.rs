@@ -1,0 +1,85 @@
+//! `raft-server restore`: creates a server of a *new* cluster from a backup, or from the data
+//! directory of a server that survived the loss of its cluster.
+//!
+//! The source is read and verified in full before anything is created or moved.
+
+mod create;
+mod replace;
+mod source;
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use raft_server::config::{Effective, is_standard_stream};
+use raft_server::node;
+
+use super::exit::{CONFIG, Failure, OK};
+use super::serve::{self, ServerArguments};
+use super::{files, values};
+
+#[derive(Args)]
+#[command(after_help = "\
+Exit codes: 0 the server can be started, 1 no such file, 2 usage error, 3 the configuration is
+invalid, or the new cluster's id has been used, 4 the data directory is not empty or is another
+server's, or a server is running on it or on the source, 5 the source is damaged or from a newer
+version, 7 disk error, 8 disk full. After any failure it is safe to run the same command again.")]
+pub struct RestoreArguments {
+    /// A backup file, - for standard input, or the data directory of a stopped server
+    #[arg(value_name = "FILE", value_parser = values::path())]
+    source: PathBuf,
+    /// Restore with the unchanged cluster.toml and certificates: move the old data to a hidden
+    /// subdirectory, and name the new cluster ID~SUFFIX. Without --id, the host name decides
+    #[arg(long)]
+    replace: bool,
+    /// The SUFFIX, the same on every host [default: derived from FILE]
+    #[arg(long, value_name = "SUFFIX", requires = "replace", value_parser = replace::name)]
+    name: Option<String>,
+    /// Make this server the only voter; FILE may then be its own data directory. Run it on ONE
+    /// host. The other servers join with empty directories and `serve --bootstrap`
+    #[arg(long, requires = "replace")]
+    alone: bool,
+    /// Then start the server
+    #[arg(long)]
+    serve: bool,
+    #[command(flatten)]
+    server: ServerArguments,
+}
+
+pub fn run(arguments: RestoreArguments) -> Result<i32, Failure> {
+    let RestoreArguments { source, replace, name, alone, serve, server } = arguments;
+    if is_standard_stream(&source) && server.reads_stdin()? {
+        return Err(Failure::usage("the backup and --config cannot both be standard input"));
+    }
+    let server = if replace { server.on_this_host()? } else { server };
+    let config = server.effective(false)?;
+    match replace {
+        true => replace::run(&source, &config, name, alone)?,
+        false => into_empty_directory(&source, &config)?,
+    }
+    files::print_warnings(&config.data);
+    if serve { serve::serve(&config) } else { Ok(OK) }
+}
+
+fn into_empty_directory(path: &Path, config: &Effective) -> Result<(), Failure> {
+    let mut source = source::read(path, &|from| check_is_new(from, path, config))?;
+    files::create_parents(&config.data)?;
+    let last = create::create(&config.data, &node::expected(config), &mut source)?;
+    let kind = if source.is_directory { "directory" } else { "file" };
+    let next = format!("restore all other servers from the same {kind}");
+    create::confirm(config, &config.cluster, &source, last, &next);
+    Ok(())
+}
+
+/// Servers of two clusters with the same id would accept each other as peers.
+fn check_is_new(from: &str, source: &Path, config: &Effective) -> Result<(), Failure> {
+    if from != config.cluster {
+        return Ok(());
+    }
+    let text = format!(
+        "{} is from cluster {from}: give the new cluster a different id in {}, or keep the file as it is \
+         and add --replace",
+        source.display(),
+        config.file.display()
+    );
+    Err(Failure::new(CONFIG, text))
+}

@@ -1,0 +1,160 @@
+//! `restore --replace`: restores over a server's old data, with `cluster.toml` unchanged.
+//!
+//! The new cluster has another history than the old one, so their servers must never meet. It
+//! therefore gets the id `ID~SUFFIX` (see [`naming`]). Each host derives the same suffix from the
+//! source. The hosts do not communicate, so each checks by itself that the id has not served.
+
+use std::path::Path;
+
+use raft_server::config::Effective;
+use raft_server::limits::{RESTORE_NAME_BYTES_MAX, RESTORED_CLUSTER_ID_BYTES_MAX};
+use raft_server::naming::{self, RESTORE_SEPARATOR};
+use raft_server::node;
+use raft_server::raft::types::Index;
+use raft_server::storage::directory::{
+    self, DirectoryError, ExpectedIdentity, Identity, Replacement,
+};
+use raft_server::storage::snapshot::Header;
+
+use super::create::{confirm, create};
+use super::source::{self, Source};
+use crate::cli::exit::{CONFIG, Failure, failure};
+use crate::cli::{files, output};
+
+const NEXT_STEP: &str = "run the same command on the other hosts";
+
+const NEXT_STEP_ALONE: &str = "it is the only voter: start it, then start the other servers with \
+    empty directories and `serve --bootstrap`";
+
+/// Parses `--name`.
+pub fn name(text: &str) -> Result<String, String> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    match (1..=RESTORE_NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_allowed) {
+        true => Ok(text.to_owned()),
+        false => Err(format!(
+            "use 1 to {RESTORE_NAME_BYTES_MAX} letters, digits, dots, dashes or underscores"
+        )),
+    }
+}
+
+pub fn run(
+    path: &Path,
+    config: &Effective,
+    name: Option<String>,
+    is_alone: bool,
+) -> Result<(), Failure> {
+    let begin = || Replacement::begin(&config.data, &operators_files(path, config));
+    let is_own = path.canonicalize().is_ok_and(|it| config.data.canonicalize().ok() == Some(it));
+    if is_own && !is_alone && config.members.len() > 1 {
+        return Err(Failure::usage(format!(
+            "{} is this server's own data directory, which the other hosts cannot restore from: \
+             add --alone, on one host only",
+            path.display()
+        )));
+    }
+    if is_own && Replacement::is_unfinished(path) {
+        report_aside(&begin().map_err(failure)?);
+    }
+    let mut source = source::read(path, &|_| Ok(()))?;
+    check_owner(config, &source.header)?;
+    let is_named = name.is_some();
+    let mut expected = node::expected(config);
+    expected.cluster_id = new_id(config, name, is_alone, &source.header)?;
+    if is_alone {
+        expected.membership = vec![expected.server_id];
+    }
+
+    files::create_parents(&config.data)?;
+    let mut replacement = begin().map_err(failure)?;
+    // The suffix of a single voter is random, so an earlier attempt has chosen another.
+    let is_same = |it: &Identity| {
+        let has_id = it.cluster_id == expected.cluster_id || is_alone && !is_named;
+        let is_from_source = |hash| is_own || hash == source.header.state_hash;
+        (it.server_id, &it.membership) == (expected.server_id, &expected.membership)
+            && has_id
+            && it.restored.as_ref().is_some_and(|origin| is_from_source(origin.state_hash))
+    };
+    let next = if is_alone { NEXT_STEP_ALONE } else { NEXT_STEP };
+    if let Some(earlier) = replacement.unused_identity().filter(is_same) {
+        let (data, cluster) = (config.data.display(), earlier.cluster_id);
+        output::confirm(&format!("{data} is already restored, as cluster {cluster}; {next}"));
+    } else {
+        let last = replace(&mut replacement, &expected, &mut source)?;
+        confirm(config, &expected.cluster_id, &source, last, next);
+    }
+    report_aside(&replacement);
+    Ok(())
+}
+
+fn replace(
+    replacement: &mut Replacement,
+    expected: &ExpectedIdentity,
+    source: &mut Source,
+) -> Result<Index, Failure> {
+    let id = &expected.cluster_id;
+    if *id == source.header.cluster_id || replacement.has_served(id) {
+        let text = format!(
+            "cluster {id} has already run; nothing was changed. To continue with its data, use \
+             `serve`. To restore again, give the new cluster another --name, the same on every host"
+        );
+        return Err(Failure::new(CONFIG, text));
+    }
+    let staged = replacement.stage().map_err(failure)?;
+    // The staged files may be what has filled the disk.
+    let last = create(&staged, expected, source).inspect_err(|_| drop(replacement.discard()))?;
+    replacement.commit().map_err(failure)?;
+    Ok(last)
+}
+
+fn new_id(
+    config: &Effective,
+    name: Option<String>,
+    is_alone: bool,
+    source: &Header,
+) -> Result<String, Failure> {
+    let suffix = match name {
+        Some(name) => name,
+        None if is_alone => format!("{:08x}", directory::random_id().map_err(failure)? as u32),
+        None => {
+            let Header { cluster_id, id, state_hash, .. } = source;
+            let seed = format!("{cluster_id} {} {} {state_hash}", id.last.index.0, id.last.term.0);
+            format!("{:08x}", crc32fast::hash(seed.as_bytes()))
+        }
+    };
+    let id = format!("{}{RESTORE_SEPARATOR}{suffix}", config.cluster);
+    if id.len() > RESTORED_CLUSTER_ID_BYTES_MAX {
+        let max = RESTORED_CLUSTER_ID_BYTES_MAX;
+        return Err(Failure::usage(format!("{id} is longer than {max} bytes: shorten --name")));
+    }
+    Ok(id)
+}
+
+/// Refuses the directory of another place or of an unrelated cluster. A damaged one is replaced.
+fn check_owner(config: &Effective, source: &Header) -> Result<(), Failure> {
+    let Ok(owner) = directory::read_identity(&config.data) else { return Ok(()) };
+    let related = [&config.cluster, naming::configured_cluster(&source.cluster_id)];
+    let (what, recorded, configured) = if naming::place(owner.server_id.0) != config.id {
+        ("server id", owner.server_id.to_string(), format!("n{}", config.id))
+    } else if !related.contains(&naming::configured_cluster(&owner.cluster_id)) {
+        ("cluster id", owner.cluster_id, config.cluster.clone())
+    } else {
+        return Ok(());
+    };
+    let (directory, advice) =
+        (config.data.clone(), "check --id, --config and the directory's path");
+    Err(failure(DirectoryError::NotOurs { directory, what, recorded, configured, advice }))
+}
+
+/// What an operator may keep on the server's volume, and expects to find there afterwards.
+fn operators_files<'a>(source: &'a Path, config: &'a Effective) -> Vec<&'a Path> {
+    let tls = config.tls.iter().flat_map(|tls| [&tls.ca_file, &tls.cert_file, &tls.key_file]);
+    let files = tls.chain(&config.auth.password_file).chain(&config.backup.directory);
+    files.chain([&config.file]).map(AsRef::as_ref).chain([source]).collect()
+}
+
+fn report_aside(replacement: &Replacement) {
+    if let Some(aside) = replacement.aside() {
+        let aside = aside.display();
+        output::confirm(&format!("the old data is in {aside}; delete it when it is not needed"));
+    }
+}

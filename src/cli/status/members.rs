@@ -1,0 +1,68 @@
+//! Finds a cluster's current members, starting from the servers in `cluster.toml`.
+//!
+//! The file is only a hint. Servers are added, removed, replaced and moved without editing it.
+
+use std::collections::BTreeSet;
+
+use raft_server::config::ClusterFile;
+use raft_server::connector::Connector;
+use raft_server::naming;
+
+use super::probe::Probe;
+
+/// The file's servers name the leader, the leader names the rest, and the last round queries those.
+const ROUNDS_MAX: usize = 3;
+
+/// Queries the current members, in the order of their places. If no server answers, these are the
+/// servers in the file.
+pub fn probe(file: &ClusterFile, connector: &Connector) -> Vec<Probe> {
+    let listed = file.members();
+    let mut probes = Probe::of_all(listed.iter().map(|it| it.client.as_str()), connector);
+    for _ in 1..ROUNDS_MAX {
+        let members = members(file, &probes);
+        let addresses = members.iter().map(|(_, address)| address.as_str());
+        let is_new = |address: &&str| probes.iter().all(|probe| probe.address != *address);
+        let more = Probe::of_all(addresses.filter(is_new), connector);
+        probes.extend(more);
+    }
+    let members = members(file, &probes);
+    if members.is_empty() {
+        return probes;
+    }
+    let take = |(id, address): (u32, String)| {
+        let mut probe = probes.remove(probes.iter().position(|it| it.address == address)?);
+        probe.member = probe.report.is_none().then_some(id);
+        Some(probe)
+    };
+    members.into_iter().filter_map(take).collect()
+}
+
+/// The id and the client address of each member, according to the best informed server.
+fn members(file: &ClusterFile, probes: &[Probe]) -> Vec<(u32, String)> {
+    let answers = || probes.iter().filter_map(|it| Some((it, it.report.as_ref()?)));
+    let best = answers().filter(|(_, report)| report.votes).max_by_key(|(probe, report)| {
+        let is_ours = naming::configured_cluster(&report.cluster) == file.cluster.id;
+        (is_ours, probe.is_serving_leader(), report.commit)
+    });
+    let Some((Probe { details: Some(details), .. }, best)) = best else { return Vec::new() };
+    // Besides the voters, a leader tracks only its learner.
+    let peers = best.peers.iter().filter(|peer| peer.votes || peer.match_index.is_some());
+    let mut ids: BTreeSet<u32> = peers.map(|peer| peer.id).chain([best.server]).collect();
+    ids.extend(&details.admitted);
+    // A server made by `init --join` is shown while it waits to be added.
+    let places: BTreeSet<u32> = ids.iter().copied().map(naming::place).collect();
+    let waiting = answers().filter(|(_, it)| !it.votes && it.last_index == 0);
+    ids.extend(waiting.map(|(_, it)| it.server).filter(|id| !places.contains(&naming::place(*id))));
+
+    let address_of = |id: u32| {
+        let answered = answers().find(|(_, it)| it.server == id && it.cluster == best.cluster);
+        let listed = file.servers.iter().find(|server| server.id == naming::place(id));
+        (answered.map(|(probe, _)| &probe.address))
+            .or(details.client_addresses.get(&id))
+            .or(listed.map(|server| &server.client))
+    };
+    let with_address = |id| Some((id, address_of(id)?.clone()));
+    let mut members: Vec<_> = ids.into_iter().filter_map(with_address).collect();
+    members.sort_by_key(|(id, _)| naming::place(*id));
+    members
+}
