@@ -1,11 +1,11 @@
 //! `raft-server init` and `raft-server serve`, and the arguments that select a server.
 
 use std::env;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use raft_server::config::{
-    self, ClusterFile, Effective, ExtraOverrides, LogFormat, Origin, Overrides,
+    self, Addresses, ClusterFile, Effective, ExtraOverrides, LogFormat, Origin, Overrides,
 };
 use raft_server::node;
 use raft_server::storage::directory;
@@ -44,6 +44,16 @@ pub struct ServerArguments {
 impl ServerArguments {
     /// Merges flags, environment and file. `sample_allowed` accepts the placeholder cluster id.
     pub fn effective(self, sample_allowed: bool) -> Result<Effective, Failure> {
+        self.effective_or(sample_allowed, None)
+    }
+
+    /// Like `effective`. A server that neither the file nor its data directory knows gets
+    /// `addresses`.
+    pub fn effective_or(
+        self,
+        sample_allowed: bool,
+        addresses: Option<Addresses>,
+    ) -> Result<Effective, Failure> {
         if self.reads_stdin()? {
             output::require_reader();
         }
@@ -52,7 +62,9 @@ impl ServerArguments {
         let mut extra_flags = ExtraOverrides::default();
         (extra_flags.http_listen, extra_flags.log_format) = (self.http_listen, self.log_format);
         let (environment, extra_environment) = environment()?;
-        let mut config = config::effective(&flags, &environment, sample_allowed)?;
+        let unlisted =
+            |place, data: &Path| node::cached_addresses(place, data).or(addresses.clone());
+        let mut config = config::effective_with(&flags, &environment, sample_allowed, &unlisted)?;
         config.apply(&extra_environment, Origin::Environment)?;
         config.apply(&extra_flags, Origin::Flag)?;
         Ok(config)
@@ -92,6 +104,7 @@ fn environment() -> Result<(Overrides, ExtraOverrides), Failure> {
 
 /// The settings in force. With a server id, that server's certificates are checked too.
 pub fn check_config(config: &Effective) -> Result<Vec<String>, Failure> {
+    let config = &node::adopt(config);
     let mut lines = config.to_lines();
     if config.origin("id") != Some(Origin::Default)
         && let Some(credentials) = node::credentials(config)?

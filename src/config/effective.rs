@@ -12,10 +12,11 @@ use serde::Serialize;
 use super::paths::{data_directory, expand_home};
 use super::validate::check_address;
 use super::{
-    Auth, Backup, ClusterFile, ConfigError, ExtraLimits, ExtraOverrides, ExtraServer, Limits, Log,
-    Member, Overrides, PLACEHOLDER_CLUSTER, Redis, Storage, Teaching, Timings, Tls, TlsMode,
-    Tuning,
+    Addresses, Auth, Backup, ClusterFile, ConfigError, ExtraLimits, ExtraOverrides, ExtraServer,
+    Limits, Log, Member, Overrides, PLACEHOLDER_CLUSTER, Redis, Server, Storage, Teaching, Timings,
+    Tls, TlsMode, Tuning,
 };
+use crate::naming::{configured_cluster, place};
 
 const DEFAULT_FILE: &str = "cluster.toml";
 
@@ -25,11 +26,11 @@ const DEFAULT_FILE: &str = "cluster.toml";
 pub struct Effective {
     /// The path of the cluster file.
     pub file: PathBuf,
-    /// `[cluster] id`.
+    /// `[cluster] id`, or the id of a cluster that was restored with this file.
     pub cluster: String,
-    /// This server's id.
+    /// This server's id. It is its place until the data directory has been consulted.
     pub id: u32,
-    /// All servers in the file, including this one, sorted by id.
+    /// All known servers, including this one, sorted by place.
     pub members: Vec<Member>,
     /// The listen address for clients.
     pub client_listen: String,
@@ -37,7 +38,7 @@ pub struct Effective {
     pub peer_listen: String,
     /// The listen address for HTTP; `None` turns it off.
     pub http_listen: Option<String>,
-    /// The advertised HTTP addresses in the file, by place.
+    /// The advertised HTTP addresses, by place.
     pub http_addresses: BTreeMap<u32, String>,
     /// The data directory.
     pub data: PathBuf,
@@ -65,6 +66,8 @@ pub struct Effective {
     pub backup: Backup,
     /// The same three sections as they are in the file.
     as_written: (Option<Tls>, Auth, Backup),
+    /// What the file has in the places that [`Effective::set_server`] has changed.
+    pub(super) original_blocks: BTreeMap<u32, Option<Addresses>>,
     /// The origin of each value, keyed by its name in [`Effective::to_lines`].
     origins: Vec<(String, Origin)>,
 }
@@ -102,9 +105,20 @@ pub fn effective(
     environment: &Overrides,
     sample_allowed: bool,
 ) -> Result<Effective, ConfigError> {
+    effective_with(flags, environment, sample_allowed, &|_, _| None)
+}
+
+/// Like [`effective`]. If the file has no block for the server, `unlisted` is asked for its
+/// addresses, given its place and its data directory.
+pub fn effective_with(
+    flags: &Overrides,
+    environment: &Overrides,
+    sample_allowed: bool,
+    unlisted: &dyn Fn(u32, &Path) -> Option<Addresses>,
+) -> Result<Effective, ConfigError> {
     let (file, _) = choose(&flags.config, &environment.config, None, || DEFAULT_FILE.into());
     let file = expand_home(&file).map_err(|why| ConfigError::Override(format!("config: {why}")))?;
-    let config = ClusterFile::load(&file)?;
+    let mut config = ClusterFile::load(&file)?;
     if !sample_allowed {
         config.check_not_placeholder()?;
     }
@@ -115,7 +129,39 @@ pub fn effective(
         .or(environment.id)
         .or(default_id)
         .ok_or_else(|| ConfigError::NoId { file: file.clone(), known: known_ids(&config) })?;
-    Effective::assemble(&config, id, flags, environment)
+    let id = place(id);
+    let is_listed = config.servers.iter().any(|server| server.id == id);
+    if !is_listed
+        && let Ok((data, _)) = data_of(&config, id, flags, environment)
+        && let Some(Addresses { client, peer, http }) = unlisted(id, &data)
+    {
+        let (client_listen, peer_listen, data) = (None, None, None);
+        config.servers.push(Server { id, client, peer, client_listen, peer_listen, data });
+        config.extra_servers.insert(id, ExtraServer { http, http_listen: None });
+    }
+    let mut effective = Effective::assemble(&config, id, flags, environment)?;
+    effective.original_blocks.extend((!is_listed).then_some((id, None)));
+    Ok(effective)
+}
+
+/// The data directory of the server in this place.
+fn data_of(
+    config: &ClusterFile,
+    id: u32,
+    flags: &Overrides,
+    environment: &Overrides,
+) -> Result<(PathBuf, Origin), ConfigError> {
+    let in_file = config.servers.iter().find(|it| it.id == id).and_then(|it| it.data.clone());
+    let default = || format!("data/server-{id}").into();
+    let (data, origin) = choose(&flags.data, &environment.data, in_file, default);
+    let directory = config.path.parent().unwrap_or(Path::new(""));
+    let data = match origin {
+        Origin::File | Origin::Default => data_directory(directory, &data)
+            .map_err(|why| config.invalid(format!("data of server {id}: {why}")))?,
+        Origin::Flag | Origin::Environment => data_directory(Path::new(""), &data)
+            .map_err(|why| ConfigError::Override(format!("data: {why}")))?,
+    };
+    Ok((data, origin))
 }
 
 /// The value with the highest precedence, and its origin.
@@ -146,17 +192,7 @@ impl Effective {
         let server = config.servers.iter().find(|server| server.id == id).ok_or_else(|| {
             config.invalid(format!("no [[server]] has id {id}; the file has {}", known_ids(config)))
         })?;
-        let directory = config.path.parent().unwrap_or(Path::new(""));
-        let (data, data_origin) =
-            choose(&flags.data, &environment.data, server.data.clone(), || {
-                format!("data/server-{id}").into()
-            });
-        let data = match data_origin {
-            Origin::File | Origin::Default => data_directory(directory, &data)
-                .map_err(|why| config.invalid(format!("data of server {id}: {why}")))?,
-            Origin::Flag | Origin::Environment => data_directory(Path::new(""), &data)
-                .map_err(|why| ConfigError::Override(format!("data: {why}")))?,
-        };
+        let (data, data_origin) = data_of(config, id, flags, environment)?;
         let (client_listen, client_origin) = choose(
             &flags.client_listen,
             &environment.client_listen,
@@ -198,6 +234,7 @@ impl Effective {
             auth: config.auth_of(id)?,
             backup: config.backup_of(id)?,
             as_written: (config.tls.clone(), config.auth.clone(), config.backup.clone()),
+            original_blocks: BTreeMap::new(),
             origins: vec![
                 ("cluster.id".into(), Origin::File),
                 ("id".into(), id_origin),
@@ -256,7 +293,7 @@ impl Effective {
         let mut lines = vec![
             format!("# {}", self.file.display()),
             "[cluster]".to_owned(),
-            self.line("cluster.id", "id", &format!("{:?}", self.cluster)),
+            self.line("cluster.id", "id", &format!("{:?}", configured_cluster(&self.cluster))),
         ];
         if self.cluster == PLACEHOLDER_CLUSTER {
             lines.push("# this is the sample's placeholder: serve and init refuse it".to_owned());
@@ -270,11 +307,15 @@ impl Effective {
             lines.push(self.line(&format!("{section}.{key}"), &key, &value));
         }
         for Member { id, client, peer } in &self.members {
+            let id = &place(*id);
             lines.extend([String::new(), "[[server]]".to_owned(), format!("id = {id}")]);
             lines.extend([format!("client = {client:?}"), format!("peer = {peer:?}")]);
             lines.extend(self.http_addresses.get(id).map(|http| format!("http = {http:?}")));
         }
         lines.extend([String::new(), "# this server".to_owned()]);
+        if self.cluster != configured_cluster(&self.cluster) {
+            lines.push(format!("# cluster = {:?} # data directory", self.cluster));
+        }
         let data = self.data.display().to_string();
         let own = [
             ("id", self.id.to_string()),

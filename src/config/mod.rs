@@ -21,6 +21,7 @@ mod file;
 mod operations;
 mod overrides;
 mod paths;
+mod places;
 mod sections;
 mod security;
 mod suggest;
@@ -31,12 +32,13 @@ mod values;
 
 #[doc(hidden)]
 pub use compat::*;
-pub use effective::{Effective, Origin, effective};
+pub use effective::{Effective, Origin, effective, effective_with};
 pub use error::ConfigError;
 pub use file::{ClusterFile, Member, PLACEHOLDER_CLUSTER};
 pub use operations::{Backup, ExtraServer, Log, LogFormat, Redis};
 pub use overrides::{ENVIRONMENT_PREFIX, ExtraOverrides, Overrides};
 pub use paths::{expand_home, is_standard_stream};
+pub use places::Addresses;
 pub use sections::{Cluster, ExtraLimits, Limits, Server, Storage, Teaching, Timings, Tuning};
 pub use security::{Auth, Password, Tls, TlsMode, read_password};
 pub use units::{parse_bytes, parse_duration, parse_server_id};

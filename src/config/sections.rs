@@ -124,7 +124,7 @@ pub struct Tuning {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Server {
-    /// 1 to 255. Never reused, even after the server is removed.
+    /// The server's [place](crate::naming): 1 to 255.
     pub id: u32,
     /// The address that clients connect to: `host:port`, resolved again for each connection.
     pub client: String,

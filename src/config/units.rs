@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use super::text::with_lookalike;
+use crate::naming::is_server_id;
 
 /// The prefixes of the size units, in ascending order.
 const PREFIXES: [&str; 5] = ["k", "m", "g", "t", "p"];
@@ -62,11 +63,12 @@ pub fn parse_duration(text: &str, unit: Duration) -> Result<u64, String> {
     u64::try_from(nanos / unit_nanos).map_err(|_| format!("{text:?} is too long"))
 }
 
-/// Parses `2`, or `n2` as logs and `status` print it.
+/// Parses `2`, or `n2` as logs and `status` print it. The id of a replacement, such as `n1002`, is
+/// returned as it is; [`place`](crate::naming::place) gives its `[[server]]` block.
 pub fn parse_server_id(text: &str) -> Result<u32, String> {
     let digits = text.trim().strip_prefix(['n', 'N']).unwrap_or(text);
-    let id = parse_number(digits).ok().and_then(|id| u8::try_from(id).ok()).filter(|id| *id > 0);
-    id.map(u32::from).ok_or_else(|| {
+    let id = parse_number(digits).ok().and_then(|id| u32::try_from(id).ok());
+    id.filter(|id| is_server_id(*id)).ok_or_else(|| {
         with_lookalike(format!("{text:?} is not a server id; use 1 to 255, or n1 to n255"), text)
     })
 }

@@ -13,9 +13,9 @@ pub const LINK_IDLE_BYTES_MAX: usize = 2 * APPEND_BYTES_MAX;
 /// Maximum length of a cluster id, which is sent in every handshake.
 pub const CLUSTER_ID_BYTES_MAX: usize = 64;
 
-/// Maximum length of the cluster name in a handshake: the cluster id plus the index, term and hash
-/// of the backup that the cluster was restored from.
-pub const CLUSTER_NAME_BYTES_MAX: usize = CLUSTER_ID_BYTES_MAX + 64;
+/// Maximum length of the cluster name in a handshake: the cluster id, a restore's suffix of up to
+/// 32 bytes, and the index, term and hash of the backup that the cluster was restored from.
+pub const CLUSTER_NAME_BYTES_MAX: usize = CLUSTER_ID_BYTES_MAX + 32 + 64;
 
 /// Maximum body size of a handshake message: a hello with the longest cluster name, or a refusal
 /// that quotes two such names.

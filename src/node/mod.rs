@@ -18,6 +18,7 @@
 //! | `client/` | a client connection as a state machine without I/O |
 //! | `client_port.rs` | the way of a new connection: accept, TLS handshake, startup gate |
 //! | `auth/`, `users.rs` | passwords, and the replicated users as this server enforces them |
+//! | `addresses/` | which server is in each place, and where |
 //! | `apply.rs` | what the applier does with a batch |
 //! | `commands/` | STATUS, INFO, RAFT, BACKUP, FAULT, ACL: what is not about keys |
 //! | `disk_monitor/` | disk space reservation, and the response to a full disk |
@@ -28,6 +29,7 @@
 //! the client threads and writers while many connections are open. `[tuning] fast_paths = false`
 //! turns both off. The [architecture](crate::docs::architecture) page lists every thread and lock.
 
+mod addresses;
 mod apply;
 mod auth;
 mod client;
@@ -49,6 +51,7 @@ use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+pub use self::addresses::{adopt, cached_addresses};
 pub use self::auth::reset::request_password_reset;
 pub use self::client::Scripts;
 #[doc(hidden)]
@@ -69,6 +72,7 @@ use crate::raft::types::ServerId;
 /// Runs a server until a signal stops it (`Ok`) or it cannot continue. Its last log line gives the
 /// reason. Call this once per process: it installs the logger and the signal handlers.
 pub fn serve(config: &Effective) -> Result<(), ServeError> {
+    let config = &adopt(config);
     let logger = start_logger(config)?;
     let result = run(config, &logger);
     match &result {

@@ -161,7 +161,8 @@ fn build_node(
     let server = Arc::new(SharedServer::new(server, channels));
     let founding = Founding::new(founding, Arc::clone(&server));
     let peer_tls = peer_tls(config, tls.as_ref());
-    let peers = Arc::new(Peers::new(identity, known_peers, founding, server.clone(), peer_tls));
+    let peers =
+        Arc::new(Peers::new(config, identity, known_peers, founding, server.clone(), peer_tls));
     let snapshot_files = Arc::new(SnapshotFiles::default());
     snapshot.into_iter().for_each(|file| snapshot_files.add(file));
     let discovery = Discovery {

@@ -20,8 +20,7 @@ const CLIENT_MEMORY_SHARE: u64 = 8;
 
 /// The identity that the data directory must have according to the configuration.
 pub fn expected(config: &Effective) -> ExpectedIdentity {
-    let mut membership: Vec<ServerId> = config.members.iter().map(|it| ServerId(it.id)).collect();
-    membership.sort_unstable();
+    let membership = config.blocks().into_keys().map(ServerId).collect();
     ExpectedIdentity {
         cluster_id: config.cluster.clone(),
         server_id: ServerId(config.id),

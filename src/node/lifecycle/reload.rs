@@ -8,6 +8,7 @@ use crossbeam_channel::{Receiver, select};
 
 use crate::config::{Effective, TlsMode};
 use crate::limits::CERTIFICATE_WARNING_DAYS;
+use crate::naming::{configured_cluster, place};
 use crate::node::context::Node;
 use crate::node::error::{ServeError, ShutdownReason};
 use crate::tls::{PeerName, Settings, TlsCredentials, TlsError};
@@ -21,7 +22,7 @@ const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(6 * 3600);
 pub fn credentials(config: &Effective) -> Result<Option<TlsCredentials>, TlsError> {
     let is_used = [config.client_tls(), config.peer_tls()] != [TlsMode::Off; 2];
     let Some(tls) = config.tls.as_ref().filter(|_| is_used) else { return Ok(None) };
-    let name = PeerName::new(&config.cluster, config.id);
+    let name = PeerName::new(configured_cluster(&config.cluster), place(config.id));
     let mut settings = Settings::new(name, &tls.ca_file, &tls.cert_file, &tls.key_file);
     settings.is_for_peers = tls.peers != TlsMode::Off;
     settings.client_certificates = tls.client_certificates;

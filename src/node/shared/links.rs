@@ -39,12 +39,15 @@ impl Links {
     pub fn add(&self, peer: ServerId, send: Notifier, redial: Notifier) {
         let (connection, encryption) = Default::default();
         let link = Link { connection, encryption, send, redial };
-        assert!(self.0[peer.0 as usize].set(link).is_ok(), "each peer has one link");
+        assert!(
+            self.0[crate::naming::place(peer.0) as usize].set(link).is_ok(),
+            "each peer has one link"
+        );
     }
 
     /// The link to `peer`. A member of the cluster has none until `cluster.toml` gives its address.
     pub fn get(&self, peer: ServerId) -> Option<&Link> {
-        self.0.get(peer.0 as usize)?.get()
+        self.0.get(crate::naming::place(peer.0) as usize)?.get()
     }
 
     /// The link to a peer that discovery has added.

@@ -29,6 +29,7 @@ pub struct Peers {
     source_addresses: Mutex<BTreeMap<ServerId, IpAddr>>,
     /// Backed by a file, and held while that file is written.
     known: Mutex<KnownPeers>,
+    http_addresses: BTreeMap<u32, String>,
     founding: Founding,
     tls: Option<PeerTls>,
 }
@@ -36,6 +37,7 @@ pub struct Peers {
 impl Peers {
     /// No members yet. `identity` is this server's own.
     pub fn new(
+        config: &Effective,
         identity: Identity,
         known: KnownPeers,
         founding: Founding,
@@ -49,6 +51,7 @@ impl Peers {
             members,
             source_addresses,
             known: Mutex::new(known),
+            http_addresses: config.http_addresses.clone(),
             founding,
             tls,
         }
@@ -77,6 +80,19 @@ impl Peers {
     /// The addresses of one peer.
     pub fn member(&self, peer: ServerId) -> Option<Member> {
         self.members.read().get(&peer).cloned()
+    }
+
+    /// The advertised HTTP address of a server, which may be this one.
+    #[allow(dead_code)]
+    pub fn http_address(&self, server: ServerId) -> Option<String> {
+        self.http_addresses.get(&crate::naming::place(server.0)).cloned()
+    }
+
+    /// The server that `id` stands for: a place means its current server.
+    #[allow(dead_code)]
+    pub fn resolve(&self, id: u32) -> ServerId {
+        let all = self.ids().into_iter().chain([self.identity.server]);
+        all.filter(|it| crate::naming::place(it.0) == id).max().unwrap_or(ServerId(id))
     }
 
     /// All peers, ordered by id.

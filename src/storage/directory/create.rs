@@ -18,8 +18,8 @@ use super::fs::{check_access, create_directory, entries, open_disk, sync_with_an
 use super::identity::{self, ExpectedIdentity, Identity, Origin, random_id};
 use super::known_peers;
 use super::layout::{
-    DIRECTORY_FORMAT, IDENTITY, IDENTITY_NEW, JOURNAL, KNOWN_PEERS, KNOWN_PEERS_NEW, LOCK, README,
-    README_NEW, README_TEXT, SNAPSHOTS, TMP,
+    ADDRESSES, ADDRESSES_NEW, DIRECTORY_FORMAT, IDENTITY, IDENTITY_NEW, JOURNAL, KNOWN_PEERS,
+    KNOWN_PEERS_NEW, LOCK, README, README_NEW, README_TEXT, SNAPSHOTS, TMP,
 };
 use super::lock::lock;
 use crate::storage::disk::replace::replace;
@@ -136,7 +136,7 @@ fn check_initializable(path: &Path, origin: Option<&Origin>) -> Result<(), Direc
         if name == IDENTITY {
             return Err(DirectoryError::AlreadyInitialized(path.to_path_buf()));
         }
-        if !LEFTOVERS.contains(&name.as_str()) {
+        if !LEFTOVERS.iter().chain(&[ADDRESSES, ADDRESSES_NEW]).any(|it| *it == name) {
             return Err(not_empty(path, name));
         }
     }

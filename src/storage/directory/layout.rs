@@ -15,6 +15,8 @@ pub const SNAPSHOTS: &str = "snapshots";
 /// The file of the known peers.
 pub const KNOWN_PEERS: &str = "met.json";
 
+pub(crate) const ADDRESSES: &str = "addresses.json";
+pub(crate) const ADDRESSES_NEW: &str = "addresses.json.new";
 pub(super) const KNOWN_PEERS_NEW: &str = "met.json.new";
 pub(super) const CLOCK: &str = "clock.json";
 pub(super) const CONFLICTS: &str = "conflicts.json";
@@ -34,6 +36,7 @@ acknowledged writes.
 LOCK           held by the running server
 identity.json  the cluster and server that own this directory
 met.json       the latest incarnation seen of each peer (met.json.new: a copy)
+addresses.json the servers' ids and addresses, as the cluster last had them
 clock.json     the wall clock minus log time, for measuring downtime
 journal/       term, vote and log; see `raft-server log dump`
 snapshots/     the state at some log index; see `raft-server snapshot dump`

@@ -6,6 +6,7 @@
 //! identity.json   format, cluster id, server id, initial membership, journal id
 //! met.json        the latest incarnation seen of each peer
 //! met.json.new    a copy, which reserves space for the next version
+//! addresses.json  the servers' ids and addresses, as the cluster last had them
 //! clock.json      the wall clock minus log time
 //! journal/        term, vote and log
 //! snapshots/      the state machine at some index
@@ -39,6 +40,7 @@ pub use error::{DirectoryError, PeerIdentityError};
 pub(crate) use format::FormatMarker;
 pub use identity::{ExpectedIdentity, Identity, Origin, random_id, read_identity};
 pub use known_peers::{KnownPeers, PeerIncarnation};
+pub(crate) use layout::{ADDRESSES, ADDRESSES_NEW};
 pub use layout::{
     DIRECTORY_FORMAT, DIRECTORY_FORMAT_MAX, DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS, JOURNAL,
     KNOWN_PEERS, SNAPSHOTS,

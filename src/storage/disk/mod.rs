@@ -18,7 +18,7 @@ mod memory;
 pub(crate) mod model;
 mod real;
 mod recording;
-pub(super) mod replace;
+pub(crate) mod replace;
 mod throttle;
 
 use std::fmt;

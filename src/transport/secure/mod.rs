@@ -4,9 +4,9 @@
 //! Three checks tie a connection to one server:
 //!
 //! 1. Each side verifies the other's certificate: its chain, its dates and its cluster.
-//! 2. The dialler verifies that the certificate names the server that it has dialled.
-//! 3. A handshake packet must claim the id in the certificate. This is checked before any other
-//!    field is used, so a refused connection changes no state.
+//! 2. The dialler verifies that the certificate names the place of the server that it has dialled.
+//! 3. A handshake packet must claim an id in the place that the certificate names. This is checked
+//!    before any other field is used, so a refused connection changes no state.
 //!
 //! Messages do not name their sender: they are attributed to the connection's server.
 //!
@@ -33,6 +33,7 @@ use rustls::{ClientConnection, Connection, ServerConnection};
 pub(crate) use self::failure::TlsFailure;
 use super::channel::Channel;
 use super::handshake::{self, HANDSHAKE_TIMEOUT, HandshakeError, wire};
+use crate::naming::place;
 use crate::raft::types::ServerId;
 use crate::tls::{self, Encryption, TlsCredentials};
 
@@ -89,7 +90,7 @@ pub(super) fn initiate(
     let deadline = Instant::now() + settings.timeout;
     // The verifier looks at the cluster and the server id, and ignores the host.
     let host = ServerName::from(socket.peer_addr()?.ip());
-    let connection = ClientConnection::new(settings.credentials.for_dialling(peer.0), host);
+    let connection = ClientConnection::new(settings.credentials.for_dialling(place(peer.0)), host);
     let mut connection = connection.map_err(|error| TlsFailure::from(&error))?;
     let mut client_hello = Vec::new();
     while connection.wants_write() {
@@ -138,7 +139,7 @@ pub(super) fn accept(
 /// Checks the id that a handshake packet claims for its sender against the certificate.
 pub(super) fn check_sender(channel: Channel<'_>, claimed: ServerId) -> Result<(), TlsFailure> {
     match channel.certified_peer() {
-        Some(certified) if certified != claimed => {
+        Some(certified) if certified.0 != place(claimed.0) => {
             Err(TlsFailure::WrongServer { certified, claimed })
         }
         _ => Ok(()),

@@ -1,0 +1,1 @@
+//! Tests of the precedence of addresses, and of adopting them.
