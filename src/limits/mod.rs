@@ -10,6 +10,7 @@
 //! | `clients.rs` | connections, pipelines and what is buffered for clients |
 //! | `replication.rs` | the Raft log: replication, applying, snapshots, compaction |
 //! | `transport.rs` | frames, handshakes and timeouts between servers |
+//! | `inquiries.rs` | single requests to a peer port; a server with an empty directory |
 //! | `storage.rs` | journal segments, snapshot files, background disk work |
 //! | `restore.rs` | the id of a restored cluster |
 //! | `state_machine.rs` | the work of one entry or query, tombstones, ONCE |
@@ -23,6 +24,7 @@ mod acl;
 mod authentication;
 mod clients;
 mod compat;
+mod inquiries;
 mod logging;
 mod replication;
 mod requests;
@@ -38,6 +40,7 @@ pub use authentication::*;
 pub use clients::*;
 #[doc(hidden)]
 pub use compat::*;
+pub use inquiries::*;
 pub use logging::*;
 pub use replication::*;
 pub use requests::*;

@@ -40,6 +40,7 @@ mod context;
 mod disk_monitor;
 mod error;
 mod fast_path;
+mod inquiries;
 mod lifecycle;
 mod shared;
 mod start;

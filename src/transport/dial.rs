@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use thiserror::Error;
 
 use super::channel::Channel;
+use super::handshake::inquiry::{self, Request};
 use super::handshake::{self, ClusterFault, HandshakeError, Identity, PeerHistory};
 use super::secure::{self, Negotiated, PeerTls, TlsSession};
 use super::socket;
@@ -129,9 +130,8 @@ impl Dialler<'_> {
     ) -> Result<Option<String>, DialError> {
         // A client is waiting, so the TLS handshake gets no more time than the other steps.
         let tls = self.tls.map(|tls| PeerTls { timeout: self.timeout, ..tls.clone() });
-        let dialler = Dialler { tls: tls.as_ref(), ..*self };
         try_addresses(name, None, |address| {
-            let (stream, session) = dialler.connect(address)?;
+            let (stream, session) = connect(address, self.peer, tls.as_ref(), self.timeout)?;
             let channel = Channel { socket: &stream, session: session.as_ref() };
             let deadline = Instant::now() + self.timeout;
             match handshake::fault::request(channel, self.ours, self.peer, fault, deadline) {
@@ -148,7 +148,7 @@ impl Dialler<'_> {
         version: u32,
         history: &dyn PeerHistory,
     ) -> Result<(Dialled, Option<TlsSession>), DialError> {
-        let (stream, session) = self.connect(address)?;
+        let (stream, session) = connect(address, self.peer, self.tls, self.timeout)?;
         let channel = Channel { socket: &stream, session: session.as_ref() };
         let deadline = Instant::now() + handshake::HANDSHAKE_TIMEOUT;
         let peer =
@@ -156,26 +156,50 @@ impl Dialler<'_> {
                 .map_err(|source| DialError::Hello { address, source })?;
         Ok((Dialled { stream, peer, version }, session))
     }
+}
 
-    /// Connects with TLS if this server uses it, unless it is optional and the peer does not.
-    fn connect(&self, address: SocketAddr) -> Result<(TcpStream, Option<TlsSession>), DialError> {
-        if let Some(tls) = self.tls {
-            let stream = self.connect_socket(address)?;
-            let negotiated = secure::initiate(&stream, tls, self.peer)
-                .map_err(|source| DialError::Hello { address, source })?;
-            if let Negotiated::Tls(session) = negotiated {
-                return Ok((stream, Some(*session)));
-            }
+/// Sends an inquiry, and returns the address that has answered and its answer. Addresses are tried
+/// as in [`dial`], and `timeout` applies to each step: connecting, TLS, and the exchange.
+pub(crate) fn inquire(
+    name: &str,
+    last_address: Option<SocketAddr>,
+    request: &Request,
+    tls: Option<&PeerTls>,
+    timeout: Duration,
+) -> Result<(SocketAddr, Vec<u8>), DialError> {
+    let tls = tls.map(|tls| PeerTls { timeout, ..tls.clone() });
+    try_addresses(name, last_address, |address| {
+        let (stream, session) =
+            connect(address, ServerId(request.receiver), tls.as_ref(), timeout)?;
+        let channel = Channel { socket: &stream, session: session.as_ref() };
+        let answer = inquiry::ask(channel, request, Instant::now() + timeout);
+        Ok((address, answer.map_err(|source| DialError::Hello { address, source })?))
+    })
+}
+
+/// Connects with TLS if this server uses it, unless it is optional and the peer does not.
+fn connect(
+    address: SocketAddr,
+    peer: ServerId,
+    tls: Option<&PeerTls>,
+    timeout: Duration,
+) -> Result<(TcpStream, Option<TlsSession>), DialError> {
+    if let Some(tls) = tls {
+        let stream = connect_socket(address, timeout)?;
+        let negotiated = secure::initiate(&stream, tls, peer)
+            .map_err(|source| DialError::Hello { address, source })?;
+        if let Negotiated::Tls(session) = negotiated {
+            return Ok((stream, Some(*session)));
         }
-        Ok((self.connect_socket(address)?, None))
     }
+    Ok((connect_socket(address, timeout)?, None))
+}
 
-    fn connect_socket(&self, address: SocketAddr) -> Result<TcpStream, DialError> {
-        let connect = |source| DialError::Connect { address, source };
-        let stream = TcpStream::connect_timeout(&address, self.timeout).map_err(connect)?;
-        socket::prepare_for_peer(&stream).map_err(connect)?;
-        Ok(stream)
-    }
+fn connect_socket(address: SocketAddr, timeout: Duration) -> Result<TcpStream, DialError> {
+    let connect = |source| DialError::Connect { address, source };
+    let stream = TcpStream::connect_timeout(&address, timeout).map_err(connect)?;
+    socket::prepare_for_peer(&stream).map_err(connect)?;
+    Ok(stream)
 }
 
 /// Calls `attempt` with `last_address`, then with every address of `name`, until it succeeds.

@@ -16,6 +16,7 @@ use thiserror::Error;
 
 use super::channel::{Channel, Reader};
 use super::frame::{Frame, FrameError, FrameReader, Notice};
+use super::handshake::inquiry::{self, Party, Request};
 use super::handshake::wire::{self, Packet};
 use super::handshake::{
     self, ClusterFault, HANDSHAKE_TIMEOUT, HandshakeError, Identity, PeerHistory, Standing,
@@ -124,6 +125,16 @@ impl Listener {
                 Accepted::Trouble(error)
             }
         }
+    }
+
+    /// Accepts a connection if one is waiting, and fails with `WouldBlock` otherwise.
+    pub(crate) fn accept_nonblocking(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
+        self.socket.set_nonblocking(true)?;
+        let accepted = self.socket.accept();
+        self.socket.set_nonblocking(false)?;
+        let (stream, address) = accepted?;
+        stream.set_nonblocking(false)?; // on macOS it inherits the listener's mode
+        Ok((stream, address))
     }
 
     /// Accepts with the reserve descriptor. Returns only after a connection has arrived or the
@@ -252,6 +263,27 @@ impl Opening {
     /// Whether the dialler has come to forward a fault, and not to send frames.
     pub(crate) fn is_fault_request(&self) -> bool {
         self.packet.is_fault_request()
+    }
+
+    /// Whether the dialler has come with an inquiry, and not to send frames.
+    pub(crate) fn is_inquiry(&self) -> bool {
+        self.packet.is_inquiry()
+    }
+
+    /// Passes the inquiry to `respond` if it is meant for this server, and replies with the result.
+    pub(crate) fn answer_inquiry(
+        self,
+        ours: &Party,
+        respond: impl FnOnce(Request) -> Result<Vec<u8>, String>,
+    ) -> Result<(), HandshakeError> {
+        let channel = Channel { socket: &self.stream, session: self.session.as_ref() };
+        inquiry::answer(channel, self.packet, ours, self.deadline, respond)
+    }
+
+    /// Refuses a hello because this server is empty. Returns the dialler, which is of this cluster.
+    pub(crate) fn refuse_hello(self, ours: &Party) -> Result<ServerId, HandshakeError> {
+        let channel = Channel { socket: &self.stream, session: self.session.as_ref() };
+        inquiry::refuse_hello(channel, &self.packet, ours, self.deadline)
     }
 
     /// Completes the handshake.

@@ -7,7 +7,8 @@
 //! The sender uses [`dial`] to connect and complete the [`handshake`], then writes [`frame`]s to a
 //! [`link`] until the connection breaks. The receiver's [`listener`] accepts the connection,
 //! answers the handshake and reads the frames. With `[tls]`, all of that runs inside mutual TLS,
-//! which `secure` sets up.
+//! which `secure` sets up. A connection may instead carry one *inquiry* and its answer, for example
+//! from a server that has no id yet.
 //!
 //! This module starts no threads; `node` runs it. It makes no Raft decisions and never retransmits
 //! a lost message, because Raft and the gateway retry on their own (§5.5).

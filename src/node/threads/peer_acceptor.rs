@@ -12,10 +12,12 @@ use super::peer_receiver;
 use crate::limits::REFUSAL_LINGER_MS_MAX;
 use crate::node::commands::fault;
 use crate::node::context::Node;
+use crate::node::inquiries;
 use crate::node::shared::log_sampler::LogSampler;
 use crate::node::shared::pending_handshakes::PendingHandshakes;
 use crate::raft::ConnectionId;
 use crate::raft::types::ServerId;
+use crate::transport::handshake::inquiry::Party;
 use crate::transport::handshake::{HandshakeError, LogState};
 use crate::transport::listener::{Accepted, Inbound, Listener, Opening};
 use crate::transport::secure::TlsFailure;
@@ -99,7 +101,7 @@ impl PeerAcceptor {
         result.ok().flatten()
     }
 
-    /// `None` if the peer has connected only to forward a FAULT.
+    /// `None` if the peer has connected only to forward a FAULT, or with an inquiry.
     fn answer(
         &self,
         socket: Arc<TcpStream>,
@@ -107,6 +109,11 @@ impl PeerAcceptor {
     ) -> Result<Option<Inbound>, HandshakeError> {
         let Node { peers, discovery, .. } = &*self.node;
         let opening = Opening::receive(Arc::clone(&socket), peers.tls())?;
+        if opening.is_inquiry() {
+            let ours = Party::new(&self.node.config.cluster, self.node.config.id);
+            let respond = |request| inquiries::answer(&self.node, request);
+            return opening.answer_inquiry(&ours, respond).map(|()| None);
+        }
         if !opening.is_fault_request() {
             return opening.answer_hello(peers.identity(), &peers.ids(), discovery).map(Some);
         }

@@ -14,12 +14,15 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::error::{DirectoryError, io_error};
-use super::fs::{check_access, create_directory, entries, open_disk, sync_with_ancestors};
+use super::fs::{
+    check_access, create_directory, entries, open_disk, remove_durably, sync_with_ancestors,
+};
 use super::identity::{self, ExpectedIdentity, Identity, Origin, random_id};
 use super::known_peers;
 use super::layout::{
-    ADDRESSES, ADDRESSES_NEW, DIRECTORY_FORMAT, IDENTITY, IDENTITY_NEW, JOURNAL, KNOWN_PEERS,
-    KNOWN_PEERS_NEW, LOCK, README, README_NEW, README_TEXT, SNAPSHOTS, TMP,
+    ADDRESSES, ADDRESSES_NEW, DIRECTORY_FORMAT, FOUNDERS, FOUNDERS_NEW, IDENTITY, IDENTITY_NEW,
+    JOURNAL, KNOWN_PEERS, KNOWN_PEERS_NEW, LOCK, README, README_NEW, README_TEXT, SNAPSHOTS, TMP,
+    TOKEN, TOKEN_NEW,
 };
 use super::lock::lock;
 use crate::storage::disk::replace::replace;
@@ -33,6 +36,10 @@ use crate::storage::snapshot;
 /// What an interrupted `init` may have left.
 const LEFTOVERS: [&str; 9] =
     [LOCK, README, README_NEW, IDENTITY_NEW, KNOWN_PEERS, KNOWN_PEERS_NEW, JOURNAL, SNAPSHOTS, TMP];
+
+/// What a server that was stopped before it had an id may have left besides.
+const BOOTSTRAP_LEFTOVERS: [&str; 6] =
+    [ADDRESSES, ADDRESSES_NEW, FOUNDERS, FOUNDERS_NEW, TOKEN_NEW, TOKEN];
 
 /// Creates a server's data directory. If interrupted at any point, it can be run again.
 pub fn init(path: &Path, expected: &ExpectedIdentity) -> Result<Identity, DirectoryError> {
@@ -62,6 +69,19 @@ fn create<E: From<DirectoryError>>(
     check_initializable(path, origin)?; // before creating a lock file in a foreign directory
     let _lock = lock(path)?;
     check_initializable(path, origin)?; // another `init` may have run before we got the lock
+    BOOTSTRAP_LEFTOVERS.iter().try_for_each(|name| remove_durably(path, name))?;
+    fill(path, expected, random_id()?, restored, write)
+}
+
+/// Writes everything into a directory that is locked and may be initialized.
+pub(super) fn fill<E: From<DirectoryError>>(
+    path: &Path,
+    expected: &ExpectedIdentity,
+    journal_id: u64,
+    restored: Option<Origin>,
+    write: impl FnOnce(RealDisk) -> Result<(), E>,
+) -> Result<Identity, E> {
+    let origin = restored.as_ref();
     create_directory(&path.join(TMP))?;
     create_directory(&path.join(SNAPSHOTS))?;
     let journal_path = path.join(JOURNAL);
@@ -85,7 +105,7 @@ fn create<E: From<DirectoryError>>(
         cluster_id: expected.cluster_id.clone(),
         server_id: expected.server_id,
         membership: expected.membership.clone(),
-        journal_id: random_id()?,
+        journal_id,
         restored,
     };
     let snapshots = path.join(SNAPSHOTS);
@@ -131,12 +151,15 @@ pub fn write_files<D: Disk>(
 /// Fails if the directory holds anything but the volume's own entries and the remains of an
 /// interrupted `init`, above all a used journal. An unreadable file might be one, so every error
 /// is fatal.
-fn check_initializable(path: &Path, origin: Option<&Origin>) -> Result<(), DirectoryError> {
+pub(super) fn check_initializable(
+    path: &Path,
+    origin: Option<&Origin>,
+) -> Result<(), DirectoryError> {
     for name in names(path)? {
         if name == IDENTITY {
             return Err(DirectoryError::AlreadyInitialized(path.to_path_buf()));
         }
-        if !LEFTOVERS.iter().chain(&[ADDRESSES, ADDRESSES_NEW]).any(|it| *it == name) {
+        if !LEFTOVERS.iter().chain(&BOOTSTRAP_LEFTOVERS).any(|leftover| name == *leftover) {
             return Err(not_empty(path, name));
         }
     }
@@ -191,7 +214,7 @@ fn not_empty(path: &Path, found: String) -> DirectoryError {
     DirectoryError::NotEmpty { directory: path.to_path_buf(), found }
 }
 
-fn names(path: &Path) -> Result<Vec<String>, DirectoryError> {
+pub(super) fn names(path: &Path) -> Result<Vec<String>, DirectoryError> {
     let name = |path: &PathBuf| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     Ok(entries(path)?.iter().map(name).collect())
 }

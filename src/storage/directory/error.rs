@@ -13,8 +13,9 @@ use crate::storage::journal::{JournalError, REPLACEMENT_ADVICE};
 pub enum DirectoryError {
     /// There is no data directory, or its `init` did not finish.
     #[error(
-        "{} {found}. Is the path right, is the volume mounted? Only for a new server, run \
-         `raft-server init` once, or `init --join` if the cluster is already running. If this \
+        "{} {found}. Is the path right, is the volume mounted? Only for a new server with an \
+         empty directory, use `serve --bootstrap`, or `serve --join` after `raft-server member \
+         add`; or run `raft-server init` once (`init --join` for a running cluster). If this \
          server had data and lost it, {REPLACEMENT_ADVICE}",
         directory.display()
     )]

@@ -72,6 +72,18 @@ pub(super) fn create_directory(path: &Path) -> Result<(), DirectoryError> {
     Ok(())
 }
 
+/// Removes a file from a directory, if it is there.
+pub(super) fn remove_durably(path: &Path, name: &str) -> Result<(), DirectoryError> {
+    let file = path.join(name);
+    match fs::remove_file(&file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => {
+            let synced = removed.and_then(|()| File::open(path)?.sync_all());
+            synced.map_err(io_error("removing", &file))
+        }
+    }
+}
+
 /// Makes a directory and each file in it durable.
 pub(super) fn sync_files(path: &Path) -> Result<(), DirectoryError> {
     for file in entries(path)?.iter().filter(|file| file.is_file()) {

@@ -21,6 +21,10 @@ pub(super) const KNOWN_PEERS_NEW: &str = "met.json.new";
 pub(super) const CLOCK: &str = "clock.json";
 pub(super) const CONFLICTS: &str = "conflicts.json";
 pub(super) const CONFLICTS_NEW: &str = "conflicts.json.new";
+pub(super) const FOUNDERS: &str = "founders.json";
+pub(super) const FOUNDERS_NEW: &str = "founders.json.new";
+pub(super) const TOKEN: &str = "token.json";
+pub(super) const TOKEN_NEW: &str = "token.json.new";
 pub(super) const IDENTITY: &str = "identity.json";
 pub(super) const IDENTITY_NEW: &str = "identity.json.new";
 pub(super) const README: &str = "README";
@@ -38,6 +42,7 @@ identity.json  the cluster and server that own this directory
 met.json       the latest incarnation seen of each peer (met.json.new: a copy)
 addresses.json the servers' ids and addresses, as the cluster last had them
 clock.json     the wall clock minus log time, for measuring downtime
+founders.json  the directories that founded the cluster with `serve --bootstrap`
 journal/       term, vote and log; see `raft-server log dump`
 snapshots/     the state at some log index; see `raft-server snapshot dump`
 tmp/           cleared at each start

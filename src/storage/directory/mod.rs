@@ -8,20 +8,23 @@
 //! met.json.new    a copy, which reserves space for the next version
 //! addresses.json  the servers' ids and addresses, as the cluster last had them
 //! clock.json      the wall clock minus log time
+//! token.json      only while `serve --bootstrap` or `--join` waits for a server id
+//! founders.json   the directories that founded the cluster, if `serve --bootstrap` did
 //! journal/        term, vote and log
 //! snapshots/      the state machine at some index
 //! tmp/            cleared at each start
 //! ```
 //!
 //! Raft tolerates servers that crash, but not servers that forget. A server that lost its disk and
-//! came back empty could vote twice in one term. So only [`init`] and [`restore`] create a
-//! directory, never the server itself. [`DataDirectory::open`] checks that the directory belongs to
-//! the configured server, and [`KnownPeers`] detects peers that run on a recreated, stale or cloned
-//! one.
+//! came back empty could vote twice in one term. So a directory is created by [`init`] or
+//! [`restore`], or by a server that the cluster has given an unused id (`empty.rs`).
+//! [`DataDirectory::open`] checks that the directory belongs to the configured server, and
+//! [`KnownPeers`] detects peers that run on a recreated, stale or cloned one.
 
 mod clock;
 mod conflicts;
 mod create;
+mod empty;
 mod error;
 mod format;
 mod fs;
@@ -36,6 +39,7 @@ mod volume;
 pub(crate) use clock::ClockFile;
 pub(crate) use conflicts::Conflicts;
 pub use create::{init, restore, write_files, write_snapshot_and_files};
+pub(crate) use empty::{EmptyDirectory, Founders};
 pub use error::{DirectoryError, PeerIdentityError};
 pub(crate) use format::FormatMarker;
 pub use identity::{ExpectedIdentity, Identity, Origin, random_id, read_identity};

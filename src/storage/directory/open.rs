@@ -8,9 +8,11 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use super::empty::{Founders, read_founders};
 use super::error::{DirectoryError, PeerIdentityError, io_error};
 use super::fs::{
-    check_access, create_directory, entries, open_disk, own_paths, sync_files, sync_with_ancestors,
+    check_access, create_directory, entries, open_disk, own_paths, remove_durably, sync_files,
+    sync_with_ancestors,
 };
 use super::identity::{
     ExpectedIdentity, Identity, check_identity, check_membership, not_initialized,
@@ -18,7 +20,8 @@ use super::identity::{
 };
 use super::known_peers::KnownPeers;
 use super::layout::{
-    DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS, IDENTITY, IDENTITY_NEW, JOURNAL, SNAPSHOTS, TMP,
+    DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS, FOUNDERS, IDENTITY, IDENTITY_NEW, JOURNAL, SNAPSHOTS, TMP,
+    TOKEN,
 };
 use super::lock::lock;
 use super::volume::warnings;
@@ -45,7 +48,15 @@ impl DataDirectory {
             return Err(not_initialized(path));
         }
         own_paths(path).iter().try_for_each(|path| check_access(path))?;
-        let lock = lock(path)?;
+        DataDirectory::open_locked(path, expected, lock(path)?)
+    }
+
+    /// The rest of [`open`](Self::open), for the holder of the lock.
+    pub(super) fn open_locked(
+        path: &Path,
+        expected: &ExpectedIdentity,
+        lock: File,
+    ) -> Result<DataDirectory, DirectoryError> {
         let (identity, has_checksum) = read_identity_file(path)?;
         check_identity(path, &identity, expected)?;
         if !has_checksum {
@@ -60,6 +71,7 @@ impl DataDirectory {
         for part in ["", JOURNAL, SNAPSHOTS] {
             sync_files(&path.join(part))?;
         }
+        remove_durably(path, TOKEN)?; // it has served its purpose, and must not do so twice
         sync_with_ancestors(path)?;
         clear_temporary(&path.join(TMP))?;
         if !has_checksum {
@@ -77,6 +89,13 @@ impl DataDirectory {
     /// The owner of the directory.
     pub fn identity(&self) -> &Identity {
         &self.identity
+    }
+
+    /// The directories that founded the cluster, if this is one of them. The server does not need
+    /// them for itself, so a damaged file does not stop it.
+    pub(crate) fn founders(&self) -> Option<Founders> {
+        let read = read_founders(&self.path, &self.identity);
+        read.inspect_err(|_| log::warn!("{FOUNDERS} cannot be read: ignoring it")).ok().flatten()
     }
 
     /// The directory of the journal.

@@ -111,7 +111,7 @@ fn check_cluster(theirs: &Identity, ours: &Identity) -> Result<(), Refusal> {
 }
 
 /// The cluster's id without the backup that follows a `+`.
-fn without_origin(cluster_name: &str) -> &str {
+pub(super) fn without_origin(cluster_name: &str) -> &str {
     cluster_name.split('+').next().unwrap_or_default()
 }
 

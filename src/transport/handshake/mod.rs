@@ -21,6 +21,7 @@ mod checks;
 mod error;
 pub(super) mod fault;
 mod identity;
+pub(crate) mod inquiry;
 mod message;
 mod standing;
 pub(super) mod wire;

@@ -28,6 +28,9 @@ pub(super) const REFUSAL_WITH_REPORT: u8 = 4;
 /// A request to inject a fault, instead of a hello, and the reply unless it is a refusal.
 pub(super) const FAULT: u8 = 5;
 pub(super) const FAULT_INJECTED: u8 = 6;
+/// Part of an inquiry, instead of a hello, and part of its answer.
+pub(super) const INQUIRY: u8 = 7;
+pub(super) const ANSWER: u8 = 8;
 
 pub(in crate::transport) struct Packet {
     pub(super) version: u32,
@@ -44,6 +47,10 @@ impl Packet {
 
     pub(in crate::transport) fn is_fault_request(&self) -> bool {
         self.kind == FAULT
+    }
+
+    pub(in crate::transport) fn is_inquiry(&self) -> bool {
+        self.kind == INQUIRY
     }
 }
 
