@@ -8,10 +8,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::digest::{Digest, Kind};
+use super::roster::{Roster, RosterChange};
 use super::validate::{Validation, ensure};
 
 /// Identifies a set of commands and of rules for executing them.
@@ -26,8 +28,10 @@ impl ClusterVersion {
     pub const V2: ClusterVersion = ClusterVersion(2);
     /// Adds [users](super::users): entries that change them, and writes that carry a revision.
     pub const V3: ClusterVersion = ClusterVersion(3);
+    /// Adds the [roster](super::roster).
+    pub const V4: ClusterVersion = ClusterVersion(4);
     /// The highest version that this build supports.
-    pub const LATEST: ClusterVersion = ClusterVersion::V3;
+    pub const LATEST: ClusterVersion = ClusterVersion::V4;
 }
 
 impl Default for ClusterVersion {
@@ -53,6 +57,8 @@ pub enum Control {
     SetTimeOffset(i64),
     /// Binds each server id to the id of its data directory, unless it is bound already.
     RecordDirectories(Vec<(u32, u64)>),
+    /// Changes the roster, from version 4 on.
+    Roster(Vec<RosterChange>),
 }
 
 impl fmt::Display for Control {
@@ -64,6 +70,10 @@ impl fmt::Display for Control {
                 directories.iter().try_for_each(|(server, id)| write!(out, " n{server}={id:016x}"))
             }
             Control::SetTimeOffset(ms) => write!(out, "time of day is log time {ms:+} ms"),
+            Control::Roster(changes) => {
+                let changes: Vec<String> = changes.iter().map(ToString::to_string).collect();
+                write!(out, "roster: {}", changes.join("; "))
+            }
         }
     }
 }
@@ -78,6 +88,13 @@ pub(crate) enum IdUse {
     UnknownDirectory,
 }
 
+impl IdUse {
+    /// Whether the id may be handed to this data directory, or to one that is not known yet.
+    pub(crate) fn is_free_for(self, directory: Option<u64>) -> bool {
+        self == IdUse::Unused || Some(self) == directory.map(IdUse::Directory)
+    }
+}
+
 /// The replicated facts about the cluster. At version 1 it is always the default, and is left out
 /// of snapshots and of the state hash. Its fields, in order, are part of the snapshot format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -87,7 +104,11 @@ pub struct ClusterState {
     /// The index of the entry that first set the offset.
     time_offset_since: Option<u64>,
     /// Every server id that has been used, with the id of its data directory if that is known.
-    directories: BTreeMap<u32, Option<u64>>,
+    /// It grows with every replacement, and is shared because the state is cloned for every batch.
+    directories: Arc<BTreeMap<u32, Option<u64>>>,
+    /// It has a snapshot record and a hash of its own, so that those of older versions stay valid.
+    #[serde(skip)]
+    pub(super) roster: Roster,
 }
 
 impl ClusterState {
@@ -99,6 +120,11 @@ impl ClusterState {
     /// The time of day minus log time, once a leader has set it.
     pub fn time_offset_ms(&self) -> Option<i64> {
         self.time_offset_ms
+    }
+
+    /// The server in each place. It is empty below version 4.
+    pub fn roster(&self) -> &Roster {
+        &self.roster
     }
 
     pub(super) fn time_offset_since(&self) -> Option<u64> {
@@ -113,9 +139,13 @@ impl ClusterState {
         }
     }
 
+    pub(crate) fn used_ids(&self) -> impl Iterator<Item = u32> {
+        self.directories.keys().copied()
+    }
+
     /// A restored cluster has new servers, which may use any id.
     pub(super) fn forget_servers(&mut self) {
-        self.directories.clear();
+        (self.directories, self.roster) = Default::default();
     }
 
     /// `with_session` are the servers that have had a command applied.
@@ -128,9 +158,11 @@ impl ClusterState {
         match *control {
             Control::RecordDirectories(ref directories) => {
                 for &(server, directory) in directories {
-                    self.directories.entry(server).or_default().get_or_insert(directory);
+                    self.bind(server, directory);
                 }
             }
+            Control::Roster(_) if self.version < ClusterVersion::V4 => {}
+            Control::Roster(ref changes) => changes.iter().for_each(|it| self.change_roster(it)),
             Control::RaiseVersion(version) => {
                 assert!(
                     version <= ClusterVersion::LATEST,
@@ -139,13 +171,31 @@ impl ClusterState {
                 self.version = self.version.max(version);
                 // A session is the only trace of a server that was removed at version 1.
                 for server in with_session.filter(|_| version >= ClusterVersion::V2) {
-                    self.directories.entry(server).or_default();
+                    Arc::make_mut(&mut self.directories).entry(server).or_default();
                 }
             }
             Control::SetTimeOffset(offset_ms) => {
                 self.time_offset_ms = Some(offset_ms);
                 self.time_offset_since.get_or_insert(index);
             }
+        }
+    }
+
+    /// The first binding of an id is final.
+    fn bind(&mut self, server: u32, directory: u64) {
+        Arc::make_mut(&mut self.directories).entry(server).or_default().get_or_insert(directory);
+    }
+
+    fn change_roster(&mut self, change: &RosterChange) {
+        let RosterChange::Admit { server, directory, .. } = *change else {
+            self.roster.apply(change);
+            return;
+        };
+        if self.id_use(server).is_free_for(directory)
+            && self.roster.apply(change)
+            && let Some(directory) = directory
+        {
+            self.bind(server, directory);
         }
     }
 

@@ -61,6 +61,8 @@ pub(super) enum Kind {
     Cluster,
     /// A user with its name.
     User,
+    /// The roster.
+    Roster,
 }
 
 /// A hash in progress.

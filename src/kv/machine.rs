@@ -180,7 +180,13 @@ impl StateMachine {
         match self.cluster.version() {
             ClusterVersion::V1 => digest.value(),
             ClusterVersion::V2 => digest.number(self.cluster.hash()).value(),
-            _ => digest.number(self.cluster.hash()).number(self.users.hash()).value(),
+            ClusterVersion::V3 => {
+                digest.number(self.cluster.hash()).number(self.users.hash()).value()
+            }
+            _ => {
+                let digest = digest.number(self.cluster.hash()).number(self.users.hash());
+                digest.number(self.cluster.roster().hash()).value()
+            }
         }
     }
 
@@ -207,8 +213,8 @@ impl StateMachine {
     }
 
     /// Turns a backup's state into the initial state of a new cluster. The ONCE table is kept, so
-    /// clients can still retry safely, and so are the users. No server id is retired, and two more
-    /// things change.
+    /// clients can still retry safely, and so are the users. No server id is retired, the roster is
+    /// emptied, and two more things change.
     ///
     /// The sessions are cleared, because new servers count incarnations from 1 again. If the old
     /// server 1 had reached incarnation 5, every write of the new server 1 would look stale and be

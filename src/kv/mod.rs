@@ -19,6 +19,7 @@
 //! | `exec` | what each command and query does |
 //! | [`command`] | commands, queries and outcomes, and their encoding in the log |
 //! | [`cluster`] | the cluster version, and entries that the leader appends by itself |
+//! | [`roster`] | the server in each place, and its addresses |
 //! | [`users`] | users, their rights, and the entries that change them |
 //! | [`store`] | keys, values, deadlines and their indexes |
 //! | `bytes`, `digest`, `validate` | byte strings, stable hashes, checks on loaded state |
@@ -32,6 +33,7 @@ mod digest;
 mod exec;
 mod machine;
 mod restore_index;
+pub mod roster;
 pub mod snapshot;
 pub mod store;
 mod user_entries;

@@ -9,6 +9,7 @@
 //! | `requests.rs` | the size of one request and of its reply |
 //! | `clients.rs` | connections, pipelines and what is buffered for clients |
 //! | `replication.rs` | the Raft log: replication, applying, snapshots, compaction |
+//! | `roster.rs` | replicated addresses; how long a leader waits for a server |
 //! | `transport.rs` | frames, handshakes and timeouts between servers |
 //! | `inquiries.rs` | single requests to a peer port; a server with an empty directory |
 //! | `storage.rs` | journal segments, snapshot files, background disk work |
@@ -29,6 +30,7 @@ mod logging;
 mod replication;
 mod requests;
 mod restore;
+mod roster;
 mod state_machine;
 mod storage;
 mod tls;
@@ -45,6 +47,7 @@ pub use logging::*;
 pub use replication::*;
 pub use requests::*;
 pub use restore::*;
+pub use roster::*;
 pub use state_machine::*;
 pub use storage::*;
 pub use tls::*;

@@ -36,7 +36,8 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
         subscribers.extend(node.changes.append(changes, applied_index, compacted_index.0));
 
         let answers;
-        (answers, clock) = node.server.report_executed(executed, &cluster, tasks.is_empty());
+        let applied = (&cluster, Index(applied_index));
+        (answers, clock) = node.server.report_executed(executed, applied, tasks.is_empty());
         let mut clients = node.clients.complete(answers);
         clients.extend(node.clients.announce_changes(subscribers));
         wake(&clients);

@@ -152,6 +152,7 @@ fn build_node(
         state;
     server.support_version(ClusterVersion::LATEST);
     server.observe_cluster(state_machine.cluster());
+    known_peers.ids().for_each(|peer| server.report_used_id(peer));
     server.finished(Vec::new(), StoreStats::of(&state_machine), None);
     if let Some(directory) = identity.directory {
         server.report_directory(identity.server, directory, true);

@@ -15,7 +15,7 @@
 use std::collections::VecDeque;
 
 use super::quorum::Membership;
-use super::types::{Entry, EntryId, Index, Payload, SnapshotId, Term, Timestamp};
+use super::types::{Entry, EntryId, Index, Payload, ServerId, SnapshotId, Term, Timestamp};
 
 /// Compaction never shrinks the buffers below this many entries.
 const CAPACITY_MIN: usize = 1000;
@@ -91,6 +91,11 @@ impl Log {
     /// The index at which that membership took effect. It is inexact if that was before `base`.
     pub fn membership_index(&self) -> Index {
         self.newest_membership().0
+    }
+
+    /// The voters of all memberships since `base`, with repetitions.
+    pub(crate) fn past_voters(&self) -> impl Iterator<Item = ServerId> {
+        self.memberships.iter().flat_map(|(_, membership)| membership.servers())
     }
 
     fn newest_membership(&self) -> &(Index, Membership) {

@@ -154,7 +154,7 @@ impl Raft {
     }
 
     /// Whether the previous change and this term's no-op are both committed.
-    fn can_change_membership(&self) -> bool {
+    pub(crate) fn can_change_membership(&self) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         self.log.membership_index() <= self.commit_index && leader.noop_index <= self.commit_index
     }
@@ -191,6 +191,11 @@ impl Raft {
                     && (self.learner() == Some(server) || progress.match_index >= required_index)
             }
         }
+    }
+
+    /// Whether this server is the leader, and would count on `server` after a change.
+    pub(crate) fn is_keeping_up(&self, server: ServerId) -> bool {
+        matches!(&self.role, Role::Leader(leader) if self.keeps_up(leader, server))
     }
 
     pub(super) fn record_membership_if_changed(&mut self, old_membership_index: Index) {

@@ -72,7 +72,7 @@ impl Membership {
         values[values.len() - self.majority()]
     }
 
-    fn majority(&self) -> usize {
+    pub(crate) fn majority(&self) -> usize {
         self.voters.len() / 2 + 1
     }
 }

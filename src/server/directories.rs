@@ -4,7 +4,8 @@
 //! request IDs. Peers that have met the old directory notice that, but they may all have been
 //! replaced. So the leader records each member's directory id in the replicated
 //! [`ClusterState`](crate::kv::cluster::ClusterState), where it stays after the member is removed.
-//! The id is then *retired*: only the server with that directory can be added under it again.
+//! The id is then *retired*: only the server with that directory can be added under it again,
+//! and only until another server gets its place.
 
 use std::collections::BTreeMap;
 
@@ -41,6 +42,12 @@ impl Server {
             false => new,
         };
         self.directories.may_be_unrecorded = true;
+        self.report_used_id(server);
+    }
+
+    /// The data directory with which `server` has last connected.
+    pub(super) fn reported_directory(&self, server: ServerId) -> Option<u64> {
+        self.directories.reported.get(&server).map(|directory| directory.id)
     }
 
     /// Whether the cluster knows `server` by another data directory than this one.
@@ -49,7 +56,7 @@ impl Server {
     }
 
     /// Whether `server` must not be added: it has been a member, and has not connected with the
-    /// data directory that it had then.
+    /// data directory that it had then, or its place has been given to a later server.
     pub fn is_retired(&self, server: ServerId) -> bool {
         let reported = self.directories.reported.get(&server);
         let is_original = match self.cluster.id_use(server.0) {
@@ -57,7 +64,8 @@ impl Server {
             IdUse::Directory(known) => reported.is_some_and(|it| it.id == known),
             IdUse::UnknownDirectory => reported.is_some_and(|it| it.has_log),
         };
-        !is_original && !self.raft.membership().contains(server)
+        let is_replaced = self.roster().is_replaced(server.0);
+        (is_replaced || !is_original) && !self.raft.membership().contains(server)
     }
 
     /// On the leader, appends an entry for the members whose directories are not recorded yet.

@@ -74,7 +74,8 @@ impl Server {
         let committed = log.membership_at(commit_index);
         let is_member = committed.contains(peer)
             || log.membership().contains(peer)
-            || self.raft.learner() == Some(peer);
+            || self.raft.learner() == Some(peer)
+            || self.roster().is_admitted(peer.0);
         let is_known = !committed.is_unknown() && self.exclusion().is_none();
         (is_known && !is_member).then(|| RemovalNotice { committed: log.id_at(commit_index) })
     }

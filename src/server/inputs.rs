@@ -30,6 +30,7 @@ impl Server {
         self.relay();
         self.propose_timestamp_if_due();
         self.transfer_leadership_if_full();
+        self.tick_roster();
         self.health.tick(&self.raft);
     }
 
@@ -40,6 +41,7 @@ impl Server {
         }
         // A peer has rejoined only once it sends a message. A rejected peer keeps reconnecting.
         let has_rejoined = self.newly_connected.remove(&from) || self.raft.is_silent(from);
+        self.observe_sign_of_life(from);
         self.observe_log_time_in(&incoming);
         for message in incoming.raft {
             self.observe_versions_in(&message);
@@ -59,6 +61,7 @@ impl Server {
     /// ID is the newest.
     pub fn connected(&mut self, peer: ServerId, connection: ConnectionId) {
         self.raft.connected(peer, connection);
+        self.observe_sign_of_life(peer);
         self.newly_connected.insert(peer);
         self.gateway.link_renewed(peer); // replies may have been lost with the old connection
         self.relay();
@@ -73,6 +76,7 @@ impl Server {
     /// See [`crate::raft::Raft::part_arrived`].
     pub fn part_arrived(&mut self, peer: ServerId) {
         self.raft.part_arrived(peer);
+        self.observe_sign_of_life(peer);
         self.relay();
     }
 
@@ -203,18 +207,6 @@ impl Server {
     /// See [`crate::raft::Raft::transfer_leadership`].
     pub fn transfer_leadership(&mut self, to: Option<ServerId>) -> Result<ServerId, Refused> {
         self.raft.transfer_leadership(to)
-    }
-
-    /// See [`crate::raft::Raft::add_server`].
-    pub fn add_server(&mut self, server: ServerId) -> Result<(), Refused> {
-        self.raft.add_server(server)
-    }
-
-    /// See [`crate::raft::Raft::remove_server`].
-    pub fn remove_server(&mut self, server: ServerId) -> Result<(), Refused> {
-        let done = self.raft.remove_server(server);
-        self.relay();
-        done
     }
 
     /// See [`crate::raft::Raft::request_step_down`].

@@ -63,6 +63,7 @@ mod inputs;
 mod late_entries;
 mod outputs;
 mod relay;
+mod roster;
 mod space;
 mod store_stats;
 mod task;
@@ -92,6 +93,8 @@ pub use self::health::Unhealthy;
 use self::late_entries::Lateness;
 pub(crate) use self::late_entries::may_set_deadline;
 pub use self::outputs::Work;
+use self::roster::Places;
+pub use self::roster::{Admission, AdmissionError, AdmissionStep, Contact};
 pub use self::store_stats::StoreStats;
 pub use self::task::{Finished, Task};
 use self::time_of_day::TimeOfDay;
@@ -130,6 +133,7 @@ pub struct Server {
     cluster: ClusterState,
     versions: Versions,
     directories: Directories,
+    places: Places,
     foreign: ForeignEntries,
     /// A member has sent a [`RemovalNotice`], and no leader has sent entries since.
     has_removal_notice: bool,
@@ -193,6 +197,7 @@ impl Server {
             cluster: ClusterState::default(),
             versions,
             directories: Directories::default(),
+            places: Places::default(),
             foreign: ForeignEntries::new(incarnation),
             has_removal_notice: false,
             is_suspended: false,
@@ -210,6 +215,9 @@ impl Server {
     /// invalidates the result.
     pub fn ticks_until_due(&self, tick_ms: u64) -> u32 {
         if !self.gateway.is_idle() || self.raft.is_leader() && self.offset_due_ms().is_some() {
+            return 1;
+        }
+        if self.has_roster_work() {
             return 1;
         }
         let until_timestamp =

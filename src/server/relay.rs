@@ -19,6 +19,7 @@ impl Server {
         self.gateway.observe_commit(self.raft.commit_index(), self.raft.leader_commit());
         self.observe_space();
         self.observe_first_contact();
+        self.observe_leadership();
         self.raise_version_if_supported();
         self.record_directories();
         self.correct_time_of_day();

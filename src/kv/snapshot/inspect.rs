@@ -62,6 +62,7 @@ impl UserCount {
         while let Ok((record, after)) = postcard::take_from_bytes(rest) {
             match record {
                 Record::Encoding(_) | Record::Header { .. } | Record::Cluster(_) => {}
+                Record::Roster { .. } => {}
                 Record::Users { was_ever_protected } => {
                     self.was_ever_protected = was_ever_protected;
                 }

@@ -11,6 +11,7 @@
 //! 1. `Encoding`: the format version. Nothing else is interpreted before it is known.
 //! 2. `Header`: the applied index, the log time and the tombstone horizon. From cluster version 2
 //!    on, it is followed by `Cluster`: the [`ClusterState`](super::cluster::ClusterState).
+//!    From version 4 on, `Roster` comes next, with its records in the order of their places.
 //!    From version 3 on, `Users` follows, and then a `User` per user, in name order, and a
 //!    `UsersHistory` unless it is empty.
 //! 3. A `Pair` per key, in key order: value, version and deadline. Expired keys that are not yet

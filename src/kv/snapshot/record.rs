@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use crate::kv::cluster::{ClusterState, ClusterVersion};
 use crate::kv::command::{Bytes, Outcome};
+use crate::kv::roster;
 use crate::kv::users::{History, User};
 
 /// The newest encoding, including the hash function. A state is encoded in the encoding with the
@@ -68,6 +69,10 @@ pub(in crate::kv) enum Record<'a> {
         user: Box<User>,
     },
     UsersHistory(History),
+    Roster {
+        revision: u64,
+        records: Vec<roster::Record>,
+    },
 }
 
 /// The outcomes that a single command can have, and that ONCE can therefore cache.

@@ -70,6 +70,7 @@ enum Stage {
     Encoding,
     Header,
     Cluster,
+    Roster,
     Users,
     Pairs,
     Tombstones,
@@ -149,9 +150,15 @@ impl Restore {
                 self.cluster = cluster;
                 self.cluster.validate()
             }
+            Record::Roster { revision, records } => {
+                self.begin(Stage::Cluster, Stage::Roster)?;
+                ensure(self.has_roster(), "this cluster version has no roster")?;
+                self.cluster.roster.load(revision, records)
+            }
             Record::Users { was_ever_protected } => {
                 self.users = Some(Users::start_loading(was_ever_protected));
-                self.begin(Stage::Cluster, Stage::Users)
+                let before = if self.has_roster() { Stage::Roster } else { Stage::Cluster };
+                self.begin(before, Stage::Users)
             }
             Record::User { name: ByteSlice(name), user } => {
                 self.advance(Stage::Users)?;
@@ -201,6 +208,10 @@ impl Restore {
                 Ok(())
             }
         }
+    }
+
+    fn has_roster(&self) -> bool {
+        self.cluster.version() >= ClusterVersion::V4
     }
 
     /// Enters a single-record stage, which must directly follow `before`.

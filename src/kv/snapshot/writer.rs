@@ -84,10 +84,15 @@ fn records(machine: &StateMachine) -> impl Iterator<Item = Record<'_>> {
     });
     let version = machine.cluster.version();
     let cluster = (version > ClusterVersion::V1).then(|| Record::Cluster(machine.cluster.clone()));
+    let roster = (version >= ClusterVersion::V4).then(|| {
+        let roster = machine.cluster.roster();
+        Record::Roster { revision: roster.revision(), records: roster.iter().cloned().collect() }
+    });
     let users = (version >= ClusterVersion::V3).then(|| user_records(&machine.users));
     [Record::Encoding(version.0), header]
         .into_iter()
         .chain(cluster)
+        .chain(roster)
         .chain(users.into_iter().flatten())
         .chain(pairs)
         .chain(tombstones)

@@ -158,11 +158,12 @@ impl SharedServer {
     pub fn report_executed(
         &self,
         executed: Executed,
-        cluster: &ClusterState,
+        (cluster, applied_index): (&ClusterState, Index),
         is_last: bool,
     ) -> (Vec<Answered>, ReadClock) {
         let mut state = self.lock();
         state.server.observe_cluster(cluster);
+        state.server.observe_applied(applied_index);
         state.server.finished(executed.finished, executed.store, executed.hash);
         // A hash that was just reported may prove these very answers wrong.
         let difference = state.take_difference();
@@ -304,9 +305,10 @@ mod tests {
         harness.server.update(|server| server.submit(read(1)));
         harness.batches.try_recv().expect("the first batch");
         harness.server.update(|server| server.submit(read(2)));
-        harness.server.report_executed(Executed::default(), &ClusterState::default(), false);
+        let applied = (&ClusterState::default(), Index::ZERO);
+        harness.server.report_executed(Executed::default(), applied, false);
         assert!(harness.batches.is_empty(), "the first batch is not complete");
-        harness.server.report_executed(Executed::default(), &ClusterState::default(), true);
+        harness.server.report_executed(Executed::default(), applied, true);
         assert_eq!(harness.batches.try_recv().expect("the second batch").tasks.len(), 1);
     }
 

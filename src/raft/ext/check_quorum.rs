@@ -25,6 +25,11 @@ impl Raft {
         })
     }
 
+    /// On the leader, the ticks since `follower` last replied, or since replication to it began.
+    pub(crate) fn heard_ago_ticks(&self, follower: ServerId) -> Option<u32> {
+        self.progress(follower).map(|progress| progress.heard_ago_ticks)
+    }
+
     /// Whether this server is the leader and `follower` has not replied for an election timeout.
     pub fn is_silent(&self, follower: ServerId) -> bool {
         let timeout_ticks = self.options.election_max_ticks;

@@ -3,7 +3,7 @@
 use super::queue::Event;
 use super::{World, describe};
 use crate::kv::encoding;
-use crate::raft::types::{Entry, Payload};
+use crate::raft::types::{Entry, Index, Payload};
 use crate::server::{Finished, Task, execute_at};
 use crate::sim::base::{CheckResult, HostId, TICK, id_of};
 use crate::sim::check::{check_forwarded, check_well_formed, forwarded_requests};
@@ -84,6 +84,7 @@ impl World {
             self.safety.check_state(host, &process.state)?;
         }
         process.server.observe_cluster(process.state.cluster());
+        process.server.observe_applied(Index(process.state.applied_index()));
         process.server.finished(executed.finished, executed.store, executed.hash);
         if executed.restored_at.is_some() {
             self.safety.after_restore(host, process.server.gateway(), applied)?;

@@ -56,7 +56,7 @@ impl Rollout {
             && !plan.faults.is_empty();
         let last_to_upgrade = plan.members.may_change().then(|| random.position(plan.servers));
         let (old, new) = if has_users {
-            (random.pick(&[ClusterVersion::V1, ClusterVersion::V2]), ClusterVersion::LATEST)
+            (random.pick(&[ClusterVersion::V1, ClusterVersion::V2]), ClusterVersion::V3)
         } else {
             (ClusterVersion::V1, ClusterVersion::V2)
         };

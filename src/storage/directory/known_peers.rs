@@ -94,6 +94,11 @@ impl<D: Disk> KnownPeers<D> {
         Ok(KnownPeers { disk, known })
     }
 
+    /// The peers that have been seen.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = ServerId> {
+        self.known.met.keys().copied()
+    }
+
     /// The latest recorded run of a peer.
     pub fn last_seen(&self, peer: ServerId) -> Option<&PeerIncarnation> {
         self.known.met.get(&peer)
