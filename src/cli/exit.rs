@@ -24,7 +24,7 @@ pub const CONFIG: i32 = 3;
 /// A data directory is locked, missing, or belongs to another server.
 pub const DIRECTORY: i32 = 4;
 pub const DAMAGED: i32 = 5;
-const ADDRESS_IN_USE: i32 = 6;
+pub const ADDRESS_IN_USE: i32 = 6;
 const DISK_ERROR: i32 = 7;
 const DISK_FULL: i32 = 8;
 /// TLS or authentication failed, or the user lacks a right.

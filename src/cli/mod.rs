@@ -9,8 +9,10 @@ mod bench;
 mod certs;
 mod client;
 mod connection;
+mod dev;
 mod exit;
 mod files;
+mod generate;
 mod host;
 mod journal;
 mod lab;
@@ -26,7 +28,7 @@ mod values;
 
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use raft_server::kv::cluster::ClusterVersion;
 use raft_server::storage::journal::batch::FORMAT_VERSION;
 use raft_server::transport::handshake::PEER_PROTOCOL_VERSION;
@@ -61,6 +63,11 @@ enum Command {
         #[arg(long)]
         check_config: bool,
     },
+    /// Run a cluster on this machine until Ctrl-C
+    Dev(dev::DevArguments),
+    /// Print a configuration, systemd unit, Dockerfile, StatefulSet, alert rules or completions
+    #[command(subcommand)]
+    Generate(generate::GenerateCommand),
     /// Create a server's data directory; run only once per server id
     ///
     /// A server that has lost its disk must not return under its old id, because it has forgotten
@@ -151,6 +158,8 @@ fn dispatch(arguments: Arguments) -> Result<i32, Failure> {
             serve::serve(&server.effective(false)?)
         }
         Some(Command::Init { server, join }) => serve::init(&server.effective(false)?, join),
+        Some(Command::Dev(arguments)) => dev::run(&arguments),
+        Some(Command::Generate(command)) => generate::run(&command, Arguments::command),
         Some(Command::Certs(arguments)) => certs::run(&arguments),
         Some(Command::Backup(arguments)) => backup::run(&arguments),
         Some(Command::Restore(arguments)) => restore::run(arguments),

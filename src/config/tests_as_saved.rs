@@ -102,7 +102,8 @@ fn every_setting_may_be_quoted_and_is_sent_to_its_section() {
             assert!(top_level.ends_with(&format!("belongs in [{section}]")), "{top_level}");
             if !value.is_array() {
                 let unit = key.rsplit('_').next().filter(|it| ["bytes", "ms", "s"].contains(it));
-                let text = format!("{section}.{key} = \"{value}{}\"", unit.unwrap_or_default());
+                let plain = value.as_str().map_or(value.to_string(), str::to_owned);
+                let text = format!("{section}.{key} = \"{plain}{}\"", unit.unwrap_or_default());
                 assert_eq!(&parse(&with(&text)).expect("valid").raw[section][key], value);
             }
         }

@@ -64,7 +64,7 @@ pub use self::lifecycle::reload::credentials;
 use self::client_port::ClientPort;
 use self::lifecycle::descriptors::Budget;
 use self::lifecycle::progress::Progress;
-use self::lifecycle::{listen, recovery, reload, shutdown};
+use self::lifecycle::{listen, recovery, reload, service_manager, shutdown};
 use self::shared::spawn;
 use crate::config::Effective;
 use crate::observe::logger::{self, Logger};
@@ -119,10 +119,12 @@ fn run(config: &Effective, logger: &Logger) -> Result<(), ServeError> {
         start::start_threads(config, state, storage, peer_listener, budget, tls, shutdown_sender)?;
     listen::warn_if_unprotected(config, addresses, node.auth.directory.requires_authentication());
     port.open(&node);
+    service_manager::report_ready();
 
     match reload::run(&node, &sighups, &shutdown_reasons) {
         ShutdownReason::Signal(signal) => {
             log::info!("signal={signal}: stops accepting connections, finishing pending requests");
+            service_manager::report_stopping();
             stop_accepting.close();
             node.faults.stop();
             shutdown::stop_gracefully(&node.server, &node.clients, &shutdown_reasons)

@@ -3,6 +3,7 @@
 mod bench;
 mod certs;
 mod command_line;
+mod generate;
 mod logger;
 mod run_cluster;
 mod secure_cluster;

@@ -41,12 +41,14 @@ pub fn script_in(directory: &Path) -> Command {
     command
 }
 
-/// Returns a base port P and a listener on P + 1, the first server's client port. That server's
-/// peer port is free, and both are below the ephemeral range.
+/// Returns a base port P and a listener on P + 1, the first server's client port. The other ports
+/// of three servers are free, and all are below the ephemeral range.
 pub fn taken_port() -> (TcpListener, u16) {
     let mut ports = std::iter::repeat_with(|| fastrand::u16(10_000..30_000));
     let free = ports.find_map(|port| {
-        TcpListener::bind(("127.0.0.1", port + 100)).ok()?;
+        for offset in [1, 2, 100, 101, 102, 200, 201, 202] {
+            TcpListener::bind(("127.0.0.1", port + offset)).ok()?;
+        }
         Some((TcpListener::bind(("127.0.0.1", port)).ok()?, port - 1))
     });
     free.expect("a free port")

@@ -7,5 +7,6 @@ pub mod options;
 pub mod progress;
 pub mod recovery;
 pub mod reload;
+pub mod service_manager;
 pub mod shutdown;
 pub mod startup_gate;

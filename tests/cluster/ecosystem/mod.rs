@@ -1,1 +1,3 @@
 //! Tests with other programs, which `.ci/run` installs. They are `#[ignore]`d.
+
+mod generated_files;

@@ -1,0 +1,94 @@
+//! What the user is told once the cluster is up. The commands can be pasted into a shell.
+
+use std::path::Path;
+
+use super::{Cluster, files};
+
+/// Whether the servers have accepted the password in the file, or the lack of one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    Granted,
+    Denied,
+}
+
+/// `processes` are the servers' ids and process ids.
+pub fn text(cluster: &Cluster, processes: &[(u16, u32)], access: Access) -> String {
+    let mut text =
+        "\nThe cluster is up. Every server answers every command, leader or not:\n".to_owned();
+    let client = if cluster.is_secure { "localhost:" } else { "nc localhost " };
+    for &(id, process) in processes {
+        text +=
+            &format!("  server {id}   {client}{}   (process {process})\n", cluster.client_port(id));
+    }
+    if cluster.is_secure {
+        text += &secure_clients(cluster);
+    }
+    if access == Access::Denied {
+        text += &denial(cluster);
+    }
+    text += "Type, for example:\n  SET color blue\n  GET color\n  INCR visits\n";
+    let directory = cluster.directory.display();
+    text += &format!("Data and logs are in {directory} and are kept; --clean removes them.\n");
+    if let Some(&(id, process)) = processes.first() {
+        let serve = serve_command(cluster, id);
+        text += &format!("Kill a server and restart it:\n  kill -9 {process}\n{serve}\n");
+    }
+    if cluster.is_teaching {
+        text += "Inject a fault, then send WHY to a server (see HELP FAULT):\n";
+        text += "  FAULT PARTITION 1\n  FAULT HEAL\n";
+    }
+    let (binary, file) = (quoted(&cluster.binary), quoted(&cluster.file()));
+    text += &format!("Find the leader:  {binary} status --config {file}\n");
+    if let Some(port) = cluster.http_port(1).filter(|_| cluster.has_http) {
+        let paths = if cluster.is_secure { "readyz" } else { "metrics   (or /status, /readyz)" };
+        text += &format!("Monitor a server:  curl localhost:{port}/{paths}\n");
+    }
+    text + "Ctrl-C stops the servers that were started here.\n"
+}
+
+pub fn serve_command(cluster: &Cluster, id: u16) -> String {
+    format!("  {} serve --config {} --id {id}", quoted(&cluster.binary), quoted(&cluster.file()))
+}
+
+/// The user's shell reads the password file, so that the password is never shown.
+fn secure_clients(cluster: &Cluster) -> String {
+    let tls = |name: &str| quoted(&cluster.directory.join("tls").join(name));
+    let (password, ca) = (quoted(&files::password(cluster)), tls("ca.pem"));
+    let identity = |dashes: &str| match cluster.needs_client_certificate {
+        true => {
+            let (certificate, key) = (tls("client-default.pem"), tls("client-default.key"));
+            format!(" {dashes}cert {certificate} {dashes}key {key}")
+        }
+        false => String::new(),
+    };
+    let (for_redis, for_openssl, port) = (identity("--"), identity("-"), cluster.client_port(1));
+    format!(
+        "It needs TLS, and the password of the user default. Connect with one of:\n  \
+         REDISCLI_AUTH=\"$(cat {password})\" redis-cli --tls --cacert {ca}{for_redis} -p {port}\n  \
+         {{ echo \"AUTH $(cat {password})\"; cat; }} | openssl s_client -quiet -verify_quiet \
+         -servername localhost -verify_return_error -CAfile {ca}{for_openssl} \
+         -connect localhost:{port}\n"
+    )
+}
+
+fn denial(cluster: &Cluster) -> String {
+    let cause = match cluster.is_secure {
+        true => format!(
+            "the user default cannot run STATUS with the password in {}.\nIf ACL SETUSER has \
+             changed the password, write the current one to that file.",
+            files::password(cluster).display()
+        ),
+        false => "this cluster has users from ACL SETUSER, so send AUTH first.".to_owned(),
+    };
+    format!("WARNING: {cause}\nIf the password is lost, see `raft-server reset-password --help`.\n")
+}
+
+/// A path as one word of a shell command.
+fn quoted(path: &Path) -> String {
+    let quote = |it: char| match it {
+        _ if it.is_alphanumeric() || "/._-+:@%".contains(it) => it.to_string(),
+        '\n' => "'\n'".to_owned(),
+        _ => format!("\\{it}"),
+    };
+    path.to_string_lossy().chars().map(quote).collect()
+}

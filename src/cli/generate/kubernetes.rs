@@ -1,0 +1,136 @@
+//! `raft-server generate kubernetes`.
+
+use clap::Args;
+use raft_server::config::parse_bytes;
+
+use super::{config, fill, parse_reference, quoted};
+use crate::cli::exit::Failure;
+
+/// A pod's `controller-revision-hash` label adds 11 characters to the name, and may have 63.
+const NAME_BYTES_MAX: usize = 52;
+
+/// Less would not even hold the log.
+const SIZE_BYTES_MIN: u64 = 64 << 20;
+
+/// The Secret's files appear beside `cluster.toml`.
+const SECURE_SECTIONS: &str = "
+[tls]
+ca_file = \"ca.pem\"
+cert_file = \"server-{id}.pem\"
+key_file = \"server-{id}.key\"
+
+[auth]
+password_file = \"password\"
+";
+
+const SECURITY_NOTES: &str = "\
+#
+# The pods wait for a Secret with their certificates and the first password. After applying this
+# file, create it in a directory that you keep, because it also gets the CA's key:
+#
+#   kubectl -n ${namespace} get configmap ${name} -o jsonpath='{.data.cluster\\.toml}' > cluster.toml
+#   raft-server certs --host ${name}-client.${namespace}.svc
+#   (umask 077; openssl rand -hex 24 > password)
+#   kubectl -n ${namespace} create secret generic ${name} \\
+#       $(printf -- '--from-file=%s ' ca.pem password server-*)
+";
+
+#[derive(Args)]
+pub struct KubernetesArguments {
+    /// The name of the StatefulSet and its other objects
+    #[arg(long, default_value = "raft-server", value_parser = parse_name)]
+    name: String,
+    /// Their namespace
+    #[arg(long, default_value = "default", value_parser = parse_name)]
+    namespace: String,
+    /// The number of servers
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
+    replicas: u8,
+    /// The container image
+    #[arg(long, default_value = concat!("raft-server:", env!("CARGO_PKG_VERSION")),
+        value_parser = parse_reference)]
+    image: String,
+    /// Each server's memory
+    #[arg(long, value_name = "SIZE", default_value = "2Gi", value_parser = parse_quantity)]
+    memory: String,
+    /// The size of each server's volume
+    #[arg(long, value_name = "SIZE", default_value = "10Gi", value_parser = parse_quantity)]
+    storage: String,
+    /// The cluster's id, which no other cluster may have [default: NAME.NAMESPACE]
+    #[arg(long, value_name = "ID")]
+    cluster: Option<String>,
+    /// Turn on TLS and a password, from a Secret; the output says how to create it
+    #[arg(long)]
+    secure: bool,
+}
+
+pub fn text(arguments: &KubernetesArguments) -> Result<String, Failure> {
+    let KubernetesArguments { name, namespace, replicas, secure, .. } = arguments;
+    let names = [("name", name.as_str()), ("namespace", namespace)];
+    let (security_notes, secret) = match secure {
+        true => (
+            fill(SECURITY_NOTES, &names),
+            format!("              - secret:\n                  name: {name}\n"),
+        ),
+        false => Default::default(),
+    };
+    let config = cluster_file(arguments)?;
+    let indented = config.lines().map(|line| format!("    {line}").trim_end().to_owned());
+    let config = indented.collect::<Vec<_>>().join("\n");
+    let values = [
+        ("config", config.as_str()),
+        ("replicas", &replicas.to_string()),
+        // Fewer than three servers have no majority without any one of them.
+        ("max_unavailable", if *replicas >= 3 { "1" } else { "0" }),
+        ("image", &quoted(&arguments.image)),
+        ("memory", &arguments.memory),
+        ("storage", &arguments.storage),
+        ("security_notes", &security_notes),
+        ("secret", &secret),
+    ];
+    Ok(fill(include_str!("kubernetes.yml"), &[&names[..], &values[..]].concat()))
+}
+
+/// The default id is not random, so that the file can be generated again with other options.
+fn cluster_file(arguments: &KubernetesArguments) -> Result<String, Failure> {
+    let KubernetesArguments { name, namespace, replicas, cluster, secure, .. } = arguments;
+    let cluster = cluster.clone().unwrap_or_else(|| format!("{name}.{namespace}"));
+    let mut text = format!(
+        "# `raft-server generate config` explains all settings.\n[cluster]\nid = {}\n",
+        quoted(&cluster)
+    );
+    if *secure {
+        text += SECURE_SECTIONS;
+    }
+    for ordinal in 0..usize::from(*replicas) {
+        let host = format!("{name}-{ordinal}.{name}.{namespace}.svc");
+        text += &config::server(ordinal + 1, &host, 0);
+    }
+    config::checked(text)
+}
+
+fn parse_name(text: &str) -> Result<String, String> {
+    // YAML would read these as a boolean or as null.
+    const RESERVED: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
+    let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
+    let is_label = text.starts_with(|first: char| first.is_ascii_lowercase())
+        && !text.ends_with('-')
+        && text.bytes().all(is_allowed);
+    match is_label && text.len() <= NAME_BYTES_MAX {
+        true if RESERVED.contains(&text) => Err("YAML reserves this word".to_owned()),
+        true => Ok(text.to_owned()),
+        false => Err(format!(
+            "use up to {NAME_BYTES_MAX} lower-case letters, digits and inner dashes, and begin \
+             with a letter"
+        )),
+    }
+}
+
+/// Converts a size to the notation of Kubernetes.
+fn parse_quantity(text: &str) -> Result<String, String> {
+    match parse_bytes(text)? {
+        ..SIZE_BYTES_MIN => Err("it must be at least 64Mi".to_owned()),
+        bytes if bytes.is_multiple_of(1 << 30) => Ok(format!("{}Gi", bytes >> 30)),
+        bytes => Ok(format!("{}Mi", bytes.div_ceil(1 << 20))),
+    }
+}

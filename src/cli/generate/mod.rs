@@ -1,0 +1,85 @@
+//! `raft-server generate`: prints the files that a deployment needs.
+//!
+//! Each file is a template in this folder, with `${name}` where a value goes. A value is either
+//! checked to be harmless in its place, or quoted for that file's syntax.
+
+mod config;
+mod dockerfile;
+mod kubernetes;
+mod systemd;
+
+use std::io::Write;
+
+use clap::Subcommand;
+use clap_complete::Shell;
+
+use super::exit::{self, Failure};
+use super::output::Stdout;
+
+#[derive(Subcommand)]
+pub enum GenerateCommand {
+    /// A cluster.toml with a new cluster id, and every setting explained
+    Config(config::ConfigArguments),
+    /// A systemd unit that is the same on every host
+    Systemd(systemd::SystemdArguments),
+    /// A Dockerfile for an image of the server
+    Dockerfile(dockerfile::DockerfileArguments),
+    /// A StatefulSet with its configuration, services and disruption budget
+    Kubernetes(kubernetes::KubernetesArguments),
+    /// Completions for a shell
+    #[command(after_help = "\
+Examples:
+  raft-server generate completions bash > ~/.local/share/bash-completion/completions/raft-server
+  raft-server generate completions fish > ~/.config/fish/completions/raft-server.fish
+  source <(raft-server generate completions zsh)")]
+    Completions {
+        /// [default: the one in SHELL, or bash]
+        shell: Option<Shell>,
+    },
+}
+
+/// `program` describes the whole command line, for the completions.
+pub fn run(command: &GenerateCommand, program: fn() -> clap::Command) -> Result<i32, Failure> {
+    let text = match command {
+        GenerateCommand::Config(arguments) => config::text(arguments)?,
+        GenerateCommand::Systemd(arguments) => systemd::text(arguments)?,
+        GenerateCommand::Dockerfile(arguments) => dockerfile::text(arguments),
+        GenerateCommand::Kubernetes(arguments) => kubernetes::text(arguments)?,
+        GenerateCommand::Completions { shell } => {
+            let shell = shell.or_else(Shell::from_env).unwrap_or(Shell::Bash);
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut program(), "raft-server", &mut script);
+            String::from_utf8_lossy(&script).into_owned()
+        }
+    };
+    let mut stdout = Stdout::default();
+    stdout.write_all(text.as_bytes())?;
+    stdout.flush()?;
+    Ok(exit::OK)
+}
+
+/// Replaces each `${name}` in one pass, so that a value is never taken for a part of the template.
+fn fill(template: &str, values: &[(&str, &str)]) -> String {
+    let mut pieces = template.split("${");
+    let mut text = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let (name, rest) = piece.split_once('}').expect("a template closes its braces");
+        let (_, value) = values.iter().find(|(known, _)| *known == name).expect("a known name");
+        text.extend([value, rest]);
+    }
+    text
+}
+
+/// A string in double quotes, as JSON, YAML and TOML all read it.
+fn quoted(text: &str) -> String {
+    serde_json::Value::from(text).to_string()
+}
+
+/// Accepts what an image name or a URL consists of, none of which a shell interprets.
+fn parse_reference(text: &str) -> Result<String, String> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/:@+~%".contains(&byte);
+    match text.starts_with(|first: char| first.is_ascii_alphanumeric()) {
+        true if text.bytes().all(is_allowed) => Ok(text.to_owned()),
+        _ => Err("use only letters, digits and ._-/:@+~%, and begin with a letter or digit".into()),
+    }
+}

@@ -1,0 +1,99 @@
+//! `raft-server generate`. `tests/cluster/ecosystem` gives the files to the programs that read them.
+
+use std::path::Path;
+
+use raft_server::config::ClusterFile;
+
+use crate::support::{raft_server, run};
+
+fn generate(arguments: &[&str]) -> String {
+    let (code, stdout, stderr) = run(raft_server(&["generate"]).args(arguments));
+    assert_eq!((code, stderr.as_str()), (Some(0), ""), "{arguments:?}");
+    stdout
+}
+
+fn parse(text: &str) -> ClusterFile {
+    let file = ClusterFile::parse(text, Path::new("cluster.toml")).expect("a valid file");
+    file.check_not_placeholder().expect("a cluster id of its own");
+    file
+}
+
+#[test]
+fn every_configuration_has_a_new_cluster_id_and_the_default_settings() {
+    let [one, other] = [(); 2].map(|()| generate(&["config"]));
+    assert!(!one.contains("placeholder"), "{one}");
+    let (one, other) = (parse(&one), parse(&other));
+    assert_ne!(one.cluster.id, other.cluster.id);
+    assert_eq!((one.limits.clone(), one.tls.clone()), Default::default());
+    assert_eq!(one.members()[2].peer, "127.0.0.1:7103");
+    assert_eq!(one.http_of(3), Some("127.0.0.1:7203"));
+}
+
+#[test]
+fn a_configuration_names_the_given_hosts() {
+    let hosts = "db1.example,10.0.0.2,fd00::3,db1.example";
+    let options = ["--cluster", "blue", "--secure", "--data", "/my \"disk\""];
+    let file = parse(&generate(&[&["config", "--hosts", hosts], &options[..]].concat()));
+    let clients: Vec<_> = file.members().into_iter().map(|member| member.client).collect();
+    assert_eq!(
+        clients,
+        ["db1.example:7001", "10.0.0.2:7001", "[fd00::3]:7001", "db1.example:7002"]
+    );
+    assert_eq!(file.servers[0].peer_listen.as_deref(), Some("0.0.0.0:7101"));
+    assert_eq!(file.servers[1].peer_listen, None);
+    assert_eq!(file.servers[1].data.as_deref(), Some(Path::new("/my \"disk\"/server-2")));
+    assert!(file.cluster.id == "blue" && file.tls.is_some() && file.auth.password_file.is_some());
+}
+
+#[test]
+fn a_stateful_set_has_one_server_for_each_pod_and_can_be_generated_again() {
+    let arguments = ["kubernetes", "--name", "db", "--namespace", "shop", "--replicas", "5"];
+    let text = generate(&arguments);
+    assert_eq!(text, generate(&arguments));
+    let (_, config) = text.split_once("cluster.toml: |\n").expect("a ConfigMap");
+    let file = parse(config.split("\n---").next().expect("its end"));
+    assert_eq!((file.cluster.id.as_str(), file.servers.len()), ("db.shop", 5));
+    assert_eq!(file.members()[4].peer, "db-4.db.shop.svc:7101");
+    assert!(text.contains("replicas: 5") && text.contains("maxUnavailable: 1"), "{text}");
+    assert!(generate(&["kubernetes", "--replicas", "2"]).contains("maxUnavailable: 0"));
+}
+
+#[test]
+fn a_unit_quotes_its_paths() {
+    let unit = generate(&["systemd", "--binary", "/my bin/raft", "--config=/100%.toml", "--id=n2"]);
+    let command = "\nExecStart=\"/my bin/raft\" serve --bootstrap --config /100%%.toml --id 2\n";
+    assert!(unit.contains(command), "{unit}");
+}
+
+#[test]
+fn an_image_copies_the_binary_or_compiles_it() {
+    assert!(generate(&["dockerfile"]).contains("\nCOPY raft-server /usr/local/bin/"));
+    let from_git = generate(&["dockerfile", "--git", "https://example.org/raft.git"]);
+    assert!(from_git.contains("--git https://example.org/raft.git raft-server\n"), "{from_git}");
+    assert!(from_git.contains("COPY --from=build"), "{from_git}");
+}
+
+#[test]
+fn a_value_that_would_change_the_meaning_of_a_file_is_refused() {
+    for arguments in [
+        &["config", "--hosts", "db1:7001"][..],
+        &["config", "--hosts", "a,,b"],
+        &["config", "--hosts", "0.0.0.0"],
+        &["config", "--cluster", "a\"\n[tls]"],
+        &["config", "--cluster", "change-me"],
+        &["systemd", "--user", "raft\nExecStartPre=/bin/true"],
+        &["systemd", "--config", "/etc/$HOME\n"],
+        &["dockerfile", "--git", "x; true"],
+        &["kubernetes", "--name", "Upper"],
+        &["kubernetes", "--namespace", "no"],
+        &["kubernetes", "--replicas", "0"],
+        &["kubernetes", "--memory", "2"],
+        &["kubernetes", "--image", "a b"],
+        &["completions", "command.com"],
+        &["terraform"],
+    ] {
+        let (code, stdout, stderr) = run(raft_server(&["generate"]).args(arguments));
+        assert_eq!((code, stdout.as_str()), (Some(2), ""), "{arguments:?}");
+        assert!(!stderr.is_empty(), "{arguments:?}");
+    }
+}

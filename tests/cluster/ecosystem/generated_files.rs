@@ -1,0 +1,70 @@
+//! The output of `raft-server generate`, given to the programs that read it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+fn generate(directory: &Path, name: &str, arguments: &[&str]) -> PathBuf {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_raft-server"));
+    let path = directory.join(name);
+    fs::write(&path, output_of(command.arg("generate").args(arguments))).expect("a file");
+    path
+}
+
+/// The command must succeed without a warning.
+fn output_of(command: &mut Command) -> String {
+    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    assert!(output.status.success() && output.stderr.is_empty(), "{command:?}: {output:?}");
+    String::from_utf8(output.stdout).expect("text")
+}
+
+#[test]
+#[ignore = "needs systemd-analyze"]
+fn systemd_accepts_the_unit() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let unit = generate(directory.path(), "raft-server.service", &["systemd"]);
+    assert!(fs::read_to_string(&unit).expect("a file").contains("\nType=notify\n"));
+    assert_eq!(output_of(Command::new("systemd-analyze").arg("verify").arg(unit)), "");
+}
+
+#[test]
+#[ignore = "needs bash"]
+fn bash_completes_a_subcommand() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let script = generate(directory.path(), "completions", &["completions", "bash"]);
+    let complete = "source \"$1\"; COMP_WORDS=(raft-server generate kub); COMP_CWORD=2; \
+                    _raft-server raft-server kub generate; echo \"${COMPREPLY[*]}\"";
+    let output = output_of(Command::new("bash").args(["-c", complete, "bash"]).arg(script));
+    assert_eq!(output, "kubernetes\n");
+}
+
+#[test]
+#[ignore = "needs python3-yaml"]
+fn the_kubernetes_objects_refer_to_each_other() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let file = generate(directory.path(), "raft.yml", &["kubernetes", "--name=db", "--secure"]);
+    let to_json = "import json, sys, yaml; \
+                   print(json.dumps(list(yaml.safe_load_all(open(sys.argv[1])))))";
+    let text = output_of(Command::new("/usr/bin/python3").args(["-c", to_json]).arg(file));
+    let [config, headless, clients, budget, set]: [Value; 5] =
+        serde_json::from_str(&text).expect("five objects");
+
+    let pod = &set["spec"]["template"];
+    let labels = &pod["metadata"]["labels"];
+    assert_eq!(labels["app.kubernetes.io/instance"], "db");
+    for service in [&headless, &clients] {
+        assert_eq!(&service["spec"]["selector"], labels);
+    }
+    for owner in [&budget, &set] {
+        assert_eq!(&owner["spec"]["selector"]["matchLabels"], labels);
+    }
+    assert_eq!(set["spec"]["serviceName"], headless["metadata"]["name"]);
+    let sources =
+        json!([{"configMap": {"name": config["metadata"]["name"]}}, {"secret": {"name": "db"}}]);
+    assert_eq!(pod["spec"]["volumes"][0]["projected"]["sources"], sources);
+    let port = &pod["spec"]["containers"][0]["readinessProbe"]["httpGet"]["port"];
+    let cluster_file = config["data"]["cluster.toml"].as_str().expect("a file");
+    assert!(cluster_file.contains(&format!("http_listen = \"0.0.0.0:{port}\"")), "{cluster_file}");
+}
