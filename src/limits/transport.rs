@@ -55,5 +55,9 @@ pub const ACCEPT_BACKOFF_MS: u64 = 50;
 /// How long a new server delays its first election while it has not reached all initial members.
 pub const FOUNDING_DELAY_MS: u64 = 2000;
 
+/// How long an empty server must keep finding the majority lost before it stops. It covers several
+/// rounds of inquiries, so that the other empty servers see this one and stop too.
+pub(crate) const MAJORITY_LOST_DELAY_MS: u64 = 2000;
+
 /// The interval at which a peer that is not a member is told so.
 pub const REMOVAL_NOTICE_EVERY_MS: u64 = 200;

@@ -49,6 +49,7 @@
 //! timestamp. Every state machine expires the key when it applies that entry.
 
 mod apply;
+pub(crate) mod bootstrap;
 pub mod clock;
 mod clock_offset;
 mod compat;
