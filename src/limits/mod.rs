@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `requests.rs` | the size of one request and of its reply |
 //! | `clients.rs` | connections, pipelines and what is buffered for clients |
+//! | `subscriptions.rs` | the channels of a connection, and its unread messages |
 //! | `replication.rs` | the Raft log: replication, applying, snapshots, compaction |
 //! | `roster.rs` | replicated addresses; how long a leader waits for a server |
 //! | `transport.rs` | frames, handshakes and timeouts between servers |
@@ -33,6 +34,7 @@ mod restore;
 mod roster;
 mod state_machine;
 mod storage;
+mod subscriptions;
 mod tls;
 mod transport;
 mod users;
@@ -50,6 +52,7 @@ pub use restore::*;
 pub use roster::*;
 pub use state_machine::*;
 pub use storage::*;
+pub use subscriptions::*;
 pub use tls::*;
 pub use transport::*;
 pub use users::*;

@@ -14,6 +14,7 @@ use super::shared::discovery::Discovery;
 use super::shared::faults::Faults;
 use super::shared::links::Links;
 use super::shared::log_sampler::LogSampler;
+use super::shared::master_watch::MasterWatch;
 use super::shared::peers::Peers;
 use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
@@ -42,6 +43,8 @@ pub struct Node {
 
     /// The open client connections.
     pub clients: Clients,
+    /// The server that Sentinel and Cluster clients are told to use.
+    pub master_watch: Mutex<MasterWatch>,
     /// The channel to the polling thread; `None` without fast paths.
     pub poller: Option<Arc<PollQueue>>,
 

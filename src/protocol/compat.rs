@@ -188,7 +188,9 @@ impl Conversation {
 
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> Option<Parsed> {
-        self.0.next().map(Parsed::of)
+        let incoming = self.0.next();
+        self.0.clear_subscriptions();
+        incoming.map(Parsed::of)
     }
 
     pub fn finish(&mut self) -> Option<Parsed> {
@@ -227,10 +229,15 @@ impl Parsed {
                 Request::of(request).map_or_else(|error| Input::Reply(error.into()), Input::Request)
             }
             Step::Reply(reply) => Input::Reply(reply),
+            Step::Push(_) => Input::Reply(unsupported().into()),
             Step::Close(reason) => Input::Close(reason),
         };
         Parsed { input, dialect: protocol, bytes }
     }
+}
+
+pub(super) fn unsupported() -> InvalidRequest {
+    InvalidRequest::Other("this server does not have this command".to_owned())
 }
 
 pub(super) fn without_users() -> InvalidRequest {
@@ -246,8 +253,8 @@ impl Request {
             ClientRequest::Watch { keys } => Request::Watch { keys },
             ClientRequest::WaitIndex { index, wait_ms } => Request::WaitIndex { index, wait_ms },
             ClientRequest::Feed { prefix, from, .. } => Request::Feed { prefix, from },
-            ClientRequest::Introspect(it) => Request::Local(Local::Insight(insight(it))),
-            ClientRequest::Admin(command) => Request::Local(Local::Admin(admin(command))),
+            ClientRequest::Introspect(it) => Request::Local(Local::Insight(insight(it)?)),
+            ClientRequest::Admin(command) => Request::Local(Local::Admin(admin(command)?)),
             ClientRequest::Quit => Request::Local(Local::Quit),
             ClientRequest::Authenticate { .. } | ClientRequest::Acl(_) => {
                 return Err(without_users());
@@ -291,8 +298,8 @@ impl Local {
     }
 }
 
-fn insight(introspection: Introspection) -> Insight {
-    match introspection {
+fn insight(introspection: Introspection) -> Result<Insight, InvalidRequest> {
+    Ok(match introspection {
         Introspection::Status => Insight::Status,
         Introspection::Why => Insight::Why,
         Introspection::Explain { command, route } => Insight::Explain { command, way: way(route) },
@@ -300,7 +307,8 @@ fn insight(introspection: Introspection) -> Insight {
         Introspection::Log { from, count } => Insight::Log { from, count },
         Introspection::ConfigGet { patterns } => Insight::ConfigGet { patterns },
         Introspection::ClientList => Insight::ClientList,
-    }
+        _ => return Err(unsupported()),
+    })
 }
 
 fn way(route: Route) -> Way {
@@ -314,8 +322,8 @@ fn way(route: Route) -> Way {
     }
 }
 
-fn admin(command: AdminCommand) -> Admin {
-    match command {
+fn admin(command: AdminCommand) -> Result<Admin, InvalidRequest> {
+    Ok(match command {
         AdminCommand::Transfer { to } => Admin::Transfer { to },
         AdminCommand::StepDown => Admin::StepDown,
         AdminCommand::Add { server } => Admin::Add { server },
@@ -326,7 +334,8 @@ fn admin(command: AdminCommand) -> Admin {
         AdminCommand::BackupRead { index, offset_bytes, count_bytes } => {
             Admin::BackupRead { index, offset_bytes, count_bytes }
         }
-    }
+        _ => return Err(unsupported()),
+    })
 }
 
 impl Protocol {

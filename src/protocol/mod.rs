@@ -12,7 +12,7 @@
 //!
 //! Start with [`Session`], the state of one connection. [`wire`] has the formats, [`commands`] the
 //! syntax of each command, [`acl`] the rights of users, and [`introspect`] the replies to STATUS,
-//! WHY and EXPLAIN.
+//! WHY and EXPLAIN. `topology` has those to SENTINEL, CLUSTER and ROLE.
 //!
 //! # Invariants
 //!
@@ -30,6 +30,7 @@ pub mod commands;
 mod compat;
 pub mod introspect;
 mod session;
+pub(crate) mod topology;
 mod types;
 pub mod wire;
 
@@ -41,4 +42,5 @@ pub use types::{
     AdminCommand, Arity, ClientRequest, Error, Fault, Introspection, InvalidRequest, Limits,
     Refused, Reply, Route, TransactionError, Unknown,
 };
+pub use types::{ClusterQuery, SentinelQuery, TopologyQuery};
 pub use wire::{CloseReason, Malformed, Protocol};

@@ -12,6 +12,7 @@ mod saved_files;
 mod scripts;
 mod server;
 mod session;
+mod subscriptions;
 
 use proptest::prelude::*;
 use raft_server::kv::command::Bytes;

@@ -60,6 +60,10 @@ impl Server {
                 self.closed = Some(reason);
                 return reason.encode_message(incoming.protocol, &mut self.output);
             }
+            Step::Push(pushes) => {
+                let encode = |push| incoming.protocol.encode_push(push, &mut self.output);
+                return pushes.iter().for_each(encode);
+            }
             Step::Execute(request) => self.execute(request),
             other => panic!("this server cannot handle {other:?}"),
         };

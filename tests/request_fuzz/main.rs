@@ -223,6 +223,9 @@ fn run_session(
         while let Some(incoming) = session.next() {
             match incoming.step {
                 Step::Reply(reply) => incoming.protocol.encode(&reply, encoded),
+                Step::Push(all) => {
+                    all.iter().for_each(|push| incoming.protocol.encode_push(push, encoded));
+                }
                 Step::Close(reason) => reason.encode_message(incoming.protocol, encoded),
                 Step::Execute(request) => {
                     encoded.extend_from_slice(b"request\n");

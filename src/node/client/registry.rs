@@ -26,6 +26,7 @@ pub struct Clients {
     limits: Limits,
     memory: Arc<MemoryBudget>,
     scripts: Arc<Scripts>,
+    is_cluster_mode: bool,
     stats: Arc<RequestStats>,
     connections_total: AtomicU64,
     requests_total: AtomicU64,
@@ -54,10 +55,16 @@ impl Clients {
             limits,
             memory,
             scripts: Arc::default(),
+            is_cluster_mode: false,
             stats: Arc::default(),
             connections_total: AtomicU64::new(0),
             requests_total: AtomicU64::new(0),
         }
+    }
+
+    /// Sets whether HELLO reports a Redis Cluster.
+    pub fn with_cluster_mode(self, is_cluster_mode: bool) -> Clients {
+        Clients { is_cluster_mode, ..self }
     }
 
     /// Wraps an accepted socket.
@@ -69,7 +76,10 @@ impl Clients {
     ) -> Arc<Client> {
         let id = ClientId(self.connections_total.fetch_add(1, Ordering::Relaxed) + 1);
         let (limits, scripts) = (protocol_limits(&self.limits), Arc::clone(&self.scripts));
-        let session = Session::new(id.0, address.to_string(), limits, scripts);
+        let mut session = Session::new(id.0, address.to_string(), limits, scripts);
+        if self.is_cluster_mode {
+            session.report_cluster_mode();
+        }
         let mut connection =
             Connection::new(id, session, &self.limits, &self.memory).with_users(auth);
         *connection.meter() = RequestMeter::new(Some(Arc::clone(&self.stats)));

@@ -83,6 +83,8 @@ impl Place {
 pub enum Response {
     /// An ordinary reply.
     Reply(Reply),
+    /// The confirmations of a SUBSCRIBE or the like, or published messages.
+    Pushes(Vec<Reply>),
     /// The last message before the connection is closed.
     Close(CloseReason),
     /// A large reply that waits for an earlier one.
@@ -93,6 +95,7 @@ impl Response {
     fn outcome(&self) -> RequestOutcome {
         match self {
             Response::Reply(reply) => RequestOutcome::of(reply),
+            Response::Pushes(_) => RequestOutcome::Ok,
             Response::Close(_) => RequestOutcome::Error,
             Response::Encoded(_) => RequestOutcome::Ok, // no error is large
         }
@@ -293,6 +296,9 @@ impl ReplyQueue {
             let earlier_bytes = self.output.unsent_bytes();
             match response {
                 Response::Reply(reply) => protocol.encode_into(&reply, &mut self.output),
+                Response::Pushes(pushes) => {
+                    pushes.iter().for_each(|it| protocol.encode_push(it, self.output.buffer()));
+                }
                 Response::Close(reason) => reason.encode_message(protocol, self.output.buffer()),
                 Response::Encoded(encoded) => {
                     self.places_shared_bytes -= encoded.shared_bytes();

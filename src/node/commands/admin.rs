@@ -6,6 +6,7 @@ use super::fault;
 use crate::config::Member;
 use crate::node::client::Client;
 use crate::node::context::Node;
+use crate::protocol::topology::unknown_master;
 use crate::protocol::{AdminCommand, Refused, Reply};
 use crate::raft;
 use crate::raft::types::ServerId;
@@ -15,6 +16,7 @@ use crate::server::Server;
 pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
     match *command {
         AdminCommand::Transfer { to } => transfer(node, to.map(ServerId)),
+        AdminCommand::Failover { ref name } => failover(node, name),
         AdminCommand::StepDown => {
             let text = "this server leads no more; an election will follow";
             reply(node, node.server.update(Server::request_step_down).map(|()| text))
@@ -46,6 +48,17 @@ fn transfer(node: &Node, to: Option<ServerId>) -> Reply {
         server.transfer_leadership(to).map(|_| "leadership is being handed over")
     });
     reply(node, result)
+}
+
+/// Sentinel clients expect the reply OK.
+fn failover(node: &Node, name: &[u8]) -> Reply {
+    if name != node.config.redis.sentinel_name.as_bytes() {
+        return unknown_master();
+    }
+    match transfer(node, None) {
+        error @ Reply::Error(_) => error,
+        _ => Reply::Ok,
+    }
 }
 
 fn add(node: &Node, id: ServerId) -> Reply {

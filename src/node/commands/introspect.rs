@@ -29,6 +29,7 @@ const REDIS_SETTINGS: [(&str, &str); 6] = [
 pub fn answer(node: &Node, query: &Introspection) -> Reply {
     match query {
         Introspection::Status => Reply::Lines(status_lines(node)),
+        Introspection::Topology(query) => super::topology::answer(node, query),
         Introspection::Why => Reply::Lines(why_lines(node)),
         Introspection::Explain { command, route } => {
             Reply::Lines(explain(command, *route, &status(node)))

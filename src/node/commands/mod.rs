@@ -6,6 +6,7 @@ pub mod fault;
 mod info;
 mod introspect;
 mod status;
+pub mod topology;
 
 use super::client::{Client, Command};
 use super::context::Node;

@@ -15,6 +15,7 @@ pub mod founding;
 pub mod link_encryption;
 pub mod links;
 pub mod log_sampler;
+pub mod master_watch;
 pub mod notifier;
 pub mod peers;
 pub mod pending_handshakes;

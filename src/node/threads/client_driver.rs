@@ -80,6 +80,9 @@ pub fn advance(
 }
 
 fn execute(node: &Arc<Node>, client: &Arc<Client>, command: Command) {
+    if commands::topology::defer(node, client, &command) {
+        return;
+    }
     let may_block = commands::may_block(&command);
     let node = Arc::clone(node);
     let run = move |client: &Arc<Client>| {

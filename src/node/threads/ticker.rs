@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crate::limits::TICK_MS;
 use crate::node::client::wake_all;
+use crate::node::commands::topology;
 use crate::node::context::Node;
 use crate::server::Server;
 
@@ -18,5 +19,6 @@ pub fn run(node: &Node) {
         node.clients.complete(timeouts).iter().for_each(|client| client.wake());
         let subscribers = node.changes.tick(node.server.read(Server::health));
         wake_all(node.clients.announce_changes(subscribers).iter().map(Arc::as_ref));
+        topology::tick(node);
     }
 }

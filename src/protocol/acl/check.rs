@@ -11,7 +11,7 @@ use super::rights::Rights;
 use crate::kv::command::{Bytes, Command, Condition, Operation, Query, SetReply, Write};
 use crate::kv::glob;
 use crate::protocol::commands::permission::{CommandId, Guard, KeyAccess, Keys};
-use crate::protocol::commands::{Invocation, after_prefix, writing_commands};
+use crate::protocol::commands::{Invocation, SessionCommand, after_prefix, writing_commands};
 use crate::protocol::types::{ClientRequest, InvalidRequest};
 
 /// The keys that a request refers to.
@@ -68,6 +68,9 @@ impl Guard for Checker<'_> {
                 rights.check_queued_query(id, query)
             }
             Invocation::Request(request) => rights.check_target(id, request_target(request)),
+            Invocation::Session(SessionCommand::Subscribe(kind, names)) => {
+                rights.check_channels(*kind, names)
+            }
             Invocation::Reply(_) | Invocation::Session(_) => {
                 rights.check_target(id, Target::Nothing)
             }

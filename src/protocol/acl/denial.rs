@@ -17,6 +17,8 @@ const UNTRACKED_FIELDS: &str = "age=0 idle=0 db=0 sub=0 psub=0 multi=-1 qbuf=0 q
 pub(in crate::protocol) enum Forbidden {
     Command(CommandId),
     Key(Bytes),
+    /// A channel, or a pattern of channels.
+    Channel(Bytes),
     /// Some of the keys in the range that starts here.
     Range(Bytes),
     /// Some keys, and this command needs all.
@@ -32,6 +34,7 @@ impl Forbidden {
         InvalidRequest::no_permission(&match self {
             Forbidden::Command(_) => self.explain(user),
             Forbidden::Key(_) => KEY.to_owned(),
+            Forbidden::Channel(_) => "No permissions to access a channel".to_owned(),
             Forbidden::Range(_) => {
                 format!("{KEY}: every possible key in the range must be readable")
             }
@@ -60,6 +63,7 @@ impl Forbidden {
         let action = match self {
             Forbidden::Command(id) => format!("run the '{}' command", id.name()),
             Forbidden::Key(key) => format!("access the '{}' key", excerpt(key)),
+            Forbidden::Channel(name) => format!("access the '{}' channel", excerpt(name)),
             Forbidden::Range(from) => format!("read every key in the range at '{}'", excerpt(from)),
             Forbidden::AllKeys(id) | Forbidden::QueuedListing(id) => {
                 format!("access all keys, as '{}' does", id.name())
@@ -98,6 +102,7 @@ impl Denial {
             None => ("auth", "AUTH".into()),
             Some(Forbidden::Command(id)) => ("command", id.name().into()),
             Some(Forbidden::Key(key) | Forbidden::Range(key)) => ("key", cut(key)),
+            Some(Forbidden::Channel(name)) => ("channel", cut(name)),
             Some(Forbidden::AllKeys(_) | Forbidden::QueuedListing(_)) => ("key", "*".into()),
         };
         let context = if is_in_transaction { "multi" } else { "toplevel" };
@@ -114,7 +119,7 @@ impl Denial {
         self
     }
 
-    /// `auth`, `command` or `key`.
+    /// `auth`, `command`, `key` or `channel`.
     pub fn reason(&self) -> &'static str {
         self.event.reason
     }

@@ -7,7 +7,7 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `rights.rs` | the commands of a user |
+//! | `rights.rs` | the commands and channels of a user |
 //! | `patterns.rs` | the keys of a user |
 //! | `check.rs` | whether a parsed command is within both |
 //! | `confine.rs` | SCAN, KEYS and ONCE, which are adapted to the user instead of refused |

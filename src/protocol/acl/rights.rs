@@ -6,6 +6,7 @@ use super::denial::Forbidden;
 use super::patterns::KeyPatterns;
 use crate::kv::command::Bytes;
 use crate::kv::users::{Commands, DEFAULT_USER, User, Users};
+use crate::protocol::commands::SubscriptionKind;
 use crate::protocol::commands::permission::{AclCategory, CommandId, CommandSet, KeyAccess};
 use crate::protocol::types::Reply;
 
@@ -17,6 +18,7 @@ pub struct Rights {
     revision: u64,
     commands: CommandSet,
     pub(super) keys: KeyPatterns,
+    channel_patterns: Vec<Bytes>,
     is_unrestricted: bool,
 }
 
@@ -34,7 +36,8 @@ impl Rights {
         let is_unrestricted = keys.allows_all(KeyAccess::ReadAndWrite)
             && CommandId::all().all(|id| commands.contains(id));
         let (name, id, revision) = (name.into(), user.id(), user.revision());
-        Rights { name, id, revision, commands, keys, is_unrestricted }
+        let channel_patterns = user.channel_patterns().to_vec();
+        Rights { name, id, revision, commands, keys, channel_patterns, is_unrestricted }
     }
 
     /// The rights of `default` in a new cluster: everything.
@@ -72,9 +75,25 @@ impl Rights {
         result.map_err(|forbidden| forbidden.error(&self.name).into())
     }
 
-    /// Whether the user may run every command on every key, so that nothing needs checking.
+    /// Whether the user may run every command on every key, so that only channels need checking.
     pub(in crate::protocol) fn is_unrestricted(&self) -> bool {
         self.is_unrestricted
+    }
+
+    /// As in Redis, a channel must match one of the user's patterns. A pattern must be one of them,
+    /// unless the user has all channels.
+    pub(in crate::protocol) fn check_channels<'a>(
+        &self,
+        kind: SubscriptionKind,
+        names: impl IntoIterator<Item = &'a Bytes>,
+    ) -> Result<(), Forbidden> {
+        let allows = |pattern: &Bytes, name: &Bytes| match kind {
+            SubscriptionKind::Channel => SubscriptionKind::Pattern.covers(pattern, name),
+            SubscriptionKind::Pattern => pattern == name || **pattern == *b"*",
+        };
+        let is_forbidden = |name: &&Bytes| !self.channel_patterns.iter().any(|it| allows(it, name));
+        let forbidden = names.into_iter().find(is_forbidden);
+        forbidden.map_or(Ok(()), |name| Err(Forbidden::Channel(name.clone())))
     }
 
     pub(super) fn check_command(&self, id: CommandId) -> Result<(), Forbidden> {

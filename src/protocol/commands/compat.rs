@@ -93,6 +93,9 @@ fn session_action(command: SessionCommand) -> Result<Action, InvalidRequest> {
         SessionCommand::Auth(credentials) => {
             return credentials.check_without_users().map(|()| Action::Answer(Reply::Ok));
         }
+        SessionCommand::Subscribe(..) | SessionCommand::Unsubscribe(..) => {
+            return Err(crate::protocol::compat::unsupported());
+        }
         SessionCommand::WhoAmI => return Err(without_users()),
         SessionCommand::SetName(name) => Session::SetName(name),
         SessionCommand::SuppressReplies { count } => Session::Replies { unwanted: count },

@@ -44,7 +44,12 @@ pub fn help(command: Option<&Bytes>) -> Reply {
 
 /// The reply to ACL HELP.
 pub(super) fn acl() -> Reply {
-    Reply::List(details("ACL").iter().map(|line| Reply::Text(line)).collect())
+    subcommands("ACL")
+}
+
+/// The reply to the subcommand HELP of this command.
+pub(in crate::protocol) fn subcommands(command: &str) -> Reply {
+    Reply::List(details(command).iter().map(|line| Reply::Text(line)).collect())
 }
 
 fn overview() -> Vec<String> {
@@ -215,6 +220,28 @@ fn details(name: &str) -> &'static [&'static str] {
             "To read your writes on another server: LASTINDEX there, WAITINDEX here, then GET key",
             "STALE. On a timeout the result is smaller than the index. The wait is capped at half",
             "the request deadline (CONFIG GET limits.request_deadline_ms).",
+        ],
+        "SENTINEL" => &[
+            "The leader is the master. Its name is [redis] sentinel_name, by default mymaster.",
+            "SENTINEL GET-MASTER-ADDR-BY-NAME name  the leader's host and port, or nothing",
+            "SENTINEL MASTERS, MASTER name          describes the leader",
+            "SENTINEL REPLICAS name, SLAVES name    describes the other voters",
+            "SENTINEL SENTINELS name                describes all voters but this server",
+            "SENTINEL CKQUORUM name                 fails unless there is a leader",
+            "SENTINEL MYID                          this server's id in these descriptions",
+            "SENTINEL FAILOVER name                 like RAFT TRANSFER; send it to the leader",
+            "Example: SENTINEL GET-MASTER-ADDR-BY-NAME mymaster",
+        ],
+        "CLUSTER" => &[
+            "Needs [redis] cluster_mode = true. There is one shard, and the leader is its master.",
+            "CLUSTER SLOTS, SHARDS, NODES  describes the servers, in three formats",
+            "CLUSTER INFO                  cluster_state is ok if there is a leader",
+            "CLUSTER MYID                  this server's id in these descriptions",
+            "CLUSTER KEYSLOT key           the key's hash slot, which has no effect here",
+        ],
+        "SUBSCRIBE" | "PSUBSCRIBE" => &[
+            "There is no PUBLISH. A new leader causes +switch-master and +slave, and the lack of",
+            "one +sdown. Except in RESP3, only subscriptions, PING, RESET and QUIT may follow.",
         ],
         "HELLO" => &[
             "Returns a description of the server. HELLO 1 switches back to lines.",

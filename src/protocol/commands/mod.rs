@@ -10,6 +10,7 @@
 //! | `permission` | the columns that access control uses |
 //! | `data`, `options`, `scripts`, `connection`, `server`, `fault` | the parsing functions |
 //! | `acl`, `rules` | those of ACL, and of the rules of ACL SETUSER |
+//! | `topology`, `pubsub` | those of SENTINEL, CLUSTER and ROLE, and of subscriptions |
 //! | `redis_only` | the names of the commands that only Redis has |
 //! | `arguments` | the argument cursor, with the checks that many commands share |
 //! | `help`, `docs`, `unknown`, `suggest` | HELP, COMMAND, unknown commands, and "did you mean" |
@@ -24,6 +25,7 @@ mod fault;
 pub mod help;
 mod options;
 pub(super) mod permission;
+mod pubsub;
 mod range;
 mod redis_only;
 mod rules;
@@ -32,6 +34,7 @@ mod server;
 mod subcommands;
 mod suggest;
 mod table;
+mod topology;
 mod unknown;
 
 use crate::kv::command::Bytes;
@@ -45,10 +48,12 @@ pub(super) use connection::{Credentials, Hello};
 pub(super) use docs::is_key;
 pub(crate) use permission::CommandId;
 use permission::{AclCategory, Guard, Keys, Subcommand};
+pub(super) use pubsub::{SubscriptionKind, check_subscription_count};
 pub(super) use range::after_prefix;
 pub(super) use scripts::writing_commands;
 pub use scripts::{ScriptCache, ScriptKind};
 pub use table::COMMANDS;
+pub(super) use topology::HASH_SLOTS;
 
 /// One row of the command table.
 pub struct CommandSpec {
@@ -148,6 +153,10 @@ pub(super) enum SessionCommand {
     SuppressReplies {
         count: u64,
     },
+    /// SUBSCRIBE, PSUBSCRIBE
+    Subscribe(SubscriptionKind, Vec<Bytes>),
+    /// UNSUBSCRIBE, PUNSUBSCRIBE
+    Unsubscribe(SubscriptionKind, Vec<Bytes>),
     Multi,
     Exec,
     Discard,

@@ -6,19 +6,19 @@
 use super::arguments::is;
 
 const COMMANDS: &str = "\
-    asking bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop \
-    brpop brpoplpush bzmpop bzpopmax bzpopmin cluster debug dump eval_ro evalsha_ro failover \
+    bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop \
+    brpop brpoplpush bzmpop bzpopmax bzpopmin debug dump eval_ro evalsha_ro failover \
     fcall fcall_ro function geoadd geodist geohash geopos georadius georadius_ro \
     georadiusbymember georadiusbymember_ro geosearch geosearchstore getbit hdel hexists hexpire \
     hexpireat hexpiretime hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hpersist \
     hpexpire hpexpireat hpexpiretime hpttl hrandfield hscan hset hsetnx hstrlen httl hvals \
     incrbyfloat lastsave latency lcs lindex linsert llen lmove lmpop lolwut lpop lpos lpush \
     lpushx lrange lrem lset ltrim memory migrate module monitor move object pfadd pfcount \
-    pfdebug pfmerge pfselftest psubscribe psync publish pubsub punsubscribe randomkey replconf \
-    replicaof restore restore-asking role rpop rpoplpush rpush rpushx sadd save scard sdiff \
+    pfdebug pfmerge pfselftest psync publish pubsub randomkey replconf \
+    replicaof restore restore-asking rpop rpoplpush rpush rpushx sadd save scard sdiff \
     sdiffstore setbit shutdown sinter sintercard sinterstore sismember slaveof slowlog smembers \
-    smismember smove sort sort_ro spop spublish srandmember srem sscan ssubscribe subscribe \
-    sunion sunionstore sunsubscribe swapdb sync unsubscribe wait waitaof xack xadd xautoclaim \
+    smismember smove sort sort_ro spop spublish srandmember srem sscan ssubscribe \
+    sunion sunionstore sunsubscribe swapdb sync wait waitaof xack xadd xautoclaim \
     xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim zadd \
     zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore zlexcount zmpop zmscore \
     zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem \
@@ -31,9 +31,8 @@ const SUBCOMMANDS: &[(&str, &str)] = &[
     ("client", "caching getredir help kill no-evict no-touch pause tracking trackinginfo unblock \
         unpause"),
     ("cluster", "addslots addslotsrange bumpepoch count-failure-reports countkeysinslot delslots \
-        delslotsrange failover flushslots forget getkeysinslot help info keyslot links meet myid \
-        myshardid nodes replicas replicate reset saveconfig set-config-epoch setslot shards \
-        slaves slots"),
+        delslotsrange failover flushslots forget getkeysinslot links meet myshardid replicas \
+        replicate reset saveconfig set-config-epoch setslot slaves"),
     ("command", "getkeys getkeysandflags help"),
     ("config", "help resetstat rewrite set"),
     ("function", "delete dump flush help kill list load restore stats"),

@@ -37,6 +37,16 @@ pub const CLIENT: &[Subcommand] = &[
     row("REPLY", CONNECTION),
 ];
 
+pub const CLUSTER: &[Subcommand] = &[
+    row("SLOTS", &[Slow]),
+    row("SHARDS", &[Slow]),
+    row("NODES", &[Slow]),
+    row("INFO", &[Slow]),
+    row("MYID", &[Slow]),
+    row("KEYSLOT", &[Slow]),
+    row("HELP", &[Slow]),
+];
+
 pub const COMMAND: &[Subcommand] = &[
     row("COUNT", CONNECTION),
     row("LIST", CONNECTION),
@@ -56,3 +66,18 @@ pub const RAFT: &[Subcommand] = &[
 
 pub const SCRIPT: &[Subcommand] =
     &[row("LOAD", &[Slow, Scripting]), row("EXISTS", &[Slow, Scripting])];
+
+/// A Redis Sentinel has users of its own, and these are in `@admin` there. Here the users of
+/// applications send them.
+pub const SENTINEL: &[Subcommand] = &[
+    row("MASTERS", CONNECTION),
+    row("MASTER", CONNECTION),
+    row("GET-MASTER-ADDR-BY-NAME", CONNECTION),
+    row("REPLICAS", CONNECTION),
+    row("SLAVES", CONNECTION),
+    row("SENTINELS", CONNECTION),
+    row("CKQUORUM", CONNECTION),
+    row("MYID", CONNECTION),
+    row("HELP", CONNECTION),
+    row("FAILOVER", ADMIN),
+];

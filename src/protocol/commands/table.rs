@@ -13,6 +13,8 @@ use crate::protocol::types::{Arity, ClientRequest};
 use super::permission::AclCategory;
 use super::permission::KeyAccess::{Read, ReadAndWrite, ReadOrWrite, Write};
 use super::permission::Keys::{All, Filtered, FromTo, Inner, Keyless, Named, Range, Script};
+use super::pubsub::{self, SubscriptionKind};
+use super::topology;
 use super::{Category, CommandSpec, Invocation, SessionCommand, compat, subcommands};
 use super::{acl, connection, data, fault, options, range, scripts, server};
 
@@ -285,6 +287,18 @@ table! {
         [Slow] Keyless => subcommands::ACL,
         "shows or changes the users and their rights";
 
+    "SENTINEL" "MASTERS|MASTER name|GET-MASTER-ADDR-BY-NAME name|REPLICAS name|SENTINELS name|HELP",
+        Arity::at_least(1), Server, false, topology::sentinel,
+        [Slow] Keyless => subcommands::SENTINEL,
+        "tells a Redis client in Sentinel mode which server to use";
+    "CLUSTER" "SLOTS|SHARDS|NODES|INFO|MYID|KEYSLOT key|HELP", Arity::at_least(1), Server, false,
+        topology::cluster,
+        [Slow] Keyless => subcommands::CLUSTER,
+        "describes the servers as a Redis Cluster, if cluster.toml says so";
+    "ROLE" "", Arity::exactly(0), Server, false, topology::role,
+        [Admin Fast Dangerous] Keyless,
+        "returns master on the leader and slave on any other server, with details";
+
     "HELP" "[command]", Arity::between(0, 1), Connection, false, connection::help,
         [Slow Connection] Keyless,
         "shows this text, or the details of one command";
@@ -326,4 +340,23 @@ table! {
     "READWRITE" "", Arity::exactly(0), Connection, false, connection::no_op,
         [Fast Connection] Keyless,
         "has no effect; every server accepts writes";
+    "ASKING" "", Arity::exactly(0), Connection, false, connection::no_op,
+        [Fast Connection] Keyless,
+        "has no effect; every server has every key";
+    "SUBSCRIBE" "channel [channel ...]", Arity::at_least(1), Connection, false,
+        |a| pubsub::subscribe(a, SubscriptionKind::Channel),
+        [PubSub Slow] Keyless,
+        "receives the events of Sentinel on these channels, such as +switch-master";
+    "PSUBSCRIBE" "glob [glob ...]", Arity::at_least(1), Connection, false,
+        |a| pubsub::subscribe(a, SubscriptionKind::Pattern),
+        [PubSub Slow] Keyless,
+        "like SUBSCRIBE, for all channels that match";
+    "UNSUBSCRIBE" "[channel ...]", Arity::at_least(0), Connection, false,
+        |a| pubsub::unsubscribe(a, SubscriptionKind::Channel),
+        [PubSub Slow] Keyless,
+        "ends these subscriptions of SUBSCRIBE, or all";
+    "PUNSUBSCRIBE" "[glob ...]", Arity::at_least(0), Connection, false,
+        |a| pubsub::unsubscribe(a, SubscriptionKind::Pattern),
+        [PubSub Slow] Keyless,
+        "ends these subscriptions of PSUBSCRIBE, or all";
 }

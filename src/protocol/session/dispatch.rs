@@ -57,11 +57,11 @@ impl Session {
             (Step::Execute(request), Some(rights)) => acl::confine(rights, request),
             _ => None,
         };
-        // Chosen last, because HELLO is answered in the version that it selects. A feed needs a
-        // protocol for its changes even if replies are suppressed.
-        let is_feed = matches!(step, Step::Execute(ClientRequest::Feed { .. }));
+        // Chosen last, because HELLO is answered in the version that it selects. Pushes, and the
+        // changes of a feed, are sent even if replies are suppressed.
+        let is_pushed = matches!(step, Step::Execute(ClientRequest::Feed { .. }) | Step::Push(_));
         let protocol = match self.suppressed_replies {
-            1.. if !is_feed => Protocol::Silence,
+            1.. if !is_pushed => Protocol::Silence,
             _ => self.protocol(framing),
         };
         self.suppressed_replies = self.suppressed_replies.saturating_sub(1);
@@ -122,6 +122,7 @@ impl Session {
             let text = "after FEED only PING and QUIT are accepted; open another connection";
             return Err(InvalidRequest::Other(text.to_owned()));
         }
+        self.check_subscribed_mode(id, &invocation, framing)?;
         match invocation {
             Invocation::Request(ClientRequest::Quit) => {
                 self.parser.stop();
@@ -172,7 +173,10 @@ impl Session {
                 self.transaction.unwatch();
                 Reply::Ok
             }
+            SessionCommand::Subscribe(kind, names) => return self.subscribe(kind, names, framing),
+            SessionCommand::Unsubscribe(kind, names) => return Ok(self.unsubscribe(kind, names)),
             SessionCommand::Reset => {
+                self.clear_subscriptions();
                 self.transaction = Transaction::default();
                 (self.version, self.name) = (1, Bytes::default());
                 (self.select_failed, self.suppressed_replies) = (false, 0);
@@ -207,9 +211,9 @@ impl Session {
             SessionCommand::GetName => Reply::Value(self.name.clone()),
             SessionCommand::Id => Reply::Integer(self.id()),
             SessionCommand::Info => Reply::Lines(vec![self.client_info(framing)]),
-            SessionCommand::Ping { message } => self
-                .exclusion_reply()
-                .unwrap_or_else(|| message.map_or(Reply::Text("PONG"), Reply::Value)),
+            SessionCommand::Ping { message } => {
+                self.exclusion_reply().unwrap_or_else(|| self.pong(message, framing))
+            }
             SessionCommand::Echo { message } => Reply::Value(message),
             SessionCommand::Help { command } => help::help(command.as_ref()),
         };
@@ -226,7 +230,7 @@ impl Session {
             (text("version"), text(REDIS_VERSION)),
             (text("proto"), Reply::Integer(self.protocol(framing).number())),
             (text("id"), Reply::Integer(self.id())),
-            (text("mode"), text("standalone")),
+            (text("mode"), text(self.mode)),
             (text("role"), text("master")),
             (text("modules"), Reply::List(Vec::new())),
         ])

@@ -225,7 +225,12 @@ impl Session {
         self.login.has_logged_in = false;
     }
 
-    fn record_denial(&mut self, forbidden: Option<&Forbidden>, user: &[u8], framing: Framing) {
+    pub(super) fn record_denial(
+        &mut self,
+        forbidden: Option<&Forbidden>,
+        user: &[u8],
+        framing: Framing,
+    ) {
         let client = self.client_info(framing);
         let denial = Denial::new(forbidden, user, self.transaction.is_open(), &client);
         self.login.denial = Some(Box::new(denial));

@@ -1,13 +1,14 @@
 //! The state of one client connection, without I/O.
 //!
 //! A [`Session`] turns bytes into requests and keeps the state that spans them: the protocol
-//! version chosen by HELLO, the connection's name and user, the MULTI queue, the watched keys, and
-//! whether a FEED is active. It answers commands about the connection itself and passes all others
-//! to the caller as [`ClientRequest`]s. After a [`Step::Close`] or a QUIT it ignores all input, so
-//! no later request is executed.
+//! version chosen by HELLO, the connection's name and user, the MULTI queue, the watched keys, its
+//! subscriptions, and whether a FEED is active. It answers commands about the connection itself and
+//! passes all others to the caller as [`ClientRequest`]s. After a [`Step::Close`] or a QUIT it
+//! ignores all input, so no later request is executed.
 
 mod dispatch;
 mod login;
+mod subscriptions;
 mod transaction;
 
 use std::sync::Arc;
@@ -19,6 +20,7 @@ use crate::protocol::types::{ClientRequest, Limits, Reply};
 use crate::protocol::wire::{CloseReason, Parser, Protocol};
 
 use login::Login;
+use subscriptions::Subscriptions;
 use transaction::Transaction;
 
 /// The Redis version whose behavior the commands follow. Clients check it.
@@ -53,7 +55,10 @@ pub struct Session {
     name: Bytes,
     login: Login,
     transaction: Transaction,
+    subscriptions: Subscriptions,
     has_feed: bool,
+    /// The `mode` that HELLO reports.
+    mode: &'static str,
     /// The last SELECT was refused. Some clients carry on as if they had switched databases.
     select_failed: bool,
     /// How many of the next replies to suppress (CLIENT REPLY).
@@ -87,6 +92,8 @@ pub enum Step {
     Execute(ClientRequest),
     /// Send this reply. There is nothing to execute.
     Reply(Reply),
+    /// Send each of these with [`Protocol::encode_push`]. They take the place of a reply.
+    Push(Vec<Reply>),
     /// Send the pending replies, then [`CloseReason::encode_message`], and close the connection.
     Close(CloseReason),
 }
@@ -109,11 +116,18 @@ impl Session {
             name: Bytes::default(),
             login: Login::new(),
             transaction: Transaction::default(),
+            subscriptions: Subscriptions::default(),
             has_feed: false,
+            mode: "standalone",
             select_failed: false,
             suppressed_replies: 0,
             exclusion: None,
         }
+    }
+
+    /// Makes HELLO report a Redis Cluster.
+    pub(crate) fn report_cluster_mode(&mut self) {
+        self.mode = "cluster";
     }
 
     /// Appends received bytes. Call `next` until it returns `None` before pushing again.
@@ -191,9 +205,9 @@ impl Session {
         self.parser.is_closed()
     }
 
-    /// The memory held for buffered input and for the transaction, in bytes.
+    /// The memory held for buffered input, the transaction and the subscriptions, in bytes.
     pub fn held_bytes(&self) -> usize {
-        self.parser.held_bytes() + self.transaction.held_bytes()
+        self.parser.held_bytes() + self.transaction.held_bytes() + self.subscriptions.held_bytes()
     }
 
     /// The most that the session will hold when its current request and transaction are complete,

@@ -27,8 +27,8 @@ pub enum Error {
 /// Why a request is invalid. No part of it was executed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum InvalidRequest {
-    /// ERR with this message, in all protocols. An error of access control has its own code
-    /// instead, as the first word of the message.
+    /// ERR with this message, in all protocols. An error of access control or of SENTINEL has its
+    /// own code instead, as the first word of the message.
     Other(String),
     /// ERR: unknown or conflicting options. The message says which.
     Syntax(String),
@@ -209,7 +209,10 @@ impl Error {
 /// exhaustively, so these codes cannot have variants.
 fn split_code(text: &str) -> (&'static str, &str) {
     let split = |code: &'static str| Some((code, text.strip_prefix(code)?.strip_prefix(' ')?));
-    ["NOAUTH", "NOPERM", "EXECABORT"].into_iter().find_map(split).unwrap_or(("ERR", text))
+    ["NOAUTH", "NOPERM", "NOQUORUM", "EXECABORT"]
+        .into_iter()
+        .find_map(split)
+        .unwrap_or(("ERR", text))
 }
 
 impl InvalidRequest {

@@ -7,6 +7,7 @@ mod fault;
 mod limits;
 mod reply;
 mod request;
+mod topology;
 
 pub use acl::{AclCommand, Credential, ParsedRule, Secret};
 pub use arity::Arity;
@@ -15,3 +16,4 @@ pub use fault::Fault;
 pub use limits::Limits;
 pub use reply::Reply;
 pub use request::{AdminCommand, ClientRequest, Introspection, Route};
+pub use topology::{ClusterQuery, SentinelQuery, TopologyQuery};

@@ -4,6 +4,7 @@ use crate::kv::command::{Bytes, Query, Write};
 
 use super::acl::{AclCommand, Secret};
 use super::fault::Fault;
+use super::topology::TopologyQuery;
 
 /// A request that the session cannot answer itself, classified by its path through the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +64,8 @@ pub enum Introspection {
     Status,
     /// WHY
     Why,
+    /// ROLE, SENTINEL or CLUSTER
+    Topology(TopologyQuery),
     /// EXPLAIN command…
     Explain {
         /// The command name, in upper case.
@@ -117,6 +120,11 @@ pub enum AdminCommand {
     Transfer {
         /// The next leader, or `None` for the most up-to-date follower.
         to: Option<u32>,
+    },
+    /// SENTINEL FAILOVER name: transfers leadership to the most up-to-date follower.
+    Failover {
+        /// The name of the master.
+        name: Bytes,
     },
     /// RAFT STEPDOWN: steps down without choosing a successor.
     StepDown,

@@ -36,6 +36,15 @@ impl Protocol {
         }
     }
 
+    /// Appends a list that is not the one reply to a request, such as a message on a channel.
+    pub fn encode_push(self, list: &Reply, out: &mut Vec<u8>) {
+        let start = out.len();
+        self.encode(list, out);
+        if let (Protocol::Resp3, Some(sigil @ b'*')) = (self, out.get_mut(start)) {
+            *sigil = b'>';
+        }
+    }
+
     /// Appends a feed's progress message: `>17 PROGRESS`, or in RESP `progress` and the index.
     pub(crate) fn encode_progress(self, resume_from: u64, out: &mut Vec<u8>) {
         match self {

@@ -1,1 +1,3 @@
 //! Operating a cluster: monitoring, membership, bootstrap, backups, and how clients find a server.
+
+mod sentinel;

@@ -39,7 +39,7 @@ fn expect(connection: &mut Connection, script: &[(&str, &str)]) {
 #[test]
 fn every_command_is_allowed_to_exactly_its_users() {
     let mut users: Vec<_> = USERS.iter().map(|(name, rules, _)| (*name, *rules)).collect();
-    users.push(("admin", "+@all ~*"));
+    users.push(("admin", "+@all ~* &*"));
     let (cluster, mut admin) = start(&users);
     admin.call(&load_script());
     for example in Example::all() {

@@ -75,7 +75,7 @@ fn the_small_subcommands_check_their_arguments() {
     admin.expect(&[
         ("ACL CAT", "*21 +keyspace +read +write"),
         ("ACL CAT Scripting", "*4 +eval +evalsha +script|load +script|exists"),
-        ("ACL CAT pubsub", "*0"),
+        ("ACL CAT geo", "*0"),
         ("ACL CAT nope", "-ERR Unknown category 'nope'"),
         ("ACL GENPASS 0", "-ERR ACL GENPASS argument must be"),
         ("ACL GENPASS 4097", "-ERR ACL GENPASS argument must be"),

@@ -4,7 +4,7 @@
 /// The restricted users, and the key prefix that each of them puts in place of `$`.
 pub const USERS: [(&str, &str, &str); 5] = [
     ("reader", "+@read +@connection -@admin ~*", "own:"),
-    ("tenant", "+@all -@admin ~own:*", "own:"),
+    ("tenant", "+@all -@admin ~own:* &*", "own:"),
     ("trespasser", "+@all ~own:*", "other:"),
     ("read-keys", "+@all %R~*", "own:"),
     ("write-keys", "+@all %W~*", "own:"),
@@ -53,6 +53,24 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ),
     ("-y-yy", &["WATCH own:a $b"]),
     ("-y-y-", &["EXPLAIN GET $a"]),
+    ("-y---", &["SUBSCRIBE +switch-master", "PSUBSCRIBE *"]),
+    (
+        "yyyyy",
+        &[
+            "SENTINEL MASTERS", "SENTINEL MASTER mymaster", "SENTINEL REPLICAS mymaster",
+            "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", "SENTINEL SLAVES mymaster",
+            "SENTINEL SENTINELS mymaster", "SENTINEL CKQUORUM mymaster", "SENTINEL MYID",
+            "SENTINEL HELP", "ASKING",
+        ],
+    ),
+    (
+        "-yyyy",
+        &[
+            "CLUSTER SLOTS", "CLUSTER SHARDS", "CLUSTER NODES", "CLUSTER INFO", "CLUSTER MYID",
+            "CLUSTER KEYSLOT $a", "CLUSTER HELP", "UNSUBSCRIBE", "PUNSUBSCRIBE",
+        ],
+    ),
+    ("--yyy", &["ROLE", "SENTINEL FAILOVER other"]),
     ("----y", &["FLUSHALL", "FLUSHDB", "ONCE me 1 FLUSHALL"]),
     ("---y-", &["LOG 1", "BACKUP BEGIN 0", "BACKUP READ 1 0 1", "EXPLAIN LOG 1"]),
     (

@@ -42,7 +42,7 @@ fn an_unauthenticated_connection_can_only_authenticate_or_leave() {
 #[test]
 fn an_admin_may_run_every_command() {
     for example in Example::all() {
-        let (line, mut admin) = (example.line("own:"), connect("+@all ~*"));
+        let (line, mut admin) = (example.line("own:"), connect("+@all ~* &*"));
         admin.call("SET own:a 1");
         let reply = admin.call(&line);
         let is_valid =

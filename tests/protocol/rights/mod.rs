@@ -1,5 +1,6 @@
 //! Access control in a session, with the server's part played by a table of users in memory.
 
+mod channels;
 mod commands;
 mod examples;
 mod login;
@@ -98,6 +99,9 @@ impl Secured {
     fn handle(&mut self, incoming: Incoming, output: &mut Vec<u8>) {
         let (reply, protocol) = match incoming.step {
             Step::Close(reason) => return reason.encode_message(incoming.protocol, output),
+            Step::Push(pushes) => {
+                return pushes.iter().for_each(|it| incoming.protocol.encode_push(it, output));
+            }
             Step::Reply(reply) => (reply, incoming.protocol),
             Step::Execute(ClientRequest::Authenticate { user: name, password }) => {
                 let hash = hash(password.as_bytes());

@@ -123,7 +123,7 @@ impl Connection {
         }
         self.check_feed();
         self.access.accounts = Some(accounts);
-        standing != Standing::Invalid
+        standing != Standing::Invalid && self.session.may_keep_subscriptions()
     }
 
     /// Those of the connection's user. Being `default` without a password is being anonymous.

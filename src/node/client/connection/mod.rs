@@ -19,6 +19,7 @@ mod login;
 mod memory;
 mod parse;
 mod pipeline;
+mod subscriber;
 #[cfg(test)]
 mod tests;
 
@@ -105,6 +106,8 @@ pub struct Connection {
     blocked: Option<Blocked>,
     pipeline: Pipeline,
     feed: Option<Feed>,
+    /// The published messages that have been queued since all output was last sent.
+    message_backlog_bytes: usize,
     /// Queries too slow for the applier, each with its own view of the store.
     long_queries: VecDeque<(Slot, DeferredQuery)>,
     /// A thread is working through `long_queries`.
@@ -168,6 +171,7 @@ impl Connection {
             blocked: None,
             pipeline: Pipeline::default(),
             feed: None,
+            message_backlog_bytes: 0,
             long_queries: VecDeque::new(),
             is_running_queries: false,
             request_deadline: None,

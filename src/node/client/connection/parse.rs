@@ -147,6 +147,12 @@ impl Connection {
                 }
             },
             Step::Reply(reply) => self.respond(Response::Reply(reply), place, turn),
+            Step::Push(pushes) => {
+                let pushed_bytes: usize = pushes.iter().map(Reply::bytes).sum();
+                turn.reply_bytes += pushed_bytes.max(REPLY_BYTES_MIN);
+                let place = Place { bytes: bytes + pushed_bytes, ..place };
+                self.respond(Response::Pushes(pushes), place, turn);
+            }
             Step::Close(reason) => {
                 self.protocol_error = Some(reason.to_string());
                 self.respond(Response::Close(reason), place, turn);

@@ -1,5 +1,6 @@
 mod access;
 mod pipeline;
+mod subscriber;
 
 use std::sync::Arc;
 

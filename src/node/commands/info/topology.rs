@@ -1,12 +1,13 @@
 //! The parts of INFO from which Redis clients learn how the servers are arranged. A section
 //! without lines is left out.
 
+use crate::node::commands::topology::topology;
 use crate::node::context::Node;
 use crate::protocol::introspect::StatusReport;
 
 /// The value of `redis_mode`.
-pub fn mode(_node: &Node) -> &'static str {
-    "standalone"
+pub fn mode(node: &Node) -> &'static str {
+    if node.config.redis.cluster_mode { "cluster" } else { "standalone" }
 }
 
 /// Every server accepts writes, which is what clients mean by master.
@@ -18,10 +19,12 @@ pub fn replication(_node: &Node, status: &StatusReport) -> Vec<String> {
     ]
 }
 
-pub fn sentinel(_node: &Node) -> Vec<String> {
-    Vec::new()
+/// The master that SENTINEL names.
+pub fn sentinel(node: &Node) -> Vec<String> {
+    topology(node).sentinel_info()
 }
 
-pub fn cluster(_node: &Node) -> Vec<String> {
-    vec!["cluster_enabled:0".to_owned()]
+/// Whether CLUSTER works.
+pub fn cluster(node: &Node) -> Vec<String> {
+    vec![format!("cluster_enabled:{}", u8::from(node.config.redis.cluster_mode))]
 }

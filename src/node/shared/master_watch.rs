@@ -1,0 +1,118 @@
+//! Which server this one names to Sentinel and Cluster clients, and the queries that wait for it.
+//!
+//! A client that loses its server asks at once, while the election is still running. If it got the
+//! old leader or no answer, it would back off, node-redis for a whole second. So its query waits
+//! for the result of the election. The wait has an end, because the missing leader may mean that
+//! this server is cut off. From then on queries are answered at once, and clients ask another.
+
+use crate::gateway::ClientId;
+use crate::protocol::TopologyQuery;
+use crate::protocol::topology::{Endpoint, MasterChange};
+use crate::raft::types::ServerId;
+
+/// A leader, and its client address.
+pub type Master = (ServerId, Endpoint);
+
+/// The master, as last announced to subscribers.
+#[derive(Debug, Default)]
+pub struct MasterWatch {
+    /// The last live leader.
+    master: Option<Master>,
+    /// Ticks since there was a live leader.
+    leaderless_ticks: u64,
+    /// The wait for a leader has ended without one.
+    is_down: bool,
+    /// At most one query per connection.
+    waiting: Vec<(ClientId, TopologyQuery)>,
+}
+
+impl MasterWatch {
+    /// The last live leader.
+    pub fn master(&self) -> Option<&Master> {
+        self.master.as_ref()
+    }
+
+    /// Takes the live leader of this tick. The master is down after `wait_ticks` without one.
+    pub fn tick(&mut self, leader: Option<Master>, wait_ticks: u64) -> Option<MasterChange> {
+        let old = self.master.as_ref().map(|(_, endpoint)| endpoint.clone());
+        let was_down = self.is_down;
+        let Some((id, new)) = leader else {
+            self.leaderless_ticks += 1;
+            self.is_down |= self.leaderless_ticks > wait_ticks;
+            return old.filter(|_| self.is_down && !was_down).map(MasterChange::Down);
+        };
+        (self.master, self.leaderless_ticks, self.is_down) = (Some((id, new.clone())), 0, false);
+        match old? {
+            old if old != new => Some(MasterChange::Switched { old, new }),
+            _ => was_down.then_some(MasterChange::Up(new)),
+        }
+    }
+
+    /// Whether a query can be answered while this is the live leader. A new one is named only once
+    /// it has been announced, so that no client gets the event for a change that it has followed.
+    pub fn is_settled(&self, leader: Option<&Master>) -> bool {
+        if leader.is_some() { leader == self.master() && !self.is_down } else { self.is_down }
+    }
+
+    /// Keeps a query until the master is settled.
+    pub fn add_waiting(&mut self, client: ClientId, query: TopologyQuery) {
+        self.waiting.push((client, query));
+    }
+
+    /// The queries that can be answered after the last tick.
+    pub fn take_settled(&mut self) -> Vec<(ClientId, TopologyQuery)> {
+        let is_settled = self.leaderless_ticks == 0 || self.is_down;
+        if is_settled { std::mem::take(&mut self.waiting) } else { Vec::new() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WAIT_TICKS: u64 = 3;
+
+    fn endpoint(port: u16) -> Endpoint {
+        Endpoint { host: "a".to_owned(), port }
+    }
+
+    fn leader(port: u16) -> Option<Master> {
+        Some((ServerId(port.into()), endpoint(port)))
+    }
+
+    fn watching_server_1() -> MasterWatch {
+        let mut watch = MasterWatch::default();
+        assert_eq!(watch.tick(leader(1), WAIT_TICKS), None);
+        assert!(watch.is_settled(leader(1).as_ref()));
+        watch
+    }
+
+    #[test]
+    fn a_query_waits_until_the_next_leader_has_been_announced() {
+        let mut watch = watching_server_1();
+        assert!(!watch.is_settled(None));
+        watch.add_waiting(ClientId(7), TopologyQuery::Role);
+        assert_eq!((watch.tick(None, WAIT_TICKS), watch.take_settled()), (None, vec![]));
+        assert!(!watch.is_settled(leader(2).as_ref()));
+        let switch = MasterChange::Switched { old: endpoint(1), new: endpoint(2) };
+        assert_eq!(watch.tick(leader(2), WAIT_TICKS), Some(switch));
+        assert_eq!(watch.take_settled(), [(ClientId(7), TopologyQuery::Role)]);
+    }
+
+    #[test]
+    fn without_a_leader_the_wait_ends_and_the_master_is_reported_down_once() {
+        let mut watch = watching_server_1();
+        watch.add_waiting(ClientId(7), TopologyQuery::Role);
+        let changes = [(); 5].map(|()| watch.tick(None, WAIT_TICKS));
+        assert_eq!(changes, [None, None, None, Some(MasterChange::Down(endpoint(1))), None]);
+        assert!(watch.is_settled(None) && watch.take_settled().len() == 1);
+        assert_eq!(watch.tick(leader(1), WAIT_TICKS), Some(MasterChange::Up(endpoint(1))));
+        assert_eq!(watch.tick(leader(1), WAIT_TICKS), None);
+    }
+
+    #[test]
+    fn a_replacement_at_the_same_address_is_no_switch() {
+        let mut watch = watching_server_1();
+        assert_eq!(watch.tick(Some((ServerId(1001), endpoint(1))), WAIT_TICKS), None);
+    }
+}

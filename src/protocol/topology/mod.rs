@@ -1,0 +1,138 @@
+//! The cluster, described as Redis clients expect it: the replies to SENTINEL, CLUSTER and ROLE.
+//!
+//! The leader is the *master*, the other voters are its *replicas*, and every server is also a
+//! *sentinel*. This only helps clients to find a live server. Every server executes every command,
+//! so a client that has been given an outdated master still gets correct results.
+
+mod cluster;
+mod events;
+mod sentinel;
+#[cfg(test)]
+mod tests;
+
+use std::fmt::Display;
+
+use super::types::{Reply, TopologyQuery};
+
+pub use events::{Event, MasterChange};
+pub use sentinel::unknown_master;
+
+/// One server's view of the cluster.
+#[derive(Clone, Debug)]
+pub struct Topology {
+    /// `[redis] sentinel_name`.
+    pub name: String,
+    /// `[redis] cluster_mode`.
+    pub is_cluster_mode: bool,
+    /// Whether the client ports accept TLS.
+    pub has_tls: bool,
+    /// The current term.
+    pub epoch: u64,
+    /// The longest election timeout.
+    pub down_after_ms: u64,
+    /// The size of a majority.
+    pub quorum: usize,
+    /// The server that answers.
+    pub myself: Instance,
+    /// The leader. If there is none, the last one, which is then not up.
+    pub master: Option<Instance>,
+    /// The other voters.
+    pub replicas: Vec<Instance>,
+}
+
+/// A server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Instance {
+    /// See [`node_id`].
+    pub id: String,
+    /// The client address.
+    pub endpoint: Endpoint,
+    /// The port for other servers.
+    pub peer_port: u16,
+    /// Whether clients should use it.
+    pub is_up: bool,
+    /// The last log index that it is known to have, or 0.
+    pub offset: u64,
+}
+
+/// An address in the two parts that Redis sends.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Endpoint {
+    /// A name or an IP address, without brackets.
+    pub host: String,
+    pub port: u16,
+}
+
+impl Endpoint {
+    /// Splits `host:port` or `[address]:port`. The port of an invalid address is 0.
+    pub fn of(address: &str) -> Endpoint {
+        let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
+        Endpoint { host: host.trim_matches(['[', ']']).to_owned(), port: port.parse().unwrap_or(0) }
+    }
+
+    /// How Sentinel names a replica.
+    fn name(&self) -> String {
+        let Endpoint { host, port } = self;
+        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    }
+}
+
+/// The 40 hexadecimal digits by which Redis clients know a server. All servers compute the same.
+pub fn node_id(cluster: &str, server: u32) -> String {
+    sha1_smol::Sha1::from(format!("{cluster}/{server}")).digest().to_string()
+}
+
+impl Topology {
+    /// The reply to a query.
+    pub fn answer(&self, query: &TopologyQuery) -> Reply {
+        match query {
+            TopologyQuery::Role => self.role(),
+            TopologyQuery::Sentinel { query, name } => {
+                self.answer_sentinel(*query, name.as_deref())
+            }
+            TopologyQuery::Cluster(query) => self.answer_cluster(*query),
+        }
+    }
+
+    /// A client that checks the role leaves a server that has lost the leadership.
+    fn role(&self) -> Reply {
+        let offset = integer(self.myself.offset);
+        Reply::List(match self.live_master() {
+            Some(master) if master.id == self.myself.id => {
+                let replicas = self.live_replicas().map(|Instance { endpoint, offset, .. }| {
+                    Reply::List(vec![text(&endpoint.host), text(endpoint.port), text(offset)])
+                });
+                vec![text("master"), offset, Reply::List(replicas.collect())]
+            }
+            Some(Instance { endpoint: Endpoint { host, port }, .. }) => {
+                vec![text("slave"), text(host), integer(*port), text("connected"), offset]
+            }
+            None => vec![text("slave"), text("?"), Reply::Integer(0), text("connect"), offset],
+        })
+    }
+
+    fn live_master(&self) -> Option<&Instance> {
+        self.master.as_ref().filter(|master| master.is_up)
+    }
+
+    fn live_replicas(&self) -> impl Iterator<Item = &Instance> {
+        self.replicas.iter().filter(|replica| replica.is_up)
+    }
+
+    /// The master first.
+    fn instances(&self) -> impl Iterator<Item = &Instance> {
+        self.master.iter().chain(&self.replicas)
+    }
+}
+
+fn text(value: impl Display) -> Reply {
+    Reply::Value(value.to_string().into())
+}
+
+fn integer(number: impl Into<u64>) -> Reply {
+    Reply::Integer(i64::try_from(number.into()).unwrap_or(i64::MAX))
+}
+
+fn map(fields: Vec<(&str, Reply)>) -> Reply {
+    Reply::Map(fields.into_iter().map(|(name, value)| (text(name), value)).collect())
+}
