@@ -4,7 +4,7 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 
 use raft_server::config::ConfigError;
-use raft_server::node::ServeError;
+use raft_server::node::{MajorityLost, ServeError};
 use raft_server::state_file::StateFileError;
 use raft_server::storage::directory::DirectoryError;
 use raft_server::storage::journal::JournalError;
@@ -41,7 +41,7 @@ Exit codes:
    1  runtime failure
    2  usage error
    3  invalid configuration
-   4  data directory locked, missing, or owned by another server
+   4  data directory locked, missing, or owned by another server; majority lost
    5  data damaged: the server refuses to start
    6  address in use
    7  disk error: a write or sync failed
@@ -114,6 +114,7 @@ pub fn serve_exit_code(error: &ServeError) -> i32 {
         ServeError::Diverged(_) => DAMAGED,
         ServeError::Bind(BindError::InUse(_)) => ADDRESS_IN_USE,
         ServeError::System { source, .. } if is_configuration(source) => CONFIG,
+        ServeError::System { source, .. } if is_majority_lost(source) => DIRECTORY,
         ServeError::Bind(_) | ServeError::System { .. } => FAILED,
     }
 }
@@ -121,6 +122,10 @@ pub fn serve_exit_code(error: &ServeError) -> i32 {
 /// An unusable certificate or password file.
 fn is_configuration(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|error| error.is::<TlsError>() || error.is::<ConfigError>())
+}
+
+fn is_majority_lost(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|error| error.is::<MajorityLost>())
 }
 
 fn directory_exit_code(error: &DirectoryError) -> i32 {

@@ -55,14 +55,7 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     /// Run one server of a cluster
-    #[command(after_help = exit::TABLE)]
-    Serve {
-        #[command(flatten)]
-        server: ServerArguments,
-        /// Validate the configuration, print each value with its source, and exit
-        #[arg(long)]
-        check_config: bool,
-    },
+    Serve(serve::ServeArguments),
     /// Run a cluster on this machine until Ctrl-C
     Dev(dev::DevArguments),
     /// Print a configuration, systemd unit, Dockerfile, StatefulSet, alert rules or completions
@@ -71,7 +64,8 @@ enum Command {
     /// Create a server's data directory; run only once per server id
     ///
     /// A server that has lost its disk must not return under its old id, because it has forgotten
-    /// its votes and the entries it acknowledged. Replace it with a new id: see --join.
+    /// its votes and the entries it acknowledged. `serve --bootstrap` gives it a new one, and
+    /// needs no `init`.
     Init {
         #[command(flatten)]
         server: ServerArguments,
@@ -151,12 +145,7 @@ fn dispatch(arguments: Arguments) -> Result<i32, Failure> {
     match arguments.command {
         _ if arguments.version => print(&[version()]),
         None => Err(Failure::usage("no subcommand given; see raft-server --help")),
-        Some(Command::Serve { server, check_config: true }) => {
-            print(&serve::check_config(&server.effective(true)?)?)
-        }
-        Some(Command::Serve { server, check_config: false }) => {
-            serve::serve(&server.effective(false)?)
-        }
+        Some(Command::Serve(arguments)) => serve::run(arguments),
         Some(Command::Init { server, join }) => serve::init(&server.effective(false)?, join),
         Some(Command::Dev(arguments)) => dev::run(&arguments),
         Some(Command::Generate(command)) => generate::run(&command, Arguments::command),

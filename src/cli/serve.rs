@@ -7,20 +7,39 @@ use clap::Args;
 use raft_server::config::{
     self, Addresses, ClusterFile, Effective, ExtraOverrides, LogFormat, Origin, Overrides,
 };
-use raft_server::node;
+use raft_server::node::{self, WhenEmpty};
 use raft_server::storage::directory;
 
-use super::exit::{Failure, OK, failure, serve_exit_code};
+use super::exit::{self, Failure, OK, failure, serve_exit_code};
 use super::{files, host, output};
 
-/// A flag overrides the environment variable of the same name, which overrides the file.
 #[derive(Args)]
+#[command(after_help = exit::TABLE)]
+pub struct ServeArguments {
+    /// If the data directory is empty: found the cluster once ALL servers are empty, or else rejoin
+    /// it under a new id. The same command works on every host, at every start. Without --id, the
+    /// host name decides: the server with that peer host, or else raft-0 is 1, and so on
+    #[arg(long)]
+    bootstrap: bool,
+    /// If the data directory is empty: wait for `member add` or `member replace`, and join. Never
+    /// founds a cluster, and never replaces a server by itself
+    #[arg(long, conflicts_with = "bootstrap")]
+    join: bool,
+    #[command(flatten)]
+    server: ServerArguments,
+    /// Validate the configuration, print each value with its source, and exit
+    #[arg(long)]
+    check_config: bool,
+}
+
+/// A flag overrides the environment variable of the same name, which overrides the file.
+#[derive(Args, Clone)]
 pub struct ServerArguments {
     /// The cluster's configuration file; - is standard input [env: RAFT_SERVER_CONFIG]
     /// [default: cluster.toml]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// This server's id in the file, as 2 or n2; required [env: RAFT_SERVER_ID]
+    /// This server's id in the file, as 2 or n2 [env: RAFT_SERVER_ID]
     #[arg(long, value_parser = config::parse_server_id)]
     id: Option<u32>,
     /// Data directory [env: RAFT_SERVER_DATA] [default: from the file]
@@ -71,7 +90,6 @@ impl ServerArguments {
     }
 
     /// Takes the place from the host's name, unless a flag or the environment gives it.
-    #[allow(dead_code)]
     pub fn on_this_host(mut self) -> Result<ServerArguments, Failure> {
         if self.id.or(environment()?.0.id).is_none() {
             if self.reads_stdin()? {
@@ -103,7 +121,7 @@ fn environment() -> Result<(Overrides, ExtraOverrides), Failure> {
 }
 
 /// The settings in force. With a server id, that server's certificates are checked too.
-pub fn check_config(config: &Effective) -> Result<Vec<String>, Failure> {
+fn check_config(config: &Effective) -> Result<Vec<String>, Failure> {
     let config = &node::adopt(config);
     let mut lines = config.to_lines();
     if config.origin("id") != Some(Origin::Default)
@@ -115,11 +133,45 @@ pub fn check_config(config: &Effective) -> Result<Vec<String>, Failure> {
     Ok(lines)
 }
 
+pub fn run(arguments: ServeArguments) -> Result<i32, Failure> {
+    let ServeArguments { bootstrap, join, server, check_config: only_check } = arguments;
+    let server = if bootstrap || join { server.on_this_host()? } else { server };
+    if only_check {
+        output::print_lines(&check_config(&server.effective(true)?)?)?;
+        Ok(OK)
+    } else if join {
+        serve_with(&joining(server)?, WhenEmpty::Join)
+    } else {
+        let when_empty = if bootstrap { WhenEmpty::Bootstrap } else { WhenEmpty::Refuse };
+        serve_with(&server.effective(false)?, when_empty)
+    }
+}
+
+/// The settings for `--join`. An empty server needs no block in the file, because the leader tells
+/// it its addresses.
+fn joining(server: ServerArguments) -> Result<Effective, Failure> {
+    let unknown = Addresses::new("unknown.invalid:1".into(), "unknown.invalid:2".into(), None);
+    let config = server.clone().effective_or(false, Some(unknown.clone()))?;
+    let is_initialized = directory::read_identity(&config.data).is_ok();
+    if is_initialized && config.addresses() == unknown {
+        server.effective(false)
+    } else {
+        Ok(config)
+    }
+}
+
 /// Runs a server until it is stopped or fails.
 pub fn serve(config: &Effective) -> Result<i32, Failure> {
+    serve_with(config, WhenEmpty::Refuse)
+}
+
+fn serve_with(config: &Effective, when_empty: WhenEmpty) -> Result<i32, Failure> {
     #[cfg(feature = "lab")]
     super::lab::refuse_to_serve()?;
-    node::serve(config).map_err(|error| {
+    if when_empty != WhenEmpty::Refuse {
+        files::create_parents(&config.data)?;
+    }
+    node::serve_with(config, when_empty).map_err(|error| {
         // The server has already logged the error, unless logging is off.
         let is_logged = log::log_enabled!(target: "raft_server::node", log::Level::Error);
         let message = if is_logged { String::new() } else { error.to_string() };

@@ -4,7 +4,7 @@ use std::io;
 
 use thiserror::Error;
 
-use crate::raft::types::Index;
+use crate::raft::types::{Index, ServerId};
 use crate::state_file::StateFileError;
 use crate::storage::directory::DirectoryError;
 use crate::storage::journal::JournalError;
@@ -37,6 +37,30 @@ pub struct Diverged {
     pub ours: u64,
     /// The majority's hash.
     pub theirs: u64,
+}
+
+/// Why an empty server gives up. It is the source of a [`ServeError::System`].
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error(
+    "the data directories of the places {} are empty, and the servers that still have data ({}) \
+     can never elect a leader. No new cluster was founded. Stop all servers. Then either run \
+     `raft-server restore BACKUP --replace` on every host; or, on the ONE survivor with the \
+     longest log, run `raft-server restore ITS_DATA_DIRECTORY --replace --alone`, and empty the \
+     data directories of the other survivors. Start all with `raft-server serve --bootstrap`. \
+     Writes that are not in the backup or on that survivor are lost",
+    list(empty),
+    list(running)
+)]
+#[non_exhaustive]
+pub struct MajorityLost {
+    /// The places whose data is gone.
+    pub empty: Vec<u32>,
+    /// The servers that have data.
+    pub running: Vec<ServerId>,
+}
+
+fn list(items: &[impl ToString]) -> String {
+    items.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
 /// Why a server could not start or cannot continue.

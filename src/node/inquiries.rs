@@ -1,11 +1,101 @@
-//! How a running server answers an inquiry on its peer port.
+//! How a running server answers an inquiry on its peer port, and the encoding of the inquiries of
+//! empty servers.
+
+use serde::{Deserialize, Serialize};
 
 use super::context::Node;
+use crate::config::{Member, check_address};
+use crate::kv::roster::{Addresses, Record, State};
+use crate::naming::place;
+use crate::raft::types::ServerId;
+use crate::server::bootstrap::{AdmissionReply, Answer, FoundingRecord, Inquiry, Profile};
 use crate::transport::handshake::inquiry::{Request, Topic};
 
+/// The refusal of a server that is neither empty nor running. It counts as no answer.
+pub const STARTING: &str = "it is starting";
+
+/// What an empty server receives. The field order is the wire format.
+#[derive(Serialize, Deserialize)]
+pub struct Reply {
+    pub answer: Answer,
+    /// Only with an admission: all servers that the leader knows. The new server must reach them
+    /// before it has a log, whatever its file says.
+    pub records: Vec<Record>,
+}
+
 /// The answer, or the reason for refusing.
-pub fn answer(_node: &Node, request: Request) -> Result<Vec<u8>, String> {
+pub fn answer(node: &Node, request: Request) -> Result<Vec<u8>, String> {
     match request.topic {
-        Topic::Bootstrap => Err("this server does not admit empty servers".to_owned()),
+        Topic::Bootstrap => Ok(encode(&answer_empty_server(node, &decode(&request)?))),
+    }
+}
+
+/// Encodes an [`Inquiry`] or a [`Reply`].
+pub fn encode(message: &impl Serialize) -> Vec<u8> {
+    postcard::to_stdvec(message).expect("writing to memory cannot fail")
+}
+
+/// The inquiry of an empty server. It may speak only for the place that TLS has authenticated.
+pub fn decode(request: &Request) -> Result<Inquiry, String> {
+    let inquiry = postcard::from_bytes::<Inquiry>(&request.body).ok();
+    let inquiry = inquiry.filter(|_| request.topic == Topic::Bootstrap);
+    let inquiry = inquiry.ok_or("it does not understand the inquiry, or is not running yet")?;
+    if inquiry.place != request.sender.place {
+        return Err(format!(
+            "place {} cannot ask for place {}",
+            request.sender.place, inquiry.place
+        ));
+    }
+    // The addresses would be replicated, and every server would dial them.
+    if let Some(addresses) = inquiry.admission.as_ref().and_then(|it| it.addresses.as_ref()) {
+        addresses.iter().try_for_each(|address| check_address(address).map(drop))?;
+    }
+    Ok(inquiry)
+}
+
+fn answer_empty_server(node: &Node, inquiry: &Inquiry) -> Reply {
+    let known = known_servers(node);
+    let profile = Profile {
+        cluster: node.config.cluster.clone(),
+        founding: node.peers.founding().founders().map(|tokens| FoundingRecord { tokens }),
+        peer_addresses: known.iter().map(|it| (it.place(), it.addresses.peer.clone())).collect(),
+    };
+    let (answer, roster) = node
+        .server
+        .update(|server| (server.answer_inquiry(inquiry, &profile), server.roster().clone()));
+    let is_admitted = matches!(&answer, Answer::Initialized(it)
+        if matches!(it.admission, Some(AdmissionReply::Admitted { .. })));
+    let unrecorded = known.into_iter().filter(|it| roster.get(place(it.server)).is_none());
+    let records = roster.iter().cloned().chain(unrecorded).filter(|_| is_admitted).collect();
+    Reply { answer, records }
+}
+
+/// This server and its peers, with the addresses in force, in the order of their ids.
+fn known_servers(node: &Node) -> Vec<Record> {
+    let mut members = node.peers.members();
+    members.push(node.config.member().clone());
+    members.sort_by_key(|member| member.id);
+    let record = |member: Member| {
+        let http = node.peers.http_address(ServerId(member.id));
+        let addresses = Addresses { client: member.client, peer: member.peer, http };
+        Record { server: member.id, addresses, is_pinned: false, state: State::Member }
+    };
+    members.into_iter().map(record).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::transport::handshake::inquiry::Party;
+
+    #[test]
+    fn an_inquiry_speaks_only_for_the_place_of_its_sender() {
+        let request = |place| {
+            let body = encode(&Inquiry { cluster: "blue".to_owned(), place, admission: None });
+            Request { sender: Party::new("blue", 2), receiver: 1, topic: Topic::Bootstrap, body }
+        };
+        assert!(decode(&request(2)).is_ok());
+        assert_eq!(decode(&request(3)), Err("place 2 cannot ask for place 3".to_owned()));
+        assert!(decode(&Request { body: vec![0xff; 3], ..request(2) }).is_err());
     }
 }

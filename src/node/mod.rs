@@ -23,6 +23,7 @@
 //! | `commands/` | STATUS, INFO, RAFT, BACKUP, FAULT, ACL: what is not about keys |
 //! | `disk_monitor/` | disk space reservation, and the response to a full disk |
 //! | `lifecycle/` | recovery before the threads start, and graceful shutdown |
+//! | `bootstrap/`, `inquiries.rs` | how an empty server gets an id, and how others answer it |
 //! | `fast_path.rs` | shortcuts that let a thread do the next short step itself |
 //!
 //! There are two departures from the diagram: those shortcuts, and a polling thread that replaces
@@ -32,6 +33,7 @@
 mod addresses;
 mod apply;
 mod auth;
+mod bootstrap;
 mod client;
 mod client_port;
 mod commands;
@@ -54,10 +56,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 pub use self::addresses::{adopt, cached_addresses};
 pub use self::auth::reset::request_password_reset;
+pub use self::bootstrap::WhenEmpty;
 pub use self::client::Scripts;
 #[doc(hidden)]
 pub use self::compat::*;
-pub use self::error::{ServeError, ShutdownReason};
+pub use self::error::{MajorityLost, ServeError, ShutdownReason};
 pub use self::lifecycle::options::expected;
 pub use self::lifecycle::reload::credentials;
 
@@ -73,9 +76,15 @@ use crate::raft::types::ServerId;
 /// Runs a server until a signal stops it (`Ok`) or it cannot continue. Its last log line gives the
 /// reason. Call this once per process: it installs the logger and the signal handlers.
 pub fn serve(config: &Effective) -> Result<(), ServeError> {
+    serve_with(config, WhenEmpty::Refuse)
+}
+
+/// Like [`serve`], with a choice of what an empty data directory means. If the cluster admits the
+/// server at other addresses than it has bound, the program is executed again with its arguments.
+pub fn serve_with(config: &Effective, when_empty: WhenEmpty) -> Result<(), ServeError> {
     let config = &adopt(config);
     let logger = start_logger(config)?;
-    let result = run(config, &logger);
+    let result = run(config, when_empty, &logger);
     match &result {
         Ok(()) => log::info!("stopped"),
         Err(reason) => log::error!("{reason}"),
@@ -84,7 +93,7 @@ pub fn serve(config: &Effective) -> Result<(), ServeError> {
     result
 }
 
-fn run(config: &Effective, logger: &Logger) -> Result<(), ServeError> {
+fn run(config: &Effective, when_empty: WhenEmpty, logger: &Logger) -> Result<(), ServeError> {
     let (shutdown_sender, shutdown_reasons) = crossbeam_channel::bounded(4);
     let is_starting = Arc::new(AtomicBool::new(true));
     shutdown::exit_on_panic(logger.clone());
@@ -98,8 +107,8 @@ fn run(config: &Effective, logger: &Logger) -> Result<(), ServeError> {
     )?;
     let tls = reload::load(config)?;
 
-    // Never dropped: the directory must stay locked for as long as any thread may write to it.
-    let directory = ManuallyDrop::new(recovery::open_directory(config)?);
+    let start = bootstrap::open(config, when_empty, tls.as_ref())?;
+    let config = &start.config;
     // Before recovery, so that a start which cannot listen does not use up an incarnation.
     let (client_listener, peer_listener) = listen::bind(config)?;
     let addresses = listen::addresses(&client_listener, &peer_listener)?;
@@ -108,6 +117,10 @@ fn run(config: &Effective, logger: &Logger) -> Result<(), ServeError> {
     let progress = Progress::new("verifying the newest snapshot");
     let budget = Budget::new(config);
     let port = ClientPort::start(client_listener, config, tls.as_ref(), budget, progress.clone())?;
+    let (config, directory, peer_listener) =
+        start.finish(peer_listener, budget, &progress, logger)?;
+    // Never dropped: the directory must stay locked for as long as any thread may write to it.
+    let (config, directory) = (&config, ManuallyDrop::new(directory));
     let (state, storage) = recovery::recover(config, &directory, &progress)?;
     // Recovery carries on without what it can spare, but a failed disk must not serve.
     if let Ok(ShutdownReason::Disk(error)) = shutdown_reasons.try_recv() {

@@ -51,7 +51,6 @@ pub fn cached_addresses(place: u32, data: &Path) -> Option<Addresses> {
 
 /// Durably writes the address cache of the server that `config` describes. Its data directory must
 /// exist, but need not be initialized yet.
-#[allow(dead_code)]
 pub(crate) fn write_cache(
     config: &Effective,
     listings: impl IntoIterator<Item = Listing>,

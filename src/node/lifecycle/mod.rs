@@ -2,6 +2,7 @@
 
 mod cgroup;
 pub mod descriptors;
+pub mod host_names;
 pub mod listen;
 pub mod options;
 pub mod progress;

@@ -63,10 +63,14 @@ pub struct Storage {
 
 /// Opens and locks the data directory.
 pub fn open_directory(config: &Effective) -> Result<DataDirectory, DirectoryError> {
-    let (start, expected) = (Instant::now(), options::expected(config));
-    let mut is_logged = false;
+    wait_for_lock(|| DataDirectory::open(&config.data, &options::expected(config)))
+}
+
+/// Repeats `open` for a while if another process has the directory.
+pub fn wait_for_lock<T>(open: impl Fn() -> Result<T, DirectoryError>) -> Result<T, DirectoryError> {
+    let (start, mut is_logged) = (Instant::now(), false);
     loop {
-        match DataDirectory::open(&config.data, &expected) {
+        match open() {
             Err(DirectoryError::Locked { process, .. }) if start.elapsed() < LOCK_TIMEOUT => {
                 if !std::mem::replace(&mut is_logged, true) {
                     log::info!("waiting for process={process}, which has the data directory");
@@ -113,7 +117,7 @@ pub fn recover(
         has_joined: identity.membership.is_empty(),
     };
     let known_peers = directory.known_peers()?;
-    let founding = FoundingRecord::new(identity, &known_peers, Conflicts::open(&config.data)?);
+    let founding = FoundingRecord::new(directory, &known_peers, Conflicts::open(&config.data)?);
     let members = snapshot.as_ref().map_or(&identity.membership, |it| &it.header().membership);
     let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::length_bytes);
     let mut server = build_server(config, members, log, snapshot_bytes, run_id);

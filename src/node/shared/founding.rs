@@ -20,7 +20,7 @@ use crate::kv::encoding;
 use crate::limits::FOUNDING_DELAY_MS;
 use crate::raft::types::{Index, Payload, ServerId};
 use crate::server::Server;
-use crate::storage::directory::{Conflicts, Identity, KnownPeers};
+use crate::storage::directory::{Conflicts, DataDirectory, Founders, KnownPeers};
 use crate::transport::handshake::{LogState, Standing};
 use rule::{Conflict, Founder, Stage, suspends};
 
@@ -30,6 +30,7 @@ pub struct FoundingRecord {
     initial_members: Vec<ServerId>,
     /// The end of the log as `restore` left it.
     restored_at: Option<Index>,
+    founders: Option<Founders>,
     progress: Progress,
 }
 
@@ -45,13 +46,19 @@ struct Progress {
 
 impl FoundingRecord {
     /// Collects the record from the files of a data directory.
-    pub fn new(identity: &Identity, known: &KnownPeers, conflicts: Conflicts) -> FoundingRecord {
+    pub fn new(
+        directory: &DataDirectory,
+        known: &KnownPeers,
+        conflicts: Conflicts,
+    ) -> FoundingRecord {
+        let identity = directory.identity();
         let members: BTreeSet<ServerId> = identity.membership.iter().copied().collect();
         let is_unseen = |id: &ServerId| *id != identity.server_id && known.last_seen(*id).is_none();
         let unseen = members.iter().copied().filter(is_unseen).collect();
         FoundingRecord {
             initial_members: members.into_iter().collect(),
             restored_at: identity.restored.as_ref().map(|origin| origin.snapshot.last.index),
+            founders: directory.founders(),
             progress: Progress { unseen, has_used_peer: false, conflicts },
         }
     }
@@ -62,6 +69,7 @@ pub struct Founding {
     server: Arc<SharedServer>,
     initial_members: Vec<ServerId>,
     restored_at: Option<Index>,
+    founders: Option<Founders>,
     /// Held while `conflicts.json` is written, and locked before the server.
     progress: Mutex<Progress>,
     started: Instant,
@@ -72,7 +80,7 @@ pub struct Founding {
 impl Founding {
     /// Suspends the server if it was suspended before its restart.
     pub fn new(record: FoundingRecord, server: Arc<SharedServer>) -> Founding {
-        let FoundingRecord { initial_members, restored_at, progress } = record;
+        let FoundingRecord { initial_members, restored_at, founders, progress } = record;
         let last_index = server.read(|it| it.raft().log().last_index());
         let is_new = last_index == restored_at.unwrap_or(Index::ZERO);
         let conflicts = &progress.conflicts;
@@ -82,10 +90,16 @@ impl Founding {
             server,
             initial_members,
             restored_at,
+            founders,
             awaits_members: AtomicBool::new(is_new && !progress.unseen.is_empty()),
             progress: Mutex::new(progress),
             started: Instant::now(),
         }
+    }
+
+    /// The directories that `serve --bootstrap` has founded the cluster with, if this is one.
+    pub fn founders(&self) -> Option<Founders> {
+        self.founders.clone()
     }
 
     /// Whether this server must not win a pre-vote yet. An initial member that it has not reached

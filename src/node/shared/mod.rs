@@ -24,6 +24,7 @@ pub mod snapshot_files;
 pub mod snapshot_handoff;
 #[cfg(test)]
 pub mod testing;
+pub mod undecided;
 
 use std::thread;
 

@@ -12,6 +12,8 @@ mod client_reader;
 mod client_writer;
 pub mod default_password;
 pub mod discovery;
+pub mod empty_acceptor;
+pub mod inquirer;
 pub mod log_writer;
 pub mod password_hasher;
 pub mod peer_acceptor;

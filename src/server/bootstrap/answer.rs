@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{AdmissionReply, AdmissionRequest, Answer, FoundingRecord, Initialized, Inquiry, Mode};
 use crate::naming;
-use crate::server::{Admission, AdmissionStep, Server};
+use crate::server::{Admission, AdmissionError, AdmissionStep, Server};
 
 /// What a running server's host knows, and its [`Server`] does not.
 #[derive(Clone, Debug)]
@@ -61,6 +61,7 @@ impl Server {
                 AdmissionReply::Pending(AdmissionStep::Committing.to_string())
             }
             (Ok(step), _) => AdmissionReply::Pending(step.to_string()),
+            (Err(AdmissionError::DirectoryUsed(_)), _) => AdmissionReply::TokenUsed,
             (Err(error), _) => AdmissionReply::Refused(error.to_string()),
         }
     }

@@ -16,6 +16,8 @@ pub(crate) enum Decision {
     Join { cluster: String, server: ServerId, addresses: Addresses },
     /// The next round asks only the leader, for admission. `progress` is the leader's last word.
     Ask { leader: ServerId, progress: Option<String> },
+    /// This token can never get an id again. Store a new one, and start over.
+    NewToken,
     /// Start another round after a pause.
     Wait(Wait),
     /// Stop: these places are `empty`, and the servers that are `running` can never elect a leader.

@@ -107,6 +107,8 @@ pub(crate) enum AdmissionReply {
     Pending(String),
     /// Why the leader does nothing. That may change, so the server asks again later.
     Refused(String),
+    /// The token is bound to a server that has since become a member, or was removed.
+    TokenUsed,
 }
 
 impl Inquiry {

@@ -260,6 +260,7 @@ impl Bootstrap {
             Some(AdmissionReply::Refused(reason)) => {
                 return Some(Decision::Wait(Wait::NotAdmitted { leader: leader.server, reason }));
             }
+            Some(AdmissionReply::TokenUsed) => return Some(Decision::NewToken),
             Some(AdmissionReply::Pending(step)) => Some(decision::escape(&step)),
             _ => None,
         };

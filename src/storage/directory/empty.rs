@@ -31,7 +31,7 @@ use crate::storage::disk::replace::replace;
 pub(crate) type Founders = BTreeMap<u32, u64>;
 
 /// `token.json`.
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 struct Token {
     cluster: String,
     place: u32,
@@ -42,7 +42,7 @@ struct Token {
 #[derive(Debug)]
 pub(crate) struct EmptyDirectory {
     path: PathBuf,
-    token: u64,
+    token: Token,
     lock: File,
 }
 
@@ -69,13 +69,20 @@ impl EmptyDirectory {
             _ => random_id()?,
         };
         // Written even if it was found: a killed process may not have synced it.
-        write(path, TOKEN_NEW, TOKEN, &Token { cluster: cluster.to_owned(), place, token })?;
+        let token = Token { cluster: cluster.to_owned(), place, token };
+        write(path, TOKEN_NEW, TOKEN, &token)?;
         sync_with_ancestors(path)?;
         Ok(Some(EmptyDirectory { path: path.to_path_buf(), token, lock }))
     }
 
     pub(crate) fn token(&self) -> u64 {
-        self.token
+        self.token.token
+    }
+
+    /// Replaces the token. To the cluster, this is then another directory.
+    pub(crate) fn renew_token(&mut self) -> Result<(), DirectoryError> {
+        self.token.token = random_id()?;
+        write(&self.path, TOKEN_NEW, TOKEN, &self.token)
     }
 
     /// Initializes the directory and opens it, without releasing the lock. A server that joins a
@@ -90,7 +97,7 @@ impl EmptyDirectory {
             Some(founders) => write(&path, FOUNDERS_NEW, FOUNDERS, founders)?,
             None => remove_durably(&path, FOUNDERS)?,
         }
-        fill::<DirectoryError>(&path, expected, token, None, |_| Ok(()))?;
+        fill::<DirectoryError>(&path, expected, token.token, None, |_| Ok(()))?;
         DataDirectory::open_locked(&path, expected, lock)
     }
 }

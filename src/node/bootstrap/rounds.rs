@@ -1,0 +1,151 @@
+//! The main thread of an empty server: rounds of inquiries, until the rule has decided.
+
+use std::io;
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::EmptyServer;
+use crate::config::Effective;
+use crate::kv::roster::{Addresses, Record};
+use crate::limits::{INQUIRY_PAUSE_MS_MAX, INQUIRY_PAUSE_MS_MIN, WAIT_REMINDER_MS};
+use crate::node::error::{MajorityLost, ServeError};
+use crate::node::lifecycle::descriptors::Budget;
+use crate::node::lifecycle::progress::Progress;
+use crate::node::shared::undecided::Undecided;
+use crate::node::threads::empty_acceptor::EmptyAcceptor;
+use crate::node::threads::inquirer::{Inquirers, Replies};
+use crate::raft::types::ServerId;
+use crate::server::bootstrap::{Decision, FoundingRecord, Setup, Wait};
+use crate::transport::handshake::inquiry::Party;
+use crate::transport::listener::Listener;
+
+const ADMISSION_STAGE: &str = "waiting to be admitted by the leader";
+
+/// How the server gets its id.
+pub(super) enum Conclusion {
+    Found(FoundingRecord),
+    /// `records` are the servers that the leader knows, including this one.
+    Join {
+        cluster: String,
+        server: ServerId,
+        records: Vec<Record>,
+    },
+}
+
+/// Answers on the peer `port` in the meantime, if it is bound, and returns its listener.
+pub(super) fn run(
+    config: &Effective,
+    server: &mut EmptyServer,
+    port: Option<(Listener, Budget)>,
+    progress: &Progress,
+) -> Result<(Conclusion, Option<Listener>), ServeError> {
+    progress.set_stage("waiting for the other servers");
+    let rule = Arc::new(Undecided::new(setup(config, server)));
+    let ours = Party::new(&config.cluster, config.id);
+    let start_acceptor = |(listener, budget): (Listener, Budget)| {
+        EmptyAcceptor::new(&rule, ours.clone(), server.tls.clone(), budget.peer_handshakes)
+            .start(listener)
+    };
+    let acceptor = port.map(start_acceptor).transpose()?;
+    let mut inquirers = Inquirers::new(ours, server.tls.clone());
+    let conclusion = loop {
+        if let Some(conclusion) = decide(&rule, &mut inquirers, progress)? {
+            break conclusion;
+        }
+        log::info!("the cluster has used up this directory's token: starting over with a new one");
+        server.directory.renew_token()?;
+        rule.start_over(setup(config, server));
+    };
+    Ok((conclusion, acceptor.map(|thread| thread.join().expect("a panic ends the process"))))
+}
+
+fn setup(config: &Effective, server: &EmptyServer) -> Setup {
+    let blocks = config.blocks().into_iter();
+    let file = blocks
+        .map(|(place, it)| (place, Addresses { client: it.client, peer: it.peer, http: it.http }));
+    Setup {
+        mode: server.mode,
+        cluster: config.cluster.clone(),
+        place: config.id,
+        token: server.directory.token(),
+        file: file.collect(),
+    }
+}
+
+/// `None` if the server needs a new token.
+fn decide(
+    rule: &Undecided,
+    inquirers: &mut Inquirers,
+    progress: &Progress,
+) -> Result<Option<Conclusion>, ServeError> {
+    let (mut log, mut pause_ms) = (WaitLog::new(), INQUIRY_PAUSE_MS_MIN);
+    loop {
+        let (inquiry, targets) = rule.round();
+        let Replies { answers, records, failure } = inquirers.ask(&inquiry, targets);
+        let is_news = match rule.decide(answers) {
+            Decision::Found(record) => return Ok(Some(Conclusion::Found(record))),
+            Decision::NewToken => return Ok(None),
+            Decision::Join { cluster, server, .. } => {
+                return Ok(Some(Conclusion::Join { cluster, server, records }));
+            }
+            Decision::MajorityLost { empty, running } => {
+                let source = io::Error::other(MajorityLost { empty, running });
+                return Err(ServeError::System { doing: "the majority is lost", source });
+            }
+            // The request itself follows at once, unless this was its answer.
+            Decision::Ask { progress: None, .. } if inquiry.admission.is_none() => continue,
+            Decision::Ask { leader, progress: step } => {
+                progress.set_stage(ADMISSION_STAGE);
+                let step = step.map_or(String::new(), |step| format!(": {step}"));
+                log.waiting(format!("for admission by the leader {leader}{step}"), None)
+            }
+            Decision::Wait(wait) => {
+                progress.set_stage(stage(&wait));
+                log.waiting(wait.to_string(), failure)
+            }
+        };
+        pause_ms =
+            if is_news { INQUIRY_PAUSE_MS_MIN } else { INQUIRY_PAUSE_MS_MAX.min(2 * pause_ms) };
+        thread::sleep(Duration::from_millis(pause_ms));
+    }
+}
+
+/// What clients and probes are told. They have not authenticated, so the details are only logged.
+fn stage(wait: &Wait) -> &'static str {
+    match wait {
+        Wait::NoCluster => "waiting for a cluster to join",
+        Wait::Leader { .. } | Wait::MajorityInDoubt { .. } => "waiting for a leader to admit it",
+        Wait::NotAdmitted { .. } => ADMISSION_STAGE,
+        _ => "waiting for the other servers",
+    }
+}
+
+/// Logs each reason for waiting when it is new, and at intervals while it lasts.
+struct WaitLog {
+    started: Instant,
+    /// The reasons that were logged within the last interval, and when.
+    recent: Vec<(String, Instant)>,
+}
+
+impl WaitLog {
+    /// More reasons than this within one interval are noise.
+    const RECENT_MAX: usize = 16;
+
+    fn new() -> WaitLog {
+        WaitLog { started: Instant::now(), recent: Vec::new() }
+    }
+
+    /// Returns whether a line was logged.
+    fn waiting(&mut self, reason: String, failure: Option<String>) -> bool {
+        self.recent.retain(|(_, at)| at.elapsed() < Duration::from_millis(WAIT_REMINDER_MS));
+        let is_logged = self.recent.iter().any(|(logged, _)| *logged == reason);
+        if is_logged || self.recent.len() >= Self::RECENT_MAX {
+            return false;
+        }
+        let failure = failure.map_or(String::new(), |failure| format!(" ({failure})"));
+        log::info!("waiting {reason}{failure} seconds={}", self.started.elapsed().as_secs());
+        self.recent.push((reason, Instant::now()));
+        true
+    }
+}

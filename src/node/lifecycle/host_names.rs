@@ -1,0 +1,47 @@
+//! Waits for the names of the listen addresses. A new host's name may not resolve yet, or may still
+//! stand for the address of the host that it replaces.
+
+use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crate::config::Effective;
+use crate::limits::{INQUIRY_PAUSE_MS_MAX, WAIT_REMINDER_MS};
+
+/// The configured listen addresses.
+pub fn listen_addresses(config: &Effective) -> Vec<&String> {
+    [&config.client_listen, &config.peer_listen].into_iter().chain(&config.http_listen).collect()
+}
+
+/// Whether all listen addresses are this host's.
+pub fn are_local(config: &Effective) -> bool {
+    listen_addresses(config).into_iter().all(|address| check_local(address).is_ok())
+}
+
+/// Returns once every name among the listen addresses stands for this host. A wrong IP address does
+/// not get better, and is left for binding to report.
+pub fn wait_until_local(config: &Effective) {
+    let mut reminder_due = Instant::now();
+    for name in listen_addresses(config).into_iter().filter(|it| it.parse::<SocketAddr>().is_err())
+    {
+        while let Err(problem) = check_local(name) {
+            if Instant::now() >= reminder_due {
+                log::info!("waiting for {name} to resolve to an address of this host: {problem}");
+                reminder_due = Instant::now() + Duration::from_millis(WAIT_REMINDER_MS);
+            }
+            thread::sleep(Duration::from_millis(INQUIRY_PAUSE_MS_MAX));
+        }
+    }
+}
+
+fn check_local(address: &str) -> Result<(), String> {
+    let mut problem = "it has no address".to_owned();
+    for mut candidate in address.to_socket_addrs().map_err(|error| error.to_string())? {
+        candidate.set_port(0);
+        match TcpListener::bind(candidate) {
+            Ok(_) => return Ok(()),
+            Err(error) => problem = format!("{}: {error}", candidate.ip()),
+        }
+    }
+    Err(problem)
+}
