@@ -17,9 +17,12 @@ pub const CLUSTER_ID_BYTES_MAX: usize = 64;
 /// 32 bytes, and the index, term and hash of the backup that the cluster was restored from.
 pub const CLUSTER_NAME_BYTES_MAX: usize = CLUSTER_ID_BYTES_MAX + 32 + 64;
 
-/// Maximum body size of a handshake message: a hello with the longest cluster name, or a refusal
-/// that quotes two such names.
+/// Maximum body size of a refusal, and of any handshake message before protocol version 8.
 pub const HANDSHAKE_BYTES_MAX: usize = 512;
+
+/// Maximum body size of a hello or a welcome since protocol version 8: the longest cluster name,
+/// 255 voters with the highest ids, and three addresses of the maximum length.
+pub(crate) const HELLO_BYTES_MAX: usize = 4096;
 
 /// Timeout for a whole handshake, during which the acceptor may have to write to its disk.
 pub const HANDSHAKE_MS_MAX: u64 = 2000;
@@ -61,3 +64,19 @@ pub(crate) const MAJORITY_LOST_DELAY_MS: u64 = 2000;
 
 /// The interval at which a peer that is not a member is told so.
 pub const REMOVAL_NOTICE_EVERY_MS: u64 = 200;
+
+/// How long a peer that has vanished without a goodbye may be unreachable before a warning.
+pub(crate) const VANISHED_MS: u64 = 1000;
+
+/// The same for a peer that has not been seen yet or has said goodbye, counted from the last time
+/// that any peer arrived or left.
+pub(crate) const ABSENCE_MS: u64 = 10_000;
+
+/// The same at most, so that a peer which keeps restarting does not hide another's absence.
+pub(crate) const ABSENCE_MS_MAX: u64 = 60_000;
+
+/// How long a server that stops waits for its goodbyes to be sent.
+pub(crate) const GOODBYE_MS_MAX: u64 = 250;
+
+/// The pause after the address cache could not be written, on a full disk for example.
+pub(crate) const ADDRESS_CACHE_RETRY_MS: u64 = 1000;

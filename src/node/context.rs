@@ -52,7 +52,7 @@ pub struct Node {
     pub peers: Arc<Peers>,
     /// The connections to them.
     pub links: Arc<Links>,
-    /// Adds servers that appear in `cluster.toml`.
+    /// Adds and removes peers.
     pub discovery: Discovery,
 
     /// The snapshots that can be sent.

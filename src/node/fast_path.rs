@@ -39,7 +39,7 @@ pub fn update<R>(node: &Node, input: impl FnOnce(&mut Server) -> R) -> R {
     node.server.dispatch(outputs); // first, so that the disk works while this thread sends
     for peer in peers {
         if let Some(link) = node.links.get(peer)
-            && !try_send(&node.server, link, peer)
+            && !try_send(&node.server, &link, peer)
         {
             link.notify_sender();
         }

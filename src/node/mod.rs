@@ -140,7 +140,10 @@ fn run(config: &Effective, when_empty: WhenEmpty, logger: &Logger) -> Result<(),
             service_manager::report_stopping();
             stop_accepting.close();
             node.faults.stop();
-            shutdown::stop_gracefully(&node.server, &node.clients, &shutdown_reasons)
+            node.links.say_goodbye();
+            let result = shutdown::stop_gracefully(&node.server, &node.clients, &shutdown_reasons);
+            node.links.wait_for_goodbyes();
+            result.inspect(|()| node.discovery.store_latest())
         }
         ShutdownReason::Disk(error) => Err(error.into()),
         ShutdownReason::Diverged(error) => Err(error.into()),

@@ -59,10 +59,10 @@ pub fn start_threads(
     let (reset_check, sighups) = notifier();
     let (authenticator, attempts) = bounded(ATTEMPT_QUEUE_MAX);
     let (applier, apply_batches) = bounded(1);
-    let (discovery, connected_peers) = bounded(config.members.len());
+    let (discovery, discovery_wakeups) = notifier();
     let (poller, poll_queue) = create_poller(config)?.unzip();
     let links = Arc::default();
-    let channels = Channels { log_writer, links, applier, snapshotter, shutdown };
+    let channels = Channels { log_writer, links, applier, snapshotter, discovery, shutdown };
 
     // The shared state, and what only one thread owns.
     let memory = MemoryBudget::new(options::client_memory_bytes(config), memory_monitor);
@@ -92,12 +92,10 @@ pub fn start_threads(
         Snapshotter { node, snapshots, wakeups, log_writer }.run();
     })?;
     start(&node, "segment-worker", |_| segment_worker.run())?;
-    start(&node, "discovery", move |node| discovery::run(&node, &connected_peers))?;
-    for member in config.members.iter().filter(|member| member.id != config.id) {
-        node.discovery.add_peer(member.clone())?; // starts `peer-send-N`
-    }
+    start(&node, "discovery", move |node| discovery::run(&node, &discovery_wakeups))?;
+    node.discovery.refresh()?; // starts `peer-send-N`
     start(&node, "peer-accept", move |node| {
-        PeerAcceptor::new(node, budget.peer_handshakes, discovery).run(peer_listener);
+        PeerAcceptor::new(node, budget.peer_handshakes).run(peer_listener);
     })?;
     start(&node, "client-memory", move |node| client_memory::run(&node, &memory_wakeups))?;
     start(&node, "authenticator", move |node| Authenticator::new(node).run(&attempts))?;
@@ -157,24 +155,31 @@ fn build_node(
     if let Some(directory) = identity.directory {
         server.report_directory(identity.server, directory, true);
     }
-    let links = Arc::clone(&channels.links);
+    let (links, read_again) = (Arc::clone(&channels.links), channels.discovery.clone());
     let snapshot_handoff = SharedHandoff::new(channels.snapshotter.clone());
     let server = Arc::new(SharedServer::new(server, channels));
     let founding = Founding::new(founding, Arc::clone(&server));
     let peer_tls = peer_tls(config, tls.as_ref());
-    let peers =
-        Arc::new(Peers::new(config, identity, known_peers, founding, server.clone(), peer_tls));
+    let peers = Arc::new(Peers::new(
+        config,
+        identity,
+        known_peers,
+        founding,
+        server.clone(),
+        links.clone(),
+        peer_tls,
+    ));
     let snapshot_files = Arc::new(SnapshotFiles::default());
     snapshot.into_iter().for_each(|file| snapshot_files.add(file));
-    let discovery = Discovery {
-        file: config.file.clone(),
-        cluster: config.cluster.clone(),
-        links: Arc::clone(&links),
-        peers: Arc::clone(&peers),
-        start_sender: sender_starter(&server, &links, &peers, &snapshot_files),
-        reading: Mutex::default(),
-        warnings: Default::default(),
-    };
+    let start_sender = sender_starter(&server, &links, &peers, &snapshot_files);
+    let discovery = Discovery::new(
+        config,
+        server.clone(),
+        links.clone(),
+        peers.clone(),
+        start_sender,
+        read_again,
+    );
     Node {
         config: config.clone(),
         started: Instant::now(),
@@ -205,9 +210,9 @@ fn sender_starter(
     snapshot_files: &Arc<SnapshotFiles>,
 ) -> StartSender {
     let shared = (server.clone(), links.clone(), peers.clone(), snapshot_files.clone());
-    Box::new(move |peer, send, redial| {
+    Box::new(move |peer, link, send, redial| {
         let (server, links, peers, snapshot_files) = shared.clone();
-        let sender = PeerSender { server, links, peers, snapshot_files, peer, send, redial };
+        let sender = PeerSender { server, links, link, peers, snapshot_files, peer, send, redial };
         spawn(&format!("peer-send-{}", peer.0), move || sender.run())
     })
 }

@@ -3,16 +3,30 @@
 use log::Level;
 
 use super::logger;
-use crate::raft::event::Event;
+use crate::raft::event::{Event, StepDownReason};
 use crate::raft::types::ServerId;
 
 /// Logs an event of server `id`. If the event changes the term or role, later lines show the new
 /// one.
 pub fn log_event(id: ServerId, event: &Event) {
+    log_event_with(id, event, &|| false);
+}
+
+/// Like [`log_event`]. What follows from stopping servers on purpose is not a warning.
+pub(crate) fn log_event_with(id: ServerId, event: &Event, is_anyone_stopping: &dyn Fn() -> bool) {
     if let Some((term, role)) = new_role(event) {
         logger::set_context(id.0, term, role);
     }
-    log::log!(target: "raft", level(event), "{event}");
+    let level = match event {
+        Event::SteppedDown { reason: StepDownReason::NoMajority, .. }
+        | Event::HandoverFailed { .. }
+            if is_anyone_stopping() =>
+        {
+            Level::Info
+        }
+        _ => level(event),
+    };
+    log::log!(target: "raft", level, "{event}");
 }
 
 /// The new term and role letter, if the event changes them.

@@ -73,6 +73,11 @@ impl Server {
         self.relay();
     }
 
+    /// Forgets the closed connections of servers that have left the cluster.
+    pub(crate) fn forget_peers(&mut self, is_gone: impl Fn(ServerId) -> bool) {
+        self.raft.forget_peers(is_gone);
+    }
+
     /// See [`crate::raft::Raft::part_arrived`].
     pub fn part_arrived(&mut self, peer: ServerId) {
         self.raft.part_arrived(peer);

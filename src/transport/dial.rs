@@ -112,11 +112,15 @@ impl Dialler<'_> {
         history: &dyn PeerHistory,
     ) -> Result<(Dialled, Option<TlsSession>), DialError> {
         try_addresses(name, last_address, |address| {
-            match self.dial_in_version(address, handshake::PEER_PROTOCOL_VERSION, history) {
-                Err(DialError::Hello { source: HandshakeError::Older(version), .. }) => {
-                    self.dial_in_version(address, version, history)
+            let mut version = handshake::PEER_PROTOCOL_VERSION;
+            loop {
+                match self.dial_in_version(address, version, history) {
+                    // Always lower than `version`.
+                    Err(DialError::Hello { source: HandshakeError::Older(older), .. }) => {
+                        version = older;
+                    }
+                    result => return result,
                 }
-                result => result,
             }
         })
     }

@@ -39,11 +39,18 @@ pub struct Frame {
 pub(crate) enum Notice {
     /// The receiver is not a member at this committed entry.
     Removed { committed: EntryId },
+    /// The sender is shutting down on purpose.
+    Goodbye,
 }
 
 impl Notice {
-    /// The first protocol version that has notices.
-    pub(crate) const SINCE_VERSION: u32 = 7;
+    /// The first protocol version that has this notice.
+    pub(crate) fn since_version(self) -> u32 {
+        match self {
+            Notice::Removed { .. } => 7,
+            Notice::Goodbye => 8,
+        }
+    }
 
     /// Appends a frame that holds only this notice.
     pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {

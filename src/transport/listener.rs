@@ -19,7 +19,8 @@ use super::frame::{Frame, FrameError, FrameReader, Notice};
 use super::handshake::inquiry::{self, Party, Request};
 use super::handshake::wire::{self, Packet};
 use super::handshake::{
-    self, ClusterFault, HANDSHAKE_TIMEOUT, HandshakeError, Identity, PeerHistory, Standing,
+    self, ClusterFault, HANDSHAKE_TIMEOUT, HandshakeError, Identity, Introduction, PeerHistory,
+    Standing,
 };
 use super::secure::{self, PeerTls, TlsSession};
 use super::socket;
@@ -197,6 +198,8 @@ pub struct Inbound {
     pub peer: Identity,
     /// What the peer has reported about its log.
     pub standing: Option<Standing>,
+    /// What the peer has said about its addresses.
+    pub introduction: Option<Introduction>,
     stream: Arc<TcpStream>,
     /// `None` on a plain connection.
     session: Option<TlsSession>,
@@ -296,10 +299,18 @@ impl Opening {
         let Opening { stream, session, packet, deadline } = self;
         let channel = Channel { socket: &stream, session: session.as_ref() };
         let report = handshake::answer_hello(channel, packet, ours, peers, history, deadline)?;
-        let (peer, standing) = (report.identity, report.standing);
+        let (peer, standing, introduction) =
+            (report.identity, report.standing, report.introduction);
         stream.set_read_timeout(None)?;
         socket::prepare_for_peer(&stream)?;
-        Ok(Inbound { peer, standing, stream, session, reader: FrameReader::default() })
+        Ok(Inbound {
+            peer,
+            standing,
+            introduction,
+            stream,
+            session,
+            reader: FrameReader::default(),
+        })
     }
 
     /// Passes the fault to `inject` if one of `peers` has sent it, and replies with the result.

@@ -7,9 +7,11 @@ use std::{fmt, fs};
 
 use raft_server::config::{ClusterFile, Server, TlsMode};
 use raft_server::connector;
+use raft_server::naming::{PLACE_MAX, place};
 use raft_server::tls::{PeerName, TlsError, pem};
 use rustls::pki_types::DnsName;
 
+use super::certificate::Certificate;
 use super::{CertsArguments, files};
 use crate::cli::exit::{CONFIG, Failure};
 
@@ -48,20 +50,22 @@ pub enum Role {
 
 impl Layout {
     pub fn new(file: &ClusterFile, arguments: &CertsArguments) -> Result<Layout, Failure> {
-        let ids = &arguments.id;
-        if let Some(id) = ids.iter().find(|id| file.servers.iter().all(|it| it.id != **id)) {
-            let text = format!("{}: no [[server]] has id {id}", file.path.display());
-            return Err(Failure::new(CONFIG, text));
-        }
+        let ids: BTreeSet<u32> = arguments.id.iter().map(|id| place(*id)).collect();
         let (mut holders, mut other_files, mut ca_files) =
             (Vec::new(), Vec::new(), BTreeSet::new());
-        for server in &file.servers {
-            let [ca_file, cert_file, key_file] = files_of(file, server.id, arguments)?;
-            if ids.is_empty() || ids.contains(&server.id) {
-                let role = Role::of_server(&file.cluster.id, server, &arguments.host)?;
+        let listed = file.servers.iter().map(|server| (server.id, Some(server)));
+        let unlisted = (1..=PLACE_MAX).filter(|id| file.servers.iter().all(|it| it.id != *id));
+        for (id, server) in listed.chain(unlisted.map(|id| (id, None))) {
+            let [ca_file, cert_file, key_file] = files_of(file, id, arguments)?;
+            let role = match server {
+                _ if !ids.is_empty() && !ids.contains(&id) => None,
+                Some(server) => Some(Role::of_server(file, server, &arguments.host)?),
+                None => Role::of_unlisted(file, id, &cert_file, arguments)?,
+            };
+            if let Some(role) = role {
                 ca_files.insert(ca_file);
                 holders.push(Holder { role, cert_file, key_file });
-            } else {
+            } else if server.is_some() || files::exists(&cert_file) && !ids.is_empty() {
                 other_files.extend([cert_file, key_file]);
             }
         }
@@ -163,9 +167,10 @@ impl Holder {
 }
 
 impl Role {
-    fn of_server(cluster: &str, server: &Server, further: &[String]) -> Result<Role, Failure> {
+    fn of_server(file: &ClusterFile, server: &Server, further: &[String]) -> Result<Role, Failure> {
         let mut hosts = Vec::new();
-        for address in [&server.client, &server.peer].into_iter().chain(&server.client_listen) {
+        let addresses = [&server.client, &server.peer].into_iter().chain(&server.client_listen);
+        for address in addresses.map(String::as_str).chain(file.http_of(server.id)) {
             let host = parse_host(connector::host(address)).map_err(|why| {
                 Failure::new(CONFIG, format!("server {}: {address}: {why}", server.id))
             })?;
@@ -176,8 +181,35 @@ impl Role {
             hosts.extend(LOOPBACK.iter().filter(|_| is_local).map(|host| host.to_string()));
         }
         let (name, host) =
-            (PeerName::new(cluster, server.id), connector::host(&server.peer).into());
+            (PeerName::new(&file.cluster.id, server.id), connector::host(&server.peer).into());
         Ok(Role::Server { name, host, hosts: merge(&hosts, further) })
+    }
+
+    /// A server that has no block in the file. Once it has a certificate it is treated like the
+    /// others, or a rotation of the CA would lock it out.
+    fn of_unlisted(
+        file: &ClusterFile,
+        id: u32,
+        cert_file: &Path,
+        arguments: &CertsArguments,
+    ) -> Result<Option<Role>, Failure> {
+        let name = PeerName::new(&file.cluster.id, id);
+        let existing = Certificate::read_all(cert_file).into_iter().flatten().next();
+        let hosts = match existing.filter(|it| it.info.peer.as_ref() == Some(&name)) {
+            Some(certificate) => merge(&certificate.hosts, &arguments.host),
+            None if arguments.id.is_empty() => return Ok(None),
+            None if arguments.host.is_empty() => {
+                let text = format!(
+                    "{}: no [[server]] has id {id}; for a server that is added with `member add`, \
+                     give its host names with --host",
+                    file.path.display()
+                );
+                return Err(Failure::new(CONFIG, text));
+            }
+            None => with_loopback(&arguments.host),
+        };
+        let host = hosts.first().cloned().unwrap_or_else(|| "its host".to_owned());
+        Ok(Some(Role::Server { name, host, hosts }))
     }
 
     /// The option that selects it.
@@ -196,6 +228,12 @@ impl fmt::Display for Role {
             Role::Client(name) => write!(out, "client {name}"),
         }
     }
+}
+
+/// Adds the other names of the loopback interface if one of them is among `hosts`.
+fn with_loopback(hosts: &[String]) -> Vec<String> {
+    let is_local = hosts.iter().any(|host| LOOPBACK.contains(&host.as_str()));
+    merge(hosts, &LOOPBACK.map(str::to_owned)[..if is_local { LOOPBACK.len() } else { 0 }])
 }
 
 /// The hosts of both lists, in order and each once.

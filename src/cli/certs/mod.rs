@@ -37,6 +37,7 @@ Examples:
   raft-server certs --client billing            also client-billing.pem and its key
   raft-server certs --renew                     new certificates and keys for all servers
   raft-server certs --renew --id 2 --host db    one server's, with a further name
+  raft-server certs --id 4 --host db4           for a server that is not in the file
   raft-server certs --rotate-ca add             then switch, then finish
 
 After each change, copy the files to their hosts and send SIGHUP to the servers.
@@ -51,7 +52,7 @@ pub struct CertsArguments {
     /// [default: cluster.toml]
     #[arg(long, value_name = "FILE", value_parser = values::path())]
     config: Option<PathBuf>,
-    /// Only this server; may be repeated [default: all]
+    /// Only this server; may be repeated. One that is not in the file needs --host [default: all]
     #[arg(long, value_parser = parse_server_id)]
     id: Vec<u32>,
     /// A further name or IP address by which clients reach the servers; may be repeated

@@ -10,12 +10,12 @@
 //! Knowledge only moves forward. A restarted server replays old states of the roster, and a peer
 //! may know more than this server's log. So a place never returns to an earlier server, and a
 //! record never replaces one of a higher revision.
-#![allow(dead_code)]
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cache::{Cache, Entry};
 use crate::config::Addresses;
+use crate::kv::roster::{self, Record, State};
 use crate::naming::place;
 
 /// What the roster, or a server itself, says about a place.
@@ -26,6 +26,18 @@ pub(crate) struct Listing {
     pub(crate) addresses: Addresses,
     pub(crate) is_pinned: bool,
     pub(crate) is_removed: bool,
+}
+
+impl From<&Record> for Listing {
+    fn from(record: &Record) -> Listing {
+        let roster::Addresses { client, peer, http } = record.addresses.clone();
+        Listing {
+            server: record.server,
+            addresses: Addresses::new(client, peer, http),
+            is_pinned: record.is_pinned,
+            is_removed: record.state == State::Removed,
+        }
+    }
 }
 
 /// All that a server knows about places.
@@ -76,6 +88,12 @@ impl AddressBook {
             .filter(|server| !self.entry(*server).is_some_and(|entry| entry.is_removed))
             .filter_map(|server| Some((server, self.addresses(server)?)))
             .collect()
+    }
+
+    /// Whether `server` is known without a block in the file. A removed server whose addresses came
+    /// from the files is not, so deleting its block there keeps it out.
+    pub(crate) fn has_record(&self, server: u32) -> bool {
+        self.entry(server).is_some_and(|entry| entry.is_pinned || !entry.is_removed)
     }
 
     /// Whether the peer address in force for `server` is the one in this host's file.

@@ -4,6 +4,7 @@
 //! that a partition does not affect. It needs no password there. An older server is sent the
 //! command on its client port instead.
 
+use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
@@ -36,6 +37,14 @@ fn inject(node: &Node, fault: &Fault) -> Result<String, String> {
         return Err("FAULT needs [teaching] faults = true in cluster.toml".to_owned());
     }
     let (id, peers) = (node.config.id, node.peers.ids());
+    let resolve =
+        |group: &BTreeSet<u32>| group.iter().map(|it| node.peers.resolve(*it).0).collect();
+    let fault = &match fault {
+        Fault::Partition { groups } => {
+            Fault::Partition { groups: groups.iter().map(resolve).collect() }
+        }
+        other => other.clone(),
+    };
     let is_unknown = |other: &&u32| **other != id && !peers.contains(&ServerId(**other));
     if let Fault::Partition { groups } = fault
         && let Some(unknown) = groups.iter().flatten().find(is_unknown)

@@ -9,6 +9,10 @@ use crate::raft::{Recovered, SnapshotOptions};
 
 const PEER: ServerId = ServerId(2);
 
+fn link(harness: &Harness) -> std::sync::Arc<Link> {
+    harness.links.get(PEER).expect("each peer has a link")
+}
+
 #[test]
 fn only_a_few_short_tasks_are_executed_inline() {
     let batch =
@@ -50,7 +54,7 @@ fn leader_with_pending_chunk() -> Server {
 fn connect(harness: &Harness) -> TcpStream {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let stream = TcpStream::connect(listener.local_addr().expect("it is bound"));
-    harness.links.to(PEER).connection.install_stream(stream.expect("the listener is open"), None);
+    link(harness).connection.install_stream(stream.expect("the listener is open"), None);
     listener.accept().expect("the link has connected").0
 }
 
@@ -64,13 +68,14 @@ fn messages_are_sent_inline_only_on_an_idle_link() {
     while !has_messages(&harness) {
         harness.server.tick();
     }
-    assert!(!try_send(&harness.server, harness.links.to(PEER), PEER), "the link is down");
+    assert!(!try_send(&harness.server, &link(&harness), PEER), "the link is down");
     let peer = connect(&harness);
-    let sender = harness.links.to(PEER).connection.lock_if_up();
-    assert!(!try_send(&harness.server, harness.links.to(PEER), PEER), "the sender holds the link");
+    let held = link(&harness);
+    let sender = held.connection.lock_if_up();
+    assert!(!try_send(&harness.server, &link(&harness), PEER), "the sender holds the link");
     assert!(has_messages(&harness), "they were left to the sender");
     drop(sender);
-    assert!(try_send(&harness.server, harness.links.to(PEER), PEER));
+    assert!(try_send(&harness.server, &link(&harness), PEER));
     assert!(peer.peek(&mut [0]).is_ok_and(|bytes| bytes == 1));
 }
 
@@ -78,6 +83,6 @@ fn messages_are_sent_inline_only_on_an_idle_link() {
 fn snapshot_chunks_are_left_to_the_peer_sender() {
     let harness = Harness::new(leader_with_pending_chunk());
     let _peer = connect(&harness);
-    assert!(!try_send(&harness.server, harness.links.to(PEER), PEER));
+    assert!(!try_send(&harness.server, &link(&harness), PEER));
     assert!(harness.server.read(|server| server.raft().has_snapshot_chunk(PEER)));
 }

@@ -7,6 +7,7 @@ use super::options;
 use super::progress::Progress;
 use crate::config::Effective;
 use crate::kv::StateMachine;
+use crate::naming::place;
 use crate::node::error::ServeError;
 use crate::node::shared::founding::FoundingRecord;
 use crate::observe::logger;
@@ -252,20 +253,22 @@ fn warn_of_unknown_files(directory: &str, names: &[String]) {
 /// would change the meaning of a majority on one server at a time.
 fn log_membership(config: &Effective, members: &Membership) {
     if !members.contains(ServerId(config.id)) {
-        log::warn!("this server has no vote: RAFT ADD {} at the leader lets it join", config.id);
+        log::info!("this server has no vote until the leader has added it");
     }
     if members.is_unknown() {
         return;
     }
     log::info!("the members are {members}");
-    let (file, in_file) = (config.file.display(), options::expected(config).membership);
-    for member in members.servers().filter(|member| !in_file.contains(member)) {
+    let file = config.file.display();
+    let has_address = |id: &ServerId| config.members.iter().any(|it| place(it.id) == place(id.0));
+    for member in members.servers().filter(|member| !has_address(member)) {
         log::warn!(
             "{member} votes, but {file} has no address for it: add it, or RAFT REMOVE it if it is \
              lost"
         );
     }
-    for other in in_file.iter().filter(|other| other.0 != config.id && !members.contains(**other)) {
-        log::info!("{file} names {other}, which has no vote: RAFT ADD lets it join");
+    let others = config.members.iter().filter(|it| it.id != config.id).map(|it| ServerId(it.id));
+    for other in others.filter(|other| !members.contains(*other)) {
+        log::info!("{other} has an address but no vote: `raft-server member add` lets it join");
     }
 }

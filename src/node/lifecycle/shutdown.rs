@@ -127,7 +127,7 @@ impl Shutdown<'_> {
                     (if is_done { "done" } else { "failed" }, start.elapsed().as_millis());
                 log::info!("leadership transfer to={successor} {outcome} ms={ms}");
             }
-            Some(Err(reason)) => log::warn!("cannot transfer leadership: {reason}"),
+            Some(Err(reason)) => log::info!("keeps its leadership until it stops: {reason}"),
             None => {}
         }
         Step::Continue(())

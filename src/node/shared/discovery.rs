@@ -1,123 +1,271 @@
-//! Peer discovery: finds servers in `cluster.toml`, at startup and later.
+//! Peer discovery: keeps a link and a sender thread for each server that this one must reach.
 //!
-//! The file says where servers are, and the log says which of them vote. The file is read again
-//! when a server connects or is added, so a server can join or change its address without a restart
-//! of the others. All other changes to the file take effect at the next start.
+//! The [address book](crate::node::addresses) says where servers are, and the log says which of
+//! them vote. These servers get a link:
+//!
+//! - the current server of each place, unless the roster says that it was removed;
+//! - the voters and the learner;
+//! - a removed server while it is connected, so that it is told of its removal and can be added
+//!   again.
+//!
+//! `cluster.toml` is read again when a server connects or is added, so a server can join or change
+//! its address without a restart of the others. All other changes to the file take effect at the
+//! next start.
 
-use std::path::PathBuf;
+mod acceptance;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::links::Links;
+use super::links::{Link, Links};
 use super::log_sampler::LogSampler;
-use super::notifier::{Wakeups, notifier};
+use super::notifier::{Notifier, Wakeups, notifier};
 use super::peers::Peers;
-use crate::config::{ClusterFile, Member};
+use super::server::SharedServer;
+use crate::config::{Addresses, ClusterFile, Effective};
+use crate::kv::cluster::IdUse;
+use crate::kv::roster::{self, Roster};
+use crate::limits::ADDRESS_CACHE_RETRY_MS;
+use crate::naming::{configured_cluster, place};
+use crate::node::addresses::{AddressBook, Cache, Listing};
 use crate::node::error::ServeError;
 use crate::raft::types::ServerId;
-use crate::transport::handshake::{ClusterVersions, Identity, PeerHistory, Run, Standing, Verdict};
+use crate::server::Server;
 
 /// How long to wait for another thread that is reading the file. Without a timeout, a hung disk
 /// would block one more thread at each connection from an unknown server.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Starts a peer's sender thread, given the wakeups to send and to redial.
+/// Starts a peer's sender thread, given its link and the wakeups to send and to redial.
 pub type StartSender =
-    Box<dyn Fn(ServerId, Wakeups, Wakeups) -> Result<(), ServeError> + Send + Sync>;
+    Box<dyn Fn(ServerId, Arc<Link>, Wakeups, Wakeups) -> Result<(), ServeError> + Send + Sync>;
 
-/// Adds peers, each with a link and a sender thread.
+/// Adds and removes peers.
 pub struct Discovery {
-    /// The path of `cluster.toml`.
-    pub file: PathBuf,
-    /// The cluster id that the file must have.
-    pub cluster: String,
-    /// Where links are added.
-    pub links: Arc<Links>,
-    /// Where addresses are added.
-    pub peers: Arc<Peers>,
-    /// Called once for each new peer.
-    pub start_sender: StartSender,
-    /// Lets one thread at a time read the file and add a peer.
-    pub reading: Mutex<()>,
-    /// Limits the warnings about unknown servers.
-    pub warnings: LogSampler,
+    config: Effective,
+    server: Arc<SharedServer>,
+    links: Arc<Links>,
+    peers: Arc<Peers>,
+    start_sender: StartSender,
+    /// Makes the discovery thread read the file.
+    read_again: Notifier,
+    /// Lets one thread at a time read the file.
+    reading: Mutex<()>,
+    /// Lets one thread at a time change the links. It is locked before the server, and never held
+    /// during I/O.
+    state: Mutex<State>,
+    /// The cache as it is on disk, and when writing it has last failed.
+    stored: Mutex<(Cache, Option<Instant>)>,
+    /// Limits the log lines about unknown servers.
+    warnings: LogSampler,
+}
+
+#[derive(Default)]
+struct State {
+    /// What the links were last adapted to.
+    view: View,
+    /// The number of open connections from each peer that has any.
+    incoming: BTreeMap<ServerId, usize>,
+    /// The addresses in force when they were last logged and reported, this server's included.
+    addresses: BTreeMap<ServerId, Addresses>,
+}
+
+/// What the server says about its peers.
+#[derive(Default, PartialEq, Eq)]
+struct View {
+    roster: Roster,
+    /// The voters and the learner.
+    members: BTreeSet<ServerId>,
+    /// The recorded data directory of each server in the roster.
+    directories: Vec<(u32, u64)>,
+}
+
+impl View {
+    fn of(server: &Server) -> View {
+        let (raft, roster) = (server.raft(), server.roster().clone());
+        let directory = |id| match server.cluster().id_use(id) {
+            IdUse::Directory(directory) => Some((id, directory)),
+            IdUse::Unused | IdUse::UnknownDirectory => None,
+        };
+        let directories = roster.iter().filter_map(|record| directory(record.server)).collect();
+        let members = raft.membership().servers().chain(raft.learner()).collect();
+        View { roster, members, directories }
+    }
+
+    fn teach(&self, book: &mut AddressBook) {
+        self.roster.iter().for_each(|it| book.learn(Listing::from(it), self.roster.revision()));
+        self.members.iter().for_each(|member| book.note_server(member.0));
+        self.directories.iter().for_each(|(id, directory)| book.note_directory(*id, *directory));
+    }
 }
 
 impl Discovery {
-    /// Adds a peer that is not known yet.
-    pub fn add_peer(&self, member: Member) -> Result<(), ServeError> {
-        let peer = ServerId(member.id);
-        let ((send, send_wakeups), (redial, redial_wakeups)) = (notifier(), notifier());
-        // In this order: a known peer must have a link, and a link must have a sender.
-        (self.start_sender)(peer, send_wakeups, redial_wakeups)?;
-        self.links.add(peer, send, redial);
-        self.peers.add(member);
-        self.links.to(peer).check();
+    /// There are no links until the first `refresh`.
+    pub fn new(
+        config: &Effective,
+        server: Arc<SharedServer>,
+        links: Arc<Links>,
+        peers: Arc<Peers>,
+        start_sender: StartSender,
+        read_again: Notifier,
+    ) -> Discovery {
+        let stored = Mutex::new((peers.book.read().cache().clone(), None));
+        Discovery {
+            config: config.clone(),
+            server,
+            links,
+            peers,
+            start_sender,
+            read_again,
+            reading: Mutex::default(),
+            state: Mutex::default(),
+            stored,
+            warnings: LogSampler::default(),
+        }
+    }
+
+    /// Reads the file, and checks that it or the roster has addresses for `server`.
+    pub fn look_up(&self, server: ServerId) -> Result<(), String> {
+        let listed = self.read_file();
+        self.refresh().map_err(|error| error.to_string())?;
+        let book = self.peers.book.read();
+        let is_current = book.current(server.0) == Some(server.0);
+        if book.has_record(server.0) || listed?.contains(&place(server.0)) && is_current {
+            return Ok(());
+        }
+        Err(format!("{} names no server {}", self.config.file.display(), server.0))
+    }
+
+    /// Catches up with the roster and the membership, and with the file if `must_read`.
+    pub fn poll(&self, must_read: bool) -> Result<(), ServeError> {
+        let view = self.server.read(View::of);
+        let (has_changed, has_new_roster) = {
+            let old = &self.state.lock().view;
+            (*old != view, old.roster != view.roster)
+        };
+        // An edit that precedes a pin must be seen first, or it would override the pin.
+        if must_read || has_new_roster && view.roster.iter().any(|record| record.is_pinned) {
+            let _keeps_the_old_addresses = self.read_file();
+        }
+        if must_read || has_changed { self.refresh() } else { Ok(()) }
+    }
+
+    /// Adapts the address book and the links to the server's current state.
+    pub fn refresh(&self) -> Result<(), ServeError> {
+        self.adapt(&mut self.state.lock())
+    }
+
+    /// Writes the address cache if it has changed.
+    pub fn store(&self) {
+        let (stored, failed_at) = &mut *self.stored.lock();
+        let retry = Duration::from_millis(ADDRESS_CACHE_RETRY_MS);
+        if self.peers.book.read().cache() == stored
+            || failed_at.is_some_and(|at| at.elapsed() < retry)
+        {
+            return;
+        }
+        let cache = self.peers.book.read().cache().clone();
+        match cache.store(&self.config) {
+            Ok(()) => (*stored, *failed_at) = (cache, None),
+            Err(error) => {
+                if failed_at.replace(Instant::now()).is_none() {
+                    log::warn!("cannot write the address cache, and will keep trying: {error}");
+                }
+            }
+        }
+    }
+
+    /// Before a shutdown: the next start must know of new addresses that were applied just now.
+    pub fn store_latest(&self) {
+        self.server.read(View::of).teach(&mut self.peers.book.write());
+        self.store();
+    }
+
+    /// Returns the places that the file has.
+    fn read_file(&self) -> Result<BTreeSet<u32>, String> {
+        let reading = self.reading.try_lock_for(LOCK_TIMEOUT);
+        let _reading = reading.ok_or("reading cluster.toml is taking too long")?;
+        let file = ClusterFile::load(&self.config.file).map_err(|error| error.to_string())?;
+        if file.cluster.id != configured_cluster(&self.config.cluster) {
+            let path = self.config.file.display();
+            return Err(format!("{path} now belongs to cluster {:?}", file.cluster.id));
+        }
+        self.peers.book.write().read_blocks(file.blocks());
+        Ok(file.servers.iter().map(|server| server.id).collect())
+    }
+
+    fn adapt(&self, state: &mut State) -> Result<(), ServeError> {
+        state.view = self.server.read(View::of);
+        let mut wanted = {
+            let mut book = self.peers.book.write();
+            state.view.teach(&mut book);
+            wanted(&book, state)
+        };
+        // This server has no link to a predecessor or a successor.
+        let is_ours = |id: &ServerId| place(id.0) == place(self.config.id);
+        wanted.retain(|id, _| id.0 == self.config.id || !is_ours(id));
+        let before = std::mem::replace(&mut state.addresses, wanted);
+        for peer in self.links.ids().into_iter().filter(|it| !state.addresses.contains_key(it)) {
+            log::info!("peer={peer} has been removed or replaced, and is not dialled any more");
+            self.links.remove(peer);
+        }
+        self.server.update(|server| {
+            server.forget_peers(|peer| !state.addresses.contains_key(&peer));
+            for (&id, addresses) in &state.addresses {
+                let is_ours = id.0 == self.config.id;
+                let addresses = if is_ours { self.config.addresses() } else { addresses.clone() };
+                let Addresses { client, peer, http, .. } = addresses;
+                server.report_addresses(id, roster::Addresses { client, peer, http });
+            }
+        });
+        for (&id, addresses) in &state.addresses {
+            let is_news = before.get(&id) != Some(addresses);
+            if id.0 == self.config.id {
+                self.check_own_addresses(addresses, is_news);
+            } else if let Some(link) = self.links.get(id) {
+                if is_news {
+                    log::info!("new addresses for server={id} peer={}", addresses.peer);
+                    link.check();
+                }
+            } else {
+                if !before.is_empty() {
+                    log::info!("a new server={id} peer={}", addresses.peer);
+                }
+                self.add_link(id)?;
+            }
+        }
         Ok(())
     }
 
-    /// Reads the file and adds `server` or updates its addresses.
-    pub fn look_up(&self, server: ServerId) -> Result<(), String> {
-        let reading = self.reading.try_lock_for(LOCK_TIMEOUT);
-        let _reading = reading.ok_or("reading cluster.toml is taking too long")?;
-        let config = ClusterFile::load(&self.file).map_err(|error| error.to_string())?;
-        let file = self.file.display();
-        if config.cluster.id != self.cluster {
-            return Err(format!("{file} now belongs to cluster {:?}", config.cluster.id));
-        }
-        let found = config.members().into_iter().find(|member| member.id == server.0);
-        let member = found.ok_or_else(|| format!("{file} names no server {}", server.0))?;
-        match self.peers.member(server) {
-            Some(known) if known == member => Ok(()),
-            Some(_) => {
-                log::info!("{file} has new addresses for server={server}");
-                self.peers.add(member);
-                self.links.to(server).check();
-                Ok(())
-            }
-            None => {
-                log::info!("{file} names a new server={server} peer={}", member.peer);
-                self.add_peer(member).map_err(|error| error.to_string())
-            }
+    fn add_link(&self, peer: ServerId) -> Result<(), ServeError> {
+        let ((send, send_wakeups), (redial, redial_wakeups)) = (notifier(), notifier());
+        let link = Link::new(send, redial);
+        // In this order: a link must have a sender, which must not miss a wakeup.
+        (self.start_sender)(peer, Arc::clone(&link), send_wakeups, redial_wakeups)?;
+        self.links.add(peer, Arc::clone(&link));
+        link.check();
+        Ok(())
+    }
+
+    /// The listeners are bound only once.
+    fn check_own_addresses(&self, addresses: &Addresses, is_news: bool) {
+        let is_pinned = self.peers.book.read().pinned_at(self.config.id).is_some();
+        if is_news && is_pinned && *addresses != self.config.addresses() {
+            let Addresses { client, peer, .. } = addresses;
+            log::warn!(
+                "this server has new addresses, client={client} peer={peer}: restart it to listen \
+                 there"
+            );
         }
     }
 }
 
-/// For incoming handshakes: an unknown server is looked up in the file before it is refused.
-impl PeerHistory for Discovery {
-    fn last_met(&self, peer: ServerId) -> Option<Run> {
-        self.peers.last_met(peer)
-    }
-
-    fn recognise(&self, theirs: &Identity, our_run: Option<Run>) -> Result<(), String> {
-        self.peers.recognise(theirs, our_run)
-    }
-
-    fn cluster_versions(&self) -> ClusterVersions {
-        self.peers.cluster_versions()
-    }
-
-    fn standing(&self, peer: ServerId) -> Option<Standing> {
-        self.peers.standing(peer)
-    }
-
-    fn observe(&self, peer: ServerId, verdict: Verdict, theirs: Option<Standing>) {
-        self.peers.observe(peer, verdict, theirs);
-    }
-
-    fn note_cluster_version(&self, peer: ServerId, supported: u32) {
-        self.peers.note_cluster_version(peer, supported);
-    }
-
-    fn has_become_a_peer(&self, server: ServerId) -> bool {
-        let found = self.look_up(server);
-        if let Err(reason) = &found
-            && let Some(times) = self.warnings.count(reason, Instant::now())
-        {
-            log::warn!("unknown server {server} tried to connect times={times}: {reason}");
-        }
-        found.is_ok()
-    }
+/// The servers that need a link, and this server, with their addresses.
+fn wanted(book: &AddressBook, state: &State) -> BTreeMap<ServerId, Addresses> {
+    let others = state.view.members.iter().chain(state.incoming.keys());
+    let others = others.filter_map(|id| Some((*id, book.addresses(id.0)?)));
+    book.servers().into_iter().map(|(id, it)| (ServerId(id), it)).chain(others).collect()
 }

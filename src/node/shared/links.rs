@@ -3,18 +3,28 @@
 //! A thread locks a link *before* it takes that peer's messages from the server, and holds it until
 //! they are written. Messages therefore reach the socket in the order in which they were taken.
 
-use std::sync::OnceLock;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, RwLock};
 
 use super::link_encryption::LinkEncryption;
 use super::notifier::Notifier;
+use super::presence::Presence;
+use crate::limits::GOODBYE_MS_MAX;
 use crate::raft::types::ServerId;
 use crate::transport::link::PeerLink;
 
-/// The highest server id that the configuration allows.
-const ID_MAX: usize = 255;
-
-/// All links, indexed by server id. A link is never removed.
-pub struct Links([OnceLock<Link>; ID_MAX + 1]);
+/// All links, by server id. Discovery adds and removes them.
+#[derive(Default)]
+pub struct Links {
+    links: RwLock<BTreeMap<ServerId, Arc<Link>>>,
+    /// This server is shutting down.
+    is_stopping: AtomicBool,
+}
 
 /// The link to one peer.
 pub struct Link {
@@ -22,41 +32,95 @@ pub struct Link {
     pub connection: PeerLink,
     /// Whether that connection, and those from the peer, are encrypted.
     pub encryption: LinkEncryption,
+    /// Whether the peer is expected to be reachable.
+    pub presence: Mutex<Presence>,
+    /// The sender has told the peer that this server stops, or cannot reach it.
+    pub has_said_goodbye: AtomicBool,
+    is_removed: AtomicBool,
     /// Wakes the sender while the link is up.
     send: Notifier,
     /// Ends the sender's backoff while the link is down.
     redial: Notifier,
 }
 
-impl Default for Links {
-    fn default() -> Links {
-        Links([const { OnceLock::new() }; ID_MAX + 1])
-    }
-}
-
 impl Links {
-    /// Adds a link, initially down, whose sender waits on these notifiers.
-    pub fn add(&self, peer: ServerId, send: Notifier, redial: Notifier) {
-        let (connection, encryption) = Default::default();
-        let link = Link { connection, encryption, send, redial };
-        assert!(
-            self.0[crate::naming::place(peer.0) as usize].set(link).is_ok(),
-            "each peer has one link"
-        );
+    /// Adds the link to a peer that has none.
+    pub fn add(&self, peer: ServerId, link: Arc<Link>) {
+        assert!(self.links.write().insert(peer, link).is_none(), "each peer has one link");
     }
 
-    /// The link to `peer`. A member of the cluster has none until `cluster.toml` gives its address.
-    pub fn get(&self, peer: ServerId) -> Option<&Link> {
-        self.0.get(crate::naming::place(peer.0) as usize)?.get()
+    /// Removes a link. Its sender ends, and so does each of the peer's receivers at its next frame.
+    pub fn remove(&self, peer: ServerId) {
+        if let Some(link) = self.links.write().remove(&peer) {
+            link.is_removed.store(true, Ordering::Relaxed);
+            link.check();
+        }
     }
 
-    /// The link to a peer that discovery has added.
-    pub fn to(&self, peer: ServerId) -> &Link {
-        self.get(peer).expect("discovery adds a peer's link before its address")
+    /// The link to `peer`. A member of the cluster has none until its address is known.
+    pub fn get(&self, peer: ServerId) -> Option<Arc<Link>> {
+        self.links.read().get(&peer).cloned()
+    }
+
+    /// The peers that have a link, in order.
+    pub fn ids(&self) -> Vec<ServerId> {
+        self.links.read().keys().copied().collect()
+    }
+
+    /// The presence of every peer.
+    pub fn presences(&self) -> Vec<Presence> {
+        self.links.read().values().map(|link| *link.presence.lock()).collect()
+    }
+
+    /// Has the senders tell their peers that this server stops. They keep sending its messages.
+    pub fn say_goodbye(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
+        self.links.read().values().for_each(|link| link.check());
+    }
+
+    /// Waits briefly until the senders have done that.
+    pub fn wait_for_goodbyes(&self) {
+        let deadline = Instant::now() + Duration::from_millis(GOODBYE_MS_MAX);
+        let is_done = |link: &Arc<Link>| link.has_said_goodbye.load(Ordering::Relaxed);
+        while !self.links.read().values().all(is_done) && Instant::now() < deadline {
+            thread::sleep(Duration::from_millis(1));
+        }
+    }
+
+    /// Whether this server is shutting down.
+    pub fn is_stopping(&self) -> bool {
+        self.is_stopping.load(Ordering::Relaxed)
+    }
+
+    /// Whether this server or a peer is being stopped on purpose, so that the loss of a majority is
+    /// no surprise.
+    pub fn is_anyone_stopping(&self) -> bool {
+        let now = Instant::now();
+        self.is_stopping() || self.presences().iter().any(|it| it.has_just_left(now))
     }
 }
 
 impl Link {
+    /// A link, initially down, whose sender waits on these notifiers.
+    pub fn new(send: Notifier, redial: Notifier) -> Arc<Link> {
+        let (connection, encryption, has_said_goodbye, is_removed) = Default::default();
+        let presence = Mutex::new(Presence::Awaited(Instant::now()));
+        Arc::new(Link {
+            connection,
+            encryption,
+            presence,
+            has_said_goodbye,
+            is_removed,
+            send,
+            redial,
+        })
+    }
+
+    /// Whether the peer has been removed or replaced, so that this link is obsolete.
+    pub fn is_removed(&self) -> bool {
+        self.is_removed.load(Ordering::Relaxed)
+    }
+
     /// The peer has messages waiting.
     pub fn notify_sender(&self) {
         self.send.notify();

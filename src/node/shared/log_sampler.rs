@@ -19,6 +19,14 @@ const RESET_AFTER: Duration = Duration::from_secs(60);
 /// Distinct events tracked at once. The text can come from the network, so it needs a bound.
 const EVENTS_MAX: usize = 64;
 
+/// A peer that redials with its usual backoff has tried this often after a few seconds.
+const PERSISTENT_TIMES: u64 = 16;
+
+/// The level for an event that is normal for a moment, and a problem if it goes on.
+pub fn level_if_persistent(times: u64) -> log::Level {
+    if times < PERSISTENT_TIMES { log::Level::Info } else { log::Level::Warn }
+}
+
 /// Counts events by their text.
 #[derive(Debug, Default)]
 pub struct LogSampler {

@@ -19,6 +19,7 @@ pub mod master_watch;
 pub mod notifier;
 pub mod peers;
 pub mod pending_handshakes;
+pub mod presence;
 mod server;
 pub mod snapshot_files;
 pub mod snapshot_handoff;

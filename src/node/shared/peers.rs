@@ -8,50 +8,68 @@ use std::time::Duration;
 use parking_lot::{Mutex, RwLock};
 
 use super::founding::Founding;
+use super::links::Links;
 use super::server::SharedServer;
-use crate::config::{Effective, Member, TlsMode};
-use crate::kv::cluster::ClusterVersion;
+use crate::config::{Addresses, Effective, Member, TlsMode};
+use crate::kv::cluster::{ClusterVersion, IdUse};
+use crate::naming::place;
+use crate::node::addresses::{AddressBook, Cache};
 use crate::raft::types::ServerId;
 use crate::server::RemovalNotice;
 use crate::storage::directory::{KnownPeers, PeerIncarnation};
 use crate::storage::journal::REPLACEMENT_ADVICE;
 use crate::tls::TlsCredentials;
 use crate::transport::dial::Dialler;
-use crate::transport::handshake::{ClusterVersions, Identity, PeerHistory, Run, Standing, Verdict};
+use crate::transport::handshake::{
+    ClusterVersions, Identity, Introduction, PeerHistory, Run, Standing, Verdict,
+};
 use crate::transport::secure::PeerTls;
 
-/// The other servers in `cluster.toml`.
+/// The other servers.
 pub struct Peers {
     identity: Identity,
+    /// The addresses with which this server was started, and the revision that had them pinned.
+    own: (Addresses, Option<u64>),
     server: Arc<SharedServer>,
-    members: RwLock<BTreeMap<ServerId, Member>>,
-    /// The address from which each peer last connected.
-    source_addresses: Mutex<BTreeMap<ServerId, IpAddr>>,
+    links: Arc<Links>,
+    /// Discovery changes it. No other lock is taken while it is held.
+    pub(super) book: RwLock<AddressBook>,
+    /// By place, the address from which a peer last connected.
+    source_addresses: Mutex<BTreeMap<u32, IpAddr>>,
+    /// By place, the peer address in a peer's last hello.
+    announced_addresses: Mutex<BTreeMap<u32, String>>,
     /// Backed by a file, and held while that file is written.
     known: Mutex<KnownPeers>,
-    http_addresses: BTreeMap<u32, String>,
     founding: Founding,
     tls: Option<PeerTls>,
 }
 
 impl Peers {
-    /// No members yet. `identity` is this server's own.
+    /// Reads the address cache. `identity` is this server's own.
     pub fn new(
         config: &Effective,
         identity: Identity,
         known: KnownPeers,
         founding: Founding,
         server: Arc<SharedServer>,
+        links: Arc<Links>,
         tls: Option<PeerTls>,
     ) -> Peers {
-        let (members, source_addresses) = (RwLock::default(), Mutex::default());
+        let cache = Cache::load(config).unwrap_or_else(|error| {
+            log::warn!("ignoring the address cache in {}: {error}", config.data.display());
+            Cache::default()
+        });
+        let mut book = AddressBook::new(config.blocks(), cache);
+        book.note_server(config.id);
         Peers {
             identity,
+            own: (config.addresses(), book.pinned_at(config.id)),
             server,
-            members,
-            source_addresses,
+            links,
+            book: RwLock::new(book),
+            source_addresses: Mutex::default(),
+            announced_addresses: Mutex::default(),
             known: Mutex::new(known),
-            http_addresses: config.http_addresses.clone(),
             founding,
             tls,
         }
@@ -72,32 +90,35 @@ impl Peers {
         &self.founding
     }
 
-    /// Adds a peer, or replaces its addresses.
-    pub fn add(&self, member: Member) {
-        self.members.write().insert(ServerId(member.id), member);
+    /// The addresses in force for a server, unless it is unknown or has been replaced. This
+    /// server's own are those that it listens on.
+    pub fn addresses(&self, server: ServerId) -> Option<Addresses> {
+        if server == self.identity.server {
+            return Some(self.own.0.clone());
+        }
+        self.book.read().addresses(server.0)
     }
 
-    /// The addresses of one peer.
-    pub fn member(&self, peer: ServerId) -> Option<Member> {
-        self.members.read().get(&peer).cloned()
+    /// The same, with the id.
+    pub fn member(&self, server: ServerId) -> Option<Member> {
+        self.addresses(server).map(|addresses| addresses.member(server.0))
     }
 
     /// The advertised HTTP address of a server, which may be this one.
     #[allow(dead_code)]
     pub fn http_address(&self, server: ServerId) -> Option<String> {
-        self.http_addresses.get(&crate::naming::place(server.0)).cloned()
+        self.addresses(server)?.http
     }
 
     /// The server that `id` stands for: a place means its current server.
-    #[allow(dead_code)]
     pub fn resolve(&self, id: u32) -> ServerId {
-        let all = self.ids().into_iter().chain([self.identity.server]);
-        all.filter(|it| crate::naming::place(it.0) == id).max().unwrap_or(ServerId(id))
+        let current = self.book.read().current(id).filter(|_| id == place(id));
+        ServerId(current.unwrap_or(id))
     }
 
-    /// All peers, ordered by id.
+    /// All peers that have a link, ordered by id.
     pub fn members(&self) -> Vec<Member> {
-        self.members.read().values().cloned().collect()
+        self.ids().into_iter().filter_map(|peer| self.member(peer)).collect()
     }
 
     /// What this server presents in a handshake.
@@ -105,28 +126,34 @@ impl Peers {
         &self.identity
     }
 
-    /// The ids of all peers.
+    /// The ids of all peers that have a link.
     pub fn ids(&self) -> Vec<ServerId> {
-        self.members.read().keys().copied().collect()
-    }
-
-    /// The peer's configured address, which is resolved again at every dial.
-    pub fn address(&self, peer: ServerId) -> String {
-        self.members.read()[&peer].peer.clone()
+        self.links.ids()
     }
 
     /// Records where a peer has connected from.
     pub fn set_source_address(&self, peer: ServerId, address: IpAddr) {
-        self.source_addresses.lock().insert(peer, address);
+        self.source_addresses.lock().insert(place(peer.0), address);
     }
 
-    /// An address for a peer whose name does not resolve: the host it last connected from, with its
-    /// configured port.
-    pub fn fallback_address(&self, peer: ServerId) -> Option<String> {
-        let address = self.address(peer);
+    /// A substitute for a peer's `address` that does not resolve: the host it last connected from,
+    /// with the same port.
+    pub fn source_address(&self, peer: ServerId, address: &str) -> Option<String> {
         let (_, port) = address.rsplit_once(':')?;
-        let host = *self.source_addresses.lock().get(&peer)?;
+        let host = *self.source_addresses.lock().get(&place(peer.0))?;
         Some(SocketAddr::new(host, port.parse().ok()?).to_string())
+    }
+
+    /// Records the address at which a peer says that it listens.
+    pub(super) fn set_announced_address(&self, peer: ServerId, address: String) {
+        self.announced_addresses.lock().insert(place(peer.0), address);
+    }
+
+    /// Where a peer may still listen although it has been given a new address. It is never used
+    /// instead of an address in this host's file, which may name a proxy on purpose.
+    pub fn announced_address(&self, peer: ServerId) -> Option<String> {
+        let announced = self.announced_addresses.lock().get(&place(peer.0)).cloned();
+        announced.filter(|_| !self.book.read().follows_file(peer.0))
     }
 
     /// Checks a peer's identity again and records it on disk. Called once the peer has accepted
@@ -170,6 +197,17 @@ impl PeerHistory for Peers {
         Some(self.server.read(|server| self.founding.standing(server, peer)))
     }
 
+    fn introduction(&self, peer: ServerId) -> Option<Introduction> {
+        let (Addresses { client, peer: address, http, .. }, pinned_at) = self.own.clone();
+        // After a restart the state machine is behind the cache until there is a leader.
+        let acceptor_directory = match self.server.read(|it| it.cluster().id_use(peer.0)) {
+            IdUse::Directory(directory) => Some(directory),
+            IdUse::Unused | IdUse::UnknownDirectory => self.book.read().directory(peer.0),
+        };
+        let (peer, roster_revision) = (address, self.book.read().revision());
+        Some(Introduction { client, peer, http, pinned_at, roster_revision, acceptor_directory })
+    }
+
     fn observe(&self, peer: ServerId, verdict: Verdict, theirs: Option<Standing>) {
         let theirs = theirs.as_ref();
         match verdict {
@@ -177,7 +215,7 @@ impl PeerHistory for Peers {
             Verdict::Conflict => {
                 self.founding.observe_conflict(peer, theirs, self.last_met(peer).is_some());
             }
-            // A removed server that has also left `cluster.toml` gets no frames, only refusals.
+            // A server that was replaced, or has left `cluster.toml`, gets no frames, only refusals.
             Verdict::NotListed => {
                 if let Some(committed) = theirs.and_then(|it| it.removed_at) {
                     let notice = RemovalNotice { committed };

@@ -19,7 +19,7 @@ use crate::kv::ReadClock;
 use crate::kv::cluster::ClusterState;
 use crate::limits::APPLY_BYTES_MAX;
 use crate::node::error::{Diverged, ShutdownReason};
-use crate::observe::events::log_event;
+use crate::observe::events::log_event_with;
 use crate::raft::types::{Index, ServerId};
 use crate::server::divergence::{Difference, StateHash};
 use crate::server::{Exclusion, Executed, Server, Task};
@@ -45,6 +45,8 @@ pub struct Channels {
     pub applier: Sender<ApplyBatch>,
     /// Wakes the snapshotter.
     pub snapshotter: Notifier,
+    /// Makes the discovery thread read `cluster.toml`.
+    pub discovery: Notifier,
     /// Tells the main thread to stop the server.
     pub shutdown: Sender<ShutdownReason>,
 }
@@ -215,7 +217,8 @@ impl SharedServer {
             None if has_changed => log::info!("this server serves clients again"),
             _ => {}
         }
-        events.iter().for_each(|event| log_event(self.id, event));
+        let is_anyone_stopping = || self.channels.links.is_anyone_stopping();
+        events.iter().for_each(|event| log_event_with(self.id, event, &is_anyone_stopping));
         difference.into_iter().for_each(|difference| self.report_difference(difference));
         Outputs { write, send: work.send, apply, snapshot: work.snapshot }
     }

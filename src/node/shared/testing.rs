@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crossbeam_channel::{Receiver, bounded};
 
-use super::links::Links;
+use super::links::{Link, Links};
 use super::notifier::{Wakeups, notifier};
 use super::{ApplyBatch, Channels, SharedServer};
 use crate::gateway;
@@ -28,14 +28,20 @@ impl Harness {
     pub fn new(server: Server) -> Harness {
         let links = Arc::new(Links::default());
         for peer in server.raft().peers() {
-            links.add(peer, notifier().0, notifier().0);
+            links.add(peer, Link::new(notifier().0, notifier().0));
         }
         let (log_writer, log_writer_wakeups) = notifier();
         let (applier, batches) = bounded(1);
         let (shutdown, reasons) = bounded(4);
         let snapshotter = notifier().0;
-        let channels =
-            Channels { log_writer, links: Arc::clone(&links), applier, snapshotter, shutdown };
+        let channels = Channels {
+            log_writer,
+            links: Arc::clone(&links),
+            applier,
+            snapshotter,
+            discovery: notifier().0,
+            shutdown,
+        };
         let server = Arc::new(SharedServer::new(server, channels));
         Harness { server, links, log_writer: log_writer_wakeups, batches, shutdown: reasons }
     }

@@ -6,21 +6,23 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::Sender;
+use log::Level;
 
 use super::peer_receiver;
 use crate::limits::REFUSAL_LINGER_MS_MAX;
+use crate::naming::place;
 use crate::node::commands::fault;
 use crate::node::context::Node;
 use crate::node::inquiries;
-use crate::node::shared::log_sampler::LogSampler;
+use crate::node::shared::links::Link;
+use crate::node::shared::log_sampler::{LogSampler, level_if_persistent};
 use crate::node::shared::pending_handshakes::PendingHandshakes;
+use crate::node::shared::presence::Presence;
 use crate::raft::ConnectionId;
-use crate::raft::types::ServerId;
 use crate::transport::handshake::inquiry::Party;
-use crate::transport::handshake::{HandshakeError, LogState};
+use crate::transport::handshake::{HandshakeError, LogState, Refusal};
 use crate::transport::listener::{Accepted, Inbound, Listener, Opening};
-use crate::transport::secure::TlsFailure;
+use crate::transport::secure::{TlsFailure, is_closed};
 use crate::transport::socket;
 
 /// The end of a connection that has lasted this long is always logged.
@@ -30,8 +32,6 @@ const STABLE_AFTER: Duration = Duration::from_secs(1);
 pub struct PeerAcceptor {
     node: Arc<Node>,
     handshakes: PendingHandshakes,
-    /// To the discovery thread.
-    connected_peers: Sender<ServerId>,
     events: LogSampler,
     /// Apart from `events`, so that a flood of failures does not hide what the peers do.
     failures: LogSampler,
@@ -39,10 +39,10 @@ pub struct PeerAcceptor {
 
 impl PeerAcceptor {
     /// An acceptor that allows `handshakes_max` handshakes at a time.
-    pub fn new(node: Arc<Node>, handshakes_max: usize, connected_peers: Sender<ServerId>) -> Self {
+    pub fn new(node: Arc<Node>, handshakes_max: usize) -> Self {
         let handshakes = PendingHandshakes::new(handshakes_max);
         let (events, failures) = (LogSampler::default(), LogSampler::default());
-        PeerAcceptor { node, handshakes, connected_peers, events, failures }
+        PeerAcceptor { node, handshakes, events, failures }
     }
 
     /// The body of the thread.
@@ -70,7 +70,7 @@ impl PeerAcceptor {
         let thread = thread::Builder::new().name(format!("peer-recv-{address}"));
         let spawned = thread.spawn(move || {
             if let Some(inbound) = acceptor.handshake(id, socket, address) {
-                acceptor.receive(id, inbound, address);
+                acceptor.serve(id, inbound, address);
             }
         });
         if let Err(error) = spawned {
@@ -86,12 +86,19 @@ impl PeerAcceptor {
         address: SocketAddr,
     ) -> Option<Inbound> {
         let result = self.answer(Arc::clone(&socket), address);
-        if let Err(error) = &result {
+        // A health check only opens and closes a connection, and a peer may exit at any time.
+        if let Err(error) = &result
+            && !is_closed(error)
+        {
             let is_about_tls = TlsFailure::of(error).is_some();
             if let Some(times) = self.failures.count(&error.to_string(), Instant::now()) {
                 let from =
                     if is_about_tls { format!(" from={}", address.ip()) } else { String::new() };
-                log::warn!("a connection to the peer port failed{from} times={times}: {error}");
+                let level = level(error, times);
+                log::log!(
+                    level,
+                    "a connection to the peer port failed{from} times={times}: {error}"
+                );
             }
             if is_about_tls {
                 socket::linger(&socket, Duration::from_millis(REFUSAL_LINGER_MS_MAX));
@@ -122,7 +129,17 @@ impl PeerAcceptor {
         opening.answer_fault_request(peers.identity(), &peers.ids(), inject).map(|()| None)
     }
 
-    fn receive(&self, id: ConnectionId, inbound: Inbound, address: SocketAddr) {
+    fn serve(&self, id: ConnectionId, inbound: Inbound, address: SocketAddr) {
+        let (discovery, peer) = (&self.node.discovery, inbound.peer.server);
+        match discovery.connected(peer, inbound.introduction.as_ref()) {
+            Ok(Some(link)) => self.receive(id, &link, inbound, address),
+            Ok(None) => {}
+            Err(error) => log::warn!("cannot add peer={peer}: {error}"),
+        }
+        let _reported_when_it_connects = discovery.disconnected(peer);
+    }
+
+    fn receive(&self, id: ConnectionId, link: &Link, inbound: Inbound, address: SocketAddr) {
         let (node, start) = (&*self.node, Instant::now());
         let (peer, incarnation) = (inbound.peer.server, inbound.peer.incarnation);
         let logged = self.events.count(&format!("{peer} {incarnation}"), start);
@@ -131,7 +148,7 @@ impl PeerAcceptor {
             log::info!("peer={peer} connected incarnation={incarnation} times={times}{tls}");
         }
         node.peers.set_source_address(peer, address.ip());
-        let _looked_up_next_time = self.connected_peers.try_send(peer);
+        *link.presence.lock() = Presence::Arrived(start);
         node.server.update(|server| {
             if let Some(directory) = inbound.peer.directory {
                 let has_log = inbound.standing.as_ref().is_some_and(|it| it.log > LogState::Empty);
@@ -139,11 +156,10 @@ impl PeerAcceptor {
             }
             server.connected(peer, id);
         });
-        let link = node.links.to(peer);
         link.encryption.add_incoming(id, inbound.is_encrypted());
         link.check();
 
-        let reason = peer_receiver::run(node, inbound);
+        let reason = peer_receiver::run(node, link, inbound);
 
         if logged.is_some() || start.elapsed() >= STABLE_AFTER {
             log::info!("peer={peer} disconnected: {reason}");
@@ -151,5 +167,19 @@ impl PeerAcceptor {
         node.server.update(|server| server.disconnected(peer, id));
         link.encryption.remove_incoming(id);
         link.check();
+    }
+}
+
+/// The level at which a failed handshake is logged. Some refusals are normal while the news of an
+/// admission spreads.
+fn level(error: &HandshakeError, times: u64) -> Level {
+    match error {
+        HandshakeError::Refused(Refusal::Unknown { .. }) => level_if_persistent(times),
+        HandshakeError::Refused(Refusal::Server { expected, found })
+            if expected < found && place(expected.0) == place(found.0) =>
+        {
+            Level::Info
+        }
+        _ => Level::Warn,
     }
 }

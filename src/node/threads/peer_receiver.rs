@@ -4,19 +4,28 @@ use std::time::{Duration, Instant};
 
 use crate::node::context::Node;
 use crate::node::fast_path;
+use crate::node::shared::links::Link;
+use crate::node::shared::presence::Presence;
 use crate::raft::message::Message;
 use crate::server::{Messages, RemovalNotice};
 use crate::transport::frame::Notice;
 use crate::transport::listener::Inbound;
 
 /// The body of the thread, after the handshake. Returns why the connection has ended.
-pub fn run(node: &Node, mut inbound: Inbound) -> String {
+pub fn run(node: &Node, link: &Link, mut inbound: Inbound) -> String {
     let peer = inbound.peer.server;
     let heartbeat = Duration::from_millis(node.config.raft.heartbeat_ms);
     let (mut is_recorded, mut progress_reported_at) = (false, Instant::now());
     loop {
         let received = inbound.receive();
+        if link.is_removed() {
+            return "it has been replaced".to_owned(); // it learns that when it dials again
+        }
         let notice = inbound.take_notice();
+        if notice == Some(Notice::Goodbye) {
+            log::info!("peer={peer} is shutting down");
+            *link.presence.lock() = Presence::Left(Instant::now());
+        }
         if let Some(Notice::Removed { committed }) = notice
             && !node.faults.drops_message_from(peer)
         {

@@ -3,14 +3,18 @@
 //! Messages are not queued. The sender takes them from the server only when it can send them, so
 //! they are up to date, and everything that has accumulated goes out in one frame.
 
+mod outage;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use self::outage::{Outage, is_refusal};
 use crate::limits::REMOVAL_NOTICE_EVERY_MS;
 use crate::node::shared::SharedServer;
-use crate::node::shared::links::Links;
+use crate::node::shared::links::{Link, Links};
 use crate::node::shared::notifier::Wakeups;
 use crate::node::shared::peers::Peers;
 use crate::node::shared::snapshot_files::SnapshotFiles;
@@ -19,9 +23,8 @@ use crate::transport::dial::{
     Backoff, CONNECT_TIMEOUT, DialError, Dialled, LONG_TIMEOUT_EVERY, connect_timeout,
 };
 use crate::transport::frame::{Frame, Notice};
-use crate::transport::handshake::HandshakeError;
 use crate::transport::link::{LinkGuard, Sent};
-use crate::transport::secure::{TlsFailure, TlsSession};
+use crate::transport::secure::TlsSession;
 
 /// How often a sender checks that its connection is still open, and that its peer is a member.
 const CHECK_INTERVAL: Duration = Duration::from_millis(REMOVAL_NOTICE_EVERY_MS);
@@ -34,8 +37,10 @@ const STABLE_AFTER: Duration = Duration::from_secs(1);
 pub struct PeerSender {
     /// The server.
     pub server: Arc<SharedServer>,
-    /// All links, including the one to `peer`.
+    /// All links.
     pub links: Arc<Links>,
+    /// The one to `peer`.
+    pub link: Arc<Link>,
     /// The peers' addresses.
     pub peers: Arc<Peers>,
     /// The source of InstallSnapshot chunks.
@@ -54,29 +59,35 @@ struct DialHistory {
     last_address: Option<SocketAddr>,
     /// The last connection needed more than the short timeout.
     is_slow: bool,
-    /// The last failure of TLS since the last connection.
-    tls_failure: Option<TlsFailure>,
+}
+
+/// The notices that are due on one connection.
+struct Notices {
+    /// The connection's protocol version.
+    version: u32,
+    removal_due: Instant,
+    has_said_goodbye: bool,
 }
 
 impl PeerSender {
-    /// The body of the thread.
+    /// The body of the thread. It ends when the link is removed.
     pub fn run(self) {
-        self.redial.wait(); // the link and the peer's address exist from now on
+        self.redial.wait(); // the link is among the links from now on
         let backoff = Backoff::new(u64::from(self.peer.0));
-        let mut history =
-            DialHistory { backoff, last_address: None, is_slow: false, tls_failure: None };
-        let link = self.links.to(self.peer);
-        loop {
-            let (connection, session) = self.connect(&mut history);
+        let mut history = DialHistory { backoff, last_address: None, is_slow: false };
+        let link = &*self.link;
+        while let Some((connection, session)) = self.connect(&mut history) {
             let connected_at = Instant::now();
             // Messages may have been lost with the old connection.
             self.server.update(|server| server.link_renewed(self.peer));
-            let mut notice_due = (connection.version >= Notice::SINCE_VERSION).then(Instant::now);
+            let version = connection.version;
+            let mut notices =
+                Notices { version, removal_due: connected_at, has_said_goodbye: false };
             let is_encrypted = session.is_some();
             link.connection.install_stream(connection.stream, session);
             link.encryption.set_outgoing(Some(is_encrypted));
             let has_fallen_back = self.peers.tls().is_some() && !is_encrypted;
-            while self.send_pending(&mut notice_due) {
+            while !link.is_removed() && self.send_pending(&mut notices) {
                 self.send.wait_timeout(CHECK_INTERVAL);
                 if has_fallen_back && link.encryption.can_upgrade() {
                     log::info!("peer={} speaks TLS, so it is dialled again", self.peer);
@@ -90,11 +101,12 @@ impl PeerSender {
                 history.backoff.reset();
             }
         }
+        link.connection.close();
     }
 
     /// Sends until nothing is pending. Returns `false` if the connection has ended.
-    fn send_pending(&self, notice_due: &mut Option<Instant>) -> bool {
-        let connection = &self.links.to(self.peer).connection;
+    fn send_pending(&self, notices: &mut Notices) -> bool {
+        let connection = &self.link.connection;
         if !connection.check_open() {
             return false;
         }
@@ -105,14 +117,31 @@ impl PeerSender {
             let sent = link.send_blocking(&frame);
             is_up = finish(&mut link, sent);
         }
-        if is_up && notice_due.is_some_and(|due| Instant::now() >= due) {
-            *notice_due = Some(Instant::now() + CHECK_INTERVAL);
-            if let Some(notice) = self.server.read(|server| server.removal_notice(self.peer)) {
-                let sent = link.send_notice(Notice::Removed { committed: notice.committed });
-                is_up = finish(&mut link, sent);
-            }
+        if is_up
+            && let Some(notice) = self.next_notice(notices)
+            && notices.version >= notice.since_version()
+        {
+            let sent = link.send_notice(notice);
+            is_up = finish(&mut link, sent);
+        }
+        if notices.has_said_goodbye {
+            self.link.has_said_goodbye.store(true, Ordering::Relaxed);
         }
         is_up
+    }
+
+    /// The goodbye is the last notice, because a receiver keeps only the newest.
+    fn next_notice(&self, notices: &mut Notices) -> Option<Notice> {
+        if self.links.is_stopping() {
+            let is_said = std::mem::replace(&mut notices.has_said_goodbye, true);
+            return (!is_said).then_some(Notice::Goodbye);
+        }
+        if Instant::now() < notices.removal_due {
+            return None;
+        }
+        notices.removal_due = Instant::now() + CHECK_INTERVAL;
+        let notice = self.server.read(|server| server.removal_notice(self.peer))?;
+        Some(Notice::Removed { committed: notice.committed })
     }
 
     fn next_frame(&self) -> Option<Frame> {
@@ -123,14 +152,18 @@ impl PeerSender {
         Some(Frame { raft: messages.raft, gateway: messages.gateway })
     }
 
-    /// Dials with exponential backoff until the peer accepts.
-    fn connect(&self, history: &mut DialHistory) -> (Dialled, Option<TlsSession>) {
+    /// Dials with exponential backoff until the peer accepts; `None` once the link is removed.
+    fn connect(&self, history: &mut DialHistory) -> Option<(Dialled, Option<TlsSession>)> {
         let mut attempt = if history.is_slow { LONG_TIMEOUT_EVERY } else { 1 };
-        loop {
+        let mut outage = Outage::new();
+        while !self.link.is_removed() {
             let start = Instant::now();
-            match self.dial(history.last_address, connect_timeout(attempt)) {
+            let Some(address) = self.peers.member(self.peer).map(|member| member.peer) else {
+                self.redial.wait_timeout(CHECK_INTERVAL); // the link is about to be removed
+                continue;
+            };
+            match self.dial(&address, history.last_address, connect_timeout(attempt)) {
                 Ok((connection, session)) => {
-                    history.tls_failure = None;
                     history.is_slow = start.elapsed() > CONNECT_TIMEOUT;
                     history.last_address = connection.stream.peer_addr().ok();
                     let (peer, version) = (self.peer, connection.version);
@@ -141,38 +174,45 @@ impl PeerSender {
                         (None, None) => "",
                     };
                     log::info!("connected to peer={peer} incarnation={run} version={version}{tls}");
-                    return (connection, session);
+                    return Some((connection, session));
                 }
-                Err(error) => self.back_off(history, &error),
+                Err(error) => {
+                    outage.report(self, &error);
+                    self.back_off(&mut history.backoff, &error);
+                }
             }
             attempt += 1;
         }
+        None
     }
 
-    /// Tries the last working address and the configured name. If the name does not resolve, tries
-    /// the host from which the peer has connected.
+    /// Tries the last working address and `address`. If that is a name that does not resolve, tries
+    /// the host from which the peer has connected. Finally tries the address that it has announced.
     fn dial(
         &self,
+        address: &str,
         last: Option<SocketAddr>,
         timeout: Duration,
     ) -> Result<(Dialled, Option<TlsSession>), DialError> {
         let (peers, peer) = (&*self.peers, self.peer);
         let dial = |name: &str, last| peers.dialler(peer, timeout).dial(name, last, peers);
-        let result = dial(&peers.address(peer), last);
-        match (&result, peers.fallback_address(peer)) {
-            (Err(DialError::Resolve { .. }), Some(fallback)) => dial(&fallback, None).or(result),
-            _ => result,
+        let mut result = dial(address, last);
+        if let Err(DialError::Resolve { .. }) = result
+            && let Some(source) = peers.source_address(peer, address)
+        {
+            result = dial(&source, None).or(result);
         }
+        if result.is_err()
+            && let Some(announced) = peers.announced_address(peer).filter(|it| it != address)
+        {
+            result = dial(&announced, None).or(result);
+        }
+        result
     }
 
-    fn back_off(&self, history: &mut DialHistory, error: &DialError) {
-        let DialHistory { backoff, tls_failure: last_tls_failure, .. } = history;
-        let failures = backoff.failures() + 1;
-        // A peer that returns with a bad certificate is reported at once, however long it was down.
-        let is_new_reason = tls_failure(error)
-            .is_some_and(|now| last_tls_failure.replace(now.clone()).as_ref() != Some(now));
-        if failures.is_power_of_two() || is_new_reason {
-            log::warn!("cannot reach peer={} failures={failures}: {error}", self.peer);
+    fn back_off(&self, backoff: &mut Backoff, error: &DialError) {
+        if self.links.is_stopping() {
+            self.link.has_said_goodbye.store(true, Ordering::Relaxed);
         }
         let delay = backoff.next_delay();
         if is_refusal(error) {
@@ -181,18 +221,6 @@ impl PeerSender {
             backoff.reset();
         }
     }
-}
-
-/// Whether one side has rejected the other's identity, which only an operator can fix.
-fn is_refusal(error: &DialError) -> bool {
-    let DialError::Hello { source, .. } = error else { return false };
-    matches!(source, HandshakeError::Refused(_) | HandshakeError::RefusedByPeer(_))
-        || TlsFailure::of(source).is_some()
-}
-
-fn tls_failure(error: &DialError) -> Option<&TlsFailure> {
-    let DialError::Hello { source, .. } = error else { return None };
-    TlsFailure::of(source)
 }
 
 /// Blocks until the current frame has been written. Returns `false` if the connection broke.

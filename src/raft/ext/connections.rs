@@ -46,6 +46,12 @@ impl Raft {
         }
     }
 
+    /// Forgets that these peers have ever connected, unless they still are. Otherwise every server
+    /// that was replaced would stay among the `peers`.
+    pub(crate) fn forget_peers(&mut self, is_gone: impl Fn(ServerId) -> bool) {
+        self.connections.retain(|peer, open| open.is_some() || !is_gone(*peer));
+    }
+
     /// Reports that part of a long message from `peer` has arrived. This stands in for the
     /// heartbeats that are queued behind that message. Call it once per heartbeat interval.
     ///

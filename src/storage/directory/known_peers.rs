@@ -37,6 +37,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::PeerIdentityError;
 use super::layout::{KNOWN_PEERS, KNOWN_PEERS_NEW};
+use crate::naming::place;
 use crate::raft::types::ServerId;
 use crate::storage::disk::replace::{rename_durably, write_temporary};
 use crate::storage::disk::{Disk, DiskFile, RealDisk};
@@ -132,6 +133,8 @@ impl<D: Disk> KnownPeers<D> {
         self.check(peer, current)?;
         let mut next = self.known.clone();
         next.met.insert(peer, current);
+        // Its predecessors are refused as replaced, and would make the file grow without bound.
+        next.met.retain(|other, _| place(other.0) != place(peer.0) || *other >= peer);
         self.persist(next)
     }
 

@@ -4,6 +4,7 @@ use super::error::Refusal;
 use super::identity::{Identity, PeerHistory};
 use super::message::{OLDEST_PEER_PROTOCOL_VERSION, PEER_PROTOCOL_VERSION, PeerReport};
 use super::standing::Verdict;
+use crate::naming::place;
 use crate::raft::types::ServerId;
 
 pub(super) fn check_version(theirs: u32) -> Result<(), Refusal> {
@@ -25,10 +26,34 @@ pub(super) fn check_hello(
         return Err(Refusal::Server { expected: receiver, found: ours.server });
     }
     let server = peer.identity.server;
-    if !peers.contains(&server) && !history.has_become_a_peer(server) {
+    let is_introduced = || match (&peer.standing, &peer.introduction) {
+        (Some(standing), Some(it)) => history.accepts_introduction(&peer.identity, standing, it),
+        _ => false,
+    };
+    if !peers.contains(&server) && !is_introduced() && !history.has_become_a_peer(server) {
         return Err(Refusal::Unknown { server, peers: peers.to_vec() });
     }
     check_history(peer, history)
+}
+
+/// The refusal of a dialler that has been replaced, or that means this server's predecessor.
+/// Neither is a conflict between data directories.
+pub(super) fn check_replacements(
+    theirs: &Identity,
+    receiver: ServerId,
+    ours: &Identity,
+    history: &dyn PeerHistory,
+) -> Option<Refusal> {
+    check_identity(theirs, ours).ok()?;
+    let server = theirs.server;
+    if let Some(successor) = history.replacement_of(server) {
+        return Some(Refusal::History(format!(
+            "{server} has been replaced by {successor} and cannot return: stop it, and delete its \
+             data directory"
+        )));
+    }
+    let is_predecessor = receiver < ours.server && place(receiver.0) == place(ours.server.0);
+    is_predecessor.then_some(Refusal::Server { expected: receiver, found: ours.server })
 }
 
 /// The dialler's checks. `receiver` is the server that it meant to reach.

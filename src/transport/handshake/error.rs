@@ -96,6 +96,13 @@ pub enum Refusal {
     History(String),
 }
 
+impl Refusal {
+    /// Whether a peer's reason is that of [`Refusal::Unknown`].
+    pub(crate) fn is_unknown(text: &str) -> bool {
+        text.contains(" is not among our peers (")
+    }
+}
+
 /// Why a handshake failed.
 #[derive(Debug, Error)]
 pub enum HandshakeError {

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::introduction::Introduction;
 use super::standing::{Standing, Verdict};
 use crate::raft::types::ServerId;
 
@@ -60,6 +61,21 @@ pub trait PeerHistory {
     /// Whether a server that is missing from the list of peers has become a member since.
     fn has_become_a_peer(&self, _server: ServerId) -> bool {
         false
+    }
+
+    /// What this server's hello to `peer` says for the case that `peer` does not know it.
+    fn introduction(&self, _peer: ServerId) -> Option<Introduction> {
+        None
+    }
+
+    /// Whether a server that is missing from the list of peers has shown that it is a member.
+    fn accepts_introduction(&self, _theirs: &Identity, _: &Standing, _: &Introduction) -> bool {
+        false
+    }
+
+    /// The later server that has been given the place of `server`, if there is one.
+    fn replacement_of(&self, _server: ServerId) -> Option<ServerId> {
+        None
     }
 
     /// The version that this server reports, and the one that it requires of the peer.

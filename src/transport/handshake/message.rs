@@ -1,19 +1,21 @@
 //! The bodies of the hello and the welcome, in postcard.
 //!
 //! A body is the sender's [`Identity`]; in a hello, the id of the intended receiver; the sender's
-//! directory id; since version 6 an [`Extension6`]; and since version 7 an [`Extension7`].
+//! directory id; since version 6 an [`Extension6`]; since version 7 an [`Extension7`]; and in a
+//! hello since version 8, an optional [`Introduction`].
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::error::HandshakeError;
 use super::identity::{Identity, PeerHistory, Run};
+use super::introduction::Introduction;
 use super::standing::Standing;
 use crate::limits::CLUSTER_NAME_BYTES_MAX;
 use crate::raft::types::ServerId;
 
 /// The version of the protocol between servers.
-pub const PEER_PROTOCOL_VERSION: u32 = 7;
+pub const PEER_PROTOCOL_VERSION: u32 = 8;
 
 /// The oldest supported version. Its handshake has no extension; its frames are the same.
 pub const OLDEST_PEER_PROTOCOL_VERSION: u32 = 5;
@@ -26,6 +28,7 @@ pub(in crate::transport) struct PeerReport {
     /// The highest cluster version that the sender supports.
     pub(in crate::transport) cluster_version: u32,
     pub(in crate::transport) standing: Option<Standing>,
+    pub(in crate::transport) introduction: Option<Introduction>,
 }
 
 /// The fields added in version 6.
@@ -58,7 +61,11 @@ pub(super) fn encode_hello(
     receiver: ServerId,
     history: &dyn PeerHistory,
 ) -> Vec<u8> {
-    encode(version, ours, receiver, receiver, history)
+    let mut bytes = encode(version, ours, receiver, receiver, history);
+    if version >= 8 {
+        bytes.extend(to_bytes(&history.introduction(receiver).filter(Introduction::fits)));
+    }
+    bytes
 }
 
 pub(super) fn encode_welcome(
@@ -75,11 +82,11 @@ pub(super) fn decode_hello(
     version: u32,
     body: &[u8],
 ) -> Result<(PeerReport, ServerId), HandshakeError> {
-    decode(version, body)
+    decode(version, version >= 8, body)
 }
 
 pub(super) fn decode_welcome(version: u32, body: &[u8]) -> Result<PeerReport, HandshakeError> {
-    decode(version, body).map(|(report, ())| report)
+    decode(version, false, body).map(|(report, ())| report)
 }
 
 /// `receiver` is `()` in a welcome, which postcard encodes as nothing.
@@ -109,13 +116,15 @@ pub(super) fn to_bytes(value: &impl Serialize) -> Vec<u8> {
 
 fn decode<R: DeserializeOwned>(
     version: u32,
+    has_introduction: bool,
     body: &[u8],
 ) -> Result<(PeerReport, R), HandshakeError> {
     let ((mut identity, receiver, directory), rest): ((Identity, R, _), _) =
         postcard::take_from_bytes(body).map_err(|_| undecodable())?;
     let (Extension6 { membership, last_seen }, rest) = take_extension(version >= 6, rest)?;
     let (Extension7 { cluster_version, standing }, rest) = take_extension(version >= 7, rest)?;
-    if !rest.is_empty() {
+    let (introduction, rest): (Option<Introduction>, _) = take_extension(has_introduction, rest)?;
+    if !rest.is_empty() || introduction.as_ref().is_some_and(|it| !it.fits()) {
         return Err(undecodable());
     }
     // A refusal must have space for both cluster ids.
@@ -125,7 +134,7 @@ fn decode<R: DeserializeOwned>(
     identity.directory = directory;
     identity.membership = membership.into_iter().map(|id| ServerId(id.into())).collect();
     identity.has_joined = version >= 6 && identity.membership.is_empty();
-    Ok((PeerReport { identity, last_seen, cluster_version, standing }, receiver))
+    Ok((PeerReport { identity, last_seen, cluster_version, standing, introduction }, receiver))
 }
 
 fn take_extension<E: DeserializeOwned + Default>(

@@ -22,6 +22,7 @@ mod error;
 pub(super) mod fault;
 mod identity;
 pub(crate) mod inquiry;
+mod introduction;
 mod message;
 mod standing;
 pub(super) mod wire;
@@ -30,10 +31,10 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use super::channel::Channel;
-use super::secure::check_sender;
-use crate::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_MS_MAX};
+use super::secure::{check_sender, is_closed};
+use crate::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX, HANDSHAKE_MS_MAX};
 use crate::raft::types::ServerId;
-use checks::{check_hello, check_version, check_welcome, conclude};
+use checks::{check_hello, check_replacements, check_version, check_welcome, conclude};
 use message::PeerReport;
 use standing::RefusalReport;
 use wire::{HELLO, Packet, REFUSAL, REFUSAL_WITH_REPORT, WELCOME};
@@ -41,6 +42,7 @@ use wire::{HELLO, Packet, REFUSAL, REFUSAL_WITH_REPORT, WELCOME};
 pub use error::{HandshakeError, Refusal};
 pub(crate) use fault::ClusterFault;
 pub use identity::{ClusterVersions, Identity, PeerHistory, Run};
+pub use introduction::Introduction;
 pub use message::{OLDEST_PEER_PROTOCOL_VERSION, PEER_PROTOCOL_VERSION};
 pub use standing::{LogState, Standing, Verdict};
 
@@ -71,8 +73,13 @@ pub(super) fn initiate_on(
 ) -> Result<Identity, HandshakeError> {
     assert!(ours.cluster_id.len() <= CLUSTER_NAME_BYTES_MAX, "the configuration bounds its length");
     let body = message::encode_hello(version, ours, receiver, history);
+    let is_long = body.len() > HANDSHAKE_BYTES_MAX;
     wire::send(channel, &Packet { version, kind: HELLO, body }, deadline)?;
-    let reply = wire::receive(channel, deadline)?;
+    let reply = match wire::receive(channel, deadline) {
+        // An older server closes the connection at a long hello, without naming its version.
+        Err(error) if is_long && is_closed(&error) => return Err(HandshakeError::Older(7)),
+        reply => reply?,
+    };
     if reply.kind == REFUSAL {
         if reply.version < version && check_version(reply.version).is_ok() {
             return Err(HandshakeError::Older(reply.version));
@@ -89,7 +96,11 @@ pub(super) fn initiate_on(
             postcard::take_from_bytes(&reply.body).map_err(|_| message::undecodable())?;
         check_sender(channel, server)?;
         history.observe(server, verdict, Some(standing));
-        return Err(HandshakeError::RefusedByPeer(escape(&String::from_utf8_lossy(text))));
+        let other_server = Refusal::Server { expected: receiver, found: server };
+        return Err(match escape(&String::from_utf8_lossy(text)) {
+            text if text == other_server.to_string() => HandshakeError::Refused(other_server),
+            text => HandshakeError::RefusedByPeer(text),
+        });
     }
     if reply.kind != WELCOME {
         return Err(HandshakeError::Malformed("neither a welcome nor a refusal"));
@@ -142,20 +153,22 @@ pub(super) fn answer_hello(
     }
     let (peer, receiver) = message::decode_hello(version, &body)?;
     authenticate(channel, peer.identity.server, deadline)?;
-    let (dialler, checked) =
-        (peer.identity.server, check_hello(&peer, receiver, ours, peers, history));
+    let dialler = peer.identity.server;
+    let report = |verdict: Option<Verdict>| {
+        let standing = peer.standing.as_ref().and(history.standing(dialler))?;
+        Some(RefusalReport { server: ours.server, verdict: verdict?, standing })
+    };
+    if let Some(refusal) = check_replacements(&peer.identity, receiver, ours, history) {
+        // Its own report is outdated, or is not about this server, and so is not observed.
+        return Err(refuse(refusal, report(Some(Verdict::NotListed))));
+    }
+    let checked = check_hello(&peer, receiver, ours, peers, history);
     let (verdict, checked) = conclude(checked, Verdict::Welcomed, &peer, history);
     if let Some(verdict) = verdict {
         history.observe(dialler, verdict, peer.standing.clone());
     }
     if let Err(refusal) = checked {
-        let report = verdict.zip(peer.standing.and(history.standing(dialler)));
-        let report = report.map(|(verdict, standing)| RefusalReport {
-            server: ours.server,
-            verdict,
-            standing,
-        });
-        return Err(refuse(refusal, report));
+        return Err(refuse(refusal, report(verdict)));
     }
     let body = message::encode_welcome(version, ours, dialler, history);
     wire::send(channel, &Packet { version, kind: WELCOME, body }, deadline)?;

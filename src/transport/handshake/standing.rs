@@ -42,7 +42,7 @@ pub enum Verdict {
     Connected,
     /// This server has accepted the dialler, which may still refuse it.
     Welcomed,
-    /// The identities agree, but the acceptor's `cluster.toml` does not name the dialler.
+    /// The identities agree, but the acceptor does not know the dialler as a member.
     NotListed,
     /// The two data directories cannot be part of one cluster.
     Conflict,

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use super::error::HandshakeError;
 use super::message::PEER_PROTOCOL_VERSION;
-use crate::limits::HANDSHAKE_BYTES_MAX;
+use crate::limits::{HANDSHAKE_BYTES_MAX, HELLO_BYTES_MAX};
 use crate::transport::channel::Channel;
 use crate::transport::secure::TlsFailure;
 use crate::transport::socket;
@@ -54,14 +54,24 @@ impl Packet {
     }
 }
 
+fn bytes_max(version: u32, kind: u8) -> usize {
+    if version >= 8 && matches!(kind, HELLO | WELCOME) {
+        HELLO_BYTES_MAX
+    } else {
+        HANDSHAKE_BYTES_MAX
+    }
+}
+
 pub(super) fn send(
     channel: Channel<'_>,
     packet: &Packet,
     deadline: Instant,
 ) -> Result<(), HandshakeError> {
     let Packet { version, kind, body } = packet;
-    assert!(body.len() <= HANDSHAKE_BYTES_MAX, "cluster ids are bounded and refusals truncated");
-    let length = u16::try_from(body.len()).expect("HANDSHAKE_BYTES_MAX fits in 16 bits");
+    if body.len() > bytes_max(*version, *kind) {
+        return Err(HandshakeError::Malformed("it is too long"));
+    }
+    let length = u16::try_from(body.len()).expect("the limits fit in 16 bits");
     let mut bytes = Vec::with_capacity(HEADER_BYTES + body.len() + CRC_BYTES);
     bytes.extend_from_slice(&MAGIC);
     bytes.extend_from_slice(&version.to_le_bytes());
@@ -110,7 +120,8 @@ pub(in crate::transport) fn receive(
     let mut bytes = Vec::new();
     read_up_to(channel, HEADER_BYTES, &mut bytes, deadline)?;
     let length = usize::from(u16::from_le_bytes([bytes[13], bytes[14]]));
-    if length > HANDSHAKE_BYTES_MAX {
+    let version = u32::from_le_bytes([bytes[8], bytes[9], bytes[10], bytes[11]]);
+    if length > bytes_max(version, bytes[12]) {
         return Err(HandshakeError::Malformed("it is too long"));
     }
     read_up_to(channel, HEADER_BYTES + length + CRC_BYTES, &mut bytes, deadline)?;
@@ -118,7 +129,6 @@ pub(in crate::transport) fn receive(
     if crc32fast::hash(checked).to_le_bytes() != crc {
         return Err(HandshakeError::Malformed("its checksum is wrong"));
     }
-    let version = u32::from_le_bytes([bytes[8], bytes[9], bytes[10], bytes[11]]);
     Ok(Packet { version, kind: bytes[12], body: checked[HEADER_BYTES..].to_vec() })
 }
 

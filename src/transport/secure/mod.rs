@@ -158,7 +158,7 @@ fn complete(
 }
 
 /// Whether the other side has closed the connection.
-pub(super) fn is_closed(error: &HandshakeError) -> bool {
+pub(crate) fn is_closed(error: &HandshakeError) -> bool {
     use ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
     let HandshakeError::Io(error) = error else { return false };
     matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe)

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use raft_server::raft::types::ServerId;
 use raft_server::transport::handshake::{
-    self, ClusterVersions, HandshakeError, Identity, OLDEST_PEER_PROTOCOL_VERSION,
+    self, ClusterVersions, HandshakeError, Identity, Introduction, OLDEST_PEER_PROTOCOL_VERSION,
     PEER_PROTOCOL_VERSION, PeerHistory, Run, Standing, Verdict,
 };
 
@@ -44,6 +44,12 @@ fn standing() -> Standing {
     serde_json::from_str(json).expect("valid JSON")
 }
 
+fn introduction() -> Introduction {
+    let json = r#"{"client":"c:1","peer":"p:2","http":"h:3","pinned_at":4,"roster_revision":5,
+        "acceptor_directory":6}"#;
+    serde_json::from_str(json).expect("valid JSON")
+}
+
 /// Reports fixed facts, and records those of the peer.
 #[derive(Default)]
 struct History {
@@ -51,6 +57,8 @@ struct History {
     met_us: Cell<Option<Run>>,
     observed: Cell<Option<(ServerId, Verdict, Option<Standing>)>>,
     requires_version_2: bool,
+    /// The length by which the introduction is extended.
+    host_bytes: usize,
 }
 
 impl PeerHistory for History {
@@ -69,6 +77,12 @@ impl PeerHistory for History {
 
     fn standing(&self, _: ServerId) -> Option<Standing> {
         Some(standing())
+    }
+
+    fn introduction(&self, _: ServerId) -> Option<Introduction> {
+        let mut introduction = introduction();
+        introduction.peer.insert_str(0, &"p".repeat(self.host_bytes));
+        Some(introduction)
     }
 
     fn observe(&self, peer: ServerId, verdict: Verdict, theirs: Option<Standing>) {
@@ -136,7 +150,7 @@ fn hellos_and_welcomes_keep_their_bytes() {
 #[test]
 fn refusals_keep_their_bytes() {
     let mut differences = Differences::default();
-    for (version, label) in [(6, "refusal-7"), (7, "refusal-with-report-7")] {
+    for (version, label) in [(6, "refusal-8"), (7, "refusal-with-report-8")] {
         let dialler = History::default();
         let (outcome, hello) = dial(version, &dialler, &pinned(FILE, label));
         let (_, refusal) = accept(&History { refuses: true, ..History::default() }, &hello);
@@ -152,6 +166,34 @@ fn refusals_keep_their_bytes() {
 /// That is how a dialler learns that it must retry in the older version.
 #[test]
 fn the_refusal_of_an_older_server_reveals_its_version() {
-    let (outcome, _) = dial(PEER_PROTOCOL_VERSION, &History::default(), &pinned(FILE, "refusal-6"));
-    assert!(matches!(outcome, Err(HandshakeError::Older(6))), "{outcome:?}");
+    for older in [6, 7] {
+        let refusal = pinned(FILE, &format!("refusal-{older}"));
+        let (outcome, _) = dial(PEER_PROTOCOL_VERSION, &History::default(), &refusal);
+        assert!(matches!(outcome, Err(HandshakeError::Older(it)) if it == older), "{outcome:?}");
+    }
+}
+
+#[test]
+fn the_report_of_an_older_server_is_understood() {
+    let dialler = History::default();
+    let (outcome, _) = dial(7, &dialler, &pinned(FILE, "refusal-with-report-7"));
+    assert!(matches!(outcome, Err(HandshakeError::RefusedByPeer(text)) if text == "no"));
+    assert_eq!(dialler.observed.take(), Some((ACCEPTOR, Verdict::Conflict, Some(standing()))));
+}
+
+/// A server of version 7 closes the connection at a hello of more than 512 bytes.
+#[test]
+fn a_long_hello_that_gets_no_reply_is_repeated_in_the_older_version() {
+    let largest = Identity {
+        cluster_id: "c".repeat(raft_server::limits::CLUSTER_NAME_BYTES_MAX),
+        membership: (1..=255).map(ServerId).collect(),
+        ..identity(DIALLER)
+    };
+    for (host_bytes, is_long) in [(1, false), (250, true)] {
+        let history = History { host_bytes, ..History::default() };
+        let (outcome, _) = exchange(&[], |stream, deadline| {
+            handshake::initiate(stream, 8, &largest, ACCEPTOR, &history, deadline)
+        });
+        assert_eq!(matches!(outcome, Err(HandshakeError::Older(7))), is_long, "{outcome:?}");
+    }
 }

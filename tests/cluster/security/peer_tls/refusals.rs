@@ -134,7 +134,7 @@ fn a_plain_server_and_one_that_requires_tls_both_say_what_is_wrong() {
     (1..=2).for_each(|id| cluster.init(id));
     cluster.replace_section("tls", None);
     cluster.serve(1);
-    wait_for_log(&cluster, 1, &["cannot reach peer=n2"]);
+    wait_for_log(&cluster, 1, &["waiting for peer=n2"]);
     cluster.enable_tls("");
     cluster.serve(2);
     let plain_text = "plain text was sent to a peer port that requires TLS";
