@@ -18,6 +18,7 @@ chapters! {
     glossary = "glossary.md",
     guarantees = "guarantees.md",
     lab = "lab.md",
+    monitoring = "monitoring.md",
     operations = "operations.md",
     performance = "performance.md",
     raft_notes = "raft-notes.md",

@@ -20,12 +20,14 @@
 //! | `users.rs` | users and their rules |
 //! | `acl.rs` | the ACL commands, requests before authentication |
 //! | `authentication.rs` | passwords, failed attempts, connections before they authenticate |
+//! | `http.rs` | the HTTP port and its probes |
 //! | `logging.rs` | log lines |
 
 mod acl;
 mod authentication;
 mod clients;
 mod compat;
+mod http;
 mod inquiries;
 mod logging;
 mod replication;
@@ -44,6 +46,7 @@ pub use authentication::*;
 pub use clients::*;
 #[doc(hidden)]
 pub use compat::*;
+pub(crate) use http::*;
 pub use inquiries::*;
 pub use logging::*;
 pub use replication::*;

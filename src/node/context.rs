@@ -16,6 +16,7 @@ use super::shared::links::Links;
 use super::shared::log_sampler::LogSampler;
 use super::shared::master_watch::MasterWatch;
 use super::shared::peers::Peers;
+use super::shared::readiness::Readiness;
 use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
 use crate::config::Effective;
@@ -35,6 +36,8 @@ pub struct Node {
 
     /// The Raft state, behind the one mutex.
     pub server: Arc<SharedServer>,
+    /// What the probes report.
+    pub readiness: Readiness,
     /// The key-value store. Only the holder of the current `ApplyBatch` locks it, so no thread ever
     /// waits for this lock.
     pub state_machine: Mutex<StateMachine>,

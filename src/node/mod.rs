@@ -21,6 +21,7 @@
 //! | `addresses/` | which server is in each place, and where |
 //! | `apply.rs` | what the applier does with a batch |
 //! | `commands/` | STATUS, INFO, RAFT, BACKUP, FAULT, ACL: what is not about keys |
+//! | `http_port.rs`, `http/`, `metrics/` | probes, status and metrics over HTTP |
 //! | `disk_monitor/` | disk space reservation, and the response to a full disk |
 //! | `lifecycle/` | recovery before the threads start, and graceful shutdown |
 //! | `bootstrap/`, `inquiries.rs` | how an empty server gets an id, and how others answer it |
@@ -42,8 +43,11 @@ mod context;
 mod disk_monitor;
 mod error;
 mod fast_path;
+mod http;
+mod http_port;
 mod inquiries;
 mod lifecycle;
+mod metrics;
 mod shared;
 mod start;
 mod threads;
@@ -65,6 +69,7 @@ pub use self::lifecycle::options::expected;
 pub use self::lifecycle::reload::credentials;
 
 use self::client_port::ClientPort;
+use self::http_port::HttpPort;
 use self::lifecycle::descriptors::Budget;
 use self::lifecycle::progress::Progress;
 use self::lifecycle::{listen, recovery, reload, service_manager, shutdown};
@@ -116,6 +121,7 @@ fn run(config: &Effective, when_empty: WhenEmpty, logger: &Logger) -> Result<(),
 
     let progress = Progress::new("verifying the newest snapshot");
     let budget = Budget::new(config);
+    let http = HttpPort::start(config, tls.as_ref(), budget, progress.clone())?;
     let port = ClientPort::start(client_listener, config, tls.as_ref(), budget, progress.clone())?;
     let (config, directory, peer_listener) =
         start.finish(peer_listener, budget, &progress, logger)?;
@@ -132,10 +138,12 @@ fn run(config: &Effective, when_empty: WhenEmpty, logger: &Logger) -> Result<(),
         start::start_threads(config, state, storage, peer_listener, budget, tls, shutdown_sender)?;
     listen::warn_if_unprotected(config, addresses, node.auth.directory.requires_authentication());
     port.open(&node);
+    http.open(&node);
     service_manager::report_ready();
 
     match reload::run(&node, &sighups, &shutdown_reasons) {
         ShutdownReason::Signal(signal) => {
+            node.readiness.stop();
             log::info!("signal={signal}: stops accepting connections, finishing pending requests");
             service_manager::report_stopping();
             stop_accepting.close();

@@ -21,6 +21,7 @@ use super::shared::founding::Founding;
 use super::shared::links::Links;
 use super::shared::notifier::{Notifier, notifier};
 use super::shared::peers::{Peers, peer_tls};
+use super::shared::readiness::Readiness;
 use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
 use super::shared::{Channels, SharedServer, spawn};
@@ -186,6 +187,7 @@ fn build_node(
         tls,
         auth,
         server,
+        readiness: Readiness::new(&config.raft),
         changes: ChangeBuffer::new(state_machine.applied_index(), config.limits.feed_history_bytes),
         state_machine: Mutex::new(state_machine),
         clients: clients.with_cluster_mode(config.redis.cluster_mode),

@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustls::CommonState;
+use rustls::pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;
 use x509_parser::time::ASN1Time;
 
@@ -71,6 +72,22 @@ impl CertificateInfo {
             not_after: system_time(certificate.validity().not_after),
         })
     }
+}
+
+/// When the first of the CAs above a certificate expires. `chain` starts with that certificate.
+/// Of several trusted CAs with the issuer's name, the one that lasts longest counts.
+pub(super) fn issuer_expiry(
+    chain: &[CertificateDer<'_>],
+    authorities: &[CertificateDer<'_>],
+) -> Option<SystemTime> {
+    let [chain, authorities] = [chain, authorities].map(|all| {
+        let parsed = all.iter().filter_map(|der| x509_parser::parse_x509_certificate(der).ok());
+        parsed.map(|(_, certificate)| certificate).collect::<Vec<_>>()
+    });
+    let issuer = chain.last()?.issuer().as_raw();
+    let roots = authorities.iter().filter(|it| it.subject().as_raw() == issuer);
+    let root = roots.max_by_key(|it| it.validity().not_after);
+    chain[1..].iter().chain(root).map(|it| system_time(it.validity().not_after)).min()
 }
 
 fn system_time(time: ASN1Time) -> SystemTime {

@@ -15,6 +15,7 @@ use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ConfigBuilder, Error, ServerConfig, WantsVerifier};
 
+use super::certificate::issuer_expiry;
 use super::verify::PeerVerifier;
 use super::{CertificateInfo, PeerName, TlsError, explain, pem};
 
@@ -63,7 +64,9 @@ struct Loaded {
     certificate: CertificateInfo,
     key: Arc<SingleCertAndKey>,
     verifier: PeerVerifier,
+    issuer_expiry: Option<SystemTime>,
     for_clients: Arc<ServerConfig>,
+    for_http: Arc<ServerConfig>,
     for_accepting_peers: Arc<ServerConfig>,
 }
 
@@ -89,6 +92,17 @@ impl TlsCredentials {
     /// The server's own certificate.
     pub fn certificate(&self) -> CertificateInfo {
         self.loaded.lock().certificate.clone()
+    }
+
+    /// When the CA that has issued it expires, if that CA is among the trusted ones.
+    pub(crate) fn issuer_expiry(&self) -> Option<SystemTime> {
+        self.loaded.lock().issuer_expiry
+    }
+
+    /// For a connection on the HTTP port. A probe has no client certificate, so the handshake
+    /// admits a client that presents none, and the caller must check whether it has.
+    pub(crate) fn for_http(&self) -> Arc<ServerConfig> {
+        Arc::clone(&self.loaded.lock().for_http)
     }
 
     /// For a connection on the client port.
@@ -118,9 +132,10 @@ impl Loaded {
         let certificate = CertificateInfo::parse(&key.cert[0])
             .ok_or_else(|| TlsError::new(cert_file, "the certificate is malformed"))?;
         let roots = Arc::new(pem::authorities(ca_file)?);
-        let client_chains = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider())
-            .build()
-            .map_err(|error| TlsError::new(ca_file, error.to_string()))?;
+        let chains = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider());
+        let [client_chains, optional_chains] = [chains.clone(), chains.allow_unauthenticated()]
+            .map(|it| it.build().map_err(|error| TlsError::new(ca_file, error.to_string())));
+        let client_chains = client_chains?;
         let verifier = PeerVerifier {
             roots,
             client_chains: Arc::clone(&client_chains),
@@ -135,12 +150,15 @@ impl Loaded {
             let date = humantime::format_rfc3339_seconds(certificate.not_after);
             return Err(TlsError::new(cert_file, format!("the certificate expired at {date}")));
         }
+        let issuer_expiry = issuer_expiry(&key.cert, &pem::certificates(ca_file)?);
         let key = Arc::new(SingleCertAndKey::from(key));
-        let clients = match settings.client_certificates {
-            true => client_chains,
-            false => WebPkiClientVerifier::no_client_auth(),
+        let [clients, http_clients] = match settings.client_certificates {
+            true => [client_chains, optional_chains?],
+            false => [(); 2].map(|()| WebPkiClientVerifier::no_client_auth()),
         };
         Ok(Loaded {
+            issuer_expiry,
+            for_http: server_config(&key, http_clients),
             for_clients: server_config(&key, clients),
             for_accepting_peers: server_config(&key, Arc::new(verifier.clone())),
             certificate,

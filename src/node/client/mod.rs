@@ -20,6 +20,7 @@ pub mod handshake;
 mod memory;
 mod meter;
 mod output;
+mod own_logins;
 mod own_requests;
 mod poll_queue;
 mod read_window;

@@ -9,6 +9,7 @@ use std::time::Instant;
 use parking_lot::RwLock;
 
 use super::meter::RequestMeter;
+use super::own_logins::OwnLogins;
 use super::own_requests::OwnRequests;
 use super::request_stats::RequestStats;
 use super::{Client, ClientSocket, Connection, MemoryBudget, Scripts};
@@ -22,6 +23,7 @@ use crate::protocol::{self, Session};
 pub struct Clients {
     table: RwLock<Table>,
     own_requests: OwnRequests,
+    own_logins: OwnLogins,
     connections_max: usize,
     limits: Limits,
     memory: Arc<MemoryBudget>,
@@ -51,6 +53,7 @@ impl Clients {
         Clients {
             table: RwLock::default(),
             own_requests: OwnRequests::default(),
+            own_logins: OwnLogins::default(),
             connections_max,
             limits,
             memory,
@@ -163,6 +166,11 @@ impl Clients {
     /// The server's own requests to its gateway.
     pub fn own_requests(&self) -> &OwnRequests {
         &self.own_requests
+    }
+
+    /// The passwords that are being checked for HTTP requests.
+    pub fn own_logins(&self) -> &OwnLogins {
+        &self.own_logins
     }
 
     /// How many connections are open, including the evicted ones.

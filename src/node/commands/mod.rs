@@ -8,6 +8,7 @@ mod introspect;
 mod status;
 pub mod topology;
 
+pub use self::status::{status, status_lines};
 use super::client::{Client, Command};
 use super::context::Node;
 use crate::limits::{FEED_AHEAD_ENTRIES_MAX, TICK_MS};

@@ -284,6 +284,7 @@ impl DiskMonitor {
 
     fn report(&mut self, server: &SharedServer, space: Space, needs: Needs) {
         let Space { level, used_bytes: used, limit_bytes: limit } = space;
+        server.measurements().set_disk_usage(used, limit);
         let has_changed = mem::replace(&mut self.space, space).level != level;
         let cause = match self.quota_bytes == limit {
             true => "the limit is storage.quota_bytes",

@@ -6,7 +6,9 @@
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::config::{Effective, TlsMode};
-use crate::limits::{BACKUPS_MAX, CLIENT_HANDSHAKES_MAX, RECYCLED_SEGMENTS_MAX};
+use crate::limits::{
+    BACKUPS_MAX, CLIENT_HANDSHAKES_MAX, HTTP_CONNECTIONS_MAX, RECYCLED_SEGMENTS_MAX,
+};
 
 /// The server's own needs. 19 are always open: the standard streams, the directory lock, four
 /// directories, two listeners with their spares, the newest segment and its successor, the newest
@@ -16,6 +18,12 @@ const FOR_SERVER: usize = 28;
 
 /// With TLS on the client port: a pair for polling, and the handshake that exceeds the limit.
 const FOR_CLIENT_TLS: usize = 3;
+
+/// With an HTTP port: its listener and spare, and the connection that waits for a place.
+const FOR_HTTP: usize = 3;
+
+/// However low the limit, a scrape must leave connections for the probes.
+const HTTP_CONNECTIONS_MIN: usize = 4;
 
 /// Per peer: two connections, and two more while they are being replaced.
 const FOR_PEER: usize = 4;
@@ -40,6 +48,8 @@ pub struct Budget {
     pub peer_handshakes: usize,
     /// Obsolete segments kept for reuse.
     pub recycled_segments: usize,
+    /// Connections to the HTTP port.
+    pub http_connections: usize,
 }
 
 impl Budget {
@@ -50,7 +60,10 @@ impl Budget {
         let hard = getrlimit(Resource::Nofile).maximum;
         let _may_stay_lower = setrlimit(Resource::Nofile, Rlimit { current: hard, maximum: hard });
         let limit = getrlimit(Resource::Nofile).current;
-        let budget = Budget::divide(clients_wanted, peers + NEW_PEERS_MAX, has_client_tls, limit);
+        let (http_connections, rest) =
+            if config.http_listen.is_some() { set_aside_for_http(limit) } else { (0, limit) };
+        let budget = Budget::divide(clients_wanted, peers + NEW_PEERS_MAX, has_client_tls, rest);
+        let budget = Budget { http_connections, ..budget };
         if budget.clients < clients_wanted {
             log::warn!(
                 "connections={} instead of {clients_wanted} (limits.connections): the system \
@@ -79,8 +92,22 @@ impl Budget {
         };
         let clients =
             clients_wanted.min(limit.saturating_sub(others + for_tls + client_handshakes));
-        Budget { clients, client_handshakes, peer_handshakes, recycled_segments }
+        Budget {
+            clients,
+            client_handshakes,
+            peer_handshakes,
+            recycled_segments,
+            http_connections: 0,
+        }
     }
+}
+
+/// Returns the limit on HTTP connections, and the descriptors that are left.
+fn set_aside_for_http(limit: Option<u64>) -> (usize, Option<u64>) {
+    let share =
+        limit.and_then(|it| usize::try_from(it).ok()).unwrap_or(usize::MAX) / OPTIONAL_SHARE;
+    let connections = share.clamp(HTTP_CONNECTIONS_MIN, HTTP_CONNECTIONS_MAX);
+    (connections, limit.map(|limit| limit.saturating_sub((connections + FOR_HTTP) as u64)))
 }
 
 #[cfg(test)]
@@ -95,6 +122,7 @@ mod tests {
             client_handshakes: 0,
             peer_handshakes: 64,
             recycled_segments: 10,
+            http_connections: 0,
         };
         assert_eq!(Budget::divide(4096, 2, false, None), plenty);
         assert_eq!(Budget::divide(4096, 2, false, Some(1 << 20)), plenty);
@@ -106,5 +134,7 @@ mod tests {
         let few = Budget { clients, peer_handshakes: 4, recycled_segments: 4, ..plenty };
         assert_eq!(Budget::divide(4096, 2, false, Some(64)), few);
         assert_eq!(Budget::divide(4096, 8, false, Some(10)).clients, 0);
+        assert_eq!(set_aside_for_http(Some(1024)), (64, Some(1024 - 64 - 3)));
+        assert_eq!(set_aside_for_http(None), (256, None));
     }
 }

@@ -1,4 +1,4 @@
-//! Binds the client and peer ports, and warns about addresses that are probably a mistake.
+//! Binds the server's ports, and warns about addresses that are probably a mistake.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -13,6 +13,14 @@ pub fn bind(config: &Effective) -> Result<(Listener, Listener), ServeError> {
     log_address("client", &config.client_listen, &clients)?;
     log_address("peer", &config.peer_listen, &peers)?;
     Ok((clients, peers))
+}
+
+/// Returns the listener for HTTP, if the server has an address for it.
+pub fn bind_http(config: &Effective) -> Result<Option<Listener>, ServeError> {
+    let Some(configured) = &config.http_listen else { return Ok(None) };
+    let listener = Listener::bind(configured)?;
+    log_address("http", configured, &listener)?;
+    Ok(Some(listener))
 }
 
 /// The addresses that the two listeners are bound to.
@@ -68,7 +76,8 @@ fn address(listener: &Listener) -> Result<SocketAddr, ServeError> {
 
 fn log_address(kind: &str, configured: &str, listener: &Listener) -> Result<(), ServeError> {
     let address = address(listener)?;
-    log::info!("listening for {kind}s address={address}");
+    let callers = if kind == "http" { "HTTP".to_owned() } else { format!("{kind}s") };
+    log::info!("listening for {callers} address={address}");
     let (ip, port) = (address.ip(), address.port());
     let host = configured.rsplit_once(':').map_or(configured, |(host, _)| host);
     let is_literal = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();

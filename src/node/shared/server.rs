@@ -13,6 +13,7 @@ use crossbeam_channel::Sender;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::links::Links;
+use super::measurements::{CommitTimer, Measurements};
 use super::notifier::Notifier;
 use crate::gateway::Answered;
 use crate::kv::ReadClock;
@@ -32,6 +33,7 @@ pub struct SharedServer {
     /// Whether the server has an [`Exclusion`], for threads that do not take the mutex.
     is_excluded: AtomicBool,
     channels: Channels,
+    measurements: Measurements,
 }
 
 /// How the worker threads are reached.
@@ -86,17 +88,29 @@ struct State {
     has_diverged: bool,
     /// The monotonic time at which the wall clock was last reported.
     wall_clock_read_at_ms: Option<u64>,
+    commit_timer: CommitTimer,
 }
 
 impl SharedServer {
     /// Puts `server` behind the mutex.
     pub fn new(server: Server, channels: Channels) -> SharedServer {
         let id = server.raft().id();
-        let state =
-            State { server, is_applying: false, has_diverged: false, wall_clock_read_at_ms: None };
+        let state = State {
+            server,
+            is_applying: false,
+            has_diverged: false,
+            wall_clock_read_at_ms: None,
+            commit_timer: CommitTimer::default(),
+        };
         let state = Mutex::new(state);
         let is_excluded = AtomicBool::new(false);
-        SharedServer { id, state, is_excluded, started: Instant::now(), channels }
+        let measurements = Measurements::default();
+        SharedServer { id, state, is_excluded, started: Instant::now(), channels, measurements }
+    }
+
+    /// The counters and histograms about this server. They need no lock.
+    pub fn measurements(&self) -> &Measurements {
+        &self.measurements
     }
 
     /// Gives the server an input and passes the resulting work to the other threads.
@@ -210,6 +224,8 @@ impl SharedServer {
         if has_changed {
             self.is_excluded.store(exclusion.is_some(), Ordering::Relaxed);
         }
+        let State { server, commit_timer, .. } = &mut *state;
+        commit_timer.observe(server.raft(), &self.measurements.commit);
         drop(state);
 
         match exclusion {
@@ -219,6 +235,7 @@ impl SharedServer {
         }
         let is_anyone_stopping = || self.channels.links.is_anyone_stopping();
         events.iter().for_each(|event| log_event_with(self.id, event, &is_anyone_stopping));
+        events.iter().for_each(|event| self.measurements.count(event));
         difference.into_iter().for_each(|difference| self.report_difference(difference));
         Outputs { write, send: work.send, apply, snapshot: work.snapshot }
     }

@@ -226,7 +226,10 @@ impl Authenticator {
         let now = Instant::now();
         while let Some(entry) = self.verdicts.first_entry().filter(|entry| entry.key().0 <= now) {
             let ((_, id), mut verdict) = entry.remove_entry();
-            let Some(client) = self.node.clients.get(id) else { continue };
+            let Some(client) = self.node.clients.get(id) else {
+                self.node.clients.own_logins().complete(id, verdict);
+                continue;
+            };
             if let LoginVerdict::Accepted { rights, is_confirmed, .. } = &verdict {
                 if !*is_confirmed {
                     self.unconfirmed.insert(id);

@@ -109,6 +109,7 @@ impl LogWriter {
             log::warn!("slow disk: a write and its sync took ms={ms} entries={entries}");
         }
         self.node.faults.delay_disk_write();
+        self.node.server.measurements().fsync.record(start.elapsed(), 1);
         Ok(())
     }
 

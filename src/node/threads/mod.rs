@@ -13,6 +13,8 @@ mod client_writer;
 pub mod default_password;
 pub mod discovery;
 pub mod empty_acceptor;
+pub mod http_acceptor;
+mod http_connection;
 pub mod inquirer;
 pub mod log_writer;
 pub mod password_hasher;

@@ -5,6 +5,7 @@
 //! A failed write or sync ends the server, as it does everywhere (`storage/disk/failure.rs`).
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use crate::kv::StateMachine;
@@ -64,6 +65,7 @@ impl Snapshotter {
             Ok(file) => {
                 let (keys, ms) = (file.header().keys, start.elapsed().as_millis());
                 log::debug!("wrote snapshot={id} keys={keys} ms={ms}");
+                node.server.measurements().snapshot.record(start.elapsed(), 1);
                 node.snapshot_files.add(file.clone());
                 let in_use = node.server.update(|server| {
                     server.snapshot_saved(id, file.length_bytes());
@@ -75,6 +77,7 @@ impl Snapshotter {
                 log::error!("no snapshot={id}; the log is kept until one succeeds: {error}");
                 node.server.update(|server| server.snapshot_failed(id));
                 node.snapshot_files.record_failure();
+                node.server.measurements().snapshot_failures.fetch_add(1, Ordering::Relaxed);
             }
         }
     }

@@ -68,6 +68,12 @@ impl Rights {
         raft.any(|id| self.commands.contains(id))
     }
 
+    /// Whether the user may run STATUS or INFO.
+    pub(crate) fn may_monitor(&self) -> bool {
+        let ids = ["STATUS", "INFO"].map(|name| CommandId::find(name.as_bytes()));
+        ids.into_iter().flatten().any(|id| self.commands.contains(id))
+    }
+
     /// Whether a running `FEED prefix` may go on under these rights. The error ends it.
     pub fn check_feed(&self, prefix: &[u8]) -> Result<(), Reply> {
         let feed = CommandId::find(b"FEED").expect("FEED is in the table");

@@ -1,3 +1,4 @@
 //! Operating a cluster: monitoring, membership, bootstrap, backups, and how clients find a server.
 
+mod http;
 mod sentinel;

@@ -8,6 +8,7 @@ mod connection;
 mod driver;
 mod http;
 mod load;
+mod metrics;
 mod security;
 mod stream;
 mod system;
@@ -24,9 +25,10 @@ pub use connection::{Connection, Protocol, REPLY_TIMEOUT};
 pub use driver::{Driver, open_idle_connections, reader_threads, wait_until_all_are_polled};
 pub use http::{HttpResponse, http_exchange, http_get};
 pub use load::{Load, StopOnDrop};
+pub use metrics::Metrics;
 pub use security::PASSWORD;
 pub use stream::Stream;
-pub use system::{copy_dir, output_within, text};
+pub use system::{copy_dir, free_ports, output_within, text};
 
 /// The binary under test.
 pub const BINARY: &str = env!("CARGO_BIN_EXE_raft-server");

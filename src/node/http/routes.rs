@@ -1,0 +1,114 @@
+//! The response to each path.
+
+use std::sync::{Arc, OnceLock};
+
+use serde::Serialize;
+
+use super::{Caller, Policy, Registration, Request, Response, access};
+use crate::node::commands::status_lines;
+use crate::node::context::Node;
+use crate::node::lifecycle::progress::Progress;
+use crate::node::metrics::{self, Format};
+use crate::protocol::introspect::{StatusDetails, StatusReport};
+
+/// Answers requests from the moment the port is bound.
+pub struct Routes {
+    policy: Policy,
+    progress: Progress,
+    /// Set when the server begins to serve.
+    node: OnceLock<Arc<Node>>,
+}
+
+/// A path that only some clients may read.
+type Page = fn(&Arc<Node>, &Request) -> Response;
+
+impl Routes {
+    pub fn new(policy: Policy, progress: Progress) -> Routes {
+        Routes { policy, progress, node: OnceLock::new() }
+    }
+
+    /// The server has started.
+    pub fn open(&self, node: &Arc<Node>) {
+        self.node.get_or_init(|| Arc::clone(node));
+    }
+
+    pub fn respond(
+        &self,
+        request: &Request,
+        caller: Caller,
+        connection: &Registration,
+    ) -> Response {
+        let page = |page| self.page(page, request, caller, connection);
+        let not_allowed = |methods| {
+            Response::text(405, format!("use one of {methods}")).with_field("Allow", methods)
+        };
+        // A health check of HAProxy is `OPTIONS /`, unless it is configured otherwise.
+        let result = match (request.method.as_str(), request.path.as_str()) {
+            ("GET" | "HEAD" | "OPTIONS", "/livez") => self.live(),
+            ("GET" | "HEAD" | "OPTIONS", "/readyz") | ("OPTIONS", "/" | "*") => self.ready(),
+            ("GET" | "HEAD", "/status") => page(status),
+            ("GET" | "HEAD", "/metrics") => page(scrape),
+            (_, "/livez" | "/readyz") => Err(not_allowed("GET, HEAD, OPTIONS")),
+            (_, "/status" | "/metrics") => Err(not_allowed("GET, HEAD")),
+            _ => Err(Response::text(404, "the paths are /livez, /readyz, /status and /metrics")),
+        };
+        result.unwrap_or_else(|refusal| refusal)
+    }
+
+    /// A server that is starting is live: recovery may take long, and a restart would repeat it.
+    fn live(&self) -> Result<Response, Response> {
+        let verdict = self.node.get().map_or(Ok(()), |node| node.readiness.check_live());
+        verdict.map(|()| Response::text(200, "ok")).map_err(|why| Response::text(503, why))
+    }
+
+    fn ready(&self) -> Result<Response, Response> {
+        let verdict = self.node()?.readiness.check_ready();
+        verdict.map(|()| Response::text(200, "ok")).map_err(|why| Response::text(503, why))
+    }
+
+    fn page(
+        &self,
+        page: Page,
+        request: &Request,
+        caller: Caller,
+        connection: &Registration,
+    ) -> Result<Response, Response> {
+        self.policy.check(caller)?;
+        let node = self.node()?;
+        let respond = || access::check_user(node, request, caller).map(|()| page(node, request));
+        let response = connection.wait_for_server(respond);
+        response.ok_or_else(|| Response::text(503, "too many requests are waiting; try again"))?
+    }
+
+    fn node(&self) -> Result<&Arc<Node>, Response> {
+        let starting = || Response::text(503, format!("starting: {}", self.progress.stage()));
+        self.node.get().ok_or_else(starting)
+    }
+}
+
+/// The object that `raft-server status --json` prints, from the same lines.
+fn status(node: &Arc<Node>, _: &Request) -> Response {
+    #[derive(Serialize)]
+    struct Status<'a> {
+        address: &'a str,
+        #[serde(flatten)]
+        report: StatusReport,
+        #[serde(flatten)]
+        details: StatusDetails,
+    }
+    let (lines, address) = (status_lines(node), &node.config.member().client);
+    let parsed = StatusReport::parse_lines(&lines)
+        .and_then(|report| Ok((report, StatusDetails::parse_lines(&lines)?)));
+    match parsed {
+        Ok((report, details)) => {
+            let json = serde_json::to_string_pretty(&Status { address, report, details });
+            Response::ok("application/json", json.expect("a report serializes to JSON") + "\n")
+        }
+        Err(error) => Response::text(500, error),
+    }
+}
+
+fn scrape(node: &Arc<Node>, request: &Request) -> Response {
+    let format = Format::accepted(request.field("Accept").unwrap_or_default());
+    Response::ok(format.content_type(), metrics::encode(node, format))
+}

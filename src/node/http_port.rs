@@ -1,0 +1,42 @@
+//! Starts the HTTP port. It answers before the server has started, so that a probe can tell a slow
+//! start from a dead server.
+
+use std::sync::Arc;
+
+use super::context::Node;
+use super::error::ServeError;
+use super::http::{Policy, Routes};
+use super::lifecycle::descriptors::Budget;
+use super::lifecycle::listen;
+use super::lifecycle::progress::Progress;
+use super::shared::spawn;
+use super::threads::http_acceptor;
+use crate::config::{Effective, TlsMode};
+use crate::tls::TlsCredentials;
+
+/// The HTTP port, if the server has one.
+pub struct HttpPort(Option<Arc<Routes>>);
+
+impl HttpPort {
+    /// Binds the port and starts its acceptor.
+    pub fn start(
+        config: &Effective,
+        credentials: Option<&Arc<TlsCredentials>>,
+        budget: Budget,
+        progress: Progress,
+    ) -> Result<HttpPort, ServeError> {
+        let Some(listener) = listen::bind_http(config)? else { return Ok(HttpPort(None)) };
+        let tls = credentials.filter(|_| config.client_tls() != TlsMode::Off).cloned();
+        let routes = Arc::new(Routes::new(Policy::of(config), progress));
+        let port = HttpPort(Some(Arc::clone(&routes)));
+        spawn("http-accept", move || {
+            http_acceptor::run(listener, budget.http_connections, &routes, tls.as_ref());
+        })?;
+        Ok(port)
+    }
+
+    /// The server has started.
+    pub fn open(&self, node: &Arc<Node>) {
+        self.0.iter().for_each(|routes| routes.open(node));
+    }
+}

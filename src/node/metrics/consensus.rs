@@ -1,0 +1,100 @@
+//! The metrics of Raft: role, elections, log, peers and snapshots.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::scrape::{Scrape, Value};
+use crate::node::commands::status;
+use crate::node::context::Node;
+use crate::node::shared::measurements::Measurements;
+use crate::protocol::introspect::{PeerReport, PeerState, RoleName, StatusReport};
+
+pub fn collect(node: &Node, out: &mut Scrape) {
+    let (status, measured) = (status(node), node.server.measurements());
+    role(&status, out);
+    out.gauge("ready", "Whether /readyz succeeds.", node.readiness.check_ready().is_ok().into());
+    let version = node.server.read(|server| server.cluster().version().0);
+    out.gauge("cluster_version", "The cluster version in force.", version.into());
+    let (elections, changes) = (&measured.elections, &measured.leader_changes);
+    out.counter("elections", "Elections in which this server campaigned.", elections.load(Relaxed));
+    out.counter("leader_changes", "Terms whose leader this server saw.", changes.load(Relaxed));
+    log(&status, measured, out);
+    peers(&status, node.config.raft.election_ms[1], out);
+    snapshots(&status, measured, out);
+}
+
+fn role(status: &StatusReport, out: &mut Scrape) {
+    let roles = out.family("role", "1 for this server's role, 0 for the others.");
+    for (role, name) in [
+        (RoleName::Leader, "leader"),
+        (RoleName::Follower, "follower"),
+        (RoleName::Candidate, "candidate"),
+        (RoleName::PreCandidate, "pre-candidate"),
+    ] {
+        roles.add(&[("role", name)], Value::Gauge((role == status.role).into()));
+    }
+    out.gauge("is_leader", "Whether this server leads.", (status.role == RoleName::Leader).into());
+    out.gauge("has_leader", "Whether this server knows a leader.", status.leader.is_some().into());
+    out.gauge("is_voter", "Whether this server is a voter.", status.votes.into());
+    out.gauge("term", "The current term.", status.term);
+}
+
+fn log(status: &StatusReport, measured: &Measurements, out: &mut Scrape) {
+    out.gauge("first_index", "The first entry that has not been compacted.", status.first_index);
+    out.gauge("last_index", "The last entry of the log.", status.last_index);
+    out.gauge("durable_index", "The last entry on disk.", status.durable_index);
+    out.gauge("commit_index", "The last entry known to be committed.", status.commit);
+    out.gauge("applied_index", "The last entry given to the state machine.", status.applied);
+    let help = "The time of a write to the journal with its sync.";
+    out.add("fsync_duration_seconds", help, Value::Histogram(measured.fsync.read()));
+    let help = "The time from appending a batch of entries as leader to committing it.";
+    out.add("commit_duration_seconds", help, Value::Histogram(measured.commit.read()));
+}
+
+/// A frozen peer stays connected, so one that owes this server a message must also have sent one.
+fn peers(status: &StatusReport, timeout_ms: u64, out: &mut Scrape) {
+    let is_up = |peer: &PeerReport| {
+        peer.state != PeerState::Down && peer.last_contact_ms.is_none_or(|ms| ms <= timeout_ms)
+    };
+    let voters = || status.peers.iter().filter(|peer| peer.votes);
+    let own = u64::from(status.votes);
+    out.gauge("voters", "The voters of the cluster.", own + voters().count() as u64);
+    let up = own + voters().filter(|peer| is_up(peer)).count() as u64;
+    out.gauge("voters_up", "The voters that respond to this server, itself included.", up);
+
+    // A removed server may still be connected. Only the leader knows the learner.
+    let members = || status.peers.iter().filter(|peer| peer.votes || peer.match_index.is_some());
+    let mut per_peer = |name, help, value: &dyn Fn(&PeerReport) -> Option<Value>| {
+        let family = out.family(name, help);
+        for (id, value) in members().filter_map(|peer| Some((peer.id, value(peer)?))) {
+            family.add(&[("peer", &id.to_string())], value);
+        }
+    };
+    per_peer("peer_up", "Whether the peer responds to this server.", &|peer| {
+        Some(Value::Gauge(is_up(peer).into()))
+    });
+    per_peer("peer_lag_entries", "Entries of this leader that the peer has not stored.", &|peer| {
+        Some(Value::Gauge(status.last_index.saturating_sub(peer.match_index?)))
+    });
+    per_peer("peer_match_index", "The last entry that the peer has stored.", &|peer| {
+        peer.match_index.map(Value::Gauge)
+    });
+    per_peer("peer_last_contact_seconds", "The time since the peer's last message.", &|peer| {
+        Some(Value::Seconds(peer.last_contact_ms? as f64 / 1000.0))
+    });
+}
+
+fn snapshots(status: &StatusReport, measured: &Measurements, out: &mut Scrape) {
+    out.gauge("snapshot_index", "The last entry of the newest snapshot.", status.snapshot);
+    out.gauge("snapshot_size_bytes", "The size of the newest snapshot.", status.snapshot_bytes);
+    let events = out.family("snapshots", "Snapshots, by what has happened to them.");
+    for (event, counter) in [
+        ("saved", &measured.snapshots_saved),
+        ("failed", &measured.snapshot_failures),
+        ("sent", &measured.snapshots_sent),
+        ("installed", &measured.snapshots_installed),
+    ] {
+        events.add(&[("event", event)], Value::Counter(counter.load(Relaxed)));
+    }
+    let help = "The time of writing a snapshot.";
+    out.add("snapshot_duration_seconds", help, Value::Histogram(measured.snapshot.read()));
+}

@@ -1,0 +1,44 @@
+//! The metrics of the process, of its certificates, and of scheduled backups.
+
+use std::fs;
+use std::sync::OnceLock;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use rustix::process::{Resource, getrlimit};
+
+use super::scrape::{Scrape, Value};
+use crate::node::context::Node;
+
+pub fn collect(node: &Node, out: &mut Scrape) {
+    let build = out.family("build_info", "Always 1. The label is the program's version.");
+    build.add(&[("version", env!("CARGO_PKG_VERSION"))], Value::Gauge(1));
+    out.gauge("id", "This server's id.", node.config.id.into());
+    process(node, out);
+    certificates(node, out);
+}
+
+fn process(node: &Node, out: &mut Scrape) {
+    // Computed once, because a change would look like a restart.
+    static STARTED: OnceLock<SystemTime> = OnceLock::new();
+    let started = *STARTED.get_or_init(|| SystemTime::now() - node.started.elapsed());
+    out.add("process_start_time_seconds", "When the server began to serve.", timestamp(started));
+    if let Ok(descriptors) = fs::read_dir("/dev/fd") {
+        out.gauge("process_open_fds", "Open file descriptors.", descriptors.count() as u64);
+    }
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    out.gauge("process_max_fds", "The limit on file descriptors.", limit);
+}
+
+fn certificates(node: &Node, out: &mut Scrape) {
+    let Some(tls) = &node.tls else { return };
+    let help = "When this server's certificate, or the CA that has issued it, expires.";
+    let expiry = out.family("certificate_expiry_timestamp_seconds", help);
+    expiry.add(&[("certificate", "server")], timestamp(tls.certificate().not_after));
+    if let Some(not_after) = tls.issuer_expiry() {
+        expiry.add(&[("certificate", "ca")], timestamp(not_after));
+    }
+}
+
+fn timestamp(time: SystemTime) -> Value {
+    Value::Gauge(time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs())
+}

@@ -1,0 +1,78 @@
+//! The metrics of clients' requests, and of what they use up: connections, memory and disk.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::scrape::{Scrape, Value};
+use crate::gateway::Level;
+use crate::node::client::{CommandTotals, RequestOutcome};
+use crate::node::context::Node;
+
+/// Other commands get their series when they are first used.
+const ALWAYS_LISTED: [&str; 2] = ["get", "set"];
+
+pub fn collect(node: &Node, out: &mut Scrape) {
+    requests(node, out);
+    connections(node, out);
+    let (store, store_max, pending, pending_bytes, level) = node.server.read(|server| {
+        let (gateway, level) = (server.gateway(), server.space().level);
+        let store_max = gateway.options().store_bytes_max;
+        (server.store(), store_max, gateway.pending_requests(), gateway.pending_bytes(), level)
+    });
+    out.gauge("pending_requests", "Requests that wait for an answer.", pending as u64);
+    out.gauge("pending_bytes", "The size of those requests.", pending_bytes as u64);
+    let limit = node.config.limits.gateway_bytes as u64;
+    out.gauge("pending_limit_bytes", "The size at which requests are refused.", limit);
+
+    out.gauge("keys", "The keys in the store.", store.keys);
+    out.gauge("store_memory_bytes", "The memory of keys and values.", store.memory_bytes());
+    out.gauge("store_memory_limit_bytes", "The memory at which writes are refused.", store_max);
+
+    let measured = node.server.measurements();
+    let (used, limit) = (&measured.disk_used_bytes, &measured.disk_limit_bytes);
+    out.gauge("disk_used_bytes", "The size of the data directory.", used.load(Relaxed));
+    let help = "The size that the quota or the free space allows it to reach.";
+    out.gauge("disk_limit_bytes", help, limit.load(Relaxed));
+    let help = "Whether the disk has no space for writes that grow the store.";
+    out.gauge("disk_full", help, (level < Level::Ample).into());
+}
+
+fn requests(node: &Node, out: &mut Scrape) {
+    let commands: Vec<(String, CommandTotals)> = (node.clients.stats().totals())
+        .map(|totals| (totals.name(), totals))
+        .filter(|(name, it)| it.latency.count() > 0 || ALWAYS_LISTED.contains(&name.as_str()))
+        .collect();
+    let requests = out.family("requests", "Requests of clients, by command and outcome.");
+    for (command, totals) in &commands {
+        for outcome in RequestOutcome::ALL {
+            let labels = [("command", command.as_str()), ("outcome", outcome_label(outcome))];
+            requests.add(&labels, Value::Counter(totals.count(outcome)));
+        }
+    }
+    let help = "The time from parsing a request until its reply can be sent.";
+    let durations = out.family("request_duration_seconds", help);
+    for (command, totals) in commands {
+        durations.add(&[("command", &command)], Value::Histogram(totals.latency));
+    }
+}
+
+fn outcome_label(outcome: RequestOutcome) -> &'static str {
+    match outcome {
+        RequestOutcome::Ok => "ok",
+        RequestOutcome::Error => "error",
+        RequestOutcome::Refused => "refused",
+        RequestOutcome::Unknown => "unknown",
+    }
+}
+
+fn connections(node: &Node, out: &mut Scrape) {
+    let (clients, memory) = (&node.clients, node.clients.memory());
+    out.gauge("connections", "Open client connections.", clients.count() as u64);
+    let limit = clients.connections_max() as u64;
+    out.gauge("connections_limit", "How many client connections may be open.", limit);
+    out.counter("connections_received", "Client connections received.", clients.totals().0);
+    let (used, limit) = (memory.used_bytes() as u64, memory.limit_bytes() as u64);
+    out.gauge("client_memory_bytes", "The memory of requests and unsent replies.", used);
+    out.gauge("client_memory_limit_bytes", "The memory at which clients must wait.", limit);
+    let help = "Connections that were closed to free their memory.";
+    out.counter("client_evictions", help, memory.evictions());
+}

@@ -1,0 +1,257 @@
+//! Whether this server is live, and whether it is ready for clients.
+//!
+//! A server is *ready* if it is a voter, is in touch with a leader, has caught up, and is not
+//! stopping. It stays ready through an ordinary election, or a load balancer would drop all servers
+//! at once. The timeout is shorter than that of [`Server::health`], which ends feeds, and a server
+//! that has just started is not given the benefit of the doubt.
+//!
+//! The ticker publishes the result, so a probe never waits for the server mutex. A server whose
+//! ticker cannot get that mutex for many seconds is not *live*.
+
+use std::cmp::Reverse;
+use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
+use thiserror::Error;
+
+use crate::config::Timings;
+use crate::limits::{LIVENESS_TIMEOUT_MS, READINESS_TIMEOUT_MS_MIN, TICK_MS};
+use crate::raft::types::Index;
+use crate::raft::{Raft, RoleName};
+use crate::server::{Exclusion, Server};
+
+/// After the whole process was paused, a probe may run before the ticker does. It waits this long
+/// for a tick before it concludes that there is none.
+const TICK_WAIT: Duration = Duration::from_millis(500);
+
+/// Why a server is not ready.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+pub enum Unready {
+    #[error("stopping: this server is shutting down")]
+    Stopping,
+    #[error("not a member: {}", .0.explanation())]
+    Excluded(Exclusion),
+    #[error("not a member: this server is a learner, or waits to be added")]
+    NotVoter,
+    #[error("no leader: this server is not in touch with a leader that has a majority")]
+    NoLeader,
+    #[error("catching up: this server has not applied all committed entries")]
+    Behind,
+    #[error("stalled: this server has been unable to work for {} ms", .0.as_millis())]
+    Stalled(Duration),
+}
+
+/// What readiness depends on, at one tick.
+#[derive(Clone, Copy, Debug)]
+pub struct Observation {
+    exclusion: Option<Exclusion>,
+    is_voter: bool,
+    /// Ticks since a leader was last heard or, on a leader, a majority.
+    contact_ticks: Option<u32>,
+    /// The highest index known to be committed, whether or not this server has the entry.
+    committed: Index,
+    /// Until an entry of the current term is committed, `committed` may be far too low (§8).
+    has_committed_in_term: bool,
+    applied: Index,
+}
+
+impl Observation {
+    pub fn of(server: &Server) -> Observation {
+        let (raft, status) = (server.raft(), server.raft().status());
+        let incoming = raft.snapshots().incoming().map(|(snapshot, ..)| snapshot.last.index);
+        Observation {
+            exclusion: server.exclusion(),
+            is_voter: raft.membership().contains(raft.id()),
+            contact_ticks: match status.role {
+                RoleName::Leader => majority_contact_ticks(raft, &status),
+                _ => status.leader_heard_ago_ticks,
+            },
+            committed: raft.leader_commit().max(incoming.unwrap_or_default()),
+            has_committed_in_term: status.committed_in_term,
+            applied: status.last_applied,
+        }
+    }
+}
+
+fn majority_contact_ticks(raft: &Raft, status: &crate::raft::Status) -> Option<u32> {
+    let Reverse(ticks) = raft.membership().majority_value(|voter| {
+        let follower = status.peers.iter().find(|peer| peer.id == voter);
+        Reverse(follower.map_or(0, |follower| follower.heard_ago_ticks))
+    });
+    Some(ticks)
+}
+
+/// Turns a sequence of observations into a verdict.
+#[derive(Default)]
+struct Tracker {
+    age_ticks: u64,
+    /// `None` before the first contact.
+    silent_ticks: Option<u64>,
+    /// A sample of the commit index, and its age. The next is taken once this one is applied.
+    target: Option<(Index, u64)>,
+    is_caught_up: bool,
+}
+
+impl Tracker {
+    fn tick(&mut self, seen: &Observation, timeout_ticks: u64) -> Result<(), Unready> {
+        self.age_ticks += 1;
+        let contact = seen.contact_ticks.map(u64::from).filter(|ago| *ago < self.age_ticks);
+        let silence = self.silent_ticks.map(|ticks| ticks + 1);
+        self.silent_ticks = contact.into_iter().chain(silence).min();
+        let is_in_touch = self.silent_ticks.is_some_and(|ticks| ticks <= timeout_ticks);
+        if is_in_touch {
+            self.measure_lag(seen, timeout_ticks);
+        } else {
+            (self.target, self.is_caught_up) = (None, false);
+        }
+        match seen.exclusion {
+            Some(exclusion) => Err(Unready::Excluded(exclusion)),
+            None if !seen.is_voter => Err(Unready::NotVoter),
+            None if !is_in_touch => Err(Unready::NoLeader),
+            None if !self.is_caught_up => Err(Unready::Behind),
+            None => Ok(()),
+        }
+    }
+
+    fn measure_lag(&mut self, seen: &Observation, timeout_ticks: u64) {
+        if self.target.is_none() && (self.is_caught_up || seen.has_committed_in_term) {
+            self.target = Some((seen.committed, 0));
+        }
+        let Some((target, age_ticks)) = self.target.take() else { return };
+        let is_in_time = age_ticks <= timeout_ticks;
+        if seen.applied >= target {
+            self.is_caught_up = is_in_time;
+        } else {
+            self.is_caught_up &= is_in_time;
+            self.target = Some((target, age_ticks + 1));
+        }
+    }
+}
+
+/// The verdict of the last tick.
+pub struct Readiness {
+    state: Mutex<State>,
+    ticked: Condvar,
+    timeout: Duration,
+}
+
+struct State {
+    tracker: Tracker,
+    verdict: Result<(), Unready>,
+    ticked_at: Instant,
+    is_stopping: bool,
+}
+
+impl Readiness {
+    /// The timeout allows for missing the leader, a split vote, and the election after it.
+    pub fn new(timings: &Timings) -> Readiness {
+        let [min_ms, max_ms] = timings.election_ms;
+        let timeout = Duration::from_millis(READINESS_TIMEOUT_MS_MIN.max(2 * max_ms + min_ms));
+        let (tracker, verdict) = (Tracker::default(), Err(Unready::NoLeader));
+        let state = State { tracker, verdict, ticked_at: Instant::now(), is_stopping: false };
+        Readiness { state: Mutex::new(state), ticked: Condvar::new(), timeout }
+    }
+
+    /// Call after each tick of the server.
+    pub fn tick(&self, seen: &Observation, now: Instant) {
+        let mut state = self.state.lock();
+        // Missed ticks are not made up, so after a pause the server's own timers are outdated.
+        if now.saturating_duration_since(state.ticked_at) > self.timeout {
+            state.tracker = Tracker::default();
+        }
+        state.verdict = state.tracker.tick(seen, self.timeout.as_millis() as u64 / TICK_MS);
+        state.ticked_at = now;
+        self.ticked.notify_all();
+    }
+
+    /// A graceful shutdown has begun.
+    pub fn stop(&self) {
+        self.state.lock().is_stopping = true;
+    }
+
+    /// Whether clients should be sent to this server.
+    pub fn check_ready(&self) -> Result<(), Unready> {
+        let mut state = self.state.lock();
+        if state.is_stopping {
+            return Err(Unready::Stopping);
+        }
+        self.check_ticking(&mut state, self.timeout)?;
+        state.verdict
+    }
+
+    /// Fails only if a restart would help.
+    pub fn check_live(&self) -> Result<(), Unready> {
+        self.check_ticking(&mut self.state.lock(), Duration::from_millis(LIVENESS_TIMEOUT_MS))
+    }
+
+    fn check_ticking(
+        &self,
+        state: &mut MutexGuard<'_, State>,
+        timeout: Duration,
+    ) -> Result<(), Unready> {
+        if state.ticked_at.elapsed() > timeout {
+            self.ticked.wait_for(state, TICK_WAIT);
+        }
+        let stalled = state.ticked_at.elapsed();
+        if stalled > timeout { Err(Unready::Stalled(stalled)) } else { Ok(()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TIMEOUT_TICKS: u64 = 130;
+
+    const CAUGHT_UP: Observation = Observation {
+        exclusion: None,
+        is_voter: true,
+        contact_ticks: Some(0),
+        committed: Index(9),
+        has_committed_in_term: true,
+        applied: Index(9),
+    };
+
+    fn after(tracker: &mut Tracker, ticks: u64, seen: Observation) -> Result<(), Unready> {
+        (0..ticks).map(|_| tracker.tick(&seen, TIMEOUT_TICKS)).last().expect("a tick")
+    }
+
+    #[test]
+    fn a_restarted_server_is_ready_only_once_it_has_applied_what_is_committed() {
+        let tracker = &mut Tracker::default();
+        let alone = Observation { contact_ticks: None, ..CAUGHT_UP };
+        assert_eq!(after(tracker, 1, alone), Err(Unready::NoLeader));
+        let new_leader = Observation { has_committed_in_term: false, ..CAUGHT_UP };
+        assert_eq!(after(tracker, 2, new_leader), Err(Unready::Behind));
+        let replaying = Observation { applied: Index(8), ..CAUGHT_UP };
+        assert_eq!(after(tracker, 2, replaying), Err(Unready::Behind));
+        assert_eq!(after(tracker, 1, CAUGHT_UP), Ok(()));
+        let learner = Observation { is_voter: false, ..CAUGHT_UP };
+        assert_eq!(after(tracker, 1, learner), Err(Unready::NotVoter));
+    }
+
+    #[test]
+    fn a_server_stays_ready_through_an_election_or_a_lag_but_not_for_longer() {
+        let electing =
+            Observation { contact_ticks: None, has_committed_in_term: false, ..CAUGHT_UP };
+        let lagging = Observation { committed: Index(10), ..CAUGHT_UP };
+        for (trouble, reason) in [(electing, Unready::NoLeader), (lagging, Unready::Behind)] {
+            let tracker = &mut Tracker::default();
+            assert_eq!(after(tracker, 1, CAUGHT_UP), Ok(()));
+            assert_eq!(after(tracker, TIMEOUT_TICKS, trouble), Ok(()));
+            assert_eq!(after(tracker, 2, trouble), Err(reason));
+            assert_eq!(after(tracker, 2, Observation { applied: Index(10), ..lagging }), Ok(()));
+        }
+    }
+
+    #[test]
+    fn a_server_that_cannot_tick_is_not_live_and_afterwards_needs_a_new_contact() {
+        let readiness = Readiness::new(&Timings::default());
+        let long_ago = Instant::now() - Duration::from_millis(LIVENESS_TIMEOUT_MS + 1);
+        readiness.tick(&CAUGHT_UP, long_ago);
+        assert!(matches!(readiness.check_live(), Err(Unready::Stalled(_))));
+        readiness.tick(&Observation { contact_ticks: Some(1), ..CAUGHT_UP }, Instant::now());
+        assert_eq!(readiness.check_live(), Ok(()));
+        assert_eq!(readiness.check_ready(), Err(Unready::NoLeader));
+    }
+}

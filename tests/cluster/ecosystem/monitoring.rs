@@ -1,0 +1,170 @@
+//! The HTTP port with Prometheus, its `promtool`, and HAProxy.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::{Child, Command};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::support::{
+    Access, Cluster, Connection, LEADER_TIMEOUT, Protocol, free_ports, http_exchange, text,
+    wait_for, write_private,
+};
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+
+/// A program that is killed at the end of the test.
+struct Running(Child);
+
+impl Running {
+    fn start(command: &mut Command, log: &Path) -> Running {
+        let log = File::create(log).expect("a writable directory");
+        let path = format!("{}:/usr/sbin", std::env::var("PATH").unwrap_or_default());
+        let child = command.env("PATH", path).stderr(log).spawn();
+        Running(child.unwrap_or_else(|error| panic!("{command:?}: {error}")))
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn assert_succeeds(command: &mut Command) {
+    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    assert!(output.status.success(), "{command:?}: {}", text(&output));
+}
+
+fn read(file: &str) -> String {
+    fs::read_to_string(Path::new(ROOT).join(file)).expect("a file of the repository")
+}
+
+/// Replaces the example addresses of the manual's three servers.
+fn with_addresses(mut text: String, address: impl Fn(usize) -> [String; 2]) -> String {
+    for [example, actual] in (1..=3).map(address) {
+        assert!(text.contains(&example), "{example}");
+        text = text.replace(&example, &actual);
+    }
+    text
+}
+
+#[test]
+#[ignore = "needs promtool"]
+fn every_alert_fires_when_it_should_and_only_then() {
+    let (rules, tests) = (read("src/cli/generate/alerts.yml"), read("tests/alerts/rules.yml"));
+    for alert in rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
+        assert!(tests.contains(&format!("alertname=\"{alert}\"")), "{alert} has no test");
+    }
+    let mut promtool = Command::new("promtool");
+    assert_succeeds(promtool.args(["test", "rules", "tests/alerts/rules.yml"]).current_dir(ROOT));
+}
+
+/// With the manual's configuration and user.
+#[test]
+#[ignore = "needs prometheus"]
+fn prometheus_scrapes_a_secure_cluster() {
+    let cluster = Cluster::prepare(3);
+    cluster.enable_http();
+    cluster.enable_tls("");
+    cluster.enable_password("");
+    cluster.set("backup", "directory = \"backups-{id}\"");
+    let page = read("src/docs/monitoring.md");
+    let blocks = page.split("```yaml\n").skip(1).filter_map(|it| it.split("```").next());
+    let config = with_addresses(blocks.take(2).collect(), |id| {
+        [format!("10.0.0.{id}:720{id}"), cluster.http_address(id)]
+    });
+    let path = |name: &str| cluster.path().join(name);
+    write_private(
+        &path("prometheus.yml"),
+        &format!("global: {{scrape_interval: 500ms}}\n{config}"),
+    );
+    write_private(&path("alerts.yml"), &read("src/cli/generate/alerts.yml"));
+    write_private(&path("prometheus-password"), "scraper-secret\n");
+    // First, because Prometheus takes 5 s to notice its targets.
+    let address = format!("127.0.0.1:{}", free_ports(1)[0]);
+    let mut prometheus = Command::new("prometheus");
+    prometheus.args(["--config.file=prometheus.yml", "--storage.tsdb.path=tsdb"]);
+    prometheus.args(["--web.listen-address", &address]).current_dir(cluster.path());
+    let _prometheus = Running::start(&mut prometheus, &path("prometheus.log"));
+
+    cluster.start_all();
+    cluster.wait_for_first_password();
+    cluster.client(1).retry("ACL SETUSER prometheus on >scraper-secret +info");
+    cluster.client(2).retry("SET a 1");
+    let scrape = cluster.http_get(cluster.leader(), "/metrics").expect("a response");
+    fs::write(path("metrics"), scrape.body).expect("a writable directory");
+    let input = File::open(path("metrics")).expect("the file");
+    assert_succeeds(Command::new("promtool").args(["check", "metrics"]).stdin(input));
+
+    for (query, value) in [
+        ("sum(raft_server_ready)", "3"),
+        ("sum(raft_server_is_leader)", "1"),
+        ("count(raft_server_fsync_duration_seconds_bucket{le='0.1'})", "3"),
+        ("sum(raft_server_requests_total{command='set',outcome='ok'})", "1"),
+    ] {
+        wait_for(query, 3 * LEADER_TIMEOUT, || {
+            let request = format!("GET /api/v1/query?query={query} HTTP/1.0\r\n\r\n");
+            let response = http_exchange(&address, request.as_bytes(), &Access::default()).ok()?;
+            let json: Value = serde_json::from_str(&response.body).ok()?;
+            (json["data"]["result"][0]["value"][1] == value).then_some(())
+        });
+    }
+}
+
+#[test]
+#[ignore = "needs haproxy"]
+fn haproxy_routes_around_a_killed_and_a_frozen_server() {
+    let cluster = Cluster::prepare(3);
+    cluster.enable_http();
+    cluster.start_all();
+    let proxy = format!("127.0.0.1:{}", free_ports(1)[0]);
+    let config = with_addresses(read("src/docs/recipes/haproxy.cfg"), |id| {
+        let http = cluster.http_address(id);
+        let (_host, port) = http.rsplit_once(':').expect("host:port");
+        let example = format!("10.0.0.{id}:700{id} port 720{id}");
+        [example, format!("{} port {port}", cluster.address(id))]
+    });
+    let file = cluster.path().join("haproxy.cfg");
+    write_private(&file, &config.replace("10.0.0.10:6379", &proxy));
+    let log = cluster.path().join("haproxy.log");
+    let _haproxy = Running::start(Command::new("haproxy").arg("-f").arg(file), &log);
+
+    // A new connection, if it can write, and the server that it has reached.
+    let connect = || {
+        let (access, timeout) = (cluster.access(1), Duration::from_secs(1));
+        let mut client =
+            Connection::try_open_with(&proxy, &access, Protocol::Line, timeout).ok()?;
+        client.try_send("SET a 1\nSTATUS\n").ok()?;
+        client.try_reply().ok().filter(|reply| reply == &["+OK"])?;
+        let status = client.try_reply().ok()?;
+        let id = status.iter().find_map(|line| line.strip_prefix("+server: ")?.parse().ok())?;
+        Some((id, client))
+    };
+    let wait_for_servers = |expected: &[usize]| {
+        wait_for(&format!("six connections reach {expected:?}"), LEADER_TIMEOUT, || {
+            let clients: Vec<(usize, Connection)> =
+                (0..6).map(|_| connect()).collect::<Option<_>>()?;
+            let is_reached = |id: &usize| clients.iter().any(|(reached, _)| reached == id);
+            expected.iter().all(is_reached).then_some(clients)
+        })
+    };
+    let except = |id| (1..=3).filter(|other| *other != id).collect::<Vec<_>>();
+
+    wait_for_servers(&[1, 2, 3]);
+    let killed = cluster.leader();
+    cluster.kill(killed);
+    wait_for_servers(&except(killed));
+    cluster.serve(killed);
+
+    let (clients, frozen) = (wait_for_servers(&[1, 2, 3]), cluster.leader());
+    cluster.pause(frozen);
+    let (_, mut stuck) = clients.into_iter().find(|(id, _)| *id == frozen).expect("a client");
+    stuck.socket().set_read_timeout(Some(LEADER_TIMEOUT)).expect("an open socket");
+    assert_eq!(stuck.line(), "", "HAProxy closes the connections of a frozen server");
+    wait_for_servers(&except(frozen));
+    cluster.resume(frozen);
+    wait_for_servers(&[1, 2, 3]);
+}
