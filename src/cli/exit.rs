@@ -1,10 +1,11 @@
 //! Exit codes. Scripts and service managers rely on them to decide whether to retry.
 
-use std::io::{self, Write};
+use std::io;
 use std::process::ExitCode;
 
 use raft_server::config::ConfigError;
 use raft_server::node::{MajorityLost, ServeError};
+use raft_server::observe::logger;
 use raft_server::state_file::StateFileError;
 use raft_server::storage::directory::DirectoryError;
 use raft_server::storage::journal::JournalError;
@@ -70,7 +71,8 @@ impl Failure {
     /// Prints the message to stderr, if there is one, and returns the code.
     pub fn report(self) -> ExitCode {
         if !self.message.is_empty() {
-            let _ = writeln!(io::stderr(), "raft-server: {}", self.message);
+            let program = if logger::is_json() { "" } else { "raft-server: " };
+            logger::print(log::Level::Error, &format!("{program}{}", self.message));
         }
         code(self.code)
     }

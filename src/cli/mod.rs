@@ -16,6 +16,7 @@ mod generate;
 mod host;
 mod journal;
 mod lab;
+mod log_format;
 mod output;
 mod reset_password;
 mod restore;
@@ -30,6 +31,7 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use raft_server::kv::cluster::ClusterVersion;
+use raft_server::observe::logger;
 use raft_server::storage::journal::batch::FORMAT_VERSION;
 use raft_server::transport::handshake::PEER_PROTOCOL_VERSION;
 
@@ -121,12 +123,16 @@ enum Command {
 
 /// Parses the command line and runs the subcommand.
 pub fn run() -> ExitCode {
+    log_format::select_early();
     let checked = connection::check_no_password(std::env::args_os());
     if let Err(failure) = checked.and_then(|()| values::check_dashes(std::env::args_os())) {
         return failure.report();
     }
     let arguments = match Arguments::try_parse() {
         Ok(arguments) => arguments,
+        Err(error) if error.use_stderr() && logger::is_json() => {
+            return Failure::usage(error.to_string().trim_end()).report();
+        }
         Err(error) => {
             // `--help` goes to stdout with code 0, a usage error to stderr with code 2.
             return match error.print() {

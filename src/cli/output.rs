@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use raft_server::observe::logger;
 use serde::Serialize;
 
 static IS_READER_REQUIRED: AtomicBool = AtomicBool::new(false);
@@ -64,7 +65,7 @@ pub fn confirm(line: &str) {
 
 /// Prints progress or a warning to stderr. A write error must not stop the command.
 pub fn note(line: &str) {
-    let _ = writeln!(io::stderr(), "{line}");
+    logger::print(log::Level::Info, line);
 }
 
 /// Writes `value` as one line of JSON.

@@ -168,6 +168,9 @@ pub fn serve(config: &Effective) -> Result<i32, Failure> {
 fn serve_with(config: &Effective, when_empty: WhenEmpty) -> Result<i32, Failure> {
     #[cfg(feature = "lab")]
     super::lab::refuse_to_serve()?;
+    if config.log.format == LogFormat::Json {
+        raft_server::observe::logger::use_json(); // also for the errors before its logger starts
+    }
     if when_empty != WhenEmpty::Refuse {
         files::create_parents(&config.data)?;
     }

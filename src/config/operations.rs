@@ -6,9 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterFile, ConfigError};
-
-/// The slow log is kept in memory, at up to a few KiB per entry.
-const SLOW_ENTRIES_MAX: usize = 10_000;
+use crate::limits::SLOW_ENTRIES_MAX;
 
 /// The name is repeated in every reply of `SENTINEL`.
 const SENTINEL_NAME_BYTES_MAX: usize = 128;

@@ -22,6 +22,7 @@
 //! | `authentication.rs` | passwords, failed attempts, connections before they authenticate |
 //! | `http.rs` | the HTTP port and its probes |
 //! | `logging.rs` | log lines |
+//! | `inspection.rs` | the slow log |
 
 mod acl;
 mod authentication;
@@ -29,6 +30,7 @@ mod clients;
 mod compat;
 mod http;
 mod inquiries;
+mod inspection;
 mod logging;
 mod replication;
 mod requests;
@@ -48,6 +50,7 @@ pub use clients::*;
 pub use compat::*;
 pub(crate) use http::*;
 pub use inquiries::*;
+pub(crate) use inspection::*;
 pub use logging::*;
 pub use replication::*;
 pub use requests::*;

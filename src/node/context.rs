@@ -1,6 +1,7 @@
 //! What the threads of a running server share.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -43,6 +44,8 @@ pub struct Node {
     pub state_machine: Mutex<StateMachine>,
     /// Recent changes to the store, for FEED.
     pub changes: ChangeBuffer,
+    /// The keys that have expired in the entries applied since the start.
+    pub expired_keys: AtomicU64,
 
     /// The open client connections.
     pub clients: Clients,

@@ -74,7 +74,7 @@ use self::lifecycle::descriptors::Budget;
 use self::lifecycle::progress::Progress;
 use self::lifecycle::{listen, recovery, reload, service_manager, shutdown};
 use self::shared::spawn;
-use crate::config::Effective;
+use crate::config::{Effective, LogFormat};
 use crate::observe::logger::{self, Logger};
 use crate::raft::types::ServerId;
 
@@ -159,6 +159,9 @@ fn run(config: &Effective, when_empty: WhenEmpty, logger: &Logger) -> Result<(),
 }
 
 fn start_logger(config: &Effective) -> Result<Logger, ServeError> {
+    if config.log.format == LogFormat::Json {
+        logger::use_json();
+    }
     let logger = logger::install().map_err(|error| ServeError::System {
         doing: "installing the logger",
         source: io::Error::other(error),

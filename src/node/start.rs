@@ -68,6 +68,7 @@ pub fn start_threads(
     // The shared state, and what only one thread owns.
     let memory = MemoryBudget::new(options::client_memory_bytes(config), memory_monitor);
     let clients = Clients::new(config.limits.clone(), budget.clients, memory);
+    clients.activity().slow_log.configure(&config.log);
     let auth = Arc::new(create_auth(config, &state, authenticator, reset_check)?);
     let node =
         Arc::new(build_node(config, state, channels.clone(), poll_queue, clients, tls, auth));
@@ -189,6 +190,7 @@ fn build_node(
         server,
         readiness: Readiness::new(&config.raft),
         changes: ChangeBuffer::new(state_machine.applied_index(), config.limits.feed_history_bytes),
+        expired_keys: Default::default(),
         state_machine: Mutex::new(state_machine),
         clients: clients.with_cluster_mode(config.redis.cluster_mode),
         master_watch: Mutex::default(),

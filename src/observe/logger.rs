@@ -5,8 +5,8 @@
 //! started, lines are written directly.
 //!
 //! The format is `time level n1 T7 L target message`, with the server id, the term and the role
-//! letter. These three come from [`set_context`], because the thread that logs may not know them
-//! and must not take the server's mutex to find out.
+//! letter, or a JSON object with the same fields. Those three come from [`set_context`], because
+//! the thread that logs may not know them and must not take the server's mutex to find out.
 
 use std::env;
 use std::io::{self, Write};
@@ -15,9 +15,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
-use log::Level;
+use log::{Level, LevelFilter};
 
-use crate::limits::{LOG_DROPPED_REPORT_MS, LOG_LINES_MAX, LOG_MESSAGE_BYTES_MAX};
+use super::format::Line;
+use crate::limits::{LOG_DROPPED_REPORT_MS, LOG_LINES_MAX};
 
 /// How often an idle `logger` thread checks for dropped lines.
 const DROPPED_REPORT: Duration = Duration::from_millis(LOG_DROPPED_REPORT_MS);
@@ -26,6 +27,8 @@ const DROPPED_REPORT: Duration = Duration::from_millis(LOG_DROPPED_REPORT_MS);
 static SERVER: AtomicU64 = AtomicU64::new(0);
 /// The term and, in the low byte, the role letter. One atomic, so that they change together.
 static TERM_AND_ROLE: AtomicU64 = AtomicU64::new(b'-' as u64);
+/// Whether lines are JSON objects.
+static IS_JSON: AtomicBool = AtomicBool::new(false);
 
 /// Sets the server id, term and role letter shown in every subsequent line.
 pub fn set_context(server: u32, term: u64, role: u8) {
@@ -58,6 +61,37 @@ enum Item {
     Flush(Sender<()>),
 }
 
+/// Makes every later line a JSON object, also that of a panic before the server has a hook of its
+/// own.
+pub fn use_json() {
+    IS_JSON.store(true, Ordering::Relaxed);
+    std::panic::set_hook(Box::new(|panic| print(Level::Error, &panic.to_string())));
+}
+
+/// Whether [`use_json`] has been called.
+pub fn is_json() -> bool {
+    IS_JSON.load(Ordering::Relaxed)
+}
+
+/// Writes a message directly to stderr, whatever `RUST_LOG` says: as it is, or as a JSON object.
+/// This blocks if stderr does, so it is not for a server that is serving.
+pub fn print(level: Level, message: &str) {
+    // There is nowhere to report a failure of stderr.
+    let _ = io::stderr().write_all(notice(level, message).as_bytes());
+}
+
+/// A line that does not come from the `log` macros.
+fn notice(level: Level, message: &str) -> String {
+    if is_json() { format_line(level, "raft_server", message) } else { format!("{message}\n") }
+}
+
+fn format_line(level: Level, target: &str, message: &str) -> String {
+    let (server, state) = (SERVER.load(Ordering::Relaxed), TERM_AND_ROLE.load(Ordering::Relaxed));
+    let time = humantime::format_rfc3339_millis(SystemTime::now().max(UNIX_EPOCH));
+    let line = Line { time, level, server, term: state >> 8, role: state as u8, target, message };
+    (if is_json() { line.to_json() } else { line.to_text() }) + "\n"
+}
+
 /// Installs the global logger. `RUST_LOG` has env_logger's syntax and defaults to `info`, also when
 /// it is empty, as after `RUST_LOG=${RUST_LOG}` in a script.
 pub fn install() -> Result<Logger, log::SetLoggerError> {
@@ -65,29 +99,41 @@ pub fn install() -> Result<Logger, log::SetLoggerError> {
     let filter = env::var("RUST_LOG").unwrap_or_default();
     let filter = if filter.trim().is_empty() { "info" } else { &filter };
     env_logger::Builder::new()
-        .parse_filters(filter)
+        .parse_filters(&without_invalid_directives(filter))
         .target(env_logger::Target::Pipe(Box::new(logger.queue())))
         .format(|out, record| {
-            let state = TERM_AND_ROLE.load(Ordering::Relaxed);
-            let (term, role) = (state >> 8, char::from(state as u8));
-            let time = humantime::format_rfc3339_millis(SystemTime::now().max(UNIX_EPOCH));
-            let server = SERVER.load(Ordering::Relaxed);
-            let message = escaped(&record.args().to_string());
-            let (level, target) = (record.level(), record.target());
-            writeln!(out, "{time} {level:<5} n{server} T{term} {role} {target} {message}")
+            let line = format_line(record.level(), record.target(), &record.args().to_string());
+            out.write_all(line.as_bytes())
         })
         .try_init()?;
     // env_logger takes a misspelled level for a module name, which silences everything else.
     let is_deliberate = filter.contains("raft_server") || filter.eq_ignore_ascii_case("off");
     if !is_deliberate && !log::log_enabled!(target: "raft_server", Level::Error) {
-        // There is nowhere to report a failure of stderr.
-        let _ = writeln!(
-            io::stderr(),
+        let message = format!(
             "RUST_LOG={filter} hides all that this program logs; its levels are error, warn, info, \
              debug, trace and off"
         );
+        print(Level::Warn, &message);
     }
     Ok(logger)
+}
+
+/// Reports and removes what env_logger would reject. Its own report would not be JSON.
+fn without_invalid_directives(filter: &str) -> String {
+    let (directives, pattern) = filter.split_at(filter.find('/').unwrap_or(filter.len()));
+    let is_level = |level: &str| level.is_empty() || level.parse::<LevelFilter>().is_ok();
+    let is_valid = |it: &&str| it.split_once('=').is_none_or(|(_, level)| is_level(level.trim()));
+    let (valid, mut invalid): (Vec<_>, Vec<_>) = directives.split(',').partition(is_valid);
+    let mut kept = valid.join(",");
+    if pattern.matches('/').count() > 1 {
+        invalid.push(pattern);
+    } else {
+        kept += pattern;
+    }
+    for part in invalid {
+        print(Level::Warn, &format!("RUST_LOG: ignoring {part:?}, which is invalid"));
+    }
+    kept
 }
 
 impl Logger {
@@ -142,7 +188,9 @@ impl Logger {
     fn report_dropped(&self, sink: &mut impl Write) {
         let count = self.state.dropped.swap(0, Ordering::Relaxed);
         if count > 0 {
-            drop(writeln!(sink, "{count} log lines were dropped: stderr was not read fast enough"));
+            let message =
+                format!("{count} log lines were dropped: stderr was not read fast enough");
+            drop(sink.write_all(notice(Level::Warn, &message).as_bytes()));
         }
     }
 }
@@ -166,24 +214,6 @@ impl Write for Queue {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
-}
-
-/// Escapes control characters, so that a message cannot forge a line (S95), and truncates a long
-/// message.
-fn escaped(message: &str) -> String {
-    let mut text = String::with_capacity(message.len().min(LOG_MESSAGE_BYTES_MAX));
-    for character in message.chars() {
-        if text.len() >= LOG_MESSAGE_BYTES_MAX {
-            text.push_str(" (truncated)");
-            break;
-        }
-        if character.is_control() {
-            text.extend(character.escape_default());
-        } else {
-            text.push(character);
-        }
-    }
-    text
 }
 
 #[cfg(test)]

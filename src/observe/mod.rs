@@ -4,5 +4,6 @@
 //! writes the lines to stderr without ever blocking the thread that logs.
 
 pub mod events;
+mod format;
 pub(crate) mod histogram;
 pub mod logger;

@@ -256,6 +256,7 @@ impl Request {
             ClientRequest::Introspect(it) => Request::Local(Local::Insight(insight(it)?)),
             ClientRequest::Admin(command) => Request::Local(Local::Admin(admin(command)?)),
             ClientRequest::Quit => Request::Local(Local::Quit),
+            ClientRequest::MemoryUsage { .. } => return Err(unsupported()),
             ClientRequest::Authenticate { .. } | ClientRequest::Acl(_) => {
                 return Err(without_users());
             }

@@ -38,9 +38,12 @@ pub use commands::{ScriptCache, ScriptKind};
 #[doc(hidden)]
 pub use compat::*;
 pub use session::{Incoming, REDIS_VERSION, Session, Step};
+pub(crate) use session::{SessionReport, UsageStep};
+pub(crate) use types::excerpt;
 pub use types::{
     AdminCommand, Arity, ClientRequest, Error, Fault, Introspection, InvalidRequest, Limits,
     Refused, Reply, Route, TransactionError, Unknown,
 };
+pub use types::{ClientFilter, ClientKind, SlowLogSettings};
 pub use types::{ClusterQuery, SentinelQuery, TopologyQuery};
 pub use wire::{CloseReason, Malformed, Protocol};

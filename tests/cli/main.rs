@@ -4,6 +4,7 @@ mod bench;
 mod certs;
 mod command_line;
 mod generate;
+mod json_logger;
 mod logger;
 mod run_cluster;
 mod secure_cluster;

@@ -76,6 +76,7 @@ impl Server {
                 self.machine.query(&query, 0, REPLY_BYTES_MAX).into()
             }
             ClientRequest::Quit => Reply::Ok,
+            ClientRequest::MemoryUsage { .. } => Reply::Nothing,
             ClientRequest::Introspect(_) | ClientRequest::Admin(_) => {
                 Reply::Lines(vec!["fine".into()])
             }

@@ -76,6 +76,7 @@ fn is_within(request: &ClientRequest, is_filtered: bool) -> bool {
             })
         }
         ClientRequest::Watch { keys } => keys.iter().all(|key| **key == *KEY.as_bytes()),
+        ClientRequest::MemoryUsage { key } => **key == *KEY.as_bytes(),
         ClientRequest::Feed { .. } | ClientRequest::Introspect(Introspection::Log { .. }) => false,
         _ => true,
     }

@@ -63,8 +63,9 @@ fn pure_modules_use_no_io_clock_or_random_order() {
 /// reports and log lines, and for the dates in certificates.
 #[test]
 fn only_known_files_read_the_wall_clock() {
-    const ALLOWED_IN: [&str; 11] = [
+    const ALLOWED_IN: [&str; 12] = [
         "src/node/auth/denials.rs",
+        "src/node/client/activity/slow_log.rs",
         "src/node/shared/server.rs",
         "src/node/lifecycle/recovery.rs",
         "src/bench/stats.rs",

@@ -11,6 +11,11 @@ impl Store {
         self.clock.log_ms
     }
 
+    /// How many keys have expired since the store was created, or loaded from a snapshot.
+    pub(crate) fn expirations(&self) -> u64 {
+        self.expirations.0
+    }
+
     pub(in crate::kv) fn clock(&self) -> Clock {
         self.clock
     }
@@ -68,7 +73,9 @@ impl Store {
 
     fn set_clock(&mut self, clock: Clock) {
         if !self.deadlines.is_empty() {
-            self.expired += self.keys_due_until(clock).count();
+            let due = self.keys_due_until(clock).count();
+            self.expired += due;
+            self.expirations.0 += due as u64;
         }
         self.clock = clock;
     }

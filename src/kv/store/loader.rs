@@ -106,6 +106,7 @@ impl Loader {
                 build_set(self.positions)
             },
             expired,
+            expirations: Default::default(),
             bytes: self.bytes,
             sum: self.sum,
             tombstones: self.tombstones,

@@ -22,6 +22,7 @@ mod loader;
 mod rows;
 mod scan_order;
 mod table;
+mod tally;
 mod tombstones;
 mod value;
 
@@ -31,6 +32,7 @@ use super::bytes::Bytes;
 use super::digest::{Digest, Kind, Sum};
 use key::{Key, KeyBytes};
 use table::Table;
+use tally::Tally;
 use tombstones::Tombstones;
 use value::{finish_hash, pair_digest};
 
@@ -53,6 +55,8 @@ pub struct Store {
     positions: OrdSet<(u64, KeyBytes)>,
     /// Number of keys that have expired but are not yet removed.
     expired: usize,
+    /// Number of keys that have expired since the store was created or loaded.
+    expirations: Tally,
     /// Total size of the keys and values in memory, expired keys included.
     bytes: u64,
     /// Sum of the hashes of all key-value pairs.

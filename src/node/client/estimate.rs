@@ -46,9 +46,12 @@ impl Estimator {
                 self.command(command)
             }
             ClientRequest::Read(query) | ClientRequest::StaleRead(query) => self.query(query),
-            ClientRequest::Introspect(Introspection::Log { .. } | Introspection::ClientList) => {
-                self.reply_bytes
-            }
+            ClientRequest::Introspect(
+                Introspection::Log { .. }
+                | Introspection::ClientList
+                | Introspection::SelectedClients(_)
+                | Introspection::SlowLog { .. },
+            ) => self.reply_bytes,
             ClientRequest::Admin(AdminCommand::BackupRead { count_bytes, .. }) => {
                 BACKUP_READ_BYTES_MAX.min(*count_bytes)
             }

@@ -3,11 +3,13 @@
 use std::io::{self, ErrorKind};
 use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use super::activity::Activity;
 use super::{ClientSocket, Connection, PollEvent, PollQueue};
 use crate::gateway::{Answer, ClientId, Slot};
 use crate::node::shared::change_buffer::ChangeBuffer;
@@ -31,6 +33,9 @@ pub struct Client {
     pub is_local: bool,
     /// Its socket, with or without TLS.
     pub socket: ClientSocket,
+    /// When it was accepted.
+    pub opened: Instant,
+    activity: Arc<Activity>,
     state: Mutex<State>,
 }
 
@@ -67,8 +72,10 @@ impl Client {
         id: ClientId,
         address: SocketAddr,
         socket: ClientSocket,
-        connection: Connection,
+        mut connection: Connection,
+        activity: Arc<Activity>,
     ) -> Client {
+        connection.trace().attach(Arc::clone(&activity));
         let is_local = is_local(socket.tcp(), address);
         let state = Mutex::new(State {
             connection,
@@ -76,7 +83,7 @@ impl Client {
             is_writing: false,
             stalled_since: None,
         });
-        Client { id, address, is_local, socket, state }
+        Client { id, address, is_local, socket, opened: Instant::now(), activity, state }
     }
 
     /// Locks the connection. `access` must not lock the server or do I/O.
@@ -84,6 +91,7 @@ impl Client {
         let connection = &mut self.state.lock().connection;
         let result = access(connection);
         connection.meter().publish();
+        connection.publish_trace(self.address);
         connection.charge_memory();
         result
     }
@@ -182,7 +190,10 @@ impl Client {
             matches!(written, Ok(0) | Err(ErrorKind::WouldBlock | ErrorKind::TimedOut));
         match written {
             _ if is_stalled => {}
-            Ok(bytes) => connection.consume(bytes),
+            Ok(bytes) => {
+                self.activity.output_bytes.fetch_add(bytes as u64, Relaxed);
+                connection.consume(bytes);
+            }
             Err(ErrorKind::Interrupted) => {}
             Err(_) => connection.abort(),
         }

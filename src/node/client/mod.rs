@@ -10,6 +10,7 @@
 //!
 //! TLS ends in [`ClientSocket`], after a [`handshake`]. A `Connection` sees only plain text.
 
+mod activity;
 mod answer;
 mod coalesce;
 mod connection;
@@ -18,6 +19,7 @@ mod half_close;
 mod handle;
 pub mod handshake;
 mod memory;
+mod memory_usage;
 mod meter;
 mod output;
 mod own_logins;
@@ -30,9 +32,10 @@ mod request_stats;
 mod scripts;
 mod socket;
 
+pub use self::activity::SlowEntry;
 pub use self::answer::to_reply;
 pub use self::connection::{
-    Action, Command, Connection, LoginRequest, LoginVerdict, Stall, Submission,
+    Action, Command, Connection, ConnectionReport, LoginRequest, LoginVerdict, Stall, Submission,
 };
 pub use self::handle::{Client, Flushed, wake_all};
 pub use self::memory::MemoryBudget;

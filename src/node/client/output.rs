@@ -37,6 +37,16 @@ pub struct Output {
     shared_bytes: usize,
 }
 
+/// The size of an [`Output`], for CLIENT LIST.
+pub struct OutputBuffer {
+    /// All that is ready to be sent.
+    pub unsent_bytes: usize,
+    /// The part of it that is in the connection's own buffer.
+    pub copied_bytes: usize,
+    /// The number of values that make up the rest.
+    pub values: usize,
+}
+
 struct Insertion {
     /// The position in the buffer, counting the removed bytes.
     at: u64,
@@ -86,6 +96,11 @@ impl Output {
     /// The bytes to be sent. A value counts with its own length until all of it has been sent.
     pub fn unsent_bytes(&self) -> usize {
         self.buffer.len() - self.written + self.values_bytes
+    }
+
+    pub fn size(&self) -> OutputBuffer {
+        let (unsent_bytes, values) = (self.unsent_bytes(), self.values.len());
+        OutputBuffer { unsent_bytes, copied_bytes: unsent_bytes - self.values_bytes, values }
     }
 
     /// The memory that must be charged to the connection.

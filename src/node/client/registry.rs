@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use parking_lot::RwLock;
 
+use super::activity::Activity;
 use super::meter::RequestMeter;
 use super::own_logins::OwnLogins;
 use super::own_requests::OwnRequests;
@@ -30,6 +31,7 @@ pub struct Clients {
     scripts: Arc<Scripts>,
     is_cluster_mode: bool,
     stats: Arc<RequestStats>,
+    activity: Arc<Activity>,
     connections_total: AtomicU64,
     requests_total: AtomicU64,
 }
@@ -60,6 +62,7 @@ impl Clients {
             scripts: Arc::default(),
             is_cluster_mode: false,
             stats: Arc::default(),
+            activity: Arc::default(),
             connections_total: AtomicU64::new(0),
             requests_total: AtomicU64::new(0),
         }
@@ -79,14 +82,14 @@ impl Clients {
     ) -> Arc<Client> {
         let id = ClientId(self.connections_total.fetch_add(1, Ordering::Relaxed) + 1);
         let (limits, scripts) = (protocol_limits(&self.limits), Arc::clone(&self.scripts));
-        let mut session = Session::new(id.0, address.to_string(), limits, scripts);
+        let mut session = Session::new(id.0, address.to_string(), limits, scripts).for_node();
         if self.is_cluster_mode {
             session.report_cluster_mode();
         }
         let mut connection =
             Connection::new(id, session, &self.limits, &self.memory).with_users(auth);
         *connection.meter() = RequestMeter::new(Some(Arc::clone(&self.stats)));
-        Arc::new(Client::new(id, address, socket, connection))
+        Arc::new(Client::new(id, address, socket, connection, Arc::clone(&self.activity)))
     }
 
     /// Adds a client unless the table is full. The last few places are reserved, so that an
@@ -191,6 +194,18 @@ impl Clients {
     /// The finished requests, by command.
     pub fn stats(&self) -> &RequestStats {
         &self.stats
+    }
+
+    /// The traffic, the errors and the slow log.
+    pub fn activity(&self) -> &Activity {
+        &self.activity
+    }
+
+    /// Samples the totals from which INFO derives its rates.
+    pub fn sample_rates(&self, now: Instant) {
+        let Activity { input_bytes, output_bytes, rates, .. } = &*self.activity;
+        let totals = [&self.requests_total, input_bytes, output_bytes];
+        rates.lock().sample(now, totals.map(|total| total.load(Ordering::Relaxed)));
     }
 
     /// Adds to the total of requests.

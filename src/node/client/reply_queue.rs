@@ -8,14 +8,16 @@ use std::collections::VecDeque;
 use std::iter;
 use std::sync::Arc;
 
+use super::activity::{RecordBytes, RequestTrace};
 use super::memory::MemoryBudget;
 use super::meter::{Arrival, RequestMeter};
-use super::output::Output;
+use super::output::{Output, OutputBuffer};
 use super::read_window::ReadWindow;
 use super::request_stats::RequestOutcome;
 use crate::config::Limits;
 use crate::gateway::Slot;
 use crate::protocol::acl::KeyFilter;
+use crate::protocol::commands::CommandId;
 use crate::protocol::wire::Sink;
 use crate::protocol::{CloseReason, Protocol, Reply};
 
@@ -41,6 +43,8 @@ pub struct ReplyQueue {
     output_bytes_max: usize,
     /// Sees each request leave the queue.
     pub meter: RequestMeter,
+    /// So does this, for SLOWLOG and INFO.
+    pub trace: RequestTrace,
 }
 
 /// The place of one request.
@@ -55,10 +59,14 @@ pub struct Place {
     pub returns_values: bool,
     /// The request goes through the log.
     pub is_write: bool,
+    /// The reply counts as hits and misses.
+    pub is_lookup: bool,
     /// For a SCAN or KEYS that must skip the keys that its user cannot read.
     pub filter: Option<KeyFilter>,
     /// `None` if the client has not sent the request.
     pub arrival: Option<Arrival>,
+    /// See [`RequestTrace::begin`].
+    pub record_bytes: RecordBytes,
     /// `None` until the reply is known.
     pub response: Option<Response>,
 }
@@ -72,8 +80,10 @@ impl Place {
             is_merged: false,
             returns_values: false,
             is_write: false,
+            is_lookup: false,
             filter: None,
             arrival: None,
+            record_bytes: 0,
             response,
         }
     }
@@ -116,6 +126,7 @@ impl ReplyQueue {
             places_bytes_max: limits.pipeline_bytes,
             output_bytes_max: limits.unread_reply_bytes,
             meter: RequestMeter::new(None),
+            trace: RequestTrace::default(),
         }
     }
 
@@ -148,6 +159,9 @@ impl ReplyQueue {
         let offset = self.offset(slot);
         let mut places = self.places.range_mut(offset..);
         let first = places.next().expect("a request has its place before it is submitted");
+        if first.is_lookup {
+            self.trace.count_lookups(&reply);
+        }
         let mut merged = places.take_while(|place| place.is_merged).peekable();
         match reply {
             Reply::List(replies) if merged.peek().is_some() => {
@@ -225,6 +239,15 @@ impl ReplyQueue {
         self.places.front().is_some_and(|place| place.response.is_none())
     }
 
+    /// The command of the oldest unanswered request.
+    pub fn awaited_command(&self) -> Option<CommandId> {
+        self.places.front()?.arrival?.command
+    }
+
+    pub fn output_buffer(&self) -> OutputBuffer {
+        self.output.size()
+    }
+
     /// Encodes a message that answers no request, ahead of the replies that are still pending.
     pub fn push_unsolicited(&mut self, protocol: Protocol, message: &Reply) {
         protocol.encode_into(message, &mut self.output);
@@ -257,7 +280,10 @@ impl ReplyQueue {
 
     /// The memory that must be charged to the connection.
     pub fn held_bytes(&self) -> usize {
-        self.places_bytes + self.places.len() * PLACE_BYTES + self.output.held_bytes()
+        self.places_bytes
+            + self.places.len() * PLACE_BYTES
+            + self.output.held_bytes()
+            + self.trace.held_bytes()
     }
 
     /// See [`Output::shared_bytes`].
@@ -267,17 +293,27 @@ impl ReplyQueue {
 
     /// Drops all replies, because the client is gone.
     pub fn discard(&mut self) {
-        for Place { arrival, response, .. } in std::mem::take(&mut self.places) {
-            self.finish(arrival, response.as_ref());
+        for Place { arrival, record_bytes, response, .. } in std::mem::take(&mut self.places) {
+            self.finish(arrival, record_bytes, response.as_ref());
         }
         (self.places_bytes, self.places_shared_bytes) = (0, 0);
         self.output = self.output.empty();
     }
 
     /// A request leaves the queue. It has no response if its client has not waited for one.
-    fn finish(&mut self, arrival: Option<Arrival>, response: Option<&Response>) {
+    fn finish(
+        &mut self,
+        arrival: Option<Arrival>,
+        record_bytes: RecordBytes,
+        response: Option<&Response>,
+    ) {
         let Some(arrival) = arrival else { return };
-        self.meter.finish(arrival, response.map_or(RequestOutcome::Unknown, Response::outcome));
+        let outcome = response.map_or(RequestOutcome::Unknown, Response::outcome);
+        let latency = self.meter.finish(arrival, outcome);
+        self.trace.finish(record_bytes, arrival.command, arrival.at, latency);
+        if let Some(Response::Reply(Reply::Error(error))) = response {
+            self.trace.count_error(error);
+        }
     }
 
     fn encode_ready(&mut self) {
@@ -286,11 +322,12 @@ impl ReplyQueue {
             bytes,
             returns_values,
             arrival,
+            record_bytes,
             response: Some(response),
             ..
         }) = self.places.pop_front_if(|place| place.response.is_some())
         {
-            self.finish(arrival, Some(&response));
+            self.finish(arrival, record_bytes, Some(&response));
             self.first_slot += 1;
             self.places_bytes -= bytes;
             let earlier_bytes = self.output.unsent_bytes();

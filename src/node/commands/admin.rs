@@ -3,6 +3,7 @@
 //! A RAFT command only starts an operation; STATUS shows its progress.
 
 use super::fault;
+use super::{clients, info, slow_log};
 use crate::config::Member;
 use crate::node::client::Client;
 use crate::node::context::Node;
@@ -33,6 +34,12 @@ pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
         AdminCommand::BackupRead { index, offset_bytes, count_bytes } => {
             node.backups.read(client.id, index, offset_bytes, count_bytes)
         }
+        AdminCommand::KillClients { ref filter, returns_count } => {
+            clients::kill(node, client, filter, returns_count)
+        }
+        AdminCommand::ResetSlowLog => slow_log::reset(node),
+        AdminCommand::ConfigureSlowLog(settings) => slow_log::configure(node, settings),
+        AdminCommand::ResetStatistics => info::reset_statistics(node),
         AdminCommand::Fault { ref fault, local_only } => fault::execute(node, fault, local_only),
     }
 }

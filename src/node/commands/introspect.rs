@@ -1,14 +1,15 @@
-//! What a server reports about itself: STATUS, WHY, EXPLAIN, INFO, LOG, CONFIG GET, CLIENT LIST.
+//! What a server reports about itself: STATUS, WHY, EXPLAIN, INFO, LOG, CONFIG GET and more.
 
-use super::info::{info, store_bytes_max};
+use super::info::{info, memory_stats, store_bytes_max};
 use super::status::{status, status_lines};
+use super::{clients, slow_log};
 use crate::kv::command::Bytes;
 use crate::kv::encoding;
 use crate::kv::glob::Pattern;
 use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::protocol::introspect::{explain, why};
-use crate::protocol::{Introspection, Reply};
+use crate::protocol::{ClientFilter, Introspection, Reply};
 use crate::raft::types::{Entry, Index, Payload};
 
 /// Bytes of commands that one LOG decodes. Of later commands it shows only the size.
@@ -26,7 +27,7 @@ const REDIS_SETTINGS: [(&str, &str); 6] = [
 ];
 
 /// Answers a query about this server.
-pub fn answer(node: &Node, query: &Introspection) -> Reply {
+pub fn answer(node: &Node, client: &Client, query: &Introspection) -> Reply {
     match query {
         Introspection::Status => Reply::Lines(status_lines(node)),
         Introspection::Topology(query) => super::topology::answer(node, query),
@@ -37,9 +38,12 @@ pub fn answer(node: &Node, query: &Introspection) -> Reply {
         Introspection::Info { sections } => Reply::Info(info(node, sections)),
         Introspection::Log { from, count } => Reply::Lines(log_lines(node, *from, *count)),
         Introspection::ConfigGet { patterns } => settings(node, patterns),
-        Introspection::ClientList => {
-            Reply::Lines(node.clients.all().iter().map(|client| client_line(client)).collect())
-        }
+        Introspection::ClientList => clients::list(node, &ClientFilter::default()),
+        Introspection::SelectedClients(filter) => clients::list(node, filter),
+        Introspection::ClientInfo => clients::info(client),
+        Introspection::SlowLog { count } => slow_log::entries(node, *count),
+        Introspection::SlowLogLength => slow_log::length(node),
+        Introspection::MemoryStats => memory_stats(node),
     }
 }
 
@@ -100,15 +104,7 @@ fn settings(node: &Node, patterns: &[Bytes]) -> Reply {
     let globs: Vec<Pattern> =
         patterns.iter().map(|pattern| Pattern::new(&pattern.to_ascii_lowercase())).collect();
     let text = |text: String| Reply::Value(Bytes::from(text.into_bytes()));
-    let matching = (redis.into_iter().chain(derived).chain(own))
+    let matching = (redis.into_iter().chain(derived).chain(slow_log::settings(node)).chain(own))
         .filter(|(name, _)| globs.iter().any(|glob| glob.matches(name.as_bytes())));
     Reply::Map(matching.map(|(name, value)| (text(name), text(value))).collect())
-}
-
-fn client_line(client: &Client) -> String {
-    client.with_connection(|connection| {
-        let user = connection.user().map(|user| format!(" user={}", user.escape_ascii()));
-        let (user, name) = (user.unwrap_or_default(), connection.name().escape_ascii());
-        format!("id={} addr={}{user} name={name}", client.id.0, client.address)
-    })
 }

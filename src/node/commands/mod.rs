@@ -2,9 +2,11 @@
 
 mod acl;
 mod admin;
+mod clients;
 pub mod fault;
 mod info;
 mod introspect;
+mod slow_log;
 mod status;
 pub mod topology;
 
@@ -19,15 +21,15 @@ use crate::server::Unhealthy;
 /// Whether the command can take long, and so must not run on a thread that serves other clients.
 pub fn may_block(command: &Command) -> bool {
     use AclCommand::{GeneratePassword, Log, ResetLog};
-    use AdminCommand::{Add, BackupBegin, BackupRead, Fault};
+    use AdminCommand::{Add, BackupBegin, BackupRead, Fault, KillClients};
     match command {
         Command::Acl(command) => {
             !matches!(command, GeneratePassword { .. } | Log { .. } | ResetLog)
         }
-        Command::Introspect(Introspection::ClientList)
-        | Command::Admin(Add { .. } | BackupBegin { .. } | BackupRead { .. } | Fault { .. }) => {
-            true
-        }
+        Command::Introspect(Introspection::ClientList | Introspection::SelectedClients(_))
+        | Command::Admin(
+            Add { .. } | BackupBegin { .. } | BackupRead { .. } | Fault { .. } | KillClients { .. },
+        ) => true,
         _ => false,
     }
 }
@@ -38,9 +40,13 @@ pub fn execute(node: &Node, client: &Client, command: &Command) -> Reply {
         return refusal;
     }
     match command {
+        // Their size is bounded by the limit on connections, and all of those must be listable.
+        Command::Introspect(
+            query @ (Introspection::ClientList | Introspection::SelectedClients(_)),
+        ) => introspect::answer(node, client, query),
         Command::Introspect(query) => {
             let (reply, bytes_max) =
-                (introspect::answer(node, query), node.config.limits.reply_bytes);
+                (introspect::answer(node, client, query), node.config.limits.reply_bytes);
             if reply.bytes() > bytes_max { Reply::reply_too_big(bytes_max) } else { reply }
         }
         Command::Admin(command) => admin::execute(node, client, command),

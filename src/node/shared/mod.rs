@@ -21,6 +21,7 @@ pub mod notifier;
 pub mod peers;
 pub mod pending_handshakes;
 pub mod presence;
+pub mod process;
 pub mod readiness;
 mod server;
 pub mod snapshot_files;

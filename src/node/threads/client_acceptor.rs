@@ -2,6 +2,7 @@
 
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -44,6 +45,7 @@ pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
     } else {
         return;
     };
+    node.clients.activity().rejected_connections.fetch_add(1, Relaxed);
     if let Some(times) = node.client_warnings.count(refusal, Instant::now()) {
         log::warn!("refusing client {address} times={times}: too many connections; {refusal}");
     }

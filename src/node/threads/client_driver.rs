@@ -4,6 +4,7 @@
 use std::io::{self, ErrorKind};
 use std::net::Shutdown;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use crate::node::auth::Attempt;
@@ -53,6 +54,9 @@ pub fn advance(
     now: Instant,
     requests: &mut Vec<Submission>,
 ) -> Next {
+    if !received.is_empty() {
+        node.clients.activity().input_bytes.fetch_add(received.len() as u64, Relaxed);
+    }
     let exclusion = node.server.exclusion();
     let (action, parsed, error) = client.with_connection(|connection| {
         connection.set_exclusion(exclusion);

@@ -15,10 +15,11 @@ use crate::server::Server;
 
 /// The body of the thread.
 pub fn run(node: &Node) {
-    for _ in crossbeam_channel::tick(Duration::from_millis(TICK_MS)) {
+    for now in crossbeam_channel::tick(Duration::from_millis(TICK_MS)) {
         let timeouts = node.server.tick();
         node.clients.complete(timeouts).iter().for_each(|client| client.wake());
         node.readiness.tick(&node.server.read(Observation::of), Instant::now());
+        node.clients.sample_rates(now);
         let subscribers = node.changes.tick(node.server.read(Server::health));
         wake_all(node.clients.announce_changes(subscribers).iter().map(Arc::as_ref));
         topology::tick(node);

@@ -4,6 +4,8 @@ use std::sync::mpsc;
 use std::thread;
 
 use super::*;
+use crate::limits::LOG_MESSAGE_BYTES_MAX;
+use crate::observe::format::escaped;
 
 /// Generous even on a loaded machine. A test that waits this long has failed.
 const TIMEOUT: Duration = Duration::from_secs(20);

@@ -172,6 +172,7 @@ fn request_target(request: &ClientRequest) -> Target<'_> {
         ClientRequest::Write(Write::Transaction { .. }) => Target::Everything,
         ClientRequest::Read(query) | ClientRequest::StaleRead(query) => query_target(query),
         ClientRequest::Watch { keys } => Target::Keys(keys),
+        ClientRequest::MemoryUsage { key } => Target::Keys(std::slice::from_ref(key)),
         ClientRequest::Feed { prefix, .. } => Target::Prefix(prefix),
         ClientRequest::WaitIndex { .. }
         | ClientRequest::Introspect(_)

@@ -97,6 +97,9 @@ fn session_action(command: SessionCommand) -> Result<Action, InvalidRequest> {
             return Err(crate::protocol::compat::unsupported());
         }
         SessionCommand::WhoAmI => return Err(without_users()),
+        SessionCommand::SetLibraryName(_) | SessionCommand::SetLibraryVersion(_) => {
+            return Ok(Action::Answer(Reply::Ok));
+        }
         SessionCommand::SetName(name) => Session::SetName(name),
         SessionCommand::SuppressReplies { count } => Session::Replies { unwanted: count },
         SessionCommand::GetName => Session::GetName,

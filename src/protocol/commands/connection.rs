@@ -3,13 +3,10 @@
 use crate::kv::command::{Bytes, Write, parse_integer};
 use crate::kv::users::DEFAULT_USER;
 use crate::limits::CONNECTION_NAME_BYTES_MAX;
-use crate::protocol::types::{
-    Arity, ClientRequest, Introspection, InvalidRequest, Reply, Secret, excerpt,
-};
+use crate::protocol::types::{Arity, ClientRequest, InvalidRequest, Reply, Secret, excerpt};
 
 use super::arguments::{Arguments, is};
-use super::server::introspect;
-use super::{Invocation, SessionCommand, build, take_command, unknown};
+use super::{Invocation, SessionCommand, build, inspection, take_command, unknown};
 
 /// What HELLO changes. `None` keeps the current version or name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -135,13 +132,18 @@ fn connection_name(name: Bytes) -> Result<Bytes, InvalidRequest> {
     Ok(name)
 }
 
-/// CLIENT ID|INFO|LIST|GETNAME|SETNAME name|SETINFO attribute text|REPLY ON|OFF|SKIP
+/// CLIENT ID|INFO|LIST …|KILL …|GETNAME|SETNAME name|SETINFO attribute text|REPLY ON|OFF|SKIP
 pub fn client(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let word = arguments.word();
+    if is(&word, "LIST") {
+        return inspection::client_list(arguments);
+    }
+    if is(&word, "KILL") {
+        return inspection::client_kill(arguments);
+    }
     let subcommands = [
         ("ID", "CLIENT ID", 0),
         ("INFO", "CLIENT INFO", 0),
-        ("LIST", "CLIENT LIST", 0),
         ("GETNAME", "CLIENT GETNAME", 0),
         ("SETNAME", "CLIENT SETNAME", 1),
         ("SETINFO", "CLIENT SETINFO", 2),
@@ -158,7 +160,6 @@ pub fn client(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest
     match name {
         "ID" => Ok(Invocation::Session(SessionCommand::Id)),
         "INFO" => Ok(Invocation::Session(SessionCommand::Info)),
-        "LIST" => introspect(Introspection::ClientList),
         "GETNAME" => Ok(Invocation::Session(SessionCommand::GetName)),
         "SETNAME" => {
             Ok(Invocation::Session(SessionCommand::SetName(connection_name(arguments.word())?)))
@@ -179,7 +180,7 @@ fn reply_mode(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest
     }
 }
 
-/// Client libraries send their name and version. Both are accepted and ignored.
+/// Client libraries send their name and version. CLIENT LIST shows them.
 fn set_info(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let attribute = arguments.word();
     if !is(&attribute, "LIB-NAME") && !is(&attribute, "LIB-VER") {
@@ -188,7 +189,11 @@ fn set_info(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
             excerpt(&attribute)
         )));
     }
-    connection_name(arguments.word()).map(|_| Invocation::Reply(Reply::Ok))
+    let text = connection_name(arguments.word())?;
+    Ok(Invocation::Session(match is(&attribute, "LIB-NAME") {
+        true => SessionCommand::SetLibraryName(text),
+        false => SessionCommand::SetLibraryVersion(text),
+    }))
 }
 
 /// WATCH key…

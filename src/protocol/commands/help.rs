@@ -273,10 +273,35 @@ fn details(name: &str) -> &'static [&'static str] {
             "Example: ACL SETUSER reports on >change-me %R~sales:* +@read +@connection",
         ],
         "CLIENT" => &[
+            "LIST [TYPE type] [ID id...] shows connections to this server, and INFO this one. The",
+            "type is pubsub for one with a FEED or a subscription, and otherwise normal.",
+            "KILL closes those that match all of its filters, and returns how many: ID id,",
+            "ADDR host:port, LADDR host:port, USER name, TYPE type, MAXAGE seconds. It spares this",
+            "connection, unless SKIPME NO is given. KILL host:port closes one.",
             "REPLY OFF suppresses replies until REPLY ON; REPLY SKIP suppresses the next one.",
             "Example: CLIENT SETNAME teacher, then CLIENT LIST",
         ],
-        "CONFIG" => &["Example: CONFIG GET *"],
+        "CONFIG" => &[
+            "SET changes slowlog-log-slower-than (microseconds; -1 logs nothing) or",
+            "slowlog-max-len, on this server and until it restarts. All other settings are in",
+            "cluster.toml. RESETSTAT starts the counters of INFO at zero again.",
+            "Example: CONFIG GET *",
+        ],
+        "INFO" => &[
+            "The sections are server, clients, memory, persistence, stats, replication, cpu,",
+            "errorstats, cluster, raft and keyspace. INFO all adds commandstats.",
+        ],
+        "SLOWLOG" => &[
+            "SLOWLOG GET [count]  the newest entries: 10 by default, all with -1",
+            "SLOWLOG LEN          the number of entries",
+            "SLOWLOG RESET        removes all entries",
+            "An entry has an id, the Unix time, the microseconds from arrival to reply, the",
+            "arguments, and the client's address and name. CONFIG GET slowlog-* has the settings.",
+        ],
+        "MEMORY" => &[
+            "MEMORY USAGE key [SAMPLES n]  the bytes that the key counts against the memory limit",
+            "MEMORY STATS                  the memory of this server",
+        ],
         _ => &[],
     }
 }

@@ -9,6 +9,7 @@
 //! | `table`, `subcommands` | the rows |
 //! | `permission` | the columns that access control uses |
 //! | `data`, `options`, `scripts`, `connection`, `server`, `fault` | the parsing functions |
+//! | `inspection` | those of SLOWLOG, MEMORY, CONFIG SET, CLIENT LIST and CLIENT KILL |
 //! | `acl`, `rules` | those of ACL, and of the rules of ACL SETUSER |
 //! | `topology`, `pubsub` | those of SENTINEL, CLUSTER and ROLE, and of subscriptions |
 //! | `redis_only` | the names of the commands that only Redis has |
@@ -23,6 +24,7 @@ mod data;
 mod docs;
 mod fault;
 pub mod help;
+mod inspection;
 mod options;
 pub(super) mod permission;
 mod pubsub;
@@ -143,6 +145,10 @@ pub(super) enum SessionCommand {
     WhoAmI,
     /// CLIENT SETNAME
     SetName(Bytes),
+    /// CLIENT SETINFO LIB-NAME
+    SetLibraryName(Bytes),
+    /// CLIENT SETINFO LIB-VER
+    SetLibraryVersion(Bytes),
     /// CLIENT GETNAME
     GetName,
     /// CLIENT ID

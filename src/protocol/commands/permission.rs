@@ -113,6 +113,8 @@ pub struct Subcommand {
     /// In upper case.
     pub name: &'static str,
     pub acl_categories: &'static [AclCategory],
+    /// The access that it needs to keys, if that differs from its command's.
+    pub keys: Option<Keys>,
 }
 
 /// What a right applies to: a command, or one of its subcommands.
@@ -177,7 +179,7 @@ impl CommandId {
     }
 
     pub fn keys(self) -> Keys {
-        self.spec().keys
+        self.part().and_then(|it| it.keys).unwrap_or(self.spec().keys)
     }
 
     pub fn is_always_allowed(self) -> bool {

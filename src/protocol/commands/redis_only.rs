@@ -1,24 +1,23 @@
 //! The commands and subcommands of Redis 7 that this server lacks.
 //!
-//! ACL rules written for Redis name them, as in `-debug` or `-config|set`. Such a rule is stored,
+//! ACL rules written for Redis name them, as in `-debug` or `-config|rewrite`. Such a rule is stored,
 //! and has no effect until the command exists.
 
 use super::arguments::is;
 
 const COMMANDS: &str = "\
-    bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop \
-    brpop brpoplpush bzmpop bzpopmax bzpopmin debug dump eval_ro evalsha_ro failover \
-    fcall fcall_ro function geoadd geodist geohash geopos georadius georadius_ro \
-    georadiusbymember georadiusbymember_ro geosearch geosearchstore getbit hdel hexists hexpire \
-    hexpireat hexpiretime hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hpersist \
-    hpexpire hpexpireat hpexpiretime hpttl hrandfield hscan hset hsetnx hstrlen httl hvals \
-    incrbyfloat lastsave latency lcs lindex linsert llen lmove lmpop lolwut lpop lpos lpush \
-    lpushx lrange lrem lset ltrim memory migrate module monitor move object pfadd pfcount \
-    pfdebug pfmerge pfselftest psync publish pubsub randomkey replconf \
-    replicaof restore restore-asking rpop rpoplpush rpush rpushx sadd save scard sdiff \
-    sdiffstore setbit shutdown sinter sintercard sinterstore sismember slaveof slowlog smembers \
-    smismember smove sort sort_ro spop spublish srandmember srem sscan ssubscribe \
-    sunion sunionstore sunsubscribe swapdb sync wait waitaof xack xadd xautoclaim \
+    bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop \
+    brpoplpush bzmpop bzpopmax bzpopmin debug dump eval_ro evalsha_ro failover fcall fcall_ro \
+    function geoadd geodist geohash geopos georadius georadius_ro georadiusbymember \
+    georadiusbymember_ro geosearch geosearchstore getbit hdel hexists hexpire hexpireat \
+    hexpiretime hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hpersist hpexpire \
+    hpexpireat hpexpiretime hpttl hrandfield hscan hset hsetnx hstrlen httl hvals incrbyfloat \
+    lastsave latency lcs lindex linsert llen lmove lmpop lolwut lpop lpos lpush lpushx lrange \
+    lrem lset ltrim migrate module monitor move object pfadd pfcount pfdebug pfmerge pfselftest \
+    psync publish pubsub randomkey replconf replicaof restore restore-asking rpop rpoplpush rpush \
+    rpushx sadd save scard sdiff sdiffstore setbit shutdown sinter sintercard sinterstore \
+    sismember slaveof smembers smismember smove sort sort_ro spop spublish srandmember srem sscan \
+    ssubscribe sunion sunionstore sunsubscribe swapdb sync wait waitaof xack xadd xautoclaim \
     xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim zadd \
     zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore zlexcount zmpop zmscore \
     zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem \
@@ -28,26 +27,25 @@ const COMMANDS: &str = "\
 #[rustfmt::skip]
 const SUBCOMMANDS: &[(&str, &str)] = &[
     ("acl", "load save"),
-    ("client", "caching getredir help kill no-evict no-touch pause tracking trackinginfo unblock \
+    ("client", "caching getredir help no-evict no-touch pause tracking trackinginfo unblock \
         unpause"),
     ("cluster", "addslots addslotsrange bumpepoch count-failure-reports countkeysinslot delslots \
         delslotsrange failover flushslots forget getkeysinslot links meet myshardid replicas \
         replicate reset saveconfig set-config-epoch setslot slaves"),
     ("command", "getkeys getkeysandflags help"),
-    ("config", "help resetstat rewrite set"),
+    ("config", "help rewrite"),
     ("function", "delete dump flush help kill list load restore stats"),
     ("latency", "doctor graph help histogram history latest reset"),
-    ("memory", "doctor help malloc-stats purge stats usage"),
+    ("memory", "doctor malloc-stats purge"),
     ("module", "help list load loadex unload"),
     ("object", "encoding freq help idletime refcount"),
     ("pubsub", "channels help numpat numsub shardchannels shardnumsub"),
     ("script", "debug flush help kill"),
-    ("slowlog", "get help len reset"),
     ("xgroup", "create createconsumer delconsumer destroy help setid"),
     ("xinfo", "consumers groups help stream"),
 ];
 
-/// Whether only Redis has the command with a name such as `debug` or `config|set`.
+/// Whether only Redis has the command with a name such as `debug` or `config|rewrite`.
 pub fn contains(name: &[u8]) -> bool {
     let is_listed = |name, list: &str| list.split(' ').any(|it| is(name, it));
     let Some(bar) = name.iter().position(|byte| *byte == b'|') else {

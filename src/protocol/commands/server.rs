@@ -10,7 +10,7 @@ use crate::protocol::types::{
 
 use super::arguments::{Arguments, is};
 use super::fault::server_id;
-use super::{Invocation, SessionCommand, build, docs, take_command};
+use super::{Invocation, SessionCommand, build, docs, inspection, take_command};
 
 /// The default count of LOG.
 const LOG_ENTRIES_SHOWN: usize = 10;
@@ -56,7 +56,9 @@ fn route_of(invocation: &Invocation) -> Route {
     match invocation {
         Invocation::Request(request) => match request {
             ClientRequest::Write(_) => Route::Write,
-            ClientRequest::Read(_) | ClientRequest::Watch { .. } => Route::Read,
+            ClientRequest::Read(_)
+            | ClientRequest::Watch { .. }
+            | ClientRequest::MemoryUsage { .. } => Route::Read,
             ClientRequest::StaleRead(_) => Route::StaleRead,
             ClientRequest::WaitIndex { .. } | ClientRequest::Feed { .. } => Route::AppliedLog,
             ClientRequest::Admin(_) => Route::Admin,
@@ -106,11 +108,15 @@ pub fn wait_index(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidReq
     Ok(Invocation::Request(ClientRequest::WaitIndex { index, wait_ms }))
 }
 
-/// CONFIG GET pattern…
+/// CONFIG GET pattern… | CONFIG SET name value… | CONFIG RESETSTAT
 pub fn config(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let word = arguments.word();
-    if !is(&word, "GET") {
-        return Err(InvalidRequest::UnknownSubcommand { command: "CONFIG", word: excerpt(&word) });
+    if is(&word, "RESETSTAT") {
+        return inspection::reset_statistics(&arguments);
+    }
+    if is(&word, "SET") {
+        let unknown = InvalidRequest::UnknownSubcommand { command: "CONFIG", word: excerpt(&word) };
+        return inspection::config_set(&arguments, unknown);
     }
     if arguments.count() == 0 {
         return Err(InvalidRequest::Arity {

@@ -1,14 +1,14 @@
 //! The subcommands in the command table, and their ACL categories. One that is not listed here is
 //! refused as unknown, whatever its command's parser accepts.
 
-use super::permission::AclCategory::{self, Admin, Connection, Dangerous, Scripting, Slow};
-use super::permission::Subcommand;
+use super::permission::AclCategory::{self, Admin, Connection, Dangerous, Read, Scripting, Slow};
+use super::permission::{KeyAccess, Keys, Subcommand};
 
 const ADMIN: &[AclCategory] = &[Admin, Slow, Dangerous];
 const CONNECTION: &[AclCategory] = &[Slow, Connection];
 
 const fn row(name: &'static str, acl_categories: &'static [AclCategory]) -> Subcommand {
-    Subcommand { name, acl_categories }
+    Subcommand { name, acl_categories, keys: None }
 }
 
 pub const ACL: &[Subcommand] = &[
@@ -31,6 +31,7 @@ pub const CLIENT: &[Subcommand] = &[
     row("ID", CONNECTION),
     row("INFO", CONNECTION),
     row("LIST", &[Admin, Slow, Dangerous, Connection]),
+    row("KILL", &[Admin, Slow, Dangerous, Connection]),
     row("GETNAME", CONNECTION),
     row("SETNAME", CONNECTION),
     row("SETINFO", CONNECTION),
@@ -54,7 +55,16 @@ pub const COMMAND: &[Subcommand] = &[
     row("DOCS", CONNECTION),
 ];
 
-pub const CONFIG: &[Subcommand] = &[row("GET", ADMIN)];
+pub const CONFIG: &[Subcommand] = &[row("GET", ADMIN), row("SET", ADMIN), row("RESETSTAT", ADMIN)];
+
+pub const MEMORY: &[Subcommand] = &[
+    Subcommand { keys: Some(Keys::Named(KeyAccess::Read)), ..row("USAGE", &[Read, Slow]) },
+    row("STATS", &[Slow]),
+    row("HELP", &[Slow]),
+];
+
+pub const SLOWLOG: &[Subcommand] =
+    &[row("GET", ADMIN), row("LEN", ADMIN), row("RESET", ADMIN), row("HELP", &[Slow])];
 
 pub const RAFT: &[Subcommand] = &[
     row("TRANSFER", ADMIN),

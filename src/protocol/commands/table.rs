@@ -16,7 +16,7 @@ use super::permission::Keys::{All, Filtered, FromTo, Inner, Keyless, Named, Rang
 use super::pubsub::{self, SubscriptionKind};
 use super::topology;
 use super::{Category, CommandSpec, Invocation, SessionCommand, compat, subcommands};
-use super::{acl, connection, data, fault, options, range, scripts, server};
+use super::{acl, connection, data, fault, inspection, options, range, scripts, server};
 
 macro_rules! table {
     ($($name:literal $arguments:literal, $arity:expr, $category:ident, $writes:literal,
@@ -265,9 +265,16 @@ table! {
     "WAITINDEX" "index milliseconds", Arity::exactly(2), Server, false, server::wait_index,
         [Read Slow Blocking] Keyless,
         "waits until this server has applied the index; returns its applied index";
-    "CONFIG" "GET glob [glob ...]", Arity::at_least(1), Server, false, server::config,
+    "CONFIG" "GET glob|SET name value|RESETSTAT", Arity::at_least(1), Server, false, server::config,
         [Slow] Keyless => subcommands::CONFIG,
-        "shows the settings of this server";
+        "shows the settings of this server, or changes those of its slow log";
+    "SLOWLOG" "GET|LEN|RESET|HELP [count]", Arity::at_least(1), Server, false, inspection::slow_log,
+        [Slow] Keyless => subcommands::SLOWLOG,
+        "shows or forgets the latest slow requests to this server";
+    "MEMORY" "USAGE key|STATS|HELP [SAMPLES n]", Arity::at_least(1), Server, false,
+        inspection::memory,
+        [Slow] Keyless => subcommands::MEMORY,
+        "returns the bytes of memory that a key takes, or those of this server";
 
     "RAFT" "TRANSFER [server]|STEPDOWN|ADD server|REMOVE server|SNAPSHOT", Arity::between(1, 2),
         Server, false, server::raft,
@@ -319,10 +326,10 @@ table! {
     "AUTH" "[username] password", Arity::between(1, 2), Connection, false, connection::auth,
         [Fast Connection] Keyless,
         "authenticates this connection as the user, or as default";
-    "CLIENT" "ID|INFO|LIST|GETNAME|SETNAME name|SETINFO attribute text|REPLY ON|OFF|SKIP",
+    "CLIENT" "ID|INFO|LIST|KILL filter|GETNAME|SETNAME name|SETINFO attribute text|REPLY ON|OFF|SKIP",
         Arity::at_least(1), Connection, false, connection::client,
         [Slow] Keyless => subcommands::CLIENT,
-        "shows or changes this connection, or lists all connections";
+        "shows or changes this connection, or lists or closes any";
     "COMMAND" "[COUNT|LIST|INFO|DOCS] [name ...]", Arity::at_least(0), Connection, false,
         server::command,
         [Slow Connection] Keyless => subcommands::COMMAND,

@@ -8,7 +8,7 @@ use crate::kv::command::{Bytes, Operation, Query, Write};
 use crate::protocol::acl;
 use crate::protocol::commands::permission::CommandId;
 use crate::protocol::commands::{Hello, Invocation, SessionCommand, help};
-use crate::protocol::types::{ClientRequest, InvalidRequest, Reply};
+use crate::protocol::types::{ClientRequest, Introspection, InvalidRequest, Reply};
 use crate::protocol::wire::{Decoded, DecodedKind, Framing, Protocol};
 
 use super::transaction::Transaction;
@@ -137,6 +137,11 @@ impl Session {
             {
                 self.dispatch(id, Invocation::Reply(Reply::Ok), framing)
             }
+            Invocation::Request(ClientRequest::MemoryUsage { key })
+                if self.transaction.is_open() && self.inspection.is_for_node =>
+            {
+                self.queue_usage(id, key)
+            }
             invocation if self.transaction.is_open() && !ends_or_nests_multi(&invocation) => {
                 self.transaction.queue(id, queueable(invocation)?, &self.limits)?;
                 Ok(Step::Reply(Reply::Text("QUEUED")))
@@ -164,6 +169,7 @@ impl Session {
             SessionCommand::Multi => self.transaction.begin().map(|()| Reply::Ok)?,
             SessionCommand::Discard => self.transaction.discard().map(|()| Reply::Ok)?,
             SessionCommand::Exec => {
+                self.find_usage_steps();
                 match self.check_transaction(framing).and_then(|()| self.transaction.take())? {
                     Some(write) => return Ok(Step::Execute(ClientRequest::Write(write))),
                     None => Reply::List(Vec::new()),
@@ -200,6 +206,8 @@ impl Session {
                 self.name = name;
                 Reply::Ok
             }
+            SessionCommand::SetLibraryName(name) => self.set_library_name(name),
+            SessionCommand::SetLibraryVersion(version) => self.set_library_version(version),
             SessionCommand::SuppressReplies { count } => {
                 self.suppressed_replies = match count {
                     0 => 0,
@@ -210,6 +218,9 @@ impl Session {
             SessionCommand::GetName if self.name.is_empty() => Reply::Nothing,
             SessionCommand::GetName => Reply::Value(self.name.clone()),
             SessionCommand::Id => Reply::Integer(self.id()),
+            SessionCommand::Info if self.inspection.is_for_node => {
+                return Ok(Step::Execute(ClientRequest::Introspect(Introspection::ClientInfo)));
+            }
             SessionCommand::Info => Reply::Lines(vec![self.client_info(framing)]),
             SessionCommand::Ping { message } => {
                 self.exclusion_reply().unwrap_or_else(|| self.pong(message, framing))
@@ -275,9 +286,12 @@ fn queueable(invocation: Invocation) -> Result<Operation, InvalidRequest> {
         }
         Invocation::Request(ClientRequest::Read(query)) => query,
         // These do not touch the store, but each needs its place in the reply to EXEC.
-        Invocation::Reply(Reply::Ok) | Invocation::Session(SessionCommand::Unwatch) => {
-            Query::Acknowledge
-        }
+        Invocation::Reply(Reply::Ok)
+        | Invocation::Session(
+            SessionCommand::Unwatch
+            | SessionCommand::SetLibraryName(_)
+            | SessionCommand::SetLibraryVersion(_),
+        ) => Query::Acknowledge,
         Invocation::Session(SessionCommand::Ping { message }) => Query::Echo { message },
         Invocation::Session(SessionCommand::Echo { message }) => {
             Query::Echo { message: Some(message) }

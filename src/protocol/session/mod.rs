@@ -7,6 +7,7 @@
 //! ignores all input, so no later request is executed.
 
 mod dispatch;
+mod inspection;
 mod login;
 mod subscriptions;
 mod transaction;
@@ -19,6 +20,8 @@ use crate::protocol::commands::{self, CommandId, ScriptCache};
 use crate::protocol::types::{ClientRequest, Limits, Reply};
 use crate::protocol::wire::{CloseReason, Parser, Protocol};
 
+use inspection::Inspection;
+pub(crate) use inspection::{SessionReport, UsageStep};
 use login::Login;
 use subscriptions::Subscriptions;
 use transaction::Transaction;
@@ -65,6 +68,7 @@ pub struct Session {
     suppressed_replies: u64,
     /// Why the server is not part of the cluster, if it is not.
     exclusion: Option<&'static str>,
+    inspection: Inspection,
 }
 
 /// One request from the client, parsed.
@@ -122,6 +126,7 @@ impl Session {
             select_failed: false,
             suppressed_replies: 0,
             exclusion: None,
+            inspection: Inspection::default(),
         }
     }
 
@@ -150,8 +155,7 @@ impl Session {
     // Not an iterator: `None` does not mean the end.
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> Option<Incoming> {
-        let decoded = self.parser.next()?;
-        Some(self.handle(decoded))
+        self.next_observed(|_| ())
     }
 
     /// Signals the end of the input. Call it after `next` has returned `None`. Returns a

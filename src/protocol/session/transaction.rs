@@ -106,6 +106,16 @@ impl Transaction {
         self.queue.iter().flat_map(|queue| queue.commands.iter().copied().zip(&queue.operations))
     }
 
+    /// How many operations are queued; `None` outside a transaction.
+    pub fn queued_commands(&self) -> Option<usize> {
+        self.queue.as_ref().map(|queue| queue.operations.len())
+    }
+
+    /// How many keys guard the next EXEC.
+    pub fn watched_count(&self) -> usize {
+        self.watched.len() + self.restored.len()
+    }
+
     /// The keys that guard the next EXEC.
     pub fn watched_keys(&self) -> impl Iterator<Item = &Bytes> {
         self.watched.keys().chain(self.restored.iter().map(|watch| &watch.key))

@@ -4,6 +4,7 @@ use crate::kv::command::{Bytes, Query, Write};
 
 use super::acl::{AclCommand, Secret};
 use super::fault::Fault;
+use super::inspection::{ClientFilter, SlowLogSettings};
 use super::topology::TopologyQuery;
 
 /// A request that the session cannot answer itself, classified by its path through the server.
@@ -21,6 +22,11 @@ pub enum ClientRequest {
     Watch {
         /// The keys to watch.
         keys: Vec<Bytes>,
+    },
+    /// MEMORY USAGE key: a linearizable read of the memory that the key and its value take.
+    MemoryUsage {
+        /// The key.
+        key: Bytes,
     },
     /// WAITINDEX index ms: returns the applied index once it reaches `index` or the wait times out.
     WaitIndex {
@@ -92,6 +98,19 @@ pub enum Introspection {
     },
     /// CLIENT LIST
     ClientList,
+    /// CLIENT LIST with TYPE or ID
+    SelectedClients(Box<ClientFilter>),
+    /// CLIENT INFO
+    ClientInfo,
+    /// SLOWLOG GET \[count\]
+    SlowLog {
+        /// The maximum number of entries.
+        count: usize,
+    },
+    /// SLOWLOG LEN
+    SlowLogLength,
+    /// MEMORY STATS
+    MemoryStats,
 }
 
 /// The path that a command takes through the cluster.
@@ -161,6 +180,19 @@ pub enum AdminCommand {
         /// The maximum number of bytes to return.
         count_bytes: usize,
     },
+    /// CLIENT KILL: closes connections to this server.
+    KillClients {
+        /// Which ones.
+        filter: Box<ClientFilter>,
+        /// The reply is their number. The older form, with only an address, gets OK or an error.
+        returns_count: bool,
+    },
+    /// SLOWLOG RESET: empties the slow log.
+    ResetSlowLog,
+    /// CONFIG SET: changes this server's slow log until it restarts.
+    ConfigureSlowLog(SlowLogSettings),
+    /// CONFIG RESETSTAT: starts the counters of INFO at zero again.
+    ResetStatistics,
 }
 
 impl ClientRequest {
@@ -170,6 +202,7 @@ impl ClientRequest {
             ClientRequest::Write(write) => write.bytes(),
             ClientRequest::Read(query) | ClientRequest::StaleRead(query) => query.bytes(),
             ClientRequest::Watch { keys } => keys.iter().map(|key| key.len()).sum(),
+            ClientRequest::MemoryUsage { key } => key.len(),
             ClientRequest::Feed { prefix, .. } => prefix.len(),
             ClientRequest::WaitIndex { .. }
             | ClientRequest::Introspect(_)
@@ -183,11 +216,14 @@ impl ClientRequest {
     /// Whether handling the request may take long or needs file I/O. If so, it must not hold up
     /// earlier replies or other clients.
     pub fn may_block(&self) -> bool {
-        use AdminCommand::{Add, BackupBegin, Fault};
+        use AdminCommand::{Add, BackupBegin, Fault, KillClients};
         matches!(
             self,
-            ClientRequest::Introspect(Introspection::ClientList)
-                | ClientRequest::Admin(Add { .. } | BackupBegin { .. } | Fault { .. })
+            ClientRequest::Introspect(
+                Introspection::ClientList | Introspection::SelectedClients(_)
+            ) | ClientRequest::Admin(
+                Add { .. } | BackupBegin { .. } | Fault { .. } | KillClients { .. }
+            )
         )
     }
 }

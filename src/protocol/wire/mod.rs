@@ -15,6 +15,7 @@ mod value;
 
 pub use close::{CloseReason, Malformed};
 pub use line::LineEnd;
+pub(crate) use parser::InputBuffer;
 pub use parser::{Decoded, DecodedKind, Framing, Parser};
 pub use protocol::Protocol;
 pub(crate) use value::{DeferredValue, Sink};

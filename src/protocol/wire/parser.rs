@@ -84,6 +84,15 @@ pub enum Framing {
     Array,
 }
 
+/// The input that is not a complete request yet.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct InputBuffer {
+    pub unparsed_bytes: usize,
+    pub free_bytes: usize,
+    /// The complete arguments of an incomplete request.
+    pub arguments_bytes: usize,
+}
+
 impl Parser {
     /// Creates a parser with an empty buffer.
     pub fn new(limits: Limits) -> Parser {
@@ -230,6 +239,14 @@ impl Parser {
         let buffer_bytes =
             if self.is_lent { self.unparsed_bytes() } else { self.buffer.capacity() };
         buffer_bytes + self.array.as_ref().map_or(0, Array::held_bytes)
+    }
+
+    pub(crate) fn input_buffer(&self) -> InputBuffer {
+        InputBuffer {
+            unparsed_bytes: self.unparsed_bytes(),
+            free_bytes: self.buffer.capacity() - self.buffer.len(),
+            arguments_bytes: self.array.as_ref().map_or(0, Array::held_bytes),
+        }
     }
 
     /// The most that the partly received request will hold when it is complete, or 0 if it holds no

@@ -2,3 +2,5 @@
 
 mod http;
 mod sentinel;
+
+mod inspection;

@@ -25,7 +25,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "GET $a", "GET $a STALE", "GETV $a", "GETRANGE $a 0 1", "SUBSTR $a 0 1",
             "MGET own:a $b", "TTL $a", "PTTL $a", "EXPIRETIME $a", "PEXPIRETIME $a", "PREFIX $",
-            "PREFIX $ CURSOR 0", "RANGE $a $z", "FEED $",
+            "PREFIX $ CURSOR 0", "RANGE $a $z", "FEED $", "MEMORY USAGE $a",
         ],
     ),
     ("yy-yy", &["EXISTS own:a $b", "TOUCH $a", "TYPE $a", "STRLEN $a"]),
@@ -86,6 +86,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "-yyyy",
         &[
+            "SLOWLOG HELP", "MEMORY STATS", "MEMORY HELP",
             "MULTI", "EXEC", "DISCARD", "UNWATCH", "TIME", "STATUS", "WHY", "INFO",
             "SCRIPT LOAD <script>", "SCRIPT EXISTS <name>", "ACL WHOAMI", "ACL CAT", "ACL GENPASS",
             "ACL HELP",
@@ -94,6 +95,8 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "--yyy",
         &[
+            "SLOWLOG GET", "SLOWLOG LEN", "SLOWLOG RESET", "CONFIG SET slowlog-max-len 9",
+            "CONFIG RESETSTAT", "CLIENT KILL MAXAGE 99999",
             "CONFIG GET port", "CLIENT LIST", "ACL SETUSER spare", "ACL DELUSER nobody",
             "ACL GETUSER reader", "ACL LIST", "ACL USERS", "ACL DRYRUN reader PING", "ACL LOG",
             "FAULT HEAL", "EXPLAIN RAFT SNAPSHOT", "RAFT SNAPSHOT", "RAFT ADD 9", "RAFT REMOVE 9",

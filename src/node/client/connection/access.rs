@@ -160,12 +160,6 @@ impl Connection {
         self.session.dry_run(users, user, arguments)
     }
 
-    /// The name of the user, unless the connection is anonymous.
-    pub fn user(&self) -> Option<&[u8]> {
-        let is_named = self.session.has_logged_in() || self.access.is_exempt;
-        self.session.rights().filter(|_| is_named).map(|rights| &rights.name()[..])
-    }
-
     // ---- Requests in flight. ----
 
     /// Moves to the user's current revision if it can. If not, the next request must wait.

@@ -150,7 +150,7 @@ impl Connection {
         let (mut incoming, estimate) = match self.memory.paused.take() {
             Some(paused) => *paused,
             None if !self.may_parse() => return Next::NeedsMemory,
-            None => match self.session.next() {
+            None => match self.session.next_observed(|it| self.replies.trace.observe(it)) {
                 Some(mut incoming) => {
                     let is_first = self.replies.is_answered();
                     let estimate = self.memory.estimator.estimate(&mut incoming, is_first);
@@ -306,7 +306,7 @@ impl Connection {
         self.has_no_replies() && !continues_transaction
     }
 
-    fn held_bytes(&self) -> usize {
+    pub(super) fn held_bytes(&self) -> usize {
         let paused_bytes = self.memory.paused.as_ref().map_or(0, |paused| paused.0.bytes);
         self.session.held_bytes()
             + self.replies.held_bytes()

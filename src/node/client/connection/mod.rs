@@ -15,6 +15,7 @@
 mod access;
 mod confirm;
 mod feed;
+mod inspection;
 mod login;
 mod memory;
 mod parse;
@@ -29,12 +30,14 @@ use std::time::{Duration, Instant};
 
 use self::access::AccessState;
 use self::feed::Feed;
+pub use self::inspection::ConnectionReport;
 pub use self::login::LoginVerdict;
 use self::memory::Memory;
 pub use self::memory::Stall;
 use self::pipeline::Pipeline;
 use super::answer::to_reply;
 use super::memory::MemoryBudget;
+use super::memory_usage::PendingUsages;
 use super::meter::RequestMeter;
 use super::reply_queue::{Place, ReplyQueue, Response};
 use crate::config::Limits;
@@ -106,6 +109,7 @@ pub struct Connection {
     blocked: Option<Blocked>,
     pipeline: Pipeline,
     feed: Option<Feed>,
+    usages: PendingUsages,
     /// The published messages that have been queued since all output was last sent.
     message_backlog_bytes: usize,
     /// Queries too slow for the applier, each with its own view of the store.
@@ -171,6 +175,7 @@ impl Connection {
             blocked: None,
             pipeline: Pipeline::default(),
             feed: None,
+            usages: PendingUsages::default(),
             message_backlog_bytes: 0,
             long_queries: VecDeque::new(),
             is_running_queries: false,
@@ -269,7 +274,8 @@ impl Connection {
         if self.is_closed() {
             return;
         }
-        let answer = self.check_answer(slot, answer);
+        let mut answer = self.check_answer(slot, answer);
+        self.usages.convert(slot, &mut answer);
         self.settle_exec(slot, &answer);
         let mut watched = None;
         match answer {
@@ -380,11 +386,6 @@ impl Connection {
     /// because its client resumes at another server.
     pub fn is_idle(&self) -> bool {
         self.is_drained() || (self.feed.is_some() && self.replies.is_answered())
-    }
-
-    /// The name from CLIENT SETNAME; empty if there is none.
-    pub fn name(&self) -> &[u8] {
-        self.session.name()
     }
 
     /// Measures the requests. Give it the time before each batch of answers.

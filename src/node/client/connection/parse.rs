@@ -7,8 +7,9 @@ use super::feed::Feed;
 use super::memory::Next;
 use super::{Action, Blocked, Command, Connection, LoginRequest, Phase, Submission};
 use crate::gateway::{Request, Slot};
-use crate::kv::command::Query;
+use crate::kv::command::{Query, Write};
 use crate::limits::TICK_MS;
+use crate::node::client::activity::is_lookup;
 use crate::node::client::coalesce::Unsubmitted;
 use crate::node::client::read_window::returns_values;
 use crate::node::client::reply_queue::{Place, Response};
@@ -133,8 +134,10 @@ impl Connection {
 
     fn route(&mut self, incoming: Incoming, turn: &mut Turn<'_>) {
         let Incoming { step, protocol, bytes, filter, command } = incoming;
-        let arrival = Some(self.replies.meter.begin(command));
-        let place = Place { arrival, ..Place::new(protocol, bytes, None) };
+        let arrival = self.replies.meter.begin(command);
+        let record_bytes = self.replies.trace.begin(command, &step, arrival.at);
+        let place =
+            Place { arrival: Some(arrival), record_bytes, ..Place::new(protocol, bytes, None) };
         self.requests_parsed += 1;
         self.report_denial();
         self.count_unauthenticated_request();
@@ -142,7 +145,9 @@ impl Connection {
             Step::Execute(request) => match self.refuse_request(&request) {
                 Some(refusal) => self.respond(Response::Reply(refusal), place, turn),
                 None => {
-                    let place = Place { returns_values: returns_values(&request), filter, ..place };
+                    let (returns_values, is_lookup) =
+                        (returns_values(&request), is_lookup(&request));
+                    let place = Place { returns_values, is_lookup, filter, ..place };
                     self.route_request(request, place, turn);
                 }
             },
@@ -169,7 +174,11 @@ impl Connection {
                     self.submit_last(turn);
                     self.submit(Other(Request::Read(Query::AppliedIndex)), silent, turn);
                 }
-                self.pipeline.observe_write(self.replies.next_slot(), &write);
+                let slot = self.replies.next_slot();
+                self.pipeline.observe_write(slot, &write);
+                if matches!(write, Write::Transaction { .. }) {
+                    self.usages.add_transaction(slot, self.session.take_usage_steps());
+                }
                 self.submit(Unsubmitted::Write(write), Place { is_write: true, ..place }, turn);
             }
             ClientRequest::Read(query) => {
@@ -177,6 +186,10 @@ impl Connection {
             }
             ClientRequest::StaleRead(query) => {
                 self.submit(Other(Request::StaleRead(query)), place, turn);
+            }
+            ClientRequest::MemoryUsage { key } => {
+                let query = self.usages.query(self.replies.next_slot(), key);
+                self.submit(Other(Request::Read(query)), place, turn);
             }
             ClientRequest::Watch { keys } => {
                 let slot = self.submit(Other(Request::Read(Query::Watch { keys })), place, turn);

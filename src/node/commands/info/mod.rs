@@ -1,9 +1,13 @@
 //! INFO, in the format that Redis clients parse: sections of `name:value` lines.
+//!
+//! A field of Redis for which this server has no true value is left out.
 
+mod resources;
+mod statistics;
 mod topology;
 
-use std::fs;
-
+pub use self::resources::memory_stats;
+pub use self::statistics::reset as reset_statistics;
 use super::status::status;
 use crate::kv::command::Bytes;
 use crate::node::context::Node;
@@ -11,23 +15,38 @@ use crate::protocol::REDIS_VERSION;
 use crate::protocol::introspect::{RoleName, StatusReport};
 use crate::server::Server;
 
-/// Names that select every section.
-const ALL_SECTIONS: [&str; 3] = ["all", "default", "everything"];
+/// A section's name, and the function that makes its lines.
+type Section = (&'static str, fn(&Node, &StatusReport) -> Vec<String>);
 
-/// The lines of the requested sections; of all, if none is named.
+const SECTIONS: [Section; 13] = [
+    ("Server", |node, _| server_section(node)),
+    ("Clients", resources::clients),
+    ("Memory", |node, _| resources::memory(node)),
+    ("Persistence", |_, status| persistence_section(status)),
+    ("Stats", |node, _| statistics::stats(node)),
+    ("Replication", topology::replication),
+    ("CPU", |_, _| resources::cpu()),
+    ("Commandstats", |node, _| statistics::command_stats(node)),
+    ("Errorstats", |node, _| statistics::error_stats(node)),
+    ("Sentinel", |node, _| topology::sentinel(node)),
+    ("Cluster", |node, _| topology::cluster(node)),
+    ("Raft", raft_section),
+    ("Keyspace", |node, _| keyspace_section(node)),
+];
+
+/// The lines of the requested sections. As in Redis, the default is all but `commandstats`.
 pub fn info(node: &Node, requested: &[Bytes]) -> Vec<String> {
     let names = |name: &str| requested.iter().any(|it| it.eq_ignore_ascii_case(name.as_bytes()));
-    let wants_all = requested.is_empty() || ALL_SECTIONS.into_iter().any(names);
-    let mut lines = Vec::new();
-    for (name, body) in sections(node).into_iter().filter(|(name, _)| wants_all || names(name)) {
-        if body.is_empty() {
-            continue;
-        }
+    let wants_all = names("all") || names("everything");
+    let wants_default = requested.is_empty() || names("default");
+    let is_wanted = |name| wants_all || names(name) || wants_default && name != "Commandstats";
+    let (status, mut lines) = (status(node), Vec::new());
+    for (name, body) in SECTIONS.into_iter().filter(|(name, _)| is_wanted(*name)) {
         if !lines.is_empty() {
             lines.push(String::new());
         }
         lines.push(format!("# {name}"));
-        lines.extend(body);
+        lines.extend(body(node, &status));
     }
     lines
 }
@@ -38,48 +57,28 @@ pub fn store_bytes_max(node: &Node) -> u64 {
     if bytes == u64::MAX { 0 } else { bytes }
 }
 
-fn sections(node: &Node) -> [(&'static str, Vec<String>); 10] {
-    let status = status(node);
-    let store = node.server.read(Server::store);
-    let (connections, requests) = node.clients.totals();
-    let client_memory = node.clients.memory();
-    let clients = vec![
-        format!("connected_clients:{}", status.connections),
-        format!("maxclients:{}", node.clients.connections_max()),
-        "blocked_clients:0".to_owned(),
-        format!("pending_requests:{}", status.pending),
-        format!("pending_bytes:{}", status.pending_bytes),
-        format!("client_memory_used:{}", client_memory.used_bytes()),
-        format!("client_memory_limit:{}", client_memory.limit_bytes()),
-        format!("clients_waiting_for_memory:{}", client_memory.waiting()),
-    ];
-    let memory = vec![
-        format!("used_memory:{}", resident_bytes()),
-        format!("used_memory_dataset:{}", store.memory_bytes()),
-        format!("maxmemory:{}", store_bytes_max(node)),
-    ];
-    let stats = vec![
-        format!("total_connections_received:{connections}"),
-        format!("total_commands_processed:{requests}"),
-        format!("evicted_clients:{}", client_memory.evictions()),
-    ];
-    [
-        ("Server", server_section(node)),
-        ("Clients", clients),
-        ("Memory", memory),
-        ("Persistence", vec!["loading:0".to_owned(), "aof_enabled:1".to_owned()]),
-        ("Stats", stats),
-        ("Replication", topology::replication(node, &status)),
-        ("Sentinel", topology::sentinel(node)),
-        ("Cluster", topology::cluster(node)),
-        ("Raft", raft_section(node, &status)),
-        ("Keyspace", vec![format!("db0:keys={},expires={},avg_ttl=0", store.keys, store.expiring)]),
+/// The journal is what Redis calls the append-only file. Nothing rewrites it.
+fn persistence_section(status: &StatusReport) -> Vec<String> {
+    vec![
+        "loading:0".to_owned(),
+        "async_loading:0".to_owned(),
+        "aof_enabled:1".to_owned(),
+        "aof_rewrite_in_progress:0".to_owned(),
+        format!("aof_last_write_status:{}", if status.disk_full { "err" } else { "ok" }),
     ]
+}
+
+fn keyspace_section(node: &Node) -> Vec<String> {
+    let store = node.server.read(Server::store);
+    vec![format!("db0:keys={},expires={},avg_ttl=0", store.keys, store.expiring)]
 }
 
 fn server_section(node: &Node) -> Vec<String> {
     let uptime_s = node.started.elapsed().as_secs();
     let port = node.config.client_listen.rsplit(':').next().unwrap_or_default();
+    let uname = rustix::system::uname();
+    let system = [uname.sysname(), uname.release(), uname.machine()];
+    let file = node.config.file.to_string_lossy().replace(char::is_control, "?");
     let time_of_day_ms = node.server.read(|server| {
         server.log_time().0.saturating_add_signed(server.cluster().time_offset_ms().unwrap_or(0))
     });
@@ -87,6 +86,8 @@ fn server_section(node: &Node) -> Vec<String> {
         format!("redis_version:{REDIS_VERSION}"),
         format!("redis_mode:{}", topology::mode(node)),
         format!("raft_server_version:{}", env!("CARGO_PKG_VERSION")),
+        format!("os:{}", system.map(|part| part.to_string_lossy()).join(" ")),
+        format!("arch_bits:{}", usize::BITS),
         format!("process_id:{}", std::process::id()),
         // A new run id tells clients that their cached scripts are gone.
         format!("run_id:{:040x}", node.peers.identity().run_id),
@@ -96,6 +97,7 @@ fn server_section(node: &Node) -> Vec<String> {
         format!("server_time_usec:{}", time_of_day_ms * 1000),
         format!("uptime_in_seconds:{uptime_s}"),
         format!("uptime_in_days:{}", uptime_s / (24 * 60 * 60)),
+        format!("config_file:{file}"),
     ]
 }
 
@@ -128,11 +130,4 @@ fn raft_section(node: &Node, status: &StatusReport) -> Vec<String> {
         lines.push(format!("raft_peer{}:state={}{matched}", peer.id, peer.state));
     }
     lines
-}
-
-/// The process's resident memory; 0 on systems without `/proc`.
-fn resident_bytes() -> u64 {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
-    kib.and_then(|kib| kib.trim().parse::<u64>().ok()).unwrap_or(0) * 1024
 }

@@ -1,5 +1,4 @@
-//! The parts of INFO from which Redis clients learn how the servers are arranged. A section
-//! without lines is left out.
+//! The parts of INFO from which Redis clients learn how the servers are arranged.
 
 use crate::node::commands::topology::topology;
 use crate::node::context::Node;

@@ -1,0 +1,39 @@
+//! What the clients of this server have done, for INFO and SLOWLOG.
+//!
+//! Each connection follows its own requests with a [`RequestTrace`], and adds to the shared
+//! [`Activity`] once per batch. The counters only grow, because they are also metrics.
+
+mod arguments;
+mod rates;
+mod slow_log;
+mod trace;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::AtomicU64;
+
+use parking_lot::Mutex;
+
+pub use self::rates::Rates;
+pub use self::slow_log::{SlowEntry, SlowLog};
+pub use self::trace::{RecordBytes, RequestTrace, is_lookup};
+
+/// The totals of all connections since the start.
+#[derive(Default)]
+pub struct Activity {
+    /// Bytes of requests, after decryption.
+    pub input_bytes: AtomicU64,
+    /// Bytes of replies, before encryption.
+    pub output_bytes: AtomicU64,
+    /// Connections that were refused because too many were open.
+    pub rejected_connections: AtomicU64,
+    /// Keys that GET, GETV and MGET have found.
+    pub hits: AtomicU64,
+    /// Keys that they have not found.
+    pub misses: AtomicU64,
+    /// Error replies by their code in RESP. The codes are the server's own, so there are few.
+    pub errors: Mutex<BTreeMap<String, u64>>,
+    pub rates: Mutex<Rates>,
+    pub slow_log: SlowLog,
+    /// The counters of INFO at the last CONFIG RESETSTAT, by name.
+    pub baseline: Mutex<HashMap<String, u64>>,
+}

@@ -1,0 +1,110 @@
+//! The slow log: the latest requests that took long, from their arrival to their reply.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicI64, AtomicUsize};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use parking_lot::Mutex;
+
+use crate::config;
+use crate::kv::command::Bytes;
+
+/// The slow log of one server. It is off until it is configured.
+#[derive(Default)]
+pub struct SlowLog {
+    /// Negative if nothing is logged.
+    threshold_us: AtomicI64,
+    entries_max: AtomicUsize,
+    /// Locked after a connection, never before one.
+    entries: Mutex<Entries>,
+}
+
+#[derive(Default)]
+struct Entries {
+    /// The newest first, each with its id.
+    kept: VecDeque<(u64, Arc<SlowEntry>)>,
+    next_id: u64,
+}
+
+/// One slow request.
+pub struct SlowEntry {
+    /// When it was answered, in seconds since the Unix epoch.
+    pub unix_s: u64,
+    pub latency: Duration,
+    /// Truncated, and without passwords.
+    pub arguments: Vec<Bytes>,
+    pub client_address: SocketAddr,
+    pub client_name: Bytes,
+}
+
+impl SlowEntry {
+    /// A request that has just been answered.
+    pub(super) fn new(
+        latency: Duration,
+        arguments: Vec<Bytes>,
+        client_address: SocketAddr,
+        client_name: Bytes,
+    ) -> SlowEntry {
+        let unix_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        SlowEntry { unix_s, latency, arguments, client_address, client_name }
+    }
+}
+
+impl SlowLog {
+    /// Takes the settings of `[log]`.
+    pub fn configure(&self, settings: &config::Log) {
+        self.set_threshold_us(settings.slow_ms.saturating_mul(1000).try_into().unwrap_or(i64::MAX));
+        self.set_entries_max(settings.slow_entries);
+    }
+
+    pub fn threshold_us(&self) -> i64 {
+        self.threshold_us.load(Relaxed)
+    }
+
+    pub fn set_threshold_us(&self, threshold_us: i64) {
+        self.threshold_us.store(threshold_us, Relaxed);
+    }
+
+    pub fn entries_max(&self) -> usize {
+        self.entries_max.load(Relaxed)
+    }
+
+    pub fn set_entries_max(&self, entries_max: usize) {
+        let mut entries = self.entries.lock();
+        self.entries_max.store(entries_max, Relaxed);
+        entries.kept.truncate(entries_max);
+    }
+
+    /// Whether any request can enter the log.
+    pub(super) fn is_on(&self) -> bool {
+        self.threshold_us() >= 0 && self.entries_max() > 0
+    }
+
+    pub(super) fn is_slow(&self, latency: Duration) -> bool {
+        u128::try_from(self.threshold_us()).is_ok_and(|threshold| latency.as_micros() >= threshold)
+    }
+
+    pub(super) fn push(&self, entry: SlowEntry) {
+        let Entries { kept, next_id } = &mut *self.entries.lock();
+        kept.push_front((*next_id, Arc::new(entry)));
+        kept.truncate(self.entries_max());
+        *next_id += 1;
+    }
+
+    /// At most `count` entries with their ids, the newest first.
+    pub fn newest(&self, count: usize) -> Vec<(u64, Arc<SlowEntry>)> {
+        self.entries.lock().kept.iter().take(count).cloned().collect()
+    }
+
+    pub fn count(&self) -> usize {
+        self.entries.lock().kept.len()
+    }
+
+    /// Removes all entries. Their ids are not used again, so a tool can tell which ones are new.
+    pub fn clear(&self) {
+        self.entries.lock().kept.clear();
+    }
+}

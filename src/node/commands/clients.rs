@@ -1,0 +1,133 @@
+//! CLIENT LIST, CLIENT INFO and CLIENT KILL.
+//!
+//! A killed connection is gone from the list at once, although its driver closes it a moment later.
+
+use std::os::fd::AsRawFd;
+use std::sync::Arc;
+
+use crate::kv::command::Bytes;
+use crate::node::client::{Client, Connection, ConnectionReport};
+use crate::node::context::Node;
+use crate::protocol::commands::CommandId;
+use crate::protocol::{ClientFilter, ClientKind, Reply, excerpt};
+
+/// The open connections, ordered by id.
+pub fn reports(node: &Node) -> impl Iterator<Item = (Arc<Client>, ConnectionReport)> {
+    node.clients.all().into_iter().filter_map(|client| {
+        let report = client.with_connection(|connection| connection.report())?;
+        Some((client, report))
+    })
+}
+
+/// CLIENT LIST
+pub fn list(node: &Node, filter: &ClientFilter) -> Reply {
+    let selected = reports(node).filter(|(client, report)| matches(filter, client, report));
+    Reply::Lines(selected.map(|(client, report)| line(&client, &report)).collect())
+}
+
+/// CLIENT INFO
+pub fn info(client: &Client) -> Reply {
+    let report = client.with_connection(|connection| connection.report());
+    Reply::Lines(report.iter().map(|report| line(client, report)).collect())
+}
+
+/// CLIENT KILL. Requests that a killed client has in flight may still be executed.
+pub fn kill(node: &Node, caller: &Client, filter: &ClientFilter, returns_count: bool) -> Reply {
+    let accounts = node.auth.directory.current();
+    if let Some(user) = filter.user.as_ref().filter(|user| accounts.users.get(user).is_none()) {
+        return Reply::err(format!("No such user '{}'", excerpt(user)));
+    }
+    let mut killed = 0;
+    for (client, report) in reports(node) {
+        let is_caller = client.id == caller.id;
+        if !matches(filter, &client, &report) || is_caller && filter.skips_caller {
+            continue;
+        }
+        killed += 1;
+        if is_caller {
+            client.with_connection(Connection::close_after_reply);
+            continue;
+        }
+        if client.with_connection(|connection| connection.is_idle()) {
+            client.socket.end_tls(); // no reply is lost, so this is an orderly end
+        }
+        node.clients.evict(&client);
+    }
+    if killed > 0 {
+        log::info!("CLIENT KILL from client={} has closed connections={killed}", caller.address);
+    }
+    match (returns_count, killed) {
+        (true, _) => Reply::Integer(killed),
+        (false, 0) => Reply::err("No such client"),
+        (false, _) => Reply::Ok,
+    }
+}
+
+fn matches(filter: &ClientFilter, client: &Client, report: &ConnectionReport) -> bool {
+    let is = |wanted: &Bytes, actual: String| **wanted == *actual.as_bytes();
+    filter.ids.as_ref().is_none_or(|ids| ids.contains(&client.id.0))
+        && filter.kind.is_none_or(|kind| kind == report.kind)
+        && filter.user.as_ref().is_none_or(|user| Some(user) == report.session.user.as_ref())
+        && filter.address.as_ref().is_none_or(|it| is(it, client.address.to_string()))
+        && filter.local_address.as_ref().is_none_or(|it| is(it, local_address(client)))
+        && client.opened.elapsed().as_secs() >= filter.age_s_min
+}
+
+fn local_address(client: &Client) -> String {
+    client.socket.tcp().local_addr().map_or(String::new(), |address| address.to_string())
+}
+
+/// The fields have the names and the order of Redis, except that `name` is last, where programs
+/// written for version 0.1 expect it. No name can contain a space or a control character.
+fn line(client: &Client, report: &ConnectionReport) -> String {
+    let ConnectionReport { session, output, .. } = report;
+    let (command, active) = report.last_request.unwrap_or((None, client.opened));
+    let text = |text: &[u8]| String::from_utf8_lossy(text).into_owned();
+    let events = letters(&[(report.is_reading, 'r'), (output.unsent_bytes > 0, 'w')]);
+    let fields: [(&str, &dyn ToString); 28] = [
+        ("id", &client.id.0),
+        ("addr", &client.address),
+        ("laddr", &local_address(client)),
+        ("fd", &client.socket.tcp().as_raw_fd()),
+        ("age", &client.opened.elapsed().as_secs()),
+        ("idle", &active.elapsed().as_secs()),
+        ("flags", &flags(report)),
+        ("db", &0),
+        ("sub", &report.channels),
+        ("psub", &report.patterns),
+        ("ssub", &0),
+        ("multi", &session.queued_commands.map_or(-1, |count| count as i64)),
+        ("watch", &session.watched_keys),
+        ("qbuf", &session.input.unparsed_bytes),
+        ("qbuf-free", &session.input.free_bytes),
+        ("argv-mem", &session.input.arguments_bytes),
+        ("multi-mem", &session.transaction_bytes),
+        ("obl", &output.copied_bytes),
+        ("oll", &output.values),
+        ("omem", &output.unsent_bytes),
+        ("tot-mem", &(size_of::<Client>() + report.held_bytes)),
+        ("events", &events),
+        ("cmd", &command.map_or("NULL".to_owned(), CommandId::name)),
+        ("user", &session.user.as_deref().unwrap_or_default().escape_ascii()),
+        ("redir", &-1),
+        ("resp", &session.protocol),
+        ("lib-name", &text(&session.library_name)),
+        ("lib-ver", &text(&session.library_version)),
+    ];
+    let fields = fields.map(|(name, value)| format!("{name}={}", value.to_string()));
+    format!("{} name={}", fields.join(" "), text(&session.name))
+}
+
+fn flags(report: &ConnectionReport) -> String {
+    let flags = letters(&[
+        (report.kind == ClientKind::Subscriber, 'P'),
+        (report.session.queued_commands.is_some(), 'x'),
+        (report.is_blocked, 'b'),
+        (report.is_closing, 'c'),
+    ]);
+    if flags.is_empty() { "N".to_owned() } else { flags }
+}
+
+fn letters(candidates: &[(bool, char)]) -> String {
+    candidates.iter().filter(|(applies, _)| *applies).map(|(_, letter)| letter).collect()
+}

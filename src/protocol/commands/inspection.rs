@@ -1,0 +1,179 @@
+//! SLOWLOG, MEMORY, CONFIG SET, and the filters of CLIENT LIST and CLIENT KILL. The errors have
+//! the texts of Redis.
+
+use std::collections::BTreeSet;
+
+use super::arguments::{Arguments, is};
+use super::server::{admin, introspect};
+use super::{Invocation, help};
+use crate::kv::command::parse_integer;
+use crate::limits::SLOW_ENTRIES_MAX;
+use crate::protocol::types::{
+    AdminCommand, Arity, ClientFilter, ClientKind, ClientRequest, Introspection, InvalidRequest,
+    SlowLogSettings, excerpt,
+};
+
+/// The default count of SLOWLOG GET.
+const SLOW_ENTRIES_SHOWN: usize = 10;
+
+/// SLOWLOG GET [count] | LEN | RESET | HELP
+pub fn slow_log(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let word = arguments.word();
+    if is(&word, "GET") {
+        check_arity(&arguments, "SLOWLOG GET", Arity::between(0, 1))?;
+        let count = match arguments.next().map(|word| parse_integer(&word)) {
+            None => SLOW_ENTRIES_SHOWN,
+            Some(Some(count @ -1..)) => usize::try_from(count).unwrap_or(usize::MAX),
+            Some(_) => return Err(error("count should be greater than or equal to -1")),
+        };
+        introspect(Introspection::SlowLog { count })
+    } else if is(&word, "LEN") {
+        check_arity(&arguments, "SLOWLOG LEN", Arity::exactly(0))?;
+        introspect(Introspection::SlowLogLength)
+    } else if is(&word, "RESET") {
+        check_arity(&arguments, "SLOWLOG RESET", Arity::exactly(0))?;
+        admin(AdminCommand::ResetSlowLog)
+    } else {
+        check_arity(&arguments, "SLOWLOG HELP", Arity::exactly(0))?;
+        Ok(Invocation::Reply(help::subcommands("SLOWLOG")))
+    }
+}
+
+/// MEMORY USAGE key [SAMPLES count] | STATS | HELP
+pub fn memory(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let word = arguments.word();
+    if is(&word, "USAGE") {
+        check_arity(&arguments, "MEMORY USAGE", Arity::at_least(1))?;
+        let key = arguments.key()?;
+        // A string has no elements to sample, so the count is only checked.
+        while let Some(option) = arguments.next() {
+            if !is(&option, "SAMPLES") || arguments.number_of("SAMPLES")? < 0 {
+                return Err(arguments.unexpected("SAMPLES and a count of 0 or more", &option));
+            }
+        }
+        Ok(Invocation::Request(ClientRequest::MemoryUsage { key }))
+    } else if is(&word, "STATS") {
+        check_arity(&arguments, "MEMORY STATS", Arity::exactly(0))?;
+        introspect(Introspection::MemoryStats)
+    } else {
+        check_arity(&arguments, "MEMORY HELP", Arity::exactly(0))?;
+        Ok(Invocation::Reply(help::subcommands("MEMORY")))
+    }
+}
+
+/// CONFIG RESETSTAT
+pub fn reset_statistics(arguments: &Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    check_arity(arguments, "CONFIG RESETSTAT", Arity::exactly(0))?;
+    admin(AdminCommand::ResetStatistics)
+}
+
+/// CONFIG SET name value [name value …]. Only the slow log can be set; for every other name, the
+/// result is `unknown`.
+pub fn config_set(
+    arguments: &Arguments<'_>,
+    unknown: InvalidRequest,
+) -> Result<Invocation, InvalidRequest> {
+    check_arity(arguments, "CONFIG SET", Arity::at_least(1))?;
+    let mut settings = SlowLogSettings::default();
+    for pair in arguments.words().chunks(2) {
+        let number = |name: &str, min: i64, max: i64| {
+            let got = arguments.count();
+            let value = pair.get(1).ok_or(InvalidRequest::Pairs { command: "CONFIG SET", got })?;
+            let reason = match parse_integer(value) {
+                Some(number) if (min..=max).contains(&number) => return Ok(number),
+                Some(_) => format!("argument must be between {min} and {max} inclusive"),
+                None => "argument couldn't be parsed into an integer".to_owned(),
+            };
+            Err(error(format!(
+                "CONFIG SET failed (possibly related to argument '{name}') - {reason}"
+            )))
+        };
+        if is(&pair[0], SlowLogSettings::THRESHOLD) {
+            settings.threshold_us = Some(number(SlowLogSettings::THRESHOLD, -1, i64::MAX)?);
+        } else if is(&pair[0], SlowLogSettings::ENTRIES_MAX) {
+            let entries = number(SlowLogSettings::ENTRIES_MAX, 0, SLOW_ENTRIES_MAX as i64)?;
+            settings.entries_max = usize::try_from(entries).ok();
+        } else {
+            return Err(unknown);
+        }
+    }
+    admin(AdminCommand::ConfigureSlowLog(settings))
+}
+
+/// CLIENT LIST [TYPE type] [ID id…]
+pub fn client_list(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    if arguments.count() == 0 {
+        return introspect(Introspection::ClientList);
+    }
+    let mut filter = ClientFilter::default();
+    while let Some(option) = arguments.next() {
+        if is(&option, "TYPE") {
+            filter.kind = Some(client_kind(&arguments.argument_of("TYPE")?)?);
+        } else if is(&option, "ID") && arguments.count() > 0 {
+            let ids = filter.ids.insert(BTreeSet::new());
+            while let Some(word) = arguments.next() {
+                let id = parse_integer(&word).ok_or_else(|| error("Invalid client ID"))?;
+                ids.extend(u64::try_from(id).ok());
+            }
+        } else {
+            return Err(arguments.unexpected("TYPE type or ID id", &option));
+        }
+    }
+    introspect(Introspection::SelectedClients(Box::new(filter)))
+}
+
+/// CLIENT KILL address, or CLIENT KILL with at least one pair of a filter and its value.
+pub fn client_kill(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    check_arity(&arguments, "CLIENT KILL", Arity::at_least(1))?;
+    let returns_count = arguments.count() > 1;
+    let mut filter = ClientFilter { skips_caller: returns_count, ..ClientFilter::default() };
+    if !returns_count {
+        filter.address = arguments.next();
+    }
+    while let Some(option) = arguments.next() {
+        let value = arguments.argument_of(&excerpt(&option))?;
+        let positive = |name: &str| {
+            let number = parse_integer(&value).filter(|number| *number > 0);
+            let invalid = || error(format!("{name} should be greater than 0"));
+            number.map(i64::unsigned_abs).ok_or_else(invalid)
+        };
+        match option.to_ascii_uppercase().as_slice() {
+            b"ID" => filter.ids = Some(BTreeSet::from([positive("client-id")?])),
+            b"MAXAGE" => filter.age_s_min = positive("maxage")?,
+            b"TYPE" => filter.kind = Some(client_kind(&value)?),
+            b"ADDR" => filter.address = Some(value),
+            b"LADDR" => filter.local_address = Some(value),
+            b"USER" => filter.user = Some(value),
+            b"SKIPME" if is(&value, "YES") => filter.skips_caller = true,
+            b"SKIPME" if is(&value, "NO") => filter.skips_caller = false,
+            b"SKIPME" => return Err(arguments.unexpected("YES or NO", &value)),
+            _ => {
+                let expected = "ID, ADDR, LADDR, USER, TYPE, MAXAGE or SKIPME";
+                return Err(arguments.unexpected(expected, &option));
+            }
+        }
+    }
+    admin(AdminCommand::KillClients { filter: Box::new(filter), returns_count })
+}
+
+fn client_kind(word: &[u8]) -> Result<ClientKind, InvalidRequest> {
+    match word.to_ascii_lowercase().as_slice() {
+        b"normal" => Ok(ClientKind::Normal),
+        b"pubsub" => Ok(ClientKind::Subscriber),
+        b"master" | b"replica" | b"slave" => Ok(ClientKind::Replication),
+        _ => Err(error(format!("Unknown client type '{}'", excerpt(word)))),
+    }
+}
+
+fn check_arity(
+    arguments: &Arguments<'_>,
+    command: &'static str,
+    arity: Arity,
+) -> Result<(), InvalidRequest> {
+    let got = arguments.count();
+    if arity.allows(got) { Ok(()) } else { Err(InvalidRequest::Arity { command, arity, got }) }
+}
+
+fn error(text: impl Into<String>) -> InvalidRequest {
+    InvalidRequest::Other(text.into())
+}

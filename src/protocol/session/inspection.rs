@@ -1,0 +1,119 @@
+//! What a session contributes to CLIENT LIST, SLOWLOG and MEMORY USAGE.
+
+use super::{Incoming, Session, Step};
+use crate::kv::command::{Bytes, Operation, Query};
+use crate::protocol::commands::CommandId;
+use crate::protocol::types::{InvalidRequest, Reply};
+use crate::protocol::wire::{DecodedKind, Framing, InputBuffer};
+
+/// The part of a session that only those commands use.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Inspection {
+    /// See [`Session::for_node`].
+    pub(super) is_for_node: bool,
+    /// From CLIENT SETINFO, or empty.
+    library_name: Bytes,
+    library_version: Bytes,
+    /// The framing of the last request.
+    framing: Option<Framing>,
+    /// Those of the last EXEC.
+    usage_steps: Vec<UsageStep>,
+}
+
+/// A MEMORY USAGE in a transaction. It is queued as an EXISTS and a STRLEN, which every version of
+/// the state machine can execute, and the caller makes one reply of their two outcomes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct UsageStep {
+    /// The position of the STRLEN among the operations.
+    pub position: usize,
+    pub key_bytes: usize,
+}
+
+/// A session as CLIENT LIST shows it.
+#[derive(Clone, Debug)]
+pub(crate) struct SessionReport {
+    pub name: Bytes,
+    /// `None` until the connection has authenticated.
+    pub user: Option<Bytes>,
+    pub library_name: Bytes,
+    pub library_version: Bytes,
+    /// The protocol of the last reply, as HELLO numbers it.
+    pub protocol: i64,
+    /// `None` outside MULTI.
+    pub queued_commands: Option<usize>,
+    pub watched_keys: usize,
+    pub transaction_bytes: usize,
+    pub input: InputBuffer,
+}
+
+impl Session {
+    /// Declares that the caller answers CLIENT INFO, and combines the outcomes of a [`UsageStep`].
+    pub(crate) fn for_node(mut self) -> Session {
+        self.inspection.is_for_node = true;
+        self
+    }
+
+    /// Like `next`, but shows `observe` the request's arguments before parsing consumes them.
+    pub(crate) fn next_observed(&mut self, observe: impl FnOnce(&[Bytes])) -> Option<Incoming> {
+        let decoded = self.parser.next()?;
+        if let DecodedKind::Arguments(arguments) = &decoded.what {
+            observe(arguments);
+        }
+        self.inspection.framing = Some(decoded.form);
+        Some(self.handle(decoded))
+    }
+
+    pub(crate) fn report(&self) -> SessionReport {
+        let Inspection { library_name, library_version, framing, .. } = &self.inspection;
+        SessionReport {
+            name: self.name.clone(),
+            user: self.rights().map(|rights| rights.name().clone()),
+            library_name: library_name.clone(),
+            library_version: library_version.clone(),
+            protocol: self.protocol(framing.unwrap_or(Framing::Array)).number(),
+            queued_commands: self.transaction.queued_commands(),
+            watched_keys: self.transaction.watched_count(),
+            transaction_bytes: self.transaction.held_bytes(),
+            input: self.parser.input_buffer(),
+        }
+    }
+
+    /// The MEMORY USAGE commands in the EXEC that `next` has just returned.
+    pub(crate) fn take_usage_steps(&mut self) -> Vec<UsageStep> {
+        std::mem::take(&mut self.inspection.usage_steps)
+    }
+
+    pub(super) fn set_library_name(&mut self, name: Bytes) -> Reply {
+        self.inspection.library_name = name;
+        Reply::Ok
+    }
+
+    pub(super) fn set_library_version(&mut self, version: Bytes) -> Reply {
+        self.inspection.library_version = version;
+        Reply::Ok
+    }
+
+    /// MEMORY USAGE after MULTI.
+    pub(super) fn queue_usage(
+        &mut self,
+        id: CommandId,
+        key: Bytes,
+    ) -> Result<Step, InvalidRequest> {
+        for query in [Query::Exists { keys: vec![key.clone()] }, Query::Length { key }] {
+            self.transaction.queue(id, Operation::Query(query), &self.limits)?;
+        }
+        Ok(Step::Reply(Reply::Text("QUEUED")))
+    }
+
+    /// Call it before EXEC takes the queue.
+    pub(super) fn find_usage_steps(&mut self) {
+        let steps = self.transaction.queued().enumerate();
+        let usages = steps.filter_map(|(position, (id, operation))| match operation {
+            Operation::Query(Query::Length { key }) if id.spec().name == "MEMORY" => {
+                Some(UsageStep { position, key_bytes: key.len() })
+            }
+            _ => None,
+        });
+        self.inspection.usage_steps = usages.collect();
+    }
+}

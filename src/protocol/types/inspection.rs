@@ -1,0 +1,54 @@
+//! The arguments of CLIENT LIST, CLIENT KILL and CONFIG SET.
+
+use std::collections::BTreeSet;
+
+use crate::kv::command::Bytes;
+
+/// Selects connections. One must meet every condition that is given.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClientFilter {
+    /// It has one of these ids.
+    pub ids: Option<BTreeSet<u64>>,
+    /// It is of this type.
+    pub kind: Option<ClientKind>,
+    /// The client has this address, as CLIENT LIST shows it.
+    pub address: Option<Bytes>,
+    /// The server's end has this address.
+    pub local_address: Option<Bytes>,
+    /// It belongs to this user.
+    pub user: Option<Bytes>,
+    /// It has been open for at least this many seconds.
+    pub age_s_min: u64,
+    /// It is not the connection that has sent the command.
+    pub skips_caller: bool,
+}
+
+/// The `TYPE` of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ClientKind {
+    /// `normal`: it sends requests and reads their replies.
+    Normal,
+    /// `pubsub`: it has a FEED or a subscription.
+    Subscriber,
+    /// `master` or `replica`. There are none, because servers connect on the peer port.
+    Replication,
+}
+
+/// New settings of the slow log. `None` keeps the current value.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SlowLogSettings {
+    /// The latency from which a request is logged, in microseconds. With -1 none is.
+    pub threshold_us: Option<i64>,
+    /// How many entries are kept.
+    pub entries_max: Option<usize>,
+}
+
+impl SlowLogSettings {
+    /// The name of `threshold_us` in CONFIG.
+    pub(crate) const THRESHOLD: &str = "slowlog-log-slower-than";
+    /// The name of `entries_max` in CONFIG.
+    pub(crate) const ENTRIES_MAX: &str = "slowlog-max-len";
+}

@@ -1,0 +1,29 @@
+//! Looking inside a running server: its log, its slow requests, its clients and its counters.
+
+mod clients;
+mod json_log;
+mod slow_log;
+mod statistics;
+
+use crate::support::Connection;
+
+/// The value of a field of INFO.
+fn info(connection: &mut Connection, name: &str) -> Option<String> {
+    let prefix = format!("+{name}:");
+    connection.request("INFO all").iter().find_map(|it| Some(it.strip_prefix(&prefix)?.to_owned()))
+}
+
+#[track_caller]
+fn number(connection: &mut Connection, name: &str) -> u64 {
+    let value = info(connection, name);
+    value.as_ref().and_then(|it| it.parse().ok()).unwrap_or_else(|| panic!("{name}: {value:?}"))
+}
+
+/// Sends each request, and compares the start of its reply, whose lines are joined by spaces.
+#[track_caller]
+fn expect(connection: &mut Connection, script: &[(&str, &str)]) {
+    for (request, expected) in script {
+        let reply = connection.request(request).join(" ");
+        assert!(reply.starts_with(expected), "{request}: expected {expected}, got {reply}");
+    }
+}
