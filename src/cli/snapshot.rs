@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use raft_server::config::is_standard_stream;
-use raft_server::kv::snapshot::{Pair, RestoreError, UserCount, pairs};
+use raft_server::kv::roster::{Addresses, Record};
+use raft_server::kv::snapshot::{Pair, RestoreError, UserCount, pairs, roster_in};
 use raft_server::state_file::{self, StateFileError};
 use raft_server::storage::directory;
 use raft_server::storage::disk::DiskReader;
@@ -24,7 +25,7 @@ snapshot is damaged, 7 the disk cannot be read.";
 
 #[derive(Subcommand)]
 pub enum SnapshotCommand {
-    /// Print each snapshot's header and the length of each item
+    /// Print each snapshot's header and roster, and the length of each item
     #[command(after_help = EXIT_CODES)]
     Dump {
         #[command(flatten)]
@@ -63,6 +64,18 @@ struct Intact<'a> {
     summary: &'a Summary,
     #[serde(skip_serializing_if = "Option::is_none")]
     users: Option<usize>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    roster: Vec<Place<'a>>,
+}
+
+/// One record of the roster in JSON.
+#[derive(Serialize)]
+struct Place<'a> {
+    server: u32,
+    state: &'static str,
+    #[serde(flatten)]
+    addresses: &'a Addresses,
+    pinned: bool,
 }
 
 #[derive(Serialize)]
@@ -169,7 +182,11 @@ fn print_one<R: DiskReader>(
     };
     match verified {
         Ok(summary) => {
-            print_summary(file, &summary, open().ok().and_then(count_users), json, output)?;
+            let (users, roster) = open().map(read_users_and_roster).unwrap_or_default();
+            for record in roster.iter().filter(|_| detail == Detail::Lengths && !json) {
+                writeln!(output, "{file} roster {record}")?;
+            }
+            print_summary(file, &summary, users, &roster, json, output)?;
             Ok(OK)
         }
         Err(error @ StateFileError::File(SnapshotError::Io { .. })) => Err(failure(error)),
@@ -192,10 +209,15 @@ fn verify_file(spool: &Spool) -> Result<Summary, StateFileError> {
     Ok(summary)
 }
 
-fn count_users(mut reader: Reader<impl DiskReader>) -> Option<usize> {
-    let mut count = UserCount::default();
-    while reader.next_item().ok()?.is_some_and(|item| count.item(item)) {}
-    count.finish()
+fn read_users_and_roster(mut reader: Reader<impl DiskReader>) -> (Option<usize>, Vec<Record>) {
+    let (mut count, mut roster) = (UserCount::default(), None);
+    while let Ok(Some(item)) = reader.next_item() {
+        roster = roster.or_else(|| roster_in(item));
+        if !count.item(item) {
+            break;
+        }
+    }
+    (count.finish(), roster.unwrap_or_default())
 }
 
 fn print_none(json: bool, output: &mut impl Write) -> Result<i32, Failure> {
@@ -278,11 +300,19 @@ fn print_summary(
     file: &str,
     summary: &Summary,
     users: Option<usize>,
+    roster: &[Record],
     json: bool,
     output: &mut impl Write,
 ) -> io::Result<()> {
     if json {
-        return write_json(&Intact { file: file.to_owned(), summary, users }, output);
+        let places = roster.iter().map(|record| Place {
+            server: record.server,
+            state: record.state.name(),
+            addresses: &record.addresses,
+            pinned: record.is_pinned,
+        });
+        let roster = places.collect();
+        return write_json(&Intact { file: file.to_owned(), summary, users, roster }, output);
     }
     let Summary { header, file_bytes, items, item_bytes, longest_item_bytes } = summary;
     let members: Vec<String> = header.membership.iter().map(ToString::to_string).collect();

@@ -244,6 +244,7 @@ impl Effective {
                 ("http_listen".into(), http_origin),
             ],
         };
+        effective.backup.check_outside(&effective.data).map_err(|why| config.invalid(why))?;
         for (section, key, _) in effective.settings() {
             let present = config.raw.get(&section).and_then(|table| table.get(&key)).is_some();
             let origin = if present { Origin::File } else { Origin::Default };

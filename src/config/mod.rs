@@ -14,6 +14,7 @@
 //! applying a log entry must therefore be a constant in [`crate::limits`], never a setting: two
 //! values of it in one cluster would make the replicas diverge.
 
+mod backup_directory;
 mod compat;
 mod effective;
 mod error;

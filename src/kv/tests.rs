@@ -9,6 +9,7 @@ mod model;
 mod model_agrees;
 mod once;
 mod range;
+mod roster;
 mod scan;
 mod snapshot;
 pub(super) mod strategies;

@@ -15,6 +15,7 @@
 //! | `inquiries.rs` | single requests to a peer port; a server with an empty directory |
 //! | `storage.rs` | journal segments, snapshot files, background disk work |
 //! | `restore.rs` | the id of a restored cluster |
+//! | `backups.rs` | scheduled backups |
 //! | `state_machine.rs` | the work of one entry or query, tombstones, ONCE |
 //! | `tls.rs` | certificates and TLS handshakes |
 //! | `users.rs` | users and their rules |
@@ -26,6 +27,7 @@
 
 mod acl;
 mod authentication;
+mod backups;
 mod clients;
 mod compat;
 mod http;
@@ -45,6 +47,7 @@ mod users;
 
 pub use acl::*;
 pub use authentication::*;
+pub(crate) use backups::*;
 pub use clients::*;
 #[doc(hidden)]
 pub use compat::*;

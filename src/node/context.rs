@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 
 use super::auth::Auth;
 use super::client::{Clients, PollQueue};
+use super::scheduled_backups::BackupStats;
 use super::shared::SharedServer;
 use super::shared::backups::Backups;
 use super::shared::change_buffer::ChangeBuffer;
@@ -67,6 +68,8 @@ pub struct Node {
     pub snapshot_handoff: SharedHandoff,
     /// The snapshots that clients are reading.
     pub backups: Backups,
+    /// The results of the scheduled backups.
+    pub backup_stats: BackupStats,
 
     /// Faults injected with FAULT.
     pub faults: Faults,

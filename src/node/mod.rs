@@ -23,6 +23,7 @@
 //! | `commands/` | STATUS, INFO, RAFT, BACKUP, FAULT, ACL: what is not about keys |
 //! | `http_port.rs`, `http/`, `metrics/` | probes, status and metrics over HTTP |
 //! | `disk_monitor/` | disk space reservation, and the response to a full disk |
+//! | `scheduled_backups/` | the directory of `[backup]`: names, verification, retention |
 //! | `lifecycle/` | recovery before the threads start, and graceful shutdown |
 //! | `bootstrap/`, `inquiries.rs` | how an empty server gets an id, and how others answer it |
 //! | `fast_path.rs` | shortcuts that let a thread do the next short step itself |
@@ -48,6 +49,7 @@ mod http_port;
 mod inquiries;
 mod lifecycle;
 mod metrics;
+mod scheduled_backups;
 mod shared;
 mod start;
 mod threads;

@@ -33,7 +33,7 @@ use super::threads::peer_sender::PeerSender;
 use super::threads::segment_worker::SegmentWorker;
 use super::threads::snapshotter::Snapshotter;
 use super::threads::{
-    applier, client_memory, default_password, discovery, password_hasher, ticker,
+    applier, backup_writer, client_memory, default_password, discovery, password_hasher, ticker,
 };
 use crate::config::Effective;
 use crate::kv::cluster::ClusterVersion;
@@ -105,6 +105,9 @@ pub fn start_threads(
         start(&node, &format!("password-hasher-{number}"), |node| password_hasher::run(&node))?;
     }
     start(&node, "default-password", move |node| default_password::run(&node, &sighups))?;
+    if let Some(directory) = config.backup.directory.clone() {
+        start(&node, "backup-writer", move |node| backup_writer::run(&node, &directory))?;
+    }
     if let Some(poller) = poller {
         start(&node, "client-poller", |node| poller.run(&node))?;
     }
@@ -201,6 +204,7 @@ fn build_node(
         snapshot_files,
         snapshot_handoff,
         backups: Default::default(),
+        backup_stats: Default::default(),
         faults: Default::default(),
         client_warnings: Default::default(),
     }

@@ -10,6 +10,7 @@ mod message_loss;
 mod ordering;
 mod pipelines;
 mod reads;
+mod roster;
 mod space;
 mod support;
 mod upgrade;

@@ -141,7 +141,7 @@ fn a_raise_that_is_not_stored_does_not_hide_the_one_in_the_log() {
 
 #[test]
 fn a_snapshot_keeps_the_version_and_names_it_as_its_encoding() {
-    for version in [V1, V2, ClusterVersion::V3] {
+    for version in [V1, V2, ClusterVersion::V3, ClusterVersion::V4] {
         let mut machine = StateMachine::default();
         machine.apply_control(1, 1, &Control::RaiseVersion(version), &mut Vec::new());
         let mut restore = snapshot::Restore::default();

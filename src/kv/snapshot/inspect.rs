@@ -1,11 +1,12 @@
-//! Lists the keys of a snapshot, and counts its users, without building the state. Only one item
-//! is in memory at a time.
+//! Lists the keys of a snapshot, its roster and the number of its users, without building the
+//! state. Only one item is in memory at a time.
 //!
 //! Items are only decoded. Validating their order and the hash is left to
 //! [`Restore`](super::Restore).
 
 use super::record::{ByteSlice, Record, is_supported};
 use super::restore::RestoreError;
+use crate::kv::roster;
 use crate::kv::store::without_mark;
 
 /// A key-value pair, borrowed from its item.
@@ -46,6 +47,17 @@ pub fn pairs<E: From<RestoreError>>(
         }
     }
     Ok(())
+}
+
+/// The records of the roster, if they are in this item. They precede the users and the keys.
+pub fn roster_in(item: &[u8]) -> Option<Vec<roster::Record>> {
+    let mut rest = item;
+    loop {
+        match postcard::take_from_bytes(rest).ok()? {
+            (Record::Roster { records, .. }, _) => return Some(records),
+            (_, after) => rest = after,
+        }
+    }
 }
 
 /// Counts the users of a snapshot, which precede its keys.

@@ -37,6 +37,6 @@ pub(super) mod record;
 mod restore;
 mod writer;
 
-pub use inspect::{Pair, UserCount, pairs};
+pub use inspect::{Pair, UserCount, pairs, roster_in};
 pub use restore::{Restore, RestoreError};
 pub use writer::write;

@@ -51,8 +51,13 @@ impl Server {
 
         // Everything that could refuse the admission is checked before anything is removed.
         let admit = self.plan_admission(request, occupant)?;
-        if let Some(unknown) = self.check_roster_supported(occupant)? {
-            return Ok(AdmissionStep::Listening(unknown));
+        match self.check_roster_supported(occupant) {
+            Ok(None) => {}
+            Ok(Some(unknown)) => return Ok(AdmissionStep::Listening(unknown)),
+            // The one exception. Two servers with empty disks would wait for each other, and an
+            // empty disk in this place shows that its former server will not return anyway.
+            Err(AdmissionError::Down(_)) if request.directory.is_some() && occupant.is_some() => {}
+            Err(error) => return Err(error),
         }
         self.check_space()?;
         match occupant {
@@ -165,19 +170,19 @@ impl Server {
         if self.log_has_version(ClusterVersion::V4) {
             return Ok(None);
         }
-        let mut unknown = None;
+        let (mut unknown, mut down) = (None, None);
         let members = self.raft.membership().servers().chain(self.raft.learner());
         for server in members.filter(|&server| Some(server) != former) {
             match (self.supported_version(server), self.contact(server)) {
                 (Some(version), _) if version < ClusterVersion::V4 => {
                     return Err(AdmissionError::TooOld { server, version });
                 }
-                (_, Some(Contact::Silent)) => return Err(AdmissionError::Down(server)),
+                (_, Some(Contact::Silent)) => down = Some(server),
                 (Some(_), Some(Contact::Responding)) => {}
                 _ => unknown = Some(server),
             }
         }
-        Ok(unknown)
+        down.map_or(Ok(unknown), |server| Err(AdmissionError::Down(server)))
     }
 
     fn remove_if_silent(&mut self, former: ServerId) -> Step {

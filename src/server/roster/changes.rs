@@ -52,15 +52,17 @@ impl Server {
 
     pub(super) fn remove_member(&mut self, server: ServerId) -> Result<(), Refused> {
         let is_voter = self.raft.membership().contains(server);
-        if self.raft.is_leader() && server != self.raft.id() {
-            if is_voter {
-                self.report_used_id(server);
-            }
-            if self.log_has_version(ClusterVersion::V4) {
-                self.prepare_removal(server, is_voter)?;
-            }
+        if self.raft.is_leader()
+            && server != self.raft.id()
+            && self.log_has_version(ClusterVersion::V4)
+        {
+            self.prepare_removal(server, is_voter)?;
         }
-        self.raft.remove_server(server)
+        self.raft.remove_server(server)?;
+        if is_voter {
+            self.report_used_id(server);
+        }
+        Ok(())
     }
 
     /// Makes sure that the roster does not show the removed server as admitted. A leader would

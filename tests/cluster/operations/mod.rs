@@ -1,6 +1,7 @@
 //! Operating a cluster: monitoring, membership, bootstrap, backups, and how clients find a server.
 
 mod http;
+mod scheduled_backups;
 mod sentinel;
 
 mod inspection;

@@ -10,7 +10,13 @@ use super::{pins, root};
 const AREAS: [(&str, &[&str]); 8] = [
     (
         "src/kv/snapshot",
-        &["snapshot_v1.txt", "snapshot_v2.txt", "snapshot_v3.txt", "snapshot_replies.txt"],
+        &[
+            "snapshot_v1.txt",
+            "snapshot_v2.txt",
+            "snapshot_v3.txt",
+            "snapshot_v4.txt",
+            "snapshot_replies.txt",
+        ],
     ),
     ("src/kv", &["commands.txt"]),
     ("src/raft", &["messages.txt"]),

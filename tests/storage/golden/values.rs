@@ -11,6 +11,7 @@ use raft_server::kv::command::{
     RequestId, SetReply, Write,
 };
 use raft_server::kv::encoding;
+use raft_server::kv::roster::{RosterChange, State};
 use raft_server::kv::users::{Commands, Rule, User, UserChange};
 use raft_server::raft::message::Message;
 use raft_server::raft::types::Payload;
@@ -69,6 +70,8 @@ fn values_keep_their_bytes() {
             "Write" => check::<Write>,
             "Control" => check::<Control>,
             "ClusterState" => check::<ClusterState>,
+            "RosterChange" => check::<RosterChange>,
+            "State" => check::<State>,
             "Commands" => check::<Commands>,
             "Rule" => check::<Rule>,
             "UserChange" => check::<UserChange>,

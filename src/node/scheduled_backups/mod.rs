@@ -1,0 +1,43 @@
+//! Scheduled backups: `[backup]` in `cluster.toml`. `threads/backup_writer.rs` takes them.
+//!
+//! Each server with the setting backs up by itself, so backups continue whichever servers are down.
+//! The directory is the only record of the schedule: a backup is due when the newest one is older
+//! than the interval. A restart therefore causes no extra backup, which would push out an old one.
+
+mod directory;
+mod names;
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+pub use self::directory::BackupDirectory;
+pub use self::names::Kind;
+
+/// The results of the scheduled backups, for monitoring.
+#[derive(Debug, Default)]
+pub struct BackupStats {
+    /// 0 if there is none.
+    last_success_unix_s: AtomicU64,
+    failures: AtomicU64,
+}
+
+impl BackupStats {
+    /// When the newest backup began, even if an earlier process wrote it.
+    pub fn last_success_unix_s(&self) -> Option<u64> {
+        Some(self.last_success_unix_s.load(Ordering::Relaxed)).filter(|&time| time > 0)
+    }
+
+    /// The attempts that have failed since the start.
+    pub fn failures(&self) -> u64 {
+        self.failures.load(Ordering::Relaxed)
+    }
+
+    /// Records the time of the newest backup.
+    pub fn record_success(&self, unix_s: u64) {
+        self.last_success_unix_s.store(unix_s, Ordering::Relaxed);
+    }
+
+    /// Counts a failed attempt.
+    pub fn record_failure(&self) {
+        self.failures.fetch_add(1, Ordering::Relaxed);
+    }
+}

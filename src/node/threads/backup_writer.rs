@@ -1,0 +1,134 @@
+//! Takes the [scheduled backups](crate::node::scheduled_backups).
+//!
+//! As with `raft-server backup`, a linearizable read gives the index that the snapshot must reach.
+//! So a backup holds every write that was acknowledged before it began, and a server that is behind
+//! or cut off writes none.
+
+use std::io;
+use std::path::Path;
+use std::thread;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use crate::gateway::Answer;
+use crate::kv::command::Outcome;
+use crate::limits::{BACKUP_READ_WAIT_S_MAX, BACKUP_RETRY_S, BACKUP_SNAPSHOT_WAIT_S_MAX};
+use crate::node::context::Node;
+use crate::node::scheduled_backups::{BackupDirectory, Kind};
+use crate::node::shared::snapshot_files::NoSnapshot;
+use crate::node::users;
+use crate::raft::types::Index;
+use crate::server::{Server, Unhealthy};
+
+/// How often to check whether the server can make a read.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The longest sleep without a look at the wall clock, which may be set.
+const SLEEP_MAX: Duration = Duration::from_secs(60);
+
+/// The body of the thread. No failure ends it.
+pub fn run(node: &Node, path: &Path) {
+    let directory = BackupDirectory::new(path, &node.config.cluster, node.config.id);
+    let mut retry_s = *BACKUP_RETRY_S.start();
+    loop {
+        match back_up_if_due(node, &directory) {
+            Ok(due_unix_s) => {
+                retry_s = *BACKUP_RETRY_S.start();
+                sleep_until(due_unix_s);
+            }
+            Err(_) if node.server.read(Server::health) == Err(Unhealthy::Stopping) => return,
+            Err(error) => {
+                node.backup_stats.record_failure();
+                log::error!("no scheduled backup in {path:?}; retrying in {retry_s} s: {error}");
+                thread::sleep(Duration::from_secs(retry_s));
+                retry_s =
+                    (2 * retry_s).min(*BACKUP_RETRY_S.end()).min(node.config.backup.interval_s);
+            }
+        }
+    }
+}
+
+/// Returns when to call it again, in Unix time.
+fn back_up_if_due(node: &Node, directory: &BackupDirectory) -> io::Result<u64> {
+    let entries = directory.list(unix_time().as_secs())?;
+    if let Some(backup) = entries.iter().rfind(|entry| entry.kind != Kind::Founded) {
+        node.backup_stats.record_success(backup.unix_s);
+    }
+    // Also if no backup is due: a new cluster's log may soon be as long as the lost one's.
+    let (now_unix_s, index) = read_index(node)?;
+    let interval_s = node.config.backup.interval_s;
+    match entries.last().map(|newest| (newest.kind, newest.unix_s)) {
+        Some((Kind::Backup(backed_up), _)) if backed_up > index.0 => {
+            directory.mark_founding(now_unix_s)?;
+            log::warn!(
+                "the last backup reaches index {backed_up} and this cluster only {index}, so it \
+                 was founded anew; the earlier backups are kept until you remove them"
+            );
+            Ok(now_unix_s + 1)
+        }
+        Some((Kind::Backup(_), unix_s)) if now_unix_s < unix_s + interval_s => {
+            Ok(unix_s + interval_s)
+        }
+        // In the same second, a backup would sort before the mark.
+        Some((Kind::Founded, unix_s)) if now_unix_s == unix_s => Ok(unix_s + 1),
+        Some((Kind::Founded, _)) if node.server.read(|server| server.store().keys == 0) => {
+            Err(io::Error::other(
+                "the cluster was founded anew and has no keys; restore a backup or write a key",
+            ))
+        }
+        _ => back_up(node, directory, now_unix_s, index).map(|()| now_unix_s + interval_s),
+    }
+}
+
+fn back_up(node: &Node, directory: &BackupDirectory, unix_s: u64, index: Index) -> io::Result<()> {
+    let start = Instant::now();
+    let deadline = start + Duration::from_secs(BACKUP_SNAPSHOT_WAIT_S_MAX);
+    let request_snapshot = || node.server.update(Server::request_snapshot);
+    let snapshot = node.snapshot_files.wait_for(index, deadline, request_snapshot);
+    let snapshot = snapshot.map_err(|reason| match reason {
+        NoSnapshot::Failed => io::Error::other("this server could not write a snapshot"),
+        NoSnapshot::TimedOut => io::Error::other("this server's snapshot is taking too long"),
+    })?;
+    let file = directory.write(unix_s, &snapshot)?;
+    node.backup_stats.record_success(unix_s);
+    if let Err(error) = directory.prune(unix_s, node.config.backup.keep) {
+        node.backup_stats.record_failure();
+        log::error!("cannot remove the backups before {file:?}: {error}");
+    }
+    let (index, keys) = (snapshot.id().last.index, snapshot.header().keys);
+    let (bytes, ms) = (snapshot.length_bytes(), start.elapsed().as_millis());
+    log::info!("wrote backup={file:?} index={index} keys={keys} bytes={bytes} ms={ms}");
+    Ok(())
+}
+
+/// A Unix time, and an index that no write acknowledged before that time exceeds.
+fn read_index(node: &Node) -> io::Result<(u64, Index)> {
+    let deadline = Instant::now() + Duration::from_secs(BACKUP_READ_WAIT_S_MAX);
+    // A learner may be unable to take a snapshot.
+    let is_voter = |server: &Server| server.raft().membership().contains(server.raft().id());
+    while Instant::now() < deadline {
+        let unix_s = unix_time().as_secs();
+        if users::has_leader(node)
+            && node.server.read(|server| is_voter(server) && server.health().is_ok())
+            && let Answer::Done(Outcome::Integer(index)) =
+                users::catch_up(node, users::gateway_timeout(node))
+        {
+            return Ok((unix_s, Index(index.unsigned_abs())));
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+    Err(io::Error::other("this server is not an up-to-date voter in touch with a leader"))
+}
+
+/// Returns early if the clock is set back, which changes what is due.
+fn sleep_until(unix_s: u64) {
+    let start = unix_time();
+    while let Some(left) = Duration::from_secs(unix_s).checked_sub(unix_time())
+        && unix_time() >= start
+    {
+        thread::sleep(left.min(SLEEP_MAX));
+    }
+}
+
+fn unix_time() -> Duration {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+}

@@ -1,0 +1,119 @@
+//! `[backup]`: backups on a schedule, with retention.
+
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::PathBuf;
+
+use crate::support::{Cluster, LEADER_TIMEOUT, text, wait_for};
+
+fn directory(cluster: &Cluster) -> PathBuf {
+    cluster.path().join("backups")
+}
+
+fn files(cluster: &Cluster) -> Vec<String> {
+    let entries = fs::read_dir(directory(cluster)).expect("the backup directory");
+    let names = entries.map(|it| it.expect("an entry").file_name().into_string().expect("UTF-8"));
+    let mut names: Vec<String> = names.collect();
+    names.sort();
+    names
+}
+
+fn wait_for_log(cluster: &Cluster, words: &str, count: usize) {
+    wait_for(words, LEADER_TIMEOUT, || {
+        (cluster.log_text(1).matches(words).count() >= count).then_some(())
+    });
+}
+
+#[test]
+fn backups_are_retried_rotated_and_restorable_and_leave_other_files_alone() {
+    let cluster = Cluster::prepare(1);
+    cluster.set("backup", "directory = \"backups\"\ninterval_s = 3600\nkeep = 2");
+    fs::write(directory(&cluster), "a file is in the way").expect("a writable directory");
+    cluster.start_all();
+    wait_for_log(&cluster, "no scheduled backup in", 1);
+    assert_eq!(cluster.client(1).retry("SET key value"), "+OK", "the server carries on");
+
+    let name = |rest: &str| format!("{}-{rest}", cluster.id);
+    let removed = [name("1-20200101T000000Z-1.snap"), format!(".{}", name("1-1001.partial"))];
+    let kept = [
+        "1-20200102T000000Z-2.snap",
+        "1-20190101T000000Z-1.snap.copy",
+        "1-29990101T000000Z-1.snap",
+        "2-20190101T000000Z-1.snap",
+    ];
+    let (kept, prepared) = (kept.map(name), cluster.path().join("prepared"));
+    fs::create_dir(&prepared).expect("a writable directory");
+    for name in removed.iter().chain(&kept) {
+        fs::write(prepared.join(name), "").expect("a writable directory");
+    }
+    // The link replaces the file in one step.
+    symlink(&prepared, cluster.path().join("link")).expect("a writable directory");
+    fs::rename(cluster.path().join("link"), directory(&cluster)).expect("a writable directory");
+    wait_for_log(&cluster, "wrote backup=", 1);
+    let (old, new): (Vec<_>, Vec<_>) =
+        files(&cluster).into_iter().partition(|it| kept.contains(it));
+    assert_eq!((old.len(), new.len()), (kept.len(), 1), "{old:?} {new:?}");
+    let backup = directory(&cluster).join(&new[0]);
+    assert_eq!(backup.metadata().expect("it exists").permissions().mode() & 0o777, 0o600);
+
+    let restored = Cluster::prepare(1);
+    let output = restored.command("restore", 1, &restored.data(1)).arg(&backup).output();
+    let output = output.expect("start the binary");
+    assert!(output.status.success(), "{}", text(&output));
+    restored.serve(1);
+    restored.leader();
+    assert_eq!(restored.client(1).retry("GET key"), "+value");
+}
+
+#[test]
+fn a_restart_takes_no_backup_before_it_is_due() {
+    let cluster = Cluster::prepare(1);
+    cluster.set("backup", "directory = \"backups\"\ninterval_s = 3\nkeep = 5");
+    cluster.start_all();
+    wait_for_log(&cluster, "wrote backup=", 1);
+    cluster.kill(1);
+    let before = files(&cluster).len();
+    cluster.serve(1);
+    wait_for_log(&cluster, "wrote backup=", before + 1);
+    let second_of_minute = |name: &String| -> u64 {
+        let (time, _) = name.rsplit_once('Z').expect("a time");
+        time[time.len() - 2..].parse().expect("seconds")
+    };
+    let names = files(&cluster);
+    let seconds: Vec<u64> =
+        names.iter().filter(|it| it.ends_with(".snap")).map(second_of_minute).collect();
+    assert!(seconds.len() >= 2, "{names:?}");
+    assert!(seconds.windows(2).all(|two| (60 + two[1] - two[0]) % 60 >= 3), "{names:?}");
+}
+
+#[test]
+fn a_cluster_that_was_founded_anew_keeps_the_backups_of_the_lost_one() {
+    let cluster = Cluster::prepare(1);
+    cluster.set("backup", "directory = \"backups\"\ninterval_s = 3600\nkeep = 1");
+    let lost = format!("{}-1-20200101T000000Z-5000.snap", cluster.id);
+    fs::create_dir(directory(&cluster)).expect("a writable directory");
+    fs::write(directory(&cluster).join(&lost), "").expect("a writable directory");
+    cluster.start_all();
+    wait_for_log(&cluster, "was founded anew and has no keys", 1);
+    let backups = || files(&cluster).into_iter().filter(|name| name.ends_with(".snap"));
+    assert_eq!(backups().count(), 1, "an empty cluster is not backed up");
+
+    assert_eq!(cluster.client(1).retry("SET key value"), "+OK");
+    wait_for_log(&cluster, "wrote backup=", 1);
+    assert_eq!((backups().count(), backups().next()), (2, Some(lost)));
+}
+
+#[test]
+fn a_directory_inside_the_data_directory_is_refused() {
+    let cluster = Cluster::prepare(1);
+    cluster.init(1);
+    symlink(cluster.data(1), cluster.path().join("link")).expect("a writable directory");
+    let plain = fs::read_to_string(cluster.config()).expect("read cluster.toml");
+    for directory in ["data-{id}", "missing/../data-1/backups", "link/backups"] {
+        fs::write(cluster.config(), &plain).expect("a writable directory");
+        cluster.set("backup", &format!("directory = \"{directory}\""));
+        let output = cluster.serve_refused(1, &cluster.data(1));
+        assert_eq!(output.status.code(), Some(3), "{}", text(&output));
+        assert!(text(&output).contains("is inside the data directory"), "{}", text(&output));
+    }
+}
