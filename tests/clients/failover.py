@@ -228,7 +228,9 @@ def run_scenario(mode, is_secure, failures):
         setting = f"{mode} mode{', secure' if is_secure else ''}"
         for number, failure in enumerate(failures, 1):
             for client, (pause, problem) in survive(cluster, writers, failure).items():
-                checks.append((f"{client}, {setting}, failure {number}, {failure}: {pause}", problem))
+                checks.append(
+                    (f"{client}, {setting}, failure {number}, {failure}: {pause}", problem)
+                )
         if mode == "cluster":
             cluster.master()
             replies = [cluster.cli(port, "-c", "INCR", "cli") for port in ports]

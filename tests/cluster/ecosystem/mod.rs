@@ -2,3 +2,4 @@
 
 mod generated_files;
 mod monitoring;
+mod sharding;

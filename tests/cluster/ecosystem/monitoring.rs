@@ -15,10 +15,10 @@ use crate::support::{
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
 /// A program that is killed at the end of the test.
-struct Running(Child);
+pub(super) struct Running(Child);
 
 impl Running {
-    fn start(command: &mut Command, log: &Path) -> Running {
+    pub(super) fn start(command: &mut Command, log: &Path) -> Running {
         let log = File::create(log).expect("a writable directory");
         let path = format!("{}:/usr/sbin", std::env::var("PATH").unwrap_or_default());
         let child = command.env("PATH", path).stderr(log).spawn();
@@ -38,7 +38,7 @@ fn assert_succeeds(command: &mut Command) {
     assert!(output.status.success(), "{command:?}: {}", text(&output));
 }
 
-fn read(file: &str) -> String {
+pub(super) fn read(file: &str) -> String {
     fs::read_to_string(Path::new(ROOT).join(file)).expect("a file of the repository")
 }
 
@@ -114,12 +114,8 @@ fn prometheus_scrapes_a_secure_cluster() {
     }
 }
 
-#[test]
-#[ignore = "needs haproxy"]
-fn haproxy_routes_around_a_killed_and_a_frozen_server() {
-    let cluster = Cluster::prepare(3);
-    cluster.enable_http();
-    cluster.start_all();
+/// Runs the manual's HAProxy in front of three servers. Returns it with its address.
+pub(super) fn start_haproxy(cluster: &Cluster) -> (Running, String) {
     let proxy = format!("127.0.0.1:{}", free_ports(1)[0]);
     let config = with_addresses(read("src/docs/recipes/haproxy.cfg"), |id| {
         let http = cluster.http_address(id);
@@ -130,7 +126,16 @@ fn haproxy_routes_around_a_killed_and_a_frozen_server() {
     let file = cluster.path().join("haproxy.cfg");
     write_private(&file, &config.replace("10.0.0.10:6379", &proxy));
     let log = cluster.path().join("haproxy.log");
-    let _haproxy = Running::start(Command::new("haproxy").arg("-f").arg(file), &log);
+    (Running::start(Command::new("haproxy").arg("-f").arg(file), &log), proxy)
+}
+
+#[test]
+#[ignore = "needs haproxy"]
+fn haproxy_routes_around_a_killed_and_a_frozen_server() {
+    let cluster = Cluster::prepare(3);
+    cluster.enable_http();
+    cluster.start_all();
+    let (_haproxy, proxy) = start_haproxy(&cluster);
 
     // A new connection, if it can write, and the server that it has reached.
     let connect = || {
