@@ -1,4 +1,4 @@
-//! A minimal blocking client for a server's client port, shared by `status` and `backup`.
+//! A minimal blocking client for a server's client port, shared by the commands that query one.
 //!
 //! Replies in RESP and in the line protocol start with the same type bytes, so one parser reads
 //! both. Errors are phrased to follow the server's address: "host:7001 cannot be reached: …".
@@ -88,6 +88,14 @@ pub fn exit_code(error: &io::Error) -> i32 {
         Some(_) => exit::DENIED,
         None => exit::FAILED,
     }
+}
+
+/// Whether a cluster that has no password has refused an admin command from another host.
+pub fn is_not_local(error: &io::Error) -> bool {
+    // The second is the text of version 0.1.
+    let (texts, text) =
+        (["only from the server's own host", "only from the host"], error.to_string());
+    Rejection::is_denial(error) && texts.iter().any(|it| text.contains(it))
 }
 
 /// The error for a reply that no raft-server sends.

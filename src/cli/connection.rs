@@ -11,7 +11,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Once};
 
 use clap::Args;
-use raft_server::config::{ClusterFile, Password, Tls, TlsMode, is_standard_stream, read_password};
+use raft_server::config::{
+    ClusterFile, ConfigError, Password, Tls, TlsMode, is_standard_stream, read_password,
+};
 use raft_server::connector::{Connector, Login};
 use raft_server::tls;
 use rustls::ClientConfig;
@@ -38,29 +40,29 @@ const SYSTEM_CA_FILES: [&str; 4] = [
 #[command(next_help_heading = "Connection")]
 pub struct ConnectionArguments {
     /// Take the addresses, [tls] and [auth] from this cluster.toml, where no argument gives them
-    #[arg(long, value_name = "FILE", value_parser = values::path())]
+    #[arg(global = true, long, value_name = "FILE", value_parser = values::path())]
     config: Option<PathBuf>,
     /// Use TLS. Without --cacert, the system's CAs are trusted [env: SSL_CERT_FILE]
-    #[arg(long)]
+    #[arg(global = true, long)]
     tls: bool,
     /// Use TLS, and trust only the CAs in this file
-    #[arg(long, value_name = "FILE", value_parser = values::path())]
+    #[arg(global = true, long, value_name = "FILE", value_parser = values::path())]
     cacert: Option<PathBuf>,
     /// Use TLS, and present this client certificate
-    #[arg(long, value_name = "FILE", value_parser = values::path())]
+    #[arg(global = true, long, value_name = "FILE", value_parser = values::path())]
     cert: Option<PathBuf>,
     /// The private key of --cert [default: in the same file]
-    #[arg(long, value_name = "FILE", requires = "cert", value_parser = values::path())]
+    #[arg(global = true, long, value_name = "FILE", requires = "cert", value_parser = values::path())]
     key: Option<PathBuf>,
     /// Use TLS, and expect this name in the servers' certificates [default: each ADDRESS's host]
-    #[arg(long, visible_alias = "server-name", value_name = "HOST", value_parser = server_name)]
+    #[arg(global = true, long, visible_alias = "server-name", value_name = "HOST", value_parser = server_name)]
     sni: Option<ServerName<'static>>,
     /// The user to authenticate as [default: default]
-    #[arg(long, value_name = "NAME")]
+    #[arg(global = true, long, value_name = "NAME")]
     user: Option<String>,
     /// A file with the password; - is standard input. RAFT_PASSWORD or REDISCLI_AUTH can hold the
     /// password instead
-    #[arg(long, value_name = "FILE", value_parser = values::path())]
+    #[arg(global = true, long, value_name = "FILE", value_parser = values::path())]
     password_file: Option<PathBuf>,
 }
 
@@ -98,8 +100,13 @@ impl ConnectionArguments {
         self.target_in(Some(&path), given)
     }
 
+    /// The file given with `--config`.
+    pub fn named_file(&self) -> Option<Result<ClusterFile, ConfigError>> {
+        self.config.as_deref().map(ClusterFile::load)
+    }
+
     /// The file named by `--config` or the environment, or else the default file if it exists.
-    pub fn config_path(&self) -> Result<Option<PathBuf>, Failure> {
+    fn config_path(&self) -> Result<Option<PathBuf>, Failure> {
         if self.config.is_some() {
             return Ok(self.config.clone());
         }

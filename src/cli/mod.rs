@@ -17,6 +17,7 @@ mod host;
 mod journal;
 mod lab;
 mod log_format;
+mod member;
 mod output;
 mod reset_password;
 mod restore;
@@ -106,6 +107,10 @@ enum Command {
     ResetPassword(reset_password::ResetPasswordArguments),
     /// Show each server's role, term, leader, commit and applied index, and peers
     Status(status::StatusArguments),
+    /// List, add, remove, replace and move the servers of a running cluster
+    Member(member::MemberArguments),
+    /// Transfer leadership
+    Leader(member::LeaderArguments),
     /// Benchmark a cluster: throughput, latency, errors, outages
     Bench(bench::BenchArguments),
     /// Simulate clusters under injected faults, and check safety and liveness
@@ -160,6 +165,8 @@ fn dispatch(arguments: Arguments) -> Result<i32, Failure> {
         Some(Command::Restore(arguments)) => restore::run(arguments),
         Some(Command::ResetPassword(arguments)) => reset_password::run(arguments),
         Some(Command::Status(arguments)) => status::run(&arguments),
+        Some(Command::Member(arguments)) => member::run(&arguments),
+        Some(Command::Leader(arguments)) => member::run_leader(&arguments),
         Some(Command::Bench(arguments)) => bench::run(&arguments),
         Some(Command::Sim(arguments)) => sim::run(&arguments),
         Some(Command::Lab(command)) => lab::run(&command),

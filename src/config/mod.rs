@@ -43,7 +43,7 @@ pub use places::Addresses;
 pub use sections::{Cluster, ExtraLimits, Limits, Server, Storage, Teaching, Timings, Tuning};
 pub use security::{Auth, Password, Tls, TlsMode, read_password};
 pub use units::{parse_bytes, parse_duration, parse_server_id};
-pub use validate::check_address;
+pub use validate::{check_address, check_advertised};
 
 #[cfg(test)]
 mod tests;

@@ -267,6 +267,16 @@ pub fn check_address(address: &str) -> Result<&str, String> {
     host_of(address).map_err(|problem| with_lookalike(problem, address))
 }
 
+/// Checks an address that other hosts are to connect to.
+pub fn check_advertised(address: &str) -> Result<(), String> {
+    match check_address(address)?.parse::<IpAddr>() {
+        Ok(ip) if ip.is_unspecified() => {
+            Err(format!("{address} is not reachable from other hosts"))
+        }
+        _ => Ok(()),
+    }
+}
+
 fn host_of(address: &str) -> Result<&str, String> {
     let shape = "an address is host:port, or [IPv6]:port";
     let (host, port) =

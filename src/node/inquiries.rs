@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::commands::relay;
 use super::context::Node;
 use crate::config::{Member, check_address};
 use crate::kv::roster::{Addresses, Record, State};
@@ -27,6 +28,7 @@ pub struct Reply {
 pub fn answer(node: &Node, request: Request) -> Result<Vec<u8>, String> {
     match request.topic {
         Topic::Bootstrap => Ok(encode(&answer_empty_server(node, &decode(&request)?))),
+        Topic::Relay => relay::answer(node, &request),
     }
 }
 

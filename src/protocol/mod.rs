@@ -46,4 +46,5 @@ pub use types::{
 };
 pub use types::{ClientFilter, ClientKind, SlowLogSettings};
 pub use types::{ClusterQuery, SentinelQuery, TopologyQuery};
+pub use types::{MemberRequest, WAITING};
 pub use wire::{CloseReason, Malformed, Protocol};

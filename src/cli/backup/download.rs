@@ -3,7 +3,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use raft_server::connector::{Connector, Rejection};
+use raft_server::connector::Connector;
 use raft_server::limits::{BACKUP_READ_BYTES_MAX, BACKUP_WAIT_MS_MAX};
 use raft_server::state_file::{self, StateFileError};
 use raft_server::storage::snapshot::{Header, SnapshotError};
@@ -22,10 +22,6 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 /// Error codes after which a retry may succeed.
 const RETRYABLE: [&str; 6] =
     ["CLUSTERDOWN", "NOLEADER", "TRYAGAIN", "LOADING", "SHUTDOWN", "MOVED"];
-
-/// Part of the NOPERM error with which a cluster that has no password refuses other hosts. The
-/// second is the text of version 0.1.
-const NOT_LOCAL: [&str; 2] = ["only from the server's own host", "only from the host"];
 
 pub enum DownloadError {
     /// The server failed, and another one may succeed. `text` follows the server's address.
@@ -136,15 +132,14 @@ fn unreadable(error: impl Into<StateFileError>) -> DownloadError {
 /// A network error, or a rejection.
 impl From<io::Error> for DownloadError {
     fn from(error: io::Error) -> DownloadError {
-        let text = error.to_string();
-        if Rejection::is_denial(&error) && NOT_LOCAL.iter().any(|it| text.contains(it)) {
+        if client::is_not_local(&error) {
             return server_error(
                 USAGE,
                 "serves backups only to its own host: run this command there, with an address of \
                  that host, or localhost if the server listens on 0.0.0.0",
             );
         }
-        server_error(client::exit_code(&error), text)
+        server_error(client::exit_code(&error), error.to_string())
     }
 }
 

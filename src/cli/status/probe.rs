@@ -11,7 +11,7 @@ use crate::cli::client::{self, Connection, Reply};
 use crate::cli::exit;
 
 /// A server that takes longer counts as unreachable.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+pub const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// One server's report, or the reason why there is none.
 #[derive(Serialize)]

@@ -2,8 +2,7 @@
 //!
 //! A RAFT command only starts an operation; STATUS shows its progress.
 
-use super::fault;
-use super::{clients, info, slow_log};
+use super::{clients, fault, info, members, relay, slow_log};
 use crate::config::Member;
 use crate::node::client::Client;
 use crate::node::context::Node;
@@ -16,14 +15,16 @@ use crate::server::Server;
 /// Executes an admin command.
 pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
     match *command {
-        AdminCommand::Transfer { to } => transfer(node, to.map(ServerId)),
+        AdminCommand::Transfer { to } => transfer(node, to),
         AdminCommand::Failover { ref name } => failover(node, name),
         AdminCommand::StepDown => {
             let text = "this server leads no more; an election will follow";
             reply(node, node.server.update(Server::request_step_down).map(|()| text))
         }
-        AdminCommand::Add { server } => add(node, ServerId(server)),
-        AdminCommand::Remove { server } => remove(node, ServerId(server)),
+        AdminCommand::Add { server } => add(node, resolve(node, server)),
+        AdminCommand::Remove { server } => remove(node, resolve(node, server)),
+        AdminCommand::Members => Reply::Value(members::report(node).into_bytes().into()),
+        AdminCommand::Member(ref request) => relay::execute(node, request),
         AdminCommand::Snapshot => {
             node.server.update(Server::request_snapshot);
             Reply::Text("a snapshot will be taken")
@@ -44,7 +45,13 @@ pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
     }
 }
 
-fn transfer(node: &Node, to: Option<ServerId>) -> Reply {
+/// A place stands for its current server, and the id of a replacement for itself.
+pub fn resolve(node: &Node, id: u32) -> ServerId {
+    node.server.read(|server| server.occupant(id)).unwrap_or_else(|| node.peers.resolve(id))
+}
+
+pub fn transfer(node: &Node, to: Option<u32>) -> Reply {
+    let to = to.map(|id| resolve(node, id));
     if let Some(id) = to.filter(|id| member(node, *id).is_none()) {
         return Reply::err(format!("there is no server {}", id.0));
     }
@@ -76,9 +83,9 @@ fn add(node: &Node, id: ServerId) -> Reply {
     }
     if node.server.read(|server| server.raft().is_leader() && server.is_retired(id)) {
         return Reply::err(format!(
-            "server id {0} is retired: it has been used in this cluster before. Give a new server \
-             an id that was never used. The old server {0} can be added again once it runs with \
-             its original data directory",
+            "server id {0} is retired: it has been used in this cluster before. Add a new server \
+             with `raft-server member add`, which gives it an id that was never used. The old \
+             server {0} can be added again once it runs with its original data directory",
             id.0
         ));
     }
@@ -89,14 +96,19 @@ fn add(node: &Node, id: ServerId) -> Reply {
             id.0
         ));
     }
+    let occupant = node.server.read(|server| server.occupant(crate::naming::place(id.0)));
+    if let Some(other) = occupant.filter(|other| *other != id) {
+        return Reply::err(format!("the place of server {} is taken by {other}", id.0));
+    }
     let text = "it is sent the log, and votes when it has caught up: see STATUS";
     reply(node, node.server.update(|server| server.add_server(id)).map(|()| text))
 }
 
-fn remove(node: &Node, id: ServerId) -> Reply {
+pub fn remove(node: &Node, id: ServerId) -> Reply {
     let is_unknown = node.server.read(|server| {
         let raft = server.raft();
-        raft.is_leader() && !raft.membership().contains(id) && raft.learner() != Some(id)
+        let is_member = raft.membership().contains(id) || raft.learner() == Some(id);
+        raft.is_leader() && !is_member && !server.roster().is_admitted(id.0)
     });
     if is_unknown {
         return Reply::err(format!("server {} has no vote", id.0));
@@ -130,7 +142,7 @@ fn reply(node: &Node, result: Result<&'static str, raft::Refused>) -> Reply {
     }
 }
 
-fn redirect(node: &Node, leader: ServerId) -> Reply {
+pub fn redirect(node: &Node, leader: ServerId) -> Reply {
     match member(node, leader) {
         Some(Member { id, client, .. }) => {
             Reply::from(Refused::NotLeader { server: id, address: client })
@@ -142,6 +154,6 @@ fn redirect(node: &Node, leader: ServerId) -> Reply {
     }
 }
 
-fn member(node: &Node, id: ServerId) -> Option<Member> {
+pub fn member(node: &Node, id: ServerId) -> Option<Member> {
     if id.0 == node.config.id { Some(node.config.member().clone()) } else { node.peers.member(id) }
 }

@@ -6,6 +6,8 @@ mod clients;
 pub mod fault;
 mod info;
 mod introspect;
+mod members;
+pub mod relay;
 mod slow_log;
 mod status;
 pub mod topology;
@@ -30,6 +32,7 @@ pub fn may_block(command: &Command) -> bool {
         | Command::Admin(
             Add { .. } | BackupBegin { .. } | BackupRead { .. } | Fault { .. } | KillClients { .. },
         ) => true,
+        Command::Admin(AdminCommand::Member(_)) => true,
         _ => false,
     }
 }
@@ -61,7 +64,7 @@ pub fn execute(node: &Node, client: &Client, command: &Command) -> Reply {
 /// client must then be on the server's own host.
 fn check_administrator(client: &Client, command: &Command) -> Result<(), Reply> {
     let is_admin = match command {
-        Command::Admin(_) => true,
+        Command::Admin(command) => *command != AdminCommand::Members,
         Command::Acl(command) => command.is_admin(),
         Command::Introspect(_) | Command::Subscribe { .. } => false,
     };

@@ -17,6 +17,15 @@ pub fn status(node: &Node) -> StatusReport {
 
 /// The reply to STATUS. The peers stay at the end.
 pub fn status_lines(node: &Node) -> Vec<String> {
+    let (report, details) = with_details(node);
+    let mut lines = report.to_lines();
+    let before_peers = lines.len() - report.peers.len();
+    lines.splice(before_peers..before_peers, details.to_lines());
+    lines
+}
+
+/// All that STATUS reports.
+pub fn with_details(node: &Node) -> (StatusReport, StatusDetails) {
     let (cluster, connections) = (node.config.cluster.clone(), node.clients.count() as u64);
     let (report, mut details) =
         node.server.read(|server| (report(server, cluster, connections), details(server)));
@@ -28,10 +37,7 @@ pub fn status_lines(node: &Node) -> Vec<String> {
         details.peer_links =
             report.peers.iter().map(|it| (it.id, link(it.id).to_owned())).collect();
     }
-    let mut lines = report.to_lines();
-    let before_peers = lines.len() - report.peers.len();
-    lines.splice(before_peers..before_peers, details.to_lines());
-    lines
+    (report, details)
 }
 
 fn details(server: &Server) -> StatusDetails {
@@ -41,7 +47,10 @@ fn details(server: &Server) -> StatusDetails {
         version < ClusterVersion::LATEST
             && server.supported_version(*member).is_none_or(|it| it <= version)
     };
+    let is_admitted =
+        |id: &u32| server.roster().is_admitted(*id) && !raft.membership().contains(ServerId(*id));
     StatusDetails {
+        admitted: server.roster().iter().map(|it| it.server).filter(is_admitted).collect(),
         cluster_version: version.0,
         cluster_version_max: ClusterVersion::LATEST.0,
         upgrade_waits_for: members.filter(is_awaited).map(|member| member.0).collect(),

@@ -194,6 +194,9 @@ fn details(name: &str) -> &'static [&'static str] {
             "for the last log_tail_bytes (cluster.toml). If that is 0, a server that was down",
             "receives the snapshot.",
             "Each command starts an operation and returns immediately; STATUS shows its progress.",
+            "RAFT MEMBERS returns the members and their addresses as JSON.",
+            "RAFT ADMIT and RAFT ADDRESS are for `raft-server member`, which is the easier way to",
+            "add, replace, move and remove servers.",
         ],
         "FAULT" => &[
             "For teaching. Needs [teaching] faults = true in cluster.toml, and an admin.",

@@ -28,6 +28,7 @@ mod inspection;
 mod options;
 pub(super) mod permission;
 mod pubsub;
+mod raft;
 mod range;
 mod redis_only;
 mod rules;

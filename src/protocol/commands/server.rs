@@ -9,7 +9,6 @@ use crate::protocol::types::{
 };
 
 use super::arguments::{Arguments, is};
-use super::fault::server_id;
 use super::{Invocation, SessionCommand, build, docs, inspection, take_command};
 
 /// The default count of LOG.
@@ -127,34 +126,6 @@ pub fn config(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest
     }
     let patterns = arguments.patterns()?;
     introspect(Introspection::ConfigGet { patterns })
-}
-
-/// RAFT TRANSFER [server] | RAFT STEPDOWN | RAFT ADD server | RAFT REMOVE server | RAFT SNAPSHOT
-pub fn raft(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let word = arguments.word();
-    let server = arguments.next();
-    let no_argument = |command| match server {
-        None => Ok(()),
-        Some(_) => Err(InvalidRequest::Arity { command, arity: Arity::exactly(0), got: 1 }),
-    };
-    let id = server.as_ref().map(|word| server_id(word).ok_or(InvalidRequest::NotInteger));
-    let missing = |command| InvalidRequest::Arity { command, arity: Arity::exactly(1), got: 0 };
-    let command = if is(&word, "TRANSFER") {
-        AdminCommand::Transfer { to: id.transpose()? }
-    } else if is(&word, "ADD") {
-        AdminCommand::Add { server: id.ok_or_else(|| missing("RAFT ADD"))?? }
-    } else if is(&word, "REMOVE") {
-        AdminCommand::Remove { server: id.ok_or_else(|| missing("RAFT REMOVE"))?? }
-    } else if is(&word, "STEPDOWN") {
-        no_argument("RAFT STEPDOWN")?;
-        AdminCommand::StepDown
-    } else if is(&word, "SNAPSHOT") {
-        no_argument("RAFT SNAPSHOT")?;
-        AdminCommand::Snapshot
-    } else {
-        return Err(InvalidRequest::UnknownSubcommand { command: "RAFT", word: excerpt(&word) });
-    };
-    admin(command)
 }
 
 /// BACKUP BEGIN index | BACKUP READ index offset count

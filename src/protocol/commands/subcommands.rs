@@ -72,6 +72,9 @@ pub const RAFT: &[Subcommand] = &[
     row("ADD", ADMIN),
     row("REMOVE", ADMIN),
     row("SNAPSHOT", ADMIN),
+    row("MEMBERS", ADMIN),
+    row("ADMIT", ADMIN),
+    row("ADDRESS", ADMIN),
 ];
 
 pub const SCRIPT: &[Subcommand] =

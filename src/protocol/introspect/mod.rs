@@ -5,9 +5,11 @@
 //! `diss.` to Ongaro's dissertation.
 
 mod explain;
+mod members;
 mod status;
 mod why;
 
 pub use explain::explain;
+pub use members::{MemberReport, MemberState, MembersReport};
 pub use status::{PeerReport, PeerState, RoleName, StatusDetails, StatusError, StatusReport};
 pub use why::{voters_and_quorum, why};

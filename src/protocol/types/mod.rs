@@ -6,6 +6,7 @@ mod error;
 mod fault;
 mod inspection;
 mod limits;
+mod member;
 mod reply;
 mod request;
 mod topology;
@@ -16,6 +17,7 @@ pub use error::{Error, InvalidRequest, Refused, TransactionError, Unknown, excer
 pub use fault::Fault;
 pub use inspection::{ClientFilter, ClientKind, SlowLogSettings};
 pub use limits::Limits;
+pub use member::{MemberRequest, WAITING};
 pub use reply::Reply;
 pub use request::{AdminCommand, ClientRequest, Introspection, Route};
 pub use topology::{ClusterQuery, SentinelQuery, TopologyQuery};

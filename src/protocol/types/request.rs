@@ -5,6 +5,7 @@ use crate::kv::command::{Bytes, Query, Write};
 use super::acl::{AclCommand, Secret};
 use super::fault::Fault;
 use super::inspection::{ClientFilter, SlowLogSettings};
+use super::member::MemberRequest;
 use super::topology::TopologyQuery;
 
 /// A request that the session cannot answer itself, classified by its path through the server.
@@ -193,6 +194,10 @@ pub enum AdminCommand {
     ConfigureSlowLog(SlowLogSettings),
     /// CONFIG RESETSTAT: starts the counters of INFO at zero again.
     ResetStatistics,
+    /// RAFT MEMBERS: this server's view of the members. Any host may ask for it.
+    Members,
+    /// A request for the leader, which a follower relays.
+    Member(MemberRequest),
 }
 
 impl ClientRequest {
@@ -216,13 +221,13 @@ impl ClientRequest {
     /// Whether handling the request may take long or needs file I/O. If so, it must not hold up
     /// earlier replies or other clients.
     pub fn may_block(&self) -> bool {
-        use AdminCommand::{Add, BackupBegin, Fault, KillClients};
+        use AdminCommand::{Add, BackupBegin, Fault, KillClients, Member};
         matches!(
             self,
             ClientRequest::Introspect(
                 Introspection::ClientList | Introspection::SelectedClients(_)
             ) | ClientRequest::Admin(
-                Add { .. } | BackupBegin { .. } | Fault { .. } | KillClients { .. }
+                Add { .. } | BackupBegin { .. } | Fault { .. } | KillClients { .. } | Member(_)
             )
         )
     }

@@ -29,6 +29,8 @@ const EMPTY_REFUSAL: &str = "its data directory is empty, and it has no server i
 pub(crate) enum Topic {
     /// An empty server asks whether the cluster exists, or for admission.
     Bootstrap,
+    /// A follower passes on an operator's request.
+    Relay,
 }
 
 /// One end of an inquiry, as `cluster.toml` names it.

@@ -100,7 +100,8 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "CONFIG GET port", "CLIENT LIST", "ACL SETUSER spare", "ACL DELUSER nobody",
             "ACL GETUSER reader", "ACL LIST", "ACL USERS", "ACL DRYRUN reader PING", "ACL LOG",
             "FAULT HEAL", "EXPLAIN RAFT SNAPSHOT", "RAFT SNAPSHOT", "RAFT ADD 9", "RAFT REMOVE 9",
-            "RAFT TRANSFER 9", "RAFT STEPDOWN",
+            "RAFT TRANSFER 9", "RAFT STEPDOWN", "RAFT MEMBERS", "RAFT ADMIT 9",
+            "RAFT ADDRESS 9 CLIENT a:1 PEER a:2",
         ],
     ),
 ];

@@ -1,0 +1,81 @@
+//! `member remove`.
+
+use raft_server::protocol::introspect::{MemberReport, MemberState};
+
+use super::cluster::{Answer, Cluster};
+use super::name::Name;
+use super::transfer;
+use super::view::{View, names};
+use crate::cli::exit::Failure;
+use crate::cli::output;
+
+/// Returns what to report. `is_listed` says whether the file has this place.
+pub fn run(
+    cluster: &mut Cluster,
+    name: Name,
+    is_listed: bool,
+    waits: bool,
+) -> Result<String, Failure> {
+    let mut view = cluster.view()?;
+    let id = match (name.find(&view.report), name.successor(&view.report)) {
+        (Ok(member), _) => member.id,
+        (_, Some(next)) => return Ok(format!("n{} was already replaced by n{}", name.id, next.id)),
+        (Err(unknown), None) => {
+            let former = name.former(&view.report, is_listed).ok_or(unknown)?;
+            return Ok(format!("n{former} is not a member; there is nothing to remove"));
+        }
+    };
+    // A membership is in force before it is committed, and a new leader may overwrite it.
+    let mut removed_at = None;
+    loop {
+        let progress = match view.report.member(id) {
+            None => {
+                let (term, last_index) = (view.report.term, view.report.last_index);
+                let (_, index) = *removed_at.get_or_insert((term, last_index));
+                if view.report.commit >= index {
+                    let voters = names(view.report.voters());
+                    return Ok(format!(
+                        "removed n{id}, which may be stopped; the voters are {voters}"
+                    ));
+                }
+                "waiting for the removal to commit".to_owned()
+            }
+            Some(member) if !is_safe(&view, member).map_err(|why| cluster.refusal(&why))? => {
+                "checking which servers respond".to_owned()
+            }
+            Some(member) if view.is_leader(member) => {
+                output::note(&format!("raft-server: {}", transfer::run(cluster, None, true)?));
+                format!("removing n{id}")
+            }
+            Some(_) => match cluster.request(&view, &["REMOVE", &id.to_string(), "RELAY"])? {
+                Answer::Done(_) if !waits => return Ok(format!("n{id} is being removed")),
+                Answer::Done(_) => format!("removing n{id}"),
+                Answer::Waiting(why) => why,
+            },
+        };
+        cluster.wait(&progress)?;
+        view = cluster.view()?;
+        removed_at = removed_at.filter(|(term, _)| *term == view.report.term);
+    }
+}
+
+/// Whether the other voters are known to have a majority among themselves. The leader checks this
+/// too, but counts a server for an election timeout after it has failed.
+fn is_safe(view: &View, member: &MemberReport) -> Result<bool, String> {
+    if member.state != MemberState::Voter {
+        return Ok(true);
+    }
+    let (id, others) = (member.id, view.report.voters().count() - 1);
+    if others == 0 {
+        return Err(format!("n{id} is the last voter, and cannot be removed"));
+    }
+    let needed = others / 2 + 1;
+    match view.are_up(needed, id) {
+        Some(false) => Err(format!(
+            "without n{id} there would be no majority: it takes {needed} of the {others} other \
+             voters, and these do not respond: {}. Start, replace or remove them first",
+            view.names_of_down(id)
+        )),
+        are_up => Ok(are_up.is_some()),
+    }
+}

@@ -1,0 +1,116 @@
+//! RAFT MEMBERS, and the leader's part of the requests behind `raft-server member`.
+
+use serde::{Deserialize, Serialize};
+
+use super::{admin, status};
+use crate::config;
+use crate::kv::cluster::IdUse;
+use crate::kv::roster::Addresses;
+use crate::node::context::Node;
+use crate::protocol::introspect::MembersReport;
+use crate::protocol::{Error, MemberRequest, Refused, Reply};
+use crate::raft::types::ServerId;
+use crate::server::{Admission, AdmissionError, AdmissionStep};
+
+/// The result of a [`MemberRequest`]. It is sent between servers: add variants at the end.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Outcome {
+    Done(String),
+    Admitted(u32),
+    /// The request must be repeated. It may have taken a step.
+    Waiting(String),
+    /// Nothing was done.
+    Refused(String),
+    /// Nothing was done.
+    NotLeader,
+}
+
+/// This server's view of the members, as JSON.
+pub fn report(node: &Node) -> String {
+    let (status, details) = status::with_details(node);
+    let mut report = MembersReport::from_status(&status, &details);
+    report.election_timeout_ms = Some(node.config.raft.election_ms[1]);
+    let (cluster, progress) =
+        node.server.read(|server| (server.cluster().clone(), server.raft().status().peers));
+    for member in &mut report.members {
+        let (id, record) = (ServerId(member.id), cluster.roster().of_server(member.id));
+        let in_force = admin::member(node, id).map(|config::Member { client, peer, .. }| {
+            Addresses { client, peer, http: node.peers.http_address(id) }
+        });
+        // A server keeps its own old addresses until it restarts.
+        let pinned = record.filter(|it| it.is_pinned).map(|it| it.addresses.clone());
+        if let Some(it) = pinned.or(in_force).or(record.map(|it| it.addresses.clone())) {
+            (member.client, member.peer, member.http) = (Some(it.client), Some(it.peer), it.http);
+        }
+        member.claimed =
+            !cluster.roster().is_admitted(member.id) || cluster.id_use(member.id) != IdUse::Unused;
+        let snapshot = progress.iter().find(|peer| peer.id == id).and_then(|peer| peer.snapshot);
+        member.snapshot_percent = snapshot.map(|(stored, total)| stored * 100 / total.max(1));
+    }
+    let vacant = cluster.roster().iter().filter(|it| report.occupant(it.place()).is_none());
+    report.removed = vacant.map(|record| record.server).collect();
+    serde_json::to_string(&report).expect("a report serializes to JSON")
+}
+
+/// Executes a request if this server leads. It never waits.
+pub fn execute(node: &Node, request: MemberRequest) -> Outcome {
+    if !node.server.read(|server| server.raft().is_leader()) {
+        return Outcome::NotLeader;
+    }
+    let result = match request {
+        MemberRequest::List => Ok(Outcome::Done(report(node))),
+        MemberRequest::Transfer { to } => Ok(outcome_of(admin::transfer(node, to))),
+        MemberRequest::Remove { server } => remove(node, server),
+        MemberRequest::Admit { place, replaces, addresses } => {
+            let replaces = replaces.map(ServerId);
+            admit(node, Admission { addresses, replaces, ..Admission::new(place) })
+        }
+        MemberRequest::Address { place, addresses } => set_addresses(node, place, addresses),
+    };
+    result.unwrap_or_else(|error| match error {
+        AdmissionError::NotLeader { .. } => Outcome::NotLeader,
+        error => Outcome::Refused(error.to_string()),
+    })
+}
+
+fn remove(node: &Node, server: u32) -> Result<Outcome, AdmissionError> {
+    let id = admin::resolve(node, server);
+    node.server.read(|server| server.check_removal(id))?;
+    Ok(outcome_of(admin::remove(node, id)))
+}
+
+fn admit(node: &Node, admission: Admission) -> Result<Outcome, AdmissionError> {
+    admission.addresses.iter().try_for_each(check)?;
+    let Admission { place, replaces, .. } = admission;
+    if let Some(former) = replaces.filter(|former| crate::naming::place(former.0) != place) {
+        return Ok(Outcome::Refused(format!("{former} is not a server of place {place}")));
+    }
+    Ok(match node.server.update(|server| server.admit(admission))? {
+        AdmissionStep::Admitted(server) => Outcome::Admitted(server.0),
+        step => Outcome::Waiting(step.to_string()),
+    })
+}
+
+fn set_addresses(node: &Node, place: u32, addresses: Addresses) -> Result<Outcome, AdmissionError> {
+    check(&addresses)?;
+    Ok(match node.server.update(|server| server.set_addresses(place, addresses))? {
+        true => Outcome::Done("the addresses are committed".to_owned()),
+        false => Outcome::Waiting(AdmissionStep::Committing.to_string()),
+    })
+}
+
+fn check(addresses: &Addresses) -> Result<(), AdmissionError> {
+    addresses
+        .iter()
+        .try_for_each(config::check_advertised)
+        .map_err(AdmissionError::InvalidAddresses)
+}
+
+fn outcome_of(reply: Reply) -> Outcome {
+    match reply {
+        Reply::Text(text) => Outcome::Done(text.to_owned()),
+        Reply::Error(Error::Refused(Refused::Busy(text))) => Outcome::Waiting(text.to_owned()),
+        Reply::Error(Error::Wrong(invalid)) => Outcome::Refused(invalid.to_string()),
+        _ => Outcome::NotLeader,
+    }
+}
