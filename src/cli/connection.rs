@@ -106,7 +106,7 @@ impl ConnectionArguments {
     }
 
     /// The file named by `--config` or the environment, or else the default file if it exists.
-    fn config_path(&self) -> Result<Option<PathBuf>, Failure> {
+    pub fn config_path(&self) -> Result<Option<PathBuf>, Failure> {
         if self.config.is_some() {
             return Ok(self.config.clone());
         }

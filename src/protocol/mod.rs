@@ -39,6 +39,7 @@ pub use commands::{ScriptCache, ScriptKind};
 pub use compat::*;
 pub use session::{Incoming, REDIS_VERSION, Session, Step};
 pub(crate) use session::{SessionReport, UsageStep};
+pub(crate) use types::MemberOutcome;
 pub(crate) use types::excerpt;
 pub use types::{
     AdminCommand, Arity, ClientRequest, Error, Fault, Introspection, InvalidRequest, Limits,

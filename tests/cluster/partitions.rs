@@ -8,7 +8,8 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use crate::support::{
-    Answer, Client, Cluster, LEADER_TIMEOUT, Load, Protocol, retry_if_slow, wait_for,
+    Answer, BINARY, Client, Cluster, LEADER_TIMEOUT, Load, Protocol, output_within, retry_if_slow,
+    secure, text, wait_for,
 };
 
 fn ip(arguments: &str) -> Result<(), String> {
@@ -351,4 +352,39 @@ fn a_server_starts_without_its_name_server() {
     });
     cluster.kill(leader);
     cluster.leader();
+}
+
+/// Without a password, only a server's own host may change the cluster. A follower relays.
+#[test]
+#[ignore = "needs root and iproute2"]
+fn the_members_are_changed_on_the_host_of_any_member_and_listed_on_any_host() {
+    let network = Network::new(3, 15);
+    let cluster = network.cluster();
+    let run =
+        |host: Option<usize>, line: &str, code: i32| {
+            let mut command = Command::new(if host.is_some() { "ip" } else { BINARY });
+            command.args(host.iter().flat_map(|id| {
+                ["netns", "exec", &network.namespace(*id), BINARY].map(String::from)
+            }));
+            command.args(line.split(' ')).current_dir(cluster.path());
+            let output = output_within(command, Duration::from_secs(90));
+            assert_eq!(output.status.code(), Some(code), "{line}: {}", text(&output));
+            text(&output)
+        };
+    run(Some(2), "leader transfer 1", 0);
+    assert!(run(None, "member list", 0).contains("n1      leader"));
+    let outside = run(None, "leader transfer 2", if secure() { 0 } else { 9 });
+    assert!(secure() || outside.contains("on the host of any running member"), "{outside}");
+    run(Some(3), "leader transfer 1", 0);
+
+    // The leader's client port cannot be reached from this host, but its peer port can.
+    run_ip(&format!(
+        "-n {} rule add ipproto tcp dport 7001 to {}.1 prohibit",
+        network.namespace(3),
+        network.subnet
+    ));
+    cluster.kill(2);
+    let line =
+        format!("member replace 2 --no-wait --config cluster.toml --server {}", cluster.address(3));
+    assert!(run(Some(3), &line, 0).contains("admitted n1002"));
 }

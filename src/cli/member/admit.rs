@@ -34,13 +34,12 @@ pub fn add(
     let listed = name.and_then(|name| context.block(name.id));
     let is_complete = listed.is_some() || name.is_none() || !given.is_empty();
     // Otherwise the leader may know the addresses.
-    let new = is_complete.then(|| given.or(listed)).transpose()?;
+    let mut new = is_complete.then(|| given.or(listed)).transpose()?;
     let view = context.view_with_roster()?;
     let place = match (name, &new) {
         (None, Some(new)) => choose_place(context, &view.report, new)?,
         _ => name.map_or(0, Name::place),
     };
-    let mut new = new;
     if let Some(member) = view.report.occupant(place) {
         let (id, current) = (member.id, addresses::of_member(member));
         if given.or(current.clone()).ok() != current {
@@ -50,7 +49,10 @@ pub fn add(
             )));
         }
         if member.state == MemberState::Voter {
-            return Ok(format!("n{id} is already a voter"));
+            let advice =
+                format!(", but is down; if its data is lost, use `member replace {place}`");
+            let advice = if member.connected { "" } else { &advice };
+            return Ok(format!("n{id} is already a voter{advice}"));
         }
         new = None;
     }
@@ -95,29 +97,36 @@ pub fn replace(
         Err(unknown) => (name.former(&view.report, listed.is_some()).ok_or(unknown)?, listed),
     };
     let new = (!given.is_empty()).then(|| given.or(known)).transpose()?;
-    let mut replaces = Some(former);
-    while let Some(member) = view.report.member(former) {
-        let is_pending = member.state != MemberState::Voter;
-        match view.liveness(member) {
-            // This is the new server of an earlier command.
-            Liveness::Up if is_pending => replaces = None,
-            Liveness::Up => {
-                let why =
-                    format!("n{former} is running and responding: stop it if it is to be replaced");
-                return Err(context.cluster.refusal(&why));
-            }
-            // One that has claimed its id may still be creating its data directory.
-            Liveness::Down if !(is_pending && member.claimed) || view.watched > APPEARANCE => break,
-            _ => {
-                context.cluster.wait(&format!("checking whether n{former} responds"))?;
-                view = context.cluster.view()?;
-                continue;
-            }
+    let is_lost = loop {
+        let Some(member) = view.report.member(former) else { break true };
+        match is_lost(&view, member).map_err(|why| context.cluster.refusal(&why))? {
+            Some(is_lost) => break is_lost,
+            None => context.cluster.wait(&format!("checking whether n{former} responds"))?,
         }
-        break;
-    }
-    let id = admit(&mut context.cluster, view, place, replaces, new.as_ref())?;
+        view = context.cluster.view()?;
+    };
+    let id = admit(&mut context.cluster, view, place, is_lost.then_some(former), new.as_ref())?;
     await_voter(context, id)
+}
+
+/// Whether the member must be removed, or is itself the new server of an earlier command. `None` if
+/// that is not known yet.
+fn is_lost(view: &View, member: &MemberReport) -> Result<Option<bool>, String> {
+    let is_voter = member.state == MemberState::Voter;
+    Ok(match view.liveness(member) {
+        Liveness::Up if is_voter => {
+            let id = member.id;
+            return Err(format!(
+                "n{id} is running and responding: stop it if it is to be replaced"
+            ));
+        }
+        Liveness::Down if is_voter => Some(true),
+        Liveness::Up => Some(false),
+        Liveness::Down if !member.claimed => Some(false),
+        // It may still be creating its data directory.
+        Liveness::Down => (view.watched > APPEARANCE).then_some(true),
+        Liveness::Unknown => None,
+    })
 }
 
 /// Repeats RAFT ADMIT until it returns the new server's id.

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use raft_server::config::ClusterFile;
-use raft_server::protocol::introspect::{MemberReport, MembersReport};
+use raft_server::protocol::introspect::{MemberReport, MemberState, MembersReport};
 
 use super::cluster::Cluster;
 use super::view::View;
@@ -71,6 +71,8 @@ fn row(view: &View, member: &MemberReport) -> [String; 8] {
     let contact = match member.last_contact_ms {
         _ if !member.connected => "down",
         Some(ms) if is_silent(ms) && view.report.is_from_leader() => "silent",
+        // A new leader assumes that it has just heard from everyone.
+        _ if member.state == MemberState::Voter && member.match_index == Some(0) => "silent",
         _ => "up",
     };
     let behind = member.match_index.map(|index| view.report.commit.saturating_sub(index));

@@ -20,6 +20,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use raft_server::config::{ClusterFile, is_standard_stream, parse_duration};
 use raft_server::kv::roster::Addresses;
+use raft_server::naming::configured_cluster;
 
 use self::addresses::AddressArguments;
 use self::cluster::Cluster;
@@ -158,6 +159,12 @@ struct Context {
 
 pub fn run(arguments: &MemberArguments) -> Result<i32, Failure> {
     let mut context = Context::new(&arguments.common)?;
+    if let MemberCommand::Add { addresses, .. } | MemberCommand::Update { addresses, .. } =
+        &arguments.command
+        && addresses.is_empty()
+    {
+        context.use_default_file(&arguments.common.connection)?;
+    }
     let done = match &arguments.command {
         MemberCommand::List { json } => {
             return list::run(&mut context.cluster, context.file.as_ref(), *json).map(|()| OK);
@@ -193,6 +200,18 @@ impl Context {
         };
         let cluster = Cluster::new(target, Duration::from_secs(common.timeout));
         Ok(Context { cluster, file: file.transpose()?, wait })
+    }
+
+    /// With `--server`, reads the default file after all, if it is that of this cluster.
+    fn use_default_file(&mut self, connection: &ConnectionArguments) -> Result<(), Failure> {
+        if self.file.is_none()
+            && let Some(path) = connection.config_path()?
+        {
+            let (file, report) = (ClusterFile::load(&path)?, self.cluster.view()?.report);
+            self.file =
+                Some(file).filter(|it| it.cluster.id == configured_cluster(&report.cluster));
+        }
+        Ok(())
     }
 
     /// The addresses that the file has for a place.

@@ -1,29 +1,14 @@
 //! RAFT MEMBERS, and the leader's part of the requests behind `raft-server member`.
 
-use serde::{Deserialize, Serialize};
-
 use super::{admin, status};
 use crate::config;
 use crate::kv::cluster::IdUse;
 use crate::kv::roster::Addresses;
 use crate::node::context::Node;
 use crate::protocol::introspect::MembersReport;
-use crate::protocol::{Error, MemberRequest, Refused, Reply};
+use crate::protocol::{Error, MemberOutcome as Outcome, MemberRequest, Refused, Reply};
 use crate::raft::types::ServerId;
 use crate::server::{Admission, AdmissionError, AdmissionStep};
-
-/// The result of a [`MemberRequest`]. It is sent between servers: add variants at the end.
-#[derive(Debug, Serialize, Deserialize)]
-pub enum Outcome {
-    Done(String),
-    Admitted(u32),
-    /// The request must be repeated. It may have taken a step.
-    Waiting(String),
-    /// Nothing was done.
-    Refused(String),
-    /// Nothing was done.
-    NotLeader,
-}
 
 /// This server's view of the members, as JSON.
 pub fn report(node: &Node) -> String {

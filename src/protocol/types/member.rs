@@ -41,3 +41,45 @@ pub enum MemberRequest {
         addresses: Addresses,
     },
 }
+
+/// The result of a [`MemberRequest`]. It is sent between servers: add variants at the end.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum MemberOutcome {
+    Done(String),
+    Admitted(u32),
+    /// The request must be repeated. It may have taken a step.
+    Waiting(String),
+    /// Nothing was done.
+    Refused(String),
+    /// Nothing was done.
+    NotLeader,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Servers of different versions relay to each other.
+    #[test]
+    fn requests_and_outcomes_keep_their_bytes() {
+        let addresses = Addresses { client: "a".into(), peer: "b".into(), http: None };
+        let requests = [
+            MemberRequest::List,
+            MemberRequest::Transfer { to: Some(7) },
+            MemberRequest::Remove { server: 7 },
+            MemberRequest::Admit { place: 7, replaces: Some(8), addresses: None },
+            MemberRequest::Address { place: 7, addresses },
+        ];
+        let bytes = postcard::to_stdvec(&requests).expect("it is in memory");
+        assert_eq!(bytes, [0, 1, 1, 7, 2, 7, 3, 7, 1, 8, 0, 4, 7, 1, b'a', 1, b'b', 0]);
+        let outcomes = [
+            MemberOutcome::Done(String::new()),
+            MemberOutcome::Admitted(7),
+            MemberOutcome::Waiting(String::new()),
+            MemberOutcome::Refused(String::new()),
+            MemberOutcome::NotLeader,
+        ];
+        let bytes = postcard::to_stdvec(&outcomes).expect("it is in memory");
+        assert_eq!(bytes, [0, 0, 1, 7, 2, 0, 3, 0, 4]);
+    }
+}

@@ -17,6 +17,7 @@ pub use error::{Error, InvalidRequest, Refused, TransactionError, Unknown, excer
 pub use fault::Fault;
 pub use inspection::{ClientFilter, ClientKind, SlowLogSettings};
 pub use limits::Limits;
+pub(crate) use member::MemberOutcome;
 pub use member::{MemberRequest, WAITING};
 pub use reply::Reply;
 pub use request::{AdminCommand, ClientRequest, Introspection, Route};

@@ -132,6 +132,23 @@ fn servers_are_added_moved_and_removed_without_editing_the_file() {
         run(cluster, &format!("member {line}"), 2);
     }
 
+    let mut server = Connection::open(&cluster.address(1));
+    for (request, error) in [
+        ("RAFT ADMIT", "takes at least 1 argument"),
+        ("RAFT ADMIT 256", "not a place"),
+        ("RAFT ADMIT 3", "no addresses are known"),
+        ("RAFT ADMIT 3 CLIENT a:1", "give both"),
+        ("RAFT ADMIT 3 CLIENT a:1 PEER b", "has no port"),
+        ("RAFT ADMIT 3 CLIENT a:1 PEER \"b\\n:2\"", "without spaces"),
+        ("RAFT ADMIT 3 REPLACES 1", "not a server of place 3"),
+        ("RAFT ADDRESS 1 CLIENT 0.0.0.0:1 PEER a:2", "not reachable"),
+        ("RAFT ADDRESS 1 REPLACES 1", "expected CLIENT"),
+        ("RAFT REMOVE RELAY", "takes 1 argument"),
+    ] {
+        let reply = server.call(request);
+        assert!(reply.starts_with("-ERR") && reply.contains(error), "{request}: {reply}");
+    }
+
     let mut init = cluster.command("init", 2, &cluster.data(2));
     assert!(init.arg("--join").output().expect("start the binary").status.success());
     cluster.serve(2);

@@ -3,6 +3,7 @@
 //! `RAFT_TEST_OLD_BINARY` names that binary. `.ci/soak upgrade` builds it and runs this test.
 
 mod counter;
+mod member;
 mod mixed;
 
 use std::sync::atomic::Ordering;
