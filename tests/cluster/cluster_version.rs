@@ -124,3 +124,26 @@ fn dumps_show_the_users_without_their_hashes() {
     assert_eq!(snapshot.lines().count(), 2, "one key and the summary: {snapshot}");
     assert!(run(&["snapshot", "verify", "--json"]).contains(r#""users":3"#));
 }
+
+/// The addresses in the roster are those of another host, and do not keep the server from starting.
+#[test]
+fn a_directory_of_cluster_version_4_is_dumped_and_served_with_its_roster() {
+    let cluster = with_fixture("cluster-4");
+    let run = |arguments: &[&str]| {
+        let output = Command::new(BINARY).args(arguments).arg(cluster.data(1)).output();
+        String::from_utf8(output.expect("start the binary").stdout).expect("text")
+    };
+    let snapshot = run(&["snapshot", "dump"]);
+    let admitted = " roster n2 admitted client=127.0.0.1:12793 peer=127.0.0.1:12794 pinned\n";
+    assert!(snapshot.contains(admitted), "{snapshot}");
+    let json = run(&["snapshot", "verify", "--json"]);
+    assert!(json.contains(r#""roster":[{"server":1,"state":"member","client":"#), "{json}");
+    let journal = run(&["log", "dump"]);
+    assert!(journal.contains(" roster: n2 is removed\n"), "{journal}");
+
+    cluster.serve(1);
+    let mut client = Connection::open(&cluster.address(cluster.leader()));
+    assert_eq!(client.request("MGET before after"), ["*2", "+snapshot", "+log"]);
+    let members = client.request("RAFT MEMBERS").concat();
+    assert!(members.contains("127.0.0.1:12795"), "{members}");
+}
