@@ -7,7 +7,7 @@ use raft_server::server::{AdmissionError, AdmissionStep};
 
 use super::cluster::{Cluster, SILENCE_TICKS, add, join, replace};
 
-/// A cluster whose last servers have been silent for long enough to be replaced.
+/// A cluster whose lost servers have been silent for long enough to be replaced.
 fn without(size: u32, lost: &[u32]) -> Cluster {
     let mut cluster = Cluster::new(size);
     lost.iter().for_each(|&id| cluster.destroy(id));
@@ -100,13 +100,23 @@ fn a_leader_decides_only_after_it_has_applied_what_it_has_inherited() {
 }
 
 #[test]
-fn a_server_that_has_not_claimed_its_id_gets_no_entries() {
+fn a_directory_that_has_lost_the_claim_to_its_id_gets_no_entries() {
     let mut cluster = without(3, &[3]);
     assert_eq!(cluster.admit(&replace(3)), Ok(1003));
-    assert_eq!(cluster.admit(&join(3, 31)), Ok(1003));
+    // It was made with `init --join`, and connects while another directory claims the id.
     cluster.start(1003, 32);
+    assert_eq!(cluster.admit(&join(3, 31)), Ok(1003));
     cluster.run(SILENCE_TICKS);
     assert_eq!(cluster.server(1003).raft().log().last_index().0, 0);
+}
+
+#[test]
+fn a_server_that_is_catching_up_cannot_lose_its_id_to_another_directory() {
+    let mut cluster = without(3, &[3]);
+    assert_eq!(cluster.admit(&replace(3)), Ok(1003));
+    cluster.start(1003, 32);
+    cluster.run_until("it is the learner", |cluster| cluster.leader().raft().learner().is_some());
+    assert!(cluster.leader().is_other_directory(ServerId(1003), 31), "its claim is committed");
 }
 
 #[test]
