@@ -125,7 +125,7 @@ fn dumps_show_the_users_without_their_hashes() {
     assert!(run(&["snapshot", "verify", "--json"]).contains(r#""users":3"#));
 }
 
-/// The addresses in the roster are those of another host, and do not keep the server from starting.
+/// The server runs at other addresses than those in its roster.
 #[test]
 fn a_directory_of_cluster_version_4_is_dumped_and_served_with_its_roster() {
     let cluster = with_fixture("cluster-4");
