@@ -8,6 +8,7 @@ use rustix::process::{Resource, getrlimit};
 
 use super::scrape::{Scrape, Value};
 use crate::node::context::Node;
+use crate::node::shared::process::ProcessUsage;
 
 pub fn collect(node: &Node, out: &mut Scrape) {
     let build = out.family("build_info", "Always 1. The label is the program's version.");
@@ -15,6 +16,7 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     out.gauge("id", "This server's id.", node.config.id.into());
     process(node, out);
     certificates(node, out);
+    backups(node, out);
 }
 
 fn process(node: &Node, out: &mut Scrape) {
@@ -22,6 +24,14 @@ fn process(node: &Node, out: &mut Scrape) {
     static STARTED: OnceLock<SystemTime> = OnceLock::new();
     let started = *STARTED.get_or_init(|| SystemTime::now() - node.started.elapsed());
     out.add("process_start_time_seconds", "When the server began to serve.", timestamp(started));
+    let usage = ProcessUsage::read();
+    if let Some(bytes) = usage.resident_bytes {
+        out.gauge("process_resident_memory_bytes", "The resident memory of the process.", bytes);
+    }
+    if let Some((user, system)) = usage.user_cpu.zip(usage.system_cpu) {
+        let seconds = Value::SecondsTotal((user + system).as_secs_f64());
+        out.add("process_cpu_seconds", "The processor time of the process.", seconds);
+    }
     if let Ok(descriptors) = fs::read_dir("/dev/fd") {
         out.gauge("process_open_fds", "Open file descriptors.", descriptors.count() as u64);
     }
@@ -37,6 +47,21 @@ fn certificates(node: &Node, out: &mut Scrape) {
     if let Some(not_after) = tls.issuer_expiry() {
         expiry.add(&[("certificate", "ca")], timestamp(not_after));
     }
+}
+
+fn backups(node: &Node, out: &mut Scrape) {
+    let (settings, stats) = (&node.config.backup, &node.backup_stats);
+    if settings.directory.is_none() {
+        return;
+    }
+    out.gauge("backup_interval_seconds", "The time between two backups.", settings.interval_s);
+    let help = "When the newest backup was taken; 0 if there is none.";
+    out.gauge(
+        "backup_last_success_timestamp_seconds",
+        help,
+        stats.last_success_unix_s().unwrap_or(0),
+    );
+    out.counter("backup_failures", "Scheduled backups that have failed.", stats.failures());
 }
 
 fn timestamp(time: SystemTime) -> Value {

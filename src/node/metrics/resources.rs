@@ -19,18 +19,19 @@ pub fn collect(node: &Node, out: &mut Scrape) {
         (server.store(), store_max, gateway.pending_requests(), gateway.pending_bytes(), level)
     });
     out.gauge("pending_requests", "Requests that wait for an answer.", pending as u64);
-    out.gauge("pending_bytes", "The size of those requests.", pending_bytes as u64);
+    out.gauge("pending_bytes", "The size of the pending requests.", pending_bytes as u64);
     let limit = node.config.limits.gateway_bytes as u64;
     out.gauge("pending_limit_bytes", "The size at which requests are refused.", limit);
 
     out.gauge("keys", "The keys in the store.", store.keys);
+    out.counter("expired_keys", "Keys that have expired.", node.expired_keys.load(Relaxed));
     out.gauge("store_memory_bytes", "The memory of keys and values.", store.memory_bytes());
     out.gauge("store_memory_limit_bytes", "The memory at which writes are refused.", store_max);
 
     let measured = node.server.measurements();
     let (used, limit) = (&measured.disk_used_bytes, &measured.disk_limit_bytes);
     out.gauge("disk_used_bytes", "The size of the data directory.", used.load(Relaxed));
-    let help = "The size that the quota or the free space allows it to reach.";
+    let help = "The size that the quota or the free space allows the directory to reach.";
     out.gauge("disk_limit_bytes", help, limit.load(Relaxed));
     let help = "Whether the disk has no space for writes that grow the store.";
     out.gauge("disk_full", help, (level < Level::Ample).into());
@@ -70,6 +71,14 @@ fn connections(node: &Node, out: &mut Scrape) {
     let limit = clients.connections_max() as u64;
     out.gauge("connections_limit", "How many client connections may be open.", limit);
     out.counter("connections_received", "Client connections received.", clients.totals().0);
+    let activity = clients.activity();
+    for (name, help, counter) in [
+        ("connections_rejected", "Clients refused at the limit.", &activity.rejected_connections),
+        ("network_received_bytes", "Bytes received from clients.", &activity.input_bytes),
+        ("network_sent_bytes", "Bytes sent to clients.", &activity.output_bytes),
+    ] {
+        out.counter(name, help, counter.load(Relaxed));
+    }
     let (used, limit) = (memory.used_bytes() as u64, memory.limit_bytes() as u64);
     out.gauge("client_memory_bytes", "The memory of requests and unsent replies.", used);
     out.gauge("client_memory_limit_bytes", "The memory at which clients must wait.", limit);

@@ -7,3 +7,4 @@ mod scheduled_backups;
 mod sentinel;
 
 mod inspection;
+mod metrics;
