@@ -50,6 +50,7 @@ def through_cluster():
         client.set("{python}a", "x")
         assert client.mget("{python}a", "{python}b") == [b"x", None]
         assert client.pipeline().set("c", "y").get("c").execute() == [True, b"y"]
+        assert client.memory_usage("c") > 0
         return client.get_node_from_key("c").port
 
     return write

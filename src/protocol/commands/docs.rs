@@ -40,7 +40,8 @@ pub fn docs(names: &[Bytes]) -> Reply {
     })
 }
 
-/// Name, arity, flags, first key, last key, step, ACL categories, and three empty lists.
+/// Name, arity, flags, first key, last key, step, ACL categories, two empty lists, and the
+/// subcommands that take a key.
 fn info_of(spec: &CommandSpec) -> Reply {
     // Redis counts the command name, and negates the arity if it is a minimum.
     let min = i64::try_from(spec.arity.min + 1).expect("few arguments");
@@ -57,6 +58,17 @@ fn info_of(spec: &CommandSpec) -> Reply {
         Reply::Integer(step),
     ];
     fields.push(Reply::List(spec.acl_categories.iter().map(|it| Reply::Text(it.tag())).collect()));
+    fields.extend((0..2).map(|_| Reply::List(Vec::new())));
+    fields.push(Reply::List((spec.name == "MEMORY").then(memory_usage_info).into_iter().collect()));
+    Reply::List(fields)
+}
+
+/// MEMORY USAGE is the only subcommand with a key. A cluster client cannot send it without this.
+fn memory_usage_info() -> Reply {
+    let flags = Reply::List(vec![Reply::Text("readonly")]);
+    let mut fields = vec![text("memory|usage"), Reply::Integer(-3), flags];
+    fields.extend([2, 2, 1].map(Reply::Integer));
+    fields.push(Reply::List(vec![Reply::Text("@read"), Reply::Text("@slow")]));
     fields.extend((0..3).map(|_| Reply::List(Vec::new())));
     Reply::List(fields)
 }
