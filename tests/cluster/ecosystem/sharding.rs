@@ -53,6 +53,9 @@ fn twemproxy_spreads_keys_survives_lost_servers_and_never_moves_a_key() {
         cluster
     });
     let proxies = shards.each_ref().map(start_haproxy);
+    for (_, address) in &proxies {
+        await_reply(&mut Client::new(vec![address.clone()]), "DBSIZE", ":0");
+    }
     let (_twemproxy, mut client) = start_twemproxy(&shards[0], [&proxies[0].1, &proxies[1].1]);
 
     let pairs: String = (0..KEYS).map(|n| format!(" k{n} {n} {{ann}}{n} x")).collect();

@@ -103,7 +103,12 @@ fn a_failover_is_published_by_both_drivers(cluster: &Cluster) {
 
 fn a_server_without_a_majority_sends_clients_away(cluster: &Cluster, leader: usize, other: usize) {
     let mut subscriber = subscribe(cluster, leader, "+sdown");
+    let paused = Instant::now();
     cluster.pause(other);
+    wait_for("no master is named", LEADER_TIMEOUT, || {
+        master(cluster, leader).is_none().then_some(())
+    });
+    assert!(paused.elapsed() >= LEADER_WAIT, "the query did not wait for an election");
     await_message(&mut subscriber, &format!("+master blue {}", words(cluster, leader)));
     for (request, expected) in [
         ("SENTINEL GET-MASTER-ADDR-BY-NAME blue", "_"),
