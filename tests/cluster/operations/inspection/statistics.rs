@@ -1,14 +1,18 @@
 //! The counters of INFO, and MEMORY USAGE.
 
 use super::{expect, info, number};
-use crate::support::{Cluster, Connection, REPLY_TIMEOUT, wait_for};
+use crate::support::{Cluster, Connection, Protocol, REPLY_TIMEOUT, wait_for};
 
 #[test]
 fn info_and_memory_usage_report_what_has_happened() {
-    let cluster = Cluster::start(1);
+    let cluster = Cluster::prepare(1);
+    cluster.limit("connections = 8");
+    cluster.start_all();
     let client = &mut Connection::open(&cluster.address(1));
     memory_usage_is_what_the_store_counts(client);
     counters_count_from_the_last_reset(client);
+
+    refused_connections_are_counted(&cluster, client);
 
     let has = |lines: &[String], header: &str| lines.iter().any(|line| line == header);
     let [default, all] = ["INFO", "INFO everything"].map(|request| client.request(request));
@@ -36,6 +40,14 @@ fn memory_usage_is_what_the_store_counts(client: &mut Connection) {
     (0..13).for_each(|_| drop(client.line()));
     let expected = format!("*12 {}:1000000 :{empty} :1 _", format!(":{big} ").repeat(8));
     assert_eq!(client.reply().join(" "), expected);
+}
+
+fn refused_connections_are_counted(cluster: &Cluster, client: &mut Connection) {
+    let open = || Connection::try_open(&cluster.address(1), Protocol::Line, REPLY_TIMEOUT);
+    let _surplus: Vec<_> = (0..10).map(|_| open()).collect();
+    wait_for("three of eleven connections are refused", REPLY_TIMEOUT, || {
+        (number(client, "rejected_connections") >= 3).then_some(())
+    });
 }
 
 fn counters_count_from_the_last_reset(client: &mut Connection) {
