@@ -1,7 +1,7 @@
 //! The commands and subcommands of Redis 7 that this server lacks.
 //!
-//! ACL rules written for Redis name them, as in `-debug` or `-config|rewrite`. Such a rule is stored,
-//! and has no effect until the command exists.
+//! ACL rules written for Redis name them, as in `-debug` or `-config|rewrite`. Such a rule is
+//! stored, and has no effect until the command exists.
 
 use super::arguments::is;
 
