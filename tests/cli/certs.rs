@@ -236,3 +236,16 @@ fn a_password_among_the_arguments_is_refused_and_not_repeated() {
         assert!(output.contains("--password-file") && !output.contains("hunter2"), "{output}");
     }
 }
+
+#[test]
+fn a_server_without_a_block_gets_a_certificate_and_takes_part_in_a_rotation() {
+    let site = Site::new(1, "[tls]");
+    site.run("certs", 0);
+    assert!(site.run("certs --id 4", 3).contains("--host"));
+    assert_eq!(site.changes("certs --id n1004 --host db4.example", 0), "server-4.key server-4.pem");
+    assert!(site.run("certs", 0).contains("server 4 (db4.example)"));
+    site.run("certs --rotate-ca add", 0);
+    assert!(site.changes("certs --rotate-ca switch", 0).contains("server-4.pem"));
+    site.run("certs --rotate-ca finish", 0);
+    assert!(site.run("certs --id 4", 0).contains("server 4 (db4.example)"));
+}

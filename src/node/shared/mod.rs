@@ -3,9 +3,9 @@
 //! [`SharedServer`] is the one mutex around the Raft state. Everything else here is small and has
 //! a lock of its own, which is held briefly.
 //!
-//! Lock order: a peer's link may be held while the server mutex is taken (see [`links`]), and a
-//! client's connection while the change buffer's lock is taken. No other lock is held together with
-//! the server mutex.
+//! Lock order: a peer's link (see [`links`]) or discovery's state may be held while the server
+//! mutex is taken, and a client's connection while the change buffer's lock is taken. No other lock
+//! is held together with the server mutex.
 
 pub mod backups;
 pub mod change_buffer;

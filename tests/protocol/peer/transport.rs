@@ -364,9 +364,9 @@ fn another_version_is_refused() {
     let bytes = with_version(hello_bytes(&identity("a", 1)), 77);
     let (answer, inbound) = connect(|at| exchange(at, &bytes));
     let error = inbound.expect_err("refused");
-    assert!(matches!(error, HandshakeError::Refused(Refusal::Version { theirs: 77, ours: 7 })));
+    assert!(matches!(error, HandshakeError::Refused(Refusal::Version { theirs: 77, ours: 8 })));
     let dialler_error = String::from_utf8_lossy(&answer).into_owned();
-    assert_names(&dialler_error, &error, &["77", "ours is 7"]);
+    assert_names(&dialler_error, &error, &["77", "ours is 8"]);
 }
 
 /// A rolling upgrade: an older dialler is answered in its own version, and an older acceptor is
@@ -395,7 +395,7 @@ fn the_previous_version_is_supported() {
         let (mut stream, _) = accept(&mut listener);
         let mut header = [0; 12];
         stream.read_exact(&mut header).expect("a hello");
-        assert_eq!(header[8..12], 7_u32.to_le_bytes());
+        assert_eq!(header[8..12], 8_u32.to_le_bytes());
         let mut refusal = [&b"RAFTPEER"[..], &5_u32.to_le_bytes(), &[3, 0, 0], &[0; 4]].concat();
         refusal = with_version(refusal, 5);
         stream.write_all(&refusal).expect("the peer is reading");

@@ -9,7 +9,7 @@
 //! | is in `cluster.toml`, the roster or the address cache | yes |
 //! | is a voter in this server's log | yes |
 //! | has joined a cluster and votes in it, and this server waits for its first entry | yes |
-//! | has a newer roster and a record of this server's directory, and this server has no leader | yes |
+//! | has a newer roster, with this server's directory, and this server has no leader | yes |
 //! | is any other | no |
 //!
 //! The record of the directory shows that both share one history. A former member of a cluster that
