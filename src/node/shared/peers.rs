@@ -105,7 +105,6 @@ impl Peers {
     }
 
     /// The advertised HTTP address of a server, which may be this one.
-    #[allow(dead_code)]
     pub fn http_address(&self, server: ServerId) -> Option<String> {
         self.addresses(server)?.http
     }
@@ -215,7 +214,7 @@ impl PeerHistory for Peers {
             Verdict::Conflict => {
                 self.founding.observe_conflict(peer, theirs, self.last_met(peer).is_some());
             }
-            // A server that was replaced, or has left `cluster.toml`, gets no frames, only refusals.
+            // A server that was replaced, or has left `cluster.toml`, gets only refusals.
             Verdict::NotListed => {
                 if let Some(committed) = theirs.and_then(|it| it.removed_at) {
                     let notice = RemovalNotice { committed };

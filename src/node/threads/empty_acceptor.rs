@@ -18,7 +18,7 @@ use crate::raft::ConnectionId;
 use crate::transport::handshake::HandshakeError;
 use crate::transport::handshake::inquiry::{Party, Request};
 use crate::transport::listener::{Listener, Opening};
-use crate::transport::secure::{PeerTls, TlsFailure};
+use crate::transport::secure::{PeerTls, TlsFailure, is_closed};
 use crate::transport::socket;
 
 /// The listener is polled, because a blocked `accept` could not hand it over.
@@ -96,7 +96,10 @@ impl EmptyAcceptor {
     }
 
     fn report(&self, error: &HandshakeError, socket: &TcpStream, from: SocketAddr) {
-        if let Some(times) = self.failures.count(&error.to_string(), Instant::now()) {
+        // A health check only opens and closes a connection.
+        if !is_closed(error)
+            && let Some(times) = self.failures.count(&error.to_string(), Instant::now())
+        {
             let from = from.ip();
             log::warn!("a connection to the peer port failed from={from} times={times}: {error}");
         }

@@ -74,6 +74,21 @@ fn starting_and_stopping_is_no_reason_for_a_warning_but_a_crash_is() {
 }
 
 #[test]
+fn probing_a_server_that_waits_to_found_a_cluster_causes_no_warning() {
+    let cluster = Cluster::prepare(2);
+    for id in 1..=2 {
+        let mut bootstrap = cluster.command("serve", id, &cluster.data(id));
+        bootstrap.arg("--bootstrap");
+        cluster.spawn(id, bootstrap);
+        await_log(&cluster, id, "listening for peers");
+        drop(TcpStream::connect(cluster.peer_address(id)).expect("it listens"));
+    }
+    (1..=2).for_each(|id| await_log(&cluster, id, "connected to peer"));
+    stop(&cluster, &[1, 2]);
+    assert_quiet(&cluster);
+}
+
+#[test]
 fn a_single_server_starts_and_stops_without_a_warning() {
     let cluster = Cluster::start(1);
     stop(&cluster, &[1]);
