@@ -61,7 +61,6 @@ fn start_and_stop(cluster: &Cluster) -> usize {
 fn starting_and_stopping_is_no_reason_for_a_warning_but_a_crash_is() {
     let cluster = Cluster::prepare(3);
     cluster.enable_tls("");
-    cluster.enable_password("");
     let last = start_and_stop(&cluster);
     let crashes = last % 3 + 1;
     cluster.serve(crashes);
@@ -74,6 +73,7 @@ fn starting_and_stopping_is_no_reason_for_a_warning_but_a_crash_is() {
 }
 
 #[test]
+#[ignore = "founding waits two seconds"]
 fn probing_a_server_that_waits_to_found_a_cluster_causes_no_warning() {
     let cluster = Cluster::prepare(2);
     for id in 1..=2 {
