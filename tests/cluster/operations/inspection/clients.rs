@@ -7,6 +7,7 @@ use super::{expect, number};
 use crate::support::{Cluster, Connection, Driver, REPLY_TIMEOUT, wait_for};
 
 type Fields = BTreeMap<String, String>;
+type Condition = fn(&str) -> bool;
 
 fn fields(line: &str) -> Fields {
     let pairs = line[1..].split(' ').map(|pair| pair.split_once('=').expect("a pair"));
@@ -14,7 +15,7 @@ fn fields(line: &str) -> Fields {
 }
 
 /// Waits until CLIENT LIST shows the connection with such a value in this field.
-fn listed(admin: &mut Connection, id: i64, field: &str, holds: fn(&str) -> bool) -> Fields {
+fn listed(admin: &mut Connection, id: i64, field: &str, holds: Condition) -> Fields {
     wait_for(&format!("{field} of client {id}"), REPLY_TIMEOUT, || {
         let line = admin.request(&format!("CLIENT LIST ID {id}")).pop()?;
         Some(fields(&line)).filter(|fields| holds(&fields[field]))
@@ -62,7 +63,7 @@ fn clients_are_listed_and_killed_in_every_state() {
 
 fn each_state_is_shown_and_can_be_ended(cluster: &Cluster, admin: &mut Connection) {
     let partial = format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$900000\r\n{}", "x".repeat(200_000));
-    let states: [(&str, &str, fn(&str) -> bool); 6] = [
+    let states: [(&str, &str, Condition); 6] = [
         ("", "cmd", |it| it == "client|id"),
         ("WAITINDEX 1000000 30000\n", "flags", |it| it == "b"),
         ("FEED k\n", "flags", |it| it == "P"),
