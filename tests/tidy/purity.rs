@@ -60,13 +60,14 @@ fn pure_modules_use_no_io_clock_or_random_order() {
 }
 
 /// S63: the wall clock can jump. It is read only to report it to the `Server`, for benchmark
-/// reports and log lines, and for the dates of certificates and scheduled backups.
+/// reports, log lines and metrics, and for the dates of certificates and scheduled backups.
 #[test]
 fn only_known_files_read_the_wall_clock() {
-    const ALLOWED_IN: [&str; 13] = [
+    const ALLOWED_IN: [&str; 14] = [
         "src/node/threads/backup_writer.rs",
         "src/node/auth/denials.rs",
         "src/node/client/activity/slow_log.rs",
+        "src/node/metrics/operations.rs",
         "src/node/shared/server.rs",
         "src/node/lifecycle/recovery.rs",
         "src/bench/stats.rs",
