@@ -52,10 +52,12 @@ pub struct ConnectionArguments {
     #[arg(global = true, long, value_name = "FILE", value_parser = values::path())]
     cert: Option<PathBuf>,
     /// The private key of --cert [default: in the same file]
-    #[arg(global = true, long, value_name = "FILE", requires = "cert", value_parser = values::path())]
+    #[arg(global = true, long, value_name = "FILE", requires = "cert")]
+    #[arg(value_parser = values::path())]
     key: Option<PathBuf>,
     /// Use TLS, and expect this name in the servers' certificates [default: each ADDRESS's host]
-    #[arg(global = true, long, visible_alias = "server-name", value_name = "HOST", value_parser = server_name)]
+    #[arg(global = true, long, visible_alias = "server-name", value_name = "HOST")]
+    #[arg(value_parser = server_name)]
     sni: Option<ServerName<'static>>,
     /// The user to authenticate as [default: default]
     #[arg(global = true, long, value_name = "NAME")]

@@ -124,7 +124,8 @@ struct Common {
     #[arg(long, global = true, value_name = "HOST:PORT", value_delimiter = ',')]
     server: Vec<String>,
     /// Give up after this long; the cluster finishes what has begun
-    #[arg(long, global = true, value_name = "SECONDS", default_value = "60", value_parser = seconds)]
+    #[arg(long, global = true, value_name = "SECONDS", default_value = "60")]
+    #[arg(value_parser = seconds)]
     timeout: u64,
     /// Return as soon as the leader has accepted the change
     #[arg(long, global = true)]

@@ -76,8 +76,8 @@ fn check_is_new(from: &str, source: &Path, config: &Effective) -> Result<(), Fai
         return Ok(());
     }
     let text = format!(
-        "{} is from cluster {from}: give the new cluster a different id in {}, or keep the file as it is \
-         and add --replace",
+        "{} is from cluster {from}: give the new cluster a different id in {}, or keep the file \
+         as it is and add --replace",
         source.display(),
         config.file.display()
     );

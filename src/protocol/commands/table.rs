@@ -276,7 +276,8 @@ table! {
         [Slow] Keyless => subcommands::MEMORY,
         "returns the bytes of memory that a key takes, or those of this server";
 
-    "RAFT" "TRANSFER [server]|STEPDOWN|ADD server|REMOVE server|SNAPSHOT|MEMBERS|ADMIT ...|ADDRESS ...",
+    "RAFT" "TRANSFER [server]|STEPDOWN|ADD server|REMOVE server|SNAPSHOT|MEMBERS|\
+        ADMIT ...|ADDRESS ...",
         Arity::at_least(1), Server, false, super::raft::raft,
         [Admin Slow Dangerous] Keyless => subcommands::RAFT,
         "transfers leadership, changes membership or takes a snapshot";
