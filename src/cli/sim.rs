@@ -29,6 +29,10 @@ pub struct SimArguments {
     /// freezes, clocks, disks and clients
     #[arg(long, default_value = "all", value_parser = Kinds::parse)]
     faults: Kinds,
+    /// Start from empty disks, as `serve --bootstrap` does, and lose disks among the disk faults.
+    /// These runs have the seeds from 10^15 on, and --seed counts from there
+    #[arg(long)]
+    bootstrap: bool,
     /// Print every event; best with --seed
     #[arg(long)]
     trace: bool,
@@ -44,10 +48,11 @@ pub struct SimArguments {
 /// the faults needed to trigger it and the last events, and exits 1.
 pub fn run(arguments: &SimArguments) -> Result<i32, Failure> {
     let default_seeds = if arguments.seed.is_some() { 1 } else { 100 };
+    let seed = arguments.seed.unwrap_or(0);
     let options = Options {
         servers: arguments.servers.map(usize::from),
         seeds: arguments.seeds.unwrap_or(default_seeds),
-        first_seed: arguments.seed.unwrap_or(0),
+        first_seed: if arguments.bootstrap { sim::plan::bootstrap_seed(seed) } else { seed },
         steps: arguments.steps,
         faults: arguments.faults,
         trace: arguments.trace,

@@ -100,6 +100,13 @@ impl Rule {
         self.mutant().edits.iter().map(hunk).collect()
     }
 
+    /// Whether only the runs that start from empty disks reach the mutant.
+    #[cfg(feature = "lab")]
+    pub(crate) fn needs_bootstrap(self) -> bool {
+        let is_bootstrap = |file: &str| file.contains("/bootstrap/") || file.contains("/roster/");
+        self.mutant().edits.iter().all(|edit| is_bootstrap(edit.file))
+    }
+
     fn mutant(self) -> &'static Mutant {
         static MUTANTS: LazyLock<Vec<Mutant>> = LazyLock::new(mutants::all);
         let variant = format!("{self:?}");

@@ -1,6 +1,7 @@
 //! Searches for a seed that exposes a mutant (see [`crate::lab`]).
 
 use super::base::{ASSERTION, Violation};
+use super::plan::bootstrap_seed;
 use super::run::{self, Failure, Options, run_seed};
 use crate::lab::{Rule, without};
 
@@ -22,11 +23,13 @@ impl Hit {
     }
 }
 
-/// Runs seeds with `rule` removed until one fails.
+/// Runs seeds with `rule` removed until one fails. A rule that applies only to empty disks gets the
+/// seeds of such runs.
 pub fn find(rule: Rule, options: &Options) -> Option<Hit> {
     without(rule, || {
         (0..options.seeds).find_map(|count| {
-            let seed = options.first_seed + count;
+            let number = options.first_seed + count;
+            let seed = if rule.needs_bootstrap() { bootstrap_seed(number) } else { number };
             let (_, result) = run_seed(options, seed);
             result.err().map(|violation| Hit { seeds: count + 1, seed, violation })
         })

@@ -24,6 +24,9 @@
 //! 4. **History.** The clients' replies must be linearizable, and must match a reference model that
 //!    replays the committed log.
 //!
+//! With one of the [`plan::BOOTSTRAP_SEEDS`], the servers start from empty disks, found the cluster
+//! themselves, and lose their disks among the other faults.
+//!
 //! A failing seed is run again with fewer and fewer faults, and once more to print its last steps.
 //! To test the checkers themselves, the lab runs the simulator against mutants of the server.
 //!

@@ -67,7 +67,7 @@ fn update() {
             if is_expected(rule, &hit) {
                 return Some(hit.seed);
             }
-            from = hit.seed + 1;
+            from += hit.seeds;
         }
         None
     });

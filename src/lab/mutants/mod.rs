@@ -13,6 +13,7 @@ const FILES: &[(&str, &str)] = &[
     ("raft/read.diff", include_str!("raft/read.diff")),
     ("server.diff", include_str!("server.diff")),
     ("identity.diff", include_str!("identity.diff")),
+    ("bootstrap.diff", include_str!("bootstrap.diff")),
     ("time.diff", include_str!("time.diff")),
     ("clock_offset.diff", include_str!("clock_offset.diff")),
     ("gateway.diff", include_str!("gateway.diff")),

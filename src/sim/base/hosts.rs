@@ -1,5 +1,7 @@
-//! How simulated machines are numbered. Host 0 runs server `n1`, host 1 runs `n2`, and so on.
+//! How simulated machines are numbered. Host 0 runs server `n1` or a replacement for it, host 1
+//! runs `n2`, and so on.
 
+use crate::naming;
 use crate::raft::types::ServerId;
 
 /// A simulated machine, numbered from 0 so that it can index an array or a bit set.
@@ -11,12 +13,13 @@ pub(crate) type HostSet = u8;
 /// The number of hosts that a [`HostSet`] can hold.
 pub(crate) const HOSTS_MAX: usize = 8;
 
+/// The first server of this host.
 pub(crate) fn id_of(host: HostId) -> ServerId {
     ServerId(u32::from(host) + 1)
 }
 
 pub(crate) fn host_of(server: ServerId) -> HostId {
-    (server.0 - 1) as HostId
+    (naming::place(server.0) - 1) as HostId
 }
 
 /// Every host of a cluster of this size.

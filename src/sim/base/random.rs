@@ -20,6 +20,8 @@ pub(crate) mod stream {
     pub(crate) const ROLLOUT: u64 = 29;
     pub(crate) const WALL_CLOCKS: u64 = 30;
     pub(crate) const TIME_TRIAL: u64 = 31;
+    pub(crate) const BOOTSTRAP_PLAN: u64 = 32;
+    pub(crate) const BOOTSTRAP: u64 = 33;
     /// With this number, the seeds that are recorded for other mutants draw no users.
     pub(crate) const USERS: u64 = 107_115;
     // One stream per host: add the host's number.

@@ -5,9 +5,9 @@ use crate::kv::cluster::ClusterVersion;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Index, Payload, ServerId};
 use crate::server::Server;
-use crate::sim::base::{CheckResult, ensure};
+use crate::sim::base::{CheckResult, ensure, host_of};
 
-/// The id of a simulated server's data directory.
+/// The id of a simulated server's first data directory.
 pub(crate) fn directory_of(server: ServerId) -> u64 {
     u64::from(server.0) << 32
 }
@@ -48,9 +48,9 @@ pub(crate) fn check_identities(view: &ClusterView) -> CheckResult {
             format!("{id} is a voter, but believes that it was removed")
         })?;
         for member in members.servers().filter(|member| leader.raft().is_connected(*member)) {
-            let directory = directory_of(member);
+            let directory = view.directories[usize::from(host_of(member))];
             let is_bound = !server.is_other_directory(member, directory)
-                && server.is_other_directory(member, directory + 1);
+                && server.is_other_directory(member, !directory);
             let is_required = server.cluster().version() >= ClusterVersion::V2;
             ensure(is_bound || !is_required, "A server id belongs to one data directory", || {
                 format!("{id} would not tell {member} from a new server with that id")

@@ -102,6 +102,11 @@ impl MembershipChecker {
         self.has_restored[usize::from(host)] = true;
     }
 
+    /// The membership at the entry `committed`, and all that leaders have appended since.
+    pub(crate) fn since(&self, committed: EntryId) -> impl Iterator<Item = &Membership> {
+        self.changes[self.in_effect[&committed]..].iter().map(|(_, members)| members)
+    }
+
     fn at(&self, entry: EntryId) -> &(Index, Membership) {
         &self.changes[self.in_effect[&entry]]
     }

@@ -8,12 +8,14 @@
 //! - `true_time` compares every timestamp with the world's time.
 //! - Many bugs cost availability and not data, so no log reveals them. `server` watches the
 //!   messages of each server and checks its timers, votes, heartbeats and forwarding.
+//! - `bootstrap` checks that lost disks lead to no second cluster and no reused server id.
 //! - After the faults stop, `liveness` and `expiry` require progress within a computed time.
 //! - At the end, `history` checks every reply that a client received, and `users` checks that no
 //!   revoked right was used.
 //!
 //! Invariant: a checker draws no random numbers, so adding one changes no seed.
 
+pub(super) mod bootstrap;
 pub(super) mod bounds;
 mod durable;
 mod expiry;
@@ -28,6 +30,7 @@ mod true_time;
 mod users;
 mod view;
 
+pub(super) use bootstrap::BootstrapChecker;
 pub use durable::DurableState;
 pub(super) use expiry::ExpiryChecker;
 pub(super) use history::HistoryChecker;

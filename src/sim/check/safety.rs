@@ -25,7 +25,7 @@ use crate::raft::message::Message;
 use crate::raft::types::{Entry, EntryId, HardState, Index, Payload, ServerId, Term};
 use crate::raft::{Raft, Recovered};
 use crate::server::Server;
-use crate::sim::base::{CheckResult, HostId, ensure};
+use crate::sim::base::{CheckResult, HostId, ensure, host_of};
 
 /// Checks the safety properties against a record of everything the cluster has done.
 #[derive(Debug)]
@@ -364,7 +364,7 @@ impl SafetyChecker {
         let (id, term) = (raft.id(), message.term());
         match message {
             Message::RequestVoteReply(reply) if reply.granted => {
-                let voted = disk.voted_for.is_some_and(|vote| vote.0 == u32::from(to) + 1);
+                let voted = disk.voted_for.is_some_and(|vote| host_of(vote) == to);
                 ensure(
                     disk.current_term == term && voted,
                     "A vote is durable before it is sent",

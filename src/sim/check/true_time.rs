@@ -116,6 +116,11 @@ impl TrueTimeChecker {
         }
     }
 
+    pub(crate) fn on_wipe(&mut self, host: HostId) {
+        let host = usize::from(host);
+        (self.records[host], self.recovered[host], self.starts[host]) = (None, None, None);
+    }
+
     pub(crate) fn on_start(&mut self, host: HostId, now: Micros, raft: &Raft) {
         self.starts[usize::from(host)] = Some((now, raft.log().last()));
         self.recovered[usize::from(host)] = self.records[usize::from(host)];

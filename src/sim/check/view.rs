@@ -28,6 +28,8 @@ pub(crate) struct ClusterView<'a> {
     pub(crate) plan: &'a Plan,
     /// Indexed by host. `None` if the server is down or the cluster has no such host.
     pub(crate) servers: [Option<ServerView<'a>>; HOSTS_MAX],
+    /// The id of each host's data directory.
+    pub(crate) directories: [u64; HOSTS_MAX],
     pub(crate) clients: &'a Clients,
     /// The minority outage in progress, if any.
     pub(crate) outage: Option<Outage>,

@@ -78,6 +78,15 @@ impl DelayedDuplicates {
         if sender.sent > REPLAYS_MAX { Vec::new() } else { sender.previous_replies.clone() }
     }
 
+    /// Drops every copy of a message from or to `host`.
+    pub(crate) fn forget(&mut self, host: HostId) {
+        let replies =
+            self.gateways.iter_mut().flat_map(|it| [&mut it.replies, &mut it.previous_replies]);
+        for copies in replies.chain([&mut self.copies]) {
+            copies.retain(|copy| copy.from != host && copy.to != host);
+        }
+    }
+
     pub(crate) fn on_crash(&mut self, host: HostId) {
         let traffic = &mut self.gateways[usize::from(host)];
         if !traffic.replies.is_empty() {

@@ -9,7 +9,8 @@
 //! a leader has just been elected, has synced, has sent entries, or has committed. Others
 //! are drawn when a leader appends a membership change (`interruption`).
 //!
-//! Invariant: no fault loses synced data. No protocol is safe on a disk that lies about `fsync`.
+//! Invariant: no fault loses synced data, unless it loses the whole disk (`wipes`). No protocol is
+//! safe on a disk that lies about `fsync`.
 
 mod duplicates;
 mod fault;
@@ -18,6 +19,7 @@ mod kinds;
 mod operator;
 mod outage;
 mod schedule;
+mod wipes;
 
 pub(super) use duplicates::{DelayedDuplicates, Duplicate};
 pub use fault::{CrashKind, Fault, FaultKind, LeaderFault, Trigger};
@@ -26,6 +28,7 @@ pub use kinds::Kinds;
 pub(super) use operator::{AdminRequest, MembershipPlan};
 pub use outage::Outage;
 pub(super) use schedule::draw_schedule;
+pub(super) use wipes::Wipes;
 
 /// The fault injector's state during a run.
 #[derive(Debug, Default)]

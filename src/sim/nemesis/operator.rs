@@ -18,6 +18,8 @@ pub struct MembershipPlan {
     change_rate: PerTenThousand,
     /// The kinds of fault with which changes are interrupted, if they are.
     interruptions: Option<Kinds>,
+    /// Set if the servers start from empty disks and join by themselves: the allowed faults.
+    bootstrap: Option<Kinds>,
 }
 
 impl MembershipPlan {
@@ -31,16 +33,35 @@ impl MembershipPlan {
     ) -> MembershipPlan {
         let all = || (0..servers as HostId).map(id_of);
         if servers < 2 || kinds == Kinds::NONE || !random.chance(2_500) {
-            let initial = Membership::new(all());
-            return MembershipPlan { initial, change_rate: 0, interruptions: None };
+            return MembershipPlan::fixed(Membership::new(all()));
         }
         if allowed.partitions && servers >= 3 && random.chance(7_000) {
             let initial = Membership::new(all().take(random.between(3, servers as u64) as usize));
-            return MembershipPlan { initial, change_rate: 1_000, interruptions: Some(allowed) };
+            let fixed = MembershipPlan::fixed(initial);
+            return MembershipPlan { change_rate: 1_000, interruptions: Some(allowed), ..fixed };
         }
         let chosen: Vec<_> = all().filter(|_| random.chance(6_000)).collect();
         let initial = Membership::new(if chosen.is_empty() { vec![id_of(0)] } else { chosen });
-        MembershipPlan { initial, change_rate: random.pick(&[30, 200, 1_000]), interruptions: None }
+        let change_rate = random.pick(&[30, 200, 1_000]);
+        MembershipPlan { change_rate, ..MembershipPlan::fixed(initial) }
+    }
+
+    /// The first hosts found the cluster, and the others join it.
+    pub(crate) fn bootstrapped(founders: usize, allowed: Kinds) -> MembershipPlan {
+        let initial = Membership::new((0..founders as HostId).map(id_of));
+        MembershipPlan { bootstrap: Some(allowed), ..MembershipPlan::fixed(initial) }
+    }
+
+    fn fixed(initial: Membership) -> MembershipPlan {
+        MembershipPlan { initial, change_rate: 0, interruptions: None, bootstrap: None }
+    }
+
+    pub(crate) fn is_fixed(&self) -> bool {
+        !self.may_change() && self.bootstrap.is_none()
+    }
+
+    pub(crate) fn loses_disks(&self) -> bool {
+        self.bootstrap.is_some_and(|allowed| allowed.disks)
     }
 
     pub(crate) fn initial(&self) -> &Membership {
@@ -53,9 +74,10 @@ impl MembershipPlan {
 
     /// How many servers may have to be added before all are voters.
     pub(crate) fn joins_max(&self, servers: usize) -> u64 {
-        if self.may_change() { servers as u64 } else { 0 }
+        if self.is_fixed() { 0 } else { servers as u64 }
     }
 
+    /// Whether the operator adds and removes servers.
     pub(crate) fn may_change(&self) -> bool {
         self.change_rate > 0
     }

@@ -9,9 +9,12 @@
 //! Invariant: the order of the draws defines what a seed means. Give a new parameter a random
 //! stream of its own, or every recorded seed changes.
 
+mod bootstrap;
 mod compat;
 mod profiles;
 
+pub(super) use bootstrap::BootstrapPlan;
+pub use bootstrap::{BOOTSTRAP_SEEDS, bootstrap_seed};
 #[doc(hidden)]
 pub use compat::*;
 pub use profiles::{DiskProfile, NetworkProfile};
@@ -83,12 +86,13 @@ impl Plan {
         let socket_max = random.pick(&[0, 30, 2_000]);
         let operator = Random::stream(seed, stream::OPERATOR).pick(&[0, 10, 100]);
         let faults = draw_schedule(&mut random, servers, kinds);
-        let members = MembershipPlan::draw(
-            &mut Random::stream(seed, stream::MEMBERSHIP),
-            servers,
-            kinds,
-            allowed,
-        );
+        let members = match BootstrapPlan::draw(seed, servers) {
+            Some(bootstrap) => MembershipPlan::bootstrapped(bootstrap.founders, allowed),
+            None => {
+                let mut random = Random::stream(seed, stream::MEMBERSHIP);
+                MembershipPlan::draw(&mut random, servers, kinds, allowed)
+            }
+        };
         Plan {
             seed,
             servers,
@@ -104,7 +108,7 @@ impl Plan {
             snapshot_max: Random::stream(seed, stream::SNAPSHOT_TIME).pick(&[10, 3_000, 200_000]),
             operator: if kinds == Kinds::NONE { 0 } else { operator },
             faults,
-            absence: Outage::draw(seed, servers, kinds).filter(|_| !members.may_change()),
+            absence: Outage::draw(seed, servers, kinds).filter(|_| members.is_fixed()),
             members,
         }
     }

@@ -142,7 +142,9 @@ fn run_to_end(world: &mut World, options: &Options) -> CheckResult {
         world.step()?;
     }
     world.recover()?;
-    world.run_until_keys_expire()?;
-    world.run_time_trial()?;
+    if !world.has_lost_majority() {
+        world.run_until_keys_expire()?;
+        world.run_time_trial()?;
+    }
     world.check_history()
 }

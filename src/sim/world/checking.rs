@@ -31,6 +31,9 @@ impl World {
         ClusterView {
             plan: &self.plan,
             servers,
+            directories: std::array::from_fn(|host| {
+                self.hosts.get(host).map_or(0, |it| it.directory)
+            }),
             clients: &self.clients,
             outage: self.nemesis.outage,
         }
@@ -60,8 +63,10 @@ impl World {
         check_no_divergence(&process.server)?;
         self.safety.after_step(host, machine.incarnation, raft)?;
         if self.safety.has_committed(host, raft) {
-            let is_on_disk =
-                |server, id| self.hosts[usize::from(host_of(server))].disk.durable().contains(id);
+            let is_on_disk = |server, id| {
+                let lost = self.bootstrap.as_ref().and_then(|run| run.checker.lost_disk(server));
+                lost.unwrap_or(self.hosts[usize::from(host_of(server))].disk.durable()).contains(id)
+            };
             self.safety.after_commit((host, self.stats.steps), raft, is_on_disk)?;
         }
         self.memberships.after_step(host, machine.incarnation, raft)?;
@@ -98,6 +103,9 @@ impl World {
             _ => {}
         }
         process.checker.on_event(event, raft, &self.plan.raft)?;
+        if matches!(event, Event::MembersAre { .. }) && raft.is_leader() {
+            self.aim_wipe_at_change(host);
+        }
         self.trace(|| format!("        {} {event}", id_of(host)));
         Ok(())
     }

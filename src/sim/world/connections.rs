@@ -8,7 +8,6 @@ use super::World;
 use super::queue::Event;
 use crate::raft::ConnectionId;
 use crate::sim::base::{CheckResult, HostId, Micros, TICK, id_of};
-use crate::sim::check::identity::directory_of;
 
 impl World {
     pub(super) fn dial(&mut self, from: HostId, to: HostId) -> CheckResult {
@@ -18,28 +17,34 @@ impl World {
         }
         let is_reachable = self.network.reaches(from, to) && self.network.reaches(to, from);
         let is_frozen = self.frozen_until(from).is_some() || self.frozen_until(to).is_some();
+        if is_reachable && !is_frozen {
+            self.observe_dial(from, to);
+        }
         if !self.is_up(to) || is_frozen || (self.plan.network.ordered && !is_reachable) {
             self.schedule_dial(from, to);
             return Ok(());
         }
         let connection = self.network.connect(from, to);
+        let (dialler, directory, acceptor) =
+            (self.id(from), self.host(from).directory, self.id(to));
+        self.diallers.push(dialler);
         self.trace(|| format!("{} connects to {}", id_of(from), id_of(to)));
 
         self.advance_clock(from);
         self.advance_clock(to);
         self.exchange_versions(from, to);
         let receiver = self.process(to);
-        receiver.checker.connections.on_accept(from, connection);
+        receiver.checker.connections.on_accept(dialler, connection);
         receiver.checker.forwarding.on_reconnect(from);
         let id = ConnectionId(connection.into());
-        receiver.server.report_directory(id_of(from), directory_of(id_of(from)), true);
-        receiver.server.connected(id_of(from), id);
+        receiver.server.report_directory(dialler, directory, true);
+        receiver.server.connected(dialler, id);
         self.finish_step(to)?;
 
         let sender = self.process(from);
         sender.checker.forwarding.on_reconnect(to);
         sender.checker.replication.on_reconnect(to);
-        sender.server.link_renewed(id_of(to));
+        sender.server.link_renewed(acceptor);
         self.finish_step(from)
     }
 
@@ -70,10 +75,11 @@ impl World {
     ) -> CheckResult {
         self.trace(|| format!("{} loses a connection from {}", id_of(host), id_of(from)));
         self.advance_clock(host);
+        let from = self.diallers[connection as usize - 1];
         let process = self.process(host);
         let before =
             process.checker.connections.before_close(process.server.raft(), from, connection);
-        process.server.disconnected(id_of(from), ConnectionId(connection.into()));
+        process.server.disconnected(from, ConnectionId(connection.into()));
         before.check(process.server.raft())?;
         self.finish_step(host)
     }
@@ -93,9 +99,10 @@ impl World {
 
     pub(super) fn deliver_part(&mut self, host: HostId, from: HostId) -> CheckResult {
         self.advance_clock(host);
+        let from = self.id(from);
         let process = self.process(host);
         process.checker.on_partial_message(process.server.raft(), from);
-        process.server.part_arrived(id_of(from));
+        process.server.part_arrived(from);
         self.finish_step(host)
     }
 }

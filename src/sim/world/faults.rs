@@ -148,7 +148,7 @@ impl World {
     }
 
     /// The leader with the highest term, or the first host if there is no leader.
-    fn newest_leader(&self) -> HostId {
+    pub(super) fn newest_leader(&self) -> HostId {
         let view = self.view();
         let leaders = view.running().filter(|(_, server)| server.raft().is_leader());
         let newest = leaders.max_by_key(|(host, it)| (it.raft().current_term(), Reverse(*host)));

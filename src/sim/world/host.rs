@@ -6,6 +6,7 @@ use super::queue::Event;
 use super::snapshotter::Snapshotter;
 use super::wall_clock::WallClock;
 use crate::kv::StateMachine;
+use crate::raft::types::ServerId;
 use crate::server::{LocalHandoff, RemovalNotice, Server, Task};
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, TICK, Violation, id_of};
 use crate::sim::check::identity::directory_of;
@@ -16,6 +17,9 @@ use crate::sim::plan::Plan;
 /// A simulated machine. It survives the crashes of its process.
 #[derive(Debug)]
 pub(super) struct Host {
+    pub(super) id: ServerId,
+    /// The id of the data directory.
+    pub(super) directory: u64,
     pub(super) disk: Disk,
     pub(super) process: Option<Process>,
     /// The number of crashes so far. Events carry it, so that those of a dead process are dropped.
@@ -56,6 +60,8 @@ pub(super) struct Process {
 impl Host {
     pub(super) fn new(plan: &Plan, host: HostId) -> Host {
         Host {
+            id: id_of(host),
+            directory: directory_of(id_of(host)),
             disk: Disk::new(plan.seed, host.into(), &plan.disk),
             process: None,
             incarnation: 0,
@@ -80,11 +86,15 @@ impl World {
         if self.is_up(host) || self.host(host).crash_faults > 0 || in_outage {
             return Ok(());
         }
+        if self.is_empty(host) {
+            self.start_empty(host);
+            return Ok(());
+        }
         let Some(startup) = self.recover_disk(host)? else { return Ok(()) };
         let Startup { recovered, incarnation, state, membership, snapshotter } = startup;
         let mut server = Server::new(
-            id_of(host),
-            membership.unwrap_or_else(|| self.plan.members.initial_for(host)),
+            self.id(host),
+            membership.unwrap_or_else(|| self.initial_membership(host)),
             self.plan.raft.clone(),
             self.plan.gateway.clone(),
             recovered,
@@ -93,7 +103,8 @@ impl World {
         );
         server.support_version(self.rollout.start(host));
         server.observe_cluster(state.cluster());
-        server.report_directory(id_of(host), directory_of(id_of(host)), true);
+        server.report_directory(self.id(host), self.host(host).directory, true);
+        self.report_addresses(host, &mut server);
         let unix_ms = self.read_wall_clock(host);
         server.init_log_time(unix_ms);
         server.set_time_of_day(unix_ms);
@@ -153,6 +164,7 @@ impl World {
 
     /// Ends a server's process and breaks its connections. Synced data survives.
     pub(super) fn crash(&mut self, host: HostId, kind: CrashKind) {
+        self.stop_empty(host);
         let machine = &mut self.hosts[usize::from(host)];
         let Some(process) = machine.process.take() else {
             if kind == CrashKind::PowerLost {

@@ -27,6 +27,7 @@ impl World {
         process.checker.after_tick(before, &process.server, &self.plan.raft)?;
         self.send_removal_notices(host)?;
         self.run_operator(host);
+        self.admit_joiners(host);
         self.run_users(host);
         self.finish_step(host)
     }
@@ -35,19 +36,20 @@ impl World {
         let packet = self.network.take(number);
         let (from, to, batch) = (packet.from, packet.to, packet.content);
         let is_stale = self.network.connection(from, to) != Some(packet.connection);
-        if !self.is_up(to) || (self.plan.network.ordered && is_stale) {
+        if !self.is_up(to) || batch.is_empty() || (self.plan.network.ordered && is_stale) {
             return Ok(());
         }
         self.stats.messages += 1;
         self.trace(|| format!("{} → {}  {}", id_of(from), id_of(to), describe::messages(&batch)));
-        check_well_formed(from, &batch)?;
+        let sender = self.id(from);
+        check_well_formed(sender, &batch)?;
         self.check_supported(to, &batch)?;
         self.advance_clock(to);
         let forwarded = forwarded_requests(&batch.gateway);
         let process = self.hosts[usize::from(to)].running();
         let expected =
-            process.checker.before_receive(process.server.raft(), from, &batch, &self.plan.raft);
-        process.server.step(id_of(from), batch);
+            process.checker.before_receive(process.server.raft(), sender, &batch, &self.plan.raft);
+        process.server.step(sender, batch);
         expected.check(process.server.raft())?;
         self.finish_step(to)?;
         let (Some(sender), Some(receiver)) = (&self.host(from).process, &self.host(to).process)

@@ -11,6 +11,7 @@
 //! Invariant: the next step depends only on the [`Plan`] and the previous steps, never on real time
 //! or on the order of a hash map.
 
+mod bootstrap;
 mod checking;
 mod clients;
 mod connections;
@@ -53,7 +54,9 @@ use super::nemesis::{Nemesis, Trigger};
 use super::plan::Plan;
 use super::workload::{Clients, UserRequests};
 use crate::gateway::Answered;
+use crate::raft::types::ServerId;
 use crate::server::Server;
+use bootstrap::BootstrapRun;
 use host::{Host, Process};
 use rollout::Rollout;
 
@@ -73,6 +76,9 @@ pub struct World {
     user_requests: Option<UserRequests>,
     nemesis: Nemesis,
     rollout: Rollout,
+    bootstrap: Option<BootstrapRun>,
+    /// The server that has opened each connection, in the order of their numbers.
+    diallers: Vec<ServerId>,
     /// The trigger that a leader has reached in the current step.
     trigger: Option<(HostId, Trigger)>,
     safety: SafetyChecker,
@@ -101,7 +107,12 @@ impl World {
             queue.push(fault.at, Event::Fault(number as u16));
         }
         let user_requests = UserRequests::draw(plan.seed);
-        World {
+        let bootstrap = BootstrapRun::new(&plan);
+        let rollout = match bootstrap {
+            Some(_) => Rollout::latest(&plan),
+            None => Rollout::new(&plan, user_requests.is_some()),
+        };
+        let mut world = World {
             now: 0,
             queue,
             random: Random::stream(plan.seed, stream::WORLD),
@@ -109,7 +120,9 @@ impl World {
             network: Network::new(servers, plan.seed),
             clients: Clients::new(plan.seed, plan.clients.count),
             nemesis: Nemesis::default(),
-            rollout: Rollout::new(&plan, user_requests.is_some()),
+            rollout,
+            bootstrap,
+            diallers: Vec::new(),
             user_requests,
             trigger: None,
             safety: SafetyChecker::new(servers),
@@ -121,7 +134,9 @@ impl World {
             stats: Stats::default(),
             trace,
             plan,
-        }
+        };
+        world.schedule_wipe();
+        world
     }
 
     /// Advances the clock to the next event and handles it.
@@ -176,6 +191,7 @@ impl World {
             {
                 self.deliver_part(at, from)
             }
+            Event::Poll => self.fire_timer(),
             _ => Ok(()), // the event's process or connection is gone, or the faults have stopped
         }
     }
@@ -211,6 +227,11 @@ impl World {
 
     fn host_ids(&self) -> std::ops::Range<HostId> {
         0..self.plan.servers as HostId
+    }
+
+    /// The id of the server that runs on `host`, or that did so last.
+    fn id(&self, host: HostId) -> ServerId {
+        self.host(host).id
     }
 
     fn host(&self, host: HostId) -> &Host {

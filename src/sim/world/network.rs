@@ -188,6 +188,16 @@ impl Network {
         self.duplicates.on_crash(host);
     }
 
+    /// Empties every packet in flight from or to `host`, and forgets its delayed duplicates.
+    pub(super) fn discard_messages(&mut self, host: HostId) {
+        self.duplicates.forget(host);
+        for packet in self.packets.iter_mut().flatten() {
+            if packet.from == host || packet.to == host {
+                packet.content = Messages::default();
+            }
+        }
+    }
+
     /// Releases every delayed duplicate addressed to `to`, calling `deliver` with its number.
     pub fn release_duplicates(&mut self, to: HostId, mut deliver: impl FnMut(u32)) {
         for old in self.duplicates.take_to(to) {

@@ -4,7 +4,7 @@
 //! again.
 
 use super::World;
-use crate::sim::base::{CheckResult, HostId, id_of};
+use crate::sim::base::{CheckResult, HostId};
 use crate::sim::check::identity::check_removal;
 
 const ROUND_TICKS: u64 = 8;
@@ -13,12 +13,13 @@ impl World {
     /// Call after each tick of `host`.
     pub(super) fn send_removal_notices(&mut self, host: HostId) -> CheckResult {
         let is_due = self.host(host).process.as_ref().is_some_and(|it| it.ticks % ROUND_TICKS == 0);
-        if !is_due || !self.plan.members.may_change() {
+        if !is_due || self.plan.members.is_fixed() {
             return Ok(());
         }
         for peer in self.host_ids().filter(|peer| *peer != host) {
+            let (from, to) = (self.id(host), self.id(peer));
             let process = self.process(host);
-            let next = process.server.removal_notice(id_of(peer));
+            let next = process.server.removal_notice(to);
             let held = std::mem::replace(&mut process.held_notices[usize::from(peer)], next);
             let arrives = self.network.connection(host, peer).is_some()
                 && self.network.reaches(host, peer)
@@ -27,12 +28,10 @@ impl World {
             let (Some(notice), Some(receiver)) = (held, receiver) else { continue };
             let server = &mut receiver.server;
             let was_removed = server.is_removed();
-            server.step_removal_notice(id_of(host), notice);
+            server.step_removal_notice(from, notice);
             if server.is_removed() && !was_removed {
-                check_removal(server, &self.plan.members.initial_for(peer), &self.safety)?;
-                self.trace(|| {
-                    format!("{} tells {} that it is no member", id_of(host), id_of(peer))
-                });
+                check_removal(server, self.plan.members.initial(), &self.safety)?;
+                self.trace(|| format!("{from} tells {to} that it is no member"));
             }
         }
         Ok(())

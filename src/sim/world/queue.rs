@@ -55,7 +55,7 @@ pub enum Event {
         /// The connection.
         connection: u32,
     },
-    /// Never scheduled; the recovery phase polls between steps.
+    /// The next timer of a run that starts from empty disks is due.
     Poll,
 }
 

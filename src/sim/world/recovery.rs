@@ -21,7 +21,10 @@ impl World {
     /// Stops the faults and checks that the cluster recovers in time.
     pub fn recover(&mut self) -> CheckResult {
         self.stop_faults()?;
-        let Some(outage) = self.plan.absence else { return self.run_until_converged() };
+        let Some(outage) = self.plan.absence else {
+            self.run_until_converged()?;
+            return self.check_loss();
+        };
         self.start_outage(outage);
         self.run_until_converged()?;
         self.run_with_stable_leader()?;
@@ -60,10 +63,12 @@ impl World {
         Ok(())
     }
 
-    /// Runs until the available servers have served every client and applied the same log.
+    /// Runs until the available servers have served every client and applied the same log, or
+    /// the majority is reported lost.
     pub(super) fn run_until_converged(&mut self) -> CheckResult {
         let faults_over = self.last_fault_effect();
-        let mut deadline = faults_over + liveness::recovery_time_max(&self.view());
+        let mut deadline =
+            faults_over + liveness::recovery_time_max(&self.view()) + self.bootstrap_time_max();
         self.clients.expect_service();
         let (mut next_poll, mut steps_at_poll) = (self.now, self.stats.steps);
         loop {
@@ -83,8 +88,12 @@ impl World {
             // An outage is followed by the check for a stable leader, so wait for the last effects
             // of the faults: a leader whose disk still hangs is right to step down.
             let is_calm = self.nemesis.outage.is_none() || self.now >= faults_over;
-            if self.clients.quiet && is_calm && liveness::has_converged(&self.view()) {
+            let is_settled = self.clients.quiet && is_calm && self.is_complete();
+            if is_settled && liveness::has_converged(&self.view()) {
                 identity::check_identities(&self.view())?;
+                return self.check_states();
+            }
+            if self.has_lost_majority() {
                 return self.check_states();
             }
             if self.now >= deadline {

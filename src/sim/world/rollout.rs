@@ -7,8 +7,9 @@
 //! handshake keeps an old server out here, which leaves the server's own rules as the only
 //! protection.
 //!
-//! In runs with users, the new binary supports the latest cluster version, and the old one any
-//! earlier version. The other runs need nothing of version 3, and go from version 1 to 2.
+//! In runs with users, the new binary supports cluster version 3, and the old one any earlier
+//! version. Runs that start from empty disks have only the latest binary. The other runs need
+//! nothing of version 3, and go from version 1 to 2.
 
 use super::World;
 use super::queue::Event;
@@ -71,6 +72,11 @@ impl Rollout {
         }
     }
 
+    /// Every host has the latest binary.
+    pub(super) fn latest(plan: &Plan) -> Rollout {
+        Rollout { new: ClusterVersion::LATEST, is_under_way: false, ..Rollout::new(plan, false) }
+    }
+
     /// Chooses the binary for a process that is starting.
     pub(super) fn start(&mut self, host: HostId) -> ClusterVersion {
         let is_old = self.is_under_way
@@ -97,7 +103,8 @@ impl World {
             let binary = &mut self.rollout.hosts[usize::from(peer)];
             binary.met |= 1 << host;
             let version = binary.version;
-            self.server(host).report_version(id_of(peer), version);
+            let id = self.id(peer);
+            self.server(host).report_version(id, version);
         }
     }
 

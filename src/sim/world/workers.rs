@@ -46,7 +46,7 @@ impl World {
             Worker::Write => work.write,
             Worker::Apply => work.apply,
             Worker::Answer => work.answers,
-            Worker::Send(to) => work.send.contains(&id_of(to)),
+            Worker::Send(to) => work.send.contains(&self.id(to)),
         };
         self.take_work(host, worker, reported)?;
         self.run_workers(host)?;
@@ -69,8 +69,9 @@ impl World {
             took |= self.notify(host, Worker::Answer)?;
         }
         took |= self.start_snapshot_job(host);
-        for to in work.send.into_iter().map(host_of) {
-            if self.network.connection(host, to).is_some() {
+        for peer in work.send {
+            let to = host_of(peer);
+            if self.id(to) == peer && self.network.connection(host, to).is_some() {
                 took |= self.notify(host, Worker::Send(to))?;
             }
         }
@@ -161,9 +162,10 @@ impl World {
 
     fn take_messages(&mut self, host: HostId, to: HostId) -> Result<bool, Violation> {
         let socket_free_at = self.now + self.random.between(0, self.plan.socket_max);
+        let peer = self.id(to);
         let process = self.process(host);
         process.socket_free_at[usize::from(to)] = socket_free_at;
-        let mut batch = process.server.take_messages(id_of(to));
+        let mut batch = process.server.take_messages(peer);
         if batch.is_empty() {
             return Ok(false);
         }
@@ -185,6 +187,7 @@ impl World {
 
     /// Shows a batch to the checkers, and to the fault injector, just before it is sent.
     fn check_outgoing(&mut self, host: HostId, to: HostId, batch: &Messages) -> CheckResult {
+        let peer = self.id(to);
         let machine = &mut self.hosts[usize::from(host)];
         let process = machine.process.as_mut().expect("the server is running");
         let (raft, checker) = (process.server.raft(), &mut process.checker);
@@ -192,7 +195,7 @@ impl World {
             |it: &Message| matches!(it, Message::AppendEntries(it) if !it.entries.is_empty());
         if batch.raft.iter().any(has_entries) {
             self.trigger = Some((host, Trigger::Sent));
-            bounds::check_window(raft, id_of(to), self.plan.raft.window_bytes_max)?;
+            bounds::check_window(raft, peer, self.plan.raft.window_bytes_max)?;
         }
         for message in &batch.raft {
             self.safety.before_send(raft, to, message, machine.disk.durable())?;

@@ -3,31 +3,34 @@
 //! If it was the newest connection, the follower must consider the leader lost. The late close of
 //! a connection that has already been replaced must have no effect.
 
+use std::collections::BTreeMap;
+
+use crate::raft::types::ServerId;
 use crate::raft::{Raft, Role};
-use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, ensure, id_of};
+use crate::sim::base::{CheckResult, ensure};
 
 /// Tracks the newest inbound connection from each peer.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ConnectionChecker {
-    newest: [u32; HOSTS_MAX],
+    newest: BTreeMap<ServerId, u32>,
 }
 
 /// A follower's contact with its leader before a connection closed.
 #[must_use]
 pub(crate) struct BeforeClose {
-    from: HostId,
+    from: ServerId,
     is_newest: bool,
     contact: Option<u32>,
 }
 
 impl ConnectionChecker {
-    pub(crate) fn on_accept(&mut self, from: HostId, connection: u32) {
-        self.newest[usize::from(from)] = connection;
+    pub(crate) fn on_accept(&mut self, from: ServerId, connection: u32) {
+        self.newest.insert(from, connection);
     }
 
     /// Call before the server learns that `connection` has closed, and check the result afterwards.
-    pub(crate) fn before_close(&self, raft: &Raft, from: HostId, connection: u32) -> BeforeClose {
-        let is_newest = self.newest[usize::from(from)] == connection;
+    pub(crate) fn before_close(&self, raft: &Raft, from: ServerId, connection: u32) -> BeforeClose {
+        let is_newest = self.newest.get(&from) == Some(&connection);
         BeforeClose { from, is_newest, contact: ticks_since_contact(raft, from) }
     }
 }
@@ -45,9 +48,9 @@ impl BeforeClose {
 }
 
 /// Ticks since the last message from `leader`, if the server follows it and is in contact.
-fn ticks_since_contact(raft: &Raft, leader: HostId) -> Option<u32> {
+fn ticks_since_contact(raft: &Raft, leader: ServerId) -> Option<u32> {
     match raft.role() {
-        Role::Follower(it) if it.leader == Some(id_of(leader)) => it.heard_ago_ticks,
+        Role::Follower(it) if it.leader == Some(leader) => it.heard_ago_ticks,
         _ => None,
     }
 }

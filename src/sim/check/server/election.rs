@@ -10,7 +10,7 @@ use crate::raft::event::Event;
 use crate::raft::message::{Message, PreVoteReply};
 use crate::raft::types::{ServerId, Term};
 use crate::raft::{Options, Raft, Role};
-use crate::sim::base::{CheckResult, HostId, HostSet, ensure, host_of, id_of};
+use crate::sim::base::{CheckResult, HostId, HostSet, ensure, host_of};
 
 /// Mirrors a server's election timer and vote counts.
 #[derive(Clone, Debug, Default)]
@@ -182,7 +182,7 @@ pub(super) struct ExpectedTerm {
 }
 
 impl ExpectedTerm {
-    pub(super) fn new(raft: &Raft, from: HostId, batch: &[Message], options: &Options) -> Self {
+    pub(super) fn new(raft: &Raft, from: ServerId, batch: &[Message], options: &Options) -> Self {
         let keeps_term = must_keep_term(raft, batch, options);
         let must_adopt = |message: &&Message| match message {
             // In a longer batch, an earlier message may have changed whether there is a leader.
@@ -195,7 +195,7 @@ impl ExpectedTerm {
         };
         let highest = batch.iter().filter(must_adopt).map(Message::term).max();
         ExpectedTerm {
-            at_least: highest.filter(|_| raft.knows(id_of(from))).unwrap_or_default(),
+            at_least: highest.filter(|_| raft.knows(from)).unwrap_or_default(),
             unchanged: keeps_term.then(|| raft.current_term()),
         }
     }

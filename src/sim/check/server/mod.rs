@@ -17,9 +17,10 @@ mod timestamps;
 pub(crate) use forwarding::{check_forwarded, forwarded_requests};
 
 use crate::raft::event::Event;
+use crate::raft::types::ServerId;
 use crate::raft::{Options, Raft};
 use crate::server::{Messages, Server};
-use crate::sim::base::{CheckResult, HostId, Violation, ensure, id_of};
+use crate::sim::base::{CheckResult, Violation, ensure, host_of};
 use connection::ConnectionChecker;
 use election::{ElectionChecker, ExpectedTerm};
 use forwarding::ForwardingChecker;
@@ -46,7 +47,7 @@ pub(crate) struct ServerChecker {
 /// How a server must react to a batch of messages.
 #[must_use]
 pub(crate) struct Expected {
-    from: HostId,
+    from: ServerId,
     term: ExpectedTerm,
     reply: ExpectedReply,
 }
@@ -94,32 +95,34 @@ impl ServerChecker {
     pub(crate) fn before_receive(
         &mut self,
         raft: &Raft,
-        from: HostId,
+        from: ServerId,
         batch: &Messages,
         options: &Options,
     ) -> Expected {
-        self.quorum.on_receive(from);
+        let host = host_of(from);
+        self.quorum.on_receive(host);
         self.forwarding.on_receive(&batch.gateway);
         let mut reply = ExpectedReply::default();
         // A server ignores the Raft messages of a peer that it does not know.
-        if raft.knows(id_of(from)) {
+        if raft.knows(from) {
             for message in &batch.raft {
-                self.election.on_receive(raft, from, message);
+                self.election.on_receive(raft, host, message);
                 self.health.on_receive(raft, message);
-                self.step_down.on_receive(raft, from, message);
-                self.replication.on_receive(raft, from, message, &mut reply);
+                self.step_down.on_receive(raft, host, message);
+                self.replication.on_receive(raft, host, message, &mut reply);
             }
         }
         Expected { from, term: ExpectedTerm::new(raft, from, &batch.raft, options), reply }
     }
 
     /// Part of a long message has arrived, which shows that its sender is alive.
-    pub(crate) fn on_partial_message(&mut self, raft: &Raft, from: HostId) {
-        self.quorum.on_receive(from);
+    pub(crate) fn on_partial_message(&mut self, raft: &Raft, from: ServerId) {
+        let host = host_of(from);
+        self.quorum.on_receive(host);
         self.health.on_partial_message();
         if raft.is_leader() {
-            self.step_down.on_reply(from);
-        } else if raft.leader() == Some(id_of(from)) {
+            self.step_down.on_reply(host);
+        } else if raft.leader() == Some(from) {
             self.election.reset_timer();
         }
     }
@@ -140,20 +143,20 @@ impl ServerChecker {
 impl Expected {
     /// Checks the server after it has processed the batch.
     pub(crate) fn check(self, raft: &Raft) -> CheckResult {
-        self.term.check_adopted(raft, id_of(self.from))?;
-        self.reply.check(raft, id_of(self.from))?;
+        self.term.check_adopted(raft, self.from)?;
+        self.reply.check(raft, self.from)?;
         self.term.check_not_disrupted(raft)
     }
 }
 
 /// Checks that a batch passes the validation that a real receiver applies.
-pub(crate) fn check_well_formed(from: HostId, batch: &Messages) -> CheckResult {
+pub(crate) fn check_well_formed(from: ServerId, batch: &Messages) -> CheckResult {
     let property = "Servers send well-formed messages";
     for message in &batch.raft {
         ensure(message.check_shape().is_ok(), property, || format!("{message:?}"))?;
     }
     for message in &batch.gateway {
-        ensure(message.check_shape(id_of(from)).is_ok(), property, || format!("{message:?}"))?;
+        ensure(message.check_shape(from).is_ok(), property, || format!("{message:?}"))?;
     }
     Ok(())
 }

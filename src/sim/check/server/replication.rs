@@ -127,7 +127,7 @@ impl ReplicationChecker {
             GatewayMessage::ReadAnswer { read_index, .. } if raft.is_leader() => {
                 // A correction of the time of day has the same form, and may have yet to commit.
                 let committed = raft.commit_index().min(*read_index);
-                self.check_commit_sent(committed, raft, |peer| peer == id_of(to))
+                self.check_commit_sent(committed, raft, |peer| host_of(peer) == to)
             }
             _ => Ok(()),
         }

@@ -1,0 +1,100 @@
+//! What must hold when servers start from empty disks, and lose them.
+//!
+//! To Raft, a server whose disk is lost has crashed for good, so the other checkers apply
+//! unchanged. That is true only if its id is never used again, which is checked here.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{ClusterView, DurableState};
+use crate::kv::roster::State;
+use crate::raft::quorum::Membership;
+use crate::raft::types::ServerId;
+use crate::sim::base::{CheckResult, HostId, ensure};
+
+const VERDICT_IS_RIGHT: &str = "A majority is reported lost only if it is";
+
+/// Follows every data directory, by its token.
+#[derive(Debug, Default)]
+pub(crate) struct BootstrapChecker {
+    /// The directory that each id was given to.
+    directories: BTreeMap<ServerId, u64>,
+    /// The directories that were created while another one had history.
+    latecomers: BTreeSet<u64>,
+    /// What each lost disk held. Its acknowledgements may still be counted.
+    lost: BTreeMap<ServerId, DurableState>,
+    /// The number of committed entries when a lost majority was first reported.
+    committed_at_verdict: Option<usize>,
+}
+
+impl BootstrapChecker {
+    /// The disk of `server`, or of the empty server that would have had that id, is replaced by an
+    /// empty one with `token`.
+    pub(crate) fn on_wipe(&mut self, server: ServerId, held: &DurableState, token: u64) {
+        self.lost.entry(server).or_insert_with(|| held.clone());
+        self.latecomers.insert(token);
+    }
+
+    /// No disk has history and no leader was ever elected, so the cluster may be founded anew.
+    pub(crate) fn on_all_empty(&mut self) {
+        let lost = std::mem::take(&mut self.lost);
+        *self = BootstrapChecker { lost, ..BootstrapChecker::default() };
+    }
+
+    /// The directory with `token` has become that of `server`.
+    pub(crate) fn on_created(
+        &mut self,
+        server: ServerId,
+        token: u64,
+        is_founder: bool,
+    ) -> CheckResult {
+        let is_late = is_founder && self.latecomers.contains(&token);
+        ensure(!is_late, "A cluster is founded only once", || {
+            format!("{server} is a founder, but the cluster is older than its data directory")
+        })?;
+        self.lost.remove(&server);
+        let first = *self.directories.entry(server).or_insert(token);
+        ensure(first == token, "No server id is used by two disks", || {
+            format!("{server} had the data directory {first:016x}, and starts with {token:016x}")
+        })
+    }
+
+    /// What the disk of `server` held, if it is lost.
+    pub(crate) fn lost_disk(&self, server: ServerId) -> Option<&DurableState> {
+        self.lost.get(&server)
+    }
+
+    /// Whether a majority of `voters` would have their disks if `victim` lost its own.
+    pub(crate) fn keeps_majority(&self, voters: &Membership, victim: ServerId) -> bool {
+        voters.has_majority(|voter| voter != victim && !self.lost.contains_key(&voter))
+    }
+
+    /// An empty server has reported that the majority is lost.
+    pub(crate) fn on_verdict(&mut self, committed: usize, may_be_lost: bool) -> CheckResult {
+        self.committed_at_verdict.get_or_insert(committed);
+        ensure(may_be_lost, VERDICT_IS_RIGHT, || {
+            "a majority of the voters still have their disks".to_owned()
+        })
+    }
+
+    /// Call once the cluster has had time to recover.
+    pub(crate) fn check_verdict(&self, committed: usize) -> CheckResult {
+        let before = self.committed_at_verdict.unwrap_or(committed);
+        ensure(committed == before, VERDICT_IS_RIGHT, || {
+            format!("{} entries were committed after the report", committed - before)
+        })
+    }
+}
+
+/// Whether the voters are the running servers, one in each place, and the roster says so.
+pub(crate) fn has_one_voter_per_place(view: &ClusterView) -> bool {
+    let Some(leader) = view.leader_with_quorum().and_then(|(host, _)| view.server(host)) else {
+        return false;
+    };
+    let (voters, roster) = (leader.raft().membership(), leader.server.roster());
+    let is_member = |id: ServerId| {
+        voters.contains(id) && roster.of_server(id.0).is_some_and(|it| it.state == State::Member)
+    };
+    let has_member = |host| view.server(host).is_some_and(|it| is_member(it.raft().id()));
+    voters.servers().count() == view.plan.servers
+        && (0..view.plan.servers as HostId).all(has_member)
+}

@@ -1,0 +1,104 @@
+//! Replaces a host's disk with an empty one.
+
+use super::{Place, Timer, draw_mode};
+use crate::kv::cluster::ClusterVersion;
+use crate::raft::quorum::Membership;
+use crate::server::bootstrap::Mode;
+use crate::sim::base::{HostId, HostSet, host_of, hosts_in, id_of};
+use crate::sim::nemesis::{CrashKind, Wipes};
+use crate::sim::world::World;
+use crate::sim::world::disk::Disk;
+use crate::sim::world::queue::Event;
+
+impl World {
+    /// Schedules the next wipe that is not aimed.
+    pub(in crate::sim::world) fn schedule_wipe(&mut self) {
+        if let Some(run) = self.bootstrap.as_mut().filter(|run| run.wipes.left > 0) {
+            let interval = run.wipes.interval(&mut run.random);
+            self.set_timer(interval, Timer::Wipe(None));
+        }
+    }
+
+    /// `host` is at a delicate moment, and may lose its disk soon.
+    pub(super) fn aim_wipe(&mut self, host: HostId) {
+        let Some(run) = &mut self.bootstrap else { return };
+        if let Some(delay) = run.wipes.aim(&mut run.random) {
+            self.set_timer(delay, Timer::Wipe(Some(1 << host)));
+        }
+    }
+
+    /// `leader` has appended a membership. Aims at it, and at the server that it has promoted.
+    pub(in crate::sim::world) fn aim_wipe_at_change(&mut self, leader: HostId) {
+        let raft = self.server(leader).raft();
+        let before = raft.log().membership_at(raft.commit_index());
+        let promoted = raft.membership().servers().find(|voter| !before.contains(*voter));
+        promoted.map(host_of).into_iter().chain([leader]).for_each(|host| self.aim_wipe(host));
+    }
+
+    pub(super) fn wipe_all(&mut self, victims: Option<HostSet>) {
+        if self.nemesis.stopped {
+            return;
+        }
+        let victims = victims.unwrap_or_else(|| {
+            self.schedule_wipe();
+            let (servers, leader) = (self.plan.servers, self.newest_leader());
+            Wipes::victims(&mut self.run().random, servers, leader)
+        });
+        for host in hosts_in(victims) {
+            if self.may_wipe(host) {
+                self.wipe(host);
+            }
+        }
+    }
+
+    fn may_wipe(&self, victim: HostId) -> bool {
+        let Some(run) = self.bootstrap.as_ref().filter(|run| run.wipes.left > 0) else {
+            return false;
+        };
+        // With no history left, a new cluster would be founded, and the checkers know only one.
+        let is_last = self.host_ids().all(|host| host == victim || self.is_empty(host));
+        if is_last && self.stats.leaders > 0 {
+            return false;
+        }
+        // Any server may be about to be promoted, even one that has just lost its disk.
+        let keeps_majority = |voters: &Membership| {
+            let grown = self.host_ids().map(|host| voters.with(self.id(host)));
+            grown.chain([voters.clone()]).all(|it| run.checker.keeps_majority(&it, self.id(victim)))
+        };
+        let committed = self.safety.committed().last().map(|entry| entry.id).unwrap_or_default();
+        !run.wipes.spares_majority || self.memberships.since(committed).all(keeps_majority)
+    }
+
+    fn wipe(&mut self, host: HostId) {
+        let (id, had_id) = (self.id(host), !self.is_empty(host));
+        let whose = if had_id { format!("which was {id}") } else { "which was empty".to_owned() };
+        self.trace(|| format!("FAULT: {}, {whose}, loses its disk", id_of(host)));
+        self.stats.faults += 1;
+        self.crash(host, CrashKind::PowerLost);
+        self.true_time.on_wipe(host);
+        let place = self.place_after_wipe(host);
+        let run = self.bootstrap.as_mut().expect("only such runs lose disks");
+        let (machine, token) = (&mut self.hosts[usize::from(host)], run.random.bits());
+        run.wipes.left -= 1;
+        run.checker.on_wipe(id, machine.disk.durable(), token);
+        machine.disk = Disk::new(token, host.into(), &self.plan.disk);
+        (machine.directory, machine.clock_offset_ms) = (token, None);
+        run.places[usize::from(host)] = place;
+        if run.places.iter().all(|place| place.is_empty) {
+            run.checker.on_all_empty();
+            run.places.iter_mut().for_each(|place| place.has_reported_loss = false);
+        }
+        self.queue.push(self.now + run.wipes.downtime(&mut run.random), Event::Restart(host));
+    }
+
+    /// Once the cluster is running, a new disk comes with the file that lists all places.
+    fn place_after_wipe(&mut self, host: HostId) -> Place {
+        let (servers, has_run) = (self.plan.servers, self.stats.leaders > 0);
+        let has_roster = (self.view().running())
+            .any(|(_, it)| it.server.cluster().version() >= ClusterVersion::V4);
+        let run = self.run();
+        let mode = if has_roster { draw_mode(&mut run.random, &run.plan) } else { Mode::Bootstrap };
+        let file_places = if has_run { servers } else { run.places[usize::from(host)].file_places };
+        Place::empty(file_places, mode)
+    }
+}
