@@ -121,6 +121,10 @@ impl World {
                 return Ok(());
             }
             Decision::MajorityLost { .. } => return self.report_loss(host),
+            Decision::NewToken => {
+                let detail = format!("{} is empty, and is told that it is not", id_of(host));
+                return Err(Violation { property: "An empty disk's token is unused", detail });
+            }
         };
         let run = self.run();
         let duration = run.random.between(1, run.plan.creation_max);
