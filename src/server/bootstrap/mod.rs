@@ -251,18 +251,19 @@ impl Bootstrap {
         if let Some(wait) = Wait::two_clusters(leaders().map(|(_, server)| server)) {
             return Some(Decision::Wait(wait));
         }
-        let progress = match leader.admission.clone() {
+        let ask = |progress| Decision::Ask { leader: leader.server, progress };
+        let decision = match leader.admission.clone() {
             Some(AdmissionReply::Admitted { server, addresses })
                 if naming::place(server.0) == self.setup.place =>
             {
                 return Some(Decision::Join { cluster: leader.cluster.clone(), server, addresses });
             }
             Some(AdmissionReply::Refused(reason)) => {
-                return Some(Decision::Wait(Wait::NotAdmitted { leader: leader.server, reason }));
+                Decision::Wait(Wait::NotAdmitted { leader: leader.server, reason })
             }
             Some(AdmissionReply::TokenUsed) => return Some(Decision::NewToken),
-            Some(AdmissionReply::Pending(step)) => Some(decision::escape(&step)),
-            _ => None,
+            Some(AdmissionReply::Pending(step)) => ask(Some(decision::escape(&step))),
+            _ => ask(None),
         };
         let request = AdmissionRequest {
             mode: self.setup.mode,
@@ -272,7 +273,7 @@ impl Bootstrap {
             occupant: leader.occupant,
         };
         self.asking = Some((target.clone(), request));
-        Some(Decision::Ask { leader: leader.server, progress })
+        Some(decision)
     }
 
     fn found_if_all_agree(&mut self, round: Round, now_ms: u64) -> Decision {
