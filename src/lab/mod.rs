@@ -48,6 +48,9 @@
 //!   its candidacy.* Simulated state machines never lag that far.
 //! - *A leader changes the membership only after it commits an entry of its term* (S78). This needs
 //!   two leaders, two changes and five servers in one exact order, which a golden script provides.
+//! - *Founding waits until all places have seen the same tokens; a delayed request for admission
+//!   displaces nobody; the founders' ids are bound before any server joins.* Each needs two lost
+//!   disks, or a lost disk and a late message, in one exact order. `server/bootstrap` scripts them.
 //! - *A full server discards what it cannot store before it campaigns; a failed snapshot is retried
 //!   when space is free.* Simulated disks regain their space, and there is no disk monitor.
 //! - *No lock is held while sending* (L15), and *a cloned data directory is rejected* by the

@@ -56,6 +56,6 @@ rules! {
     DowntimeUsesOneClock DeadlineResetsLateness
     RevokedWriteIsRefused RevokedChangeIsRefused RevocationRaisesRevision GrantKeepsRevision
     SnapshotHasUsers EntryWaitsForItsVersion RestartKeepsUsers
-    RejoinUsesNewId FoundingNeedsAllPlaces FounderIsInTheRecord FoundingNeedsAgreement
-    AdmissionBindsDirectory OutdatedAdmissionOnlyClaims LateFounderIsNotLost LossNeedsAllAnswers
+    RejoinUsesNewId FoundingNeedsAllPlaces FounderIsInTheRecord
+    AdmissionBindsDirectory LateFounderIsNotLost LossNeedsAllAnswers
 }

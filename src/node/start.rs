@@ -155,7 +155,7 @@ fn build_node(
         state;
     server.support_version(ClusterVersion::LATEST);
     server.observe_cluster(state_machine.cluster());
-    known_peers.ids().for_each(|peer| server.report_used_id(peer));
+    known_peers.ids().chain(identity.membership.clone()).for_each(|id| server.report_used_id(id));
     server.finished(Vec::new(), StoreStats::of(&state_machine), None);
     if let Some(directory) = identity.directory {
         server.report_directory(identity.server, directory, true);

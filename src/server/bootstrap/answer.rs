@@ -25,7 +25,7 @@ impl Server {
         }
         let request = inquiry.admission.as_ref().filter(|it| it.cluster == profile.cluster);
         let admission = (request.filter(|_| self.raft.is_leader()))
-            .map(|request| self.answer_admission(inquiry.place, request));
+            .map(|request| self.answer_admission(inquiry.place, request, profile));
         let raft = &self.raft;
         let peer_addresses = (raft.membership().servers().chain(raft.leader()))
             .map(|server| naming::place(server.0))
@@ -45,14 +45,23 @@ impl Server {
         }))
     }
 
-    fn answer_admission(&mut self, place: u32, request: &AdmissionRequest) -> AdmissionReply {
+    fn answer_admission(
+        &mut self,
+        place: u32,
+        request: &AdmissionRequest,
+        profile: &Profile,
+    ) -> AdmissionReply {
         let is_outdated = request.occupant != self.occupant(place);
-        let step = self.admit(Admission {
+        let admission = Admission {
             addresses: request.addresses.clone(),
             directory: Some(request.token),
             is_claim_only: request.mode == Mode::Join || is_outdated,
             ..Admission::new(place)
-        });
+        };
+        // A founder that was removed before the roster existed has left no trace in the replicated
+        // state. A server that joins may become the leader, and must not hand out that id again.
+        let founders = profile.founding.iter().flat_map(|record| record.tokens.clone()).collect();
+        let step = self.bind_directories(founders).unwrap_or_else(|| self.admit(admission));
         match (step, self.roster().get(place)) {
             (Ok(AdmissionStep::Admitted(server)), Some(record)) => {
                 AdmissionReply::Admitted { server, addresses: record.addresses.clone() }

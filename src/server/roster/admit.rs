@@ -197,6 +197,18 @@ impl Server {
         Ok(AdmissionStep::Removing(former))
     }
 
+    /// On the leader, binds those of these ids that are unused to their data directories. Returns
+    /// `None` if there is nothing to do, or no roster yet.
+    pub(in crate::server) fn bind_directories(&mut self, mut due: Vec<(u32, u64)>) -> Option<Step> {
+        due.retain(|(server, _)| self.cluster.id_use(*server) == IdUse::Unused);
+        if due.is_empty() || !self.has_roster() || !self.is_roster_current() {
+            return None;
+        }
+        let step = self.commit(Control::RecordDirectories(due));
+        self.relay();
+        Some(step)
+    }
+
     pub(super) fn commit(&mut self, control: Control) -> Step {
         self.check_space()?;
         self.propose_roster_control(&control)?;

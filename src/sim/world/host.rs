@@ -104,7 +104,7 @@ impl World {
         server.support_version(self.rollout.start(host));
         server.observe_cluster(state.cluster());
         server.report_directory(self.id(host), self.host(host).directory, true);
-        self.report_addresses(host, &mut server);
+        self.report_places(host, &mut server);
         let unix_ms = self.read_wall_clock(host);
         server.init_log_time(unix_ms);
         server.set_time_of_day(unix_ms);

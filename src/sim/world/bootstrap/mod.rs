@@ -242,10 +242,15 @@ impl World {
         }
     }
 
-    /// Gives a starting server the addresses in its host's file.
-    pub(super) fn report_addresses(&self, host: HostId, server: &mut Server) {
+    /// Gives a starting server the addresses in its host's file, and the initial members.
+    pub(super) fn report_places(&self, host: HostId, server: &mut Server) {
         for (place, addresses) in self.place(host).into_iter().flat_map(Place::file) {
             server.report_addresses(ServerId(place), addresses);
         }
+        let founding = self.place(host).and_then(|place| place.founding.as_ref());
+        founding
+            .into_iter()
+            .flat_map(FoundingRecord::members)
+            .for_each(|it| server.report_used_id(it));
     }
 }

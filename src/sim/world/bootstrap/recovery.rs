@@ -3,6 +3,7 @@
 
 use super::addresses_of;
 use crate::limits::{FOUNDING_DELAY_MS, MAJORITY_LOST_DELAY_MS};
+use crate::raft::types::ServerId;
 use crate::server::Admission;
 use crate::server::bootstrap::Mode;
 use crate::sim::base::{CheckResult, HostId, Micros, id_of};
@@ -27,7 +28,8 @@ impl World {
             }
             let (place, token) = (id_of(joiner).0, self.host(joiner).directory);
             let leader = self.server(host);
-            let replaces = leader.occupant(place);
+            let latest = leader.roster().get(place).map(|record| ServerId(record.server));
+            let replaces = leader.occupant(place).or(latest);
             let is_admitted = replaces.is_some_and(|server| {
                 leader.roster().is_admitted(server.0) && !leader.is_other_directory(server, token)
             });

@@ -120,7 +120,7 @@ impl World {
                 self.pause_then(host, pause, Step::StartRound);
                 return Ok(());
             }
-            Decision::MajorityLost { .. } => return self.report_loss(host),
+            Decision::MajorityLost { running, .. } => return self.report_loss(host, &running),
             Decision::NewToken => {
                 let detail = format!("{} is empty, and is told that it is not", id_of(host));
                 return Err(Violation { property: "An empty disk's token is unused", detail });
@@ -133,9 +133,13 @@ impl World {
         Ok(())
     }
 
-    fn report_loss(&mut self, host: HostId) -> CheckResult {
+    fn report_loss(&mut self, host: HostId, running: &[ServerId]) -> CheckResult {
         self.stop_empty(host);
         self.queue.push(self.now + RESTART_DELAY, Event::Restart(host));
+        // These servers have lost their disks since they answered, so a new cluster may be founded.
+        if running.iter().all(|server| self.is_empty(host_of(*server))) {
+            return Ok(());
+        }
         let (committed, run) = (self.safety.committed_count(), self.run());
         run.places[usize::from(host)].has_reported_loss = true;
         run.checker.on_verdict(committed, !run.wipes.spares_majority)

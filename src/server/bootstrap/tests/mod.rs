@@ -5,6 +5,8 @@ use crate::limits::MAJORITY_LOST_DELAY_MS;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{EntryId, Index, Term};
 
+mod admission;
+
 /// Long enough for every delay of the rule.
 const ROUND_MS: u64 = FOUNDING_DELAY_MS + MAJORITY_LOST_DELAY_MS;
 
@@ -74,6 +76,23 @@ fn empty_servers_found_the_same_cluster_in_their_second_round_after_listening() 
         let found = Decision::Found(FoundingRecord { tokens });
         assert_eq!(exchange(&mut servers, 2), vec![found; servers.len()]);
     }
+}
+
+#[test]
+fn answers_from_before_and_after_a_founding_do_not_found_a_second_time() {
+    let mut servers = [empty(1, 3), empty(2, 3), empty(3, 3)];
+    exchange(&mut servers, 1);
+    // Place 1 starts a round, and place 2 answers at once.
+    let early = answer_of(&servers[1]);
+    let answers: Vec<_> = servers.iter().map(answer_of).collect();
+    for founder in &mut servers[1..] {
+        assert!(matches!(decide(founder, &answers, 2), Decision::Found(_)));
+    }
+    // Place 3 votes as n3 and loses its disk before the inquiry arrives.
+    let mut wiped = empty(3, 3);
+    wiped.setup.token = 7;
+    let decision = decide(&mut servers[0], &[early, answer_of(&wiped)], 2);
+    assert_eq!(decision, Decision::Wait(Wait::Agreement(vec![1, 2, 3])));
 }
 
 #[test]

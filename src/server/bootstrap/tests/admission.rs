@@ -1,0 +1,80 @@
+//! Requests for admission, against a real leader that is the only voter.
+
+use super::*;
+use crate::kv::StateMachine;
+use crate::kv::cluster::ClusterVersion;
+use crate::limits::TICK_MS;
+use crate::raft::Recovered;
+use crate::server::{LocalHandoff, Server, execute};
+
+/// Long enough for an election, and for an admitted server to count as silent.
+const TICKS_MAX: u32 = 2_000;
+
+struct Leader {
+    server: Server,
+    machine: StateMachine,
+    profile: Profile,
+    now_ms: u64,
+}
+
+impl Leader {
+    fn new(founding: Option<FoundingRecord>) -> Leader {
+        let (id, (raft, gateway)) = (ServerId(1), Default::default());
+        let voters = Membership::new([id]);
+        let mut server = Server::new(id, voters, raft, gateway, Recovered::default(), 1, 1);
+        server.support_version(ClusterVersion::LATEST);
+        let peer_addresses = BTreeMap::new();
+        let profile = Profile { cluster: "blue".to_owned(), founding, peer_addresses };
+        Leader { server, machine: StateMachine::default(), profile, now_ms: 0 }
+    }
+
+    fn tick(&mut self) {
+        let server = &mut self.server;
+        self.now_ms += TICK_MS;
+        server.tick(self.now_ms);
+        if let Some(write) = server.take_write(usize::MAX) {
+            server.persisted(write.ticket);
+        }
+        let (tasks, now) = (server.take_tasks(usize::MAX), server.log_time());
+        let done = execute(&mut self.machine, tasks, now, &mut LocalHandoff::default());
+        server.observe_cluster(self.machine.cluster());
+        server.observe_applied(Index(self.machine.applied_index()));
+        server.finished(done.finished, done.store, done.hash);
+    }
+
+    /// Lets an empty server with this token join place 2. Returns its id and its first request.
+    fn admit(&mut self, token: u64) -> (ServerId, Inquiry) {
+        let mut joiner = empty(2, 2);
+        joiner.setup.token = token;
+        let mut first_request = None;
+        for _ in 0..TICKS_MAX {
+            self.tick();
+            let (inquiry, _) = joiner.round();
+            let answer = self.server.answer_inquiry(&inquiry, &self.profile);
+            first_request = first_request.or(inquiry.admission.is_some().then_some(inquiry));
+            if let Decision::Join { server, .. } = decide(&mut joiner, &[(1, answer)], 0) {
+                return (server, first_request.unwrap());
+            }
+        }
+        panic!("the server was not admitted");
+    }
+}
+
+#[test]
+fn a_token_keeps_its_id_and_its_delayed_request_does_not_displace_its_successor() {
+    let mut leader = Leader::new(None);
+    let (first, delayed) = leader.admit(7);
+    assert_eq!([first, leader.admit(7).0, leader.admit(8).0], [2, 2, 1002].map(ServerId));
+    for _ in 0..TICKS_MAX {
+        leader.tick();
+        leader.server.answer_inquiry(&delayed, &leader.profile);
+    }
+    assert_eq!(leader.server.occupant(2), Some(ServerId(1002)));
+}
+
+#[test]
+fn the_id_of_a_founder_that_has_left_no_trace_in_the_log_is_not_handed_out() {
+    let mut leader = Leader::new(Some(FoundingRecord { tokens: [(1, 101), (2, 102)].into() }));
+    assert_eq!(leader.admit(7).0, ServerId(1002));
+    assert!(leader.server.is_other_directory(ServerId(2), 7));
+}
