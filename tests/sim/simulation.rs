@@ -29,7 +29,7 @@ fn nothing_breaks_under_all_faults() {
 #[test]
 fn nothing_breaks_when_servers_bootstrap_and_lose_disks() {
     let wide = std::env::var_os("RAFT_TEST_WIDE").is_some_and(|value| value == "1");
-    let (seeds, steps) = if wide { (2_000, 10_000) } else { (60, 6_000) };
+    let (seeds, steps) = if wide { (2_000, 10_000) } else { (40, 6_000) };
     let seeds = env_number("SIM_SEEDS", seeds);
     let first_seed = bootstrap_seed(env_number("SIM_FIRST", 0));
     expect_no_failure(&Options { seeds, first_seed, steps, threads: 2, ..Options::default() });

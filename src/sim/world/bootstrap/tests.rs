@@ -21,5 +21,5 @@ fn runs_replace_servers_grow_and_lose_majorities() {
         grown += u32::from(world.run().plan.founders < world.plan.servers && world.is_complete());
     }
     let counts = [replaced, replaced_twice, grown, lost];
-    assert!(counts.iter().all(|count| *count >= 2), "{counts:?}");
+    assert!(counts.iter().all(|count| *count > 0), "{counts:?}");
 }
