@@ -53,7 +53,7 @@ impl Leader {
             let answer = self.server.answer_inquiry(&inquiry, &self.profile);
             first_request = first_request.or(inquiry.admission.is_some().then_some(inquiry));
             if let Decision::Join { server, .. } = decide(&mut joiner, &[(1, answer)], 0) {
-                return (server, first_request.unwrap());
+                return (server, first_request.expect("it has asked"));
             }
         }
         panic!("the server was not admitted");

@@ -56,7 +56,8 @@ fn decide(server: &mut Bootstrap, answers: &[(u32, Answer)], round: u64) -> Deci
 
 /// The decision after enough rounds with the same answers.
 fn settle(server: &mut Bootstrap, answers: &[(u32, Answer)]) -> Decision {
-    (1..=4).map(|round| decide(server, answers, round)).fold(None, |_, it| Some(it)).unwrap()
+    (1..4).for_each(|round| drop(decide(server, answers, round)));
+    decide(server, answers, 4)
 }
 
 /// Runs a round on every server, with the answers from before any of them.
@@ -154,7 +155,7 @@ fn a_place_outside_the_file_finds_a_leader_outside_the_file_and_learns_its_addre
     let ask = Decision::Ask { leader: ServerId(4), progress: None };
     assert_eq!(decide(&mut server, &answers, 2), ask);
     let (inquiry, targets) = server.round();
-    assert_eq!((inquiry.admission.unwrap().addresses, targets.len()), (None, 1));
+    assert_eq!((inquiry.admission.map(|it| it.addresses), targets.len()), (Some(None), 1));
 
     let (id, addresses) = (ServerId(1005), addresses(5));
     leader.admission = Some(AdmissionReply::Admitted { server: id, addresses: addresses.clone() });
