@@ -10,11 +10,11 @@ pub const INQUIRY_ANSWER_BYTES_MAX: usize = 1024 * 1024;
 /// request between continents.
 pub const INQUIRY_ROUND_MS_MAX: u64 = 2000;
 
-/// The pause between an empty server's rounds while their results change. It doubles otherwise.
+/// The pause between an empty server's rounds while their results change. It grows otherwise.
 pub const INQUIRY_PAUSE_MS_MIN: u64 = 20;
 
 /// The longest such pause. It bounds the delay after the last server has started.
-pub const INQUIRY_PAUSE_MS_MAX: u64 = 200;
+pub const INQUIRY_PAUSE_MS_MAX: u64 = 500;
 
 /// How often an empty server repeats in its log what it is waiting for.
 pub const WAIT_REMINDER_MS: u64 = 10_000;

@@ -22,7 +22,7 @@ fn ip(arguments: &str) -> Result<(), String> {
 }
 
 /// Runs an `ip` command that must succeed.
-fn run_ip(arguments: &str) {
+pub fn run_ip(arguments: &str) {
     ip(arguments).unwrap_or_else(|error| {
         panic!("this test needs root and iproute2 with network namespaces: {error}")
     });
@@ -30,14 +30,14 @@ fn run_ip(arguments: &str) {
 
 /// A bridge in the test's namespace, and a namespace for each server, attached by a veth pair.
 /// Clients connect from the bridge, so they reach every server during a partition.
-struct Network {
+pub struct Network {
     tag: String,
-    subnet: String,
+    pub subnet: String,
     servers: usize,
 }
 
 impl Network {
-    fn new(servers: usize, number: u32) -> Network {
+    pub fn new(servers: usize, number: u32) -> Network {
         let unique = (std::process::id() % 31) * 8 + number;
         let network =
             Network { tag: format!("rt{unique}"), subnet: format!("10.213.{unique}"), servers };
@@ -57,7 +57,7 @@ impl Network {
         network
     }
 
-    fn namespace(&self, id: usize) -> String {
+    pub fn namespace(&self, id: usize) -> String {
         format!("{}s{id}", self.tag)
     }
 

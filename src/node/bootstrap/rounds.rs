@@ -79,11 +79,11 @@ fn decide(
     inquirers: &mut Inquirers,
     progress: &Progress,
 ) -> Result<Option<Conclusion>, ServeError> {
-    let (mut log, mut pause_ms) = (WaitLog::new(), INQUIRY_PAUSE_MS_MIN);
+    let mut log = WaitLog::new();
     loop {
         let (inquiry, targets) = rule.round();
         let Replies { answers, records, failure } = inquirers.ask(&inquiry, targets);
-        let is_news = match rule.decide(answers) {
+        match rule.decide(answers) {
             Decision::Found(record) => return Ok(Some(Conclusion::Found(record))),
             Decision::NewToken => return Ok(None),
             Decision::Join { cluster, server, .. } => {
@@ -98,16 +98,14 @@ fn decide(
             Decision::Ask { leader, progress: step } => {
                 progress.set_stage(ADMISSION_STAGE);
                 let step = step.map_or(String::new(), |step| format!(": {step}"));
-                log.waiting(format!("for admission by the leader {leader}{step}"), None)
+                log.waiting(format!("for admission by the leader {leader}{step}"), None);
             }
             Decision::Wait(wait) => {
                 progress.set_stage(stage(&wait));
-                log.waiting(wait.to_string(), failure)
+                log.waiting(wait.to_string(), failure);
             }
-        };
-        pause_ms =
-            if is_news { INQUIRY_PAUSE_MS_MIN } else { INQUIRY_PAUSE_MS_MAX.min(2 * pause_ms) };
-        thread::sleep(Duration::from_millis(pause_ms));
+        }
+        thread::sleep(log.pause());
     }
 }
 
@@ -136,16 +134,21 @@ impl WaitLog {
         WaitLog { started: Instant::now(), recent: Vec::new() }
     }
 
-    /// Returns whether a line was logged.
-    fn waiting(&mut self, reason: String, failure: Option<String>) -> bool {
+    /// The pause before the next round. It grows while nothing changes.
+    fn pause(&self) -> Duration {
+        let unchanged_since = self.recent.last().map_or(self.started, |(_, at)| *at);
+        let [min, max] = [INQUIRY_PAUSE_MS_MIN, INQUIRY_PAUSE_MS_MAX].map(Duration::from_millis);
+        (unchanged_since.elapsed() / 20).clamp(min, max)
+    }
+
+    fn waiting(&mut self, reason: String, failure: Option<String>) {
         self.recent.retain(|(_, at)| at.elapsed() < Duration::from_millis(WAIT_REMINDER_MS));
         let is_logged = self.recent.iter().any(|(logged, _)| *logged == reason);
         if is_logged || self.recent.len() >= Self::RECENT_MAX {
-            return false;
+            return;
         }
         let failure = failure.map_or(String::new(), |failure| format!(" ({failure})"));
         log::info!("waiting {reason}{failure} seconds={}", self.started.elapsed().as_secs());
         self.recent.push((reason, Instant::now()));
-        true
     }
 }

@@ -1,12 +1,14 @@
 //! Operating a cluster: monitoring, membership, bootstrap, backups, and how clients find a server.
 
+mod addresses;
+mod bootstrap;
 mod http;
+mod inspection;
 pub mod member;
+mod metrics;
+#[cfg(target_os = "linux")]
+mod namespaces;
+mod quiet;
 mod restore;
 mod scheduled_backups;
 mod sentinel;
-
-mod addresses;
-mod inspection;
-mod metrics;
-mod quiet;
