@@ -87,8 +87,35 @@ fn known_servers(node: &Node) -> Vec<Record> {
 
 #[cfg(test)]
 mod tests {
+    use serde::de::DeserializeOwned;
+
     use super::*;
+    use crate::server::bootstrap::Mode;
     use crate::transport::handshake::inquiry::Party;
+
+    /// `tests/storage/golden` cannot see these types.
+    #[test]
+    fn inquiries_keep_their_bytes() {
+        fn check<T: Serialize + DeserializeOwned>(name: &str) {
+            let lines = include_str!("../../tests/golden/messages.txt").lines();
+            let pins: Vec<_> =
+                lines.filter(|it| it.split([':', ' ']).next() == Some(name)).collect();
+            assert!(!pins.is_empty(), "no line for {name}");
+            for pin in pins {
+                let words: Vec<&str> = pin.splitn(3, ' ').collect();
+                let bytes = encode(&serde_json::from_str::<T>(words[2]).expect(pin));
+                let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+                assert_eq!(hex, words[1], "{pin}");
+            }
+        }
+        check::<Topic>("Topic");
+        check::<Request>("inquiry-request");
+        check::<Mode>("Mode");
+        check::<Inquiry>("Inquiry");
+        check::<Answer>("Answer");
+        check::<AdmissionReply>("AdmissionReply");
+        check::<Reply>("inquiry-reply");
+    }
 
     #[test]
     fn an_inquiry_speaks_only_for_the_place_of_its_sender() {

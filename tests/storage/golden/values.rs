@@ -87,6 +87,9 @@ fn values_keep_their_bytes() {
             "Frame" => check_frame,
             // Private, so `transport` checks them.
             "Notice" | "notice-frame" | "ClusterFault" | "fault-request" => continue,
+            // Private, so `node::inquiries` checks them.
+            "Topic" | "Mode" | "Inquiry" | "Answer" | "AdmissionReply" => continue,
+            "inquiry-request" | "inquiry-reply" => continue,
             // Checked below.
             "request-header" | "control-header" | "revision" | "user-change" => continue,
             other => panic!("no test reads the type {other}"),
