@@ -1,8 +1,10 @@
 //! `serve --bootstrap` and `serve --join`. This file has the founding, and the shared steps.
 
+mod joining;
 mod lost_majority;
 mod rejoining;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 use std::time::Duration;
@@ -44,11 +46,16 @@ fn wait_for_log(cluster: &Cluster, place: usize, words: &str) {
     });
 }
 
-/// Waits until the first places have these servers, and each counts that many voters.
+/// Waits until the first places have these servers, and each has exactly them as its voters.
 fn wait_for_voters(cluster: &Cluster, servers: &[u32]) {
+    let sorted: BTreeSet<&u32> = servers.iter().collect();
+    let names: Vec<String> = sorted.iter().map(|id| format!("n{id}")).collect();
     for (place, server) in (1..).zip(servers) {
         wait_for(&format!("n{server} is one of the voters {servers:?}"), TIMEOUT, || {
             (server_id(cluster, place)? == *server).then_some(())?;
+            let log = cluster.log_text(place);
+            let latest = log.rsplit_once("the members are ")?.1.lines().next()?;
+            latest.split(' ').filter(|word| !word.contains('=')).eq(&names).then_some(())?;
             cluster.status(place).filter(|it| it.voters == servers.len() && it.committed_in_term)
         });
     }
