@@ -56,16 +56,9 @@ fn the_manual_names_only_options_that_exist() {
         "target",
         "test",
     ];
-    let help = |arguments: &[&str]| run(&mut raft_server(arguments)).1;
-    let mut known = run(Command::new("bash").args([SCRIPT, "--help"])).1 + &help(&["--help"]);
-    for command in ["serve", "init", "certs", "backup", "restore", "status", "bench", "sim"] {
-        known += &help(&[command, "--help"]);
-    }
-    for (command, part) in
-        [("log", "dump"), ("log", "verify"), ("snapshot", "dump"), ("snapshot", "verify")]
-    {
-        known += &help(&[command, part, "--help"]);
-    }
+    // The completions name every option of every subcommand.
+    let known = run(Command::new("bash").args([SCRIPT, "--help"])).1
+        + &run(&mut raft_server(&["generate", "completions", "bash"])).1;
     let mut manual = include_str!("../../README.md").to_owned();
     for page in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/docs")).expect("the manual")
     {

@@ -1,4 +1,4 @@
-//! `raft-server generate`. `tests/cluster/ecosystem` gives the files to the programs that read them.
+//! `raft-server generate`. `tests/cluster/ecosystem` tries the files with other programs.
 
 use std::path::Path;
 

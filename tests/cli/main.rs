@@ -3,6 +3,7 @@
 mod bench;
 mod certs;
 mod command_line;
+mod dev;
 mod generate;
 mod json_logger;
 mod logger;

@@ -42,7 +42,8 @@ Exit codes: 0 stopped by Ctrl-C or SIGTERM, 1 failure, 2 usage error, 3 cluster.
 4 and 5 a data directory cannot be used, 6 a port is in use, 7 disk error, 8 disk full.")]
 pub struct DevArguments {
     /// The number of servers, 1 to 9
-    #[arg(value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
+    #[arg(value_name = "N", default_value_t = 3,
+        value_parser = clap::value_parser!(u16).range(1..=9))]
     servers: u16,
     /// TLS on all ports and a random password. The data is kept, and the cluster stays secure
     /// until --clean

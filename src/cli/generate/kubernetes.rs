@@ -28,7 +28,8 @@ const SECURITY_NOTES: &str = "\
 # The pods wait for a Secret with their certificates and the first password. After applying this
 # file, create it in a directory that you keep, because it also gets the CA's key:
 #
-#   kubectl -n ${namespace} get configmap ${name} -o jsonpath='{.data.cluster\\.toml}' > cluster.toml
+#   kubectl -n ${namespace} get configmap ${name} \\
+#       -o jsonpath='{.data.cluster\\.toml}' > cluster.toml
 #   raft-server certs --host ${name}-client.${namespace}.svc
 #   (umask 077; openssl rand -hex 24 > password)
 #   kubectl -n ${namespace} create secret generic ${name} \\
@@ -44,7 +45,8 @@ pub struct KubernetesArguments {
     #[arg(long, default_value = "default", value_parser = parse_name)]
     namespace: String,
     /// The number of servers
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
+    #[arg(long, value_name = "N", default_value_t = 3,
+        value_parser = clap::value_parser!(u8).range(1..))]
     replicas: u8,
     /// The container image
     #[arg(long, default_value = concat!("raft-server:", env!("CARGO_PKG_VERSION")),

@@ -26,6 +26,8 @@ pub enum GenerateCommand {
     Dockerfile(dockerfile::DockerfileArguments),
     /// A StatefulSet with its configuration, services and disruption budget
     Kubernetes(kubernetes::KubernetesArguments),
+    /// Alerting rules for Prometheus
+    Alerts,
     /// Completions for a shell
     #[command(after_help = "\
 Examples:
@@ -45,6 +47,7 @@ pub fn run(command: &GenerateCommand, program: fn() -> clap::Command) -> Result<
         GenerateCommand::Systemd(arguments) => systemd::text(arguments)?,
         GenerateCommand::Dockerfile(arguments) => dockerfile::text(arguments),
         GenerateCommand::Kubernetes(arguments) => kubernetes::text(arguments)?,
+        GenerateCommand::Alerts => include_str!("alerts.yml").to_owned(),
         GenerateCommand::Completions { shell } => {
             let shell = shell.or_else(Shell::from_env).unwrap_or(Shell::Bash);
             let mut script = Vec::new();
