@@ -1,4 +1,4 @@
-//! Limits on inquiries, the single requests to a peer port, and on the empty servers that send them.
+//! Limits on inquiries, the single requests to a peer port, and on empty servers that send them.
 
 /// Maximum size of a request. It holds a cluster id and one server's addresses.
 pub const INQUIRY_BYTES_MAX: usize = 8 * 1024;
