@@ -189,7 +189,7 @@ fn a_missing_or_unknown_server_id_is_rejected() {
     assert!(refused.to_string().contains("no [[server]] has id 9"));
 }
 
-/// `run_cluster.sh` builds its file from these lines, so they must round-trip.
+/// Scripts build files from these lines, so they must round-trip.
 #[test]
 fn the_printed_configuration_reads_back() {
     let (_directory, file) = file_with(&with("raft.heartbeat_ms = 40"));

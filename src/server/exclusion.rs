@@ -40,8 +40,8 @@ impl Exclusion {
             }
             Exclusion::ClusterExists => {
                 "this server was initialized for a new cluster, but the cluster exists already: \
-                 recreate it in an empty directory with `init --join` and an unused id, then RAFT \
-                 ADD it"
+                 empty its directory and start it with `serve --bootstrap`, or recreate it with \
+                 `init --join` and an unused id, then RAFT ADD it"
             }
         }
     }

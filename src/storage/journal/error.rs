@@ -10,8 +10,8 @@ use crate::storage::disk::Disk;
 
 /// How to replace a server whose data is lost. Several error messages end with it.
 pub const REPLACEMENT_ADVICE: &str = "the others keep running while they are a majority. To \
-    replace it, RAFT REMOVE it, create a server with a new id using `init --join`, and RAFT ADD \
-    that server";
+    replace it, move its data directory aside and start it with `serve --bootstrap`, which joins \
+    under a new id (or RAFT REMOVE it, and use `init --join` and RAFT ADD)";
 
 /// Why the journal cannot be opened or written.
 #[derive(Debug, Error)]
