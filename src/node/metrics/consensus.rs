@@ -50,7 +50,8 @@ fn log(status: &StatusReport, measured: &Measurements, out: &mut Scrape) {
     out.add("commit_duration_seconds", help, Value::Histogram(measured.commit.read()));
 }
 
-/// A frozen peer stays connected, so one that owes this server a message must also have sent one.
+/// A frozen peer stays connected, so its last message must also be recent. That is known only
+/// between a leader and its followers, because other servers exchange no regular messages.
 fn peers(status: &StatusReport, timeout_ms: u64, out: &mut Scrape) {
     let is_up = |peer: &PeerReport| {
         peer.state != PeerState::Down && peer.last_contact_ms.is_none_or(|ms| ms <= timeout_ms)
@@ -59,7 +60,8 @@ fn peers(status: &StatusReport, timeout_ms: u64, out: &mut Scrape) {
     let own = u64::from(status.votes);
     out.gauge("voters", "The voters of the cluster.", own + voters().count() as u64);
     let up = own + voters().filter(|peer| is_up(peer)).count() as u64;
-    out.gauge("voters_up", "The voters that respond to this server, itself included.", up);
+    let help = "The voters whose peer_up is 1, and this server if it votes.";
+    out.gauge("voters_up", help, up);
 
     // A removed server may still be connected. Only the leader knows the learner.
     let members = || status.peers.iter().filter(|peer| peer.votes || peer.match_index.is_some());
@@ -69,9 +71,8 @@ fn peers(status: &StatusReport, timeout_ms: u64, out: &mut Scrape) {
             family.add(&[("peer", &id.to_string())], value);
         }
     };
-    per_peer("peer_up", "Whether the peer responds to this server.", &|peer| {
-        Some(Value::Gauge(is_up(peer).into()))
-    });
+    let help = "Whether the peer is connected and, if this server leads, responds.";
+    per_peer("peer_up", help, &|peer| Some(Value::Gauge(is_up(peer).into())));
     per_peer("peer_lag_entries", "Entries of this leader that the peer has not stored.", &|peer| {
         Some(Value::Gauge(status.last_index.saturating_sub(peer.match_index?)))
     });
