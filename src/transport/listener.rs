@@ -283,8 +283,12 @@ impl Opening {
         inquiry::answer(channel, self.packet, ours, self.deadline, respond)
     }
 
-    /// Refuses a hello because this server is empty. Returns the dialler, which is of this cluster.
-    pub(crate) fn refuse_hello(self, ours: &Party) -> Result<ServerId, HandshakeError> {
+    /// Refuses a hello because this server is empty. Returns the dialler, which is of this cluster,
+    /// and the peer address that it has named.
+    pub(crate) fn refuse_hello(
+        self,
+        ours: &Party,
+    ) -> Result<(ServerId, Option<String>), HandshakeError> {
         let channel = Channel { socket: &self.stream, session: self.session.as_ref() };
         inquiry::refuse_hello(channel, &self.packet, ours, self.deadline)
     }

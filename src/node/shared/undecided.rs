@@ -51,10 +51,10 @@ impl Undecided {
         self.rule.lock().as_ref().map(|rule| rule.answer(inquiry))
     }
 
-    /// `server` has tried to open a Raft connection.
-    pub fn observe_dial(&self, server: ServerId) {
+    /// `server` has tried to open a Raft connection, and may have named its peer `address`.
+    pub fn observe_dial(&self, server: ServerId, address: Option<String>) {
         if let Some(rule) = self.rule.lock().as_mut() {
-            rule.observe_dial(server, self.now_ms());
+            rule.observe_dial(server, address, self.now_ms());
         }
     }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use crate::config::check_address;
 use crate::limits::REFUSAL_LINGER_MS_MAX;
 use crate::node::error::ServeError;
 use crate::node::inquiries::{self, Reply};
@@ -87,7 +88,9 @@ impl EmptyAcceptor {
         if opening.is_inquiry() {
             return opening.answer_inquiry(&self.ours, |request| self.respond(&request));
         }
-        opening.refuse_hello(&self.ours).map(|dialler| self.rule.observe_dial(dialler))
+        let (dialler, address) = opening.refuse_hello(&self.ours)?;
+        self.rule.observe_dial(dialler, address.filter(|it| check_address(it).is_ok()));
+        Ok(())
     }
 
     fn respond(&self, request: &Request) -> Result<Vec<u8>, String> {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::kv::roster::Addresses;
+use crate::limits::RESTORED_CLUSTER_ID_BYTES_MAX;
 use crate::naming;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{EntryId, ServerId, Term};
@@ -141,6 +142,9 @@ impl Initialized {
     fn is_valid_in(&self, cluster: &str) -> bool {
         let founders = self.founding.iter().flat_map(|record| record.tokens.keys());
         naming::configured_cluster(&self.cluster) == cluster
+            // A server that joins stores the id, logs it, and sends it in every handshake.
+            && self.cluster.len() <= RESTORED_CLUSTER_ID_BYTES_MAX
+            && self.cluster.bytes().all(|byte| byte.is_ascii_graphic())
             && self.voters.servers().all(|voter| naming::is_server_id(voter.0))
             && founders.chain(self.peer_addresses.keys()).all(|place| is_place(*place))
     }

@@ -40,8 +40,9 @@
 //! # What the rule cannot know
 //!
 //! If every place of the file has lost its disk, only a member outside the file has history. Such a
-//! member keeps dialling, so founding waits for a while and is blocked by a dial. If that member is
-//! down as well, a new cluster is founded. Keep every member in the file.
+//! member keeps dialling, so founding waits for a while. A dial names the member's address, and from
+//! then on its place must answer like those of the file. If no dial arrives in time, a new cluster
+//! is founded. Keep every member in the file.
 
 mod answer;
 mod decision;
@@ -91,7 +92,7 @@ pub(crate) struct Target {
 #[derive(Clone, Debug)]
 pub(crate) struct Bootstrap {
     setup: Setup,
-    /// The peer addresses that answers have named, by place.
+    /// The peer addresses that answers and dials have named, by place.
     learned: BTreeMap<u32, String>,
     /// The record that the previous round would have founded, if all had agreed.
     seen: Option<FoundingRecord>,
@@ -153,7 +154,12 @@ impl Bootstrap {
     }
 
     /// `server` has tried to open a Raft connection with this cluster's id, so it is not empty.
-    pub(crate) fn observe_dial(&mut self, server: ServerId, now_ms: u64) {
+    /// It names its peer `address` unless it is of an older version.
+    pub(crate) fn observe_dial(&mut self, server: ServerId, address: Option<String>, now_ms: u64) {
+        if let Some(address) = address.filter(|_| naming::is_server_id(server.0)) {
+            // An answer is the better source: the dialler may have been replaced.
+            self.learned.entry(naming::place(server.0)).or_insert(address);
+        }
         self.quiet_since = (now_ms, Some(server));
         self.seen = None;
     }

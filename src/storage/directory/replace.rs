@@ -47,8 +47,9 @@ impl Replacement {
         create_directory(path)?;
         check_access(path)?;
         let kept: Vec<PathBuf> = kept.iter().filter_map(|it| it.canonicalize().ok()).collect();
-        // A mistyped path must not have its files moved.
-        let is_servers = [IDENTITY, JOURNAL, LOCK].iter().any(|name| path.join(name).exists());
+        // A mistyped path must not have its files moved. `/var/log` has a `journal` too.
+        let is_servers = [IDENTITY, LOCK].iter().any(|name| path.join(name).is_file())
+            || [JOURNAL, SNAPSHOTS].iter().all(|name| path.join(name).is_dir());
         if !is_servers && let Some(entry) = movable_entries(path, &kept)?.first() {
             let found = entry.file_name().unwrap_or_default().to_string_lossy().into_owned();
             return Err(DirectoryError::NotEmpty { directory: path.to_path_buf(), found });
@@ -194,6 +195,14 @@ mod tests {
         super::super::check_layout(path, &identity).expect("a complete directory");
         assert!(path.join(SNAPSHOTS).join(&identity.cluster_id).exists());
         Some(identity.cluster_id)
+    }
+
+    #[test]
+    fn a_foreign_directory_with_a_journal_is_refused() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        fs::create_dir(directory.path().join(JOURNAL)).expect("a writable directory");
+        let begun = Replacement::begin(directory.path(), &[]);
+        assert!(matches!(begun, Err(DirectoryError::NotEmpty { .. })), "{begun:?}");
     }
 
     #[test]

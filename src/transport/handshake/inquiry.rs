@@ -96,23 +96,25 @@ pub(in crate::transport) fn answer(
     Ok(())
 }
 
-/// An empty server's reply to a hello. Returns the dialler, which has data of this cluster.
+/// An empty server's reply to a hello. Returns the dialler, which has data of this cluster, and
+/// the peer address that it has named.
 pub(in crate::transport) fn refuse_hello(
     channel: Channel<'_>,
     packet: &Packet,
     ours: &Party,
     deadline: Instant,
-) -> Result<ServerId, HandshakeError> {
+) -> Result<(ServerId, Option<String>), HandshakeError> {
     check_version(packet.version).map_err(|refusal| refuse(channel, refusal, deadline))?;
     if packet.kind != HELLO {
         return Err(HandshakeError::Malformed("neither a hello nor an inquiry"));
     }
-    let dialler = message::decode_hello(packet.version, &packet.body)?.0.identity;
+    let hello = message::decode_hello(packet.version, &packet.body)?.0;
+    let dialler = hello.identity;
     authenticate(channel, dialler.server, deadline)?;
     let cluster = naming::configured_cluster(super::checks::without_origin(&dialler.cluster_id));
     check_cluster(cluster, ours).map_err(|refusal| refuse(channel, refusal, deadline))?;
     send_refusal(channel, EMPTY_REFUSAL, deadline);
-    Ok(dialler.server)
+    Ok((dialler.server, hello.introduction.map(|it| it.peer)))
 }
 
 /// Whether a hello was refused only because the peer has not founded or joined the cluster yet.

@@ -134,7 +134,7 @@ fn founding_waits_for_every_place_and_says_why() {
 fn a_member_outside_the_file_blocks_founding_everywhere() {
     let mut servers = [empty(1, 2), empty(2, 2)];
     for round in 1..5 {
-        servers[0].observe_dial(ServerId(3), round * ROUND_MS - 1);
+        servers[0].observe_dial(ServerId(3), None, round * ROUND_MS - 1);
         let decisions = exchange(&mut servers, round);
         assert_eq!(decisions[0], Decision::Wait(Wait::Dialled(ServerId(3))));
         assert!(matches!(decisions[1], Decision::Wait(Wait::Agreement(_))));
@@ -144,6 +144,26 @@ fn a_member_outside_the_file_blocks_founding_everywhere() {
     decide(&mut server, &[running(follower(2, &[1, 2, 3], 1))], 0);
     let decision = settle(&mut server, &[answer_of(&empty(2, 2))]);
     assert_eq!(decision, Decision::Wait(Wait::Unreachable(vec![3])));
+}
+
+#[test]
+fn a_member_that_has_dialled_once_blocks_founding_and_is_asked() {
+    let mut server = empty(1, 1);
+    server.observe_dial(ServerId(1002), Some(addresses(2).peer), 0);
+    assert_eq!(settle(&mut server, &[]), Decision::Wait(Wait::Unreachable(vec![2])));
+    let leader = running(Initialized { is_leader: true, ..follower(1002, &[1, 3, 1002], 1) });
+    let ask = Decision::Ask { leader: ServerId(1002), progress: None };
+    assert_eq!(decide(&mut server, &[leader], 5), ask);
+}
+
+#[test]
+fn a_cluster_id_that_no_restore_can_produce_is_not_adopted() {
+    for suffix in ["x".repeat(200), "one\ntwo".to_owned()] {
+        let cluster = format!("blue~{suffix}");
+        let leader = running(Initialized { cluster, is_leader: true, ..follower(2, &[2], 1) });
+        let refused = Wait::Refused { place: 2, reason: "its answer is invalid".to_owned() };
+        assert_eq!(decide(&mut empty(1, 2), &[leader], 1), Decision::Wait(refused));
+    }
 }
 
 #[test]

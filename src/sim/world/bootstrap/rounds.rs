@@ -99,7 +99,8 @@ impl World {
     pub(in crate::sim::world) fn observe_dial(&mut self, from: HostId, to: HostId) {
         let (dialler, now_ms) = (self.id(from), self.empty_clock_ms());
         if let Some(server) = self.empty_server(to) {
-            server.rule.observe_dial(dialler, now_ms);
+            let address = addresses_of(id_of(from).0).peer;
+            server.rule.observe_dial(dialler, Some(address), now_ms);
         }
     }
 

@@ -1,10 +1,10 @@
 //! Empty servers never found a second cluster beside a server that has data.
 
 use super::{
-    TIMEOUT, bootstrap, server_id, shorten_file, start_with_file, wait_for_log, wait_for_voters,
-    wipe, write_and_check,
+    TIMEOUT, bootstrap, server_id, shorten_file, start_with_file, wait_for_voters, wipe,
+    write_and_check,
 };
-use crate::support::{Cluster, output_within, text, wait_for};
+use crate::support::{Cluster, output_within, text};
 
 #[test]
 fn a_wiped_majority_stops_founds_nothing_and_says_what_to_do() {
@@ -42,7 +42,7 @@ fn lose_majority(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "waits for the reminder in the log"]
+#[ignore = "waits before founding, and for the verdict"]
 fn a_member_outside_the_file_keeps_all_the_wiped_servers_from_founding() {
     let cluster = Cluster::prepare(4);
     let longer = shorten_file(&cluster, 3);
@@ -51,10 +51,10 @@ fn a_member_outside_the_file_keeps_all_the_wiped_servers_from_founding() {
     wait_for_voters(&cluster, &[1, 2, 3, 4]);
     (1..=3).for_each(|place| wipe(&cluster, place));
     (1..=3).for_each(|place| bootstrap(&cluster, place));
-    let reason = "because n4 has data of this cluster";
-    wait_for_log(&cluster, 1, reason);
-    wait_for("a reminder", TIMEOUT, || {
-        assert_eq!([1, 2, 3].map(|place| server_id(&cluster, place)), [None; 3]);
-        (cluster.log_text(1).matches(reason).count() > 1).then_some(())
-    });
+    for place in 1..=3 {
+        assert_eq!(cluster.wait_exit(place, TIMEOUT).code(), Some(4));
+        assert_eq!(server_id(&cluster, place), None);
+        let log = cluster.log_text(place);
+        assert!(log.contains("majority is lost") && log.contains("(n4)"), "{log}");
+    }
 }

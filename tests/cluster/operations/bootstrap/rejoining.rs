@@ -1,7 +1,5 @@
 //! An empty server of a running cluster joins under a new id.
 
-use std::fs;
-
 use super::{
     TIMEOUT, assert_no_warning, bootstrap, server_id, shorten_file, start_with_file, wait_for_log,
     wait_for_voters, wipe, write_and_check,
@@ -73,9 +71,8 @@ fn a_longer_file_on_the_new_hosts_grows_a_cluster_from_one_server_to_three() {
     write_and_check(&cluster, 3, &mut keys);
     (1..=3).for_each(|place| assert_no_warning(&cluster.log_text(place)));
 
-    // The first host gets the longer file only after it has lost its disk.
+    // The first host's file still has only itself, so it must find the others by their dials.
     wipe(&cluster, 1);
-    fs::write(cluster.config(), longer).expect("a writable directory");
     bootstrap(&cluster, 1);
     wait_for_voters(&cluster, &[1001, 2, 3]);
     write_and_check(&cluster, 3, &mut keys);
