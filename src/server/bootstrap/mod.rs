@@ -40,9 +40,9 @@
 //! # What the rule cannot know
 //!
 //! If every place of the file has lost its disk, only a member outside the file has history. Such a
-//! member keeps dialling, so founding waits for a while. A dial names the member's address, and from
-//! then on its place must answer like those of the file. If no dial arrives in time, a new cluster
-//! is founded. Keep every member in the file.
+//! member keeps dialling, so founding waits for a while. A dial names the member's address, and
+//! from then on its place must answer like those of the file. If no dial arrives in time, a new
+//! cluster is founded. Keep every member in the file.
 
 mod answer;
 mod decision;
