@@ -104,7 +104,7 @@ pub struct ClusterState {
     /// The index of the entry that first set the offset.
     time_offset_since: Option<u64>,
     /// Every server id that has been used, with the id of its data directory if that is known.
-    /// It grows with every replacement, and is shared because the state is cloned for every batch.
+    /// It grows with every replacement, and is shared because the state is cloned for each batch.
     directories: Arc<BTreeMap<u32, Option<u64>>>,
     /// It has a snapshot record and a hash of its own, so that those of older versions stay valid.
     #[serde(skip)]

@@ -92,6 +92,7 @@ pub fn serve_with(config: &Effective, when_empty: WhenEmpty) -> Result<(), Serve
     let config = &adopt(config);
     let logger = start_logger(config)?;
     let result = run(config, when_empty, &logger);
+    logger.silence_other_threads();
     match &result {
         Ok(()) => log::info!("stopped"),
         Err(reason) => log::error!("{reason}"),

@@ -10,8 +10,9 @@
 
 use std::env;
 use std::io::{self, Write};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
@@ -51,6 +52,8 @@ struct State {
     running: AtomicBool,
     /// Lines dropped and not reported yet.
     dropped: AtomicU64,
+    /// If set, the lines of all other threads are discarded.
+    only_thread: OnceLock<ThreadId>,
 }
 
 #[derive(Debug)]
@@ -147,6 +150,11 @@ impl Logger {
         self.state.running.load(Ordering::Acquire)
     }
 
+    /// Discards what other threads log from here on, so that this thread writes the last line.
+    pub fn silence_other_threads(&self) {
+        self.state.only_thread.get_or_init(|| thread::current().id());
+    }
+
     /// Waits until all earlier lines are written, or until `limit` has passed.
     pub fn flush(&self, limit: Duration) {
         if !self.is_running() {
@@ -203,6 +211,9 @@ struct Queue {
 
 impl Write for Queue {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        if self.state.only_thread.get().is_some_and(|only| *only != thread::current().id()) {
+            return Ok(line.len());
+        }
         if !self.state.running.load(Ordering::Acquire) {
             io::stderr().write_all(line)?;
         } else if self.sender.try_send(Item::Line(line.to_vec())).is_err() {

@@ -67,7 +67,7 @@ pub fn reset_statistics(arguments: &Arguments<'_>) -> Result<Invocation, Invalid
     admin(AdminCommand::ResetStatistics)
 }
 
-/// CONFIG SET name value [name value …]. Only the slow log can be set; for every other name, the
+/// CONFIG SET name value [name value …]. Only the slow log can be set; for any other name, the
 /// result is `unknown`.
 pub fn config_set(
     arguments: &Arguments<'_>,

@@ -7,7 +7,7 @@ use crate::raft::types::{EntryId, Index, Term};
 
 mod admission;
 
-/// Long enough for every delay of the rule.
+/// Longer than any delay of the rule.
 const ROUND_MS: u64 = FOUNDING_DELAY_MS + MAJORITY_LOST_DELAY_MS;
 
 fn addresses(place: u32) -> Addresses {
@@ -107,12 +107,12 @@ fn a_second_server_in_the_same_place_does_not_found() {
 }
 
 #[test]
-fn founding_waits_for_every_place_and_says_why() {
+fn founding_waits_for_each_place_and_says_why() {
     let mut joiner = empty(2, 2);
     joiner.setup.mode = Mode::Join;
     assert_eq!(settle(&mut joiner, &[answer_of(&empty(1, 2))]), Decision::Wait(Wait::NoCluster));
-    let mut stranger = empty(2, 2);
-    stranger.setup.cluster = "green".to_owned();
+    let mut other_cluster = empty(2, 2);
+    other_cluster.setup.cluster = "green".to_owned();
     let refused = |reason: &str| Wait::Refused { place: 2, reason: reason.to_owned() };
     let invalid = Initialized { cluster: "green".to_owned(), ..follower(2, &[2], 1) };
     let cases = [
@@ -120,7 +120,7 @@ fn founding_waits_for_every_place_and_says_why() {
         (Some(answer_of(&joiner).1), Wait::OnlyJoins(2)),
         (Some(answer_of(&empty(2, 3)).1), Wait::OtherFile { place: 2, places: vec![1, 2, 3] }),
         (Some(answer_of(&empty(1, 2)).1), refused("place 1 answers there")),
-        (Some(stranger.answer(&joiner.round().0)), refused("it belongs to the cluster green")),
+        (Some(other_cluster.answer(&joiner.round().0)), refused("it belongs to the cluster green")),
         (Some(running(invalid).1), refused("its answer is invalid")),
     ];
     for (answer, wait) in cases {
