@@ -55,7 +55,8 @@ pub const LINK_SEND_MS_MAX: u64 = 500;
 /// enough to avoid spinning, short enough to go unnoticed.
 pub const ACCEPT_BACKOFF_MS: u64 = 50;
 
-/// How long a new server delays its first election while it has not reached all initial members.
+/// How long a new server delays its first election while it has not reached all initial members,
+/// and how long empty servers listen for a member with data before they found a cluster.
 pub const FOUNDING_DELAY_MS: u64 = 2000;
 
 /// How long an empty server must keep finding the majority lost before it stops. It covers several

@@ -52,7 +52,9 @@ pub fn run(command: &GenerateCommand, program: fn() -> clap::Command) -> Result<
             let shell = shell.or_else(Shell::from_env).unwrap_or(Shell::Bash);
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut program(), "raft-server", &mut script);
-            String::from_utf8_lossy(&script).into_owned()
+            // For bash, `clap_complete` spells the dash in the program's name in two ways, so that
+            // no subcommand would match its own options.
+            String::from_utf8_lossy(&script).replace("raft__subcmd__server", "raft__server")
         }
     };
     let mut stdout = Stdout::default();

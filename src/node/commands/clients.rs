@@ -19,16 +19,24 @@ pub fn reports(node: &Node) -> impl Iterator<Item = (Arc<Client>, ConnectionRepo
     })
 }
 
-/// CLIENT LIST
+/// CLIENT LIST. Programs written for version 0.1 expect `name` last, and escaped.
 pub fn list(node: &Node, filter: &ClientFilter) -> Reply {
     let selected = reports(node).filter(|(client, report)| matches(filter, client, report));
-    Reply::Lines(selected.map(|(client, report)| line(&client, &report)).collect())
+    let line = |(client, report): (Arc<Client>, ConnectionReport)| {
+        let (name, protocol) = (report.session.name.escape_ascii(), report.session.protocol);
+        format!("{} resp={protocol} name={name}", fields(&client, &report))
+    };
+    Reply::Lines(selected.map(line).collect())
 }
 
-/// CLIENT INFO
+/// CLIENT INFO. Those programs expect it to end with `name` and `resp`.
 pub fn info(client: &Client) -> Reply {
     let report = client.with_connection(|connection| connection.report());
-    Reply::Lines(report.iter().map(|report| line(client, report)).collect())
+    let line = |report: &ConnectionReport| {
+        let (name, protocol) = (text(&report.session.name), report.session.protocol);
+        format!("{} name={name} resp={protocol}", fields(client, report))
+    };
+    Reply::Lines(report.iter().map(line).collect())
 }
 
 /// CLIENT KILL. Requests that a killed client has in flight may still be executed.
@@ -77,14 +85,12 @@ fn local_address(client: &Client) -> String {
     client.socket.tcp().local_addr().map_or(String::new(), |address| address.to_string())
 }
 
-/// The fields have the names and the order of Redis, except that `name` is last, where programs
-/// written for version 0.1 expect it. No name can contain a space or a control character.
-fn line(client: &Client, report: &ConnectionReport) -> String {
+/// All fields but `name` and `resp`, with the names and in the order of Redis.
+fn fields(client: &Client, report: &ConnectionReport) -> String {
     let ConnectionReport { session, output, .. } = report;
     let (command, active) = report.last_request.unwrap_or((None, client.opened));
-    let text = |text: &[u8]| String::from_utf8_lossy(text).into_owned();
     let events = letters(&[(report.is_reading, 'r'), (output.unsent_bytes > 0, 'w')]);
-    let fields: [(&str, &dyn ToString); 28] = [
+    let fields: [(&str, &dyn ToString); 27] = [
         ("id", &client.id.0),
         ("addr", &client.address),
         ("laddr", &local_address(client)),
@@ -110,12 +116,15 @@ fn line(client: &Client, report: &ConnectionReport) -> String {
         ("cmd", &command.map_or("NULL".to_owned(), CommandId::name)),
         ("user", &session.user.as_deref().unwrap_or_default().escape_ascii()),
         ("redir", &-1),
-        ("resp", &session.protocol),
         ("lib-name", &text(&session.library_name)),
         ("lib-ver", &text(&session.library_version)),
     ];
-    let fields = fields.map(|(name, value)| format!("{name}={}", value.to_string()));
-    format!("{} name={}", fields.join(" "), text(&session.name))
+    fields.map(|(name, value)| format!("{name}={}", value.to_string())).join(" ")
+}
+
+/// The session accepts no name with a space or a control character.
+fn text(name: &[u8]) -> String {
+    String::from_utf8_lossy(name).into_owned()
 }
 
 fn flags(report: &ConnectionReport) -> String {

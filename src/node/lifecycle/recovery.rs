@@ -9,7 +9,7 @@ use crate::config::Effective;
 use crate::kv::StateMachine;
 use crate::naming::place;
 use crate::node::error::ServeError;
-use crate::node::shared::founding::FoundingRecord;
+use crate::node::shared::founding::FoundingFacts;
 use crate::observe::logger;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{ServerId, SnapshotId};
@@ -41,7 +41,7 @@ pub struct RecoveredState {
     /// The peers that it has seen.
     pub known_peers: KnownPeers,
     /// Whether its cluster is still being founded.
-    pub founding: FoundingRecord,
+    pub founding: FoundingFacts,
     /// The newest snapshot.
     pub snapshot: Option<SnapshotFile<RealDisk>>,
 }
@@ -118,7 +118,7 @@ pub fn recover(
         has_joined: identity.membership.is_empty(),
     };
     let known_peers = directory.known_peers()?;
-    let founding = FoundingRecord::new(directory, &known_peers, Conflicts::open(&config.data)?);
+    let founding = FoundingFacts::new(directory, &known_peers, Conflicts::open(&config.data)?);
     let members = snapshot.as_ref().map_or(&identity.membership, |it| &it.header().membership);
     let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::length_bytes);
     let mut server = build_server(config, members, log, snapshot_bytes, run_id);

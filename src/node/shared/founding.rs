@@ -25,7 +25,7 @@ use crate::transport::handshake::{LogState, Standing};
 use rule::{Conflict, Founder, Stage, suspends};
 
 /// What the data directory says about the founding of the cluster.
-pub struct FoundingRecord {
+pub struct FoundingFacts {
     /// In order, and empty if the server has joined a running cluster.
     initial_members: Vec<ServerId>,
     /// The end of the log as `restore` left it.
@@ -44,18 +44,18 @@ struct Progress {
     conflicts: Conflicts,
 }
 
-impl FoundingRecord {
-    /// Collects the record from the files of a data directory.
+impl FoundingFacts {
+    /// Collects them from the files of a data directory.
     pub fn new(
         directory: &DataDirectory,
         known: &KnownPeers,
         conflicts: Conflicts,
-    ) -> FoundingRecord {
+    ) -> FoundingFacts {
         let identity = directory.identity();
         let members: BTreeSet<ServerId> = identity.membership.iter().copied().collect();
         let is_unseen = |id: &ServerId| *id != identity.server_id && known.last_seen(*id).is_none();
         let unseen = members.iter().copied().filter(is_unseen).collect();
-        FoundingRecord {
+        FoundingFacts {
             initial_members: members.into_iter().collect(),
             restored_at: identity.restored.as_ref().map(|origin| origin.snapshot.last.index),
             founders: directory.founders(),
@@ -79,8 +79,8 @@ pub struct Founding {
 
 impl Founding {
     /// Suspends the server if it was suspended before its restart.
-    pub fn new(record: FoundingRecord, server: Arc<SharedServer>) -> Founding {
-        let FoundingRecord { initial_members, restored_at, founders, progress } = record;
+    pub fn new(record: FoundingFacts, server: Arc<SharedServer>) -> Founding {
+        let FoundingFacts { initial_members, restored_at, founders, progress } = record;
         let last_index = server.read(|it| it.raft().log().last_index());
         let is_new = last_index == restored_at.unwrap_or(Index::ZERO);
         let conflicts = &progress.conflicts;

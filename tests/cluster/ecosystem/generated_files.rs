@@ -35,7 +35,8 @@ fn bash_completes_a_subcommand() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let script = generate(directory.path(), "completions", &["completions", "bash"]);
     let complete = "source \"$1\"; COMP_WORDS=(raft-server generate kub); COMP_CWORD=2; \
-                    _raft-server raft-server kub generate; echo \"${COMPREPLY[*]}\"";
+                    [[ $(complete -p raft-server) =~ -F.([^ ]+) ]]; \
+                    ${BASH_REMATCH[1]} raft-server kub generate; echo \"${COMPREPLY[*]}\"";
     let output = output_of(Command::new("bash").args(["-c", complete, "bash"]).arg(script));
     assert_eq!(output, "kubernetes\n");
 }

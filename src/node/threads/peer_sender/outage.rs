@@ -13,7 +13,7 @@ use crate::transport::secure::TlsFailure;
 pub(super) struct Outage {
     since: Instant,
     failures: u64,
-    /// The number of failures at the last warning.
+    /// The number of failures at the last warning, rounded down to a power of two.
     warned_at: u64,
     /// The last attempt was refused too.
     was_refused: bool,
@@ -40,7 +40,7 @@ impl Outage {
             false => failures >= 2 * self.warned_at && self.is_overdue(sender),
         };
         if is_due && !sender.links.is_stopping() && !sender.link.is_removed() {
-            self.warned_at = failures;
+            self.warned_at = 1 << failures.ilog2();
             log::warn!("cannot reach peer={peer} failures={failures}: {error}");
         } else if failures == 1 && is_member(sender) {
             log::info!("waiting for peer={peer}: {error}");
