@@ -36,7 +36,7 @@ fn help_lists_the_exit_codes() {
 #[test]
 fn the_manual_names_only_options_that_exist() {
     /// Options of other programs.
-    const OTHERS: [&str; 18] = [
+    const OTHERS: [&str; 26] = [
         "against",
         "always",
         "dirty",
@@ -46,13 +46,21 @@ fn the_manual_names_only_options_that_exist() {
         "host",
         "ignored",
         "include-ignored",
+        "locked",
+        "memkeys",
+        "no-block",
+        "no-create-home",
         "no-deps",
+        "now",
         "open",
+        "path",
         "pipe",
         "port",
         "profile",
         "release",
+        "shell",
         "singledb",
+        "system",
         "target",
         "test",
     ];
