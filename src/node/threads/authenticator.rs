@@ -252,8 +252,16 @@ impl Authenticator {
     /// With authentication, the last few connections are for administrators, on any host.
     fn has_only_reserved_places(&self) -> bool {
         let (clients, auth) = (&self.node.clients, &self.node.auth);
-        let authenticated = clients.count().saturating_sub(auth.unauthenticated.count());
-        authenticated + CONNECTIONS_FOR_OPERATORS >= clients.connections_max()
+        let is_full = |users| users + CONNECTIONS_FOR_OPERATORS >= clients.connections_max();
+        // The estimate is cheap, but includes evicted connections that their drivers have yet to
+        // remove.
+        let estimate = clients.count().saturating_sub(auth.unauthenticated.count());
+        if !is_full(estimate) {
+            return false;
+        }
+        let mut users = clients.all();
+        users.retain(|user| user.with_connection(|it| !it.is_unauthenticated() && !it.is_closed()));
+        is_full(users.len())
     }
 
     fn check_deadlines(&mut self) {
