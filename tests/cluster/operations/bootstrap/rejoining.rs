@@ -48,12 +48,15 @@ fn a_duplicate_of_a_running_server_displaces_nobody() {
     shorten_file(&cluster, 3);
     (1..=3).for_each(|place| bootstrap(&cluster, place));
     wait_for_voters(&cluster, &[1, 2, 3]);
-    let mut duplicate = cluster.command("serve", 2, &cluster.data(4));
+    // A server does not ask its own place, so a duplicate of the leader would never get this far.
+    let place = cluster.follower();
+    let mut duplicate = cluster.command("serve", place, &cluster.data(4));
     duplicate.args(["--bootstrap", "--client-listen", &cluster.address(4)]);
     duplicate.args(["--peer-listen", &cluster.peer_address(4)]);
     cluster.spawn(4, duplicate);
+    let refusal = format!("n{place} is running and responding");
     wait_for("a reminder", TIMEOUT, || {
-        (cluster.log_text(4).matches("n2 is running and responding").count() > 1).then_some(())
+        (cluster.log_text(4).matches(&refusal).count() > 1).then_some(())
     });
     assert_eq!(server_id(&cluster, 4), None);
     wait_for_voters(&cluster, &[1, 2, 3]);
