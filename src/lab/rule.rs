@@ -58,4 +58,5 @@ rules! {
     SnapshotHasUsers EntryWaitsForItsVersion RestartKeepsUsers
     RejoinUsesNewId FoundingNeedsAllPlaces FounderIsInTheRecord
     AdmissionBindsDirectory LateFounderIsNotLost LossNeedsAllAnswers
+    CompactedRaiseIsNotInLog
 }

@@ -21,6 +21,7 @@ use super::Server;
 use crate::kv::cluster::{ClusterState, ClusterVersion, Control};
 use crate::kv::encoding;
 use crate::raft::Refused;
+use crate::raft::log::Log;
 use crate::raft::message::Message;
 use crate::raft::types::{Command, Entry, EntryId, Payload, ServerId};
 
@@ -56,6 +57,12 @@ impl Versions {
         }
         self.raised_by.insert(entry);
     }
+}
+
+/// Unlike [`Log::contains`], this is false for a compacted index, where another leader's entry may
+/// have been committed instead. The applied version tells what the compacted entries did.
+fn is_stored(log: &Log, entry: EntryId) -> bool {
+    log.term_at(entry.index) == Some(entry.term)
 }
 
 impl Server {
@@ -107,7 +114,7 @@ impl Server {
 
     /// Whether an entry that is appended now will execute at `version` or a higher one.
     pub fn log_has_version(&self, version: ClusterVersion) -> bool {
-        let is_in_log = |entry: &EntryId| self.raft.log().contains(*entry);
+        let is_in_log = |entry: &EntryId| is_stored(self.raft.log(), *entry);
         self.cluster.version() >= version
             || self.versions.required >= version && self.versions.raised_by.iter().any(is_in_log)
     }
@@ -131,7 +138,7 @@ impl Server {
         if self.cluster.version() < self.versions.supported
             && let Message::AppendEntries(request) = message
         {
-            self.versions.raised_by.retain(|entry| self.raft.log().contains(*entry));
+            self.versions.raised_by.retain(|entry| is_stored(self.raft.log(), *entry));
             self.versions.observe_entries(&request.entries);
         }
     }

@@ -4,9 +4,9 @@ use raft_server::kv::cluster::{ClusterVersion, Control};
 use raft_server::kv::{StateMachine, encoding, snapshot};
 use raft_server::raft::message::{AppendEntries, AppendEntriesReply, HeartbeatSeq, Message};
 use raft_server::raft::types::{
-    Command, Entry, EntryId, Index, Payload, ServerId, Term, Timestamp,
+    Command, Entry, EntryId, Index, Payload, ServerId, SnapshotId, Term, Timestamp,
 };
-use raft_server::raft::{ConnectionId, Recovered};
+use raft_server::raft::{ConnectionId, Recovered, SnapshotTransferId};
 use raft_server::server::{Messages, Server};
 
 use crate::support::{
@@ -137,6 +137,28 @@ fn a_raise_that_is_not_stored_does_not_hide_the_one_in_the_log() {
         follower.step(LEADER, Messages { raft, gateway: Vec::new() });
         assert!(follower.log_has_version(V2), "in term {term}");
     }
+}
+
+/// The next leader's snapshot covers the entry's index, and is still at the old version.
+#[test]
+fn a_raise_that_a_snapshot_has_replaced_is_not_in_the_log() {
+    let mut follower = follower_of_three();
+    follower.support_version(V2);
+    let append = |term, entries| {
+        let (prev, leader_commit, round) = (EntryId::ZERO, Index::ZERO, HeartbeatSeq(0));
+        let request = AppendEntries { term: Term(term), prev, leader_commit, round, entries };
+        Messages { raft: vec![Message::AppendEntries(request)], gateway: Vec::new() }
+    };
+    let payload = Payload::Command(Command(encoding::encode_control(&Control::RaiseVersion(V2))));
+    let raise = Entry { id: EntryId::new(Term(1), Index(1)), stamp: Timestamp(1), payload };
+    follower.step(LEADER, append(1, vec![raise]));
+    follower.step(NEXT_LEADER, append(2, Vec::new()));
+    assert!(follower.log_has_version(V2));
+
+    let snapshot = SnapshotId { last: EntryId::new(Term(2), Index(5)), stamp: Timestamp(5) };
+    let members = follower.raft().membership().clone();
+    assert!(follower.snapshot_installed(SnapshotTransferId(0), snapshot, members, 100));
+    assert!(!follower.log_has_version(V2));
 }
 
 #[test]
