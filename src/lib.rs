@@ -136,6 +136,8 @@ pub mod bench;
 #[doc(hidden)]
 pub mod connector;
 #[doc(hidden)]
+pub mod dashboard;
+#[doc(hidden)]
 pub mod observe;
 #[doc(hidden)]
 pub mod state_file;

@@ -30,6 +30,7 @@ mod authentication;
 mod backups;
 mod clients;
 mod compat;
+mod dashboard;
 mod http;
 mod inquiries;
 mod inspection;
@@ -51,6 +52,7 @@ pub(crate) use backups::*;
 pub use clients::*;
 #[doc(hidden)]
 pub use compat::*;
+pub(crate) use dashboard::*;
 pub(crate) use http::*;
 pub use inquiries::*;
 pub(crate) use inspection::*;

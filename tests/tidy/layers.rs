@@ -3,7 +3,7 @@
 use crate::source::{assert_none, module, paths_after, shipped_code};
 
 /// The paths that each top-level module may use, besides itself, `limits` and `naming`. `*` is all.
-const LAYERS: [(&str, &[&str]); 21] = [
+const LAYERS: [(&str, &[&str]); 22] = [
     ("limits", &[]),
     ("naming", &[]),
     ("docs", &[]),
@@ -16,12 +16,13 @@ const LAYERS: [(&str, &[&str]); 21] = [
     ("storage", &["raft::types", "raft::durability"]),
     ("transport", &["raft::message", "raft::types", "gateway::message", "tls"]),
     ("observe", &["raft::event", "raft::types"]),
+    ("dashboard", &["raft"]),
     ("config", &[]),
     ("tls", &[]),
     ("connector", &["tls", "config::Password"]),
     ("bench", &["connector"]),
     ("state_file", &["kv", "storage", "raft::types"]),
-    ("sim", &["raft", "kv", "gateway", "storage", "state_file", "server", "lab"]),
+    ("sim", &["raft", "kv", "gateway", "storage", "state_file", "server", "lab", "dashboard"]),
     (
         "node",
         &[
@@ -35,6 +36,7 @@ const LAYERS: [(&str, &[&str]); 21] = [
             "tls",
             "transport",
             "observe",
+            "dashboard",
             "config",
         ],
     ),

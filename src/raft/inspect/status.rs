@@ -139,6 +139,11 @@ impl Raft {
         &self.role
     }
 
+    /// The election timer's elapsed ticks, and its timeout. It does not run on a leader.
+    pub fn election_timer_ticks(&self) -> (u32, u32) {
+        (self.timer.elapsed_ticks, self.timer.timeout_ticks)
+    }
+
     /// The log in memory.
     pub fn log(&self) -> &Log {
         &self.log

@@ -1,0 +1,21 @@
+//! The picture of a cluster, for the dashboard, for replays of the simulator and for the lessons.
+//!
+//! All three describe the real core with the same types, and draw it with the same JavaScript. The
+//! files below `web/` are compiled into the binary as they are. Nothing here does any I/O.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `state.rs` | what is shown of a server |
+//! | `message.rs` | what is shown of a message |
+//! | `narration.rs` | a sentence for each event, with its rule and its section of the paper |
+//! | `assets.rs` | the files of `web/` |
+//! | `web/` | the pages. `web/shared/types.js` describes the JSON |
+
+pub mod assets;
+mod message;
+mod narration;
+mod state;
+
+pub use self::message::MessageSummary;
+pub use self::narration::Narration;
+pub use self::state::{EntrySummary, ServerState};

@@ -1,0 +1,157 @@
+//! What is shown of a server.
+
+use serde::Serialize;
+
+use crate::limits::DASHBOARD_TERMS_MAX;
+use crate::raft::log::Log;
+use crate::raft::types::{Entry, EntryId, Index, Payload, Term};
+use crate::raft::{PeerStatus, Raft, RoleName};
+
+/// A server's part of Figure 2. Its size does not depend on the length of the log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct ServerState {
+    id: u32,
+    role: &'static str,
+    term: u64,
+    voted_for: Option<u32>,
+    leader: Option<u32>,
+    voters: Vec<u32>,
+    learner: Option<u32>,
+    /// A leader has none.
+    timer: Option<Timer>,
+    snapshot: Option<Position>,
+    receiving: Option<Transfer>,
+    first_index: u64,
+    last_index: u64,
+    durable_index: u64,
+    commit_index: u64,
+    applied_index: u64,
+    /// The last terms of the log, oldest first.
+    terms: Vec<TermRange>,
+    /// What some of the entries contain. The caller chooses which, if any.
+    pub entries: Vec<EntrySummary>,
+    followers: Vec<Follower>,
+}
+
+/// The contents of an entry, in a few words.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct EntrySummary {
+    index: u64,
+    kind: &'static str,
+    text: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct Timer {
+    elapsed_ticks: u32,
+    timeout_ticks: u32,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct Position {
+    index: u64,
+    term: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct Transfer {
+    stored_bytes: u64,
+    total_bytes: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct TermRange {
+    term: u64,
+    first: u64,
+    last: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct Follower {
+    id: u32,
+    next_index: u64,
+    match_index: u64,
+    heard_ago_ticks: u32,
+    sending: Option<Transfer>,
+}
+
+impl ServerState {
+    /// The state of `raft`, without [`entries`](Self::entries).
+    pub fn of(raft: &Raft) -> ServerState {
+        let (status, (elapsed_ticks, timeout_ticks)) = (raft.status(), raft.election_timer_ticks());
+        let EntryId { index, term } = status.snapshot.last;
+        ServerState {
+            id: status.id.0,
+            role: role_name(status.role),
+            term: status.term.0,
+            voted_for: status.voted_for.map(|id| id.0),
+            leader: status.leader.map(|id| id.0),
+            voters: raft.membership().servers().map(|id| id.0).collect(),
+            learner: raft.learner().map(|id| id.0),
+            timer: (!raft.is_leader()).then_some(Timer { elapsed_ticks, timeout_ticks }),
+            snapshot: (index > Index::ZERO).then_some(Position { index: index.0, term: term.0 }),
+            receiving: status.receiving.map(Transfer::of),
+            first_index: status.first_index.0,
+            last_index: status.last_index.0,
+            durable_index: status.durable_index.0,
+            commit_index: status.commit_index.0,
+            applied_index: status.last_applied.0,
+            terms: last_terms(raft.log()),
+            entries: Vec::new(),
+            followers: status.peers.iter().map(Follower::of).collect(),
+        }
+    }
+}
+
+impl EntrySummary {
+    /// The core does not know what a command means, so `describe` puts it into words.
+    pub fn of(entry: &Entry, describe: &dyn Fn(&[u8]) -> String) -> EntrySummary {
+        let (kind, text) = match &entry.payload {
+            Payload::Noop => ("no-op", "no-op".to_owned()),
+            Payload::Membership(members) => ("membership", format!("members {members}")),
+            Payload::Command(command) => ("command", describe(&command.0)),
+        };
+        EntrySummary { index: entry.id.index.0, kind, text }
+    }
+}
+
+impl Transfer {
+    fn of((stored_bytes, total_bytes): (u64, u64)) -> Transfer {
+        Transfer { stored_bytes, total_bytes }
+    }
+}
+
+impl Follower {
+    fn of(peer: &PeerStatus) -> Follower {
+        Follower {
+            id: peer.id.0,
+            next_index: peer.next_index.0,
+            match_index: peer.match_index.0,
+            heard_ago_ticks: peer.heard_ago_ticks,
+            sending: peer.snapshot.map(Transfer::of),
+        }
+    }
+}
+
+fn role_name(role: RoleName) -> &'static str {
+    match role {
+        RoleName::Follower => "follower",
+        RoleName::PreCandidate => "pre-candidate",
+        RoleName::Candidate => "candidate",
+        RoleName::Leader => "leader",
+    }
+}
+
+/// Takes one binary search for each term.
+fn last_terms(log: &Log) -> Vec<TermRange> {
+    let (mut ranges, mut last) = (Vec::new(), log.last());
+    while last.index > log.base().index && ranges.len() < DASHBOARD_TERMS_MAX {
+        let before = log.last_not_after(EntryId::new(Term(last.term.0 - 1), last.index));
+        let first = before.index.max(log.base().index).next();
+        ranges.push(TermRange { term: last.term.0, first: first.0, last: last.index.0 });
+        last = before;
+    }
+    ranges.reverse();
+    ranges
+}
