@@ -6,6 +6,8 @@ macro_rules! files {
 
 /// Each file's path below `web/`, and its text. A test compares the list with the folder.
 pub const FILES: &[(&str, &str)] = files! {
+    "index.html"
+    "live/icon.svg"
     "shared/dom.js"
     "shared/types.js"
 };
