@@ -8,6 +8,7 @@ macro_rules! files {
 pub const FILES: &[(&str, &str)] = files! {
     "index.html"
     "live/icon.svg"
+    "replay/recording.js"
     "shared/dom.js"
     "shared/types.js"
 };
