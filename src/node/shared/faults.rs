@@ -9,7 +9,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
+use crate::limits::TICK_MS;
 use crate::protocol::Fault;
 use crate::raft::types::ServerId;
 
@@ -33,7 +35,46 @@ struct Settings {
     disk_delay_ms: u64,
 }
 
+/// The faults that hold on one server.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultState {
+    /// The peers whose messages this server discards.
+    pub cut_off: BTreeSet<u32>,
+    pub drop_percent: u64,
+    /// Added to each incoming message.
+    pub delay_ms: u64,
+    /// Added to each disk write.
+    pub disk_ms: u64,
+    /// How many times longer a tick takes. 1 is normal speed.
+    pub slow_factor: u64,
+    pub is_paused: bool,
+}
+
+#[allow(dead_code)]
 impl Faults {
+    /// The faults that hold.
+    pub fn state(&self) -> FaultState {
+        let settings = self.settings.lock();
+        FaultState {
+            cut_off: settings.cut_off.clone(),
+            drop_percent: settings.drop_percent,
+            delay_ms: 0,
+            disk_ms: settings.disk_delay_ms,
+            slow_factor: 1,
+            is_paused: false,
+        }
+    }
+
+    /// How long an incoming message is held before the server gets it.
+    pub fn message_delay(&self) -> Duration {
+        Duration::from_millis(self.state().delay_ms)
+    }
+
+    /// The real time between two ticks.
+    pub fn tick_length(&self) -> Duration {
+        Duration::from_millis(TICK_MS * self.state().slow_factor)
+    }
+
     /// Whether to discard a message that has arrived from `peer`.
     pub fn drops_message_from(&self, peer: ServerId) -> bool {
         if !self.is_active.load(Ordering::Relaxed) {
