@@ -8,6 +8,8 @@ macro_rules! files {
 pub const FILES: &[(&str, &str)] = files! {
     "index.html"
     "live/icon.svg"
+    "live/protocol.js"
+    "panels/charts-sample.js"
     "replay/recording.js"
     "shared/dom.js"
     "shared/types.js"
