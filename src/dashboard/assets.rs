@@ -6,13 +6,18 @@ macro_rules! files {
 
 /// Each file's path below `web/`, and its text. A test compares the list with the folder.
 pub const FILES: &[(&str, &str)] = files! {
+    "icon.svg"
     "index.html"
     "live/icon.svg"
     "live/protocol.js"
     "panels/charts-sample.js"
+    "picture/terms.js"
     "replay/recording.js"
     "shared/dom.js"
+    "shared/format.js"
+    "shared/theme.js"
     "shared/types.js"
+    "styles/base.css"
 };
 
 /// The media type and the text of a file.
