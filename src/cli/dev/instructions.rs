@@ -42,8 +42,22 @@ pub fn text(cluster: &Cluster, processes: &[(u16, u32)], access: Access) -> Stri
     if let Some(port) = cluster.http_port(1).filter(|_| cluster.has_http) {
         let paths = if cluster.is_secure { "readyz" } else { "metrics   (or /status, /readyz)" };
         text += &format!("Monitor a server:  curl localhost:{port}/{paths}\n");
+        text += &dashboard(cluster, port);
     }
     text + "Ctrl-C stops the servers that were started here.\n"
+}
+
+fn dashboard(cluster: &Cluster, port: u16) -> String {
+    if !cluster.is_secure {
+        let hint = if cluster.is_teaching { "" } else { "   (--teaching adds faults)" };
+        return format!("Watch it in a browser:  http://localhost:{port}/{hint}\n");
+    }
+    format!(
+        "Watch it in a browser:  https://localhost:{port}/\n  \
+         The browser must trust {}. Log in as default, with the password in {}\n",
+        quoted(&cluster.directory.join("tls").join("ca.pem")),
+        quoted(&files::password(cluster))
+    )
 }
 
 pub fn serve_command(cluster: &Cluster, id: u16) -> String {
