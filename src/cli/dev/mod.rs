@@ -149,7 +149,7 @@ impl Cluster {
         }
         self.has_http = self.ids().all(|id| self.http_port(id).is_some_and(|it| !is_in_use(&it)));
         if !self.has_http {
-            console.say("note: the HTTP ports are not free, so there is no dashboard and no metrics");
+            console.say("note: the HTTP ports are not free, so there is no dashboard or metrics");
         }
         Ok(())
     }
