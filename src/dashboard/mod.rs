@@ -8,14 +8,17 @@
 //! | `state.rs` | what is shown of a server |
 //! | `message.rs` | what is shown of a message |
 //! | `narration.rs` | a sentence for each event, with its rule and its section of the paper |
+//! | `recording.rs` | a run as a list of steps |
 //! | `assets.rs` | the files of `web/` |
 //! | `web/` | the pages. `web/shared/types.js` describes the JSON |
 
 pub mod assets;
 mod message;
 mod narration;
+mod recording;
 mod state;
 
 pub use self::message::MessageSummary;
 pub use self::narration::Narration;
+pub use self::recording::{Condition, LinkView, MessageId, RecordedViolation, Recorder, Recording};
 pub use self::state::{EntrySummary, ServerState};

@@ -102,6 +102,22 @@ impl ServerState {
             followers: status.peers.iter().map(Follower::of).collect(),
         }
     }
+
+    pub(super) fn id(&self) -> u32 {
+        self.id
+    }
+
+    /// The term of an entry, if it is in one of the last terms of the log.
+    pub(super) fn term_at(&self, index: u64) -> Option<u64> {
+        self.terms.iter().find(|it| (it.first..=it.last).contains(&index)).map(|it| it.term)
+    }
+
+    /// This state without the fields that every tick changes.
+    pub(super) fn without_timers(&self) -> ServerState {
+        let mut state = ServerState { timer: None, ..self.clone() };
+        state.followers.iter_mut().for_each(|follower| follower.heard_ago_ticks = 0);
+        state
+    }
 }
 
 impl EntrySummary {

@@ -1,0 +1,5 @@
+//! Replays of the simulator, and lessons.
+
+/// The entries of one server whose contents a step of a recording holds. Only the first step and a
+/// restart have that many. Earlier entries are drawn with their terms alone.
+pub const REPLAY_ENTRIES_MAX: usize = 64;
