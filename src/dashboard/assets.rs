@@ -11,13 +11,22 @@ pub const FILES: &[(&str, &str)] = files! {
     "live/icon.svg"
     "live/protocol.js"
     "panels/charts-sample.js"
+    "picture/board.js"
+    "picture/cluster"
+    "picture/elements.js"
+    "picture/icons.js"
+    "picture/logs"
+    "picture/roles.js"
     "picture/terms.js"
+    "picture/timeline"
+    "picture/tooltip.js"
     "replay/recording.js"
     "shared/dom.js"
     "shared/format.js"
     "shared/theme.js"
     "shared/types.js"
     "styles/base.css"
+    "styles/picture.css"
 };
 
 /// The media type and the text of a file.

@@ -1,6 +1,7 @@
 // The colour of a term, which is the same in every view.
 
-const COLOR_COUNT = 8;
+/** Term 0 is grey, which elsewhere means that a server is down. The others share these colours. */
+const COLOR_COUNT = 7;
 
 /**
  * A CSS colour. Text on it takes `var(--on-term)`. Colours repeat, so show the number too.
@@ -8,5 +9,5 @@ const COLOR_COUNT = 8;
  * @returns {string}
  */
 export function termColor(term) {
-  return `var(--term-${term % COLOR_COUNT})`;
+  return `var(--term-${term > 0 ? 1 + ((term - 1) % COLOR_COUNT) : 0})`;
 }

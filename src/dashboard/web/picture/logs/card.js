@@ -1,0 +1,189 @@
+// The card with the logs: a row for each server, aligned by index.
+
+import { html, setAttributes, setText } from '../../shared/dom.js';
+import { formatCount } from '../../shared/format.js';
+import { onResize, reconcile, setVariables } from '../elements.js';
+import { highestLeader, statusOf } from '../roles.js';
+import { createRow } from './row.js';
+import { chooseWindow } from './window.js';
+
+/** @import {ServerView} from '../../shared/types.js' */
+/** @import {LogWindow} from './window.js' */
+
+const NAME_REM = 6.4;
+const DIGIT_REM = 0.5;
+
+export function createLogs() {
+  const ruler = html('div', { class: 'log-ruler', 'aria-hidden': 'true' });
+  const rows = html('div', { class: 'log-rows', role: 'grid', 'aria-label': 'Log entries' });
+  const remark = html('span', { class: 'log-remark' });
+  const element = html('section', { class: 'card board-logs', 'aria-label': 'Logs' },
+    html('header', {}, html('h2', {}, 'Logs'), remark), ruler, rows, createLegend());
+  const keepTabStop = navigateByArrows(rows);
+
+  /** @type {Map<number, ReturnType<typeof createRow>>} */
+  const views = new Map();
+  /** @type {ServerView[]} */
+  let servers = [];
+  /** @type {LogWindow | null} */
+  let shown = null;
+  /** @type {number | null} */
+  let selected = null;
+  let [width_rem, drawn] = [50, ''];
+
+  function draw() {
+    const { columns, ...widths } = measure(servers, width_rem);
+    const window = shown = chooseWindow(servers, columns, shown, performance.now());
+    const statuses = servers.map((server) => statusOf(server, servers));
+    const signature = JSON.stringify(
+      [width_rem, selected, window.start, window.scale, statuses, servers.map(fingerprint)]);
+    if (signature === drawn) return;
+    drawn = signature;
+
+    const leader = highestLeader(servers);
+    const sizes = Object.entries(widths).map(([name, rem]) => [name, `${rem}rem`]);
+    setVariables(element, { columns, ...Object.fromEntries(sizes) });
+    setAttributes(element, { 'data-numbers': widths.numbers > 0 });
+    setText(remark, window.scale > 1
+      ? `Each box stands for ${formatCount(window.scale)} entries`
+      : 'Each box is an entry, and shows its term');
+    drawRuler(ruler, window, widths.cell);
+    reconcile(rows, views, servers.map((server) => server.id), createRow).forEach((view, i) => {
+      view.update(servers[i], statuses[i], window, leader);
+      setAttributes(view.element, { 'data-selected': servers[i].id === selected });
+    });
+    keepTabStop();
+  }
+
+  onResize(ruler, (width) => {
+    width_rem = width;
+    // Drawing can change the size of a neighbour, which an observer's callback must not do.
+    requestAnimationFrame(draw);
+  });
+  return {
+    element,
+    /** @param {ServerView[]} next */
+    render(next) {
+      servers = next;
+      draw();
+    },
+    /** @param {number | null} id */
+    select(id) {
+      selected = id;
+      draw();
+    },
+  };
+}
+
+/**
+ * What a row depends on. Timers are left out, because they change in every frame.
+ * @param {ServerView} server
+ * @returns {unknown[]}
+ */
+function fingerprint({ id, state }) {
+  if (!state) return [id];
+  const { entries, followers } = state;
+  return [
+    id, state.term, state.snapshot, state.receiving, state.terms, state.first_index,
+    state.last_index, state.durable_index, state.commit_index, state.applied_index,
+    entries.length, entries.at(-1),
+    followers.map((it) => [it.id, it.next_index, it.match_index, it.sending]),
+  ];
+}
+
+/**
+ * Divides a row, in rem: the name, a gutter for what precedes the window, the cells, and the
+ * leader's numbers if there is space for them.
+ * @param {ServerView[]} servers
+ * @param {number} width_rem
+ */
+function measure(servers, width_rem) {
+  const states = servers.flatMap(({ state }) => state ?? []);
+  const longest = formatCount(Math.max(999, ...states.map((state) => state.last_index + 1)));
+  const number = DIGIT_REM * longest.length;
+  const termDigits = String(Math.max(0, ...states.map((state) => state.term))).length;
+  const gutter = states.some((state) => state.snapshot) ? Math.max(4.6, number + 1.4) : 2.2;
+  const numbers = width_rem > 44 && servers.length > 1 ? number + 3.6 : 0;
+  const available = width_rem - NAME_REM - gutter - numbers;
+  const cellMin = Math.max(width_rem > 44 ? 2.4 : 2.1, 0.6 * termDigits + 0.7);
+  const columns = Math.max(3, Math.floor(available / cellMin));
+  return { columns, name: NAME_REM, gutter, numbers, cell: available / columns };
+}
+
+/**
+ * Labels every column, or every second, fifth or tenth if the numbers are long.
+ * @param {HTMLElement} ruler
+ * @param {LogWindow} window
+ * @param {number} cell_rem
+ * @returns {void}
+ */
+function drawRuler(ruler, { start, scale, columns }, cell_rem) {
+  const label_rem = DIGIT_REM * formatCount(start + columns * scale).length + 0.5;
+  const every = [1, 2, 5].find((count) => count * cell_rem >= label_rem) ?? 10;
+  const labels = [html('span', { class: 'log-ruler-name' }, 'index')];
+  for (let column = 1; column <= columns; column += 1) {
+    if ((start / scale + column) % every !== 0) continue;
+    const label = html('span', { 'data-sparse': every > 1 }, formatCount(start + column * scale));
+    setVariables(label, { column });
+    labels.push(label);
+  }
+  ruler.replaceChildren(...labels);
+}
+
+/** @returns {HTMLElement} */
+function createLegend() {
+  /** @type {(sample: HTMLElement, text: string, tip: string) => HTMLElement} */
+  const item = (sample, text, tip) => html('li', { 'data-tip': tip }, sample, text);
+  /** @type {(stage: string) => HTMLElement} */
+  const cell = (stage) => html('i', { class: 'log-sample', 'data-stage': stage });
+  /** @type {(name: string) => HTMLElement} */
+  const mark = (name) => html('b', { class: 'log-mark', 'data-name': name }, name[0].toUpperCase());
+  return html('ul', { class: 'board-legend', 'aria-label': 'Legend' },
+    item(cell('committed'), 'committed', 'This server knows that the entry is committed.'),
+    item(cell('uncommitted'), 'uncommitted', 'On disk, but not known here to be committed.'),
+    item(cell('not durable'), 'not durable', 'Only in memory: a crash loses it.'),
+    item(mark('applied'), 'applied', 'The last entry that the state machine has executed.'),
+    item(mark('commit'), 'commit', 'The last entry that this server knows to be committed.'),
+    item(mark('durable'), 'durable', 'The last entry on this server’s disk.'),
+    item(html('i', { class: 'log-match' }), 'match_index',
+      'The leader knows that this log equals its own up to here.'),
+    item(html('i', { class: 'log-next' }), 'next_index',
+      'The next entry that the leader will send to this server.'));
+}
+
+/**
+ * Makes the grid a single tab stop, within which the arrow keys move.
+ * @param {HTMLElement} grid
+ * @returns {() => void} Restores the tab stop after rows or cells have changed.
+ */
+function navigateByArrows(grid) {
+  /** @type {(parent: Element | null | undefined) => HTMLElement[]} */
+  const cellsOf = (parent) => [...parent?.querySelectorAll('[tabindex]:not([hidden])') ?? []]
+    .filter((cell) => cell instanceof HTMLElement);
+  grid.addEventListener('keydown', (event) => {
+    const cell = event.target;
+    if (!(cell instanceof HTMLElement) || !event.key.startsWith('Arrow')) return;
+    event.preventDefault();
+    event.stopPropagation();
+    const row = cell.closest('[role=row]');
+    const cells = cellsOf(row);
+    const x = cell.getBoundingClientRect().left;
+    /** @type {(other: Element) => number} */
+    const distance = (other) => Math.abs(other.getBoundingClientRect().left - x);
+    /** @type {(other: Element | null | undefined) => HTMLElement | undefined} */
+    const nearest = (other) => cellsOf(other).sort((a, b) => distance(a) - distance(b))[0];
+    if (event.key === 'ArrowLeft') cells[cells.indexOf(cell) - 1]?.focus();
+    if (event.key === 'ArrowRight') cells[cells.indexOf(cell) + 1]?.focus();
+    if (event.key === 'ArrowUp') nearest(row?.previousElementSibling)?.focus();
+    if (event.key === 'ArrowDown') nearest(row?.nextElementSibling)?.focus();
+  });
+  grid.addEventListener('focusin', ({ target }) => {
+    for (const cell of grid.querySelectorAll('[tabindex]')) {
+      setAttributes(cell, { tabindex: cell === target ? 0 : -1 });
+    }
+  });
+  return () => {
+    const cells = cellsOf(grid);
+    if (cells.length > 0 && cells.every((cell) => cell.tabIndex < 0)) cells[0].tabIndex = 0;
+  };
+}

@@ -1,0 +1,233 @@
+// One server's log: its snapshot and entries, its own marks below them, and the leader's above.
+
+import { html, setAttributes, setText } from '../../shared/dom.js';
+import { formatBytes, formatCount } from '../../shared/format.js';
+import { reconcile, setVariables } from '../elements.js';
+import { termColor } from '../terms.js';
+import { cellAt, columnOf } from './window.js';
+
+/** @import {Follower, ServerState, ServerView} from '../../shared/types.js' */
+/** @import {Status} from '../roles.js' */
+/** @import {Cell, LogWindow} from './window.js' */
+
+const MARKS = /** @type {const} */ (['applied', 'commit', 'durable']);
+
+/** @param {number} id */
+export function createRow(id) {
+  const word = html('span');
+  const name = html('div', { class: 'log-name', role: 'rowheader', tabindex: -1 },
+    html('b', {}, `n${id}`), word);
+  const [cells, marks, progress] = [createCells(), createMarks(), createProgress()];
+  const before = html('div', { class: 'log-before', role: 'gridcell', tabindex: -1 });
+  const note = html('div', { class: 'log-note', role: 'gridcell' });
+  const track = html('div', { class: 'log-track' },
+    before, cells.element, progress.match, progress.next, note, marks.element);
+  const element = html('div', { class: 'log-row', role: 'row', 'data-log': id },
+    name, track, progress.numbers);
+
+  /**
+   * @param {ServerView} server
+   * @param {Status} status
+   * @param {LogWindow} window
+   * @param {ServerState | null} leader
+   */
+  function update({ state, condition }, status, window, leader) {
+    const follower = leader?.followers.find((it) => it.id === id) ?? null;
+    const summary = summarize(`n${id}, ${status}`, condition === 'up', state, follower);
+    setAttributes(element, {
+      'data-status': status,
+      'data-last-known': condition !== 'up',
+      'data-last-index': state?.last_index,
+      'data-commit-index': state?.commit_index,
+    });
+    setVariables(element, { term: termColor(state?.term ?? 0) });
+    setAttributes(name, { 'data-tip': summary, 'aria-label': summary });
+    setText(word, status);
+    drawBefore(before, state, window);
+    cells.update(state, window);
+    marks.update(state, window);
+    progress.update(follower, window);
+    drawNote(note, state, follower, window);
+  }
+
+  return { element, update };
+}
+
+function createCells() {
+  const element = html('div');
+  /** @type {Map<number, {element: HTMLElement}>} */
+  const views = new Map();
+  const create = () => ({
+    element: html('div', { class: 'log-cell', role: 'gridcell', tabindex: -1 }),
+  });
+
+  /**
+   * @param {ServerState | null} state
+   * @param {LogWindow} window
+   */
+  function update(state, window) {
+    const columns = Array.from({ length: window.columns }, (_, i) => i + 1);
+    const shown = state?.entries.filter((entry) => entry.index > window.start) ?? [];
+    reconcile(element, views, columns, create).forEach(({ element: box }, i) => {
+      const cell = state && cellAt(window, state, i + 1);
+      const entry = cell?.first === cell?.last && shown.find((it) => it.index === cell?.last);
+      const text = cell && describeCell(cell, state, entry ? entry.text : '');
+      setAttributes(box, {
+        hidden: !cell,
+        'data-index': cell?.last,
+        'data-stage': cell?.stage,
+        'data-kind': entry && entry.kind,
+        'data-tip': text,
+        'aria-label': text,
+      });
+      setVariables(box, { column: i + 1, term: termColor(cell?.term ?? 0) });
+      setText(box, cell ? String(cell.term ?? '?') : '');
+    });
+  }
+
+  return { element, update };
+}
+
+/** Marks that share a column stand side by side. */
+function createMarks() {
+  const marks = MARKS.map((name) => html('b', { class: 'log-mark', 'data-name': name },
+    name[0].toUpperCase()));
+  const element = html('div', { 'aria-hidden': 'true' }, ...marks);
+
+  /**
+   * @param {ServerState | null} state
+   * @param {LogWindow} window
+   */
+  function update(state, window) {
+    element.hidden = !state || state.last_index === 0;
+    if (!state) return;
+    const indexes = MARKS.map((name) => state[`${name}_index`]);
+    const columns = indexes.map((index) => columnOf(window, index));
+    marks.forEach((mark, i) => {
+      const sharing = columns.flatMap((column, j) => (column === columns[i] ? [j] : []));
+      const shift = sharing.indexOf(i) - (sharing.length - 1) / 2;
+      setVariables(mark, { column: columns[i], shift });
+      setAttributes(mark, {
+        hidden: columns[i] > window.columns,
+        'data-tip': `${MARKS[i]} index ${formatCount(indexes[i])}`,
+      });
+    });
+  }
+
+  return { element, update };
+}
+
+/** What the leader believes about this log. */
+function createProgress() {
+  const [match, next] = ['log-match', 'log-next'].map((it) => html('i', { class: it }));
+  const values = [html('b'), html('b')];
+  const numbers = html('div', { class: 'log-numbers', 'aria-hidden': 'true' },
+    html('span', {}, 'match'), values[0], html('span', {}, 'next'), values[1]);
+
+  /**
+   * @param {Follower | null} follower
+   * @param {LogWindow} window
+   */
+  function update(follower, window) {
+    for (const part of [match, next, numbers]) part.hidden = !follower;
+    if (!follower) return;
+    [follower.match_index, follower.next_index].forEach((index, i) => {
+      const [mark, column] = [[match, next][i], columnOf(window, index)];
+      const tip = `${['match_index', 'next_index'][i]} ${formatCount(index)}`;
+      setVariables(mark, { column: Math.min(column, window.columns) });
+      setAttributes(mark, { 'data-index': index, 'data-tip': tip });
+      setText(values[i], formatCount(index));
+    });
+    match.hidden = follower.match_index === 0;
+    next.hidden = columnOf(window, follower.next_index) % (window.columns + 1) === 0;
+  }
+
+  return { match, next, numbers, update };
+}
+
+/**
+ * The block to the left of the cells: a snapshot, or entries that precede the window.
+ * @param {HTMLElement} block
+ * @param {ServerState | null} state
+ * @param {LogWindow} window
+ * @returns {void}
+ */
+function drawBefore(block, state, window) {
+  const snapshot = state?.snapshot;
+  block.hidden = !state || (!snapshot && Math.min(window.start, state.last_index) === 0);
+  if (!state || block.hidden) return;
+  const index = formatCount(snapshot?.index ?? Math.min(window.start, state.last_index));
+  const tip = snapshot
+    ? `Snapshot of the entries up to index ${index}, term ${snapshot.term}`
+    : `Entries up to index ${index}`;
+  const compacted = Math.max(0, columnOf(window, state.first_index) - 1);
+  setVariables(block, { column: compacted, term: termColor(snapshot?.term ?? 0) });
+  setAttributes(block, { 'data-snapshot': snapshot?.index, 'data-tip': tip, 'aria-label': tip });
+  setText(block, snapshot ? `snapshot\nto ${index}` : '…');
+}
+
+/**
+ * Says in words what the cells cannot show.
+ * @param {HTMLElement} note
+ * @param {ServerState | null} state
+ * @param {Follower | null} follower
+ * @param {LogWindow} window
+ * @returns {void}
+ */
+function drawNote(note, state, follower, window) {
+  const transfer = state?.receiving ?? follower?.sending;
+  const percent = transfer
+    && Math.floor((100 * transfer.stored_bytes) / Math.max(transfer.total_bytes, 1));
+  const end = columnOf(window, state?.last_index ?? 0);
+  const lead = (state?.last_index ?? 0) - window.head;
+  const parts = [
+    !state && 'log unknown',
+    state?.last_index === 0 && window.start === 0 && 'empty log',
+    state && end === 0 && window.start > 0 && `${formatCount(-lead)} behind`,
+    end > window.columns && `${formatCount(lead)} ahead`,
+    transfer && `receiving a snapshot: ${percent} % of ${formatBytes(transfer.total_bytes)}`,
+  ].filter(Boolean);
+  const next = follower ? columnOf(window, follower.next_index) : 0;
+  const column = next === end + 1 ? next : end;
+  setAttributes(note, {
+    hidden: parts.length === 0,
+    'data-transfer': Boolean(transfer),
+    'data-at-end': column > window.columns / 2,
+  });
+  setVariables(note, { column, done: `${percent ?? 0}%` });
+  setText(note, parts.join(' · '));
+}
+
+/**
+ * @param {Cell} cell
+ * @param {ServerState} state
+ * @param {string} contents
+ * @returns {string}
+ */
+function describeCell({ first, last, term, stage }, state, contents) {
+  const place = first === last
+    ? `Index ${formatCount(last)}`
+    : `Indexes ${formatCount(first)} to ${formatCount(last)}`;
+  const facts = [place, `term ${term ?? 'unknown'}`, stage];
+  if (last <= state.applied_index) facts.push('applied');
+  if (stage === 'committed' && last > state.durable_index) facts.push('not yet durable here');
+  return `${facts.join(', ')}\n${contents}`.trim();
+}
+
+/**
+ * @param {string} heading
+ * @param {boolean} isCurrent
+ * @param {ServerState | null} state
+ * @param {Follower | null} follower
+ * @returns {string}
+ */
+function summarize(heading, isCurrent, state, follower) {
+  const own = state && /** @type {const} */ ([...MARKS, 'last'])
+    .map((name) => `${name} ${formatCount(state[`${name}_index`])}`).join(', ');
+  return [
+    heading,
+    own && (isCurrent ? own : `Last known: ${own}`),
+    follower && `At the leader: match_index ${formatCount(follower.match_index)}, `
+      + `next_index ${formatCount(follower.next_index)}`,
+  ].filter(Boolean).join('\n');
+}

@@ -1,0 +1,98 @@
+// Chooses the part of the logs that is shown: the newest entries, in columns shared by all rows.
+//
+// Under load, the servers differ by more entries than there are columns. A column then stands for
+// 10, 100 or more entries, so that the lag is visible as a distance.
+
+/** @import {ServerState, ServerView} from '../../shared/types.js' */
+
+/** Columns left empty when the window moves, so that it does not move at every write. */
+const SPARE_COLUMNS = 3;
+/** How long a scale outlasts the lag that called for it. */
+const SCALE_HOLD_MS = 2000;
+
+/**
+ * @typedef {object} LogWindow
+ * @property {number} start The index before the first column. It is a multiple of `scale`.
+ * @property {number} scale Entries per column.
+ * @property {number} columns
+ * @property {number} head The last index of the longest log that the window follows.
+ * @property {number} scaled_at_ms When this scale was last needed.
+ */
+
+/**
+ * @param {ServerView[]} servers
+ * @param {number} columns
+ * @param {LogWindow | null} previous
+ * @param {number} now_ms
+ * @returns {LogWindow}
+ */
+export function chooseWindow(servers, columns, previous, now_ms) {
+  const known = servers.flatMap(({ state }) => state ?? []);
+  const up = servers.flatMap(({ condition, state }) => (condition === 'up' && state) || []);
+  const followed = up.length > 0 ? up : known;
+  const front = Math.max(0, ...followed.map((state) => state.last_index));
+  // A server that is down may hold a few entries that no other has.
+  const ends = known.map((state) => state.last_index).filter((end) => end <= front + columns / 2);
+  const head = Math.max(front, ...ends);
+
+  // The median ignores a minority that is far behind.
+  const commits = followed.map((state) => state.commit_index).sort((a, b) => b - a);
+  const needed = scaleFor(front - (commits[Math.floor((commits.length - 1) / 2)] ?? 0), columns);
+  const isHeld = previous !== null && needed < previous.scale && head >= previous.head
+    && now_ms - previous.scaled_at_ms < SCALE_HOLD_MS;
+  const [scale, scaled_at_ms] = isHeld ? [previous.scale, previous.scaled_at_ms] : [needed, now_ms];
+
+  const headColumn = Math.ceil(head / scale);
+  const spare = Math.min(SPARE_COLUMNS, Math.floor(columns / 4)) || 1;
+  let start = headColumn < columns ? 0 : (headColumn + spare - columns) * scale;
+  if (start > 0 && scale === 1 && previous?.scale === 1) {
+    const empty = previous.start + columns - head;
+    if (empty >= 1 && empty <= columns / 2) start = previous.start;
+  }
+  return { start, scale, columns, head, scaled_at_ms };
+}
+
+/**
+ * Single entries teach the most, so they are kept until the lag is twice the window.
+ * @param {number} lag
+ * @param {number} columns
+ * @returns {number}
+ */
+function scaleFor(lag, columns) {
+  if (lag <= 2 * columns) return 1;
+  return 10 ** Math.ceil(Math.log10(lag / Math.max(columns - SPARE_COLUMNS, 1)));
+}
+
+/**
+ * The column of an index, from 1. It is 0 before the window, and `columns + 1` after it.
+ * @param {LogWindow} window
+ * @param {number} index
+ * @returns {number}
+ */
+export function columnOf({ start, scale, columns }, index) {
+  return Math.max(0, Math.min(Math.ceil((index - start) / scale), columns + 1));
+}
+
+/**
+ * The entries of a log in one column, described by the last of them.
+ * @typedef {object} Cell
+ * @property {number} first
+ * @property {number} last
+ * @property {number | null} term A state lists only the latest terms of a log.
+ * @property {'committed' | 'uncommitted' | 'not durable'} stage
+ */
+
+/**
+ * @param {LogWindow} window
+ * @param {ServerState} state
+ * @param {number} column
+ * @returns {Cell | null}
+ */
+export function cellAt({ start, scale }, state, column) {
+  const first = Math.max(start + (column - 1) * scale + 1, state.first_index);
+  const last = Math.min(start + column * scale, state.last_index);
+  if (first > last) return null;
+  const term = state.terms.find((it) => it.first <= last && last <= it.last)?.term ?? null;
+  if (last <= state.commit_index) return { first, last, term, stage: 'committed' };
+  return { first, last, term, stage: last <= state.durable_index ? 'uncommitted' : 'not durable' };
+}

@@ -1,0 +1,101 @@
+// What the servers' states say when read together: who leads, who is a member, who has which votes.
+
+import { formatDuration } from '../shared/format.js';
+
+/** @import {Condition, ServerState, ServerView} from '../shared/types.js' */
+
+/**
+ * How a server is drawn. Only a server that is up is drawn by its role.
+ * @typedef {Exclude<Condition, 'up'> | ServerState['role'] | 'old leader' | 'learner'
+ *   | 'non-member'} Status
+ */
+
+/**
+ * The leader with the highest term among the servers that are up.
+ * @param {ServerView[]} servers
+ * @returns {ServerState | null}
+ */
+export function highestLeader(servers) {
+  const leaders = statesOfUp(servers).filter((state) => state.role === 'leader');
+  return leaders.sort((a, b) => b.term - a.term)[0] ?? null;
+}
+
+/**
+ * The same, unless a later term is known to have a leader.
+ * @param {ServerView[]} servers
+ * @returns {ServerState | null}
+ */
+export function currentLeader(servers) {
+  const leader = highestLeader(servers);
+  return leader && !successorOf(leader, servers) ? leader : null;
+}
+
+/**
+ * @param {ServerView} server
+ * @param {ServerView[]} servers
+ * @returns {Status}
+ */
+export function statusOf({ id, condition, state }, servers) {
+  if (condition !== 'up') return condition;
+  if (!state) return 'starting';
+  if (state.role === 'leader') return successorOf(state, servers) ? 'old leader' : 'leader';
+  if (state.role !== 'follower') return state.role;
+  const authority = highestLeader(servers) ?? state;
+  if (authority.learner === id) return 'learner';
+  return authority.voters.includes(id) ? 'follower' : 'non-member';
+}
+
+/**
+ * A few words on a server's vote, or on its last known state.
+ * @param {ServerView} server
+ * @param {ServerView[]} servers
+ * @returns {string}
+ */
+export function detailOf({ condition, state, age_ms }, servers) {
+  if (!state) return condition === 'starting' ? '' : 'state unknown';
+  if (condition === 'paused') return `paused as ${state.role}`;
+  if (condition !== 'up') {
+    const age = formatDuration(Math.floor(age_ms / 1000) * 1000);
+    return age_ms < 1000 ? `was ${state.role}` : `was ${state.role} ${age} ago`;
+  }
+  const successor = state.role === 'leader' && successorOf(state, servers);
+  if (successor) return `replaced in term ${successor.term}`;
+  if (state.role === 'candidate') {
+    const [votes, voters] = [votesFor(state, servers), state.voters.length];
+    const dots = '●'.repeat(votes) + '○'.repeat(voters - votes);
+    return `${voters <= 5 ? `${dots} ` : ''}${votes} of ${voters} votes`;
+  }
+  if (state.voted_for === null) return 'has not voted';
+  return state.voted_for === state.id ? 'voted for itself' : `voted for n${state.voted_for}`;
+}
+
+/**
+ * The votes that have been cast for a candidate. Some may still be on their way to it.
+ * @param {ServerState} candidate
+ * @param {ServerView[]} servers
+ * @returns {number}
+ */
+function votesFor(candidate, servers) {
+  return servers.filter(({ id, state }) => candidate.voters.includes(id)
+    && state?.term === candidate.term && state.voted_for === candidate.id).length;
+}
+
+/**
+ * The state of a server that knows a leader of a later term than that of `leader`.
+ * @param {ServerState} leader
+ * @param {ServerView[]} servers
+ * @returns {ServerState | null}
+ */
+function successorOf(leader, servers) {
+  const later = servers.find(({ condition, state }) => condition !== 'unreachable' && state
+    && state.term > leader.term && (state.role === 'leader' || state.leader !== null));
+  return later?.state ?? null;
+}
+
+/**
+ * @param {ServerView[]} servers
+ * @returns {ServerState[]}
+ */
+function statesOfUp(servers) {
+  return servers.flatMap(({ condition, state }) => (condition === 'up' && state ? [state] : []));
+}
