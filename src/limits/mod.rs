@@ -22,6 +22,7 @@
 //! | `acl.rs` | the ACL commands, requests before authentication |
 //! | `authentication.rs` | passwords, failed attempts, connections before they authenticate |
 //! | `http.rs` | the HTTP port and its probes |
+//! | `reports.rs` | the servers' reports for the live dashboard |
 //! | `logging.rs` | log lines |
 //! | `inspection.rs` | the slow log |
 
@@ -37,6 +38,7 @@ mod inspection;
 mod logging;
 mod replays;
 mod replication;
+mod reports;
 mod requests;
 mod restore;
 mod roster;
@@ -60,6 +62,7 @@ pub(crate) use inspection::*;
 pub use logging::*;
 pub(crate) use replays::*;
 pub use replication::*;
+pub(crate) use reports::*;
 pub use requests::*;
 pub use restore::*;
 pub use roster::*;

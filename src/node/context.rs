@@ -12,6 +12,7 @@ use super::scheduled_backups::BackupStats;
 use super::shared::SharedServer;
 use super::shared::backups::Backups;
 use super::shared::change_buffer::ChangeBuffer;
+use super::shared::dashboard::Dashboard;
 use super::shared::discovery::Discovery;
 use super::shared::faults::Faults;
 use super::shared::links::Links;
@@ -71,6 +72,8 @@ pub struct Node {
     /// The results of the scheduled backups.
     pub backup_stats: BackupStats,
 
+    /// What is kept for the live picture.
+    pub dashboard: Dashboard,
     /// Faults injected with FAULT.
     pub faults: Faults,
     /// Limits the log lines about misbehaving clients.

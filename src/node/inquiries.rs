@@ -5,15 +5,13 @@ use serde::{Deserialize, Serialize};
 
 use super::commands::relay;
 use super::context::Node;
+use super::dashboard;
 use crate::config::{Member, check_address};
 use crate::kv::roster::{Addresses, Record, State};
 use crate::naming::place;
 use crate::raft::types::ServerId;
 use crate::server::bootstrap::{AdmissionReply, Answer, FoundingRecord, Inquiry, Profile};
-use crate::transport::handshake::inquiry::{Request, Topic};
-
-/// The refusal of a server that is neither empty nor running. It counts as no answer.
-pub const STARTING: &str = "it is starting";
+use crate::transport::handshake::inquiry::{Origin, Request, Topic};
 
 /// What an empty server receives. The field order is the wire format.
 #[derive(Serialize, Deserialize)]
@@ -25,10 +23,11 @@ pub struct Reply {
 }
 
 /// The answer, or the reason for refusing.
-pub fn answer(node: &Node, request: Request) -> Result<Vec<u8>, String> {
+pub fn answer(node: &Node, request: Request, origin: Origin) -> Result<Vec<u8>, String> {
     match request.topic {
         Topic::Bootstrap => Ok(encode(&answer_empty_server(node, &decode(&request)?))),
         Topic::Relay => relay::answer(node, &request),
+        Topic::Report => dashboard::answer_peer(node, &request, origin),
     }
 }
 

@@ -22,6 +22,7 @@
 //! | `apply.rs` | what the applier does with a batch |
 //! | `commands/` | STATUS, INFO, RAFT, BACKUP, FAULT, ACL: what is not about keys |
 //! | `http_port.rs`, `http/`, `metrics/` | probes, status and metrics over HTTP |
+//! | `dashboard/` | the servers' reports for the live picture |
 //! | `disk_monitor/` | disk space reservation, and the response to a full disk |
 //! | `scheduled_backups/` | the directory of `[backup]`: names, verification, retention |
 //! | `lifecycle/` | recovery before the threads start, and graceful shutdown |
@@ -41,6 +42,7 @@ mod client_port;
 mod commands;
 mod compat;
 mod context;
+mod dashboard;
 mod disk_monitor;
 mod error;
 mod fast_path;

@@ -16,6 +16,7 @@ use super::lifecycle::descriptors::Budget;
 use super::lifecycle::options;
 use super::lifecycle::recovery::{RecoveredState, Storage};
 use super::shared::change_buffer::ChangeBuffer;
+use super::shared::dashboard::Dashboard;
 use super::shared::discovery::{Discovery, StartSender};
 use super::shared::founding::Founding;
 use super::shared::links::Links;
@@ -33,7 +34,8 @@ use super::threads::peer_sender::PeerSender;
 use super::threads::segment_worker::SegmentWorker;
 use super::threads::snapshotter::Snapshotter;
 use super::threads::{
-    applier, backup_writer, client_memory, default_password, discovery, password_hasher, ticker,
+    applier, backup_writer, client_memory, default_password, discovery, password_hasher, sampler,
+    ticker,
 };
 use crate::config::Effective;
 use crate::kv::cluster::ClusterVersion;
@@ -105,6 +107,7 @@ pub fn start_threads(
         start(&node, &format!("password-hasher-{number}"), |node| password_hasher::run(&node))?;
     }
     start(&node, "default-password", move |node| default_password::run(&node, &sighups))?;
+    start(&node, "sampler", |node| sampler::run(&node))?;
     if let Some(directory) = config.backup.directory.clone() {
         start(&node, "backup-writer", move |node| backup_writer::run(&node, &directory))?;
     }
@@ -190,6 +193,7 @@ fn build_node(
         started: Instant::now(),
         tls,
         auth,
+        dashboard: Dashboard::new(Arc::clone(server.timeline())),
         server,
         readiness: Readiness::new(&config.raft),
         changes: ChangeBuffer::new(state_machine.applied_index(), config.limits.feed_history_bytes),

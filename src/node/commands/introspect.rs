@@ -2,13 +2,14 @@
 
 use super::info::{info, memory_stats, store_bytes_max};
 use super::status::{status, status_lines};
+use super::why::Facts;
 use super::{clients, slow_log};
 use crate::kv::command::Bytes;
 use crate::kv::encoding;
 use crate::kv::glob::Pattern;
 use crate::node::client::Client;
 use crate::node::context::Node;
-use crate::protocol::introspect::{explain, why};
+use crate::protocol::introspect::explain;
 use crate::protocol::{ClientFilter, Introspection, Reply};
 use crate::raft::types::{Entry, Index, Payload};
 
@@ -31,7 +32,7 @@ pub fn answer(node: &Node, client: &Client, query: &Introspection) -> Reply {
     match query {
         Introspection::Status => Reply::Lines(status_lines(node)),
         Introspection::Topology(query) => super::topology::answer(node, query),
-        Introspection::Why => Reply::Lines(why_lines(node)),
+        Introspection::Why => Reply::Lines(node.server.read(Facts::of).explain(node)),
         Introspection::Explain { command, route } => {
             Reply::Lines(explain(command, *route, &status(node)))
         }
@@ -45,16 +46,6 @@ pub fn answer(node: &Node, client: &Client, query: &Introspection) -> Reply {
         Introspection::SlowLogLength => slow_log::length(node),
         Introspection::MemoryStats => memory_stats(node),
     }
-}
-
-fn why_lines(node: &Node) -> Vec<String> {
-    let mut lines = why(&status(node), node.config.raft.election_ms[1]);
-    if let Some(full) = node.server.read(|server| server.gateway().full_server()) {
-        let id = full.0;
-        lines.push(format!("writes that need space are refused (NOSPACE): server {id} is full"));
-    }
-    lines.extend(node.faults.describe().map(|faults| format!("on purpose (FAULT), it {faults}")));
-    lines
 }
 
 /// One line per entry, committed or not: index, term, timestamp, command.

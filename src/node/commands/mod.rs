@@ -11,6 +11,7 @@ pub mod relay;
 mod slow_log;
 mod status;
 pub mod topology;
+pub mod why;
 
 pub use self::status::{status, status_lines};
 use super::client::{Client, Command};

@@ -59,7 +59,7 @@ fn details(server: &Server) -> StatusDetails {
     }
 }
 
-fn report(server: &Server, cluster: String, connections: u64) -> StatusReport {
+pub(super) fn report(server: &Server, cluster: String, connections: u64) -> StatusReport {
     let (raft, gateway) = (server.raft(), server.gateway());
     let status = raft.status();
     let is_listed = |peer: &ServerId| {

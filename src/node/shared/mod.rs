@@ -9,6 +9,7 @@
 
 pub mod backups;
 pub mod change_buffer;
+pub mod dashboard;
 pub mod discovery;
 pub mod faults;
 pub mod founding;

@@ -7,11 +7,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crossbeam_channel::Sender;
 use parking_lot::{Mutex, MutexGuard};
 
+use super::dashboard::timeline::Timeline;
 use super::links::Links;
 use super::measurements::{CommitTimer, Measurements};
 use super::notifier::Notifier;
@@ -34,6 +35,7 @@ pub struct SharedServer {
     is_excluded: AtomicBool,
     channels: Channels,
     measurements: Measurements,
+    timeline: Arc<Timeline>,
 }
 
 /// How the worker threads are reached.
@@ -95,6 +97,8 @@ impl SharedServer {
     /// Puts `server` behind the mutex.
     pub fn new(server: Server, channels: Channels) -> SharedServer {
         let id = server.raft().id();
+        let timeline = Arc::new(Timeline::new(id));
+        timeline.record_start(server.raft());
         let state = State {
             server,
             is_applying: false,
@@ -104,13 +108,18 @@ impl SharedServer {
         };
         let state = Mutex::new(state);
         let is_excluded = AtomicBool::new(false);
-        let measurements = Measurements::default();
-        SharedServer { id, state, is_excluded, started: Instant::now(), channels, measurements }
+        let (measurements, started) = (Measurements::default(), Instant::now());
+        SharedServer { id, state, is_excluded, started, channels, measurements, timeline }
     }
 
     /// The counters and histograms about this server. They need no lock.
     pub fn measurements(&self) -> &Measurements {
         &self.measurements
+    }
+
+    /// The recent events, for the dashboard.
+    pub fn timeline(&self) -> &Arc<Timeline> {
+        &self.timeline
     }
 
     /// Gives the server an input and passes the resulting work to the other threads.
@@ -146,6 +155,11 @@ impl SharedServer {
     /// Reads the server's state.
     pub fn read<R>(&self, query: impl FnOnce(&Server) -> R) -> R {
         query(&self.state.lock().server)
+    }
+
+    /// Like [`read`](Self::read), but gives up if the mutex is not free in time.
+    pub fn try_read<R>(&self, timeout: Duration, query: impl FnOnce(&Server) -> R) -> Option<R> {
+        self.state.try_lock_for(timeout).map(|state| query(&state.server))
     }
 
     /// Why the server turns its clients away. Takes the mutex only if it does.
@@ -218,7 +232,7 @@ impl SharedServer {
         let apply = state.take_apply_batch(); // before `work`: it can create messages
         let work = state.server.work();
         let write = work.write || state.server.raft().wants_more_space();
-        let events = state.server.take_events();
+        let (events, is_leader) = (state.server.take_events(), state.server.raft().is_leader());
         let exclusion = state.server.exclusion();
         let has_changed = self.is_excluded.load(Ordering::Relaxed) != exclusion.is_some();
         if has_changed {
@@ -236,6 +250,7 @@ impl SharedServer {
         let is_anyone_stopping = || self.channels.links.is_anyone_stopping();
         events.iter().for_each(|event| log_event_with(self.id, event, &is_anyone_stopping));
         events.iter().for_each(|event| self.measurements.count(event));
+        events.iter().for_each(|event| self.timeline.record(event, is_leader));
         difference.into_iter().for_each(|difference| self.report_difference(difference));
         Outputs { write, send: work.send, apply, snapshot: work.snapshot }
     }
@@ -292,8 +307,6 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::gateway::message::GatewayMessage;
     use crate::gateway::{ClientId, Request, Slot};

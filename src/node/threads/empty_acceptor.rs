@@ -17,7 +17,7 @@ use crate::node::shared::pending_handshakes::PendingHandshakes;
 use crate::node::shared::undecided::Undecided;
 use crate::raft::ConnectionId;
 use crate::transport::handshake::HandshakeError;
-use crate::transport::handshake::inquiry::{Party, Request};
+use crate::transport::handshake::inquiry::{Party, Request, STARTING, Topic};
 use crate::transport::listener::{Listener, Opening};
 use crate::transport::secure::{PeerTls, TlsFailure, is_closed};
 use crate::transport::socket;
@@ -94,7 +94,10 @@ impl EmptyAcceptor {
     }
 
     fn respond(&self, request: &Request) -> Result<Vec<u8>, String> {
-        let answer = self.rule.answer(&inquiries::decode(request)?).ok_or(inquiries::STARTING)?;
+        if request.topic == Topic::Report {
+            return Err(STARTING.to_owned());
+        }
+        let answer = self.rule.answer(&inquiries::decode(request)?).ok_or(STARTING)?;
         Ok(inquiries::encode(&Reply { answer, records: Vec::new() }))
     }
 

@@ -19,7 +19,7 @@ use crate::node::inquiries::{self, Reply};
 use crate::server::bootstrap::{Answer, Inquiry, Target};
 use crate::transport::dial::{self, DialError};
 use crate::transport::handshake::HandshakeError;
-use crate::transport::handshake::inquiry::{Party, Request, Topic};
+use crate::transport::handshake::inquiry::{self, Party, Request, Topic};
 use crate::transport::secure::{PeerTls, TlsFailure};
 
 const ROUND_TIMEOUT: Duration = Duration::from_millis(INQUIRY_ROUND_MS_MAX);
@@ -120,7 +120,7 @@ fn inquire(
 fn is_refusal(error: &DialError) -> bool {
     match error {
         DialError::Hello { source: HandshakeError::RefusedByPeer(reason), .. } => {
-            reason != inquiries::STARTING
+            reason != inquiry::STARTING
         }
         DialError::Hello { source: HandshakeError::NotAPeer(_), .. } => true,
         DialError::Hello { source, .. } => TlsFailure::of(source).is_some(),

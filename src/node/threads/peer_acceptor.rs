@@ -19,7 +19,7 @@ use crate::node::shared::log_sampler::{LogSampler, level_if_persistent};
 use crate::node::shared::pending_handshakes::PendingHandshakes;
 use crate::node::shared::presence::Presence;
 use crate::raft::ConnectionId;
-use crate::transport::handshake::inquiry::Party;
+use crate::transport::handshake::inquiry::{Origin, Party};
 use crate::transport::handshake::{HandshakeError, LogState, Refusal};
 use crate::transport::listener::{Accepted, Inbound, Listener, Opening};
 use crate::transport::secure::{TlsFailure, is_closed};
@@ -118,7 +118,12 @@ impl PeerAcceptor {
         let opening = Opening::receive(Arc::clone(&socket), peers.tls())?;
         if opening.is_inquiry() {
             let ours = Party::new(&self.node.config.cluster, self.node.config.id);
-            let respond = |request| inquiries::answer(&self.node, request);
+            let origin = match (opening.is_encrypted(), socket::is_local(&socket, address)) {
+                (true, _) => Origin::Certified,
+                (false, true) => Origin::ThisHost,
+                (false, false) => Origin::Unknown,
+            };
+            let respond = |request| inquiries::answer(&self.node, request, origin);
             return opening.answer_inquiry(&ours, respond).map(|()| None);
         }
         if !opening.is_fault_request() {

@@ -50,7 +50,9 @@ pub fn run(node: &Node, link: &Link, mut inbound: Inbound) -> String {
             return format!("refused: {error}");
         }
         is_recorded = true;
-        if node.faults.drops_message_from(peer) {
+        let is_lost = node.faults.drops_message_from(peer);
+        node.dashboard.record_messages(peer, &frame.raft, &frame.gateway, Duration::ZERO, is_lost);
+        if is_lost {
             continue;
         }
         if let Some(error) = frame.gateway.iter().find_map(|it| it.check_shape(peer).err()) {

@@ -24,6 +24,12 @@ use crate::transport::channel::Channel;
 /// How a server without a server id refuses a hello.
 const EMPTY_REFUSAL: &str = "its data directory is empty, and it has no server id yet";
 
+/// The refusal of a server that is neither empty nor running. It counts as no answer.
+pub(crate) const STARTING: &str = "it is starting";
+
+/// The refusal of a server that FAULT CRASH has stopped.
+pub(crate) const CRASHED: &str = "it has crashed";
+
 /// What a request is about. Add variants at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Topic {
@@ -31,6 +37,17 @@ pub(crate) enum Topic {
     Bootstrap,
     /// A follower passes on an operator's request.
     Relay,
+    /// A server gathers its peers' reports for the dashboard.
+    Report,
+}
+
+/// What the connection shows about the sender of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// It has the certificate of the place that it names.
+    Certified,
+    ThisHost,
+    Unknown,
 }
 
 /// One end of an inquiry, as `cluster.toml` names it.

@@ -41,6 +41,7 @@
  * @typedef {object} Report
  * @property {number} time_ms Its clock at the moment of the answer.
  * @property {number} incarnation It rises at each start, and sequence numbers then begin again.
+ * @property {{run: number}} position `run` is a random number that identifies the process.
  * @property {number} age_ms How old `state` is.
  * @property {number} tick_ms The length of a tick, which slow motion stretches.
  * @property {ServerState} state

@@ -1,4 +1,4 @@
-// What a server measures each second: `Sample` in `node/dashboard/samples.rs`.
+// What a server measures each second: see `node/dashboard/samples.rs`.
 
 /**
  * A latency is null for a second without such an operation.

@@ -1,0 +1,30 @@
+//! The data of the live dashboard.
+//!
+//! ```text
+//! browser ── GET /api/cluster ──▶ this server ── inquiry ──▶ each peer
+//! ```
+//!
+//! A browser polls one server. That server adds its own *report* to those of its peers, which it
+//! requests on their peer ports. A request is a connection of its own, so it takes nothing from
+//! Raft's links, and injected faults do not affect it. Nothing here waits long for the server mutex
+//! or for a peer: the picture matters most when one of them is stuck.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `cluster.rs` | the answer to a browser |
+//! | `cursor.rs` | a browser's position in each server's report |
+//! | `own.rs` | this server's report, and who may see the contents of its entries |
+//! | `relay.rs` | the request for a peer's report |
+//! | `samples.rs` | the measurements for the charts |
+//!
+//! What is kept between requests is in [`shared::dashboard`](super::shared::dashboard).
+
+mod cluster;
+mod cursor;
+mod own;
+mod relay;
+mod samples;
+
+pub use self::cluster::cluster_json;
+pub use self::own::answer_peer;
+pub use self::samples::Sampler;

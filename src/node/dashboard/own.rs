@@ -1,0 +1,122 @@
+//! This server's report, and who may see the contents of its entries.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::limits::{REPORT_INTERVAL_MS_MIN, REPORT_LOCK_MS_MAX};
+use crate::naming::place;
+use crate::node::commands::why::Facts;
+use crate::node::context::Node;
+use crate::node::shared::dashboard::capture::{Capture, Described};
+use crate::node::shared::dashboard::report::{Position, Report, newer, unix_time_ms};
+use crate::raft::types::ServerId;
+use crate::transport::handshake::inquiry::{Origin, Request};
+
+/// The refusal of a server that has no state to report.
+pub const LOCKED: &str = "its state is locked";
+
+/// The body of a peer's request, as JSON.
+#[derive(Serialize, Deserialize)]
+pub struct ReportRequest {
+    /// The inquiry names only the place and the configured cluster, which a replaced server, or one
+    /// from before a restore, has too.
+    pub cluster: String,
+    pub sender: u32,
+    pub after: Position,
+    pub wants_history: bool,
+}
+
+/// The report for a reader at `after`. `None` if the mutex is stuck and no state has been captured.
+pub fn report(node: &Node, after: Position, wants_history: bool) -> Option<Report> {
+    let dashboard = &node.dashboard;
+    dashboard.timeline.note_viewer();
+    let (captured, start) = (capture(node)?, after.within(dashboard.run));
+    let (events, messages, received) = dashboard.timeline.read(start);
+    let samples = || newer(&dashboard.samples.lock(), start.sample, |it| it.sequence);
+    let faults = node.faults.state();
+    let mut report = Report {
+        time_ms: unix_time_ms(),
+        incarnation: node.peers.identity().incarnation,
+        age_ms: captured.at.elapsed().as_millis() as u64,
+        tick_ms: node.faults.tick_length().as_millis() as u64,
+        state: captured.state.clone(),
+        is_teaching: node.config.teaching.faults,
+        why: match faults.is_paused {
+            true => vec![format!("server {} is paused on purpose (FAULT)", node.config.id)],
+            false => captured.why.clone(),
+        },
+        faults,
+        events,
+        messages,
+        messages_skipped: 0,
+        samples: wants_history.then(samples),
+        position: Position { message: received, ..start },
+    };
+    report.advance(after);
+    Some(report)
+}
+
+/// A recent state, or else the latest one.
+fn capture(node: &Node) -> Option<Arc<Described>> {
+    let captures = &node.dashboard.captures;
+    let interval = Duration::from_millis(REPORT_INTERVAL_MS_MIN / 2);
+    let is_recent = captures.latest().is_some_and(|it| it.at.elapsed() < interval);
+    if !is_recent && !node.faults.state().is_paused {
+        let timeout = Duration::from_millis(REPORT_LOCK_MS_MAX);
+        let read = node.server.try_read(timeout, |it| (Capture::of(it), Facts::of(it)));
+        if let Some((capture, facts)) = read {
+            captures.store(capture, facts.explain(node));
+        }
+    }
+    captures.latest()
+}
+
+/// Answers a peer's request, or says why not.
+pub fn answer_peer(node: &Node, inquiry: &Request, origin: Origin) -> Result<Vec<u8>, String> {
+    let ReportRequest { cluster, sender, after, wants_history } =
+        serde_json::from_slice(&inquiry.body).map_err(|_| "the request cannot be decoded")?;
+    if cluster != node.config.cluster || place(sender) != inquiry.sender.place {
+        return Err(format!("n{sender} is not a member of this cluster"));
+    }
+    let mut report = report(node, after, wants_history).ok_or(LOCKED)?;
+    let is_protected = node.auth.directory.requires_authentication()
+        || node.config.tls.as_ref().is_some_and(|tls| tls.client_certificates);
+    let is_peer = node.peers.member(ServerId(sender)).is_some();
+    if !(is_peer && may_see_contents(origin, is_protected)) {
+        hide_contents(&mut report);
+    }
+    serde_json::to_vec(&report).map_err(|error| error.to_string())
+}
+
+/// Without a certificate, a request could come from any program. One on this host is trusted only
+/// while it could as well send LOG to the client port.
+fn may_see_contents(origin: Origin, is_protected: bool) -> bool {
+    match origin {
+        Origin::Certified => true,
+        Origin::ThisHost => !is_protected,
+        Origin::Unknown => false,
+    }
+}
+
+pub fn hide_contents(report: &mut Report) {
+    if let Some(entries) = report.state.get_mut("entries") {
+        *entries = json!([]);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn contents_go_only_to_a_certified_peer_or_to_this_host_without_passwords() {
+        let verdicts = |is_protected| {
+            [Origin::Certified, Origin::ThisHost, Origin::Unknown]
+                .map(|origin| may_see_contents(origin, is_protected))
+        };
+        assert_eq!([verdicts(false), verdicts(true)], [[true, true, false], [true, false, false]]);
+    }
+}
