@@ -12,9 +12,9 @@ use serde::Serialize;
 use super::paths::{data_directory, expand_home};
 use super::validate::check_address;
 use super::{
-    Addresses, Auth, Backup, ClusterFile, ConfigError, ExtraLimits, ExtraOverrides, ExtraServer,
-    Limits, Log, Member, Overrides, PLACEHOLDER_CLUSTER, Redis, Server, Storage, Teaching, Timings,
-    Tls, TlsMode, Tuning,
+    Addresses, Auth, Backup, ClusterFile, ConfigError, Dashboard, ExtraLimits, ExtraOverrides,
+    ExtraServer, Limits, Log, Member, Overrides, PLACEHOLDER_CLUSTER, Redis, Server, Storage,
+    Teaching, Timings, Tls, TlsMode, Tuning,
 };
 use crate::naming::{configured_cluster, place};
 
@@ -58,6 +58,8 @@ pub struct Effective {
     pub log: Log,
     /// `[redis]`.
     pub redis: Redis,
+    /// `[dashboard]`.
+    pub dashboard: Dashboard,
     /// `[tls]`, with this server's paths; `None` without that section.
     pub tls: Option<Tls>,
     /// `[auth]`, with this server's path.
@@ -230,6 +232,7 @@ impl Effective {
             tuning: config.tuning.clone(),
             log: config.log.clone(),
             redis: config.redis.clone(),
+            dashboard: config.dashboard.clone(),
             tls: config.tls.is_some().then(|| config.tls_of(id)).transpose()?,
             auth: config.auth_of(id)?,
             backup: config.backup_of(id)?,
@@ -345,6 +348,7 @@ impl Effective {
         settings.extend(section_settings("tuning", &self.tuning));
         settings.extend(section_settings("log", &self.log));
         settings.extend(section_settings("redis", &self.redis));
+        settings.extend(section_settings("dashboard", &self.dashboard));
         let (tls, auth, backup) = &self.as_written;
         settings.extend(section_settings("backup", backup));
         settings.extend(tls.iter().flat_map(|tls| section_settings("tls", tls)));

@@ -13,7 +13,8 @@ use toml::de::{DeTable, DeValue, Deserializer};
 use super::sections::{Cluster, ExtraLimits, Limits, Server, Storage, Teaching, Timings, Tuning};
 use super::text::{self, Problem, with_lookalike};
 use super::{
-    Auth, Backup, ConfigError, ExtraServer, Log, Redis, Tls, is_standard_stream, suggest, values,
+    Auth, Backup, ConfigError, Dashboard, ExtraServer, Log, Redis, Tls, is_standard_stream,
+    suggest, values,
 };
 
 /// Thousands of times what a cluster needs. A longer file was given by mistake.
@@ -59,6 +60,9 @@ pub struct ClusterFile {
     /// `[redis]`: how Redis clients find a server.
     #[serde(default)]
     pub redis: Redis,
+    /// `[dashboard]`: the page on the HTTP port.
+    #[serde(default)]
+    pub dashboard: Dashboard,
     /// `[backup]`, as written. See [`backup_of`](Self::backup_of).
     #[serde(default)]
     pub backup: Backup,

@@ -16,6 +16,7 @@
 
 mod backup_directory;
 mod compat;
+mod dashboard;
 mod effective;
 mod error;
 mod file;
@@ -33,6 +34,7 @@ mod values;
 
 #[doc(hidden)]
 pub use compat::*;
+pub use dashboard::Dashboard;
 pub use effective::{Effective, Origin, effective, effective_with};
 pub use error::ConfigError;
 pub use file::{ClusterFile, Member, PLACEHOLDER_CLUSTER};

@@ -144,6 +144,6 @@ impl ClusterFile {
         if self.backup.directory.is_none() && self.backup != Backup::default() {
             return Err("[backup] has no `directory`, so no backups would be taken".to_owned());
         }
-        Ok(())
+        self.dashboard.check()
     }
 }

@@ -5,7 +5,8 @@ use std::sync::LazyLock;
 use serde::Serialize;
 
 use super::{
-    Auth, Backup, ExtraLimits, Limits, Log, Redis, Storage, Teaching, Timings, Tls, Tuning,
+    Auth, Backup, Dashboard, ExtraLimits, Limits, Log, Redis, Storage, Teaching, Timings, Tls,
+    Tuning,
 };
 
 /// The known word with the smallest edit distance to `word`, if it is close enough to be a typo.
@@ -30,6 +31,7 @@ static DEFAULTS: LazyLock<toml::Table> = LazyLock::new(|| {
         ("tuning", table(Tuning::default())),
         ("log", table(Log::default())),
         ("redis", table(Redis::default())),
+        ("dashboard", table(Dashboard::default())),
         ("backup", table(Backup { directory: Some("backups".into()), ..Backup::default() })),
         ("tls", table(Tls::default())),
         ("auth", table(Auth { password_file: Some("password".into()), ..Auth::default() })),
@@ -66,6 +68,7 @@ pub(super) fn is_switch(key: &str) -> bool {
 
 pub(super) fn is_text(key: &str) -> bool {
     SERVER_KEYS.contains(&key)
+        || key == "hosts"
         || DEFAULTS.values().any(|section| section.get(key).is_some_and(toml::Value::is_str))
 }
 

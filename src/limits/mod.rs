@@ -31,6 +31,7 @@ mod authentication;
 mod backups;
 mod clients;
 mod compat;
+mod console;
 mod dashboard;
 mod http;
 mod inquiries;
@@ -55,6 +56,7 @@ pub(crate) use backups::*;
 pub use clients::*;
 #[doc(hidden)]
 pub use compat::*;
+pub(crate) use console::*;
 pub(crate) use dashboard::*;
 pub(crate) use http::*;
 pub use inquiries::*;

@@ -1,16 +1,17 @@
 //! Starts the HTTP port. It answers before the server has started, so that a probe can tell a slow
 //! start from a dead server.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::context::Node;
 use super::error::ServeError;
-use super::http::{Policy, Routes};
+use super::http::{Dashboard, Policy, Routes};
 use super::lifecycle::descriptors::Budget;
 use super::lifecycle::listen;
 use super::lifecycle::progress::Progress;
 use super::shared::spawn;
-use super::threads::http_acceptor;
+use super::threads::{client_acceptor, http_acceptor};
 use crate::config::{Effective, TlsMode};
 use crate::tls::TlsCredentials;
 
@@ -18,16 +19,18 @@ use crate::tls::TlsCredentials;
 pub struct HttpPort(Option<Arc<Routes>>);
 
 impl HttpPort {
-    /// Binds the port and starts its acceptor.
+    /// Binds the port and starts its acceptor. The client port is bound to `client_address`.
     pub fn start(
         config: &Effective,
+        client_address: SocketAddr,
         credentials: Option<&Arc<TlsCredentials>>,
         budget: Budget,
         progress: Progress,
     ) -> Result<HttpPort, ServeError> {
         let Some(listener) = listen::bind_http(config)? else { return Ok(HttpPort(None)) };
         let tls = credentials.filter(|_| config.client_tls() != TlsMode::Off).cloned();
-        let routes = Arc::new(Routes::new(Policy::of(config), progress));
+        let dashboard = Dashboard::new(config, client_address.ip(), client_acceptor::admit);
+        let routes = Arc::new(Routes::new(Policy::of(config), dashboard, progress));
         let port = HttpPort(Some(Arc::clone(&routes)));
         spawn("http-accept", move || {
             http_acceptor::run(listener, budget.http_connections, &routes, tls.as_ref());

@@ -126,7 +126,7 @@ fn run(config: &Effective, when_empty: WhenEmpty, logger: &Logger) -> Result<(),
 
     let progress = Progress::new("verifying the newest snapshot");
     let budget = Budget::new(config);
-    let http = HttpPort::start(config, tls.as_ref(), budget, progress.clone())?;
+    let http = HttpPort::start(config, addresses[0], tls.as_ref(), budget, progress.clone())?;
     let port = ClientPort::start(client_listener, config, tls.as_ref(), budget, progress.clone())?;
     let (config, directory, peer_listener) =
         start.finish(peer_listener, budget, &progress, logger)?;

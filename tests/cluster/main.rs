@@ -11,6 +11,7 @@ mod bench;
 mod cluster_version;
 mod compaction;
 mod connections;
+mod dashboard;
 mod data_model;
 mod drivers;
 mod ecosystem;

@@ -1,5 +1,6 @@
 //! Rules about the repository that a test can check: structure, purity and documentation.
 
+mod assets;
 mod cycles;
 mod figure_2;
 mod layers;

@@ -14,7 +14,6 @@ use super::{ClientSocket, Connection, PollEvent, PollQueue};
 use crate::gateway::{Answer, ClientId, Slot};
 use crate::node::shared::change_buffer::ChangeBuffer;
 use crate::node::shared::notifier::Notifier;
-use crate::transport::socket::is_local;
 
 /// The most that is passed to one write call.
 const WRITE_BYTES_MAX: usize = 256 * 1024;
@@ -76,7 +75,7 @@ impl Client {
         activity: Arc<Activity>,
     ) -> Client {
         connection.trace().attach(Arc::clone(&activity));
-        let is_local = is_local(socket.tcp(), address);
+        let is_local = socket.is_local(address);
         let state = Mutex::new(State {
             connection,
             driver: Driver::None,

@@ -81,7 +81,11 @@ impl Clients {
         auth: &Arc<Auth>,
     ) -> Arc<Client> {
         let id = ClientId(self.connections_total.fetch_add(1, Ordering::Relaxed) + 1);
-        let (limits, scripts) = (protocol_limits(&self.limits), Arc::clone(&self.scripts));
+        let (mut limits, scripts) = (protocol_limits(&self.limits), Arc::clone(&self.scripts));
+        if socket.is_relayed() {
+            // The console has only lines, even for long values. A line may take twice its size.
+            limits.line_bytes = limits.line_bytes.max(limits.request_bytes / 2);
+        }
         let mut session = Session::new(id.0, address.to_string(), limits, scripts).for_node();
         if self.is_cluster_mode {
             session.report_cluster_mode();

@@ -1,11 +1,13 @@
 //! A client's socket, with or without TLS. The drivers see the same calls either way.
 
 use std::io::{self, Read, Write};
-use std::net::{Shutdown, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 
 use crate::tls::Encryption;
 use crate::transport::socket::{
-    has_input, receive_at_most_nonblocking, receive_nonblocking, send_nonblocking,
+    has_input, is_local, receive_at_most_nonblocking, receive_nonblocking, send_nonblocking,
 };
 
 /// One thread may read it while another writes.
@@ -15,17 +17,41 @@ use crate::transport::socket::{
 pub struct ClientSocket {
     tcp: TcpStream,
     tls: Option<Box<Encryption>>,
+    relay: Option<Relay>,
+}
+
+/// The other end of the socket is a thread of this server, which acts for an HTTP client.
+struct Relay {
+    is_client_local: bool,
 }
 
 impl ClientSocket {
     /// A connection without TLS.
     pub fn plain(tcp: TcpStream) -> ClientSocket {
-        ClientSocket { tcp, tls: None }
+        ClientSocket { tcp, tls: None, relay: None }
     }
 
     /// A connection whose handshake is complete.
     pub fn encrypted(tcp: TcpStream, encryption: Encryption) -> ClientSocket {
-        ClientSocket { tcp, tls: Some(Box::new(encryption)) }
+        ClientSocket { tcp, tls: Some(Box::new(encryption)), relay: None }
+    }
+
+    /// A connection for an HTTP client, and its other end. Both ends are Unix sockets, for which
+    /// reading, writing and polling are the same system calls as for TCP.
+    pub fn relayed(is_client_local: bool) -> io::Result<(ClientSocket, TcpStream)> {
+        let ends: [UnixStream; 2] = UnixStream::pair()?.into();
+        let [tcp, other_end] = ends.map(|end| TcpStream::from(OwnedFd::from(end)));
+        Ok((ClientSocket { tcp, tls: None, relay: Some(Relay { is_client_local }) }, other_end))
+    }
+
+    /// Whether it comes from [`relayed`](Self::relayed), and so has no TCP options or addresses.
+    pub fn is_relayed(&self) -> bool {
+        self.relay.is_some()
+    }
+
+    /// Whether the client, which has this address, is on this host.
+    pub fn is_local(&self, address: SocketAddr) -> bool {
+        self.relay.as_ref().map_or_else(|| is_local(&self.tcp, address), |it| it.is_client_local)
     }
 
     /// For options and for polling, never for data. It is always in blocking mode.

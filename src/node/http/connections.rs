@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
+use super::Response;
 use crate::limits::HTTP_GRACE_US_PER_CONNECTION;
 use crate::node::auth::ClientHost;
 use crate::transport::socket;
@@ -57,13 +58,17 @@ impl Connections {
 
     /// Adds a connection. At the limit, blocks until another one has been closed.
     pub fn add(self: &Arc<Self>, socket: TcpStream, address: SocketAddr) -> Registration {
+        self.insert(Arc::new(socket), address)
+    }
+
+    fn insert(self: &Arc<Self>, socket: Arc<TcpStream>, address: SocketAddr) -> Registration {
         let mut entries = self.entries.lock();
         while entries.len() >= self.max {
             self.evict(&mut entries);
             self.has_closed.wait_for(&mut entries, RETRY_INTERVAL);
         }
         let id = entries.last_key_value().map_or(0, |(last, _)| last + 1);
-        let (host, socket) = (ClientHost::of(address.ip()), Arc::new(socket));
+        let host = ClientHost::of(address.ip());
         let (opened, state) = (Instant::now(), State::Running);
         entries.insert(id, Entry { host, socket: Arc::clone(&socket), opened, state });
         Registration { table: Arc::clone(self), id, address, socket }
@@ -94,18 +99,24 @@ impl Registration {
 
     /// Runs `work`, which may block on the server, unless too many connections do. They get three
     /// quarters of the table, and one host gets half of what the other hosts have left of that.
-    pub fn wait_for_server<R>(&self, work: impl FnOnce() -> R) -> Option<R> {
+    pub fn wait_for_server<R>(&self, work: impl FnOnce() -> R) -> Result<R, Response> {
         let (mut entries, host) = (self.table.entries.lock(), ClientHost::of(self.address.ip()));
         let waiting = entries.values().filter(|it| it.state == State::WaitsForServer);
         let weight: usize = waiting.map(|it| if it.host == host { 2 } else { 1 }).sum();
         if weight >= self.table.max * 3 / 4 {
-            return None;
+            return Err(Response::text(503, "too many requests are waiting; try again"));
         }
         self.set_state(&mut entries, State::WaitsForServer);
         drop(entries);
         let result = work();
         self.set_state(&mut self.table.entries.lock(), State::Running);
-        Some(result)
+        Ok(result)
+    }
+
+    /// The same for `work` that opens a file descriptor, which takes a second place in the table.
+    pub fn wait_with_descriptor<R>(&self, work: impl FnOnce() -> R) -> Result<R, Response> {
+        let second_place = || self.table.insert(Arc::clone(&self.socket), self.address);
+        self.wait_for_server(|| second_place().wait_for_server(work))?
     }
 
     fn set_state(&self, entries: &mut BTreeMap<u64, Entry>, state: State) {

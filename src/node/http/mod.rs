@@ -1,4 +1,5 @@
-//! The HTTP port: probes, status and metrics. See the [monitoring](crate::docs::monitoring) page.
+//! The HTTP port: probes, status, metrics and the dashboard. See the
+//! [monitoring](crate::docs::monitoring) page.
 //!
 //! A connection has a thread, carries one request, and is then closed. Probes matter most when
 //! something is wrong, so they wait for nothing: not for the server mutex, not for a password, and
@@ -11,15 +12,18 @@
 //! | `message.rs` | requests and responses |
 //! | `routes.rs` | the response to each path |
 //! | `access.rs` | who may read the status and the metrics |
+//! | `dashboard/` | the dashboard's paths, and their protection |
 
 mod access;
 mod connections;
+mod dashboard;
 mod message;
 mod routes;
 mod socket;
 
 pub use self::access::{Caller, Policy};
 pub use self::connections::{Connections, Registration};
+pub use self::dashboard::Dashboard;
 pub use self::message::{Request, Response};
 pub use self::routes::Routes;
 pub use self::socket::Socket;

@@ -1,9 +1,11 @@
 //! The response to each path.
 
+use std::io::Read;
 use std::sync::{Arc, OnceLock};
 
 use serde::Serialize;
 
+use super::dashboard::{Call, Dashboard};
 use super::{Caller, Policy, Registration, Request, Response, access};
 use crate::node::commands::status_lines;
 use crate::node::context::Node;
@@ -14,6 +16,7 @@ use crate::protocol::introspect::{StatusDetails, StatusReport};
 /// Answers requests from the moment the port is bound.
 pub struct Routes {
     policy: Policy,
+    dashboard: Dashboard,
     progress: Progress,
     /// Set when the server begins to serve.
     node: OnceLock<Arc<Node>>,
@@ -23,8 +26,8 @@ pub struct Routes {
 type Page = fn(&Arc<Node>, &Request) -> Response;
 
 impl Routes {
-    pub fn new(policy: Policy, progress: Progress) -> Routes {
-        Routes { policy, progress, node: OnceLock::new() }
+    pub fn new(policy: Policy, dashboard: Dashboard, progress: Progress) -> Routes {
+        Routes { policy, dashboard, progress, node: OnceLock::new() }
     }
 
     /// The server has started.
@@ -32,25 +35,27 @@ impl Routes {
         self.node.get_or_init(|| Arc::clone(node));
     }
 
+    /// `input` continues with the body of the request.
     pub fn respond(
         &self,
         request: &Request,
         caller: Caller,
         connection: &Registration,
+        input: &mut dyn Read,
     ) -> Response {
         let page = |page| self.page(page, request, caller, connection);
-        let not_allowed = |methods| {
-            Response::text(405, format!("use one of {methods}")).with_field("Allow", methods)
-        };
         // A health check of HAProxy is `OPTIONS /`, unless it is configured otherwise.
         let result = match (request.method.as_str(), request.path.as_str()) {
             ("GET" | "HEAD" | "OPTIONS", "/livez") => self.live(),
             ("GET" | "HEAD" | "OPTIONS", "/readyz") | ("OPTIONS", "/" | "*") => self.ready(),
             ("GET" | "HEAD", "/status") => page(status),
             ("GET" | "HEAD", "/metrics") => page(scrape),
-            (_, "/livez" | "/readyz") => Err(not_allowed("GET, HEAD, OPTIONS")),
-            (_, "/status" | "/metrics") => Err(not_allowed("GET, HEAD")),
-            _ => Err(Response::text(404, "the paths are /livez, /readyz, /status and /metrics")),
+            (_, "/livez" | "/readyz") => Err(Response::not_allowed("GET, HEAD, OPTIONS")),
+            (_, "/status" | "/metrics") => Err(Response::not_allowed("GET, HEAD")),
+            (_, path) if Dashboard::has_path(path) => {
+                Ok(self.dashboard.respond(self.node(), Call { request, caller, connection }, input))
+            }
+            _ => Err(Response::text(404, "the paths are /, /livez, /readyz, /status and /metrics")),
         };
         result.unwrap_or_else(|refusal| refusal)
     }
@@ -76,8 +81,7 @@ impl Routes {
         self.policy.check(caller)?;
         let node = self.node()?;
         let respond = || access::check_user(node, request, caller).map(|()| page(node, request));
-        let response = connection.wait_for_server(respond);
-        response.ok_or_else(|| Response::text(503, "too many requests are waiting; try again"))?
+        connection.wait_for_server(respond)?
     }
 
     fn node(&self) -> Result<&Arc<Node>, Response> {

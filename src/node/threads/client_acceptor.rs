@@ -31,7 +31,9 @@ pub fn run(mut listener: Listener, on_connection: impl Fn(TcpStream, SocketAddr)
 
 /// Begins to serve a connection, unless too many are open.
 pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
-    if let Err(error) = prepare_for_client(socket.tcp()) {
+    if !socket.is_relayed()
+        && let Err(error) = prepare_for_client(socket.tcp())
+    {
         return log::debug!("client {address} has already disconnected: {error}");
     }
     let client = node.clients.create(socket, address, &node.auth);

@@ -9,6 +9,7 @@ use rustls::{ServerConnection, Stream};
 
 use crate::node::http::{Caller, Registration, Request, Response, Routes, Socket};
 use crate::tls::{self, TlsCredentials};
+use crate::transport::socket::is_local;
 
 /// The body of the thread. `tls` is present if the client port uses TLS.
 pub fn run(connection: &Registration, routes: &Routes, tls: Option<&TlsCredentials>) {
@@ -26,16 +27,18 @@ fn serve(
     connection.socket.set_nodelay(true)?;
     let (mut input, mut first) = (Socket::new(connection), [0]);
     input.read_exact(&mut first)?;
-    let mut caller =
-        Caller { address: connection.address, is_encrypted: false, has_certificate: false };
-    let respond = |request: Result<Request, Response>, caller| match request {
+    let (address, is_local) =
+        (connection.address, is_local(&connection.socket, connection.address));
+    let mut caller = Caller { address, is_local, is_encrypted: false, has_certificate: false };
+    let respond = |request: Result<Request, Response>, caller, input: &mut dyn Read| match request {
         Ok(request) => {
-            routes.respond(&request, caller, connection).encode(request.method != "HEAD")
+            routes.respond(&request, caller, connection, input).encode(request.method != "HEAD")
         }
         Err(refusal) => refusal.encode(true),
     };
     let Some(credentials) = tls.filter(|_| tls::is_handshake(first[0])) else {
-        let response = respond(Request::read(&mut first.chain(input))?, caller);
+        let mut input = first.chain(input);
+        let response = respond(Request::read(&mut input)?, caller, &mut input);
         return Socket::new(connection).write_all(&response);
     };
 
@@ -43,7 +46,7 @@ fn serve(
     session.read_tls(&mut &first[..])?;
     let request = Request::read(&mut Stream::new(&mut session, &mut input))?;
     (caller.is_encrypted, caller.has_certificate) = (true, session.peer_certificates().is_some());
-    let response = respond(request, caller);
+    let response = respond(request, caller, &mut Stream::new(&mut session, &mut input));
     let mut output = Socket::new(connection);
     let mut stream = Stream::new(&mut session, &mut output);
     stream.write_all(&response)?;

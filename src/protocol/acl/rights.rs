@@ -74,6 +74,12 @@ impl Rights {
         ids.into_iter().flatten().any(|id| self.commands.contains(id))
     }
 
+    /// Whether the user may run LOG, which shows all keys and values.
+    pub(crate) fn may_read_log(&self) -> bool {
+        CommandId::find(b"LOG").is_some_and(|id| self.commands.contains(id))
+            && self.keys.allows_all(KeyAccess::Read)
+    }
+
     /// Whether a running `FEED prefix` may go on under these rights. The error ends it.
     pub fn check_feed(&self, prefix: &[u8]) -> Result<(), Reply> {
         let feed = CommandId::find(b"FEED").expect("FEED is in the table");

@@ -1,0 +1,112 @@
+//! `/api/command` and `/api/explain`: commands from the dashboard's console.
+
+use std::io::Read;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::relay::{Admit, Relay};
+use super::script::Script;
+use super::{Call, replies};
+use crate::limits::{CONSOLE_BODY_BYTES_MAX, CONSOLE_BYTES_PER_REQUEST, CONSOLE_REQUESTS_MAX};
+use crate::node::client::ClientSocket;
+use crate::node::context::Node;
+use crate::node::http::Response;
+use crate::node::http::access::Credentials;
+
+/// Executes the commands of HTTP requests.
+pub struct Console {
+    admit: Admit,
+    /// The requests in progress, weighted by their size.
+    load: AtomicUsize,
+}
+
+/// One request's part of the load, for as long as it exists.
+struct Share<'a> {
+    load: &'a AtomicUsize,
+    weight: usize,
+}
+
+impl Console {
+    pub fn new(admit: Admit) -> Console {
+        Console { admit, load: AtomicUsize::new(0) }
+    }
+
+    /// `/api/command`. An error of a command is a reply like any other, and has the status 200.
+    pub fn execute(
+        &self,
+        node: &Arc<Node>,
+        call: Call<'_>,
+        input: &mut dyn Read,
+    ) -> Result<Response, Response> {
+        let (text, _share) = self.read_command(call, input)?;
+        Ok(Response::json(&self.run(node, call, Script::parse(&text))?))
+    }
+
+    fn read_command(
+        &self,
+        call: Call<'_>,
+        input: &mut dyn Read,
+    ) -> Result<(String, Share<'_>), Response> {
+        #[derive(Deserialize)]
+        struct Body {
+            command: String,
+        }
+        let length = call.request.json_length(CONSOLE_BODY_BYTES_MAX)?;
+        let share = Share { load: &self.load, weight: 1 + length / CONSOLE_BYTES_PER_REQUEST };
+        if self.load.fetch_add(share.weight, Relaxed) + share.weight > CONSOLE_REQUESTS_MAX {
+            let text = "too many commands are in progress; nothing was executed, try again";
+            return Err(Response::text(503, text));
+        }
+        match serde_json::from_slice(&call.request.read_body(input, length)?) {
+            Ok(Body { command }) => Ok((command, share)),
+            Err(_) => Err(Response::text(400, r#"the body must be like {"command": "GET key"}"#)),
+        }
+    }
+
+    /// Executes `script` on a new client connection, as the request's user.
+    fn run(
+        &self,
+        node: &Arc<Node>,
+        call: Call<'_>,
+        script: Result<Script, String>,
+    ) -> Result<Value, Response> {
+        let refuse = |reply| Ok(result(vec![reply], Duration::ZERO));
+        let script = match script {
+            Ok(script) => script,
+            Err(why) => return refuse(replies::error(&format!("ERR {why}"))),
+        };
+        call.connection.wait_with_descriptor(|| {
+            let (socket, own_end) = ClientSocket::relayed(call.is_local())
+                .map_err(|error| Response::text(503, format!("cannot open a socket: {error}")))?;
+            (self.admit)(node, socket, call.caller.address);
+            let mut relay = Relay::new(own_end);
+            if let Some(credentials) = Credentials::of(call.request)
+                && let Err(refusal) = relay.log_in(&credentials)
+            {
+                return refuse(refusal);
+            }
+            let start = Instant::now();
+            let replies = relay.execute(&script.text, script.command_count);
+            Ok(result(replies, start.elapsed()))
+        })?
+    }
+}
+
+/// `reply` is the last reply. If there are several, `replies` has them all.
+fn result(replies: Vec<Value>, elapsed: Duration) -> Value {
+    let mut result = json!({ "reply": replies.last(), "elapsed_us": elapsed.as_micros() as u64 });
+    if replies.len() > 1 {
+        result["replies"] = Value::Array(replies);
+    }
+    result
+}
+
+impl Drop for Share<'_> {
+    fn drop(&mut self) {
+        self.load.fetch_sub(self.weight, Relaxed);
+    }
+}

@@ -1,0 +1,5 @@
+//! The dashboard's HTTP interface, and the faults that it injects.
+
+mod api;
+mod console;
+mod protection;
