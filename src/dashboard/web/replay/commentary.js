@@ -1,0 +1,162 @@
+// The card beside the diagram. In a lesson it holds the caption. In a replay it describes the run,
+// and explains the violation once the replay has reached it.
+
+import { html, setAttributes, setText } from '../shared/dom.js';
+import { commandButton, setIdle } from './controls.js';
+import { countWhile } from './outline.js';
+
+/** @import {Actions} from './controls.js' */
+/** @import {Outline} from './outline.js' */
+/** @import {Recording, Violation} from './recording.js' */
+
+/** @typedef {{element: HTMLElement, render(step: number): void}} Commentary */
+
+/** The start of a caption's paragraph that asks the student something. */
+const QUESTION = 'Question: ';
+
+/**
+ * @param {Recording} recording
+ * @param {Outline} outline
+ * @param {Actions} actions
+ * @param {HTMLElement[]} links Shown beside the buttons.
+ * @returns {Commentary}
+ */
+export function createCaptions(recording, { captions }, actions, links) {
+  const count = html('span', { class: 'muted', 'data-part': 'count' });
+  const body = html('div', { class: 'commentary-body caption', 'aria-live': 'polite', tabindex: 0 });
+  const previous = commandButton(actions, 'previous', 'Previous');
+  const next = commandButton(actions, 'next', 'Next', { class: 'primary' });
+  const element = html(
+    'section',
+    { class: 'card commentary' },
+    html('header', {}, html('h2', {}, recording.title), count),
+    body,
+    html('footer', {}, previous, next, ...links),
+  );
+  let shown = -1;
+  return {
+    element,
+    render(step) {
+      setIdle(previous, step === 0);
+      setIdle(next, step === recording.steps.length - 1);
+      const number = countWhile(captions, (start) => start <= step);
+      if (number === shown) return;
+      shown = number;
+      const caption = recording.steps[captions[number - 1]]?.caption ?? recording.summary;
+      setText(count, `${number} of ${captions.length}`);
+      body.replaceChildren(...caption.split('\n').map(paragraph));
+      body.scrollTop = 0;
+    },
+  };
+}
+
+/**
+ * Text between backticks is set as code.
+ * @param {string} text
+ * @returns {HTMLElement}
+ */
+function paragraph(text) {
+  const isQuestion = text.startsWith(QUESTION);
+  const pieces = text.slice(isQuestion ? QUESTION.length : 0).split('`');
+  return html(
+    'p',
+    { class: isQuestion && 'question' },
+    isQuestion && html('strong', {}, QUESTION),
+    ...pieces.map((piece, number) => (number % 2 === 1 ? html('code', {}, piece) : piece)),
+  );
+}
+
+/**
+ * @param {Recording} recording
+ * @param {Outline} outline
+ * @param {Actions} actions
+ * @returns {Commentary}
+ */
+export function createReport(recording, { stops }, actions) {
+  const { violation } = recording;
+  const heading = html('h2');
+  const overview = describeRun(recording);
+  const explanation = violation && explainViolation(recording, violation);
+  const previous = commandButton(actions, 'previous', 'Previous event');
+  const next = commandButton(actions, 'next', 'Next event');
+  const jump = commandButton(actions, 'violation', 'Jump to the violation', { class: 'danger' });
+  const element = html(
+    'section',
+    { class: 'card commentary' },
+    html('header', { 'aria-live': 'polite' }, heading),
+    overview,
+    explanation,
+    html('footer', {}, previous, next, violation && jump),
+  );
+  return {
+    element,
+    render(step) {
+      const isViolated = violation !== null && step >= violation.step;
+      setText(heading, isViolated ? `Violated: ${violation.property}` : 'This run');
+      setAttributes(element, { 'data-violated': isViolated });
+      overview.hidden = isViolated;
+      if (explanation) explanation.hidden = !isViolated;
+      setIdle(previous, !(stops[0] < step));
+      setIdle(next, !(stops[stops.length - 1] > step));
+    },
+  };
+}
+
+/**
+ * @param {Recording} recording
+ * @returns {HTMLElement}
+ */
+function describeRun({ summary, violation, omitted, command }) {
+  const verdict = violation && `Step ${violation.step} violates a property: ${violation.property}.`;
+  return html(
+    'div',
+    { class: 'commentary-body', tabindex: 0 },
+    html('p', {}, summary),
+    verdict && html('p', {}, html('strong', {}, verdict)),
+    omitted && html('p', { class: 'muted' }, omitted),
+    html('dl', {}, ...fact('Replay', command && html('code', {}, command))),
+  );
+}
+
+/**
+ * @param {Recording} recording
+ * @param {Violation} violation
+ * @returns {HTMLElement}
+ */
+function explainViolation({ faults, command }, { detail, rule, source, diff }) {
+  const list = html('ul', {}, ...faults.map((fault) => html('li', {}, fault)));
+  return html(
+    'div',
+    { class: 'commentary-body', 'data-part': 'violation', tabindex: 0 },
+    html('p', { class: 'violation-detail' }, detail),
+    html(
+      'dl',
+      {},
+      ...fact('Broken rule', rule),
+      ...fact('Source', source),
+      ...fact('Mutant', diff && html('pre', { class: 'diff' }, ...diff.split('\n').map(diffLine))),
+      ...fact('Faults needed', faults.length > 0 ? list : 'None.'),
+      ...fact('Replay', command && html('code', {}, command)),
+    ),
+  );
+}
+
+/**
+ * A row of a description list, if there is something to say.
+ * @param {string} name
+ * @param {Node | string | null} value
+ * @returns {HTMLElement[]}
+ */
+function fact(name, value) {
+  return value ? [html('dt', {}, name), html('dd', {}, value)] : [];
+}
+
+/**
+ * @param {string} line
+ * @returns {HTMLElement}
+ */
+function diffLine(line) {
+  const isHeader = /^(---|\+\+\+) /.test(line);
+  const tag = isHeader ? 'span' : line[0] === '+' ? 'ins' : line[0] === '-' ? 'del' : 'span';
+  return html(tag, {}, line);
+}

@@ -1,0 +1,118 @@
+// The Lessons tab: the list of lessons, or the player with one of them.
+
+import { html } from '../shared/dom.js';
+import { createPlayer } from './player.js';
+
+/** @import {Recording} from './recording.js' */
+
+/**
+ * An item of `lessons/index.json`.
+ * @typedef {{name: string, title: string, section: string, summary: string}} Lesson
+ */
+
+/**
+ * @param {HTMLElement} container
+ * @returns {{show(name?: string): void, hide(): void}}
+ */
+export function createLessons(container) {
+  const root = html('div', { class: 'lessons' });
+  container.append(root);
+  /** @type {Map<string, unknown>} The files fetched so far. They outlast the server. */
+  const files = new Map();
+  /** @type {{destroy(): void} | null} */
+  let player = null;
+  /** Counts the changes of view, so that a late answer does not replace a newer view. */
+  let generation = 0;
+
+  /** @type {(name: string) => Promise<unknown>} */
+  async function load(name) {
+    if (!files.has(name)) {
+      const response = await fetch(`assets/lessons/${name}.json`);
+      if (!response.ok) throw new Error(`status ${response.status}`);
+      files.set(name, await response.json());
+    }
+    return files.get(name);
+  }
+
+  /** @returns {void} */
+  function hide() {
+    generation += 1;
+    player?.destroy();
+    player = null;
+    root.replaceChildren();
+  }
+
+  /** @type {(name?: string) => Promise<void>} */
+  async function show(name) {
+    hide();
+    const mine = generation;
+    let lessons, recording;
+    try {
+      lessons = /** @type {Lesson[]} */ (await load('index'));
+      const isKnown = lessons.some((lesson) => lesson.name === name);
+      if (name && isKnown) recording = /** @type {Recording} */ (await load(name));
+    } catch {
+      if (mine === generation) root.append(failure(() => show(name)));
+      return;
+    }
+    if (mine !== generation) return;
+    if (recording) player = createPlayer(root, recording, { links: linksFrom(lessons, name) });
+    else root.append(list(lessons, name));
+  }
+
+  return { show, hide };
+}
+
+/**
+ * @param {Lesson[]} lessons
+ * @param {string} [unknown] The name that was asked for, which is not a lesson's.
+ * @returns {HTMLElement}
+ */
+function list(lessons, unknown) {
+  const items = lessons.map(({ name, title, section, summary }, position) => {
+    const link = html(
+      'a',
+      { class: 'card', href: `#lessons/${name}`, 'data-lesson': name },
+      html('span', { class: 'lesson-number', 'aria-hidden': 'true' }, String(position + 1)),
+      html('h3', {}, title),
+      html('p', {}, summary),
+      html('span', { class: 'badge' }, section),
+    );
+    return html('li', {}, link);
+  });
+  const introduction =
+    'Each lesson is a run of the same Raft code that this cluster uses, with the messages and ' +
+    'failures in a chosen order. The sections are those of the Raft paper; “diss.” is Ongaro’s ' +
+    'dissertation.';
+  return html(
+    'div',
+    { class: 'lesson-list' },
+    html('h2', {}, 'Lessons'),
+    html('p', { class: 'muted' }, introduction),
+    unknown && html('p', { role: 'alert' }, `There is no lesson “${unknown}”. Choose one below.`),
+    html('ol', {}, ...items),
+  );
+}
+
+/**
+ * @param {Lesson[]} lessons
+ * @param {string} [name] The lesson that is open.
+ * @returns {HTMLElement[]}
+ */
+function linksFrom(lessons, name) {
+  const next = lessons[lessons.findIndex((lesson) => lesson.name === name) + 1];
+  const all = html('a', { href: '#lessons' }, 'All lessons');
+  if (!next) return [all];
+  return [all, html('a', { href: `#lessons/${next.name}`, title: next.title }, 'Following lesson')];
+}
+
+/**
+ * @param {() => void} retry
+ * @returns {HTMLElement}
+ */
+function failure(retry) {
+  const button = html('button', { type: 'button' }, 'Try again');
+  button.addEventListener('click', retry);
+  const text = 'The server that sent this page does not answer, so the lesson cannot be loaded.';
+  return html('div', { class: 'lesson-list' }, html('p', { role: 'alert' }, text), button);
+}
