@@ -10,16 +10,13 @@ use raft_server::raft::durability::Write;
 use raft_server::raft::event::Event;
 use raft_server::raft::message::Message;
 use raft_server::raft::quorum::Membership;
-use raft_server::raft::types::{Bytes, Entry, EntryId, ServerId, SnapshotId, Term};
-use raft_server::raft::{
-    Apply, ConnectionId, Options, Raft, ReadId, ReadOutcome, Recovered, SnapshotWork,
-};
+use raft_server::raft::types::{Bytes, Entry, EntryId, ServerId, Term};
+use raft_server::raft::{Apply, ConnectionId, Options, Raft, ReadId, ReadOutcome, Recovered};
 
+use super::disk::{Disk, SNAPSHOT_BYTES, persist, work_on_snapshot};
+use super::observer::Observer;
 use crate::render;
 use crate::support::{entry, options};
-
-/// The length of each snapshot: three chunks.
-const SNAPSHOT_BYTES: u64 = 2500;
 
 /// A one-way link between two servers.
 pub type Wire = (ServerId, ServerId);
@@ -40,6 +37,7 @@ pub struct Cluster {
     /// While this is set, messages are left out of the transcript.
     pub events_only: bool,
     output: Vec<String>,
+    pub observer: Observer,
     /// The leader seen in each term (Election Safety).
     leaders: BTreeMap<Term, ServerId>,
     /// The first entry that any server applied at each index (State Machine Safety).
@@ -69,6 +67,7 @@ impl Cluster {
             reads: 0,
             events_only: false,
             output: Vec::new(),
+            observer: Observer::default(),
             leaders: BTreeMap::new(),
             applied: BTreeMap::new(),
         };
@@ -113,6 +112,12 @@ impl Cluster {
         std::mem::take(&mut self.output)
     }
 
+    /// Ends a step of the recording. One command may take several steps.
+    pub fn end_step(&mut self) {
+        let servers = self.nodes.iter().map(|(&id, node)| (id, node.raft.as_ref()));
+        self.observer.end_step(servers, &self.cut);
+    }
+
     // ---- Disks and processes. ----
 
     /// Sets a server's persistent state: a log, given by the terms of its entries, and a current
@@ -148,9 +153,10 @@ impl Cluster {
         node.raft = None;
         node.writing = None;
         node.connections.clear();
+        self.observer.crashed(id);
         for peer in self.servers() {
-            self.wires.remove(&(peer, id));
-            self.wires.remove(&(id, peer));
+            self.clear_wire((peer, id));
+            self.clear_wire((id, peer));
             if !self.cut.contains(&(id, peer)) {
                 self.disconnect(id, peer);
             }
@@ -201,7 +207,7 @@ impl Cluster {
     pub fn end_write(&mut self, id: ServerId) -> Result<(), String> {
         let node = self.nodes.get_mut(&id).expect("checked by the caller");
         let write = node.writing.take().ok_or(format!("{id} has begun no write"))?;
-        persist(node, write);
+        persist(node.raft.as_mut().expect("a crash ends the write"), &mut node.disk, write);
         Ok(())
     }
 
@@ -214,7 +220,7 @@ impl Cluster {
             for to in self.servers() {
                 if group_of(from) != group_of(to) {
                     self.cut.insert((from, to));
-                    self.wires.remove(&(from, to));
+                    self.clear_wire((from, to));
                 }
             }
         }
@@ -229,8 +235,20 @@ impl Cluster {
         self.wires.iter().filter(|(_, queue)| !queue.is_empty()).map(|(&wire, _)| wire).collect()
     }
 
+    /// Loses what is on a wire. It is an error if there is nothing.
+    pub fn drop_wire(&mut self, wire: Wire) -> Result<(), String> {
+        self.take_wire(wire, usize::MAX)?;
+        self.clear_wire(wire);
+        Ok(())
+    }
+
+    fn clear_wire(&mut self, wire: Wire) {
+        self.wires.remove(&wire);
+        self.observer.lost(wire);
+    }
+
     /// Takes what is on a wire: all of it, or the first `count`.
-    pub fn take_wire(&mut self, wire: Wire, count: usize) -> Result<Vec<Message>, String> {
+    fn take_wire(&mut self, wire: Wire, count: usize) -> Result<Vec<Message>, String> {
         let nothing = format!("no message is in flight from {} to {}", wire.0, wire.1);
         let queue = self.wires.get_mut(&wire).filter(|queue| !queue.is_empty()).ok_or(nothing)?;
         Ok(queue.drain(..count.min(queue.len())).collect())
@@ -247,13 +265,18 @@ impl Cluster {
         let copies = self.copies.remove(&wire).ok_or("no message was duplicated".to_string())?;
         for message in copies {
             self.note(format!("{} -> {}  {}  (late)", wire.0, wire.1, render::message(&message)));
+            self.observer.sent(wire, &message);
             self.wires.entry(wire).or_default().push_back(message);
         }
         Ok(())
     }
 
     pub fn deliver(&mut self, wire: Wire, count: usize) -> Result<(), String> {
+        if self.observer.is_sent_in_this_step(wire, count) {
+            self.end_step();
+        }
         for message in self.take_wire(wire, count)? {
+            self.observer.arrived(wire);
             message.check_shape().map_err(|problem| problem.to_string())?;
             self.raft(wire.1)?.step(wire.0, message);
             self.note_events(wire.1);
@@ -267,7 +290,10 @@ impl Cluster {
         self.reads += 1;
         let read = self.reads;
         match self.raft(id)?.request_read(ReadId(read)) {
-            Ok(()) => self.note(format!("{id}  takes read {read}")),
+            Ok(()) => {
+                self.observer.read_begun(id);
+                self.note(format!("{id}  takes read {read}"));
+            }
             Err(refused) => self.note(format!("{id}  refuses read {read}: {refused}")),
         }
         Ok(())
@@ -290,7 +316,7 @@ impl Cluster {
         work_on_snapshot(raft, &mut node.disk);
         let worked = write.is_some() || !applies.is_empty() || !peers.is_empty();
         if let Some(write) = write {
-            persist(node, write);
+            persist(raft, &mut node.disk, write);
         }
         self.note_events(id);
         self.apply(id, applies);
@@ -329,9 +355,11 @@ impl Cluster {
                     );
                 }
                 Apply::Read(ReadOutcome::Ready { read, index }) => {
+                    self.observer.read_ended(id, Some(index));
                     reads.push(format!("{id}  answers read {} at index {index}", read.0));
                 }
                 Apply::Read(ReadOutcome::Failed { read }) => {
+                    self.observer.read_ended(id, None);
                     reads.push(format!("{id}  fails read {}", read.0))
                 }
             }
@@ -349,14 +377,19 @@ impl Cluster {
             let note = if lost { "  (lost)" } else { "" };
             self.note(format!("{} -> {}  {}{note}", wire.0, wire.1, render::message(&message)));
         }
-        if !lost {
+        self.observer.sent(wire, &message);
+        if lost {
+            self.observer.lost(wire);
+        } else {
             self.wires.entry(wire).or_default().push_back(message);
         }
     }
 
     fn note_events(&mut self, id: ServerId) {
         let Ok(raft) = self.raft(id) else { return };
+        let is_leader = raft.is_leader();
         for event in raft.take_events() {
+            self.observer.event(id, is_leader, &event);
             if let Event::BecameLeader { term, .. } = event {
                 let first = *self.leaders.entry(term).or_insert(id);
                 assert_eq!(first, id, "Election Safety: two leaders in {term}");
@@ -383,52 +416,5 @@ impl Cluster {
                 assert!((first..=agree).all(|id| same(&id)), "Log Matching");
             }
         }
-    }
-}
-
-/// Does the snapshot worker's tasks immediately.
-fn work_on_snapshot(raft: &mut Raft, disk: &mut Recovered) {
-    while let Some(work) = raft.take_snapshot_work() {
-        match work {
-            SnapshotWork::Store { transfer, offset_bytes, parts, .. } => {
-                let length: usize = parts.iter().map(|part| part.0.len()).sum();
-                raft.snapshot_stored(transfer, offset_bytes + length as u64);
-            }
-            SnapshotWork::Install { transfer, snapshot } => {
-                disk.begin_after(snapshot);
-                let members = raft.membership().clone(); // no script with a snapshot changes it
-                raft.snapshot_installed(transfer, snapshot, members, SNAPSHOT_BYTES);
-            }
-        }
-    }
-}
-
-/// Mirrors recovery: after a snapshot, only the later entries of a matching log are kept.
-trait Disk {
-    fn begin_after(&mut self, snapshot: SnapshotId);
-}
-
-impl Disk for Recovered {
-    fn begin_after(&mut self, snapshot: SnapshotId) {
-        let agrees = self.entries.iter().any(|entry| entry.id == snapshot.last);
-        self.entries.retain(|entry| agrees && entry.id.index > snapshot.last.index);
-        self.snapshot = snapshot;
-        self.snapshot_bytes = SNAPSHOT_BYTES;
-    }
-}
-
-/// On disk, an entry replaces the one at its index and all after it.
-fn persist(node: &mut Node, write: Write) {
-    node.disk.hard_state = write.hard_state.unwrap_or(node.disk.hard_state);
-    if let Some(base) = write.base {
-        node.disk.entries.retain(|_| false);
-        assert_eq!(node.disk.snapshot, base, "a durable entry");
-    }
-    if let Some(first) = write.entries.first() {
-        node.disk.entries.retain(|entry| entry.id.index < first.id.index);
-    }
-    node.disk.entries.extend(write.entries);
-    if let Some(raft) = &mut node.raft {
-        raft.persisted(write.ticket);
     }
 }

@@ -12,9 +12,11 @@
 //! | `tick 10 2 3` | ten ticks at servers 2 and 3 |
 //! | `wait 10 2 3` | the same, without showing the messages |
 //! | `deliver 1->2` | what is on this wire arrives; `deliver 1->2 first` only the first message |
+//! | `deliver 1->2 1->3` | what is on these wires arrives at the same time |
+//! | `round`, `round 2` | all messages in flight arrive, but not the answers; the same twice |
 //! | `deliver all` | all messages arrive, and those sent in answer, until no wire is busy |
 //! | `settle` | as `deliver all`, without showing the messages |
-//! | `drop 1->2` | what is on this wire is lost; `drop all` on all wires |
+//! | `drop 1->2` | what is on this wire is lost; also several wires, or `drop all` |
 //! | `copy 1->2`, `repeat 1->2` | sets aside a copy of what is on this wire; puts it there again |
 //! | `elect 1` | `timeout 1` and `settle`, showing only the events of server 1 |
 //! | `propose 1 x` | a client's command arrives at server 1; clients of all servers wait for it |
@@ -37,6 +39,7 @@ use crate::render;
 /// Executes one command; returns what happened, a line each.
 pub fn execute(cluster: &mut Cluster, line: &str) -> Result<Vec<String>, String> {
     let words: Vec<&str> = line.split_whitespace().collect();
+    cluster.end_step();
     match words.as_slice() {
         ["cluster", servers] => *cluster = Cluster::new(number(servers)?),
         ["members", ids @ ..] => cluster.begin_with(servers(ids)?),
@@ -76,14 +79,14 @@ pub fn execute(cluster: &mut Cluster, line: &str) -> Result<Vec<String>, String>
         }
         ["copy", on] => cluster.copy(wire(on)?),
         ["repeat", on] => cluster.put_copies(wire(on)?)?,
-        ["deliver", on] => cluster.deliver(wire(on)?, usize::MAX)?,
         ["deliver", on, "first"] => cluster.deliver(wire(on)?, 1)?,
-        ["drop", "all"] => {
-            for wire in cluster.busy_wires() {
-                cluster.take_wire(wire, usize::MAX)?;
-            }
+        ["deliver", wires @ ..] => {
+            wires.iter().try_for_each(|on| cluster.deliver(wire(on)?, usize::MAX))?;
         }
-        ["drop", on] => drop(cluster.take_wire(wire(on)?, usize::MAX)?),
+        ["round"] => round(cluster)?,
+        ["round", count] => (0..number::<u32>(count)?).try_for_each(|_| round(cluster))?,
+        ["drop", "all"] => cluster.busy_wires().iter().try_for_each(|&on| cluster.drop_wire(on))?,
+        ["drop", wires @ ..] => wires.iter().try_for_each(|on| cluster.drop_wire(wire(on)?))?,
         ["propose", id, command] => propose(cluster, server(id)?, command)?,
         ["read", id] => cluster.read(server(id)?)?,
         ["snapshot", id] => cluster.raft(server(id)?)?.request_snapshot(),
@@ -98,15 +101,23 @@ pub fn execute(cluster: &mut Cluster, line: &str) -> Result<Vec<String>, String>
         ["write", id, "first"] => cluster.begin_write(server(id)?, 0)?,
         ["sync", id] => cluster.end_write(server(id)?)?,
         ["crash", id] => cluster.crash(server(id)?),
-        ["restart", id] => cluster.start(server(id)?),
+        ["restart", id] => {
+            cluster.observer.fault(Some(server(id)?), format!("n{id} restarts from its disk."));
+            cluster.start(server(id)?);
+        }
         ["partition", ..] => {
             let groups = line["partition".len()..].split('|');
             let groups: Result<Vec<_>, _> = groups
                 .map(|group| servers(&group.split_whitespace().collect::<Vec<_>>()))
                 .collect();
-            cluster.partition(&groups?);
+            let groups = groups?;
+            cluster.observer.partitioned(&groups);
+            cluster.partition(&groups);
         }
-        ["heal"] => cluster.heal(),
+        ["heal"] => {
+            cluster.observer.fault(None, "The network heals.".to_owned());
+            cluster.heal();
+        }
         ["state"] => {
             for id in cluster.servers() {
                 let state = cluster.raft(id).map(|raft| render::state(raft));
@@ -131,11 +142,24 @@ fn time_out(cluster: &mut Cluster, id: ServerId) -> Result<(), String> {
 
 fn tick(cluster: &mut Cluster, count: u32, ids: &[ServerId]) -> Result<(), String> {
     for _ in 0..count {
+        cluster.end_step();
         for &id in ids {
             cluster.raft(id)?.tick();
         }
         cluster.work();
     }
+    Ok(())
+}
+
+fn round(cluster: &mut Cluster) -> Result<(), String> {
+    let wires = cluster.busy_wires();
+    if wires.is_empty() {
+        return Err("no message is in flight".to_string());
+    }
+    cluster.end_step();
+    // Answers leave only in `work`, so they are not among the messages that arrive.
+    wires.into_iter().try_for_each(|wire| cluster.deliver(wire, usize::MAX))?;
+    cluster.work();
     Ok(())
 }
 
@@ -168,6 +192,7 @@ fn propose(cluster: &mut Cluster, id: ServerId, command: &str) -> Result<(), Str
             // Without a tick, only followers with waiting clients are notified of each commit.
             let peers: Vec<_> = raft.membership().peers_of(id).collect();
             peers.into_iter().for_each(|peer| raft.await_commit(peer, entry.index));
+            cluster.observer.appended(id, command, entry.index);
             cluster.note(format!("{id}  appends {entry} {command}"));
         }
         Err(refused) => cluster.note(format!("{id}  refuses {command}: {refused}")),

@@ -5,10 +5,15 @@
 //! message (`n1 -> n2  …`) is shown when it is sent, and is delivered when the script says so.
 //! Other lines (`n1  …`) are events inside a server. `scripts/commands.rs` lists the commands.
 //!
+//! The scripts in `lessons/` are also the dashboard's lessons: see `lessons.rs`.
+//!
 //! To record the output again: `UPDATE_GOLDEN=1 cargo test --test raft scripts`.
 
 mod cluster;
 mod commands;
+mod disk;
+mod lessons;
+mod observer;
 
 use std::env;
 use std::fs;

@@ -23,7 +23,8 @@ const QUESTION = 'Question: ';
  */
 export function createCaptions(recording, { captions }, actions, links) {
   const count = html('span', { class: 'muted', 'data-part': 'count' });
-  const body = html('div', { class: 'commentary-body caption', 'aria-live': 'polite', tabindex: 0 });
+  const look = { class: 'commentary-body caption', 'aria-live': 'polite', tabindex: 0 };
+  const body = html('div', look);
   const previous = commandButton(actions, 'previous', 'Previous');
   const next = commandButton(actions, 'next', 'Next', { class: 'primary' });
   const element = html(

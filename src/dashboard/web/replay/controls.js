@@ -95,7 +95,7 @@ export function setIdle(button, isIdle) {
  */
 export function createControls(recording, outline, actions) {
   const last = recording.steps.length - 1;
-  /** @type {(command: Command & keyof ICONS, name: string) => HTMLButtonElement} */
+  /** @type {(command: Command & keyof typeof ICONS, name: string) => HTMLButtonElement} */
   const iconButton = (command, name) => {
     const path = svg('path', { d: ICONS[command] });
     const icon = svg('svg', { viewBox: '0 0 16 16', 'aria-hidden': 'true' }, path);
@@ -106,7 +106,12 @@ export function createControls(recording, outline, actions) {
   const onward = [iconButton('forward', 'Step forward'), iconButton('last', 'Last step')];
   const slider = html('input', { type: 'range', min: 0, max: last, 'aria-label': 'Step' });
   slider.addEventListener('input', () => actions.seek(slider.valueAsNumber));
+  /** @type {(step: number) => string} */
+  const describe = (step) =>
+    `Step ${step} of ${last}${recording.has_clock ? ` · ${formatTime(recording, step)}` : ''}`;
   const counter = html('span', { class: 'player-counter' });
+  // With a fixed width, the counter does not resize the scrubber while that is dragged.
+  counter.style.setProperty('--characters', String(describe(last).length));
 
   const element = html(
     'section',
@@ -120,8 +125,7 @@ export function createControls(recording, outline, actions) {
   return {
     element,
     render(step, isPlaying) {
-      const time = recording.has_clock ? ` · ${formatTime(recording, step)}` : '';
-      const [text, name] = [`Step ${step} of ${last}${time}`, isPlaying ? 'Pause' : 'Play'];
+      const [text, name] = [describe(step), isPlaying ? 'Pause' : 'Play'];
       slider.valueAsNumber = step;
       setAttributes(slider, { 'aria-valuetext': text });
       setText(counter, text);
@@ -138,7 +142,7 @@ export function createControls(recording, outline, actions) {
  * @returns {HTMLElement}
  */
 function createSpeed(actions) {
-  const options = SPEEDS.map((value) => html('option', { value, selected: value === 1 }, `${value}×`));
+  const options = SPEEDS.map((it) => html('option', { value: it, selected: it === 1 }, `${it}×`));
   const select = html('select', { 'aria-label': 'Speed', title: 'Speed' }, ...options);
   select.addEventListener('change', () => actions.setSpeed(Number(select.value)));
   return select;

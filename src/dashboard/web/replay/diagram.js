@@ -5,6 +5,7 @@
 
 import { html, setAttributes, svg } from '../shared/dom.js';
 import { draw } from './drawing.js';
+import { placeOf } from './history.js';
 
 /** @import {View} from './drawing.js' */
 /** @import {FlightIndex} from './messages.js' */
@@ -13,10 +14,10 @@ import { draw } from './drawing.js';
 
 /** How many steps are in view: at first, at least and at most. */
 const STEPS_IN_VIEW = { initial: 120, min: 10, max: 1000 };
-/** The part of the view at either side that the cursor does not enter, unless the run ends there. */
+/** The part of the view at either side that the cursor enters only at the ends of the run. */
 const MARGIN = 0.08;
 /** The space for the servers' names, in rem. */
-const GUTTER = 3;
+const GUTTER = 1.7;
 
 /**
  * The first step in view. The view stays where it is until the cursor nears its edge.
@@ -42,7 +43,7 @@ export function scrollTo(first, count, position, total) {
  *   zoom(factor: number): void, destroy(): void}}
  */
 export function createDiagram(recording, outline, flights, actions) {
-  const total = recording.steps.length;
+  const [total, places] = [recording.steps.length, [...outline.roles.keys()]];
   const content = svg('g');
   const future = svg('rect', { class: 'st-future', width: '100%', height: '100%' });
   const cursor = svg('line', { class: 'st-cursor', y2: '100%' });
@@ -61,11 +62,11 @@ export function createDiagram(recording, outline, flights, actions) {
   function render(position, showsHeartbeats) {
     first = scrollTo(first, count, position, total);
     if (view?.first !== first || showsHeartbeats !== shown.showsHeartbeats) {
-      view = measure(area, recording.server_ids, first, count);
+      view = measure(area, places, first, count);
       const all = flights(view.first, view.last);
       const visible = all.filter((flight) => showsHeartbeats || !flight.is_heartbeat);
       content.replaceChildren(...draw(recording, outline, visible, view));
-      names.replaceChildren(...drawNames(recording.server_ids, view));
+      names.replaceChildren(...drawNames(places, view));
       heartbeats.checked = showsHeartbeats;
     }
     shown = { position, showsHeartbeats };
@@ -145,19 +146,19 @@ function createLegend() {
 
 /**
  * @param {HTMLElement} area
- * @param {number[]} ids
+ * @param {number[]} places
  * @param {number} first
  * @param {number} count
  * @returns {View}
  */
-function measure(area, ids, first, count) {
+function measure(area, places, first, count) {
   const rem = parseFloat(getComputedStyle(document.documentElement).fontSize);
   const [left, top] = [(GUTTER + 0.4) * rem, 0.9 * rem];
   const bottom = Math.max(area.clientHeight - rem, top);
   const stepWidth = Math.max(area.clientWidth - left, 1) / count;
   // The outer lines lie near the edges, which leaves the most space for the arrows.
   const inset = 0.65 * rem;
-  const gap = (bottom - top - 2 * inset) / Math.max(ids.length - 1, 1);
+  const gap = (bottom - top - 2 * inset) / Math.max(places.length - 1, 1);
   return {
     first,
     last: first + count,
@@ -165,7 +166,7 @@ function measure(area, ids, first, count) {
     top,
     bottom,
     x: (step) => left + (step - first) * stepWidth,
-    y: (id) => (ids.length > 1 ? top + inset + ids.indexOf(id) * gap : (top + bottom) / 2),
+    y: (id) => top + inset + (places.length > 1 ? places.indexOf(placeOf(id)) : 0.5) * gap,
   };
 }
 

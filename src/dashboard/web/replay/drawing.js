@@ -42,7 +42,7 @@ export function draw(recording, outline, flights, view) {
     ...inView(outline.partitions).map((span) => drawPartition(span, view)),
     ...drawAxis(recording, view),
     ...flights.map((flight) => drawMessage(flight, view)),
-    ...[...outline.roles].flatMap(([id, spans]) => inView(spans).map((it) => drawRole(id, it, view))),
+    ...[...outline.roles].flatMap(([id, all]) => inView(all).map((it) => drawRole(id, it, view))),
     ...drawEvents(outline.events.slice(from, to), view),
     ...drawViolation(recording, view),
   ];
@@ -108,12 +108,12 @@ function drawRole(id, span, view) {
   const { x, width, characters } = extent(span, view);
   const [y, half] = [view.y(id), HALF_LINE * view.rem];
   const letter = span.kind[0].toUpperCase();
-  const labels = span.term === null ? [span.label] : [span.label, `${letter} T${span.term}`, letter];
-  const label = labels.find((text) => text.length <= characters);
+  const shorter = span.term === null ? [] : [`${letter} T${span.term}`, letter];
+  const label = [span.label, ...shorter].find((text) => text.length <= characters);
   const group = svg(
     'g',
     { class: 'st-role', 'data-kind': span.kind, 'data-lane': id },
-    svg('title', {}, `n${id}: ${span.label}`),
+    svg('title', {}, span.label),
     svg('rect', { x, width, y: y - half, height: 2 * half, rx: 3 }),
     svg('text', { x: x + 0.4 * view.rem, y }, label),
   );
@@ -132,13 +132,13 @@ function drawMessage({ message, start, end, is_heartbeat }, view) {
   const margin = Math.sign(to - from) * HALF_LINE * view.rem;
   const [x1, y1, x2] = [view.x(start), from + margin, view.x(end)];
   const y2 = to - margin * (message.is_lost ? 1.9 : 1);
-  const size = 0.2 * view.rem;
+  const size = 0.4 * view.rem;
   const angle = Math.atan2(y2 - y1, x2 - x1);
   /** @type {(turn: number) => string} */
   const barb = (turn) =>
-    `${x2 - 2 * size * Math.cos(angle + turn)} ${y2 - 2 * size * Math.sin(angle + turn)}`;
+    `${x2 - size * Math.cos(angle + turn)} ${y2 - size * Math.sin(angle + turn)}`;
   const tip = message.is_lost
-    ? `M${x2 - size} ${y2 - size}L${x2 + size} ${y2 + size}m0 ${-2 * size}L${x2 - size} ${y2 + size}`
+    ? `M${x2 - size / 2} ${y2 - size / 2}l${size} ${size}m0 ${-size}l${-size} ${size}`
     : `M${barb(0.45)}L${x2} ${y2}L${barb(-0.45)}`;
   const term = message.term === null ? '' : ` T${message.term}`;
   const title = `n${message.from} → n${message.to}: ${message.kind}${term} ${message.text}`;

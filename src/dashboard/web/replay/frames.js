@@ -1,6 +1,6 @@
 // Turns a moment of a recording into the `Frame` that the board draws.
 
-import { createHistory } from './history.js';
+import { createHistory, placeOf } from './history.js';
 
 /** @import {Frame, MessageView, ServerState} from '../shared/types.js' */
 /** @import {Flight, FlightIndex} from './messages.js' */
@@ -18,15 +18,16 @@ const PROGRESS_AT_START = 0.15;
  */
 export function createFrames(recording, flights) {
   const stateAt = createHistory(recording.steps);
+  const places = [...new Set(recording.server_ids.map(placeOf))];
   return (step, position, showsHeartbeats) => {
     const { servers, links } = stateAt(step);
     const upcoming = recording.steps[step + 1]?.servers ?? [];
     return {
-      servers: recording.server_ids.flatMap((id) => {
-        const server = servers.get(id);
+      servers: places.flatMap((place) => {
+        const server = servers.get(place);
         if (!server) return [];
-        const { condition, notes } = server;
-        const next = upcoming.find((change) => change.id === id)?.state?.timer;
+        const { id, condition, notes } = server;
+        const next = upcoming.find((change) => change.id === id)?.state;
         const state = server.state && advanceTimer(server.state, next, position - step);
         const age_us = condition === 'up' ? 0 : recording.steps[step].time_us - server.since_us;
         return [{ id, condition, state, notes, age_ms: age_us / 1000 }];
@@ -41,16 +42,17 @@ export function createFrames(recording, flights) {
 }
 
 /**
- * Moves an election timer towards its value in the next step, unless that step resets it.
+ * Moves an election timer towards its value in the next step, or to its end if it runs out there.
  * @param {ServerState} state
- * @param {ServerState['timer'] | undefined} next
+ * @param {Partial<ServerState> | null | undefined} next What the next step changes.
  * @param {number} fraction
  * @returns {ServerState}
  */
 function advanceTimer(state, next, fraction) {
   const { timer } = state;
-  if (fraction <= 0 || !timer || next?.timeout_ticks !== timer.timeout_ticks) return state;
-  const ticks = Math.max(next.elapsed_ticks - timer.elapsed_ticks, 0) * fraction;
+  if (fraction <= 0 || !timer || !next?.timer) return state;
+  const target = next.role === 'pre-candidate' ? timer.timeout_ticks : next.timer.elapsed_ticks;
+  const ticks = Math.max(target - timer.elapsed_ticks, 0) * fraction;
   return { ...state, timer: { ...timer, elapsed_ticks: timer.elapsed_ticks + ticks } };
 }
 

@@ -8,6 +8,7 @@
 
 /**
  * @typedef {object} ServerRecord
+ * @property {number} id
  * @property {Condition} condition
  * @property {ServerState | null} state
  * @property {string[]} notes
@@ -16,7 +17,7 @@
 
 /**
  * @typedef {object} ClusterState
- * @property {Map<number, ServerRecord>} servers Those that have appeared so far.
+ * @property {Map<number, ServerRecord>} servers The current server of each place.
  * @property {LinkView[]} links
  */
 
@@ -26,6 +27,15 @@ const ENTRIES_MAX = 200;
 
 /** @type {ClusterState} */
 const EMPTY = { servers: new Map(), links: [] };
+
+/**
+ * A server that replaces another has its place and a higher id: n1002 replaces n2.
+ * @param {number} id
+ * @returns {number}
+ */
+export function placeOf(id) {
+  return id % 1000;
+}
 
 /**
  * @param {Step[]} steps
@@ -73,11 +83,14 @@ function applyStep(before, step) {
   if (!step.servers && !step.links) return before;
   const servers = new Map(before.servers);
   for (const change of step.servers ?? []) {
-    const old = servers.get(change.id);
-    servers.set(change.id, {
+    const current = servers.get(placeOf(change.id));
+    if (current && current.id > change.id) continue;
+    const old = current?.id === change.id ? current : undefined;
+    servers.set(placeOf(change.id), {
+      id: change.id,
       condition: change.condition,
       state: mergeState(old?.state ?? null, change.state),
-      notes: change.notes ?? [],
+      notes: change.notes,
       since_us: old?.condition === change.condition ? old.since_us : step.time_us,
     });
   }
@@ -90,7 +103,7 @@ function applyStep(before, step) {
  * @returns {ServerState | null}
  */
 function mergeState(old, change) {
-  if (!change) return old;
+  if (!change) return null;
   // The id never changes, so only a whole state has it.
   const base = change.id === undefined ? old : null;
   const state = /** @type {ServerState} */ ({ ...base, ...change });

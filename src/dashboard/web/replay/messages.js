@@ -27,7 +27,8 @@ export function indexFlights(recording) {
   recording.messages.forEach((message, number) => {
     const start = message.sent_step;
     const end = Math.max(message.ended_step ?? recording.steps.length, start + 1);
-    const flight = { message, key: `m${number}`, start, end, is_heartbeat: heartbeats.has(message) };
+    const is_heartbeat = heartbeats.has(message);
+    const flight = { message, key: `m${number}`, start, end, is_heartbeat };
     for (let at = bucketOf(start); at <= bucketOf(end); at++) (buckets[at] ??= []).push(flight);
   });
   return (first, last) => {

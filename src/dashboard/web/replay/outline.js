@@ -1,7 +1,7 @@
 // What a recording looks like from afar: its events, the steps worth a stop, and the periods in
 // which a server keeps its role or the network stays split. All of it is computed once.
 
-import { forEachState } from './history.js';
+import { forEachState, placeOf } from './history.js';
 
 /** @import {LinkView, Narration, TimelineEvent} from '../shared/types.js' */
 /** @import {ServerRecord} from './history.js' */
@@ -24,7 +24,7 @@ import { forEachState } from './history.js';
  * @property {StepEvent[]} events In order.
  * @property {number[]} captions The steps that have a caption.
  * @property {number[]} stops Where Next and Previous go: the captions, or else the notable events.
- * @property {Map<number, Span[]>} roles By server.
+ * @property {Map<number, Span[]>} roles By place, in the order in which to draw them.
  * @property {Span[]} partitions
  */
 
@@ -94,18 +94,18 @@ export function countWhile(items, passes) {
  */
 function spansOf(recording) {
   /** @type {Map<number, Span[]>} */
-  const roles = new Map(recording.server_ids.map((id) => [id, []]));
+  const roles = new Map(recording.server_ids.map((id) => [placeOf(id), []]));
   /** @type {Span[]} */
   const network = [];
   const end = recording.steps.length;
   forEachState(recording.steps, ({ servers, links }, start) => {
     const step = recording.steps[start];
     for (const { id } of step.servers ?? []) {
-      const server = servers.get(id);
-      if (server) extend(roles.get(id) ?? [], { start, end, ...describeServer(id, server) });
+      const [server, spans] = [servers.get(placeOf(id)), roles.get(placeOf(id))];
+      if (server && spans) extend(spans, { start, end, ...describeServer(server) });
     }
     if (step.links) {
-      const label = describeCuts([...servers.keys()], links);
+      const label = describeCuts([...servers.values()].map((server) => server.id), links);
       extend(network, { start, end, kind: label ? 'cut' : 'connected', term: null, label });
     }
   });
@@ -126,17 +126,17 @@ function extend(spans, span) {
 }
 
 /**
- * @param {number} id
  * @param {ServerRecord} server
  * @returns {Pick<Span, 'kind' | 'term' | 'label'>}
  */
-function describeServer(id, { condition, state }) {
+function describeServer({ id, condition, state }) {
+  const name = id === placeOf(id) ? '' : `n${id} `;
   if (condition !== 'up' || !state) {
     const kind = condition === 'up' ? 'starting' : condition;
-    return { kind, term: null, label: kind };
+    return { kind, term: null, label: `${name}${kind}` };
   }
   const kind = state.role === 'follower' && !state.voters.includes(id) ? 'non-voter' : state.role;
-  return { kind, term: state.term, label: `${kind} T${state.term}` };
+  return { kind, term: state.term, label: `${name}${kind} T${state.term}` };
 }
 
 /**

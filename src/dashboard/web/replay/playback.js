@@ -1,4 +1,4 @@
-// Where the player is, and where it is going. It has no clock: the caller says how much time passed.
+// Where the player is and where it is going. It has no clock: the caller says how much time passed.
 
 /** How long messages take to follow a single step. */
 const GLIDE_MS = 220;

@@ -30,9 +30,9 @@
  * @typedef {object} ServerChange
  * @property {number} id
  * @property {Condition} condition
- * @property {Partial<ServerState> | null} [state] The fields that changed: all of them at first
- *   and after a restart. `entries` holds only the new entries.
- * @property {string[]} [notes]
+ * @property {Partial<ServerState> | null} state The fields that changed: all of them at first
+ *   and after a restart. `entries` holds only the new entries. Null if its disk is empty.
+ * @property {string[]} notes
  */
 
 /**

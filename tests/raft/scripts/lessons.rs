@@ -1,0 +1,114 @@
+//! Turns the scripts in `lessons/` into the dashboard's lessons, in `src/dashboard/web/lessons/`.
+//!
+//! A lesson's first comment is its title with the section of the paper in parentheses, and then one
+//! sentence. Every other comment is a caption for the state that the commands before it have
+//! reached. A line with only `#` starts a paragraph, and the last paragraph of all starts with
+//! `Question:`. The commands before the first caption prepare the cluster, and are not shown.
+//!
+//! A new lesson needs its name in `LESSONS`, and its file in `src/dashboard/assets.rs`.
+
+use std::path::Path;
+use std::{env, fs};
+
+use raft_server::dashboard::Recording;
+use serde_json::{Value, json};
+
+use super::cluster::Cluster;
+use super::observer::Observer;
+use super::{commands, scripts_below};
+
+/// In the order in which the dashboard lists them.
+const LESSONS: [&str; 8] = [
+    "election",
+    "split-vote",
+    "log-repair",
+    "figure-8",
+    "figure-8-commit",
+    "partitioned-leader",
+    "snapshot",
+    "membership",
+];
+
+/// A longer caption does not fit on a laptop's screen.
+const CAPTION_CHARACTERS_MAX: usize = 400;
+
+#[test]
+fn the_lessons_are_what_the_core_does_with_their_scripts() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let scripts = root.join("tests/raft/scripts/lessons");
+    assert_eq!(scripts_below(&scripts).len(), LESSONS.len(), "each script is in LESSONS");
+    let (mut files, mut index) = (Vec::new(), Vec::new());
+    for name in LESSONS {
+        let script = fs::read_to_string(scripts.join(format!("{name}.txt"))).expect("a script");
+        let (recording, section) = record(name, &script);
+        let (title, summary) = (&recording.title, &recording.summary);
+        index.push(json!({"name": name, "title": title, "section": section, "summary": summary}));
+        files.push((name, to_lines(&json!(recording))));
+    }
+    files.push(("index", to_lines(&Value::Array(index))));
+
+    let mut stale = Vec::new();
+    for (name, json) in files {
+        let (file, json) = (format!("src/dashboard/web/lessons/{name}.json"), json + "\n");
+        if fs::read_to_string(root.join(&file)).is_ok_and(|recorded| recorded == json) {
+            continue;
+        }
+        match env::var_os("UPDATE_GOLDEN") {
+            Some(_) => fs::write(root.join(file), json).expect("a lesson can be rewritten"),
+            None => stale.push(file),
+        }
+    }
+    let update = "UPDATE_GOLDEN=1 cargo test --test raft scripts";
+    assert!(stale.is_empty(), "{stale:?} are out of date. Run {update}, and check the captions");
+}
+
+/// Returns the lesson and its section of the paper.
+fn record<'a>(name: &str, script: &'a str) -> (Recording, &'a str) {
+    let (heading, script) = script.split_once('\n').expect("a title");
+    let heading = heading.strip_prefix("# ").and_then(|it| it.strip_suffix(')'));
+    let (title, section) = heading.and_then(|it| it.rsplit_once(" (")).expect("`# Title (§5)`");
+    let lines: Vec<&str> = script.lines().collect();
+    let mut blocks = lines.chunk_by(|a, b| a.starts_with('#') && b.starts_with('#'));
+    let summary = prose(blocks.next().expect("a summary"));
+
+    let (mut cluster, mut caption) = (Cluster::new(3), String::new());
+    for block in blocks {
+        if let Some(command) = block[0].strip_prefix("> ") {
+            commands::execute(&mut cluster, command).unwrap_or_else(|it| panic!("{name}: {it}"));
+        } else if block[0].starts_with('#') {
+            if caption.is_empty() {
+                assert!(cluster.busy_wires().is_empty(), "{name} starts with messages in flight");
+                cluster.observer = Observer::default();
+            }
+            caption = prose(block);
+            assert!(caption.chars().count() <= CAPTION_CHARACTERS_MAX, "too long: {caption}");
+            cluster.observer.recorder.caption(caption.clone());
+            cluster.end_step();
+        }
+    }
+    assert!(caption.contains("\nQuestion: "), "{name} ends with a question");
+    let mut recording = cluster.observer.recorder.finish();
+    (recording.title, recording.summary) = (title.to_owned(), summary);
+    (recording, section)
+}
+
+/// The text of a comment, with each paragraph on one line.
+fn prose(comment: &[&str]) -> String {
+    let paragraphs = comment.split(|line| *line == "#");
+    let join = |lines: &[&str]| Vec::from_iter(lines.iter().map(|it| it[1..].trim())).join(" ");
+    Vec::from_iter(paragraphs.map(join)).join("\n")
+}
+
+/// JSON with a line for each step and message, so that a diff shows what has changed.
+fn to_lines(value: &Value) -> String {
+    match value {
+        Value::Object(fields) => {
+            let fields = fields.iter().map(|(name, it)| format!("\"{name}\":{}", to_lines(it)));
+            format!("{{\n{}\n}}", Vec::from_iter(fields).join(",\n"))
+        }
+        Value::Array(items) if items.first().is_some_and(Value::is_object) => {
+            format!("[\n{}\n]", Vec::from_iter(items.iter().map(Value::to_string)).join(",\n"))
+        }
+        other => other.to_string(),
+    }
+}
