@@ -44,12 +44,13 @@ export function scrollTo(first, count, position, total) {
  */
 export function createDiagram(recording, outline, flights, actions) {
   const [total, places] = [recording.steps.length, [...outline.roles.keys()]];
-  const content = svg('g');
-  const future = svg('rect', { class: 'st-future', width: '100%', height: '100%' });
+  const [back, front] = [svg('g'), svg('g')];
+  const future = svg('rect', { class: 'st-future', width: '100%' });
   const cursor = svg('line', { class: 'st-cursor', y2: '100%' });
   const names = svg('g', { class: 'st-names' });
   const label = 'Space-time diagram. The timeline lists the same events as text.';
-  const picture = svg('svg', { role: 'img', 'aria-label': label }, content, future, cursor, names);
+  const layers = [back, future, front, cursor, names];
+  const picture = svg('svg', { role: 'img', 'aria-label': label }, ...layers);
   const area = html('div', { class: 'st-area' }, picture);
   const { header, heartbeats } = createHeader(actions.toggleHeartbeats, zoom);
 
@@ -65,14 +66,16 @@ export function createDiagram(recording, outline, flights, actions) {
       view = measure(area, places, first, count);
       const all = flights(view.first, view.last);
       const visible = all.filter((flight) => showsHeartbeats || !flight.is_heartbeat);
-      content.replaceChildren(...draw(recording, outline, visible, view));
+      const drawing = draw(recording, outline, visible, view);
+      back.replaceChildren(...drawing.back);
+      front.replaceChildren(...drawing.front);
       names.replaceChildren(...drawNames(places, view));
       heartbeats.checked = showsHeartbeats;
     }
     shown = { position, showsHeartbeats };
     const x = view.x(position);
     setAttributes(cursor, { x1: x, x2: x });
-    setAttributes(future, { x, display: position >= total - 1 && 'none' });
+    setAttributes(future, { x, y: view.top, height: view.bottom - view.top });
   }
 
   /** @type {(factor: number) => void} */
@@ -128,7 +131,7 @@ function createHeader(toggleHeartbeats, zoom) {
 /** @returns {HTMLElement} */
 function createLegend() {
   const arrow = 'M17 2l5 3l-5 3';
-  /** @type {(text: string, look: Record<string, string | boolean>, tip: string) => HTMLElement} */
+  /** @type {(text: string, look: Record<string, string>, tip: string) => HTMLElement} */
   const item = (text, look, tip) => {
     const line = svg('line', { x1: 0, y1: 5, x2: 20, y2: 5 });
     const sample = svg('g', { class: 'st-message', ...look }, line, svg('path', { d: tip }));
@@ -139,8 +142,8 @@ function createLegend() {
     { class: 'st-legend', 'aria-hidden': 'true' },
     item('election', { 'data-family': 'vote' }, arrow),
     item('data', { 'data-family': 'data' }, arrow),
-    item('refusal', { 'data-refusal': true }, arrow),
-    item('lost', { 'data-lost': true }, 'M17 2l6 6m0 -6l-6 6'),
+    item('refusal', { 'data-outcome': 'refusal' }, arrow),
+    item('lost', { 'data-outcome': 'lost' }, 'M17 2l6 6m0 -6l-6 6'),
   );
 }
 

@@ -31,21 +31,24 @@ const CHARACTER = 0.4;
  * @param {Outline} outline
  * @param {Flight[]} flights Those to draw.
  * @param {View} view
- * @returns {SVGElement[]} From back to front.
+ * @returns {{back: SVGElement[], front: SVGElement[]}} `back` is dimmed beyond the cursor.
  */
 export function draw(recording, outline, flights, view) {
   const from = countWhile(outline.events, (event) => event.step < view.first);
   const to = countWhile(outline.events, (event) => event.step <= view.last);
   /** @type {(spans: Span[]) => Span[]} */
   const inView = (spans) => spans.filter((it) => it.end > view.first && it.start <= view.last);
-  return [
+  const back = [
     ...inView(outline.partitions).map((span) => drawPartition(span, view)),
     ...drawAxis(recording, view),
     ...flights.map((flight) => drawMessage(flight, view)),
+  ];
+  const front = [
     ...[...outline.roles].flatMap(([id, all]) => inView(all).map((it) => drawRole(id, it, view))),
     ...drawEvents(outline.events.slice(from, to), view),
     ...drawViolation(recording, view),
   ];
+  return { back, front };
 }
 
 /**
@@ -56,9 +59,9 @@ export function draw(recording, outline, flights, view) {
 function drawAxis(recording, view) {
   const stepWidth = view.x(1) - view.x(0);
   const every = [1, 2, 5, 10, 20, 50, 100, 200].find((n) => n * stepWidth > 6 * view.rem) ?? 500;
-  const last = Math.min(view.last, recording.steps.length - 1);
+  const last = Math.min(view.last - (3.5 * view.rem) / stepWidth, recording.steps.length - 1);
   const ticks = [];
-  for (let step = Math.ceil(Math.max(view.first, 0) / every) * every; step <= last; step += every) {
+  for (let step = Math.ceil(view.first / every) * every; step <= last; step += every) {
     const [x, y] = [view.x(step), view.bottom + 0.8 * view.rem];
     ticks.push(
       svg('line', { class: 'st-grid', x1: x, x2: x, y1: view.top, y2: y }),
@@ -147,8 +150,7 @@ function drawMessage({ message, start, end, is_heartbeat }, view) {
     {
       class: 'st-message',
       'data-family': is_heartbeat ? 'heartbeat' : message.kind.includes('Vote') ? 'vote' : 'data',
-      'data-lost': message.is_lost,
-      'data-refusal': message.is_refusal,
+      'data-outcome': message.is_lost ? 'lost' : message.is_refusal && 'refusal',
     },
     svg('title', {}, message.is_lost ? `${title} (lost)` : title),
     svg('line', { x1, y1, x2, y2 }),

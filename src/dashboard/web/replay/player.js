@@ -25,6 +25,8 @@ import { Playback } from './playback.js';
 
 /** At normal speed. A lesson's step is a round of messages, and the simulator's a single input. */
 const STEPS_PER_SECOND = { lesson: 1.1, run: 10 };
+/** A lesson plays faster where the way to the next caption would take longer than this. */
+const CAPTION_SECONDS_MAX = 9;
 /** The most recent events that the timeline lists. */
 const TIMELINE_EVENTS = 60;
 /** A longer gap between two animation frames means that the page was in the background. */
@@ -39,10 +41,9 @@ const FRAME_MS_MAX = 250;
 export function createPlayer(container, recording, options = {}) {
   const outline = outlineOf(recording);
   const playback = new Playback(recording.steps.length - 1);
-  const isLesson = outline.captions.length > 0;
   const settings = { speed: 1, showsHeartbeats: true };
   const animation = createAnimation((elapsedMs) => {
-    playback.advance(elapsedMs, STEPS_PER_SECOND[isLesson ? 'lesson' : 'run'] * settings.speed);
+    playback.advance(elapsedMs, paceAt(outline, playback.step) * settings.speed);
     update();
   });
 
@@ -80,6 +81,18 @@ export function createPlayer(container, recording, options = {}) {
       parts.destroy();
     },
   };
+}
+
+/**
+ * @param {Outline} outline
+ * @param {number} step
+ * @returns {number} Steps per second, at normal speed.
+ */
+function paceAt({ captions }, step) {
+  if (captions.length === 0) return STEPS_PER_SECOND.run;
+  const next = countWhile(captions, (start) => start <= step);
+  const distance = (captions[next] ?? step) - (captions[next - 1] ?? 0);
+  return Math.max(STEPS_PER_SECOND.lesson, distance / CAPTION_SECONDS_MAX);
 }
 
 /**
