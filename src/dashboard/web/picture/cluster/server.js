@@ -61,7 +61,7 @@ export function createServer(id, onServer) {
       'data-role': condition === 'up' && state?.role,
       'data-term': state?.term,
       'data-selected': isSelected,
-      'data-tip': isCutShort && server.notes.join('\n'),
+      'data-tip': [lastKnown(server), isCutShort && allNotes].filter(Boolean).join('\n') || null,
     });
     setVariables(element, { term: termColor(state?.term ?? 0) });
     setAttributes(icon, { d: iconPath(status) });
@@ -84,6 +84,16 @@ export function createServer(id, onServer) {
   }
 
   return { element, update };
+}
+
+/**
+ * @param {ServerView} server
+ * @returns {string} Empty for a server that is up.
+ */
+function lastKnown({ condition, state }) {
+  if (condition === 'up' || !state) return '';
+  const vote = state.voted_for === null ? 'no vote' : `voted for n${state.voted_for}`;
+  return `Last known: ${state.role} in term ${state.term}, ${vote}`;
 }
 
 /**
