@@ -1,7 +1,7 @@
 // The card with the ring of servers, the links between them, and the messages on those links.
 
 import { html, setAttributes, setText, svg } from '../../shared/dom.js';
-import { onResize, reconcile } from '../elements.js';
+import { onResize, reconcile, setVariables } from '../elements.js';
 import { currentLeader } from '../roles.js';
 import { createLinks } from './links.js';
 import { createMessageLegend, createMessages } from './messages.js';
@@ -40,6 +40,9 @@ export function createCluster(onServer, onLink) {
     const { width, height, points } = layOutRing(ids.length, size.width_rem, size.height_rem);
     const places = new Map(ids.map((id, i) => [id, points[i]]));
     setAttributes(picture, { viewBox: `${-width / 2} ${-height / 2} ${width} ${height}` });
+    // Captions shrink less than the ring, so that they stay readable.
+    const shrinkage = width / (16 * size.width_rem);
+    setVariables(picture, { enlarge: Math.min(Math.max(0.9 * shrinkage, 1), 1.25) });
     reconcile(serverLayer, views, ids, (id) => createServer(id, onServer))
       .forEach((view, i) => view.update(servers[i], servers, points[i], ids[i] === selected));
     links.update(frame.links, places);

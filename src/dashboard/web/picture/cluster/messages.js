@@ -77,7 +77,7 @@ export function createMessageLegend() {
   const entry = (text, sample) => html('li', {},
     svg('svg', { viewBox: '-15 -12 30 24', 'aria-hidden': 'true' }, sample), text);
   return html('ul', { class: 'board-legend', 'aria-label': 'Legend' },
-    entry('election timer', svg('path', { class: 'ring-remaining', d: 'M-6 7A9 9 0 1 1 9 0' })),
+    entry('timer', svg('path', { class: 'ring-remaining', d: 'M-6 7A9 9 0 1 1 9 0' })),
     item('heartbeat', 'Heartbeat'),
     item('entries', 'AppendEntries'),
     item('vote', 'RequestVote'),

@@ -12,7 +12,7 @@ import { OUTER_RADIUS, SERVER_RADIUS, translate } from './ring.js';
 
 /** Clockwise, with a gap at the bottom for the term. */
 const TIMER_ARC = 'M-40 40A56.5 56.5 0 1 1 40 40';
-const LINE_HEIGHT = 17;
+const LINE_HEIGHT = 18;
 const NOTES_CHARACTERS_MAX = 26;
 
 /**

@@ -12,6 +12,8 @@ import { chooseWindow } from './window.js';
 
 const NAME_REM = 6.4;
 const DIGIT_REM = 0.5;
+/** While the logs are short, cells are this wide, and also show the start of their contents. */
+const WIDE_CELL_REM = 3.4;
 
 export function createLogs() {
   const ruler = html('div', { class: 'log-ruler', 'aria-hidden': 'true' });
@@ -43,7 +45,10 @@ export function createLogs() {
     const leader = highestLeader(servers);
     const sizes = Object.entries(widths).map(([name, rem]) => [name, `${rem}rem`]);
     setVariables(element, { columns, ...Object.fromEntries(sizes) });
-    setAttributes(element, { 'data-numbers': widths.numbers > 0 });
+    setAttributes(element, {
+      'data-numbers': widths.numbers > 0,
+      'data-wide': widths.cell >= WIDE_CELL_REM,
+    });
     setText(remark, window.scale > 1
       ? `Each box stands for ${formatCount(window.scale)} entries`
       : 'Each box is an entry, and shows its term');
@@ -105,7 +110,9 @@ function measure(servers, width_rem) {
   const gutter = states.some((state) => state.snapshot) ? Math.max(4.6, number + 1.4) : 2.2;
   const numbers = width_rem > 44 && servers.length > 1 ? number + 3.6 : 0;
   const available = width_rem - NAME_REM - gutter - numbers;
-  const cellMin = Math.max(width_rem > 44 ? 2.4 : 2.1, 0.6 * termDigits + 0.7);
+  const isShort = states.every((state) => (state.last_index + 1) * WIDE_CELL_REM <= available);
+  const narrow = Math.max(width_rem > 44 ? 2.4 : 2.1, 0.6 * termDigits + 0.7);
+  const cellMin = isShort ? Math.max(narrow, WIDE_CELL_REM) : narrow;
   const columns = Math.max(3, Math.floor(available / cellMin));
   return { columns, name: NAME_REM, gutter, numbers, cell: available / columns };
 }

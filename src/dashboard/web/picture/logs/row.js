@@ -77,6 +77,7 @@ function createCells() {
         'data-index': cell?.last,
         'data-stage': cell?.stage,
         'data-kind': entry && entry.kind,
+        'data-text': entry && entry.text,
         'data-tip': text,
         'aria-label': text,
       });
