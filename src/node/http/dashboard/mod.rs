@@ -40,6 +40,7 @@ use super::{Caller, Policy, Registration, Request, Response};
 use crate::config::Effective;
 use crate::dashboard::assets;
 use crate::node::context::Node;
+use crate::node::dashboard::cluster_json;
 use crate::protocol::acl::Rights;
 
 /// A browser lets a page send this field to another origin only after a preflight request.
@@ -177,9 +178,8 @@ impl Dashboard {
         call.connection.wait_for_server(|| {
             let rights = self.monitor_rights(node, call)?;
             let may_read_log = rights.may_read_log() && call.reaches(self.client_ip);
-            let json: Result<String, String> =
-                Err(format!("{} {may_read_log}", call.request.query));
-            json.map(|json| Response::ok("application/json", json))
+            cluster_json(node, &call.request.query, may_read_log)
+                .map(|json| Response::ok("application/json", json))
                 .map_err(|why| Response::text(400, why))
         })?
     }
