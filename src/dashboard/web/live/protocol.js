@@ -14,6 +14,7 @@
  * @property {boolean} needs_login
  * @property {string | null} user
  * @property {string | null} error Why the credentials were refused.
+ * @property {{id: number, http: string | null}[]} [servers] Where the servers have their pages.
  */
 
 /**

@@ -1,0 +1,164 @@
+// Turns reports into frames. This folder has no I/O and reads no clock, so it runs in unit tests.
+
+import { Clocks } from './clocks.js';
+import { Flights } from './flights.js';
+import { PREDICATES, STALE_MS, ServerRecord, hasReport } from './server.js';
+import { Timeline } from './timeline.js';
+
+/** @typedef {import('../../shared/types.js').Frame} Frame */
+/** @typedef {import('../protocol.js').ClusterReport} ClusterReport */
+/** @typedef {import('../protocol.js').ServerEntry} ServerEntry */
+
+export class ClusterModel {
+  name = '';
+  /** @type {ServerRecord[]} */
+  servers = [];
+  timeline = new Timeline();
+  /** When the last report arrived. */
+  updatedAt = -Infinity;
+  /** No server answers the page. */
+  isLost = false;
+  #relay = 0;
+  #clocks = new Clocks();
+  #flights = new Flights();
+  /** The condition of each server that the timeline has stated last. @type {Map<number, string>} */
+  #narrated = new Map();
+
+  /** Some server accepts FAULT. */
+  get isTeaching() {
+    return this.servers.some(({ report }) => report?.is_teaching);
+  }
+
+  /** The slow-motion factors of the running servers, each once, in ascending order. */
+  get slowFactors() {
+    const running = this.servers.filter(({ condition }) => hasReport(condition));
+    const factors = running.flatMap(({ report }) => (report ? [report.faults.slow_factor] : []));
+    return [...new Set(factors)].sort((a, b) => a - b);
+  }
+
+  /**
+   * @param {number} id
+   * @returns {ServerRecord | undefined}
+   */
+  server(id) {
+    return this.servers.find((it) => it.id === id);
+  }
+
+  /**
+   * @param {ClusterReport} report
+   * @param {{isDirect: boolean, sentAt: number, now: number}} request `isDirect` means that the
+   *   report is about one server, which the relay cannot reach.
+   * @returns {void}
+   */
+  ingest(report, { isDirect, sentAt, now }) {
+    if (!isDirect) this.#follow(report, now);
+    for (const entry of report.servers) {
+      const server = this.server(entry.id);
+      if (!server || (isDirect && entry.id !== report.server)) continue;
+      const isBypassed = server.bypassedRelay !== null && now - server.updatedAt < STALE_MS;
+      if (isBypassed && entry.condition === 'unreachable') continue;
+      const isOvertaken = isDirect && sentAt < server.askedAt && server.condition !== 'unreachable';
+      if (isOvertaken) continue;
+      server.askedAt = sentAt;
+      server.bypassedRelay = isDirect ? this.#relay : null;
+      this.#update(server, entry, now);
+    }
+  }
+
+  /**
+   * Notes that no server answers. The next report ends that.
+   * @param {number} now
+   * @returns {void}
+   */
+  lose(now) {
+    if (!this.isLost) this.#note(null, 'No server answers this page.', now);
+    this.isLost = true;
+  }
+
+  /**
+   * @param {number} now
+   * @returns {Frame}
+   */
+  frame(now) {
+    const servers = this.servers.map((server) => server.view(now, this.isLost));
+    const links = this.servers
+      .filter(({ condition }) => hasReport(condition))
+      .flatMap(({ id, report }) => (report?.faults.cut_off ?? []).map((from) => ({ from, to: id })))
+      .filter(({ from }) => this.server(from))
+      .map((link) => ({ ...link, is_cut: true, note: '' }));
+    const messages = this.#flights.at(now)
+      .filter(({ from, to }) => this.server(from) && this.server(to));
+    return { servers, links, messages };
+  }
+
+  /**
+   * Takes the list of servers from the relay.
+   * @param {ClusterReport} report
+   * @param {number} now
+   * @returns {void}
+   */
+  #follow(report, now) {
+    if (this.name !== '' && report.cluster !== this.name) {
+      this.servers = [];
+      this.#narrated.clear();
+      this.#note(null, `Another cluster, ${report.cluster}, answers at this address.`, now);
+    } else if (this.isLost) {
+      this.#note(report.server, `The page reaches n${report.server} again.`, now);
+    }
+    Object.assign(this, { name: report.cluster, isLost: false, updatedAt: now });
+    this.#relay = report.server;
+    this.servers = report.servers.map(({ id }) => this.server(id) ?? new ServerRecord(id));
+  }
+
+  /**
+   * @param {ServerRecord} server
+   * @param {ServerEntry} entry
+   * @param {number} now
+   * @returns {void}
+   */
+  #update(server, entry, now) {
+    const { id, report } = entry;
+    const [lastHeardAt, incarnation] = [server.updatedAt, server.report?.incarnation];
+    server.update(entry, now);
+    if (!report) {
+      // It fell silent before the election that this may have caused.
+      this.#narrateSilence(entry, now - lastHeardAt < STALE_MS ? lastHeardAt : now);
+      return;
+    }
+    const offset = this.#clocks.measure(id, report.time_ms, now);
+    const events = server.takeNew('event', report.events);
+    const hasRestarted = incarnation !== undefined && incarnation !== report.incarnation;
+    if (this.#narrated.delete(id) || hasRestarted) {
+      const text = hasRestarted ? `n${id} has restarted.` : `n${id} answers again.`;
+      const firstAt = hasRestarted && events.length > 0 ? events[0].time_ms + offset : now;
+      this.#note(id, text, firstAt);
+    }
+    for (const event of events) this.timeline.add(event, event.time_ms + offset, id);
+    for (const message of server.takeNew('message', report.messages)) {
+      this.#flights.add(message, id, now - (report.time_ms - message.time_ms), now);
+    }
+    if (report.samples) server.addSamples(report.samples, offset, now);
+  }
+
+  /**
+   * @param {ServerEntry} entry
+   * @param {number} at
+   * @returns {void}
+   */
+  #narrateSilence({ id, condition, problem }, at) {
+    if (this.#narrated.get(id) === condition) return;
+    this.#narrated.set(id, condition);
+    const why = problem && condition === 'unreachable' ? `: ${problem}` : '';
+    this.#note(id, `n${id} ${PREDICATES[condition]}${why}.`, at);
+  }
+
+  /**
+   * @param {number | null} server
+   * @param {string} text
+   * @param {number} at
+   * @returns {void}
+   */
+  #note(server, text, at) {
+    this.timeline.add({ server, topic: 'fault', text, tag: null, section: null }, at);
+  }
+}
