@@ -136,6 +136,7 @@ fn check_config(config: &Effective) -> Result<Vec<String>, Failure> {
 pub fn run(arguments: ServeArguments) -> Result<i32, Failure> {
     let ServeArguments { bootstrap, join, server, check_config: only_check } = arguments;
     let server = if bootstrap || join { server.on_this_host()? } else { server };
+    node::allow_crash_fault();
     if only_check {
         output::print_lines(&check_config(&server.effective(true)?)?)?;
         Ok(OK)

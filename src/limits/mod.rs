@@ -23,6 +23,7 @@
 //! | `authentication.rs` | passwords, failed attempts, connections before they authenticate |
 //! | `http.rs` | the HTTP port and its probes |
 //! | `reports.rs` | the servers' reports for the live dashboard |
+//! | `faults.rs` | pauses, crashes, delays and slow motion injected by FAULT |
 //! | `logging.rs` | log lines |
 //! | `inspection.rs` | the slow log |
 
@@ -33,6 +34,7 @@ mod clients;
 mod compat;
 mod console;
 mod dashboard;
+mod faults;
 mod http;
 mod inquiries;
 mod inspection;
@@ -58,6 +60,7 @@ pub use clients::*;
 pub use compat::*;
 pub(crate) use console::*;
 pub(crate) use dashboard::*;
+pub(crate) use faults::*;
 pub(crate) use http::*;
 pub use inquiries::*;
 pub(crate) use inspection::*;

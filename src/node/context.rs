@@ -75,7 +75,7 @@ pub struct Node {
     /// What is kept for the live picture.
     pub dashboard: Dashboard,
     /// Faults injected with FAULT.
-    pub faults: Faults,
+    pub faults: Arc<Faults>,
     /// Limits the log lines about misbehaving clients.
     pub client_warnings: LogSampler,
 }

@@ -27,6 +27,7 @@
 //! | `scheduled_backups/` | the directory of `[backup]`: names, verification, retention |
 //! | `lifecycle/` | recovery before the threads start, and graceful shutdown |
 //! | `bootstrap/`, `inquiries.rs` | how an empty server gets an id, and how others answer it |
+//! | `crash.rs` | the wait between FAULT CRASH and FAULT RESTART |
 //! | `fast_path.rs` | shortcuts that let a thread do the next short step itself |
 //!
 //! There are two departures from the diagram: those shortcuts, and a polling thread that replaces
@@ -43,6 +44,7 @@ mod commands;
 mod compat;
 mod context;
 mod dashboard;
+mod crash;
 mod disk_monitor;
 mod error;
 mod fast_path;
@@ -71,6 +73,7 @@ pub use self::compat::*;
 pub use self::error::{MajorityLost, ServeError, ShutdownReason};
 pub use self::lifecycle::options::expected;
 pub use self::lifecycle::reload::credentials;
+pub use self::shared::faults::crash::allow_crash_fault;
 
 use self::client_port::ClientPort;
 use self::http_port::HttpPort;
@@ -120,19 +123,21 @@ fn run(config: &Effective, when_empty: WhenEmpty, logger: &Logger) -> Result<(),
     let start = bootstrap::open(config, when_empty, tls.as_ref())?;
     let config = &start.config;
     // Before recovery, so that a start which cannot listen does not use up an incarnation.
-    let (client_listener, peer_listener) = listen::bind(config)?;
-    let addresses = listen::addresses(&client_listener, &peer_listener)?;
-    let stop_accepting = client_listener.closer();
+    let listeners = listen::bind(config)?;
+    let addresses = listen::addresses(&listeners.0, &listeners.1)?;
 
-    let progress = Progress::new("verifying the newest snapshot");
+    let mut progress = Progress::new("verifying the newest snapshot");
     let budget = Budget::new(config);
     let http = HttpPort::start(config, addresses[0], tls.as_ref(), budget, progress.clone())?;
+    let (client_listener, peer_listener, faults) =
+        crash::wait_for_restart(config, listeners, tls.as_ref(), budget, &mut progress, &sighups)?;
+    let stop_accepting = client_listener.closer();
     let port = ClientPort::start(client_listener, config, tls.as_ref(), budget, progress.clone())?;
     let (config, directory, peer_listener) =
         start.finish(peer_listener, budget, &progress, logger)?;
     // Never dropped: the directory must stay locked for as long as any thread may write to it.
     let (config, directory) = (&config, ManuallyDrop::new(directory));
-    let (state, storage) = recovery::recover(config, &directory, &progress)?;
+    let (state, storage) = recovery::recover(config, &directory, &progress, faults)?;
     // Recovery carries on without what it can spare, but a failed disk must not serve.
     if let Ok(ShutdownReason::Disk(error)) = shutdown_reasons.try_recv() {
         return Err(error.into());

@@ -154,8 +154,15 @@ fn build_node(
     tls: Option<Arc<TlsCredentials>>,
     auth: Arc<Auth>,
 ) -> Node {
-    let RecoveredState { mut server, state_machine, identity, known_peers, founding, snapshot } =
-        state;
+    let RecoveredState {
+        mut server,
+        state_machine,
+        identity,
+        known_peers,
+        founding,
+        snapshot,
+        faults,
+    } = state;
     server.support_version(ClusterVersion::LATEST);
     server.observe_cluster(state_machine.cluster());
     known_peers.ids().chain(identity.membership.clone()).for_each(|id| server.report_used_id(id));
@@ -209,7 +216,7 @@ fn build_node(
         snapshot_handoff,
         backups: Default::default(),
         backup_stats: Default::default(),
-        faults: Default::default(),
+        faults,
         client_warnings: Default::default(),
     }
 }

@@ -49,7 +49,9 @@ pub fn has_leader(node: &Node) -> bool {
 
 /// A timeout that leaves the decision to the gateway.
 pub fn gateway_timeout(node: &Node) -> Duration {
-    Duration::from_millis(node.config.limits.request_deadline_ms) * DEADLINE_FACTOR
+    Duration::from_millis(node.config.limits.request_deadline_ms)
+        * DEADLINE_FACTOR
+        * node.faults.slow_factor()
 }
 
 /// Submits a change that was authorized under `revision`. The cluster version must allow it.

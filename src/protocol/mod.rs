@@ -47,5 +47,6 @@ pub use types::{
 };
 pub use types::{ClientFilter, ClientKind, SlowLogSettings};
 pub use types::{ClusterQuery, SentinelQuery, TopologyQuery};
+pub use types::{FaultAction, FaultScope};
 pub use types::{MemberRequest, WAITING};
 pub use wire::{CloseReason, Malformed, Protocol};

@@ -26,6 +26,7 @@ pub struct ElectionTimer {
     pub(super) leaderless_terms: u32,
     /// See `ext::fast_retry`.
     pub(super) fast_retries_left: u8,
+    pub(super) allows_fast_retries: bool,
 }
 
 impl ElectionTimer {
@@ -36,6 +37,7 @@ impl ElectionTimer {
             timeout_ticks: 0,
             leaderless_terms: 0,
             fast_retries_left: FAST_RETRIES_MAX,
+            allows_fast_retries: true,
         };
         match membership.servers().count() {
             1 => timer.fast_retry(rng), // ext::fast_retry

@@ -78,6 +78,11 @@ impl Server {
         self.raft.forget_peers(is_gone);
     }
 
+    /// Turns the core's fast retries off for slow motion, or on again.
+    pub(crate) fn allow_fast_retries(&mut self, is_allowed: bool) {
+        self.raft.allow_fast_retries(is_allowed);
+    }
+
     /// See [`crate::raft::Raft::part_arrived`].
     pub fn part_arrived(&mut self, peer: ServerId) {
         self.raft.part_arrived(peer);

@@ -5,6 +5,7 @@
 //! releases it to accept the next connection. If the shortage is over by then, that connection is
 //! served; otherwise it is closed.
 
+use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, Read};
 use std::net::{SocketAddr, TcpListener, TcpStream, ToSocketAddrs};
@@ -204,6 +205,8 @@ pub struct Inbound {
     /// `None` on a plain connection.
     session: Option<TlsSession>,
     reader: FrameReader,
+    read_timeout: Option<Duration>,
+    received_bytes: usize,
 }
 
 /// Why an incoming connection ended.
@@ -314,6 +317,8 @@ impl Opening {
             stream,
             session,
             reader: FrameReader::default(),
+            read_timeout: None,
+            received_bytes: 0,
         })
     }
 
@@ -322,7 +327,7 @@ impl Opening {
         self,
         ours: &Identity,
         peers: &[ServerId],
-        inject: impl FnOnce(ClusterFault) -> Result<String, String>,
+        inject: impl FnOnce(ServerId, ClusterFault) -> Result<String, String>,
     ) -> Result<(), HandshakeError> {
         let channel = Channel { socket: &self.stream, session: self.session.as_ref() };
         handshake::fault::answer(channel, &self.packet, ours, peers, self.deadline, inject)
@@ -341,6 +346,28 @@ impl Inbound {
         self.receive_with(socket::receive_nonblocking)
     }
 
+    /// Like `receive`, but returns `None` if no byte arrives within the timeout.
+    pub(crate) fn receive_within(
+        &mut self,
+        timeout: Option<Duration>,
+    ) -> Option<Result<Option<Frame>, ReceiveError>> {
+        let timeout = timeout.map(|it| it.max(Duration::from_millis(1))); // zero is not allowed
+        if timeout != self.read_timeout && self.stream.set_read_timeout(timeout).is_ok() {
+            self.read_timeout = timeout;
+        }
+        let has_timed_out = Cell::new(false);
+        let received = self.receive_with(|mut stream, buffer| {
+            let read = stream.read(buffer);
+            read.inspect_err(|error| has_timed_out.set(error.kind() == io::ErrorKind::WouldBlock))
+        });
+        (!has_timed_out.get() || !matches!(received, Ok(None))).then_some(received)
+    }
+
+    /// The number of bytes received since the last call.
+    pub(crate) fn take_received_bytes(&mut self) -> usize {
+        std::mem::take(&mut self.received_bytes)
+    }
+
     pub(crate) fn is_encrypted(&self) -> bool {
         self.session.is_some()
     }
@@ -357,7 +384,7 @@ impl Inbound {
         let channel = Channel { socket: &self.stream, session: self.session.as_ref() };
         match self.reader.read_from(&mut Reader(channel, receive)) {
             Ok(0) => return Err(ReceiveError::Closed),
-            Ok(_) => {}
+            Ok(bytes) => self.received_bytes = self.received_bytes.saturating_add(bytes),
             Err(error) => match error.kind() {
                 io::ErrorKind::Interrupted | io::ErrorKind::WouldBlock => return Ok(None),
                 _ => return Err(error.into()),

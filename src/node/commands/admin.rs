@@ -7,7 +7,7 @@ use crate::config::Member;
 use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::protocol::topology::unknown_master;
-use crate::protocol::{AdminCommand, Refused, Reply};
+use crate::protocol::{AdminCommand, FaultAction, FaultScope, Refused, Reply};
 use crate::raft;
 use crate::raft::types::ServerId;
 use crate::server::Server;
@@ -41,7 +41,12 @@ pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
         AdminCommand::ResetSlowLog => slow_log::reset(node),
         AdminCommand::ConfigureSlowLog(settings) => slow_log::configure(node, settings),
         AdminCommand::ResetStatistics => info::reset_statistics(node),
-        AdminCommand::Fault { ref fault, local_only } => fault::execute(node, fault, local_only),
+        AdminCommand::Fault { ref fault, local_only } => {
+            let is_everywhere = fault.is_cluster_wide() && !local_only;
+            let scope = if is_everywhere { FaultScope::Cluster } else { FaultScope::Here };
+            fault::execute(node, &FaultAction::Basic(fault.clone()), scope)
+        }
+        AdminCommand::FaultAction { ref action, scope } => fault::execute(node, action, scope),
     }
 }
 

@@ -24,7 +24,7 @@ use crate::server::Unhealthy;
 /// Whether the command can take long, and so must not run on a thread that serves other clients.
 pub fn may_block(command: &Command) -> bool {
     use AclCommand::{GeneratePassword, Log, ResetLog};
-    use AdminCommand::{Add, BackupBegin, BackupRead, Fault, KillClients};
+    use AdminCommand::{Add, BackupBegin, BackupRead, Fault, FaultAction, KillClients};
     match command {
         Command::Acl(command) => {
             !matches!(command, GeneratePassword { .. } | Log { .. } | ResetLog)
@@ -33,7 +33,7 @@ pub fn may_block(command: &Command) -> bool {
         | Command::Admin(
             Add { .. } | BackupBegin { .. } | BackupRead { .. } | Fault { .. } | KillClients { .. },
         ) => true,
-        Command::Admin(AdminCommand::Member(_)) => true,
+        Command::Admin(AdminCommand::Member(_) | FaultAction { .. }) => true,
         _ => false,
     }
 }

@@ -23,6 +23,9 @@ pub struct Logging {
 }
 
 impl Progress {
+    /// The stage between FAULT CRASH and FAULT RESTART.
+    pub const CRASHED: &'static str = "crashed by FAULT CRASH";
+
     /// Starts in this stage, now.
     pub fn new(stage: &'static str) -> Progress {
         Progress { started: Instant::now(), stage: Arc::new(Mutex::new(stage)) }

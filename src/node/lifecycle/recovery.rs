@@ -1,5 +1,6 @@
 //! Rebuilds a server from its data directory: the newest snapshot, then the journal after it.
 
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -9,6 +10,7 @@ use crate::config::Effective;
 use crate::kv::StateMachine;
 use crate::naming::place;
 use crate::node::error::ServeError;
+use crate::node::shared::faults::Faults;
 use crate::node::shared::founding::FoundingFacts;
 use crate::observe::logger;
 use crate::raft::quorum::Membership;
@@ -44,6 +46,8 @@ pub struct RecoveredState {
     pub founding: FoundingFacts,
     /// The newest snapshot.
     pub snapshot: Option<SnapshotFile<RealDisk>>,
+    /// The injected faults, which outlast FAULT CRASH.
+    pub faults: Arc<Faults>,
 }
 
 /// The open files, which individual threads will own.
@@ -88,6 +92,7 @@ pub fn recover(
     config: &Effective,
     directory: &DataDirectory,
     progress: &Progress,
+    faults: Arc<Faults>,
 ) -> Result<(RecoveredState, Storage), ServeError> {
     let _logging = progress.log_periodically();
     let identity = directory.identity();
@@ -129,7 +134,7 @@ pub fn recover(
     let storage = Storage { journal, format, clock, journal_disk, snapshots, snapshot_urgency };
     let identity = handshake_identity;
     Ok((
-        RecoveredState { server, state_machine, identity, known_peers, founding, snapshot },
+        RecoveredState { server, state_machine, identity, known_peers, founding, snapshot, faults },
         storage,
     ))
 }

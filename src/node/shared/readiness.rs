@@ -154,14 +154,24 @@ impl Readiness {
 
     /// Call after each tick of the server.
     pub fn tick(&self, seen: &Observation, now: Instant) {
+        let mut state = self.record_tick(now);
+        state.verdict = state.tracker.tick(seen, self.timeout.as_millis() as u64 / TICK_MS);
+    }
+
+    /// Call for each tick that slow motion leaves out, so that the server does not seem stalled.
+    pub fn skip_tick(&self, now: Instant) {
+        drop(self.record_tick(now));
+    }
+
+    fn record_tick(&self, now: Instant) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
         // Missed ticks are not made up, so after a pause the server's own timers are outdated.
         if now.saturating_duration_since(state.ticked_at) > self.timeout {
-            state.tracker = Tracker::default();
+            (state.tracker, state.verdict) = (Tracker::default(), Err(Unready::NoLeader));
         }
-        state.verdict = state.tracker.tick(seen, self.timeout.as_millis() as u64 / TICK_MS);
         state.ticked_at = now;
         self.ticked.notify_all();
+        state
     }
 
     /// A graceful shutdown has begun.

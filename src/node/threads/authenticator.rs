@@ -98,7 +98,13 @@ impl Authenticator {
 
     /// Returns whether the users in force are up to date. A server without a leader must still let
     /// its operator in, so the wait is short, and is not repeated while it is hopeless.
+    /// It is hopeless during FAULT PAUSE and FAULT SLOW, which an operator must be able to end.
     fn catch_up(&mut self) -> bool {
+        let faults = Arc::clone(&self.node.faults);
+        faults.slow_factor() == 1 && faults.unless_paused(|| self.read_users()) == Some(true)
+    }
+
+    fn read_users(&mut self) -> bool {
         if self.has_read_failed && !users::has_leader(&self.node) {
             return false;
         }

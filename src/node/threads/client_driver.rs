@@ -10,7 +10,7 @@ use std::time::Instant;
 use crate::node::auth::Attempt;
 use crate::node::auth::password::Digest;
 use crate::node::client::{
-    Action, Client, Command, LoginRequest, LoginVerdict, PollQueue, Submission,
+    Action, Client, ClientSocket, Command, LoginRequest, LoginVerdict, PollQueue, Submission,
 };
 use crate::node::context::Node;
 use crate::node::{commands, fast_path};
@@ -33,9 +33,11 @@ pub enum Next {
     Close,
 }
 
-/// The polling thread, if it should take over connections now.
+/// The polling thread, if it should take over connections now. A pause blocks that thread, so a
+/// connection that may bring FAULT RESUME keeps its own.
 pub fn poller_if_busy(node: &Node) -> Option<&Arc<PollQueue>> {
-    node.poller.as_ref().filter(|_| node.clients.count() > BLOCKING_CONNECTIONS_MAX)
+    let is_busy = || node.clients.count() > BLOCKING_CONNECTIONS_MAX;
+    node.poller.as_ref().filter(|_| is_busy() && !node.faults.is_paused())
 }
 
 /// A limit on the size of the next read from this client, while memory is scarce or the client
@@ -95,6 +97,10 @@ fn execute(node: &Arc<Node>, client: &Arc<Client>, command: Command) {
             connection.meter().set_time(Instant::now());
             connection.complete_command(reply);
         });
+        if node.faults.is_paused() {
+            // The polling thread would send the reply to FAULT only after the pause.
+            client.flush(&node.changes, &mut Vec::new(), ClientSocket::send_nonblocking);
+        }
     };
     if !may_block {
         return run(client);

@@ -11,6 +11,7 @@ pub mod client_memory;
 pub mod client_poller;
 mod client_reader;
 mod client_writer;
+pub mod crashed_acceptor;
 pub mod default_password;
 pub mod discovery;
 pub mod empty_acceptor;

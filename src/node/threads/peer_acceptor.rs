@@ -20,7 +20,7 @@ use crate::node::shared::pending_handshakes::PendingHandshakes;
 use crate::node::shared::presence::Presence;
 use crate::raft::ConnectionId;
 use crate::transport::handshake::inquiry::{Origin, Party};
-use crate::transport::handshake::{HandshakeError, LogState, Refusal};
+use crate::transport::handshake::{HANDSHAKE_TIMEOUT, HandshakeError, LogState, Refusal};
 use crate::transport::listener::{Accepted, Inbound, Listener, Opening};
 use crate::transport::secure::{TlsFailure, is_closed};
 use crate::transport::socket;
@@ -127,10 +127,15 @@ impl PeerAcceptor {
             return opening.answer_inquiry(&ours, respond).map(|()| None);
         }
         if !opening.is_fault_request() {
+            // A peer keeps dialling a paused server, and each attempt would leave a blocked thread.
+            if !self.node.faults.wait_for_resume(HANDSHAKE_TIMEOUT) {
+                return Ok(None);
+            }
             return opening.answer_hello(peers.identity(), &peers.ids(), discovery).map(Some);
         }
         let is_trusted = opening.is_encrypted() || socket::is_local(&socket, address);
-        let inject = |fault| fault::execute_forwarded(&self.node, fault, is_trusted);
+        let inject =
+            |sender, fault| fault::execute_forwarded(&self.node, sender, fault, is_trusted);
         opening.answer_fault_request(peers.identity(), &peers.ids(), inject).map(|()| None)
     }
 
@@ -164,6 +169,7 @@ impl PeerAcceptor {
         link.encryption.add_incoming(id, inbound.is_encrypted());
         link.check();
 
+        fault::recall(node, peer);
         let reason = peer_receiver::run(node, link, inbound);
 
         if logged.is_some() || start.elapsed() >= STABLE_AFTER {

@@ -1,67 +1,158 @@
 //! A peer receiver: reads one peer's frames and passes their messages to the server.
+//!
+//! Injected faults act between the two steps: `accept` may drop an input, and `run` may delay it.
 
+mod delay;
+
+use std::thread;
 use std::time::{Duration, Instant};
 
+use self::delay::DelayQueue;
 use crate::node::context::Node;
 use crate::node::fast_path;
 use crate::node::shared::links::Link;
 use crate::node::shared::presence::Presence;
 use crate::raft::message::Message;
+use crate::raft::types::ServerId;
 use crate::server::{Messages, RemovalNotice};
-use crate::transport::frame::Notice;
-use crate::transport::listener::Inbound;
+use crate::transport::frame::{Frame, Notice};
+use crate::transport::listener::{Inbound, ReceiveError};
+
+/// While inputs are held back, a change of the delay is noticed within this time.
+const CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The peer learns that when it dials again.
+const REPLACED: &str = "it has been replaced";
+
+/// What the server is told.
+enum Input {
+    Frame(Frame),
+    /// Part of a large frame. It counts as a heartbeat, since real ones queue behind it.
+    Part,
+    Removal(RemovalNotice),
+    /// The connection has ended. It is an input so that it cannot overtake delayed frames.
+    End(String),
+}
+
+struct Receiver<'a> {
+    node: &'a Node,
+    link: &'a Link,
+    inbound: Inbound,
+    is_recorded: bool,
+    part_reported_at: Instant,
+}
 
 /// The body of the thread, after the handshake. Returns why the connection has ended.
-pub fn run(node: &Node, link: &Link, mut inbound: Inbound) -> String {
+pub fn run(node: &Node, link: &Link, inbound: Inbound) -> String {
     let peer = inbound.peer.server;
-    let heartbeat = Duration::from_millis(node.config.raft.heartbeat_ms);
-    let (mut is_recorded, mut progress_reported_at) = (false, Instant::now());
+    let mut receiver =
+        Receiver { node, link, inbound, is_recorded: false, part_reported_at: Instant::now() };
+    let (mut delayed, mut is_open) = (DelayQueue::new(), true);
     loop {
-        let received = inbound.receive();
-        if link.is_removed() {
-            return "it has been replaced".to_owned(); // it learns that when it dials again
-        }
-        let notice = inbound.take_notice();
-        if notice == Some(Notice::Goodbye) {
-            log::info!("peer={peer} is shutting down");
-            *link.presence.lock() = Presence::Left(Instant::now());
-        }
-        if let Some(Notice::Removed { committed }) = notice
-            && !node.faults.drops_message_from(peer)
-        {
-            node.server.update(|it| it.step_removal_notice(peer, RemovalNotice { committed }));
-        }
-        let mut frame = match received {
-            Ok(Some(frame)) => frame,
-            Ok(None) if notice.is_some() => continue,
-            // Part of a large frame. It counts as a heartbeat, since real ones queue behind it.
-            Ok(None) => {
-                let is_due = progress_reported_at.elapsed() >= heartbeat;
-                if is_due && !node.faults.drops_message_from(peer) {
-                    progress_reported_at = Instant::now();
-                    node.server.update(|server| server.part_arrived(peer));
+        let mut timeout = None;
+        if !delayed.is_empty() {
+            let delay = node.faults.message_delay();
+            while let Some(input) = delayed.pop_due(delay, Instant::now()) {
+                if let Err(reason) = deliver(node, link, peer, input) {
+                    return reason;
                 }
-                continue;
             }
-            Err(error) => return error.to_string(),
-        };
-        // The first frame shows that the peer has accepted this server too.
-        if !is_recorded && let Err(error) = node.peers.record(&inbound.peer) {
-            return format!("refused: {error}");
+            timeout = delayed.until_due(delay, Instant::now()).map(|it| it.min(CHECK_INTERVAL));
         }
-        is_recorded = true;
-        let is_lost = node.faults.drops_message_from(peer);
-        node.dashboard.record_messages(peer, &frame.raft, &frame.gateway, Duration::ZERO, is_lost);
-        if is_lost {
+        if !is_open || delayed.is_full() {
+            thread::sleep(timeout.unwrap_or_default());
             continue;
         }
-        if let Some(error) = frame.gateway.iter().find_map(|it| it.check_shape(peer).err()) {
-            return format!("dropped: {error}");
+        let Some(received) = receiver.inbound.receive_within(timeout) else { continue };
+        let delay = node.faults.message_delay();
+        for input in receiver.accept(received, delay).into_iter().flatten() {
+            is_open &= !matches!(input, Input::End(_));
+            let is_frame = matches!(input, Input::Frame(_));
+            let bytes = if is_frame { receiver.inbound.take_received_bytes() } else { 0 };
+            if !delay.is_zero() || !delayed.is_empty() {
+                delayed.push(input, bytes, Instant::now());
+            } else if let Err(reason) = deliver(node, link, peer, input) {
+                return reason;
+            }
         }
-        if node.peers.founding().delays_election() {
-            frame.raft.retain(|message| !matches!(message, Message::PreVoteReply(_)));
-        }
-        let messages = Messages { raft: frame.raft, gateway: frame.gateway };
-        fast_path::update(node, |server| server.step(peer, messages));
     }
+}
+
+impl Receiver<'_> {
+    /// The inputs that one read has brought, except those that a fault drops.
+    fn accept(
+        &mut self,
+        received: Result<Option<Frame>, ReceiveError>,
+        delay: Duration,
+    ) -> [Option<Input>; 2] {
+        if self.link.is_removed() {
+            return [None, Some(Input::End(REPLACED.to_owned()))];
+        }
+        let (node, peer) = (self.node, self.inbound.peer.server);
+        let (notice, is_lost) = (self.inbound.take_notice(), node.faults.drops_message_from(peer));
+        let removal = match notice {
+            Some(Notice::Removed { committed }) if !is_lost => {
+                Some(Input::Removal(RemovalNotice { committed }))
+            }
+            Some(Notice::Goodbye) => {
+                log::info!("peer={peer} is shutting down");
+                *self.link.presence.lock() = Presence::Left(Instant::now());
+                None
+            }
+            _ => None,
+        };
+        let input = match received {
+            Ok(Some(frame)) => self.accept_frame(frame, delay, is_lost),
+            Ok(None) if notice.is_some() || is_lost => None,
+            Ok(None) => self.accept_part(),
+            Err(error) => Some(Input::End(error.to_string())),
+        };
+        [removal, input]
+    }
+
+    fn accept_frame(&mut self, frame: Frame, delay: Duration, is_lost: bool) -> Option<Input> {
+        let (node, peer) = (self.node, self.inbound.peer.server);
+        // The first frame shows that the peer has accepted this server too.
+        if !self.is_recorded
+            && let Err(error) = node.peers.record(&self.inbound.peer)
+        {
+            return Some(Input::End(format!("refused: {error}")));
+        }
+        self.is_recorded = true;
+        node.dashboard.record_messages(peer, &frame.raft, &frame.gateway, delay, is_lost);
+        if is_lost {
+            self.inbound.take_received_bytes();
+            return None;
+        }
+        Some(match frame.gateway.iter().find_map(|it| it.check_shape(peer).err()) {
+            Some(error) => Input::End(format!("dropped: {error}")),
+            None => Input::Frame(frame),
+        })
+    }
+
+    fn accept_part(&mut self) -> Option<Input> {
+        let heartbeat = Duration::from_millis(self.node.config.raft.heartbeat_ms);
+        (self.part_reported_at.elapsed() >= heartbeat).then(|| {
+            self.part_reported_at = Instant::now();
+            Input::Part
+        })
+    }
+}
+
+/// Gives the server an input. An error is the reason why the connection has ended.
+fn deliver(node: &Node, link: &Link, peer: ServerId, input: Input) -> Result<(), String> {
+    match input {
+        _ if link.is_removed() => return Err(REPLACED.to_owned()),
+        Input::Frame(mut frame) => {
+            if node.peers.founding().delays_election() {
+                frame.raft.retain(|message| !matches!(message, Message::PreVoteReply(_)));
+            }
+            let messages = Messages { raft: frame.raft, gateway: frame.gateway };
+            fast_path::update(node, |server| server.step(peer, messages));
+        }
+        Input::Part => node.server.update(|server| server.part_arrived(peer)),
+        Input::Removal(notice) => node.server.update(|it| it.step_removal_notice(peer, notice)),
+        Input::End(reason) => return Err(reason),
+    }
+    Ok(())
 }

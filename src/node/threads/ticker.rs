@@ -2,6 +2,8 @@
 //!
 //! Missed ticks are not made up. A process that was paused (SIGSTOP, a sleeping laptop) would
 //! otherwise start an election on waking, before it has read its leader's heartbeats.
+//!
+//! In slow motion (FAULT SLOW) the timer keeps its pace, and the server gets only every nth tick.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,13 +17,50 @@ use crate::server::Server;
 
 /// The body of the thread.
 pub fn run(node: &Node) {
+    let mut pace = Pace::default();
     for now in crossbeam_channel::tick(Duration::from_millis(TICK_MS)) {
-        let timeouts = node.server.tick();
-        node.clients.complete(timeouts).iter().for_each(|client| client.wake());
-        node.readiness.tick(&node.server.read(Observation::of), Instant::now());
+        if node.faults.is_paused() {
+            pause(node);
+        }
+        if pace.is_tick_due(node) {
+            let timeouts = node.server.tick();
+            node.clients.complete(timeouts).iter().for_each(|client| client.wake());
+            node.readiness.tick(&node.server.read(Observation::of), Instant::now());
+            topology::tick(node);
+        } else {
+            node.readiness.skip_tick(Instant::now());
+        }
         node.clients.sample_rates(now);
         let subscribers = node.changes.tick(node.server.read(Server::health));
         wake_all(node.clients.announce_changes(subscribers).iter().map(Arc::as_ref));
-        topology::tick(node);
+    }
+}
+
+/// FAULT PAUSE: holding the mutex stops all threads.
+fn pause(node: &Node) {
+    node.faults.hold(|wait| {
+        node.server.update(|server| {
+            node.dashboard.remember_state(server);
+            wait();
+        });
+    });
+}
+
+/// Which ticks of the timer reach the server.
+#[derive(Default)]
+struct Pace {
+    is_slow: bool,
+    skipped_ticks: u32,
+}
+
+impl Pace {
+    fn is_tick_due(&mut self, node: &Node) -> bool {
+        let factor = node.faults.slow_factor();
+        if self.is_slow != (factor > 1) {
+            self.is_slow = factor > 1;
+            node.server.update(|server| server.allow_fast_retries(!self.is_slow));
+        }
+        self.skipped_ticks = (self.skipped_ticks + 1) % factor;
+        self.skipped_ticks == 0
     }
 }

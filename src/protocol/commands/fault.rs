@@ -3,41 +3,112 @@
 use std::collections::BTreeSet;
 
 use crate::kv::command::parse_integer;
-use crate::limits::FAULT_MS_MAX;
-use crate::protocol::types::{AdminCommand, Arity, Fault, InvalidRequest, excerpt};
+use crate::limits::{FAULT_MS_MAX, SLOW_FACTOR_MAX};
+use crate::protocol::types::{
+    AdminCommand, Arity, Fault, FaultAction, FaultScope, InvalidRequest, excerpt,
+};
 
 use super::Invocation;
 use super::arguments::{Arguments, is};
 use super::server::admin;
 
-/// FAULT [HERE] PARTITION a,b | c, FAULT [HERE] HEAL, FAULT PAUSE ms, FAULT DISK ms, FAULT DROP
-/// percent
+/// FAULT [HERE | ON id] action
 pub fn fault(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let mut word = arguments.word();
-    let local_only = is(&word, "HERE");
-    if local_only {
-        let arity = Arity::at_least(1);
-        word = arguments.next().ok_or(InvalidRequest::Arity {
-            command: "FAULT HERE",
-            arity,
-            got: 0,
-        })?;
+    let too_few =
+        |command, count, got| InvalidRequest::Arity { command, arity: Arity::at_least(count), got };
+    let (mut word, mut scope) = (arguments.word(), None);
+    if is(&word, "HERE") {
+        scope = Some(FaultScope::Here);
+        word = arguments.next().ok_or(too_few("FAULT HERE", 1, 0))?;
+    } else if is(&word, "ON") {
+        if arguments.count() < 2 {
+            return Err(too_few("FAULT ON", 2, arguments.count()));
+        }
+        scope = Some(FaultScope::Server(server(&arguments.word(), "FAULT ON")?));
+        word = arguments.word();
     }
-    let fault = if is(&word, "PARTITION") {
-        Fault::Partition { groups: groups(arguments)? }
-    } else if is(&word, "HEAL") {
-        none(&arguments, "FAULT HEAL")?;
-        Fault::Heal
-    } else if is(&word, "PAUSE") {
-        Fault::Pause { ms: number(arguments, "FAULT PAUSE", FAULT_MS_MAX)? }
-    } else if is(&word, "DISK") {
-        Fault::Disk { ms: number(arguments, "FAULT DISK", FAULT_MS_MAX)? }
-    } else if is(&word, "DROP") {
-        Fault::Drop { percent: number(arguments, "FAULT DROP", 100)? }
-    } else {
-        return Err(InvalidRequest::UnknownSubcommand { command: "FAULT", word: excerpt(&word) });
-    };
-    admin(AdminCommand::Fault { fault, local_only })
+    let action = action(&word, arguments, &mut scope)?;
+    admin(match (action, scope) {
+        (FaultAction::Basic(fault), None | Some(FaultScope::Here)) => {
+            AdminCommand::Fault { fault, local_only: scope.is_some() }
+        }
+        (action, None) if action.is_cluster_wide() => {
+            AdminCommand::FaultAction { action, scope: FaultScope::Cluster }
+        }
+        (action, _) => {
+            AdminCommand::FaultAction { action, scope: scope.unwrap_or(FaultScope::Here) }
+        }
+    })
+}
+
+/// RESUME, CRASH and RESTART may name their server, which sets the `scope`.
+fn action(
+    name: &[u8],
+    mut arguments: Arguments<'_>,
+    scope: &mut Option<FaultScope>,
+) -> Result<FaultAction, InvalidRequest> {
+    use FaultAction::*;
+    let ms = |arguments, command| number(arguments, command, 0, FAULT_MS_MAX);
+    Ok(match &name.to_ascii_uppercase()[..] {
+        b"PARTITION" => Basic(Fault::Partition { groups: groups(arguments)? }),
+        b"HEAL" => servers(arguments, "FAULT HEAL").map(|[]| Basic(Fault::Heal))?,
+        b"CUT" => Cut { link: servers(arguments, "FAULT CUT")? },
+        b"CONNECT" => Connect { link: servers(arguments, "FAULT CONNECT")? },
+        b"ISOLATE" => servers(arguments, "FAULT ISOLATE").map(|[server]| Isolate { server })?,
+        b"RECONNECT" => {
+            servers(arguments, "FAULT RECONNECT").map(|[server]| Reconnect { server })?
+        }
+        b"SLOW" => Slow { factor: number(arguments, "FAULT SLOW", 1, SLOW_FACTOR_MAX)? },
+        b"DISK" => Basic(Fault::Disk { ms: ms(arguments, "FAULT DISK")? }),
+        b"DROP" => Basic(Fault::Drop { percent: number(arguments, "FAULT DROP", 0, 100)? }),
+        b"DELAY" => Delay { ms: ms(arguments, "FAULT DELAY")? },
+        b"PAUSE" if arguments.count() == 0 => Pause,
+        b"PAUSE" => Basic(Fault::Pause { ms: ms(arguments, "FAULT PAUSE")? }),
+        b"RESUME" if arguments.count() == 0 => Resume,
+        b"RESUME" => target(arguments, "FAULT RESUME", scope).map(|()| Resume)?,
+        b"RESTART" if arguments.count() == 0 && scope.is_some() => Restart,
+        b"RESTART" => target(arguments, "FAULT RESTART", scope).map(|()| Restart)?,
+        b"CRASH" => {
+            if arguments.words().first().is_some_and(|word| !is(word, "FOR")) {
+                set_target(server(&arguments.word(), "FAULT CRASH")?, scope)?;
+            }
+            match arguments.next() {
+                None => Crash { ms: None },
+                Some(word) if is(&word, "FOR") => {
+                    Crash { ms: Some(ms(arguments, "FAULT CRASH FOR")?) }
+                }
+                Some(word) => return Err(arguments.unexpected("FOR", &word)),
+            }
+        }
+        _ => {
+            return Err(InvalidRequest::UnknownSubcommand { command: "FAULT", word: excerpt(name) });
+        }
+    })
+}
+
+/// One server, on which the action is applied.
+fn target(
+    arguments: Arguments<'_>,
+    command: &'static str,
+    scope: &mut Option<FaultScope>,
+) -> Result<(), InvalidRequest> {
+    servers(arguments, command).and_then(|[id]| set_target(id, scope))
+}
+
+fn set_target(id: u32, scope: &mut Option<FaultScope>) -> Result<(), InvalidRequest> {
+    match scope.replace(FaultScope::Server(id)) {
+        None => Ok(()),
+        Some(_) => {
+            Err(InvalidRequest::Syntax("FAULT: HERE or ON has already named the server".to_owned()))
+        }
+    }
+}
+
+fn server(word: &[u8], command: &str) -> Result<u32, InvalidRequest> {
+    server_id(word).ok_or_else(|| {
+        let word = excerpt(word);
+        InvalidRequest::Syntax(format!("{command}: expected a server as in 2 or n2, got {word}"))
+    })
 }
 
 /// Parses `2`, or `n2` as logs and replies print it.
@@ -70,17 +141,27 @@ fn groups(arguments: Arguments<'_>) -> Result<Vec<BTreeSet<u32>>, InvalidRequest
     Ok(groups)
 }
 
-fn none(arguments: &Arguments<'_>, command: &'static str) -> Result<(), InvalidRequest> {
-    match arguments.count() {
-        0 => Ok(()),
-        got => Err(InvalidRequest::Arity { command, arity: Arity::exactly(0), got }),
+/// Exactly `N` servers.
+fn servers<const N: usize>(
+    mut arguments: Arguments<'_>,
+    command: &'static str,
+) -> Result<[u32; N], InvalidRequest> {
+    let got = arguments.count();
+    if got != N {
+        return Err(InvalidRequest::Arity { command, arity: Arity::exactly(N), got });
     }
+    let mut servers = [0; N];
+    for id in &mut servers {
+        *id = server(&arguments.word(), command)?;
+    }
+    Ok(servers)
 }
 
-/// One number, from 0 to `max`.
+/// One number, from `min` to `max`.
 fn number(
     mut arguments: Arguments<'_>,
     command: &'static str,
+    min: u64,
     max: u64,
 ) -> Result<u64, InvalidRequest> {
     let got = arguments.count();
@@ -88,8 +169,10 @@ fn number(
         return Err(InvalidRequest::Arity { command, arity: Arity::exactly(1), got });
     }
     let number = arguments.position(0)?;
-    match number <= max {
+    match (min..=max).contains(&number) {
         true => Ok(number),
-        false => Err(InvalidRequest::Other(format!("{command} takes a number from 0 to {max}"))),
+        false => {
+            Err(InvalidRequest::Other(format!("{command} takes a number from {min} to {max}")))
+        }
     }
 }

@@ -286,8 +286,8 @@ table! {
         [Admin Slow Dangerous] All(Read) => subcommands::BACKUP,
         "reads a snapshot that covers at least this index";
 
-    "FAULT" "PARTITION a,b | c|HEAL|PAUSE ms|DISK ms|DROP percent", Arity::at_least(1),
-        Server, false, fault::fault,
+    "FAULT" "[ON id] PARTITION a,b | c|CUT a b|PAUSE [ms]|CRASH [id]|SLOW factor|HEAL|…",
+        Arity::at_least(1), Server, false, fault::fault,
         [Admin Slow Dangerous] Keyless,
         "injects faults, if cluster.toml allows it";
     "ACL" "SETUSER name rule…|DELUSER name…|GETUSER name|LIST|USERS|WHOAMI|CAT|GENPASS|LOG|HELP",

@@ -14,7 +14,7 @@ mod topology;
 pub use acl::{AclCommand, Credential, ParsedRule, Secret};
 pub use arity::Arity;
 pub use error::{Error, InvalidRequest, Refused, TransactionError, Unknown, excerpt};
-pub use fault::Fault;
+pub use fault::{Fault, FaultAction, FaultScope};
 pub use inspection::{ClientFilter, ClientKind, SlowLogSettings};
 pub use limits::Limits;
 pub(crate) use member::MemberOutcome;

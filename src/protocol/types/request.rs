@@ -3,7 +3,7 @@
 use crate::kv::command::{Bytes, Query, Write};
 
 use super::acl::{AclCommand, Secret};
-use super::fault::Fault;
+use super::fault::{Fault, FaultAction, FaultScope};
 use super::inspection::{ClientFilter, SlowLogSettings};
 use super::member::MemberRequest;
 use super::topology::TopologyQuery;
@@ -198,6 +198,13 @@ pub enum AdminCommand {
     Members,
     /// A request for the leader, which a follower relays.
     Member(MemberRequest),
+    /// A form of FAULT that [`AdminCommand::Fault`] cannot express.
+    FaultAction {
+        /// What to do.
+        action: FaultAction,
+        /// On which servers.
+        scope: FaultScope,
+    },
 }
 
 impl ClientRequest {
@@ -221,13 +228,18 @@ impl ClientRequest {
     /// Whether handling the request may take long or needs file I/O. If so, it must not hold up
     /// earlier replies or other clients.
     pub fn may_block(&self) -> bool {
-        use AdminCommand::{Add, BackupBegin, Fault, KillClients, Member};
+        use AdminCommand::{Add, BackupBegin, Fault, FaultAction, KillClients, Member};
         matches!(
             self,
             ClientRequest::Introspect(
                 Introspection::ClientList | Introspection::SelectedClients(_)
             ) | ClientRequest::Admin(
-                Add { .. } | BackupBegin { .. } | Fault { .. } | KillClients { .. } | Member(_)
+                Add { .. }
+                    | BackupBegin { .. }
+                    | Fault { .. }
+                    | FaultAction { .. }
+                    | KillClients { .. }
+                    | Member(_)
             )
         )
     }

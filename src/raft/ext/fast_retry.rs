@@ -35,7 +35,7 @@ impl ElectionTimer {
 
     /// Whether `fast_retry` would have any effect.
     pub fn has_fast_retries(&self) -> bool {
-        self.fast_retries_left > 0
+        self.allows_fast_retries && self.fast_retries_left > 0
     }
 
     /// Whether a fast retry would certainly expire before the current timeout.
@@ -45,6 +45,12 @@ impl ElectionTimer {
 }
 
 impl Raft {
+    /// Without fast retries, every election waits for a full timeout, as in the paper. That suits
+    /// slow motion: a message takes more than a tick there, so most fast retries would split the vote.
+    pub(crate) fn allow_fast_retries(&mut self, is_allowed: bool) {
+        self.timer.allows_fast_retries = is_allowed;
+    }
+
     pub(in crate::raft) fn fast_retry(&mut self) {
         self.timer.fast_retry(&mut self.rng);
     }

@@ -1,4 +1,4 @@
-//! Forwards a cluster-wide FAULT to another server's peer port.
+//! Forwards a FAULT to another server's peer port.
 //!
 //! The request takes the place of the hello on a connection of its own, which ends with the reply.
 //! So it is authenticated like any peer connection, and an injected partition does not affect it. A
@@ -19,11 +19,21 @@ use crate::transport::channel::Channel;
 /// No server with an older protocol version knows the request.
 const SINCE_VERSION: u32 = 7;
 
-/// The faults that apply to the whole cluster. Add variants at the end.
+/// What one server asks of another about faults. Add variants at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum ClusterFault {
     Heal,
-    Partition { groups: Vec<BTreeSet<u32>> },
+    Partition {
+        groups: Vec<BTreeSet<u32>>,
+    },
+    /// Any other action of FAULT. Its encoding is opaque here.
+    Action(Vec<u8>),
+    /// Asks for the faults that the sender has lost in a restart.
+    Recall,
+    /// The sender is about to crash. One receiver is asked to put that into its timeline.
+    Crashing {
+        narrate: bool,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -58,14 +68,14 @@ pub(in crate::transport) fn request(
     }
 }
 
-/// Checks a request, and replies with what `inject` returns.
+/// Checks a request, and replies with what `inject` returns for its sender and its fault.
 pub(in crate::transport) fn answer(
     channel: Channel<'_>,
     packet: &Packet,
     ours: &Identity,
     peers: &[ServerId],
     deadline: Instant,
-    inject: impl FnOnce(ClusterFault) -> Result<String, String>,
+    inject: impl FnOnce(ServerId, ClusterFault) -> Result<String, String>,
 ) -> Result<(), HandshakeError> {
     let request: Request =
         postcard::from_bytes(&packet.body).map_err(|_| message::undecodable())?;
@@ -77,7 +87,7 @@ pub(in crate::transport) fn answer(
         send_refusal(channel, &refusal.to_string(), deadline);
         return Err(HandshakeError::Refused(refusal));
     }
-    let (kind, text) = match inject(request.fault) {
+    let (kind, text) = match inject(request.sender, request.fault) {
         Ok(text) => (FAULT_INJECTED, text),
         Err(text) => (REFUSAL, text),
     };

@@ -89,7 +89,7 @@ fn an_older_server_is_not_mistaken_for_one_that_refuses_a_fault() {
         older_server(next_connection(&listener));
         refuse_in_version_6(&next_connection(&listener));
         let opening = Opening::receive(next_connection(&listener), None).expect("a request");
-        opening.answer_fault_request(&identity(CLUSTER, 1), &PEERS, |_| Err("off".to_owned()))
+        opening.answer_fault_request(&identity(CLUSTER, 1), &PEERS, |_, _| Err("off".to_owned()))
     });
     let ours = &identity(CLUSTER, 2);
     let dialler = Dialler { ours, peer: ServerId(1), timeout: TIMEOUT, tls: None };

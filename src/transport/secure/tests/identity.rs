@@ -131,7 +131,7 @@ fn only_a_listed_peer_with_its_own_certificate_can_inject_a_fault() {
         let (_, reply) = connected(
             |socket| {
                 let opening = Opening::receive(socket, Some(&first)).expect("a request");
-                opening.answer_fault_request(&identity(CLUSTER, 1), &PEERS, |fault| {
+                opening.answer_fault_request(&identity(CLUSTER, 1), &PEERS, |_, fault| {
                     injected = Some(fault);
                     Ok("done\n".to_owned())
                 })

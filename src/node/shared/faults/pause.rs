@@ -1,0 +1,56 @@
+//! FAULT PAUSE. The ticker notices the request, takes the server mutex, and waits here.
+
+use std::time::{Duration, Instant};
+
+use super::Faults;
+
+impl Faults {
+    /// Whether a pause has been requested and has not ended.
+    pub fn is_paused(&self) -> bool {
+        self.read(|state| state.is_paused).unwrap_or(false)
+    }
+
+    /// Runs `work`, which may take the server mutex, unless a pause would block it. A pause that is
+    /// requested meanwhile begins afterwards.
+    pub fn unless_paused<R>(&self, work: impl FnOnce() -> R) -> Option<R> {
+        let _delays_a_pause = self.pause_lock.try_read()?;
+        Some(work())
+    }
+
+    /// Pauses the server. `with_server` takes the server mutex and calls its argument, which
+    /// returns when the pause is over.
+    pub fn hold(&self, with_server: impl FnOnce(&dyn Fn())) {
+        let _exclusive = self.pause_lock.write();
+        with_server(&|| {
+            self.wait_out_pause();
+            self.crash_if_due();
+        });
+    }
+
+    /// Blocks until a requested pause has taken effect, for at most `timeout`.
+    pub fn wait_for_pause(&self, timeout: Duration) {
+        let is_pending = |it: &mut super::Inner| it.state.is_paused && it.paused_at.is_none();
+        self.changed.wait_while_for(&mut self.inner.lock(), is_pending, timeout);
+    }
+
+    /// Blocks while the server is paused, for at most `timeout`. Returns whether it runs.
+    pub fn wait_for_resume(&self, timeout: Duration) -> bool {
+        let mut inner = self.inner.lock();
+        self.changed.wait_while_for(&mut inner, |it| it.state.is_paused, timeout);
+        !inner.state.is_paused
+    }
+
+    fn wait_out_pause(&self) {
+        let mut inner = self.inner.lock();
+        inner.paused_at = Some(Instant::now());
+        self.publish(&inner);
+        while let Some(end) = inner.paused_at.map(|at| at + inner.pause_duration)
+            && inner.state.is_paused
+            && Instant::now() < end
+        {
+            self.changed.wait_until(&mut inner, end);
+        }
+        (inner.state.is_paused, inner.paused_at) = (false, None);
+        self.publish(&inner);
+    }
+}
