@@ -3,6 +3,7 @@
 
 mod compat;
 mod errors;
+mod faults;
 mod grammar;
 mod oversized;
 mod peer;

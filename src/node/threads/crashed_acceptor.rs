@@ -10,14 +10,13 @@ use std::time::Duration;
 
 use crossbeam_channel::Receiver;
 
-use crate::node::inquiries::CRASHED;
 use crate::node::shared::faults::crash::Marker;
 use crate::node::shared::faults::{self, Faults};
 use crate::node::shared::pending_handshakes::PendingHandshakes;
 use crate::protocol::InvalidRequest;
 use crate::raft::ConnectionId;
 use crate::raft::types::ServerId;
-use crate::transport::handshake::inquiry::Party;
+use crate::transport::handshake::inquiry::{CRASHED, Party};
 use crate::transport::handshake::{ClusterFault, HandshakeError};
 use crate::transport::listener::{Listener, Opening};
 use crate::transport::secure::PeerTls;

@@ -81,7 +81,10 @@ fn action(
             }
         }
         _ => {
-            return Err(InvalidRequest::UnknownSubcommand { command: "FAULT", word: excerpt(name) });
+            return Err(InvalidRequest::UnknownSubcommand {
+                command: "FAULT",
+                word: excerpt(name),
+            });
         }
     })
 }

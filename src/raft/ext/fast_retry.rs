@@ -46,7 +46,7 @@ impl ElectionTimer {
 
 impl Raft {
     /// Without fast retries, every election waits for a full timeout, as in the paper. That suits
-    /// slow motion: a message takes more than a tick there, so most fast retries would split the vote.
+    /// slow motion, where a message takes more than a tick and most of them would split the vote.
     pub(crate) fn allow_fast_retries(&mut self, is_allowed: bool) {
         self.timer.allows_fast_retries = is_allowed;
     }

@@ -167,6 +167,9 @@ impl Faults {
         else {
             return;
         };
+        if inner.state.is_paused {
+            return; // it was scheduled just as an earlier pause ended, and gets its own
+        }
         let marker = serde_json::to_string(marker).expect("a marker serializes");
         let (mut command, mut arguments) = (Command::new(program), env::args_os());
         command.arg0(arguments.next().unwrap_or_default()).args(arguments);

@@ -1,7 +1,7 @@
 //! Restores cut links and slow motion on a server that was killed and started again.
 //!
-//! Those faults belong to the cluster, so the peers still have them. The server asks each peer once,
-//! before it reads that peer's first message.
+//! Those faults belong to the cluster, so the peers still have them. The server asks each peer
+//! once, before it reads that peer's first message.
 
 use std::collections::BTreeSet;
 
