@@ -25,6 +25,8 @@ pub struct Reply {
 /// The answer, or the reason for refusing.
 pub fn answer(node: &Node, request: Request, origin: Origin) -> Result<Vec<u8>, String> {
     match request.topic {
+        // An empty server keeps asking, and each inquiry would leave a blocked thread.
+        Topic::Bootstrap if node.faults.is_paused() => Err("it is paused".to_owned()),
         Topic::Bootstrap => Ok(encode(&answer_empty_server(node, &decode(&request)?))),
         Topic::Relay => relay::answer(node, &request),
         Topic::Report => dashboard::answer_peer(node, &request, origin),
