@@ -11,7 +11,7 @@ use crate::kv::roster::{Addresses, Record, State};
 use crate::naming::place;
 use crate::raft::types::ServerId;
 use crate::server::bootstrap::{AdmissionReply, Answer, FoundingRecord, Inquiry, Profile};
-use crate::transport::handshake::inquiry::{Origin, Request, Topic};
+use crate::transport::handshake::inquiry::{Origin, PAUSED, Request, Topic};
 
 /// What an empty server receives. The field order is the wire format.
 #[derive(Serialize, Deserialize)]
@@ -26,7 +26,7 @@ pub struct Reply {
 pub fn answer(node: &Node, request: Request, origin: Origin) -> Result<Vec<u8>, String> {
     match request.topic {
         // An empty server keeps asking, and each inquiry would leave a blocked thread.
-        Topic::Bootstrap if node.faults.is_paused() => Err("it is paused".to_owned()),
+        Topic::Bootstrap if node.faults.is_paused() => Err(PAUSED.to_owned()),
         Topic::Bootstrap => Ok(encode(&answer_empty_server(node, &decode(&request)?))),
         Topic::Relay => relay::answer(node, &request),
         Topic::Report => dashboard::answer_peer(node, &request, origin),

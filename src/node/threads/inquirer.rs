@@ -120,7 +120,7 @@ fn inquire(
 fn is_refusal(error: &DialError) -> bool {
     match error {
         DialError::Hello { source: HandshakeError::RefusedByPeer(reason), .. } => {
-            reason != inquiry::STARTING
+            ![inquiry::STARTING, inquiry::CRASHED, inquiry::PAUSED].contains(&reason.as_str())
         }
         DialError::Hello { source: HandshakeError::NotAPeer(_), .. } => true,
         DialError::Hello { source, .. } => TlsFailure::of(source).is_some(),

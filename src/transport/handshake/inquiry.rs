@@ -30,6 +30,9 @@ pub(crate) const STARTING: &str = "it is starting";
 /// The refusal of a server that FAULT CRASH has stopped.
 pub(crate) const CRASHED: &str = "it has crashed";
 
+/// How a server refuses an empty server's inquiry during FAULT PAUSE.
+pub(crate) const PAUSED: &str = "it is paused";
+
 /// What a request is about. Add variants at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Topic {

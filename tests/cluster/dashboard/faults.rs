@@ -60,7 +60,8 @@ fn a_secure_cluster_is_paused_and_crashed_and_keeps_its_writes() {
     assert_eq!(lines(others[9].request("FAULT PAUSE")), ["server 1 is paused"]);
     others[8].send("SET waiting 1\n");
     assert_eq!(cluster.client(2).retry("SET color blue"), "+OK");
-    let all = ["server 1 is paused, does not hear 3", "server 2 is well", "server 3 does not hear 1"];
+    let all =
+        ["server 1 is paused, does not hear 3", "server 2 is well", "server 3 does not hear 1"];
     assert_eq!(fault(&cluster, 2, "CUT 1 n3"), all);
     assert_eq!(fault(&cluster, 1, "RESUME"), ["server 1 does not hear 3"]);
     assert_eq!(fault(&cluster, 1, "CONNECT 3 1").concat().matches("is well").count(), 3);

@@ -2,4 +2,5 @@
 
 mod api;
 mod console;
+mod faults;
 mod protection;
