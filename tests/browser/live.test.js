@@ -1,0 +1,109 @@
+// The live page against real servers: elections, the loss of its own server, and the login.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { openPage, startCluster, waitFor } from './support.js';
+
+/** Waits until the page and the cluster agree on the leader, and resolves to its id. */
+function agreedLeader(cluster, page, answering) {
+  return waitFor('the page to show the leader', async () => {
+    const id = await cluster.leader();
+    const verdict = await page.locator('[data-verdict]').textContent();
+    const drawn = await page.locator(`[data-server="${id}"][data-status="leader"]`).count();
+    const expected = new RegExp(`^n${id} leads term \\d+; ${answering} of 3 servers answer$`);
+    return drawn === 1 && expected.test(verdict) && id;
+  });
+}
+
+const server = (page, id, condition) =>
+  page.locator(`[data-server="${id}"][data-condition="${condition}"]`);
+
+test('the page follows a cluster whose servers die', async (t) => {
+  const cluster = await startCluster();
+  t.after(() => cluster.stop());
+  const home = ((await cluster.leader()) % 3) + 1;
+  const { page, errors, close } = await openPage(cluster.url(home));
+  t.after(close);
+
+  /** Moves the leadership to a server for which `isWanted` holds. */
+  const lead = (isWanted) => waitFor('a transfer', async () => {
+    const leader = await agreedLeader(cluster, page, 3);
+    if (isWanted(leader)) return leader;
+    await cluster.send(leader, `RAFT TRANSFER ${[1, 2, 3].find(isWanted)}`);
+  });
+
+  await t.test('it shows messages, entries, WHY, and how to enable teaching', async () => {
+    await page.locator('[data-message="Heartbeat"]').first().waitFor({ state: 'attached' });
+    await cluster.send(home, 'SET <script>alert(1)</script> <b>');
+    await page.locator(`[data-log="${home}"] [aria-label*="<script>alert(1)"]`).waitFor();
+    await server(page, home, 'up').click();
+    await page.locator('[data-why] li').first().waitFor();
+    await page.getByText('--teaching').waitFor();
+    assert.equal(await page.locator('[data-action]:visible').count(), 0);
+    await page.getByRole('button', { name: 'Close' }).click();
+  });
+
+  await t.test('a killed leader is marked, and its successor is shown', async () => {
+    const old = await lead((id) => id !== home);
+    cluster.kill(old);
+    const next = await agreedLeader(cluster, page, 2);
+    await page.locator('[data-tag="C2"]', { hasText: `n${next} has a majority` }).last().waitFor();
+    await server(page, old, 'unreachable').click();
+    await page.getByText(`raft-server serve --config FILE --id ${old}`).waitFor();
+    await cluster.restart(old);
+    await page.locator('[data-event]', { hasText: `n${old} has restarted` }).waitFor();
+    assert.deepEqual(errors, []);
+  });
+
+  await t.test('the page outlives its own server, which was the leader', async () => {
+    await lead((id) => id === home);
+    cluster.kill(home);
+    await agreedLeader(cluster, page, 2);
+    await server(page, home, 'unreachable').waitFor();
+    assert.match(await page.locator('[data-relay]').textContent(), RegExp(`since n${home} is not`));
+    // The browser itself logs the one request by which the page finds out.
+    assert.match(errors.splice(0).join('\n'), /^Failed to load resource: net::ERR_.*api.*$/);
+  });
+
+  await t.test('without any server it says so, and then recovers by itself', async () => {
+    for (const id of [1, 2, 3]) if (id !== home) cluster.kill(id);
+    await page.locator('[data-banner]', { hasText: /No server answers.* s old/ }).waitFor();
+    assert.equal(await page.locator('[data-server][data-condition="unreachable"]').count(), 3);
+    await cluster.restart(home);
+    await page.getByText(`n${home} cannot reach a majority`).waitFor();
+    assert.equal(await page.locator('[data-banner]').isVisible(), false);
+    assert.deepEqual(errors.filter((it) => !it.startsWith('Failed to load resource')), []);
+  });
+});
+
+test('a secure cluster shows nothing before a login, and only while it is valid', async (t) => {
+  const cluster = await startCluster({ size: 1, secure: true });
+  t.after(() => cluster.stop());
+  await cluster.send(1, 'ACL SETUSER viewer on >pässword +info');
+  await cluster.send(1, 'ACL SETUSER shop on >secret +get');
+  const { page, errors, close } = await openPage(cluster.url(1));
+  t.after(close);
+  const logIn = async (user, password) => {
+    await page.getByLabel('User').fill(user);
+    await page.getByLabel('Password').fill(password);
+    await page.keyboard.press('Enter');
+  };
+  const refusal = (hasText) => page.locator('[data-gate] [role="alert"]', { hasText }).waitFor();
+  const verdict = page.locator('[data-verdict]', { hasText: 'n1 leads term' });
+
+  await logIn('default', 'wrong');
+  await refusal('password is wrong');
+  await logIn('shop', 'secret');
+  await refusal('neither STATUS nor INFO');
+  assert.equal(await page.locator('[data-server]').count(), 0);
+
+  await logIn('default', cluster.password);
+  await verdict.waitFor();
+  await Promise.all([page.waitForEvent('load'), page.getByText('Log out').click()]);
+  await logIn('viewer', 'pässword');
+  await verdict.waitFor();
+  assert.deepEqual(errors, []);
+
+  await cluster.send(1, 'ACL DELUSER viewer');
+  await refusal('does not exist');
+  assert.equal(await page.locator('[data-server]:visible').count(), 0);
+});
