@@ -15,7 +15,7 @@ const up = (id, { state, faults, skew = 0, condition = 'up', ...report } = {}) =
   condition,
   problem: null,
   report: {
-    time_ms: now + skew, incarnation: 1, age_ms: 0, tick_ms: 10, events: [], messages: [],
+    time_ms: now + skew, position: { run: 1 }, age_ms: 0, tick_ms: 10, events: [], messages: [],
     faults: { ...FAULTS, ...faults },
     state: {
       id, role: id === 1 ? 'leader' : 'follower', term: 3, leader: 1, voters: [1, 2, 3],
@@ -104,7 +104,8 @@ test('events are merged in their true order although clocks differ', () => {
 test('an event is shown once, and a restart begins new sequence numbers', () => {
   const first = up(1, { events: [event(7, START, 'old')] });
   const model = feed(feed(new ClusterModel(), START, [first]), START + 200, [first]);
-  feed(model, START + 400, [up(1, { incarnation: 2, events: [event(1, START + 300, 'new')] })]);
+  const events = [event(1, START + 300, 'new')];
+  feed(model, START + 400, [up(1, { position: { run: 2 }, events })]);
   assert.deepEqual(texts(model), ['old', 'n1 has restarted.', 'new']);
 });
 

@@ -9,6 +9,9 @@ import { Timeline } from './timeline.js';
 /** @typedef {import('../protocol.js').ClusterReport} ClusterReport */
 /** @typedef {import('../protocol.js').ServerEntry} ServerEntry */
 
+/** The relay notices within this time that a server has fallen silent. */
+const DETECTION_MS_MAX = 4000;
+
 export class ClusterModel {
   name = '';
   /** @type {ServerRecord[]} */
@@ -118,16 +121,17 @@ export class ClusterModel {
    */
   #update(server, entry, now) {
     const { id, report } = entry;
-    const [lastHeardAt, incarnation] = [server.updatedAt, server.report?.incarnation];
+    const run = server.report?.position.run;
     server.update(entry, now);
     if (!report) {
-      // It fell silent before the election that this may have caused.
-      this.#narrateSilence(entry, now - lastHeardAt < STALE_MS ? lastHeardAt : now);
+      // The line belongs before the election that the silence may have caused.
+      const isRecent = !this.#narrated.has(id) && now - server.stateAt < DETECTION_MS_MAX;
+      if (entry.condition !== 'stale') this.#narrateSilence(entry, isRecent ? server.stateAt : now);
       return;
     }
     const offset = this.#clocks.measure(id, report.time_ms, now);
     const events = server.takeNew('event', report.events);
-    const hasRestarted = incarnation !== undefined && incarnation !== report.incarnation;
+    const hasRestarted = run !== undefined && run !== report.position.run;
     if (this.#narrated.delete(id) || hasRestarted) {
       const text = hasRestarted ? `n${id} has restarted.` : `n${id} answers again.`;
       const firstAt = hasRestarted && events.length > 0 ? events[0].time_ms + offset : now;

@@ -41,7 +41,8 @@ export class ServerRecord {
   updatedAt = -Infinity;
   /** When the request for that was sent. */
   askedAt = -Infinity;
-  #stateAt = 0;
+  /** When the state in its last report was taken. */
+  stateAt = -Infinity;
   #tickAt = 0;
   #seen = { event: -1, message: -1 };
 
@@ -60,9 +61,9 @@ export class ServerRecord {
     if (!report) return;
     const [before, after] = [this.report?.state.timer, report.state.timer];
     if (before?.elapsed_ticks !== after?.elapsed_ticks) this.#tickAt = now;
-    if (report.incarnation !== this.report?.incarnation) this.#seen.event = this.#seen.message = -1;
+    if (report.position.run !== this.report?.position.run) this.#seen = { event: -1, message: -1 };
     this.report = report;
-    this.#stateAt = now - report.age_ms;
+    this.stateAt = now - report.age_ms;
   }
 
   /**
@@ -107,7 +108,7 @@ export class ServerRecord {
     if (!report) return { id, condition, state: null, age_ms: 0, notes: [] };
     const state = condition === 'up' ? this.#withRunningTimer(report, now) : report.state;
     const notes = hasReport(condition) ? this.#notes(report) : [];
-    return { id, condition, state, age_ms: Math.max(0, now - this.#stateAt), notes };
+    return { id, condition, state, age_ms: Math.max(0, now - this.stateAt), notes };
   }
 
   /**
