@@ -101,6 +101,13 @@ test('events are merged in their true order although clocks differ', () => {
   assert.deepEqual(texts(model), ['campaigns', 'votes', 'wins', 'clock stepped back', 'follows']);
 });
 
+test("a slow report does not move a server's event behind a later one of the page", () => {
+  const report = { time_ms: START - 120, events: [event(1, START - 130, 'commits')] };
+  const model = new ClusterModel();
+  model.timeline.add({ text: 'replies' }, START - 125);
+  assert.deepEqual(texts(feed(model, START, [up(1, report)])), ['commits', 'replies']);
+});
+
 test('an event is shown once, and a restart begins new sequence numbers', () => {
   const first = up(1, { events: [event(7, START, 'old')] });
   const model = feed(feed(new ClusterModel(), START, [first]), START + 200, [first]);

@@ -172,6 +172,8 @@ export async function openPage(url, { width = 1366, height = 768, dark = false }
 
 /** For work on the page without a rebuild. The server's header fields still apply. */
 async function serveFromDisk(page) {
+  // Chromium does not count such a page as local, and would keep it from the other servers.
+  await page.context().grantPermissions(['local-network-access']);
   const isFile = ({ protocol, pathname }) =>
     protocol !== 'file:' && (pathname === '/' || pathname.startsWith('/assets/'));
   await page.route(isFile, async (route) => {

@@ -3,6 +3,7 @@
 // A report is older than its arrival, so the smallest recent difference between the two clocks is
 // the best estimate. Its error is larger than the gaps between the events of an election. Clocks
 // that seem to agree therefore get exactly the same offset, and keep it while they still agree.
+// If they agree with the page's clock too, that offset is 0.
 
 const MEASUREMENTS_MAX = 25;
 const TOLERANCE_MS = 200;
@@ -26,6 +27,10 @@ export class Clocks {
     if (!agrees(clock.offset)) {
       const others = [...this.#clocks.values()].map(({ offset }) => offset);
       clock.offset = others.find(agrees) ?? estimate;
+    }
+    if (Math.abs(estimate) <= TOLERANCE_MS && clock.offset !== 0) {
+      const group = [...this.#clocks.values()].filter(({ offset }) => offset === clock.offset);
+      for (const member of group) member.offset = 0;
     }
     return clock.offset;
   }
