@@ -50,9 +50,7 @@ export function createLinks(onLink) {
     const links = reconcile(markers, views, keys, (key) => createLink(key, activate));
     links.forEach((link, i) => link.update(pairs[i], isEnabled, !isCrowded));
     lines.replaceChildren(...links.map((link) => link.line));
-    const help = isEnabled && pairs.length > 0 ? 'Click a link to cut it' : '';
-    setText(hint, isCrowded ? `Dotted links: ${[...new Set(notes)].join('; ')}` : help);
-    setAttributes(hint, { 'data-noted': isCrowded });
+    setText(hint, isCrowded ? `Dotted links: ${[...new Set(notes)].join('; ')}` : '');
   }
 
   /** @param {boolean} value */

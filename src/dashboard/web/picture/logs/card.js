@@ -50,7 +50,7 @@ export function createLogs() {
       'data-wide': widths.cell >= WIDE_CELL_REM,
     });
     setText(remark, window.scale > 1
-      ? `Each box stands for ${formatCount(window.scale)} entries`
+      ? `Each box is ${formatCount(window.scale)} entries; the rows are sampled separately`
       : 'Each box is an entry, and shows its term');
     drawRuler(ruler, window, widths.cell);
     reconcile(rows, views, servers.map((server) => server.id), createRow).forEach((view, i) => {

@@ -6,7 +6,7 @@ import { reconcile, setVariables } from '../elements.js';
 import { termColor } from '../terms.js';
 import { cellAt, columnOf } from './window.js';
 
-/** @import {Follower, ServerState, ServerView} from '../../shared/types.js' */
+/** @import {EntrySummary, Follower, ServerState, ServerView} from '../../shared/types.js' */
 /** @import {Status} from '../roles.js' */
 /** @import {Cell, LogWindow} from './window.js' */
 
@@ -77,7 +77,7 @@ function createCells() {
         'data-index': cell?.last,
         'data-stage': cell?.stage,
         'data-kind': entry && entry.kind,
-        'data-text': entry && entry.text,
+        'data-text': entry && shortText(entry),
         'data-tip': text,
         'aria-label': text,
       });
@@ -197,6 +197,17 @@ function drawNote(note, state, follower, window) {
   });
   setVariables(note, { column, done: `${percent ?? 0}%` });
   setText(note, parts.join(' · '));
+}
+
+/**
+ * @param {EntrySummary} entry
+ * @returns {string}
+ */
+function shortText({ kind, text }) {
+  if (kind === 'membership') return 'members';
+  if (text.startsWith('(a command of')) return 'large';
+  // The server describes the entries that it writes for itself in parentheses.
+  return text.startsWith('(') ? 'internal' : text;
 }
 
 /**

@@ -3,6 +3,8 @@
 // Under load, the servers differ by more entries than there are columns. A column then stands for
 // 10, 100 or more entries, so that the lag is visible as a distance.
 
+import { currentLeader } from '../roles.js';
+
 /** @import {ServerState, ServerView} from '../../shared/types.js' */
 
 /** Columns left empty when the window moves, so that it does not move at every write. */
@@ -35,9 +37,11 @@ export function chooseWindow(servers, columns, previous, now_ms) {
   const ends = known.map((state) => state.last_index).filter((end) => end <= front + columns / 2);
   const head = Math.max(front, ...ends);
 
-  // The median ignores a minority that is far behind.
+  // The median ignores a minority that is far behind. The leader's state may be the oldest sample.
   const commits = followed.map((state) => state.commit_index).sort((a, b) => b - a);
-  const needed = scaleFor(front - (commits[Math.floor((commits.length - 1) / 2)] ?? 0), columns);
+  const median = commits[Math.floor((commits.length - 1) / 2)] ?? 0;
+  const back = Math.min(median, currentLeader(servers)?.commit_index ?? median);
+  const needed = scaleFor(front - back, columns);
   const isHeld = previous !== null && needed < previous.scale && head >= previous.head
     && now_ms - previous.scaled_at_ms < SCALE_HOLD_MS;
   const [scale, scaled_at_ms] = isHeld ? [previous.scale, previous.scaled_at_ms] : [needed, now_ms];
