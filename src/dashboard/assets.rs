@@ -81,6 +81,8 @@ pub const FILES: &[(&str, &str)] = files! {
     "styles/base.css"
     "styles/charts.css"
     "styles/live.css"
+    "styles/picture-cluster.css"
+    "styles/picture-logs.css"
     "styles/picture.css"
     "styles/replay.css"
 };

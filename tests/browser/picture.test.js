@@ -147,8 +147,9 @@ test('rounding carries into the next unit', () => {
 });
 
 describe('the board in a browser', () => {
+  const STYLES = ['base', 'picture', 'picture-cluster', 'picture-logs'];
   const PAGE = `<!doctype html><meta charset="utf-8"><link rel="icon" href="icon.svg">
-    <link rel="stylesheet" href="styles/base.css"><link rel="stylesheet" href="styles/picture.css">
+    ${STYLES.map((name) => `<link rel="stylesheet" href="styles/${name}.css">`).join('')}
     <main style="height: 38rem"></main>`;
   let page, errors, close;
   const call = (method, ...args) =>

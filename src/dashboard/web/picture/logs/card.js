@@ -139,12 +139,15 @@ function drawRuler(ruler, { start, scale, columns }, cell_rem) {
 
 /** @returns {HTMLElement} */
 function createLegend() {
-  /** @type {(sample: HTMLElement, text: string, tip: string) => HTMLElement} */
+  /** @type {(sample: HTMLElement, text: string | Node, tip: string) => HTMLElement} */
   const item = (sample, text, tip) => html('li', { 'data-tip': tip }, sample, text);
   /** @type {(stage: string) => HTMLElement} */
   const cell = (stage) => html('i', { class: 'log-sample', 'data-stage': stage });
   /** @type {(name: string) => HTMLElement} */
   const mark = (name) => html('b', { class: 'log-mark', 'data-name': name }, name[0].toUpperCase());
+  /** @type {(name: string) => HTMLElement} */
+  const variable = (name) => html('span', {},
+    name, html('span', { class: 'log-suffix' }, '_index'));
   return html('ul', { class: 'board-legend', 'aria-label': 'Legend' },
     item(cell('committed'), 'committed', 'This server knows that the entry is committed.'),
     item(cell('uncommitted'), 'uncommitted', 'On disk, but not known here to be committed.'),
@@ -152,10 +155,10 @@ function createLegend() {
     item(mark('applied'), 'applied', 'The last entry that the state machine has executed.'),
     item(mark('commit'), 'commit', 'The last entry that this server knows to be committed.'),
     item(mark('durable'), 'durable', 'The last entry on this server’s disk.'),
-    item(html('i', { class: 'log-match' }), 'match_index',
-      'The leader knows that this log equals its own up to here.'),
-    item(html('i', { class: 'log-next' }), 'next_index',
-      'The next entry that the leader will send to this server.'));
+    item(html('i', { class: 'log-match' }), variable('match'),
+      'match_index: the leader knows that this log equals its own up to here.'),
+    item(html('i', { class: 'log-next' }), variable('next'),
+      'next_index: the next entry that the leader will send to this server.'));
 }
 
 /**
