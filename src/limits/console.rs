@@ -17,3 +17,6 @@ pub(crate) const CONSOLE_REPLY_BYTES_MAX: usize = 2 * 1024 * 1024;
 
 /// How long a request waits for its replies. In slow motion, a write may have to wait that long.
 pub(crate) const CONSOLE_WAIT_MS_MAX: u64 = 60_000;
+
+/// How long the diagram of a read waits for the ReadIndex request that it times.
+pub(crate) const EXPLAIN_READ_MS_MAX: u64 = 2000;

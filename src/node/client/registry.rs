@@ -81,12 +81,7 @@ impl Clients {
         auth: &Arc<Auth>,
     ) -> Arc<Client> {
         let id = ClientId(self.connections_total.fetch_add(1, Ordering::Relaxed) + 1);
-        let (mut limits, scripts) = (protocol_limits(&self.limits), Arc::clone(&self.scripts));
-        if socket.is_relayed() {
-            // The console has only lines, even for long values. A line may take twice its size.
-            limits.line_bytes = limits.line_bytes.max(limits.request_bytes / 2);
-        }
-        let mut session = Session::new(id.0, address.to_string(), limits, scripts).for_node();
+        let mut session = self.session(id, address, socket.is_relayed());
         if self.is_cluster_mode {
             session.report_cluster_mode();
         }
@@ -94,6 +89,16 @@ impl Clients {
             Connection::new(id, session, &self.limits, &self.memory).with_users(auth);
         *connection.meter() = RequestMeter::new(Some(Arc::clone(&self.stats)));
         Arc::new(Client::new(id, address, socket, connection, Arc::clone(&self.activity)))
+    }
+
+    /// The session of a new connection, not yet subject to the users.
+    pub fn session(&self, id: ClientId, address: SocketAddr, is_relayed: bool) -> Session {
+        let (mut limits, scripts) = (protocol_limits(&self.limits), Arc::clone(&self.scripts));
+        if is_relayed {
+            // The console has only lines, even for long values. A line may take twice its size.
+            limits.line_bytes = limits.line_bytes.max(limits.request_bytes / 2);
+        }
+        Session::new(id.0, address.to_string(), limits, scripts).for_node()
     }
 
     /// Adds a client unless the table is full. The last few places are reserved, so that an

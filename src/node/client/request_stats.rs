@@ -50,6 +50,8 @@ pub struct RequestStats {
 struct Counters {
     outcomes: [AtomicU64; RequestOutcome::ALL.len()],
     latency: Histogram,
+    /// Of the latest request that was executed. It is 0 before the first.
+    latest_us: AtomicU64,
 }
 
 /// The requests of one command since the start.
@@ -95,12 +97,20 @@ impl RequestStats {
         let counters = self.counters(command);
         counters.outcomes[outcome as usize].fetch_add(count, Ordering::Relaxed);
         counters.latency.record(latency, count);
+        if outcome == RequestOutcome::Ok {
+            counters.latest_us.store(latency.as_micros() as u64, Ordering::Relaxed);
+        }
+    }
+
+    /// The latency of the latest `command` that was executed, unless it was too short to measure.
+    pub fn latest_us(&self, command: CommandId) -> Option<u64> {
+        Some(self.counters(Some(command)).latest_us.load(Ordering::Relaxed)).filter(|us| *us > 0)
     }
 
     /// The totals of every command, in the order of the table, whether or not it has been used.
     pub fn totals(&self) -> impl Iterator<Item = CommandTotals> {
         CommandId::all().map(Some).chain([None]).map(|command| {
-            let Counters { outcomes, latency } = self.counters(command);
+            let Counters { outcomes, latency, .. } = self.counters(command);
             let outcomes = outcomes.each_ref().map(|count| count.load(Ordering::Relaxed));
             CommandTotals { command, outcomes, latency: latency.read() }
         })

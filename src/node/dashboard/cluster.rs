@@ -1,5 +1,6 @@
 //! The answer to `GET /api/cluster`: every server's condition and report.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -13,6 +14,7 @@ use crate::naming::place;
 use crate::node::context::Node;
 use crate::node::shared::dashboard::mirror::{Condition, Failure, Mirror};
 use crate::node::shared::dashboard::report::Report;
+use crate::node::shared::latest_times::Timing;
 use crate::raft::types::ServerId;
 
 #[derive(Default)]
@@ -55,6 +57,12 @@ pub fn cluster_json(node: &Node, query: &str, may_read_log: bool) -> Result<Stri
     let (cluster, server) = (&node.config.cluster, node.config.id);
     let report = ClusterReport { cluster, server, cursor: cursor::format(&after), servers };
     Ok(serde_json::to_string(&report).expect("a report serializes to JSON"))
+}
+
+/// What each server that reports has last measured.
+pub fn latest_times(node: &Node) -> BTreeMap<u32, Vec<Timing>> {
+    let servers = gather(node, &Query::default()).into_iter();
+    servers.filter_map(|it| Some((it.id, it.report?.timings))).collect()
 }
 
 impl Query {

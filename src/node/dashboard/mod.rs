@@ -13,6 +13,7 @@
 //! |---|---|
 //! | `cluster.rs` | the answer to a browser |
 //! | `cursor.rs` | a browser's position in each server's report |
+//! | `diagram.rs` | EXPLAIN as a sequence diagram |
 //! | `own.rs` | this server's report, and who may see the contents of its entries |
 //! | `relay.rs` | the request for a peer's report |
 //! | `samples.rs` | the measurements for the charts |
@@ -21,10 +22,12 @@
 
 mod cluster;
 mod cursor;
+mod diagram;
 mod own;
 mod relay;
 mod samples;
 
 pub use self::cluster::cluster_json;
+pub use self::diagram::diagram;
 pub use self::own::answer_peer;
 pub use self::samples::Sampler;

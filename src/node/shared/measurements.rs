@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
 
+use super::latest_times::{LatestTimes, ReplicationTimer, Timed};
 use crate::observe::histogram::Histogram;
 use crate::raft::Raft;
 use crate::raft::event::Event;
@@ -21,6 +22,8 @@ pub struct Measurements {
     pub commit: Histogram,
     /// Writing a snapshot.
     pub snapshot: Histogram,
+    /// The latest fsync, replication and commit.
+    pub latest: LatestTimes,
     pub elections: AtomicU64,
     pub leader_changes: AtomicU64,
     /// The last term whose leader was counted.
@@ -64,22 +67,30 @@ pub struct CommitTimer {
     last_index: Index,
     /// The last index of each uncommitted batch, and when it was appended.
     batches: VecDeque<(Index, Instant)>,
+    /// Present while this server leads.
+    replication: Option<ReplicationTimer>,
 }
 
 impl CommitTimer {
-    /// Call after each input. Reads the clock only if a batch was appended or committed.
-    pub fn observe(&mut self, raft: &Raft, latency: &Histogram) {
+    /// Call after each input. Reads the clock only if something was appended, stored or committed.
+    pub fn observe(&mut self, raft: &Raft, measurements: &Measurements) {
         let last_index = raft.log().last_index();
         let has_appended = std::mem::replace(&mut self.last_index, last_index) < last_index;
         if !raft.is_leader() {
+            if self.replication.take().is_some() {
+                measurements.latest.forget_leadership();
+            }
             return self.batches.clear();
         }
         let mut now = None;
         if has_appended && self.batches.len() < TIMED_BATCHES_MAX {
             self.batches.push_back((last_index, *now.insert(Instant::now())));
         }
+        self.replication.get_or_insert_default().observe(raft, now, &measurements.latest);
         while let Some((_, at)) = self.batches.pop_front_if(|it| it.0 <= raft.commit_index()) {
-            latency.record(now.get_or_insert_with(Instant::now).saturating_duration_since(at), 1);
+            let now = *now.get_or_insert_with(Instant::now);
+            measurements.commit.record(now.saturating_duration_since(at), 1);
+            measurements.latest.record(Timed::Commit, at, now);
         }
     }
 }

@@ -239,7 +239,7 @@ impl SharedServer {
             self.is_excluded.store(exclusion.is_some(), Ordering::Relaxed);
         }
         let State { server, commit_timer, .. } = &mut *state;
-        commit_timer.observe(server.raft(), &self.measurements.commit);
+        commit_timer.observe(server.raft(), &self.measurements);
         drop(state);
 
         match exclusion {

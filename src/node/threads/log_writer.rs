@@ -14,6 +14,7 @@ use crate::limits::WRITE_BYTES_MAX;
 use crate::node::context::Node;
 use crate::node::disk_monitor::{CHECK_INTERVAL, DiskMonitor};
 use crate::node::fast_path;
+use crate::node::shared::latest_times::Timed;
 use crate::node::shared::notifier::Wakeups;
 use crate::raft::durability::Write;
 use crate::server::Server;
@@ -109,7 +110,9 @@ impl LogWriter {
             log::warn!("slow disk: a write and its sync took ms={ms} entries={entries}");
         }
         self.node.faults.delay_disk_write();
-        self.node.server.measurements().fsync.record(start.elapsed(), 1);
+        let (measurements, end) = (self.node.server.measurements(), Instant::now());
+        measurements.fsync.record(end - start, 1);
+        measurements.latest.record(Timed::Fsync, start, end);
         Ok(())
     }
 

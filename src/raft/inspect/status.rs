@@ -175,6 +175,12 @@ impl Raft {
         self.last_applied
     }
 
+    /// On a leader, `matchIndex[]`. Otherwise nothing.
+    pub(crate) fn match_indexes(&self) -> impl Iterator<Item = (ServerId, Index)> {
+        let leader = if let Role::Leader(leader) = &self.role { Some(leader) } else { None };
+        leader.into_iter().flat_map(|it| &it.progress).map(|(id, it)| (*id, it.match_index))
+    }
+
     /// A summary of this server's state.
     pub fn status(&self) -> Status {
         Status {

@@ -1,15 +1,14 @@
 //! Commands and EXPLAIN over HTTP.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::api::json_of;
-use crate::support::Cluster;
+use crate::support::{Cluster, LEADER_TIMEOUT, wait_for};
 
 #[test]
 fn the_console_gets_the_replies_of_the_client_port() {
     let cluster = Cluster::prepare(1);
     cluster.enable_http();
-    cluster.set("teaching", "faults = true");
     cluster.start_all();
     let api = cluster.api(1);
     assert_eq!(api.text(r#"SET "\xff" "a\n\x80""#), "OK");
@@ -39,4 +38,56 @@ fn the_console_gets_the_replies_of_the_client_port() {
     assert!(response.body.len() < 2_200_000, "{} bytes", response.body.len());
     assert_eq!((&replies[0]["omitted"], &replies[2]["text"]), (&json!(1), &json!("2")));
     assert!(replies[1]["omitted"].as_u64() > Some(1_000_000));
+}
+
+fn labels(diagram: &Value) -> String {
+    let steps = diagram["steps"].as_array().expect("steps");
+    Vec::from_iter(steps.iter().filter_map(|step| step["label"].as_str())).join(", ")
+}
+
+/// The time that the step with this label shows at a server.
+fn time_us(diagram: &Value, label: &str, server: usize) -> Option<u64> {
+    let step = diagram["steps"].as_array()?.iter().find(|step| step["label"] == label)?;
+    step["times"].as_array()?.iter().find(|it| it["participant"] == server)?["duration_us"].as_u64()
+}
+
+#[test]
+fn explain_shows_the_path_with_the_times_of_earlier_requests() {
+    let cluster = Cluster::prepare(3);
+    cluster.enable_http();
+    cluster.set("teaching", "faults = true");
+    cluster.start_all();
+    let explain = |id, line| json_of(&cluster.api(id).post("/api/explain", line))["diagram"].take();
+    let api = cluster.api(1);
+    assert!(explain(1, "SET a").is_null() && explain(1, "PING\nSET a 1").is_null());
+    assert_eq!(labels(&explain(1, "explain GET a STALE")), "GET, execute, reply");
+    assert_eq!(time_us(&explain(1, "SET a 1"), "reply", 1), None, "there has been no SET");
+    wait_for("a read", LEADER_TIMEOUT, || (api.command("GET a")["type"] == "nil").then_some(()));
+
+    // A busy machine may cause elections, so each attempt finds the leader anew.
+    wait_for("a diagram in which one follower's disk is slow", LEADER_TIMEOUT, || {
+        let leader = cluster.leader();
+        let (slow, fast) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+        cluster.api(slow).command("FAULT DISK 60");
+        cluster.api(slow).command("SET b 1");
+        let (write, read) = (explain(slow, "SET a 1"), explain(leader, "GET a"));
+        let is_slow = |label| time_us(&write, label, slow) >= Some(60_000);
+        let is_expected = labels(&write)
+            == "SET, forward, append, AppendEntries, fsync, stored, commit, commit index, apply, \
+                reply"
+            && labels(&read) == "GET, read index, heartbeat, ack, confirm, execute, reply"
+            && is_slow("fsync")
+            && is_slow("stored")
+            && time_us(&write, "fsync", fast).is_some_and(|us| us < 60_000)
+            && time_us(&write, "commit", leader).is_some()
+            && time_us(&write, "reply", slow).is_some()
+            && time_us(&read, "execute", leader).is_some();
+        cluster.api(slow).command("FAULT DISK 0");
+        is_expected.then_some(())
+    });
+
+    [2, 3].into_iter().for_each(|id| cluster.kill(id));
+    wait_for("a diagram without a leader", LEADER_TIMEOUT, || {
+        (labels(&explain(1, "SET a 1")) == "SET, wait, NOLEADER").then_some(())
+    });
 }

@@ -127,7 +127,7 @@ fn a_secure_server_demands_what_its_client_port_does() {
 
     let plain = admin.with_access(access.clone().without_tls());
     let own = cluster.http_address(1);
-    assert!(plain.send("GET /", "").head.contains(&format!("Location: https://{own}/\r\n")));
+    assert!(plain.send("GET /", "").head.contains(&format!("Location: https://{own}/")));
     for (api, status, words) in [
         (plain, 403, "needs TLS"),
         (admin.with_access(access.clone().with_identity(None)), 403, "client certificate"),

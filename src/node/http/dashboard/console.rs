@@ -9,13 +9,16 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::relay::{Admit, Relay};
-use super::script::Script;
+use super::script::{Script, first_words};
 use super::{Call, replies};
+use crate::gateway::ClientId;
 use crate::limits::{CONSOLE_BODY_BYTES_MAX, CONSOLE_BYTES_PER_REQUEST, CONSOLE_REQUESTS_MAX};
 use crate::node::client::ClientSocket;
 use crate::node::context::Node;
+use crate::node::dashboard::diagram;
 use crate::node::http::Response;
 use crate::node::http::access::Credentials;
+use crate::protocol::{ClientRequest, Introspection, Step};
 
 /// Executes the commands of HTTP requests.
 pub struct Console {
@@ -44,6 +47,37 @@ impl Console {
     ) -> Result<Response, Response> {
         let (text, _share) = self.read_command(call, input)?;
         Ok(Response::json(&self.run(node, call, Script::parse(&text))?))
+    }
+
+    /// `/api/explain`: the reply to EXPLAIN and, unless that is an error, its `diagram`. The word
+    /// EXPLAIN may be left out.
+    pub fn explain(
+        &self,
+        node: &Arc<Node>,
+        call: Call<'_>,
+        input: &mut dyn Read,
+    ) -> Result<Response, Response> {
+        let (text, _share) = self.read_command(call, input)?;
+        let [name, _] = first_words(text.trim());
+        let line = format!("{}{}\n", if name == "EXPLAIN" { "" } else { "EXPLAIN " }, text.trim());
+        let script = match line.lines().count() {
+            1 => Script::parse(&line),
+            _ => Err("EXPLAIN takes one command, on one line".to_owned()),
+        };
+        let mut result = self.run(node, call, script)?;
+        if result["reply"]["type"] != "error" {
+            // The connection has checked the user's rights. This session only finds the route.
+            let mut session = node.clients.session(ClientId(0), call.caller.address, true);
+            session.push(line.as_bytes());
+            if let Some(Step::Execute(ClientRequest::Introspect(query))) =
+                session.next().map(|incoming| incoming.step)
+                && let Introspection::Explain { command, route } = query
+            {
+                let diagram = call.connection.wait_for_server(|| diagram(node, command, route))?;
+                result["diagram"] = json!(diagram);
+            }
+        }
+        Ok(Response::json(&result))
     }
 
     fn read_command(

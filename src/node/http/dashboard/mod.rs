@@ -128,9 +128,7 @@ impl Dashboard {
             return Err(Response::text(403, format!("this path needs `{MARKER_FIELD}: 1`")));
         }
         if request.path == "/api/session" {
-            return request
-                .require_method("GET, HEAD")
-                .and_then(|()| self.session(node.ok(), call));
+            return request.require_method("GET, HEAD").map(|()| self.session(node, call));
         }
         self.policy.check(call.caller)?;
         match request.path.as_str() {
@@ -138,11 +136,14 @@ impl Dashboard {
                 request.require_method("GET, HEAD")?;
                 self.cluster(node?, call)
             }
-            "/api/command" => {
+            path @ ("/api/command" | "/api/explain") => {
                 request.require_method("POST")?;
                 let node = node?;
                 self.check_may_connect(node, call)?;
-                self.console.execute(node, call, input)
+                match path {
+                    "/api/command" => self.console.execute(node, call, input),
+                    _ => self.console.explain(node, call, input),
+                }
             }
             _ => Err(Response::text(404, "there is no such path")),
         }
@@ -150,28 +151,27 @@ impl Dashboard {
 
     /// Tells the page whether to ask for a login. A refusal is a 200 too, because a browser reports
     /// any other status as an error of the page.
-    fn session(&self, node: Option<&Arc<Node>>, call: Call<'_>) -> Result<Response, Response> {
-        let rights = self.policy.check(call.caller).and_then(|()| {
-            let check = |node: &Arc<Node>| {
-                call.connection.wait_for_server(|| self.monitor_rights(node, call))
-            };
-            node.map(check).transpose()?.transpose()
+    fn session(&self, node: Result<&Arc<Node>, Response>, call: Call<'_>) -> Response {
+        let running = node.as_ref().ok().copied();
+        let rights = self.policy.check(call.caller).and(node).and_then(|node| {
+            call.connection.wait_for_server(|| self.monitor_rights(node, call))?
         });
-        let (user, refusal) = match rights {
-            Ok(rights) => (rights.map(|it| String::from_utf8_lossy(it.name()).into_owned()), None),
-            Err(refusal) => (None, Some(refusal)),
-        };
+        let user = rights.as_ref().ok().map(|it| String::from_utf8_lossy(it.name()).into_owned());
+        let refusal = rights.err();
         let needs_login = refusal.as_ref().is_some_and(|it| matches!(it.status(), 401 | 403));
         let has_tried = call.request.field("Authorization").is_some();
         let refusal = refusal.filter(|refusal| has_tried || refusal.status() != 401);
-        let config = node.map_or(&self.config, |node| &node.config);
-        Ok(Response::json(&json!({
+        let config = running.map_or(&self.config, |node| &node.config);
+        let members = sites::members(config, running.map(|node| &*node.peers));
+        let servers = members.iter().filter(|_| self.policy.check(call.caller).is_ok());
+        Response::json(&json!({
             "cluster": config.cluster,
             "server": config.id,
             "needs_login": needs_login,
             "user": user,
             "error": refusal.as_ref().map(Response::line),
-        })))
+            "servers": Vec::from_iter(servers.map(|(id, it)| json!({ "id": id, "http": it.http }))),
+        }))
     }
 
     fn cluster(&self, node: &Arc<Node>, call: Call<'_>) -> Result<Response, Response> {

@@ -7,9 +7,11 @@
 //! - It points its own name at this server's address (*DNS rebinding*). The browser then takes
 //!   this server for the site itself, and names the site in `Host`.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use crate::config::{Addresses, Effective};
+use crate::config::{Addresses, Effective, Member};
+use crate::naming::place;
 use crate::node::http::{Caller, Request, Response};
 use crate::node::shared::peers::Peers;
 
@@ -31,16 +33,22 @@ struct Authority {
     port: u16,
 }
 
-impl Sites {
-    /// `peers` know the servers that have been added or moved. They exist once the server runs.
-    pub fn of(config: &Effective, peers: Option<&Peers>) -> Sites {
-        let members: Vec<Addresses> = match peers {
-            Some(peers) => {
-                let ids = peers.ids().into_iter().chain([peers.identity().server]);
-                ids.filter_map(|id| peers.addresses(id)).collect()
-            }
-            None => config.blocks().into_values().chain([config.addresses()]).collect(),
+/// The addresses of all servers, by id. `peers` know those that have been added, replaced or moved,
+/// but exist only once this server runs.
+pub fn members(config: &Effective, peers: Option<&Peers>) -> BTreeMap<u32, Addresses> {
+    let Some(peers) = peers else {
+        let addresses = |Member { id, client, peer }: Member| {
+            (id, Addresses::new(client, peer, config.http_addresses.get(&place(id)).cloned()))
         };
+        return config.members.iter().cloned().map(addresses).collect();
+    };
+    let ids = peers.ids().into_iter().chain([peers.identity().server]);
+    ids.filter_map(|id| Some((id.0, peers.addresses(id)?))).collect()
+}
+
+impl Sites {
+    pub fn of(config: &Effective, peers: Option<&Peers>) -> Sites {
+        let members: Vec<Addresses> = members(config, peers).into_values().collect();
         let parse = |address: &String| Authority::parse(address, 80);
         let addresses =
             members.iter().flat_map(|it| [&it.client, &it.peer].into_iter().chain(&it.http));

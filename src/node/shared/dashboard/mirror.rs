@@ -99,6 +99,7 @@ impl MirrorState {
             events: newer(&all.events, start.event, |it| it.sequence),
             messages: newer(&all.messages, start.message, |it| it.sequence),
             samples: samples.map(|samples| newer(samples, start.sample, |it| it.sequence)),
+            timings: all.timings.clone(),
             ..*all
         };
         report.advance(after);

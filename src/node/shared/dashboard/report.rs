@@ -14,6 +14,7 @@ use crate::limits::{
     REPORT_SAMPLES_MAX,
 };
 use crate::node::shared::faults::FaultState;
+use crate::node::shared::latest_times::Timing;
 
 /// What one server says about itself.
 #[derive(Clone, Serialize, Deserialize)]
@@ -33,6 +34,8 @@ pub struct Report {
     pub messages_skipped: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub samples: Option<VecDeque<Sample>>,
+    #[serde(default)]
+    pub timings: Vec<Timing>,
     /// Where the reader is after this report.
     pub position: Position,
 }

@@ -1,5 +1,6 @@
 // The tab "Cluster": the teaching controls, the board, the selected server, and the console.
 
+import { createConsole } from '../../panels/console.js';
 import { createBoard } from '../../picture/board.js';
 import { html, setAttributes } from '../../shared/dom.js';
 import { Commands } from '../commands.js';
@@ -34,6 +35,7 @@ export function createClusterView(container, model, connection, refresh) {
   const [stage, dock] = [html('div', { class: 'stage' }), html('div', { class: 'dock' })];
   container.append(toolbar.element, stage, panel.element, dock);
   const board = createBoard(stage, { onServer: select, onLink: toggleLink });
+  const commandLine = createConsole(dock, connection);
   compactWhenLow(stage);
   container.addEventListener('keydown', ({ key, target }) => {
     if (key === 'Escape' && !dock.contains(/** @type {Node} */ (target))) close();
@@ -67,6 +69,7 @@ export function createClusterView(container, model, connection, refresh) {
       toolbar.render(leader);
       board.setLinksEnabled(model.isTeaching && !model.isLost);
       board.render(frame);
+      commandLine.setServers(frame.servers.map(({ id }) => id));
       if (shownEvents !== model.timeline.version) board.showEvents(model.timeline.events);
       shownEvents = model.timeline.version;
       const server = frame.servers.find(({ id }) => id === selected?.id);
