@@ -113,7 +113,7 @@ test('an event is shown once, and a restart begins new sequence numbers', () => 
   const model = feed(feed(new ClusterModel(), START, [first]), START + 200, [first]);
   const events = [event(1, START + 300, 'new')];
   feed(model, START + 400, [up(1, { position: { run: 2 }, events })]);
-  assert.deepEqual(texts(model), ['old', 'n1 has restarted.', 'new']);
+  assert.deepEqual(texts(model), ['old', 'new']);
 });
 
 test('a delayed message lands when it arrives, and a prompt one is replayed once', () => {

@@ -50,7 +50,7 @@ test('the page follows a cluster whose servers die', async (t) => {
     await server(page, old, 'unreachable').click();
     await page.getByText(`raft-server serve --config FILE --id ${old}`).waitFor();
     await cluster.restart(old);
-    await page.locator('[data-event]', { hasText: `n${old} has restarted` }).waitFor();
+    await page.getByText(RegExp(`n${old} starts in term [1-9]`)).waitFor();
     assert.deepEqual(errors, []);
   });
 

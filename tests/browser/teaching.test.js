@@ -8,6 +8,7 @@ test('a teacher breaks and repairs a cluster from the page', async (t) => {
   t.after(() => cluster.stop());
   const { page, errors, close } = await openPage(cluster.url(1));
   t.after(close);
+  await page.emulateMedia({ reducedMotion: 'reduce' });
 
   const verdict = (hasText) => page.locator('[data-verdict]', { hasText }).waitFor();
   const whole = () => verdict(/^n\d leads term \d+; 3 of 3 servers answer$/);

@@ -15,6 +15,9 @@ import { createGate } from './views/gate.js';
 import { Shell, parseHash } from './views/shell.js';
 
 const INTERVALS_MS = { cluster: POLL_MS, metrics: 1000, lessons: null };
+/** The browser often shares its processor with the servers, so it draws 30 frames a second. */
+const FRAME_MS_MIN = 28;
+const REDUCED_MOTION = matchMedia('(prefers-reduced-motion: reduce)');
 
 const gate = createGate();
 const shell = new Shell(gate.element);
@@ -26,6 +29,7 @@ const poller = createPoller(poll, () => (isAdmitted ? INTERVALS_MS[tab] : null))
 let { tab } = parseHash(location.hash);
 let isAdmitted = false;
 let animation = 0;
+let drawnAt = 0;
 /** It exists from the first login on.
  * @type {{connection: Connection, view: ReturnType<typeof createClusterView>} | null} */
 let live = null;
@@ -48,6 +52,7 @@ function navigate() {
 function showTab() {
   shell.show(tab, isAdmitted);
   poller.wake();
+  drawnAt = -Infinity;
   draw();
 }
 
@@ -96,6 +101,9 @@ function draw() {
   cancelAnimationFrame(animation);
   if (!live || !isAdmitted || tab === 'lessons') return;
   animation = requestAnimationFrame(draw);
+  const isAnimated = tab === 'cluster' && !REDUCED_MOTION.matches;
+  if (performance.now() - drawnAt < (isAnimated ? FRAME_MS_MIN : POLL_MS)) return;
+  drawnAt = performance.now();
   const now = Date.now();
   const frame = model.frame(now);
   const verdict = judge(frame);

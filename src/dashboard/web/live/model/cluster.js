@@ -6,6 +6,7 @@ import { PREDICATES, STALE_MS, ServerRecord, hasReport } from './server.js';
 import { Timeline } from './timeline.js';
 
 /** @typedef {import('../../shared/types.js').Frame} Frame */
+/** @typedef {import('../../shared/types.js').LinkView} LinkView */
 /** @typedef {import('../protocol.js').ClusterReport} ClusterReport */
 /** @typedef {import('../protocol.js').ServerEntry} ServerEntry */
 
@@ -55,7 +56,8 @@ export class ClusterModel {
    */
   ingest(report, { isDirect, sentAt, now }) {
     if (!isDirect) this.#follow(report, now);
-    for (const entry of report.servers) {
+    // Those with a report come first, because their events may explain the others' silence.
+    for (const entry of report.servers.toSorted((a, b) => Number(!a.report) - Number(!b.report))) {
       const server = this.server(entry.id);
       if (!server || (isDirect && entry.id !== report.server)) continue;
       const isBypassed = server.bypassedRelay !== null && now - server.updatedAt < STALE_MS;
@@ -84,14 +86,24 @@ export class ClusterModel {
    */
   frame(now) {
     const servers = this.servers.map((server) => server.view(now, this.isLost));
-    const links = this.servers
-      .filter(({ condition }) => hasReport(condition))
-      .flatMap(({ id, report }) => (report?.faults.cut_off ?? []).map((from) => ({ from, to: id })))
-      .filter(({ from }) => this.server(from))
-      .map((link) => ({ ...link, is_cut: true, note: '' }));
+    const links = this.servers.flatMap((server) => this.#cutsAt(server));
     const messages = this.#flights.at(now)
       .filter(({ from, to }) => this.server(from) && this.server(to));
     return { servers, links, messages };
+  }
+
+  /**
+   * A server that is down cannot report its side of a cut, and hears nothing anyway.
+   * @param {ServerRecord} server
+   * @returns {LinkView[]}
+   */
+  #cutsAt({ id, condition, report }) {
+    if (!report || !hasReport(condition)) return [];
+    const cut = (/** @type {number} */ from, /** @type {number} */ to) =>
+      ({ from, to, is_cut: true, note: '' });
+    return this.servers
+      .filter((other) => report.faults.cut_off.includes(other.id))
+      .flatMap((it) => [cut(it.id, id), ...(hasReport(it.condition) ? [] : [cut(id, it.id)])]);
   }
 
   /**
@@ -130,14 +142,12 @@ export class ClusterModel {
       return;
     }
     const offset = this.#clocks.measure(id, report.time_ms, now);
-    const events = server.takeNew('event', report.events);
-    const hasRestarted = run !== undefined && run !== report.position.run;
-    if (this.#narrated.delete(id) || hasRestarted) {
-      const text = hasRestarted ? `n${id} has restarted.` : `n${id} answers again.`;
-      const firstAt = hasRestarted && events.length > 0 ? events[0].time_ms + offset : now;
-      this.#note(id, text, firstAt);
+    // A new process narrates its start itself.
+    const wasSilent = this.#narrated.delete(id) && run === report.position.run;
+    if (wasSilent) this.#note(id, `n${id} answers again.`, now);
+    for (const event of server.takeNew('event', report.events)) {
+      this.timeline.add(event, event.time_ms + offset, id);
     }
-    for (const event of events) this.timeline.add(event, event.time_ms + offset, id);
     for (const message of server.takeNew('message', report.messages)) {
       this.#flights.add(message, id, now - (report.time_ms - message.time_ms), now);
     }
@@ -152,6 +162,9 @@ export class ClusterModel {
   #narrateSilence({ id, condition, problem }, at) {
     if (this.#narrated.get(id) === condition) return;
     this.#narrated.set(id, condition);
+    const isAnnounced = this.timeline.events.some((event) =>
+      event.at > at - DETECTION_MS_MAX && event.text.startsWith(`n${id} crashes`));
+    if (isAnnounced) return;
     const why = problem && condition === 'unreachable' ? `: ${problem}` : '';
     this.#note(id, `n${id} ${PREDICATES[condition]}${why}.`, at);
   }

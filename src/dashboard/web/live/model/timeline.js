@@ -15,7 +15,7 @@ export class Timeline {
   /** @type {Map<number, number>} */
   #lastAt = new Map();
 
-  /** @returns {TimelineEvent[]} Oldest first. */
+  /** @returns {(TimelineEvent & {at: number})[]} Oldest first. */
   get events() {
     return [...this.#events];
   }

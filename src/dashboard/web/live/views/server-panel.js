@@ -2,7 +2,7 @@
 
 import { html, setAttributes, setText } from '../../shared/dom.js';
 import { formatCount, formatDuration } from '../../shared/format.js';
-import { PREDICATES } from '../model/server.js';
+import { PREDICATES, hasReport } from '../model/server.js';
 import { placeOf } from '../net/addresses.js';
 import { createServerFaults } from './server-faults.js';
 
@@ -36,11 +36,10 @@ export function createServerPanel(model, commands, onClose) {
   const [trouble, faults] = [html('p', { class: 'server-trouble' }), createServerFaults(commands)];
   const [whyTitle, why] = [html('h3'), html('ul', { 'data-why': true })];
   const [values, client] = [VARIABLES.map(() => html('dd')), html('dd')];
-  const details = html('div', { class: 'server-details' }, html('h3', {}, 'State'),
+  const details = html('div', { class: 'server-details' }, whyTitle, why, html('h3', {}, 'State'),
     html('dl', {},
       ...VARIABLES.flatMap(([name], position) => [html('dt', {}, name), values[position]]),
-      html('dt', {}, 'client port'), client),
-    whyTitle, why);
+      html('dt', {}, 'client port'), client));
   const attributes = { class: 'card server-panel', tabindex: -1, hidden: true };
   const element = html('section', { ...attributes, 'aria-labelledby': title.id },
     html('header', {}, title, role, close), faults.element, trouble, details);
@@ -64,7 +63,8 @@ export function createServerPanel(model, commands, onClose) {
       setText(client, record?.client ?? '');
       const age = formatDuration(Math.max(1000, Math.round(age_ms / 1000) * 1000));
       setText(whyTitle, isUp ? 'What it says (WHY)' : `What it said ${age} ago (WHY)`);
-      showLines(why, record?.report?.why ?? []);
+      setAttributes(whyTitle, { hidden: !hasReport(condition) });
+      showLines(why, hasReport(condition) ? (record?.report?.why ?? []) : []);
     },
   };
 }

@@ -77,7 +77,8 @@ export class Shell {
    * @returns {void}
    */
   showVerdict(cluster, { level, text }) {
-    setText(this.#name, cluster);
+    // A generated id ends in random digits, which say nothing to a reader.
+    setText(this.#name, cluster.replace(/-[0-9a-f]{16}$/, ''));
     setAttributes(this.#name, { title: `The cluster's id is ${cluster}` });
     setText(this.#sign, SIGNS[level]);
     setText(this.#verdict, text);
