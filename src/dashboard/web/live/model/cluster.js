@@ -2,7 +2,7 @@
 
 import { Clocks } from './clocks.js';
 import { Flights } from './flights.js';
-import { PREDICATES, STALE_MS, ServerRecord, hasReport } from './server.js';
+import { POLL_MS, PREDICATES, STALE_MS, ServerRecord, hasReport } from './server.js';
 import { Timeline } from './timeline.js';
 
 /** @typedef {import('../../shared/types.js').Frame} Frame */
@@ -134,6 +134,7 @@ export class ClusterModel {
   #update(server, entry, now) {
     const { id, report } = entry;
     const run = server.report?.position.run;
+    const intervalMs = now - server.updatedAt < STALE_MS ? now - server.updatedAt : POLL_MS;
     server.update(entry, now);
     if (!report) {
       // The line belongs before the election that the silence may have caused.
@@ -149,7 +150,8 @@ export class ClusterModel {
       this.timeline.add(event, event.time_ms + offset, id);
     }
     for (const message of server.takeNew('message', report.messages)) {
-      this.#flights.add(message, id, now - (report.time_ms - message.time_ms), now);
+      const sentAt = now - (report.time_ms - message.time_ms);
+      this.#flights.add(message, id, { sentAt, now, intervalMs });
     }
     if (report.samples) server.addSamples(report.samples, offset, now);
   }

@@ -10,9 +10,7 @@
 
 export const FLIGHTS_MAX = 300;
 const FLIGHT_MS = 350;
-/** About the time between two reports, so that replayed messages keep their rhythm. */
-const REPLAY_DELAY_MS = 200;
-const AGE_MAX_MS = 1000;
+const AGE_MAX_MS = 1500;
 
 export class Flights {
   /** @type {Flight[]} */
@@ -22,16 +20,17 @@ export class Flights {
   /**
    * @param {ReportedMessage} message
    * @param {number} to
-   * @param {number} sentAt By the page's clock.
-   * @param {number} now
+   * @param {{sentAt: number, now: number, intervalMs: number}} times By the page's clock. A replay
+   *   is late by the interval between two reports, so that the messages keep their rhythm.
    * @returns {void}
    */
-  add(message, to, sentAt, now) {
+  add(message, to, { sentAt, now, intervalMs }) {
     const { from, kind, term, entries, text, is_refusal, is_lost, arrives_in_ms } = message;
     if (sentAt + arrives_in_ms < now - AGE_MAX_MS) return;
     const isReplayed = arrives_in_ms < FLIGHT_MS;
     const wait = isReplayed && kind.endsWith('Reply') ? FLIGHT_MS : 0;
-    const start = Math.max(now, isReplayed ? sentAt + REPLAY_DELAY_MS : sentAt) + wait;
+    const delay = isReplayed ? Math.min(intervalMs, AGE_MAX_MS) : 0;
+    const start = Math.max(now, sentAt + delay) + wait;
     const end = Math.max(sentAt + arrives_in_ms, start + FLIGHT_MS);
 
     this.#flights = this.#flights.filter((it) => it.end > now);
