@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 
 #[cfg(not(feature = "lab"))]
 use super::exit::Failure;
+use super::replay::ReplayArguments;
 
 /// The subcommands of `lab`.
 #[derive(Subcommand)]
@@ -38,6 +39,8 @@ pub struct RunArguments {
     /// Steps of fault injection in each run
     #[arg(long, default_value_t = STEPS)]
     steps: u64,
+    #[command(flatten)]
+    replay: ReplayArguments,
 }
 
 /// The arguments of `lab measure`.
@@ -87,6 +90,7 @@ mod enabled {
     use raft_server::sim::lab::{self, Hit};
 
     use super::super::exit::{FAILED, FALSE, Failure, OK};
+    use super::super::output::Stdout;
     use super::{LabCommand, MeasureArguments, RunArguments};
 
     const MEASURE_THREADS: usize = 2;
@@ -153,17 +157,22 @@ mod enabled {
             steps: arguments.steps,
             ..Options::default()
         };
-        let lesson = rule.lesson();
-        let mut output = io::stdout().lock();
+        arguments.replay.check()?;
+        let write_replay = |failed_seed| {
+            let record = |seed, from_step| lab::record(rule, &options, seed, from_step);
+            arguments.replay.write(failed_seed, lab::seed_for(rule, options.first_seed), &record)
+        };
+        let mut output = Stdout::default();
         describe(&mut output, rule)?;
         let Some((hit, mut failure)) = lab::explain(rule, &options) else {
             writeln!(output, "nothing broke in {} seeds", options.seeds)?;
+            write_replay(None)?;
             return Ok(FALSE);
         };
-        let (name, seed, steps) = (lesson.name, failure.seed, options.steps);
-        failure.command = format!("raft-server lab run {name} --seed {seed} --steps {steps}");
+        failure.command = lab::command(rule, &options, failure.seed);
         writeln!(output, "{failure}\nIt took {} seeds to break: {}", hit.seeds, hit.property())?;
         output.flush()?;
+        write_replay(Some(failure.seed))?;
         Ok(OK)
     }
 

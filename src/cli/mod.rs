@@ -19,6 +19,7 @@ mod lab;
 mod log_format;
 mod member;
 mod output;
+mod replay;
 mod reset_password;
 mod restore;
 mod serve;

@@ -7,6 +7,7 @@ use raft_server::sim::{self, Kinds, Options, Report};
 
 use super::exit::{FAILED, Failure, OK};
 use super::output;
+use super::replay::ReplayArguments;
 
 #[derive(Args)]
 #[command(after_help = "\
@@ -42,6 +43,8 @@ pub struct SimArguments {
     /// Fake an assertion failure at this step, to see what a failure report looks like
     #[arg(long)]
     break_at: Option<u64>,
+    #[command(flatten)]
+    replay: ReplayArguments,
 }
 
 /// Runs the seeds, with progress on stderr. On a violation it prints the seed, the replay command,
@@ -63,6 +66,7 @@ pub fn run(arguments: &SimArguments) -> Result<i32, Failure> {
     if options.first_seed.checked_add(options.seeds).is_none() {
         return Err(Failure::usage(format!("--seed plus --seeds must be at most {}", u64::MAX)));
     }
+    arguments.replay.check()?;
     let start = Instant::now();
     let mut last_progress = start;
     let report = sim::run_with_progress(&options, |so_far| {
@@ -75,6 +79,9 @@ pub fn run(arguments: &SimArguments) -> Result<i32, Failure> {
     let rate = report.stats.steps as f64 / seconds;
     let printed =
         output::print_lines(&[report.to_string(), format!("{seconds:.1} s, {rate:.0} steps/s")]);
+    let failed_seed = report.failure.as_ref().map(|failure| failure.seed);
+    let record = |seed, from_step| sim::record_minimized(&options, seed, from_step).recording;
+    arguments.replay.write(failed_seed, options.first_seed, &record)?;
     // A closed pipe counts as success, so it must not hide a violation.
     if report.failure.is_some() || !report.is_conclusive() {
         return Ok(FAILED);

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use crate::gateway::message::GatewayMessage;
 use crate::raft::message::{AppendEntries, AppendEntriesReply, Message, RequestVote};
 
 /// A message between servers, without the contents of its entries.
@@ -45,6 +46,28 @@ impl MessageSummary {
             Message::Settled(it) => Self::new("FullyReplicated", format!("index={}", it.index)),
         };
         MessageSummary { term: Some(message.term().0), ..summary }
+    }
+
+    /// Summarizes a forwarded write or a ReadIndex message. The gateways' others are not shown.
+    pub fn of_gateway(message: &GatewayMessage) -> Option<MessageSummary> {
+        if message.as_log_time().is_some() || message.as_correction().is_some() {
+            return None;
+        }
+        let refusal =
+            |kind| MessageSummary { is_refusal: true, ..Self::new(kind, "refused".into()) };
+        Some(match message {
+            GatewayMessage::Forward { commands, .. } => {
+                let text = format!("writes={}", commands.len());
+                MessageSummary { entries: commands.len(), ..Self::new("Forward", text) }
+            }
+            GatewayMessage::ForwardRefused { .. } => refusal("ForwardReply"),
+            GatewayMessage::ReadQuestion { .. } => Self::new("ReadIndex", String::new()),
+            GatewayMessage::ReadAnswer { read_index, .. } => {
+                Self::new("ReadIndexReply", format!("index={read_index}"))
+            }
+            GatewayMessage::ReadRefused { .. } => refusal("ReadIndexReply"),
+            GatewayMessage::StateHash { .. } | GatewayMessage::Space(_) => return None,
+        })
     }
 
     /// A message without a term.

@@ -9,14 +9,18 @@
 //! | `message.rs` | what is shown of a message |
 //! | `narration.rs` | a sentence for each event, with its rule and its section of the paper |
 //! | `recording.rs` | a run as a list of steps |
+//! | `page.rs` | a recording as one self-contained page |
 //! | `assets.rs` | the files of `web/` |
 //! | `web/` | the pages. `web/shared/types.js` describes the JSON |
 
 pub mod assets;
 mod message;
 mod narration;
+mod page;
 mod recording;
 mod state;
+#[cfg(test)]
+mod tests;
 
 pub use self::message::MessageSummary;
 pub use self::narration::Narration;

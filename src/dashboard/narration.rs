@@ -2,8 +2,9 @@
 
 use serde::Serialize;
 
+use crate::raft::Raft;
 use crate::raft::event::{Event, StepDownReason, VoteRefusal};
-use crate::raft::types::ServerId;
+use crate::raft::types::{Index, ServerId};
 
 /// A line of the timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -22,137 +23,153 @@ pub struct Narration {
     pub section: Option<&'static str>,
 }
 
-/// A rule's tag, which may be empty, its section, and what the server does.
-type Line = (&'static str, &'static str, String);
-
 impl Narration {
     /// Something that no rule of Raft causes, such as a fault or a client's request.
     pub fn new(server: Option<u32>, topic: &'static str, text: String) -> Narration {
         Narration { server, topic, text, tag: None, section: None }
     }
 
+    /// Describes an event that `raft` has just emitted.
+    pub fn at(raft: &Raft, event: &Event) -> Narration {
+        match *event {
+            // No leader has asked for this, so it is not AE3 but `ext::disk_full`.
+            Event::Truncated { from, last } if raft.leader().is_none() => {
+                let (server, entries) = (raft.id(), entries(from, last));
+                let text = format!("{server} deletes {entries}, which its full disk cannot store.");
+                Narration::new(Some(server.0), "replication", text)
+            }
+            _ => Narration::of(raft.id(), raft.is_leader(), event),
+        }
+    }
+
     /// Describes an event at `server`. `is_leader` is its role after the event.
     pub fn of(server: ServerId, is_leader: bool, event: &Event) -> Narration {
-        let (topic, (tag, section, predicate)) = None
-            .or_else(|| Some(("election", election(event)?)))
-            .or_else(|| Some(("replication", replication(event)?)))
-            .or_else(|| Some(("commit", commit(event, is_leader)?)))
-            .or_else(|| Some(("snapshot", snapshot(event)?)))
-            .or_else(|| Some(("membership", membership(event)?)))
-            .unwrap_or_else(|| ("replication", ("", "§5", event.to_string())));
-        let (text, tag) = (format!("{server} {predicate}."), Some(tag).filter(|it| !it.is_empty()));
+        let (topic, tag, section) = rule(event, is_leader);
+        let text = format!("{server} {}.", predicate(event, is_leader));
+        let tag = Some(tag).filter(|tag| !tag.is_empty());
         Narration { server: Some(server.0), topic, text, tag, section: Some(section) }
     }
 }
 
-fn election(event: &Event) -> Option<Line> {
-    Some(match *event {
-        Event::BecameFollower { term } => {
-            ("ALL2", "§5.1", format!("sees the higher term {}, and becomes a follower", term.0))
-        }
-        Event::FollowsLeader { term, leader } => {
-            ("C3", "§5.2", format!("accepts {leader} as the leader of term {}", term.0))
-        }
-        Event::LostLeader { leader } => {
-            ("F2", "§5.2", format!("loses its connection from the leader {leader}"))
-        }
-        Event::BecamePreCandidate { term } => {
-            ("F2", "diss. §9.6", format!("times out, and asks for pre-votes for term {}", term.0))
-        }
-        Event::BecameCandidate { term, .. } => {
-            ("C1", "§5.2", format!("starts an election for term {}, and votes for itself", term.0))
-        }
-        Event::BecameLeader { term, .. } => {
-            ("C2", "§5.2", format!("has a majority, and becomes the leader of term {}", term.0))
-        }
-        Event::Voted { term, candidate } => {
-            ("RV2", "§5.2", format!("votes for {candidate} in term {}", term.0))
-        }
-        Event::RefusedVote { term, candidate, reason } => {
-            let (tag, section, why) = refusal(reason);
-            (tag, section, format!("refuses {candidate} its vote in term {}: {why}", term.0))
-        }
-        Event::SteppedDown { term, reason } => {
-            let why = match reason {
-                StepDownReason::NoMajority => "no majority answers",
-                StepDownReason::HungDisk => "its disk has stalled",
-                StepDownReason::Asked => "an operator has asked for it",
-            };
-            ("", "diss. §6.2", format!("steps down as the leader of term {}: {why}", term.0))
-        }
-        Event::HandsOver { successor } => {
-            ("", "diss. §3.10", format!("begins to transfer its leadership to {successor}"))
-        }
-        Event::HandoverFailed { successor } => {
-            ("", "diss. §3.10", format!("stays the leader: the transfer to {successor} timed out"))
-        }
-        _ => return None,
-    })
-}
-
-fn refusal(reason: VoteRefusal) -> (&'static str, &'static str, &'static str) {
-    match reason {
-        VoteRefusal::LeaderHeard => ("", "§6", "it still hears from the leader"),
-        VoteRefusal::LogBehind => ("RV2", "§5.4.1", "the candidate's log is behind"),
-        VoteRefusal::VotedForAnother => ("RV2", "§5.2", "it has voted for another server"),
-        VoteRefusal::TermHasLeader => ("RV2", "§5.2", "that term has a leader"),
-        VoteRefusal::NotJoined => ("", "diss. §4.2.1", "it has not joined yet"),
+/// The topic, the tag and the section. What the figures do not prescribe has an empty tag.
+fn rule(event: &Event, is_leader: bool) -> (&'static str, &'static str, &'static str) {
+    match event {
+        Event::BecameFollower { .. } => ("election", "ALL2", "§5.1"),
+        Event::FollowsLeader { .. } => ("election", "C3", "§5.2"),
+        Event::LostLeader { .. } => ("election", "", "§5.2"),
+        Event::BecamePreCandidate { .. } => ("election", "F2", "diss. §9.6"),
+        Event::BecameCandidate { .. } => ("election", "C1", "§5.2"),
+        Event::BecameLeader { .. } => ("election", "C2", "§5.2"),
+        Event::Voted { .. } => ("election", "RV2", "§5.2"),
+        Event::RefusedVote { reason, .. } => match reason {
+            VoteRefusal::LeaderHeard => ("election", "", "§6"),
+            VoteRefusal::LogBehind => ("election", "RV2", "§5.4.1"),
+            VoteRefusal::VotedForAnother => ("election", "RV2", "§5.2"),
+            VoteRefusal::TermHasLeader => ("election", "", "§5.2"),
+            VoteRefusal::NotJoined => ("election", "", "diss. §4.2.1"),
+        },
+        Event::SteppedDown { .. } => ("election", "", "diss. §6.2"),
+        Event::HandsOver { .. } | Event::HandoverFailed { .. } => ("election", "", "diss. §3.10"),
+        Event::Truncated { .. } => ("replication", "AE3", "§5.3"),
+        Event::Mismatched { .. } => ("replication", "L3", "§5.3"),
+        Event::LacksVouched { .. } | Event::LacksSettled { .. } => ("replication", "", "§5.3"),
+        Event::Committed { .. } if is_leader => ("commit", "L4", "§5.4.2"),
+        Event::Committed { .. } => ("commit", "AE5", "§5.3"),
+        Event::SnapshotSaved { .. } | Event::SendsSnapshot { .. } => ("snapshot", "", "§7"),
+        Event::SnapshotInstalled { suffix_kept: true, .. } => ("snapshot", "IS6", "§7"),
+        Event::SnapshotInstalled { suffix_kept: false, .. } => ("snapshot", "IS7", "§7"),
+        Event::Joins { .. } => ("membership", "", "diss. §4.2.1"),
+        Event::MembersAre { .. } => ("membership", "", "diss. §4.1"),
+        Event::IgnoredStranger { .. } => ("membership", "", "§6"),
     }
 }
 
-fn replication(event: &Event) -> Option<Line> {
-    Some(match *event {
-        Event::Truncated { from, last } if from == last => {
-            ("AE3", "§5.3", format!("deletes the uncommitted entry {from}"))
+/// What the server does.
+fn predicate(event: &Event, is_leader: bool) -> String {
+    match event {
+        Event::BecameFollower { term } => {
+            format!("sees the higher term {}, and adopts it as a follower", term.0)
         }
-        Event::Truncated { from, last } => {
-            ("AE3", "§5.3", format!("deletes the uncommitted entries {from} to {last}"))
+        Event::FollowsLeader { term, leader } => {
+            format!("accepts {leader} as the leader of term {}", term.0)
         }
+        Event::LostLeader { leader } => {
+            format!("loses its connection from the leader {leader}, and will time out early")
+        }
+        Event::BecamePreCandidate { term } => {
+            format!("times out, and asks for pre-votes for term {}", term.0)
+        }
+        Event::BecameCandidate { term, .. } => {
+            format!("starts an election for term {}, and votes for itself", term.0)
+        }
+        Event::BecameLeader { term, .. } => {
+            format!("has a majority, and becomes the leader of term {}", term.0)
+        }
+        Event::Voted { term, candidate } => format!("votes for {candidate} in term {}", term.0),
+        Event::RefusedVote { term, candidate, reason } => {
+            let why = why_refused(*reason, is_leader);
+            format!("refuses {candidate} its vote in term {}: {why}", term.0)
+        }
+        Event::SteppedDown { term, reason } => {
+            format!("steps down as the leader of term {}: {}", term.0, why_stepped_down(*reason))
+        }
+        Event::HandsOver { successor } => {
+            format!("begins to transfer its leadership to {successor}")
+        }
+        Event::HandoverFailed { successor } => {
+            format!("stays the leader: the transfer to {successor} timed out")
+        }
+        Event::Truncated { from, last } => format!("deletes {}", entries(*from, *last)),
         Event::Mismatched { follower, prev, next } => {
-            let text = format!("finds no match with {follower} at index {prev}");
-            ("L3", "§5.3", format!("{text}, and lowers next_index to {next}"))
+            format!("finds no match with {follower} at index {prev}, and sets next_index to {next}")
         }
         Event::LacksVouched { follower, last } | Event::LacksSettled { follower, last } => {
-            ("L3", "§5.3", format!("finds that {follower} has lost entries up to index {last}"))
+            format!("finds that {follower} may have lost entry {last}, which it had stored")
         }
-        _ => return None,
-    })
-}
-
-fn commit(event: &Event, is_leader: bool) -> Option<Line> {
-    let Event::Committed { index } = event else { return None };
-    Some(match is_leader {
-        true => ("L4", "§5.3", format!("commits up to index {index}, which a majority has stored")),
-        false => ("AE5", "§5.3", format!("learns that index {index} is committed")),
-    })
-}
-
-fn snapshot(event: &Event) -> Option<Line> {
-    Some(match *event {
+        Event::Committed { index } if is_leader => {
+            format!("commits up to index {index}, which a majority has stored")
+        }
+        Event::Committed { index } => format!("learns that index {index} is committed"),
         Event::SnapshotSaved { snapshot, .. } => {
-            ("", "§7", format!("saves a snapshot up to index {}", snapshot.last.index))
+            format!("saves a snapshot up to index {}", snapshot.last.index)
         }
         Event::SendsSnapshot { follower, snapshot, .. } => {
-            ("", "§7", format!("sends {follower} its snapshot up to index {}", snapshot.last.index))
+            format!("sends {follower} its snapshot up to index {}", snapshot.last.index)
         }
         Event::SnapshotInstalled { snapshot, suffix_kept, .. } => {
-            let (tag, log) = if suffix_kept { ("IS6", "keeps") } else { ("IS7", "discards") };
-            let index = snapshot.last.index;
-            (tag, "§7", format!("installs the snapshot up to index {index}, and {log} its log"))
+            let log = if *suffix_kept { "keeps the entries after it" } else { "discards its log" };
+            format!("installs the snapshot up to index {}, and {log}", snapshot.last.index)
         }
-        _ => return None,
-    })
-}
-
-fn membership(event: &Event) -> Option<Line> {
-    Some(match event {
-        Event::Joins { server } => ("", "diss. §4.2.1", format!("adds {server} as a learner")),
+        Event::Joins { server } => format!("adds {server} as a learner"),
         Event::MembersAre { members, index } => {
-            ("", "diss. §4.1", format!("takes {members} as the voters from index {index} on"))
+            let voters: Vec<String> = members.servers().map(|id| id.to_string()).collect();
+            format!("takes {{{}}} as the voters from index {index} on", voters.join(", "))
         }
         Event::IgnoredStranger { from } => {
-            ("", "§6", format!("ignores a message from {from}, which is not a member"))
+            format!("ignores a message from {from}, which is not a member")
         }
-        _ => return None,
-    })
+    }
+}
+
+fn why_refused(reason: VoteRefusal, is_leader: bool) -> &'static str {
+    match reason {
+        VoteRefusal::LeaderHeard if is_leader => "it is still the leader",
+        VoteRefusal::LeaderHeard => "it still hears from the leader",
+        VoteRefusal::LogBehind => "the candidate's log is behind",
+        VoteRefusal::VotedForAnother => "it has already voted in that term",
+        VoteRefusal::TermHasLeader => "that term has a leader",
+        VoteRefusal::NotJoined => "it has not joined yet",
+    }
+}
+
+fn why_stepped_down(reason: StepDownReason) -> &'static str {
+    match reason {
+        StepDownReason::NoMajority => "no majority answers",
+        StepDownReason::HungDisk => "its disk has stalled",
+        StepDownReason::Asked => "an operator has asked for it",
+    }
+}
+
+fn entries(from: Index, last: Index) -> String {
+    if from == last { format!("entry {from}") } else { format!("entries {from} to {last}") }
 }

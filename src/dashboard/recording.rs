@@ -31,7 +31,7 @@ pub struct Recording {
     messages: Vec<RecordedMessage>,
     /// The property that the run has violated.
     pub violation: Option<RecordedViolation>,
-    /// The faults that were injected, a sentence for each.
+    /// The faults that led to the violation, a sentence for each.
     pub faults: Vec<String>,
     /// Which part of the run is missing, and how to see it.
     pub omitted: Option<String>,

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::limits::DASHBOARD_TERMS_MAX;
 use crate::raft::log::Log;
-use crate::raft::types::{Entry, EntryId, Index, Payload, Term};
+use crate::raft::types::{Entry, EntryId, Index, Payload};
 use crate::raft::{PeerStatus, Raft, RoleName};
 
 /// A server's part of Figure 2. Its size does not depend on the length of the log.
@@ -159,13 +159,17 @@ fn role_name(role: RoleName) -> &'static str {
     }
 }
 
-/// Takes one binary search for each term.
+/// Terms never decrease along a log, so each takes one binary search.
 fn last_terms(log: &Log) -> Vec<TermRange> {
-    let (mut ranges, mut last) = (Vec::new(), log.last());
-    while last.index > log.base().index && ranges.len() < DASHBOARD_TERMS_MAX {
-        let before = log.last_not_after(EntryId::new(Term(last.term.0 - 1), last.index));
-        let first = before.index.max(log.base().index).next();
-        ranges.push(TermRange { term: last.term.0, first: first.0, last: last.index.0 });
+    let (mut ranges, mut last, base) = (Vec::new(), log.last_index().0, log.base().index.0);
+    while last > base && ranges.len() < DASHBOARD_TERMS_MAX {
+        let Some(term) = log.term_at(Index(last)) else { break };
+        let (mut before, mut first) = (base, last);
+        while before + 1 < first {
+            let middle = before.midpoint(first);
+            if log.term_at(Index(middle)) == Some(term) { first = middle } else { before = middle }
+        }
+        ranges.push(TermRange { term: term.0, first, last });
         last = before;
     }
     ranges.reverse();

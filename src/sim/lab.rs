@@ -3,6 +3,7 @@
 use super::base::{ASSERTION, Violation};
 use super::plan::bootstrap_seed;
 use super::run::{self, Failure, Options, run_seed};
+use crate::dashboard::Recording;
 use crate::lab::{Rule, without};
 
 /// A seed that exposes a mutant.
@@ -28,8 +29,7 @@ impl Hit {
 pub fn find(rule: Rule, options: &Options) -> Option<Hit> {
     without(rule, || {
         (0..options.seeds).find_map(|count| {
-            let number = options.first_seed + count;
-            let seed = if rule.needs_bootstrap() { bootstrap_seed(number) } else { number };
+            let seed = seed_for(rule, options.first_seed + count);
             let (_, result) = run_seed(options, seed);
             result.err().map(|violation| Hit { seeds: count + 1, seed, violation })
         })
@@ -41,6 +41,30 @@ pub fn explain(rule: Rule, options: &Options) -> Option<(Hit, Failure)> {
     let hit = find(rule, options)?;
     let failure = without(rule, || run::explain(options, hit.seed, hit.violation.clone()));
     Some((hit, failure))
+}
+
+/// Records `seed` with `rule` removed. The violation names that rule, and shows the mutant.
+pub fn record(rule: Rule, options: &Options, seed: u64, from_step: Option<u64>) -> Recording {
+    let lesson = rule.lesson();
+    let mut recording = without(rule, || run::record_minimized(options, seed, from_step)).recording;
+    recording.title = format!("Mutant {}, seed {seed}", lesson.name);
+    recording.command = Some(command(rule, options, seed));
+    if let Some(violation) = &mut recording.violation {
+        violation.rule = Some(lesson.rule.to_owned());
+        violation.source = Some(lesson.source.to_owned());
+        violation.diff = Some(rule.diff());
+    }
+    recording
+}
+
+/// The command line that replays `seed` with `rule` removed.
+pub fn command(rule: Rule, options: &Options, seed: u64) -> String {
+    format!("raft-server lab run {} --seed {seed} --steps {}", rule.lesson().name, options.steps)
+}
+
+/// The seed with this number among those whose runs reach the mutant.
+pub fn seed_for(rule: Rule, number: u64) -> u64 {
+    if rule.needs_bootstrap() { bootstrap_seed(number) } else { number }
 }
 
 /// The name of the violated property. For a failed assertion it is taken from the message, which

@@ -43,7 +43,7 @@
 //! | [`plan`] | everything that is drawn before a run starts |
 //! | `check` | the properties, checked against a read-only view of the cluster |
 //! | [`world`] | the event loop, with hosts, disks, network and worker threads |
-//! | `run` | running many seeds, and minimizing and reporting a failure |
+//! | `run` | running many seeds, minimizing and reporting a failure, and recording a replay |
 //!
 //! # Limits
 //!
@@ -67,4 +67,6 @@ pub use base::{CheckResult, Random, Stats, Trace, Violation};
 #[doc(hidden)]
 pub use compat::*;
 pub use nemesis::{Fault, FaultKind, Kinds};
-pub use run::{Failure, Options, Report, run, run_seed, run_with_progress};
+pub use run::{
+    Failure, Options, Replay, Report, record, record_minimized, run, run_seed, run_with_progress,
+};

@@ -7,6 +7,7 @@ mod dev;
 mod generate;
 mod json_logger;
 mod logger;
+mod replay;
 mod run_cluster;
 mod secure_cluster;
 mod support;

@@ -4,6 +4,8 @@
 //! The seeds are in `tests/lab_seeds.txt`. If a change to the simulator invalidates them, find new
 //! ones with `UPDATE_LAB=1 cargo test --profile lab --features lab --test lab`.
 
+mod replays;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};

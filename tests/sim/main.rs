@@ -1,4 +1,5 @@
 //! Simulated clusters, and tests of the simulator's linearizability checker.
 
 mod linearizability;
+mod replays;
 mod simulation;

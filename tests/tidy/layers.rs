@@ -16,7 +16,7 @@ const LAYERS: [(&str, &[&str]); 22] = [
     ("storage", &["raft::types", "raft::durability"]),
     ("transport", &["raft::message", "raft::types", "gateway::message", "tls"]),
     ("observe", &["raft::event", "raft::types"]),
-    ("dashboard", &["raft"]),
+    ("dashboard", &["raft", "gateway::message"]),
     ("config", &[]),
     ("tls", &[]),
     ("connector", &["tls", "config::Password"]),

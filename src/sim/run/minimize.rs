@@ -15,7 +15,7 @@ pub(crate) fn explain(options: &Options, seed: u64, violation: Violation) -> Fai
     plan.faults = shrink(options, &plan, &violation);
     let (progress, _) = run_plan(options, plan.clone(), Trace::off());
     let from = progress.stats.steps.saturating_sub(TRACED_STEPS);
-    let (Progress { stats, faults, transcript }, result) =
+    let (Progress { stats, faults, transcript, .. }, result) =
         run_plan(options, plan, Trace::from(from));
     let violation = result.err().unwrap_or(violation);
     let command = options.command(seed);
@@ -24,7 +24,7 @@ pub(crate) fn explain(options: &Options, seed: u64, violation: Violation) -> Fai
 
 /// Removes ever smaller ranges of the schedule, as long as the same property still fails (delta
 /// debugging, Zeller 2002).
-fn shrink(options: &Options, plan: &Plan, violation: &Violation) -> Vec<Fault> {
+pub(super) fn shrink(options: &Options, plan: &Plan, violation: &Violation) -> Vec<Fault> {
     let fails = |faults: &[Fault]| {
         let plan = Plan { faults: faults.to_vec(), ..plan.clone() };
         let (_, result) = run_plan(options, plan, Trace::off());

@@ -5,6 +5,7 @@
 
 mod minimize;
 mod panics;
+mod replay;
 mod report;
 
 use std::collections::BTreeMap;
@@ -12,12 +13,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc;
 
 pub(super) use minimize::explain;
+pub use replay::{Replay, record, record_minimized};
 pub use report::{Failure, Report};
 
 use super::base::{CheckResult, Stats, Trace};
 use super::nemesis::Kinds;
 use super::plan::Plan;
-use super::world::World;
+use super::world::{Window, World};
 
 /// What to run.
 #[derive(Clone, Debug)]
@@ -124,13 +126,15 @@ pub fn run_seed(options: &Options, seed: u64) -> (Stats, CheckResult) {
 
 fn run_plan(options: &Options, plan: Plan, trace: Trace) -> panics::Ending {
     let options = options.clone();
-    panics::catch(move || simulate(&options, plan, trace))
+    panics::catch(move || simulate(&options, plan, trace, None))
 }
 
-fn simulate(options: &Options, plan: Plan, trace: Trace) -> CheckResult {
+fn simulate(options: &Options, plan: Plan, trace: Trace, window: Option<Window>) -> CheckResult {
     let mut world = World::new(plan, trace);
+    world.record(window);
     let result = run_to_end(&mut world, options);
     world.copy_stats();
+    world.record_end();
     result
 }
 

@@ -66,7 +66,7 @@ fn begin(on_panic: OnPanic) {
         let previous_hook = panic::take_hook();
         panic::set_hook(Box::new(move |info| match ON_PANIC.take() {
             None => previous_hook(info),
-            Some(OnPanic::Unwind) => {}
+            Some(OnPanic::Unwind) => Progress::note_panic(info.location()),
             Some(OnPanic::Send(sender)) => send_and_block(&sender, info),
         }));
     });
@@ -75,6 +75,7 @@ fn begin(on_panic: OnPanic) {
 }
 
 fn send_and_block(sender: &mpsc::Sender<Ending>, info: &PanicHookInfo) {
+    Progress::note_panic(info.location());
     let _ = sender.send((Progress::take(), Err(violation(info.payload()))));
     #[cfg(not(panic = "unwind"))]
     loop {
@@ -95,13 +96,15 @@ mod tests {
     use crate::sim::base::Trace;
     use crate::sim::nemesis::Kinds;
     use crate::sim::plan::Plan;
+    use crate::sim::world::Window;
 
     #[test]
     fn a_panic_is_reported_alike_with_and_without_unwinding() {
         let options = Options { break_at: Some(900), ..Options::default() };
         let run = || {
             let (options, plan) = (options.clone(), Plan::draw(7, Some(3), Kinds::ALL));
-            move || simulate(&options, plan, Trace::from(800))
+            let window = Window { steps: 800..901, last_reply: None };
+            move || simulate(&options, plan, Trace::from(800), Some(window))
         };
         let (unwound, blocked) = (catch_by_unwinding(run()), catch_on_own_thread(run()));
         assert_eq!(format!("{unwound:?}"), format!("{blocked:?}"));
@@ -109,5 +112,6 @@ mod tests {
         assert_eq!(result.map_err(|it| it.detail), Err("an assertion broken on purpose".into()));
         assert_eq!(progress.stats.steps, 900);
         assert!(!progress.transcript.is_empty());
+        assert!(progress.capture.is_some_and(|it| it.recorder.position() > 0));
     }
 }

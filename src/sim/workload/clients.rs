@@ -241,6 +241,13 @@ impl Clients {
         (!connection.has_timed_out(now, profile)).then_some(connection.host)
     }
 
+    /// The operation id of the request that a reply answers, unless its client has disconnected.
+    pub(crate) fn op_id_of(&self, host: HostId, reply: &Answered) -> Option<usize> {
+        let mut connections = self.clients.iter().filter_map(|client| client.connection.as_ref());
+        let connection = connections.find(|it| it.id == reply.client && it.host == host)?;
+        connection.in_flight.iter().find(|it| it.position == reply.slot).map(|it| it.op_id)
+    }
+
     /// Delivers a reply from `host` and records it in the history.
     pub fn on_reply(
         &mut self,

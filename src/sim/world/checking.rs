@@ -1,6 +1,6 @@
 //! Shows the world to the checkers: after each step, and at the end of the run.
 
-use super::World;
+use super::{World, progress};
 use crate::raft::event::Event;
 use crate::sim::base::{CheckResult, HostId, host_of, id_of};
 use crate::sim::check::{ClusterView, HistoryChecker, ServerView, bounds, check_no_divergence};
@@ -16,11 +16,19 @@ impl World {
         self.stats.refused = self.clients.counts.refused;
         self.users.check(&self.safety)?;
         let checker = HistoryChecker::new(&self.safety, &self.clients.history);
-        checker.check_outcomes()?;
-        checker.check_refused_pipelines(&self.clients.pipelines)?;
-        let is_decided = checker.check_linearizable()?;
-        self.stats.undecided += u64::from(!is_decided);
-        checker.check_replay(&self.true_time, &self.users)
+        let mut check = || {
+            checker.check_outcomes()?;
+            checker.check_refused_pipelines(&self.clients.pipelines)?;
+            let is_decided = checker.check_linearizable()?;
+            self.stats.undecided += u64::from(!is_decided);
+            checker.check_replay(&self.true_time, &self.users)
+        };
+        let result = check();
+        if let (Err(violation), Some(_)) = (&result, &self.window) {
+            let offender = checker.offender(violation);
+            progress::update(|copy| copy.offender = offender);
+        }
+        result
     }
 
     pub(super) fn view(&self) -> ClusterView<'_> {
@@ -52,7 +60,9 @@ impl World {
         let Some(process) = &mut self.host_mut(host).process else { return Ok(()) };
         process.checker.timestamps.check(process.server.raft(), process.clock / 1000)?;
         if process.server.raft().has_events() {
-            for event in process.server.take_events() {
+            let events = process.server.take_events();
+            self.record_events(host, &events);
+            for event in events {
                 self.observe(host, &event)?;
             }
         }

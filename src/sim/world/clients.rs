@@ -36,6 +36,7 @@ impl World {
                         describe::requests(&requests)
                     )
                 });
+                self.record_requests(Some(client), host, &requests);
                 let mut batch = Batch::new();
                 add_to_batch(&mut batch, connection, requests);
                 self.add_other_clients(client, host, &mut batch)?;
@@ -64,6 +65,7 @@ impl World {
                     self.trace(|| {
                         format!("client {client} also sends: {}", describe::requests(&requests))
                     });
+                    self.record_requests(Some(client), host, &requests);
                     add_to_batch(batch, connection, requests);
                 }
             }

@@ -70,11 +70,13 @@ impl World {
             FaultKind::FullDisk(host) => self.host_mut(host).disk.set_full(true),
             FaultKind::Leader(..) => unreachable!("a leader fault is resolved before injection"),
         }
+        self.record_fault(&fault);
     }
 
     pub(super) fn end_fault(&mut self, number: u16) -> CheckResult {
         let fault = self.plan.faults[usize::from(number)];
         self.trace(|| format!("END: {}", fault.kind));
+        self.record_fault_end(fault.kind);
         match fault.kind {
             FaultKind::Crash(hosts, _) => {
                 for host in self.host_ids().filter(|host| hosts & (1 << host) != 0) {

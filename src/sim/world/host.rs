@@ -131,6 +131,9 @@ impl World {
         });
         self.report_free_space(host);
         self.trace(|| format!("{} starts, incarnation {incarnation}", id_of(host)));
+        if incarnation > 1 {
+            self.narrate(host, "fault", "restarts from its disk");
+        }
         let first_tick = self.now + self.random.between(1, TICK);
         self.queue.push(first_tick, Event::Tick(host, self.host(host).incarnation));
         for peer in self.host_ids().filter(|&peer| peer != host) {
@@ -153,6 +156,7 @@ impl World {
             }
             Err(_) if disk.is_full() => {
                 self.trace(|| format!("{} cannot start: its disk is full", id_of(host)));
+                self.narrate(host, "fault", "cannot start: its disk is full");
                 Ok(None)
             }
             Err(error) => Err(Violation {

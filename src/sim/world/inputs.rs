@@ -36,7 +36,10 @@ impl World {
         let packet = self.network.take(number);
         let (from, to, batch) = (packet.from, packet.to, packet.content);
         let is_stale = self.network.connection(from, to) != Some(packet.connection);
-        if !self.is_up(to) || batch.is_empty() || (self.plan.network.ordered && is_stale) {
+        let is_lost =
+            !self.is_up(to) || batch.is_empty() || (self.plan.network.ordered && is_stale);
+        self.record_delivery(number, is_lost);
+        if is_lost {
             return Ok(());
         }
         self.stats.messages += 1;

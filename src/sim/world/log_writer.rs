@@ -102,6 +102,7 @@ impl World {
         let restart_at = self.now + self.random.between(10_000, 200_000);
         self.queue.push(restart_at, Event::Restart(host));
         self.crash(host, CrashKind::Killed);
+        self.narrate(host, "fault", "shuts down after a failed write");
         Ok(())
     }
 }

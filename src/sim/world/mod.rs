@@ -28,6 +28,7 @@ mod notices;
 mod progress;
 mod queue;
 mod recovery;
+mod replay;
 mod rollout;
 mod snapshotter;
 mod stale_bytes;
@@ -45,6 +46,7 @@ pub use {
 };
 
 pub(super) use progress::Progress;
+pub(super) use replay::{Capture, Window};
 
 use super::base::{CheckResult, HostId, Micros, Random, Stats, Trace, stream};
 use super::check::{
@@ -90,6 +92,9 @@ pub struct World {
     trial_reply: Option<Answered>,
     stats: Stats,
     trace: Trace,
+    /// The part of the run that a replay shows, and whether the current event is in it.
+    window: Option<Window>,
+    is_recording: bool,
 }
 
 impl World {
@@ -133,6 +138,8 @@ impl World {
             trial_reply: None,
             stats: Stats::default(),
             trace,
+            window: None,
+            is_recording: false,
             plan,
         };
         world.schedule_wipe();
@@ -148,10 +155,12 @@ impl World {
             return Ok(());
         }
         self.stats.mix(at);
+        self.begin_recorded_step();
         self.dispatch(event)?;
         if let Some((leader, trigger)) = self.trigger.take() {
             self.on_trigger(leader, trigger);
         }
+        self.record_cluster();
         Ok(())
     }
 

@@ -216,6 +216,11 @@ impl Network {
         self.packets[number as usize].as_ref().expect("a message arrives once")
     }
 
+    /// The packets in flight, with their numbers.
+    pub(super) fn in_flight(&self) -> impl Iterator<Item = (u32, &Packet)> {
+        (0..).zip(&self.packets).filter_map(|(number, packet)| Some((number, packet.as_ref()?)))
+    }
+
     /// Whether a TimeoutNow is in flight to `host`.
     pub fn has_timeout_now_for(&self, host: HostId) -> bool {
         let packets = self.packets.iter().flatten().filter(|packet| packet.to == host);

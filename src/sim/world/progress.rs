@@ -4,9 +4,11 @@
 //! it cannot reach the world. So the world keeps the copy up to date as it goes.
 
 use std::cell::RefCell;
+use std::panic::Location;
 
-use super::World;
+use super::{Capture, World};
 use crate::sim::base::Stats;
+use crate::sim::check::Offender;
 use crate::sim::nemesis::Fault;
 
 /// How far a run has come.
@@ -17,6 +19,12 @@ pub(in crate::sim) struct Progress {
     pub(in crate::sim) faults: Vec<Fault>,
     /// The lines that the trace has kept.
     pub(in crate::sim) transcript: Vec<String>,
+    /// What has been recorded for a replay.
+    pub(in crate::sim) capture: Option<Box<Capture>>,
+    /// The request that the check of the history has failed on. Known only in a recorded run.
+    pub(in crate::sim) offender: Option<Offender>,
+    /// The file and line of a panic.
+    pub(in crate::sim) panicked_at: Option<String>,
 }
 
 thread_local! {
@@ -27,6 +35,10 @@ impl Progress {
     /// Starts to record the run on this thread.
     pub(in crate::sim) fn begin() {
         COPY.set(Some(Progress::default()));
+    }
+
+    pub(in crate::sim) fn note_panic(location: Option<&Location>) {
+        update(|copy| copy.panicked_at = location.map(|it| format!("{}:{}", it.file(), it.line())));
     }
 
     /// Stops recording, and returns the record.
@@ -49,6 +61,6 @@ impl World {
     }
 }
 
-fn update(change: impl FnOnce(&mut Progress)) {
+pub(super) fn update(change: impl FnOnce(&mut Progress)) {
     COPY.with_borrow_mut(|copy| copy.as_mut().map(change));
 }

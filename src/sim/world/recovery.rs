@@ -53,6 +53,7 @@ impl World {
         for number in 0..self.plan.faults.len() as u16 {
             self.network.heal(number);
         }
+        self.narrate_phase("The faults stop, and the cluster must recover.");
         self.heal_hosts()
     }
 
@@ -129,6 +130,7 @@ impl World {
             Outage::Frozen(_) => {} // each poll extends the freeze
             Outage::CutOff(blocked) => self.network.partition(OUTAGE_PARTITION, blocked),
         }
+        self.record_outage(outage);
     }
 
     fn freeze_minority_until(&mut self, until: Micros) {
@@ -157,6 +159,7 @@ impl World {
         self.freeze_minority_until(self.now);
         self.nemesis.outage = None;
         self.network.heal(OUTAGE_PARTITION);
+        self.narrate_phase("The minority returns.");
         self.heal_hosts()?;
         let awaits_timeout_now = |host| self.network.has_timeout_now_for(host);
         Ok(liveness::rejoin_is_harmless(&self.view(), outage, awaits_timeout_now))

@@ -159,6 +159,7 @@ impl World {
         if is_due {
             self.trace(|| format!("{} is upgraded", id_of(host)));
             self.crash(host, CrashKind::Killed);
+            self.narrate(host, "fault", "is stopped for an upgrade");
             self.queue.push(self.now + 1, Event::Restart(host));
         }
         is_due

@@ -41,6 +41,7 @@ impl World {
         self.trace(|| format!("TRIAL: all servers restart, {} an hour ahead", id_of(ahead)));
         self.host_ids().for_each(|host| self.crash(host, CrashKind::PowerLost));
         self.host_mut(ahead).wall_clock.step(HOUR_MS);
+        self.narrate_phase("All servers lose power, and one wall clock jumps an hour ahead.");
         self.run_until(self.now + downtime)?;
         self.heal_hosts()?;
         self.run_until_converged()

@@ -19,6 +19,7 @@ impl World {
         let Some(command) = requests.next(&process.state, has_version) else { return };
         let request = [(Slot(self.stats.steps), Request::Write(Command(command)))];
         self.trace(|| format!("a user sends to {}: {}", id_of(host), describe::requests(&request)));
+        self.record_requests(None, host, &request);
         self.server(host).submit(request.map(|(slot, request)| (USERS_CLIENT, slot, request)));
     }
 }

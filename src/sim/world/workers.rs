@@ -151,6 +151,7 @@ impl World {
         let took = !replies.is_empty();
         for reply in replies {
             self.trace(|| format!("{} replies {reply:?}", id_of(host)));
+            self.record_reply(host, &reply);
             if reply.client == TRIAL_CLIENT {
                 self.trial_reply = Some(reply);
             } else if reply.client != USERS_CLIENT {
@@ -171,12 +172,14 @@ impl World {
         }
         process.snapshotter.read_chunks(&mut batch);
         self.check_outgoing(host, to, &batch)?;
+        let summaries = self.summarize(&batch);
         let mut arrival = self.now;
         let deliver = |at, packet| {
             arrival = at;
             self.queue.push(at, Event::Deliver(packet));
         };
         let sent = self.network.send(self.now, &self.plan.network, (host, to), batch, deliver);
+        self.record_send((host, to), summaries);
         if sent == Sent::ConnectionBreaks {
             self.break_connection(host, to);
         } else if self.plan.network.ordered {

@@ -35,7 +35,7 @@ impl HistoryChecker<'_> {
     /// Checks linearizability. `Ok(false)` means that the search exceeded its bound undecided.
     pub(crate) fn check_linearizable(&self) -> Result<bool, Violation> {
         for timing in [Timing::Client, Timing::Commit] {
-            match linearizability::check_within(&self.operations(timing), CONFIGURATIONS_MAX) {
+            match self.verdict(timing) {
                 Verdict::Linearizable => return Ok(true),
                 Verdict::Undecided { .. } => {}
                 Verdict::Violation(found) => {
@@ -49,9 +49,25 @@ impl HistoryChecker<'_> {
         Ok(false)
     }
 
-    fn operations(&self, timing: Timing) -> Vec<Operation> {
-        let mut operations = Vec::with_capacity(self.history.len());
-        for entry in self.history.iter().filter(|entry| !entry.refused) {
+    /// The operation id of the request with whose result the history stops being linearizable.
+    pub(super) fn first_unexplained(&self) -> Option<usize> {
+        [Timing::Client, Timing::Commit].into_iter().find_map(|timing| {
+            let Verdict::Violation(found) = self.verdict(timing) else { return None };
+            let stuck = found.stuck.iter().map(|(position, _)| *position);
+            // Of the results that end the prefix, prefer one that the register contradicts.
+            let positions = (0..found.prefix.len()).chain(stuck);
+            let last = positions.map(|position| &found.prefix[position]).max_by_key(|it| it.ret)?;
+            self.history.chunks(1).position(|entry| self.operations(entry, timing).contains(last))
+        })
+    }
+
+    fn verdict(&self, timing: Timing) -> Verdict {
+        linearizability::check_within(&self.operations(self.history, timing), CONFIGURATIONS_MAX)
+    }
+
+    fn operations(&self, history: &[HistoryEntry], timing: Timing) -> Vec<Operation> {
+        let mut operations = Vec::with_capacity(history.len());
+        for entry in history.iter().filter(|entry| !entry.refused) {
             match &entry.asked {
                 ClientRequest::Write(write @ Write::Command(command)) => {
                     let Some(interval) = self.interval(entry, write, timing) else { continue };

@@ -11,6 +11,7 @@ mod evicted;
 mod lateness;
 mod linearizable;
 mod model;
+mod offender;
 mod pipelines;
 mod replay;
 mod timeline;
@@ -18,6 +19,7 @@ mod timeline;
 use std::collections::BTreeMap;
 
 pub use model::ReferenceModel;
+pub(crate) use offender::Offender;
 
 use super::SafetyChecker;
 use crate::kv::encoding;

@@ -147,6 +147,11 @@ impl World {
         self.place(host).is_some_and(|place| place.is_empty)
     }
 
+    /// Whether a process runs on the empty disk of `host`.
+    pub(super) fn runs_empty(&self, host: HostId) -> bool {
+        self.place(host).is_some_and(|place| place.process.is_some())
+    }
+
     /// The monotonic clock of the empty servers.
     fn empty_clock_ms(&self) -> u64 {
         self.bootstrap.as_ref().map_or(0, |run| self.now * run.plan.clock_speed / 1000)
@@ -200,6 +205,7 @@ impl World {
             last_decision: None,
         });
         self.trace(|| format!("{} starts empty, in mode {mode:?}", id_of(host)));
+        self.narrate(host, "membership", "starts with an empty disk");
         self.pause_then(host, 0, Step::StartRound);
     }
 
@@ -229,6 +235,7 @@ impl World {
             process.held_notices[usize::from(host)] = None;
         }
         self.host_mut(host).id = id;
+        self.narrate(host, "membership", how);
         self.aim_wipe(host);
         self.start(host)
     }

@@ -136,6 +136,7 @@ impl World {
 
     fn report_loss(&mut self, host: HostId, running: &[ServerId]) -> CheckResult {
         self.stop_empty(host);
+        self.narrate(host, "membership", "gives up: the majority has lost its disks");
         self.queue.push(self.now + RESTART_DELAY, Event::Restart(host));
         // These servers have lost their disks since they answered, so a new cluster may be founded.
         if running.iter().all(|server| self.is_empty(host_of(*server))) {

@@ -89,6 +89,7 @@ impl World {
             run.places.iter_mut().for_each(|place| place.has_reported_loss = false);
         }
         self.queue.push(self.now + run.wipes.downtime(&mut run.random), Event::Restart(host));
+        self.record_wipe(host);
     }
 
     /// Once the cluster is running, a new disk comes with the file that lists all places.

@@ -1,0 +1,49 @@
+//! Recordings of simulated runs.
+
+use raft_server::sim::plan::bootstrap_seed;
+use raft_server::sim::{Options, record, record_minimized, run, run_seed};
+use serde_json::{Value, json};
+
+fn events(recording: &Value) -> impl Iterator<Item = &Value> {
+    let steps = recording["steps"].as_array().expect("steps").iter();
+    steps.filter_map(|step| step["events"].as_array()).flatten()
+}
+
+#[test]
+fn recording_does_not_change_a_run() {
+    let options = Options { steps: 500, servers: Some(3), ..Options::default() };
+    for seed in [7, bootstrap_seed(7)] {
+        let (replay, (stats, result)) = (record(&options, seed, None), run_seed(&options, seed));
+        assert_eq!((replay.stats, replay.result), (stats, result), "seed {seed}");
+        assert_eq!((&replay.recording.violation, &replay.recording.omitted), (&None, &None));
+        let recording = json!(replay.recording);
+        let leaders = events(&recording).filter(|event| event["tag"] == "C2");
+        assert_eq!(leaders.count() as u64, stats.leaders, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_failing_run_ends_with_its_violation_and_has_the_faults_of_the_report() {
+    let options = Options { first_seed: 7, break_at: Some(900), ..Options::default() };
+    let failure = run(&options).failure.expect("a failure");
+    let recording = record_minimized(&options, 7, None).recording;
+    assert_eq!(recording.faults.len(), failure.faults.len());
+    assert!(record(&options, 7, None).recording.faults.len() > failure.faults.len());
+
+    let (violation, recording) = (recording.violation.clone().expect("one"), json!(recording));
+    assert_eq!(violation.detail, failure.violation.detail);
+    assert!(violation.source.is_some_and(|it| it.starts_with("src/sim/run/mod.rs:")));
+    assert_eq!(Some(violation.step + 1), recording["steps"].as_array().map(Vec::len));
+    assert_eq!(events(&recording).last().expect("an event")["topic"], "violation");
+}
+
+#[test]
+fn a_recording_that_starts_late_says_what_is_missing() {
+    let options = Options { break_at: Some(900), ..Options::default() };
+    for (from_step, shown) in [(800, "steps 800 to 900 of 900"), (u64::MAX, "steps 850 to 900")] {
+        let recording = record(&options, 7, Some(from_step)).recording;
+        assert!(recording.violation.is_some());
+        assert!(json!(recording)["steps"][0]["time_us"].as_u64() > Some(0));
+        assert!(recording.omitted.as_ref().is_some_and(|it| it.contains(shown)), "{recording:?}");
+    }
+}
