@@ -40,7 +40,9 @@ test('only a leader that is up and has no successor is shown as the leader', () 
   assert.equal(statusOf(old, [old, successor]), 'old leader');
   assert.equal(currentLeader([old, successor]).id, 2);
   assert.equal(currentLeader([old, { ...successor, condition: 'crashed' }]), null);
-  assert.equal(currentLeader([old, server(3, 5, { term: 3, leader: null })]).id, 1);
+  const electing = [2, 3].map((id) => server(id, 5, { term: 3, leader: null }));
+  assert.equal(currentLeader([old, electing[0]]).id, 1);
+  assert.equal(statusOf(old, [old, ...electing]), 'old leader');
   for (const condition of ['paused', 'crashed', 'starting', 'stale', 'unreachable']) {
     const down = { ...old, condition };
     assert.equal(statusOf(down, [down]), condition);

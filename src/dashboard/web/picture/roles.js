@@ -21,13 +21,13 @@ export function highestLeader(servers) {
 }
 
 /**
- * The same, unless a later term is known to have a leader.
+ * The same, unless its term is known to be over.
  * @param {ServerView[]} servers
  * @returns {ServerState | null}
  */
 export function currentLeader(servers) {
   const leader = highestLeader(servers);
-  return leader && !successorOf(leader, servers) ? leader : null;
+  return leader && !supersedingTerm(leader, servers) ? leader : null;
 }
 
 /**
@@ -38,7 +38,7 @@ export function currentLeader(servers) {
 export function statusOf({ id, condition, state }, servers) {
   if (condition !== 'up') return condition;
   if (!state) return 'starting';
-  if (state.role === 'leader') return successorOf(state, servers) ? 'old leader' : 'leader';
+  if (state.role === 'leader') return supersedingTerm(state, servers) ? 'old leader' : 'leader';
   if (state.role !== 'follower') return state.role;
   const authority = highestLeader(servers) ?? state;
   if (authority.learner === id) return 'learner';
@@ -58,8 +58,10 @@ export function detailOf({ condition, state, age_ms }, servers) {
     const age = formatDuration(Math.floor(age_ms / 1000) * 1000);
     return age_ms < 1000 ? `was ${state.role}` : `was ${state.role} ${age} ago`;
   }
-  const successor = state.role === 'leader' && successorOf(state, servers);
-  if (successor) return `replaced in term ${successor.term}`;
+  const laterTerm = state.role === 'leader' && supersedingTerm(state, servers);
+  if (laterTerm) return `term ${laterTerm} has begun`;
+  // Its vote is that of its old term, and would read as a vote in the coming election.
+  if (state.role === 'pre-candidate') return 'asks for pre-votes';
   if (state.role === 'candidate') {
     const [votes, voters] = [votesFor(state, servers), state.voters.length];
     const dots = '●'.repeat(votes) + '○'.repeat(voters - votes);
@@ -81,15 +83,18 @@ function votesFor(candidate, servers) {
 }
 
 /**
- * The state of a server that knows a leader of a later term than that of `leader`.
+ * A later term, if one has a leader or a majority has left the term of `leader`.
  * @param {ServerState} leader
  * @param {ServerView[]} servers
- * @returns {ServerState | null}
+ * @returns {number | null}
  */
-function successorOf(leader, servers) {
-  const later = servers.find(({ condition, state }) => condition !== 'unreachable' && state
-    && state.term > leader.term && (state.role === 'leader' || state.leader !== null));
-  return later?.state ?? null;
+function supersedingTerm(leader, servers) {
+  const later = servers.flatMap(({ condition, state }) =>
+    (condition !== 'unreachable' && state && state.term > leader.term ? [state] : []));
+  const hasLeader = later.some((state) => state.role === 'leader' || state.leader !== null);
+  const voters = later.filter((state) => leader.voters.includes(state.id)).length;
+  const isOver = hasLeader || 2 * voters > leader.voters.length;
+  return isOver ? Math.max(...later.map((state) => state.term)) : null;
 }
 
 /**

@@ -28,7 +28,10 @@ export function createTooltip(root) {
   }
 
   root.append(element);
-  root.addEventListener('pointerover', (event) => show(event.target));
+  // Not `pointerover`, which also fires when a message passes below a resting pointer.
+  for (const type of ['pointermove', 'pointerdown']) {
+    root.addEventListener(type, (event) => show(event.target));
+  }
   root.addEventListener('focusin', ({ target }) => {
     if (target instanceof Element && target.matches(':focus-visible')) show(target);
   });
