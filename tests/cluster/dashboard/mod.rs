@@ -4,3 +4,4 @@ mod api;
 mod console;
 mod faults;
 mod protection;
+mod reports;
