@@ -20,6 +20,7 @@ import { formatBytes, formatCount, formatDuration } from '../shared/format.js';
  * @property {Unit} unit
  * @property {(sample: Sample, percentile: Percentile) => number | null} value
  * @property {(sample: Sample) => number | null} [limit]
+ * @property {boolean} [hasTotal] The sum over all servers has a meaning.
  */
 
 /** @type {Unit} */
@@ -37,10 +38,12 @@ const BYTES = {
   ceiling: (bytes) => 2 ** Math.ceil(Math.log2(Math.max(bytes, 1024))),
 };
 
+const RATE_NOTE = 'per second, by the server that the client uses';
+
 /** @type {Metric[]} */
 export const METRICS = [
-  count('writes_per_s', 'Writes', 'per second, by the server that the client uses'),
-  count('reads_per_s', 'Reads', 'per second, by the server that the client uses'),
+  { ...count('writes_per_s', 'Writes', RATE_NOTE), hasTotal: true },
+  { ...count('reads_per_s', 'Reads', RATE_NOTE), hasTotal: true },
   latency('request', 'Request latency', 'No reads or writes'),
   latency('commit', 'Commit latency', 'No commits'),
   latency('fsync', 'Fsync latency', 'No writes to a disk'),

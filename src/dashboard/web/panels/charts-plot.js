@@ -53,7 +53,8 @@ export function createPlot(metric) {
   const picture = svg('svg', { 'aria-hidden': 'true' });
   const slider = { role: 'slider', tabindex: 0, 'aria-label': metric.title, 'aria-valuemax': 0 };
   const area = html('div', { class: 'chart-area', ...slider }, picture);
-  const header = html('header', {}, html('h2', {}, metric.title), note);
+  const total = html('output', { 'aria-live': 'off' });
+  const header = html('header', {}, html('h2', {}, metric.title), note, metric.hasTotal && total);
   const card = html('section', { class: 'card chart', 'data-chart': metric.name }, header, area);
   let [left, right] = [0, 1];
 
@@ -63,6 +64,8 @@ export function createPlot(metric) {
     const drawn = lines.filter((line) => line.points.length > 0);
     const limit = lowestLimit(metric, view.series);
     setText(note, noteText(metric, view, limit));
+    const sum = drawn.reduce((before, line) => before + (line.shown?.value ?? 0), 0);
+    setText(total, drawn.some((line) => line.shown) ? `${metric.unit.format(sum)} in all` : '');
     const scale = scaleOf(area, metric, view, drawn, limit);
     ({ left, right } = scale);
     const wanted = drawn.map((it) => scale.y(it.points[it.points.length - 1].value));
@@ -146,7 +149,7 @@ function scaleOf(area, metric, { series, endMs, rangeMs, rem }, lines, limit) {
   const ceiling = metric.unit.ceiling(limit <= 4 * highest ? Math.max(limit, highest) : highest);
   const digits = Math.max(1, ...series.map((it) => String(it.id).length));
   const [width, top, bottom] = [area.clientWidth, 0.6 * rem, area.clientHeight - 1.35 * rem];
-  const [left, right] = [3.3 * rem, width - (5.7 + 0.5 * digits) * rem];
+  const [left, right] = [3.3 * rem, width - (6 + 0.5 * digits) * rem];
   return {
     ...{ left, right, top, bottom, width, ceiling },
     x: (timeMs) => right - ((endMs - timeMs) / rangeMs) * (right - left),
