@@ -88,6 +88,7 @@ test('a server beyond a split is asked directly, with backoff if it is silent', 
 test('another cluster at an address gets neither the password nor a command', async () => {
   const { world, connection, poll } = await connect();
   Object.assign(world.states, { 1: 'dead', 2: 'foreign' });
+  assert.deepEqual([await connection.canReach(2), await connection.canReach(3)], [false, true]);
   await assert.rejects(connection.post(2, 'api/command', {}), /another server answers there/);
   const requests = (await poll()).filter((request) => request.startsWith('n2'));
   assert.deepEqual(new Set(requests), new Set(['n2 session anonymously']));

@@ -156,20 +156,21 @@ test('another cluster at the same address inherits no state', () => {
   assert.equal(model.frame(START + 200).servers[1].state, null);
 });
 
-test('memory is bounded under load, and commits do not displace an election', () => {
+test('memory is bounded under load, and routine does not displace an election', () => {
   const model = feed(new ClusterModel(), START, [up(1, { events: [event(0, START, 'elected')] })]);
-  const load = (first, topic) => {
+  const load = (first, topic, text) => {
     for (let second = first; second < first + 1000; second += 1) {
       const time_ms = START + 1000 * second;
-      const events = [event(second, time_ms, 'routine', topic)];
+      const events = [event(second, time_ms, text ?? `${second}`, topic)];
       const messages = [message(second, time_ms, { term: second, arrives_in_ms: 1e7 })];
       feed(model, time_ms, [up(1, { events, messages, samples: [{ time_ms }] })]);
     }
   };
   load(1, 'commit');
+  load(1001, 'election', 'times out');
   assert.equal(texts(model)[0], 'elected');
-  load(1001, 'election');
+  load(2001, 'election');
   assert.equal(texts(model).length, EVENTS_MAX);
-  assert.equal(model.frame(START + 2_000_000).messages.length, FLIGHTS_MAX);
+  assert.equal(model.frame(START + 3_000_000).messages.length, FLIGHTS_MAX);
   assert.equal(model.servers[0].samples.length, 600);
 });

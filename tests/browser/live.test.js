@@ -33,6 +33,7 @@ test('the page follows a cluster whose servers die', async (t) => {
 
   await t.test('it shows messages, entries, WHY, and how to enable teaching', async () => {
     await page.locator('[data-message="Heartbeat"]').first().waitFor({ state: 'attached' });
+    await page.emulateMedia({ reducedMotion: 'reduce' }); // spares the processor
     await cluster.send(home, 'SET <script>alert(1)</script> <b>');
     await page.locator(`[data-log="${home}"] [aria-label*="<script>alert(1)"]`).waitFor();
     await server(page, home, 'up').click();
@@ -60,8 +61,9 @@ test('the page follows a cluster whose servers die', async (t) => {
     await agreedLeader(cluster, page, 2);
     await server(page, home, 'unreachable').waitFor();
     assert.match(await page.locator('[data-relay]').textContent(), RegExp(`since n${home} is not`));
-    // The browser itself logs the one request by which the page finds out.
-    assert.match(errors.splice(0).join('\n'), /^Failed to load resource: net::ERR_.*api.*$/);
+    // The browser itself logs the failed request by which the page finds out.
+    const failure = RegExp(`^Failed to load resource: net::ERR_\\w+ \\(${cluster.url(home)}api/`);
+    assert.deepEqual(errors.splice(0).filter((it) => !failure.test(it)), []);
   });
 
   await t.test('without any server it says so, and then recovers by itself', async () => {
@@ -82,6 +84,7 @@ test('a secure cluster shows nothing before a login, and only while it is valid'
   await cluster.send(1, 'ACL SETUSER shop on >secret +get');
   const { page, errors, close } = await openPage(cluster.url(1));
   t.after(close);
+  await page.emulateMedia({ reducedMotion: 'reduce' });
   const logIn = async (user, password) => {
     await page.getByLabel('User').fill(user);
     await page.getByLabel('Password').fill(password);

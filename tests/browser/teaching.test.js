@@ -13,7 +13,7 @@ test('a teacher breaks and repairs a cluster from the page', async (t) => {
   const verdict = (hasText) => page.locator('[data-verdict]', { hasText }).waitFor();
   const whole = () => verdict(/^n\d leads term \d+; 3 of 3 servers answer$/);
   const server = (id, condition = 'up') =>
-    page.locator(`[data-server="${id}"][data-condition="${condition}"]`);
+    page.locator(`.ring-server[data-server="${id}"][data-condition="${condition}"]`);
   const link = (a, b) => page.locator(`[data-link="${Math.min(a, b)}-${Math.max(a, b)}"]`);
   const button = (name, scope = page) =>
     scope.getByRole('button', { name, exact: true, disabled: false });
@@ -45,6 +45,8 @@ test('a teacher breaks and repairs a cluster from the page', async (t) => {
     await server(1, 'crashed').waitFor();
     await verdict(/^n[23] leads term \d+; 2 of 3 servers answer$/);
     assert.notEqual(await cluster.send(1, 'PING').catch(() => ''), '+PONG');
+    await page.reload();
+    await server(1, 'crashed').click();
     await button('Restart').click();
     await whole();
     await page.locator('[data-relay]', { hasText: /^via n1$/ }).waitFor();

@@ -49,12 +49,21 @@ export class Commands {
   }
 
   /**
-   * @param {number | null} id Null stands for the server that the page talks to.
+   * Writes at the leader, or else at the relay, which forwards the write.
+   * @param {number | null} leader
+   * @returns {Promise<void>}
+   */
+  async write(leader) {
+    const isDirect = leader !== null && (await this.#connection.canReach(leader));
+    await this.send(isDirect ? leader : this.#connection.relayId, WRITE);
+  }
+
+  /**
+   * @param {number} server
    * @param {string} command
    * @returns {Promise<void>}
    */
-  async send(id, command) {
-    const server = id ?? this.#connection.relayId;
+  async send(server, command) {
     /** @type {Exchange} */
     const exchange = { server, command, outcome: 'waiting', reply: '' };
     this.last = exchange;

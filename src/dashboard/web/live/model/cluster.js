@@ -10,8 +10,8 @@ import { Timeline } from './timeline.js';
 /** @typedef {import('../protocol.js').ClusterReport} ClusterReport */
 /** @typedef {import('../protocol.js').ServerEntry} ServerEntry */
 
-/** The relay notices within this time that a server has fallen silent. */
-const DETECTION_MS_MAX = 4000;
+/** The page learns within this time that a server has fallen silent, even if it was the relay. */
+const DETECTION_MS_MAX = 6000;
 
 export class ClusterModel {
   name = '';
@@ -166,7 +166,7 @@ export class ClusterModel {
     this.#narrated.set(id, condition);
     const isAnnounced = this.timeline.events.some((event) =>
       event.at > at - DETECTION_MS_MAX && event.text.startsWith(`n${id} crashes`));
-    if (isAnnounced) return;
+    if (isAnnounced || condition === 'starting') return;
     const why = problem && condition === 'unreachable' ? `: ${problem}` : '';
     this.#note(id, `n${id} ${PREDICATES[condition]}${why}.`, at);
   }

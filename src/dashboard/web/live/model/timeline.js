@@ -4,16 +4,16 @@
 /** @typedef {import('../../shared/types.js').TimelineEvent} TimelineEvent */
 
 export const EVENTS_MAX = 400;
-/** Commits are frequent, and must not push the last election out of the timeline. */
-const COMMITS_MAX = 150;
+/** Commits, and an isolated server's timeouts, must not push the last election out. */
+const ROUTINE_MAX = 150;
 
 export class Timeline {
   /** Rises with each change. */
   version = 0;
-  /** @type {(TimelineEvent & {at: number})[]} */
+  /** @type {(TimelineEvent & {at: number, isRoutine: boolean})[]} */
   #events = [];
-  /** @type {Map<number, number>} */
-  #lastAt = new Map();
+  /** The last event of each source. @type {Map<number | undefined, {at: number, text: string}>} */
+  #last = new Map();
 
   /** @returns {(TimelineEvent & {at: number})[]} Oldest first. */
   get events() {
@@ -28,14 +28,16 @@ export class Timeline {
    * @returns {void}
    */
   add({ server, topic, text, tag, section }, time, source) {
-    const at = source === undefined ? time : Math.max(time, this.#lastAt.get(source) ?? time);
-    if (source !== undefined) this.#lastAt.set(source, at);
+    const last = this.#last.get(source);
+    const at = Math.max(time, last?.at ?? time);
+    if (source !== undefined) this.#last.set(source, { at, text });
+    const isRoutine = topic === 'commit' || text === last?.text;
     this.version += 1;
     const key = `event-${this.version}`;
-    const event = { server, topic, text, tag, section, key, at, time: formatTime(at) };
+    const event = { server, topic, text, tag, section, key, at, isRoutine, time: formatTime(at) };
     this.#events.splice(this.#events.findLastIndex((it) => it.at <= at) + 1, 0, event);
-    const commits = this.#events.filter((it) => it.topic === 'commit');
-    if (commits.length > COMMITS_MAX) this.#events.splice(this.#events.indexOf(commits[0]), 1);
+    const routine = this.#events.filter((it) => it.isRoutine);
+    if (routine.length > ROUTINE_MAX) this.#events.splice(this.#events.indexOf(routine[0]), 1);
     if (this.#events.length > EVENTS_MAX) this.#events.shift();
   }
 }

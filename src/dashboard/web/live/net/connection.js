@@ -124,14 +124,22 @@ export class Connection {
     if (avoided !== this.#relay) return;
     for (const route of this.#routes) {
       if (route === avoided || !['up', 'paused'].includes(route.condition)) continue;
-      try {
-        await this.#verify(route);
+      if (await this.canReach(route.id)) {
         this.#relay = route;
         return;
-      } catch {
-        this.#backOff(route, BACKOFF_MS.max);
       }
     }
+  }
+
+  /**
+   * @param {number} id
+   * @returns {Promise<boolean>} The browser can use that server's address.
+   */
+  async canReach(id) {
+    const route = this.#routes.find((it) => it.id === id);
+    if (!route || route.retryAt > this.#io.now()) return false;
+    await this.#verify(route).catch(() => this.#backOff(route, BACKOFF_MS.max));
+    return route.isVerified;
   }
 
   /**
@@ -229,9 +237,9 @@ export class Connection {
     const routes = report.servers.map(({ id, http, condition, problem }) => {
       const route = this.#routes.find((it) => placeOf(it.id) === placeOf(id)) ?? newRoute(id);
       const url = route === this.#home ? route.url : urlOfServer(http, this.#pageUrl);
-      if (url !== route.url) route.isVerified = false;
-      if (condition === 'up' && route.condition !== 'up') route.retryAt = 0;
       const isTimedOut = condition === 'unreachable' && /timed out/.test(problem ?? '');
+      if (url !== route.url || isDown({ condition, isTimedOut })) route.isVerified = false;
+      if (condition === 'up' && route.condition !== 'up') route.retryAt = 0;
       return Object.assign(route, { id, url, condition, isTimedOut });
     });
     this.#routes = [...new Set([this.#home, ...routes])];
@@ -281,7 +289,7 @@ function newRoute(id, url = null) {
 }
 
 /**
- * @param {Route} route
+ * @param {Pick<Route, 'condition' | 'isTimedOut'>} route
  * @returns {boolean} A request to it is expected to fail at once.
  */
 function isDown({ condition, isTimedOut }) {

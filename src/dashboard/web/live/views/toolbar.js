@@ -38,7 +38,7 @@ export function createToolbar(model, commands) {
       write.set({
         label: 'Write',
         title: `Sends ${WRITE} to the leader`,
-        run: isEnabled && (() => commands.send(leader, WRITE)),
+        run: isEnabled && (() => commands.write(leader)),
       });
       heal.set({
         label: 'Heal',
