@@ -95,7 +95,7 @@ test('events are merged in their true order although clocks differ', () => {
   const model = feed(new ClusterModel(), START, [
     up(1, { events: [event(1, START - 500, 'campaigns'), event(2, START - 498, 'wins')] }),
     up(2, { time_ms: START - 40, events: [event(1, START - 499, 'votes')] }),
-    up(3, { skew: hour, events: [event(1, START + hour - 400, 'follows')] }),
+    up(3, { skew: -hour, events: [event(1, START - hour - 400, 'follows')] }),
   ]);
   feed(model, START + 200, [up(1, { events: [event(3, START - 900, 'clock stepped back')] })]);
   assert.deepEqual(texts(model), ['campaigns', 'votes', 'wins', 'clock stepped back', 'follows']);

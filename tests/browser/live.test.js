@@ -97,7 +97,7 @@ test('a secure cluster shows nothing before a login, and only while it is valid'
   await refusal('password is wrong');
   await logIn('shop', 'secret');
   await refusal('neither STATUS nor INFO');
-  assert.equal(await page.locator('[data-server]').count(), 0);
+  assert.equal(await page.locator('.ring-server').count(), 0);
 
   await logIn('default', cluster.password);
   await verdict.waitFor();
@@ -108,5 +108,5 @@ test('a secure cluster shows nothing before a login, and only while it is valid'
 
   await cluster.send(1, 'ACL DELUSER viewer');
   await refusal('does not exist');
-  assert.equal(await page.locator('[data-server]:visible').count(), 0);
+  assert.equal(await page.locator('.ring-server:visible').count(), 0);
 });
