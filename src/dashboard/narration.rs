@@ -31,14 +31,19 @@ impl Narration {
 
     /// Describes an event that `raft` has just emitted.
     pub fn at(raft: &Raft, event: &Event) -> Narration {
+        Narration::under(raft.id(), raft.leader(), event)
+    }
+
+    /// The same, given the leader that `server` knows after the event.
+    pub(crate) fn under(server: ServerId, leader: Option<ServerId>, event: &Event) -> Narration {
         match *event {
             // No leader has asked for this, so it is not AE3 but `ext::disk_full`.
-            Event::Truncated { from, last } if raft.leader().is_none() => {
-                let (server, entries) = (raft.id(), entries(from, last));
+            Event::Truncated { from, last } if leader.is_none() => {
+                let entries = entries(from, last);
                 let text = format!("{server} deletes {entries}, which its full disk cannot store.");
                 Narration::new(Some(server.0), "replication", text)
             }
-            _ => Narration::of(raft.id(), raft.is_leader(), event),
+            _ => Narration::of(server, leader == Some(server), event),
         }
     }
 

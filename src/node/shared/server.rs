@@ -232,7 +232,8 @@ impl SharedServer {
         let apply = state.take_apply_batch(); // before `work`: it can create messages
         let work = state.server.work();
         let write = work.write || state.server.raft().wants_more_space();
-        let (events, is_leader) = (state.server.take_events(), state.server.raft().is_leader());
+        let events = state.server.take_events();
+        let moment = self.timeline.moment_of(&events, state.server.raft());
         let exclusion = state.server.exclusion();
         let has_changed = self.is_excluded.load(Ordering::Relaxed) != exclusion.is_some();
         if has_changed {
@@ -250,7 +251,7 @@ impl SharedServer {
         let is_anyone_stopping = || self.channels.links.is_anyone_stopping();
         events.iter().for_each(|event| log_event_with(self.id, event, &is_anyone_stopping));
         events.iter().for_each(|event| self.measurements.count(event));
-        events.iter().for_each(|event| self.timeline.record(event, is_leader));
+        moment.into_iter().for_each(|moment| self.timeline.record(&events, moment));
         difference.into_iter().for_each(|difference| self.report_difference(difference));
         Outputs { write, send: work.send, apply, snapshot: work.snapshot }
     }

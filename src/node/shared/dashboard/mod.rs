@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 
 use self::capture::{Capture, Captures};
 use self::mirror::Mirror;
-use self::report::Sample;
+use self::report::{Sample, unix_time_ms};
 use self::timeline::Timeline;
 use crate::dashboard::Narration;
 use crate::gateway::message::GatewayMessage;
@@ -48,7 +48,7 @@ impl Dashboard {
 
     /// Adds a sentence about a fault to the timeline.
     pub fn narrate_fault(&self, text: String) {
-        self.timeline.narrate(Narration::new(None, "fault", text));
+        self.timeline.narrate(Narration::new(None, "fault", text), unix_time_ms());
     }
 
     /// Records the messages of a frame that has come off the socket, if there is a viewer.

@@ -40,6 +40,13 @@ struct State {
     message_rates: BTreeMap<(ServerId, Class), RateLimit>,
 }
 
+/// When some events have happened, and which leader the server knew after them.
+#[derive(Clone, Copy)]
+pub struct Moment {
+    time_ms: f64,
+    leader: Option<ServerId>,
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Class {
     Election,
@@ -81,12 +88,19 @@ impl Timeline {
         has_expired
     }
 
-    /// Records an event of the core. `is_leader` is the server's role after it.
-    pub fn record(&self, event: &Event, is_leader: bool) {
+    /// `None` if none of the events is to be recorded. Call it under the server mutex: once that is
+    /// released, the events may have effects on other servers, which must not get an earlier time.
+    pub fn moment_of(&self, events: &[Event], raft: &Raft) -> Option<Moment> {
+        let is_wanted = events.iter().any(|event| !is_commit(event) || self.is_watched());
+        is_wanted.then(|| Moment { time_ms: unix_time_ms(), leader: raft.leader() })
+    }
+
+    /// Records events of the core, outside the server mutex.
+    pub fn record(&self, events: &[Event], Moment { time_ms, leader }: Moment) {
         let is_due =
             || self.state.lock().commit_rate.admits(Instant::now(), REPORT_COMMIT_INTERVAL_MS);
-        if !matches!(event, Event::Committed { .. }) || self.is_watched() && is_due() {
-            self.narrate(Narration::of(self.id, is_leader, event));
+        for event in events.iter().filter(|it| !is_commit(it) || self.is_watched() && is_due()) {
+            self.narrate(Narration::under(self.id, leader, event), time_ms);
         }
     }
 
@@ -99,13 +113,14 @@ impl Timeline {
         };
         let text = format!("{id} starts in term {}, with {log}.", status.term.0);
         let narration = Narration::new(Some(id.0), "election", text);
-        self.narrate(Narration { section: Some("§5.1"), ..narration });
+        self.narrate(Narration { section: Some("§5.1"), ..narration }, unix_time_ms());
     }
 
-    pub(super) fn narrate(&self, Narration { server, topic, text, tag, section }: Narration) {
+    pub(super) fn narrate(&self, narration: Narration, time_ms: f64) {
+        let Narration { server, topic, text, tag, section } = narration;
         let (topic, tag, section) = (topic.into(), tag.map(Into::into), section.map(Into::into));
         let events = &mut self.state.lock().events;
-        let (sequence, time_ms) = (events.back().map_or(1, |it| it.sequence + 1), unix_time_ms());
+        let sequence = events.back().map_or(1, |it| it.sequence + 1);
         let event = ReportedEvent { sequence, time_ms, server, topic, text, tag, section };
         report::push_event(events, event);
     }
@@ -144,8 +159,9 @@ impl Timeline {
         for (message, class) in raft.iter().filter_map(|it| Some((it, class(it)?))) {
             record(class, &|| MessageSummary::of(message));
         }
-        for message in gateway.iter().filter(|it| !is_housekeeping(it)) {
-            record(Class::Gateway, &|| summarize(message));
+        // A frame has few of these, so all are summarized.
+        for summary in gateway.iter().filter_map(MessageSummary::of_gateway) {
+            record(Class::Gateway, &|| summary.clone());
         }
     }
 
@@ -173,6 +189,10 @@ impl RateLimit {
     }
 }
 
+fn is_commit(event: &Event) -> bool {
+    matches!(event, Event::Committed { .. })
+}
+
 /// `None` for a message that is not shown.
 fn class(message: &Message) -> Option<Class> {
     Some(match message {
@@ -192,27 +212,6 @@ fn class(message: &Message) -> Option<Class> {
     })
 }
 
-fn is_housekeeping(message: &GatewayMessage) -> bool {
-    matches!(message, GatewayMessage::StateHash { .. } | GatewayMessage::Space(_))
-        || message.as_log_time().is_some()
-        || message.as_correction().is_some()
-}
-
-fn summarize(message: &GatewayMessage) -> MessageSummary {
-    let (kind, entries, is_refusal, text) = match message {
-        GatewayMessage::Forward { commands, .. } => {
-            ("Forward", commands.len(), false, format!("writes={}", commands.len()))
-        }
-        GatewayMessage::ForwardRefused { .. } => ("ForwardReply", 0, true, "refused".to_owned()),
-        GatewayMessage::ReadQuestion { .. } => ("ReadIndex", 0, false, String::new()),
-        GatewayMessage::ReadAnswer { read_index, .. } => {
-            ("ReadIndexReply", 0, false, format!("index={read_index}"))
-        }
-        _ => ("ReadIndexReply", 0, true, "refused".to_owned()),
-    };
-    MessageSummary { kind, term: None, entries, is_refusal, text }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -226,14 +225,16 @@ mod tests {
         Dashboard::new(Timeline::new(ServerId(1)).into())
     }
 
+    fn record(timeline: &Timeline, event: Event) {
+        timeline.record(&[event], Moment { time_ms: 0.0, leader: None });
+    }
+
     /// Receives `count` ReadIndex requests from a peer, and commits as often.
     fn serve(dashboard: &Dashboard, from: u32, count: usize) {
         let question = ReadRequestId { incarnation: 1, serial: 1 };
         let requests = vec![GatewayMessage::ReadQuestion { question }; count];
         dashboard.record_messages(ServerId(from), &[], &requests, Duration::ZERO, false);
-        for _ in 0..count {
-            dashboard.timeline.record(&Event::Committed { index: Index(1) }, true);
-        }
+        (0..count).for_each(|_| record(&dashboard.timeline, Event::Committed { index: Index(1) }));
     }
 
     #[test]
@@ -271,10 +272,10 @@ mod tests {
     fn a_flood_of_one_event_does_not_push_out_an_election() {
         let timeline = Timeline::new(ServerId(1));
         let (term, candidate) = (Term(2), ServerId(3));
-        timeline.record(&Event::Voted { term, candidate }, false);
+        record(&timeline, Event::Voted { term, candidate });
         for _ in 0..1000 {
             let reason = VoteRefusal::LeaderHeard;
-            timeline.record(&Event::RefusedVote { term, candidate, reason }, false);
+            record(&timeline, Event::RefusedVote { term, candidate, reason });
         }
         let (events, ..) = timeline.read(Position::default());
         assert_eq!(events[0].text, "n1 votes for n3 in term 2.");
