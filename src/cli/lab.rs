@@ -5,6 +5,7 @@
 
 use clap::{Args, Subcommand};
 
+use super::course;
 #[cfg(not(feature = "lab"))]
 use super::exit::Failure;
 use super::replay::ReplayArguments;
@@ -23,6 +24,10 @@ pub enum LabCommand {
     Run(RunArguments),
     /// Measure how many seeds it takes to detect each mutant
     Measure(MeasureArguments),
+    /// Write a copy of this checkout in which some functions are missing, or a mutant is hidden
+    Exercise(course::ExerciseArguments),
+    /// Grade an exercise with the paper's tests and the simulator
+    Grade(course::GradeArguments),
 }
 
 /// The arguments of `lab run`.
@@ -65,10 +70,14 @@ const SEEDS_MAX: u64 = 20_000;
 /// The run length for which the seeds in `tests/lab_seeds.txt` were found.
 const STEPS: u64 = 15_000;
 
-/// Without the `lab` feature, explains how to enable it.
+/// Without the `lab` feature, only the course works. The rest explains how to enable it.
 #[cfg(not(feature = "lab"))]
-pub fn run(_: &LabCommand) -> Result<i32, Failure> {
-    Err(Failure::usage(HOW_TO_BUILD))
+pub fn run(command: &LabCommand) -> Result<i32, Failure> {
+    match command {
+        LabCommand::Exercise(arguments) => course::exercise(arguments),
+        LabCommand::Grade(arguments) => course::grade(arguments),
+        _ => Err(Failure::usage(HOW_TO_BUILD)),
+    }
 }
 
 #[cfg(not(feature = "lab"))]
@@ -108,6 +117,8 @@ mod enabled {
             }
             LabCommand::Run(arguments) => run_one(arguments),
             LabCommand::Measure(arguments) => measure(arguments),
+            LabCommand::Exercise(arguments) => super::course::exercise(arguments),
+            LabCommand::Grade(arguments) => super::course::grade(arguments),
         }
     }
 

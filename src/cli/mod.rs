@@ -9,6 +9,7 @@ mod bench;
 mod certs;
 mod client;
 mod connection;
+mod course;
 mod dev;
 mod exit;
 mod files;
@@ -116,7 +117,7 @@ enum Command {
     Bench(bench::BenchArguments),
     /// Simulate clusters under injected faults, and check safety and liveness
     Sim(sim::SimArguments),
-    /// Remove one rule from the server (a mutant), and see what breaks
+    /// Remove one rule from the server (a mutant), and see what breaks; exercises for a course
     #[command(subcommand)]
     Lab(lab::LabCommand),
     /// Inspect a data directory's journal (read-only)

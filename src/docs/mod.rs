@@ -15,6 +15,7 @@ macro_rules! chapters {
 chapters! {
     architecture = "architecture.md",
     commands = "commands.md",
+    course = "course.md",
     deployment = "deployment.md",
     glossary = "glossary.md",
     guarantees = "guarantees.md",

@@ -56,12 +56,15 @@
 //! - *No lock is held while sending* (L15), and *a cloned data directory is rejected* by the
 //!   handshake. Both are tested with real processes.
 
+// Public for the binary.
+#[doc(hidden)]
+pub mod course;
 mod mutants;
 mod record;
 mod rule;
 #[cfg(test)]
 mod tests;
-#[cfg(test)]
+#[cfg_attr(not(test), allow(dead_code))] // the weaver needs more of it than the course
 mod tokens;
 #[cfg(test)]
 mod weave;

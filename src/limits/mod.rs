@@ -26,6 +26,7 @@
 //! | `faults.rs` | pauses, crashes, delays and slow motion injected by FAULT |
 //! | `logging.rs` | log lines |
 //! | `inspection.rs` | the slow log |
+//! | `course.rs` | the grader of the exercises |
 
 mod acl;
 mod authentication;
@@ -33,6 +34,7 @@ mod backups;
 mod clients;
 mod compat;
 mod console;
+mod course;
 mod dashboard;
 mod faults;
 mod http;
@@ -59,6 +61,7 @@ pub use clients::*;
 #[doc(hidden)]
 pub use compat::*;
 pub(crate) use console::*;
+pub(crate) use course::*;
 pub(crate) use dashboard::*;
 pub(crate) use faults::*;
 pub(crate) use http::*;

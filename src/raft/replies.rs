@@ -146,8 +146,8 @@ impl Raft {
         replies
     }
 
-    /// A granted vote must be on disk first, or the server could crash, restart and vote again in
-    /// the same term. A rejection can be sent at once.
+    /// Whether the reply to a vote request can be sent. A granted vote must be on disk first, or
+    /// the server could crash, restart and vote again in the same term. A rejection never waits.
     fn can_send_vote_reply(&self, to: ServerId) -> bool {
         self.voted_for != Some(to) || self.hard_state_is_durable()
     }

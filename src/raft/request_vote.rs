@@ -65,8 +65,8 @@ impl Raft {
 
 /// The candidate.
 impl Raft {
-    /// A vote request implies that the candidate has voted for itself, so it waits for the disk
-    /// like any other vote.
+    /// Whether a vote request is due to `to`. It implies that the candidate has voted for itself,
+    /// so it waits for the disk like any other vote.
     pub(super) fn has_vote_request(&self, to: ServerId) -> bool {
         let Role::Candidate(candidate) = &self.role else { return false };
         self.hard_state_is_durable() && candidate.requests.is_due(to)

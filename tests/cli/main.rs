@@ -3,6 +3,7 @@
 mod bench;
 mod certs;
 mod command_line;
+mod course;
 mod dev;
 mod generate;
 mod json_logger;

@@ -1,0 +1,140 @@
+//! `raft-server lab exercise` and `lab grade`: the exercises of the course.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use raft_server::lab::Rule;
+use raft_server::lab::course::{self, CourseError, DEBUG, Exercise, Scope};
+
+use super::exit::{FAILED, Failure, OK};
+use super::output::{self, Stdout};
+
+/// A random seed stays below this, so that it is easy to write down.
+const RANDOM_SEEDS: u64 = 1_000_000;
+
+/// The arguments of `lab exercise`.
+#[derive(Args)]
+pub struct ExerciseArguments {
+    /// election, replication, commit, persistence, reads, snapshots or debug [default: list them]
+    name: Option<String>,
+    /// Where to write the copy: a new or empty directory
+    #[arg(value_name = "DIR")]
+    directory: Option<PathBuf>,
+    /// For debug: decides which mutant is hidden, so that a class gets the same [default: random]
+    #[arg(long)]
+    seed: Option<u64>,
+    /// For debug: hide this mutant of the Raft core
+    #[arg(long, value_name = "NAME", conflicts_with = "seed")]
+    mutant: Option<String>,
+    /// For debug: print the mutant that --seed hides, and write nothing
+    #[arg(long, requires = "seed", conflicts_with_all = ["directory", "mutant"])]
+    answer: bool,
+}
+
+/// The arguments of `lab grade`.
+#[derive(Args)]
+#[command(after_help = "Exit codes: 0 passed, 1 failed, 2 usage error.")]
+pub struct GradeArguments {
+    /// The directory that `lab exercise` has written
+    #[arg(value_name = "DIR", default_value = ".")]
+    directory: PathBuf,
+    /// Run only this test of the paper, and show what it prints
+    #[arg(long, value_name = "NAME", group = "scope")]
+    test: Option<String>,
+    /// Simulate only this seed, and print every event
+    #[arg(long, group = "scope")]
+    seed: Option<u64>,
+    /// Simulate this many seeds from 0 on, instead of the usual ones
+    #[arg(long, group = "scope")]
+    seeds: Option<u64>,
+}
+
+/// Writes an exercise, or lists them.
+pub fn exercise(arguments: &ExerciseArguments) -> Result<i32, Failure> {
+    let name = arguments.name.as_deref();
+    if name != Some(DEBUG) && (arguments.seed.is_some() || arguments.mutant.is_some()) {
+        return Err(Failure::usage("--seed and --mutant are only for `lab exercise debug`"));
+    }
+    let Some(name) = name else {
+        let row = |exercise: &Exercise| format!("{:<13}{}", exercise.name, exercise.summary());
+        return super::print(&Vec::from_iter(Exercise::ALL.iter().map(row)));
+    };
+    let Some(exercise) = Exercise::named(name) else {
+        let names = Vec::from_iter(Exercise::ALL.iter().map(|it| it.name)).join(", ");
+        return Err(Failure::usage(format!("no exercise is named {name:?}. There are: {names}")));
+    };
+    let seed = arguments.seed.unwrap_or_else(|| fastrand::u64(..RANDOM_SEEDS));
+    if arguments.answer {
+        return print_answer(course::hidden_mutant(seed));
+    }
+    let Some(directory) = arguments.directory.as_deref() else {
+        return Err(Failure::usage(format!("a directory is needed: lab exercise {name} DIR")));
+    };
+    let mutant = match &arguments.mutant {
+        Some(name) => Some(core_mutant(name)?),
+        None => (name == DEBUG).then(|| course::hidden_mutant(seed)),
+    };
+    let here = std::env::current_dir()
+        .map_err(|error| Failure::new(FAILED, format!("no current directory: {error}")))?;
+    course::write(exercise, mutant, &here, directory)?;
+
+    let directory = shell_word(directory);
+    output::confirm(&format!("Wrote the exercise {name}. Read EXERCISE.md in {directory}"));
+    output::confirm(&format!("To grade it: cd {directory} && cargo grade"));
+    if name == DEBUG && arguments.mutant.is_none() {
+        output::confirm(&format!(
+            "The answer: raft-server lab exercise debug --seed {seed} --answer"
+        ));
+    }
+    Ok(OK)
+}
+
+/// Grades an exercise.
+pub fn grade(arguments: &GradeArguments) -> Result<i32, Failure> {
+    let scope = None
+        .or(arguments.test.clone().map(Scope::Test))
+        .or(arguments.seed.map(Scope::Seed))
+        .or(arguments.seeds.map(Scope::Seeds))
+        .unwrap_or(Scope::Usual);
+    let command = format!("raft-server lab grade {}", shell_word(&arguments.directory));
+    let has_passed = course::grade(&arguments.directory, &scope, &command, &mut Stdout::default())?;
+    Ok(if has_passed { OK } else { FAILED })
+}
+
+fn core_mutant(name: &str) -> Result<Rule, Failure> {
+    let is_in_core = |rule: &Rule| {
+        let diff = rule.diff();
+        diff.lines()
+            .filter_map(|line| line.strip_prefix("@@ "))
+            .all(|it| it.starts_with("src/raft/"))
+    };
+    Rule::named(name).filter(is_in_core).ok_or_else(|| {
+        Failure::usage(format!("the core has no mutant {name:?}: see src/lab/mutants/raft/"))
+    })
+}
+
+fn print_answer(rule: Rule) -> Result<i32, Failure> {
+    let (lesson, diff) = (rule.lesson(), rule.diff());
+    let (name, rule, source) = (lesson.name, lesson.rule, lesson.source);
+    super::print(&[format!("{name}\nrule  {rule}\nwhy   {source}\n{}", diff.trim_end())])
+}
+
+/// A path as it is typed into a shell.
+fn shell_word(path: &Path) -> String {
+    let text = path.to_string_lossy();
+    let start = if text.starts_with('-') { "./" } else { "" };
+    if text.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
+        format!("{start}{text}")
+    } else {
+        format!("'{start}{}'", text.replace('\'', r"'\''"))
+    }
+}
+
+impl From<CourseError> for Failure {
+    fn from(error: CourseError) -> Failure {
+        match error {
+            CourseError::Usage(message) => Failure::usage(message),
+            error => Failure::new(FAILED, error.to_string()),
+        }
+    }
+}

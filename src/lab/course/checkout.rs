@@ -1,0 +1,129 @@
+//! Reads a checkout of the project into memory, and writes a copy. Neither needs Git.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, Write};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::path::{Component, Path, PathBuf};
+
+use super::{CourseError, package};
+
+/// What is copied from the top level. Anything else may be data, keys or another exercise.
+const TOP_LEVEL: [&str; 10] = [
+    ".gitattributes",
+    ".gitignore",
+    ".rustfmt.toml",
+    "Cargo.lock",
+    "Cargo.toml",
+    "README.md",
+    "cluster.toml",
+    "run_cluster.sh",
+    "src",
+    "tests",
+];
+
+/// Directories that tools create among the sources.
+const GENERATED: [&str; 3] = ["target", "node_modules", "__pycache__"];
+
+/// The ends of the names of editors' backups, which would hold the solution.
+const BACKUPS: [&str; 5] = ["~", "#", ".bak", ".orig", ".rej"];
+
+/// The files of a project, by their paths from its root.
+pub(super) type Files = BTreeMap<PathBuf, File>;
+
+pub(super) struct File {
+    pub bytes: Vec<u8>,
+    pub is_executable: bool,
+}
+
+/// The root of the checkout that contains `start`.
+pub(super) fn find(start: &Path) -> Result<PathBuf, CourseError> {
+    let is_root = |it: &&Path| it.join("Cargo.toml").is_file() && it.join("src/raft").is_dir();
+    let Some(root) = start.ancestors().find(is_root) else {
+        return Err(CourseError::Usage(format!(
+            "{start:?} is not in a checkout of raft-server. An exercise is a copy of the source, \
+             so run this command in one"
+        )));
+    };
+    if root.join(package::EXERCISE_NAME).exists() {
+        return Err(CourseError::Usage(format!(
+            "{root:?} is an exercise itself. Run this command in a checkout of raft-server"
+        )));
+    }
+    Ok(resolve(root))
+}
+
+/// Returns the real path of `directory`, if a copy may be written there.
+pub(super) fn check_destination(root: &Path, directory: &Path) -> Result<PathBuf, CourseError> {
+    let directory = resolve(directory);
+    let refuse = |why: &str| Err(CourseError::Usage(format!("{directory:?} {why}")));
+    if TOP_LEVEL.iter().chain(&[".git"]).any(|name| directory.starts_with(root.join(name))) {
+        return refuse("is inside the project's source. Choose a directory outside it");
+    }
+    match fs::read_dir(&directory).map(|mut entries| entries.next()) {
+        Ok(None) => Ok(directory),
+        Ok(Some(_)) => refuse("is not empty. Choose a new or empty directory"),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(directory),
+        Err(error) if error.kind() == io::ErrorKind::NotADirectory => refuse("is not a directory"),
+        Err(error) => Err(CourseError::io("read", &directory, &error)),
+    }
+}
+
+/// Removes the symbolic links and `..` from an absolute path, whose end need not exist.
+fn resolve(path: &Path) -> PathBuf {
+    let mut resolved = PathBuf::new();
+    for component in path.components() {
+        if component == Component::ParentDir {
+            resolved.pop();
+        } else {
+            resolved.push(component);
+            resolved = resolved.canonicalize().unwrap_or(resolved);
+        }
+    }
+    resolved
+}
+
+pub(super) fn read(root: &Path) -> Result<Files, CourseError> {
+    let mut files = Files::new();
+    let mut pending = TOP_LEVEL.map(PathBuf::from).to_vec();
+    while let Some(path) = pending.pop() {
+        let full_path = root.join(&path);
+        let failed = |error| CourseError::io("read", &full_path, &error);
+        if full_path.is_file() {
+            let mode = full_path.metadata().map_err(failed)?.permissions().mode();
+            let bytes = fs::read(&full_path).map_err(failed)?;
+            files.insert(path, File { bytes, is_executable: mode & 0o100 != 0 });
+        } else if full_path.is_dir() && !full_path.is_symlink() {
+            for entry in fs::read_dir(&full_path).map_err(failed)? {
+                let name = entry.map_err(failed)?.file_name();
+                if is_source(&name.to_string_lossy()) {
+                    pending.push(path.join(name));
+                }
+            }
+        }
+    }
+    Ok(files)
+}
+
+fn is_source(name: &str) -> bool {
+    let is_backup = BACKUPS.iter().any(|end| name.ends_with(end));
+    !name.starts_with('.') && !GENERATED.contains(&name) && !is_backup
+}
+
+/// Writes the files, and replaces none. All get one time, so that none stands out as edited.
+pub(super) fn write(files: &Files, directory: &Path) -> Result<(), CourseError> {
+    let mut time = None;
+    for (path, file) in files {
+        let path = directory.join(path);
+        let mut write_file = || {
+            fs::create_dir_all(path.parent().unwrap_or(directory))?;
+            let mode = if file.is_executable { 0o777 } else { 0o666 };
+            let mut output =
+                fs::File::options().write(true).create_new(true).mode(mode).open(&path)?;
+            output.write_all(&file.bytes)?;
+            output.set_modified(*time.get_or_insert(output.metadata()?.modified()?))
+        };
+        write_file().map_err(|error| CourseError::io("write", &path, &error))?;
+    }
+    Ok(())
+}

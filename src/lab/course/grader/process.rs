@@ -1,0 +1,150 @@
+//! Runs the student's code in child processes, so that no mistake can hang or crash the grader.
+
+use std::fs::{self, File};
+use std::io::{self, Read, Seek, SeekFrom};
+use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
+use std::process::{Command, ExitStatus, Stdio};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+
+use super::from_root;
+use crate::lab::course::CourseError;
+use crate::limits::{GRADER_MEMORY_BYTES_MAX, GRADER_OUTPUT_BYTES_MAX, GRADER_WAIT_FACTOR};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// How a program has ended.
+pub(super) enum Outcome {
+    Passed,
+    /// With the end of its standard error.
+    Failed(String),
+    /// It has exceeded a limit, as this sentence says.
+    Endless(String),
+}
+
+/// A program with a limit on its processor time, which a busy machine does not use up.
+pub(super) struct Program<'a> {
+    pub path: &'a Path,
+    pub seconds_max: u64,
+    /// Whether its standard output goes to the user.
+    pub is_shown: bool,
+}
+
+impl Program<'_> {
+    pub(super) fn run(&self, arguments: &[&str]) -> Result<Outcome, CourseError> {
+        let failed = |error| CourseError::io("run", self.path, &error);
+        let mut stderr = unnamed_file(self.path).map_err(failed)?;
+        let status = self.wait(arguments, &stderr).map_err(failed)?;
+        let text = read_end(&mut stderr).map_err(failed)?;
+        let is_out_of_time = status.is_none_or(|it| it.signal() == Some(Signal::XCPU.as_raw()));
+        Ok(if status.is_some_and(|it| it.success()) {
+            Outcome::Passed
+        } else if is_out_of_time {
+            Outcome::Endless("it does not end: look for an endless loop".to_owned())
+        } else if text.contains("has overflowed its stack") {
+            Outcome::Endless("it overflows the stack: look for an endless recursion".to_owned())
+        } else if text.contains("memory allocation of") {
+            Outcome::Endless("it runs out of memory: look for an endless loop".to_owned())
+        } else {
+            Outcome::Failed(from_root(&text))
+        })
+    }
+
+    /// `None` if the program had to be killed.
+    fn wait(&self, arguments: &[&str], stderr: &File) -> io::Result<Option<ExitStatus>> {
+        // Not every system has a limit on the address space, so a failed `ulimit` is ignored.
+        let (seconds, kibibytes) = (self.seconds_max, GRADER_MEMORY_BYTES_MAX >> 10);
+        let limits = format!("ulimit -c 0; ulimit -S -t {seconds}; ulimit -v {kibibytes}");
+        let mut child = Command::new("/bin/sh")
+            .args(["-c", &format!("{{ {limits}; }} 2>/dev/null; exec \"$0\" \"$@\"")])
+            .arg(self.path)
+            .args(arguments)
+            .env("RUST_BACKTRACE", "0")
+            .stdin(Stdio::null())
+            .stdout(if self.is_shown { Stdio::inherit() } else { Stdio::null() })
+            .stderr(stderr.try_clone()?)
+            .spawn()?;
+        let deadline = Instant::now() + Duration::from_secs(seconds * GRADER_WAIT_FACTOR);
+        // A program whose output is shown may be waiting for a pager.
+        while self.is_shown || Instant::now() < deadline {
+            if let Some(status) = child.try_wait()? {
+                return Ok(Some(status));
+            }
+            thread::sleep(POLL_INTERVAL);
+        }
+        child.kill()?;
+        child.wait().map(|_| None)
+    }
+}
+
+/// A file beside `program` that disappears when it is closed.
+fn unnamed_file(program: &Path) -> io::Result<File> {
+    static COUNT: AtomicU64 = AtomicU64::new(0);
+    let number = COUNT.fetch_add(1, Ordering::Relaxed);
+    let path = program.with_file_name(format!("stderr-{}-{number}", std::process::id()));
+    let file = File::options().read(true).write(true).create(true).truncate(true).open(&path)?;
+    fs::remove_file(path).map(|()| file)
+}
+
+fn read_end(file: &mut File) -> io::Result<String> {
+    let length = file.metadata()?.len();
+    file.seek(SeekFrom::Start(length.saturating_sub(GRADER_OUTPUT_BYTES_MAX)))?;
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Runs the jobs in order on all processors, and starts none after an outcome that `is_final`.
+/// Returns the jobs that have not passed, with their numbers, and how many have.
+pub(super) fn run_all(
+    jobs: &mut (dyn Iterator<Item = u64> + Send),
+    run: &(dyn Fn(u64) -> Result<Outcome, CourseError> + Sync),
+    is_final: fn(&Outcome) -> bool,
+) -> Result<(Vec<(u64, Outcome)>, u64), CourseError> {
+    let (jobs, is_over, passed) = (Mutex::new(jobs), AtomicBool::new(false), AtomicU64::new(0));
+    let next = || jobs.lock().ok().filter(|_| !is_over.load(Ordering::Relaxed))?.next();
+    let work = || {
+        let mut failures = Vec::new();
+        while let Some(job) = next() {
+            let outcome = run(job);
+            is_over.fetch_or(outcome.as_ref().map_or(true, is_final), Ordering::Relaxed);
+            match outcome? {
+                Outcome::Passed => _ = passed.fetch_add(1, Ordering::Relaxed),
+                outcome => failures.push((job, outcome)),
+            }
+        }
+        Ok(failures)
+    };
+    let mut failures = Vec::new();
+    thread::scope(|scope| {
+        let count = thread::available_parallelism().map_or(1, usize::from);
+        for worker in Vec::from_iter((0..count).map(|_| scope.spawn(work))) {
+            failures.extend(worker.join().expect("a worker does not panic")?);
+        }
+        Ok::<(), CourseError>(())
+    })?;
+    failures.sort_by_key(|(job, _)| *job);
+    Ok((failures, passed.into_inner()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_and_an_endless_loop_are_told_apart() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = &directory.path().join("sh");
+        std::os::unix::fs::symlink("/bin/sh", path).expect("a link");
+        let program = Program { path, seconds_max: 1, is_shown: false };
+        let run = |script| program.run(&["-c", script]).expect("the shell starts");
+        assert!(matches!(run("true"), Outcome::Passed));
+        assert!(matches!(run("echo why >&2; exit 3"), Outcome::Failed(text) if text == "why\n"));
+        assert!(matches!(run("while :; do :; done"), Outcome::Endless(_)));
+    }
+}

@@ -1,0 +1,44 @@
+//! What the simulator's properties mean, or why they matter if the name already says what.
+
+/// The simulator's name for a panic.
+pub(super) const ASSERTION: &str = "Server assertion";
+
+const MEANINGS: [(&str, &str); 26] = [
+    ("Election Safety", "at most one server becomes the leader of a term (Figure 3)."),
+    ("Leader Append-Only", "a leader never removes or replaces its own entries (Figure 3)."),
+    ("Log Matching", "logs that share an entry are identical up to it (Figure 3)."),
+    ("Leader Completeness", "every later leader has each committed entry (Figure 3)."),
+    ("State Machine Safety", "no two servers apply different entries at one index (Figure 3)."),
+    ("Linearizability", "each request seems to take effect at one moment before its reply."),
+    ("Liveness", "once the faults stop, the cluster elects a leader and serves every client."),
+    (ASSERTION, "the core has panicked, or found one of its own invariants broken."),
+    ("A leader has a majority of votes", "with fewer, another server can win the same term."),
+    ("A server adopts a higher term", "that is how a deposed leader learns of its successor."),
+    ("A server without a leader campaigns", "otherwise a failed leader is never replaced."),
+    ("An election waits for its timeout", "an early one deposes a leader that works."),
+    ("A vote request does not disrupt a live leader", "its followers ignore candidates."),
+    ("A leader steps down only for a valid reason", "any reply shows that a follower is alive."),
+    ("Heartbeats are sent in time", "otherwise the followers start elections."),
+    ("Heartbeats are acknowledged immediately", "the leader counts the acks to stay in office."),
+    ("A vote is durable before it is sent", "after a crash, the server could vote again."),
+    ("An entry is durable before it is acknowledged", "the leader counts it towards a majority."),
+    ("A committed entry is durable on a majority", "otherwise a leader without it can be elected."),
+    ("Only committed entries are applied", "any other entry may still be replaced."),
+    ("The commit index never decreases", "what is committed stays committed."),
+    ("A read index covers all earlier commits", "otherwise the read can miss a completed write."),
+    ("A read returns a current state", "it sees every write that completed before it began."),
+    ("A received snapshot is intact", "the follower's file equals the leader's, byte by byte."),
+    ("Compaction keeps what a follower needs", "each entry is in the log or in a snapshot."),
+    ("Queues are bounded", "no message or disk write exceeds its limit in bytes."),
+];
+
+pub(super) fn meaning(property: &str) -> Option<&'static str> {
+    MEANINGS.iter().find(|(name, _)| *name == property).map(|(_, meaning)| *meaning)
+}
+
+/// The property behind a violation. The core's assertions name theirs in the message.
+pub(super) fn violated<'a>(property: &'a str, detail: &str) -> &'a str {
+    let detail = detail.to_lowercase();
+    let named = MEANINGS.iter().find(|(name, _)| detail.contains(&name.to_lowercase()));
+    named.filter(|_| property == ASSERTION).map_or(property, |(name, _)| name)
+}

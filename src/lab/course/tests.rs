@@ -1,0 +1,100 @@
+//! Checks the exercises against the source. `tests/course/run` builds and grades them.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use super::exercises::HIDDEN;
+use super::{Exercise, source};
+use crate::lab::record::Edit;
+use crate::lab::tokens::tokenize;
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+fn read(path: &str) -> String {
+    fs::read_to_string(root().join(path)).expect("a file of the project")
+}
+
+/// The text of all files below a directory.
+fn read_all(directory: &Path) -> String {
+    let paths = fs::read_dir(directory).expect("a directory").map(|it| it.expect("a file").path());
+    paths.map(|it| fs::read_to_string(&it).unwrap_or_else(|_| read_all(&it))).collect()
+}
+
+#[test]
+fn every_function_of_an_exercise_exists_and_is_documented() {
+    for function in Exercise::ALL.iter().flat_map(Exercise::functions) {
+        let (text, name) = (read(&function.file), &function.name);
+        let Some(body) = source::body(&text, name) else {
+            panic!("{} has no `{name}`: update src/lab/course/exercises", function.file);
+        };
+        let line_above = text.lines().nth(body.lines.start - 2).unwrap_or_default();
+        assert!(line_above.trim_start().starts_with("///"), "`{name}` has no documentation");
+    }
+}
+
+#[test]
+fn the_instructions_name_only_what_the_core_has() {
+    let core = read_all(&root().join("src/raft"));
+    let words: BTreeSet<&str> = tokenize(&core).iter().map(|token| token.text).collect();
+    for exercise in Exercise::ALL.iter().filter(|it| !it.functions().is_empty()) {
+        let text = exercise.instructions();
+        let (text, _) = text.split_once("## Grading").expect("the last section");
+        for code in text.split('`').skip(1).step_by(2).filter(|code| *code != "todo!()") {
+            let is_known =
+                |word: &str| !word.starts_with(char::is_alphabetic) || words.contains(word);
+            let exists = match code.starts_with("src/") {
+                true => root().join(code).exists(),
+                false => tokenize(code).iter().all(|token| is_known(token.text)),
+            };
+            assert!(exists, "the exercise {} names `{code}`", exercise.name);
+        }
+    }
+}
+
+#[test]
+fn every_function_upholds_properties_that_the_simulator_checks() {
+    let checkers = read_all(&root().join("src/sim/check"));
+    for function in Exercise::ALL.iter().flat_map(Exercise::functions) {
+        for property in function.properties {
+            assert!(checkers.contains(&format!("{property:?}")), "{}: {property}", function.name);
+        }
+    }
+}
+
+#[test]
+fn only_the_body_of_the_named_function_is_removed() {
+    let source = "impl A {\n    /// Calls `fn b() {}`.\n    fn a() {\n        b(\"}\");\n    }\n\n    \
+                  /// B.\n    fn b(_: [u8; 1]) -> u8 {\n        // Why.\n        { 1 }\n    }\n}\n";
+    let edited = source::remove_body(source, "b").expect("one function");
+    assert_eq!(edited, source.replace("// Why.\n        { 1 }", "todo!()"));
+    assert_eq!(source::remove_body(source, "c"), None);
+    assert_eq!(source::remove_body(&source.repeat(2), "b"), None);
+}
+
+#[test]
+fn a_hunk_keeps_the_indentation_and_the_comments_around_it() {
+    let source =
+        "fn a() {\n    // Why.\n    if x {\n        y(); // [L4]\n        z();\n    }\n}\n";
+    let apply =
+        |lines: &[&'static str]| source::apply(source, &Edit { file: "", lines: lines.into() });
+    assert_eq!(apply(&["-if x {", "+if w {", "     y();"]), Some(source.replace("if x", "if w")));
+    assert_eq!(apply(&[" y();", "-z();"]), Some(source.replace("        z();\n", "")));
+    let inserted = source.replace("z();", "w();\n        z();");
+    assert_eq!(apply(&["+// The bug.", "+w();", " z();"]), Some(inserted));
+    assert_eq!(apply(&["-v();"]), None);
+    assert_eq!(apply(&["-();"]), None);
+}
+
+#[test]
+fn every_mutant_that_can_be_hidden_changes_the_core() {
+    for rule in HIDDEN {
+        for edit in &rule.mutant().edits {
+            let original = read(edit.file);
+            let edited = source::apply(&original, edit).expect("the hunk applies");
+            assert!(edit.file.starts_with("src/raft/") && edited != original, "{rule:?}");
+        }
+    }
+}

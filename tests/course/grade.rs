@@ -1,0 +1,40 @@
+//! `cargo grade` in an exercise: the grader of `raft-server lab grade`, without the server.
+//!
+//! `raft-server lab exercise` writes the manifest for the three programs in this folder.
+
+#[path = "../../src/lab/mod.rs"]
+mod lab;
+#[path = "../../src/limits/mod.rs"]
+mod limits;
+
+use std::io::{self, Write};
+use std::path::Path;
+use std::process::ExitCode;
+
+use lab::course::{CourseError, Scope, grade};
+
+const USAGE: &str = "usage: cargo grade [--test NAME | --seed N | --seeds N]; see EXERCISE.md";
+
+fn main() -> ExitCode {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let scope = scope().ok_or_else(|| CourseError::Usage(USAGE.to_owned()));
+    match scope.and_then(|scope| grade(&directory, &scope, "cargo grade", &mut io::stdout())) {
+        Ok(has_passed) => ExitCode::from(u8::from(!has_passed)),
+        Err(error) => {
+            let _ = writeln!(io::stderr(), "{error}");
+            ExitCode::from(if matches!(error, CourseError::Usage(_)) { 2 } else { 1 })
+        }
+    }
+}
+
+fn scope() -> Option<Scope> {
+    let arguments: Vec<_> = std::env::args_os().skip(1).collect();
+    let arguments: Option<Vec<&str>> = arguments.iter().map(|it| it.to_str()).collect();
+    match arguments?[..] {
+        [] => Some(Scope::Usual),
+        ["--test", name] => Some(Scope::Test(name.to_owned())),
+        ["--seed", seed] => seed.parse().ok().map(Scope::Seed),
+        ["--seeds", count] => count.parse().ok().map(Scope::Seeds),
+        _ => None,
+    }
+}
