@@ -1,0 +1,126 @@
+// The page that `sim --html` writes, opened as a file.
+import assert from 'node:assert/strict';
+import fs from 'node:fs/promises';
+import path from 'node:path';
+import { after, before, test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { openPage, run, temporaryDirectory } from './support.js';
+
+const EMBEDDED = /(<script type="application\/json" id="recording">)(.*?)(<\/script>)/s;
+
+let directory, source, recording, browser, page, url;
+const requests = [];
+
+before(async () => {
+  directory = await temporaryDirectory();
+  const file = path.join(directory, 'replay.html');
+  const { code, stderr } = await run(['sim', '--seed', '7', '--break-at', '900', '--html', file]);
+  assert.equal(code, 1, stderr);
+  source = await fs.readFile(file, 'utf8');
+  recording = JSON.parse(EMBEDDED.exec(source)[2]);
+  url = pathToFileURL(file).href;
+  browser = await openPage('about:blank');
+  page = browser.page;
+  page.on('request', (request) => requests.push(request.url()));
+  await page.goto(url);
+});
+
+after(async () => {
+  await browser?.close();
+  await fs.rm(directory, { recursive: true });
+});
+
+const click = (name) => page.getByRole('button', { name, exact: true }).click();
+const restsAt = (step) => page.waitForSelector(`.player[data-step="${step}"]:not([data-moving])`);
+const currentStep = async () => Number(await page.getAttribute('.player', 'data-step'));
+
+/** What the board says about servers, logs, messages and events. */
+function board() {
+  const parts = '[data-server], [data-log], .log-cell[data-stage], [data-message], [data-event]';
+  return page.$$eval(`.player-board :is(${parts})`, (elements) =>
+    elements.map((it) => JSON.stringify(Object.entries(it.dataset).sort())).sort(),
+  );
+}
+
+test('stepping back shows what stepping forward showed', async () => {
+  const elected = recording.steps.findIndex((step) => step.events?.some((it) => it.tag === 'C2'));
+  await page.goto(`${url}#step=${elected - 1}`);
+  await restsAt(elected - 1);
+  const beforeElection = await board();
+  assert.equal(await page.locator('[data-server][data-role="leader"]').count(), 0);
+  await click('Step forward');
+  await restsAt(elected);
+  assert.equal(await page.locator('[data-server][data-role="leader"]').count(), 1);
+  await page.waitForURL(`${url}#step=${elected}`);
+  await page.keyboard.press('ArrowLeft');
+  await restsAt(elected - 1);
+  assert.deepEqual(await board(), beforeElection);
+  await page.keyboard.press('n');
+  await restsAt(elected);
+});
+
+test('it plays, pauses, and follows a click in the diagram', async () => {
+  await click('First step');
+  await click('Play');
+  await page.waitForFunction(() => document.querySelector('.player').dataset.step >= 2);
+  await click('Pause');
+  await page.waitForSelector('.player:not([data-moving])');
+  await page.keyboard.press('Home');
+  const area = await page.locator('.st-area').boundingBox();
+  const x = area.x + area.width / 2;
+  await page.mouse.click(x, area.y + area.height / 2);
+  assert.ok((await currentStep()) > 10);
+  const cursor = await page.locator('.st-cursor').boundingBox();
+  assert.ok(Math.abs(cursor.x - x) < 10, `the cursor is at ${cursor.x}, not ${x}`);
+});
+
+test('the jump to the violation explains it, and everything fits the window', async () => {
+  const { violation, command } = recording;
+  const explanation = page.locator('[data-part="violation"]');
+  assert.equal(await explanation.isVisible(), false);
+  await click('Jump to the violation');
+  await restsAt(violation.step);
+  await page.getByRole('heading', { name: violation.property }).waitFor();
+  const text = await explanation.innerText();
+  for (const part of [violation.detail, command]) assert.ok(text.includes(part), text);
+  assert.equal(await page.locator('.st-violation').count(), 1);
+  for (const [width, height] of [[1920, 1080], [1366, 768]]) {
+    await page.setViewportSize({ width, height });
+    const { scrollWidth, scrollHeight } = await page.evaluate(() => {
+      const { scrollWidth, scrollHeight } = document.documentElement;
+      return { scrollWidth, scrollHeight };
+    });
+    assert.deepEqual([scrollWidth, scrollHeight], [width, height]);
+  }
+});
+
+test('heartbeats can be hidden', async () => {
+  const heartbeats = page.locator('.st-area [data-family="heartbeat"]');
+  assert.ok((await heartbeats.count()) > 0);
+  await page.getByRole('checkbox', { name: 'Heartbeats' }).uncheck();
+  assert.equal(await heartbeats.count(), 0);
+  assert.ok((await page.locator('.st-area .st-message').count()) > 0);
+});
+
+test('markup in a recording stays text', async () => {
+  const markup = '<img src=x><b>bold</b>';
+  const keys = 'title summary command omitted property detail rule source diff text'.split(' ');
+  const replace = (key, value) => (keys.includes(key) ? markup : value);
+  const json = JSON.stringify({ ...recording, faults: [markup] }, replace);
+  const embed = (_, open, __, close) => open + json.replaceAll('<', '\\u003c') + close;
+  const file = path.join(directory, 'markup.html');
+  await fs.writeFile(file, source.replace(EMBEDDED, embed));
+  await page.goto(`${pathToFileURL(file)}#step=99999999`);
+  await restsAt(recording.steps.length - 1);
+  assert.deepEqual(await page.locator('[data-part="violation"] dd').allTextContents(), [
+    ...Array(5).fill(markup),
+  ]);
+  assert.equal(await page.textContent('h1'), markup);
+  assert.equal(await page.locator('img, b:text-is("bold")').count(), 0);
+});
+
+test('the pages have requested nothing, and logged no error', () => {
+  const files = requests.map((it) => path.basename(new URL(it).pathname));
+  assert.deepEqual(files, ['replay.html', 'markup.html']);
+  assert.deepEqual(browser.errors, []);
+});
