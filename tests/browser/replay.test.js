@@ -112,9 +112,8 @@ test('markup in a recording stays text', async () => {
   await fs.writeFile(file, source.replace(EMBEDDED, embed));
   await page.goto(`${pathToFileURL(file)}#step=99999999`);
   await restsAt(recording.steps.length - 1);
-  assert.deepEqual(await page.locator('[data-part="violation"] dd').allTextContents(), [
-    ...Array(5).fill(markup),
-  ]);
+  const facts = await page.locator('[data-part="violation"] dd').allTextContents();
+  assert.deepEqual(facts, Array(5).fill(markup));
   assert.equal(await page.textContent('h1'), markup);
   assert.equal(await page.locator('img, b:text-is("bold")').count(), 0);
 });

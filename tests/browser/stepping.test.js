@@ -80,7 +80,7 @@ test('a server loses its state with its disk, and its replacement takes its plac
   assert.deepEqual([second(0).state.id, second(1).state, second(2).id], [2, null, 1002]);
   assert.equal(framesOf(recording)(2, 2, true).servers.length, 3);
   const labels = outlineOf(recording).roles.get(2).map((span) => span.label);
-  assert.deepEqual(labels.slice(0, 3), ['follower T0', 'starting', 'n1002 non-voter T0']);
+  assert.deepEqual(labels.slice(0, 3), ['follower, term 0', 'starting', 'n1002 non-voter, term 0']);
 });
 
 test('a message moves from the step that sends it to its arrival, a lost one only halfway', () => {

@@ -46,7 +46,7 @@ export function createDiagram(recording, outline, flights, actions) {
   const [total, places] = [recording.steps.length, [...outline.roles.keys()]];
   const [back, front] = [svg('g'), svg('g')];
   const future = svg('rect', { class: 'st-future', width: '100%' });
-  const cursor = svg('line', { class: 'st-cursor', y2: '100%' });
+  const cursor = svg('line', { class: 'st-cursor' });
   const names = svg('g', { class: 'st-names' });
   const label = 'Space-time diagram. The timeline lists the same events as text.';
   const layers = [back, future, front, cursor, names];
@@ -74,7 +74,7 @@ export function createDiagram(recording, outline, flights, actions) {
     }
     shown = { position, showsHeartbeats };
     const x = view.x(position);
-    setAttributes(cursor, { x1: x, x2: x });
+    setAttributes(cursor, { x1: x, x2: x, y1: view.top / 2, y2: view.bottom });
     setAttributes(future, { x, y: view.top, height: view.bottom - view.top });
   }
 

@@ -110,9 +110,9 @@ function drawPartition(span, view) {
 function drawRole(id, span, view) {
   const { x, width, characters } = extent(span, view);
   const [y, half] = [view.y(id), HALF_LINE * view.rem];
-  const letter = span.kind[0].toUpperCase();
-  const shorter = span.term === null ? [] : [`${letter} T${span.term}`, letter];
-  const label = [span.label, ...shorter].find((text) => text.length <= characters);
+  const letter = span.term === null ? '' : span.kind[0].toUpperCase();
+  const shorter = span.term === null ? [] : [span.kind, letter].map((it) => `${it} T${span.term}`);
+  const label = [span.label, ...shorter, letter].find((text) => text.length <= characters);
   const group = svg(
     'g',
     { class: 'st-role', 'data-kind': span.kind, 'data-lane': id },

@@ -136,7 +136,7 @@ function describeServer({ id, condition, state }) {
     return { kind, term: null, label: `${name}${kind}` };
   }
   const kind = state.role === 'follower' && !state.voters.includes(id) ? 'non-voter' : state.role;
-  return { kind, term: state.term, label: `${name}${kind} T${state.term}` };
+  return { kind, term: state.term, label: `${name}${kind}, term ${state.term}` };
 }
 
 /**
