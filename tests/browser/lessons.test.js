@@ -16,17 +16,16 @@ after(async () => {
   await cluster?.stop();
 });
 
-async function open(name) {
-  await page.goto(`${cluster.url(1)}#lessons`);
-  await page.click(`[data-lesson="${name}"]`);
-  await page.waitForSelector('.player[data-step="0"]');
-}
-
-/** Presses Next at the highest speed until the lesson ends. Resolves to what each stop shows. */
-async function playThrough() {
-  await page.getByRole('combobox', { name: 'Speed' }).selectOption('64');
-  return page.locator('.player').evaluate(async (player) => {
+/**
+ * Presses Next at the highest speed until the lesson ends, and then goes on to the next lesson.
+ * Resolves to what each stop shows.
+ */
+function playThrough() {
+  return page.locator('.player[data-step="0"]').evaluate(async (player) => {
     const find = (selector) => player.querySelector(selector);
+    const speed = find('[aria-label="Speed"]');
+    speed.selectedIndex = speed.length - 1;
+    speed.dispatchEvent(new Event('change'));
     const [next, caption, stops] = [find('[data-action="next"]'), find('.caption'), []];
     for (;;) {
       const cells = [...player.querySelectorAll('[data-log]')].map((log) =>
@@ -36,12 +35,14 @@ async function playThrough() {
         count: find('[data-part="count"]').textContent,
         caption: caption.textContent,
         fits: caption.scrollHeight <= caption.clientHeight,
-        termsAtIndex2: cells.map((cell) => cell?.textContent || '-').join(' '),
+        termsAtIndex2: cells.map((cell) => cell?.textContent[0] ?? '-').join(' '),
       });
-      if (next.hasAttribute('aria-disabled')) return stops;
+      if (next.hasAttribute('aria-disabled')) break;
       next.click();
       while (player.hasAttribute('data-moving')) await new Promise(requestAnimationFrame);
     }
+    find('.commentary a:last-child').click();
+    return stops;
   });
 }
 
@@ -51,8 +52,9 @@ test('every lesson plays from caption to caption, and ends with a question', asy
   await page.waitForSelector('[data-lesson]');
   const names = await page.$$eval('[data-lesson]', (all) => all.map((it) => it.dataset.lesson));
   assert.equal(names.length, 8);
+  await page.click('[data-lesson="election"]');
   for (const name of names) {
-    await open(name);
+    assert.equal(await page.evaluate(() => location.hash), `#lessons/${name}`);
     const stops = await playThrough();
     const counts = stops.map((_, number) => `${number + 1} of ${stops.length}`);
     assert.deepEqual(stops.map((stop) => stop.count), counts, name);
@@ -67,6 +69,7 @@ test('Figure 8 shows an entry on a majority that is overwritten, or else committ
   assert.equal(at('figure-8', '(c)').termsAtIndex2, '2 2 2 - 3');
   assert.equal(at('figure-8', '(d)').termsAtIndex2, '2 3 3 3 3');
   assert.equal(played.get('figure-8').at(-1).termsAtIndex2, '3 3 3 3 3');
+  assert.equal(played.get('figure-8-commit').at(0).termsAtIndex2, '2 2 2 - 3');
   assert.equal(played.get('figure-8-commit').at(-1).termsAtIndex2, '2 2 2 2 2');
 });
 

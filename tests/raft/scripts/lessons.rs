@@ -78,6 +78,8 @@ fn record<'a>(name: &str, script: &'a str) -> (Recording, &'a str) {
         } else if block[0].starts_with('#') {
             if caption.is_empty() {
                 assert!(cluster.busy_wires().is_empty(), "{name} starts with messages in flight");
+                let all_run = cluster.servers().into_iter().all(|id| cluster.raft(id).is_ok());
+                assert!(all_run, "{name} starts with a crashed server, whose log is not shown");
                 cluster.observer = Observer::default();
             }
             caption = prose(block);

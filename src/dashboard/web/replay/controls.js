@@ -16,7 +16,7 @@ import { formatTime } from './outline.js';
  *   {seek(step: number): void, setSpeed(factor: number): void}} Actions
  */
 
-const SPEEDS = [0.25, 0.5, 1, 2, 4, 16, 64];
+const SPEEDS = [0.25, 0.5, 1, 2, 4, 16, 64, 256];
 /** Marks of one kind that are closer than this part of the scrubber are drawn as one. */
 const MARK_DISTANCE = 1 / 250;
 

@@ -103,7 +103,7 @@ function linksFrom(lessons, name) {
   const next = lessons[lessons.findIndex((lesson) => lesson.name === name) + 1];
   const all = html('a', { href: '#lessons' }, 'All lessons');
   if (!next) return [all];
-  return [all, html('a', { href: `#lessons/${next.name}`, title: next.title }, 'Following lesson')];
+  return [all, html('a', { href: `#lessons/${next.name}`, title: next.title }, 'Next lesson')];
 }
 
 /**
