@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use raft_server::dashboard::Narration;
 use raft_server::raft::durability::Write;
 use raft_server::raft::event::Event;
 use raft_server::raft::message::Message;
@@ -387,9 +388,9 @@ impl Cluster {
 
     fn note_events(&mut self, id: ServerId) {
         let Ok(raft) = self.raft(id) else { return };
-        let is_leader = raft.is_leader();
         for event in raft.take_events() {
-            self.observer.event(id, is_leader, &event);
+            let narration = Narration::at(self.raft(id).expect("a running server"), &event);
+            self.observer.recorder.event(narration);
             if let Event::BecameLeader { term, .. } = event {
                 let first = *self.leaders.entry(term).or_insert(id);
                 assert_eq!(first, id, "Election Safety: two leaders in {term}");

@@ -6,7 +6,6 @@ use raft_server::dashboard::{
     Condition, LinkView, MessageId, MessageSummary, Narration, Recorder, ServerState,
 };
 use raft_server::raft::Raft;
-use raft_server::raft::event::Event;
 use raft_server::raft::message::Message;
 use raft_server::raft::types::{Index, ServerId};
 
@@ -63,10 +62,6 @@ impl Observer {
         for (id, _) in self.wires.remove(&wire).unwrap_or_default() {
             self.recorder.lose(id);
         }
-    }
-
-    pub fn event(&mut self, id: ServerId, is_leader: bool, event: &Event) {
-        self.recorder.event(Narration::of(id, is_leader, event));
     }
 
     pub fn fault(&mut self, id: Option<ServerId>, text: String) {

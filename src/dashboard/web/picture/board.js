@@ -14,6 +14,7 @@ import { createTooltip } from './tooltip.js';
  * @property {(id: number, element: Element) => void} [onServer]
  * @property {(a: number, b: number) => void} [onLink] `a` is the smaller id.
  * @property {(key: string) => void} [onEvent]
+ * @property {boolean} [isReplay] Frames are exact instants, and come in any order.
  */
 
 /**
@@ -33,7 +34,7 @@ import { createTooltip } from './tooltip.js';
  */
 export function createBoard(container, handlers = {}) {
   const cluster = createCluster(handlers.onServer, handlers.onLink);
-  const logs = createLogs();
+  const logs = createLogs(handlers.isReplay ?? false);
   const timeline = createTimeline(handlers.onEvent);
   const announcer = html('p', { class: 'visually-hidden', 'aria-live': 'polite' });
   const board = html('div', { class: 'board' },

@@ -115,7 +115,7 @@ function describeRun({ summary, violation, omitted, command }) {
     html('p', {}, summary),
     verdict && html('p', {}, html('strong', {}, verdict)),
     omitted && html('p', { class: 'muted' }, omitted),
-    html('dl', {}, ...fact('Replay', command && html('code', {}, command))),
+    html('dl', {}, ...fact('Replay', command && commandLine(command))),
   );
 }
 
@@ -136,8 +136,8 @@ function explainViolation({ faults, command }, { detail, rule, source, diff }) {
       ...fact('Broken rule', rule),
       ...fact('Source', source),
       ...fact('Mutant', diff && html('pre', { class: 'diff' }, ...diff.split('\n').map(diffLine))),
+      ...fact('Replay', command && commandLine(command)),
       ...fact('Faults needed', faults.length > 0 ? list : 'None.'),
-      ...fact('Replay', command && html('code', {}, command)),
     ),
   );
 }
@@ -150,6 +150,16 @@ function explainViolation({ faults, command }, { detail, rule, source, diff }) {
  */
 function fact(name, value) {
   return value ? [html('dt', {}, name), html('dd', {}, value)] : [];
+}
+
+/**
+ * A command whose lines break only between words, not after the hyphen of an option.
+ * @param {string} command
+ * @returns {HTMLElement}
+ */
+function commandLine(command) {
+  const words = command.split(' ').flatMap((word) => [' ', html('span', {}, word)]);
+  return html('code', {}, ...words.slice(1));
 }
 
 /**

@@ -18,7 +18,7 @@ import { formatTime } from './outline.js';
 
 const SPEEDS = [0.25, 0.5, 1, 2, 4, 16, 64, 256];
 /** Marks of one kind that are closer than this part of the scrubber are drawn as one. */
-const MARK_DISTANCE = 1 / 250;
+const MARK_DISTANCE = 1 / 120;
 
 /** Paths in a square of 16 units. */
 const ICONS = {

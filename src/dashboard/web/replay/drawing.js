@@ -197,7 +197,7 @@ function drawViolation({ violation }, view) {
       'g',
       { class: 'st-violation' },
       svg('line', { x1: x, x2: x, y1: 0, y2: view.bottom }),
-      svg('text', { x: x + 0.4 * view.rem, y: 0.75 * view.rem }, 'violation'),
+      svg('text', { x: x - 0.4 * view.rem, y: 0.75 * view.rem }, 'violation'),
     ),
   ];
 }

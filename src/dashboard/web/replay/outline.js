@@ -28,9 +28,9 @@ import { forEachState, placeOf } from './history.js';
  * @property {Span[]} partitions
  */
 
-const NOTABLE_TOPICS = ['fault', 'violation', 'snapshot', 'membership'];
-/** An election begins, an election is won, entries are deleted. */
-const NOTABLE_TAGS = ['C1', 'C2', 'AE3'];
+const NOTABLE_TOPICS = ['fault', 'violation', 'membership'];
+/** An election begins, an election is won, entries are deleted, a snapshot is installed. */
+const NOTABLE_TAGS = ['C1', 'C2', 'AE3', 'IS6', 'IS7'];
 
 /**
  * @param {Recording} recording

@@ -149,7 +149,8 @@ function createParts(container, recording, outline, actions, { onStep, links = [
   const element = html('div', { class: 'player' }, stage, middle, controls.element);
   container.append(element);
   // An event's key starts with its step.
-  const board = createBoard(stage, { onEvent: (key) => actions.seek(parseInt(key, 10)) });
+  const onEvent = (/** @type {string} */ key) => actions.seek(parseInt(key, 10));
+  const board = createBoard(stage, { onEvent, isReplay: true });
   const reducedMotion = matchMedia('(prefers-reduced-motion: reduce)');
   let shownStep = -1;
   return {

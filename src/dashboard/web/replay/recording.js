@@ -13,7 +13,7 @@
  * @property {Step[]} steps
  * @property {RecordedMessage[]} messages
  * @property {Violation | null} violation
- * @property {string[]} faults The faults that the violation needs, a sentence each.
+ * @property {string[]} faults The faults that the violation needs, a sentence for each.
  * @property {string | null} omitted A sentence that says which part of the run is left out.
  */
 

@@ -15,7 +15,8 @@ const DIGIT_REM = 0.5;
 /** While the logs are short, cells are this wide, and also show the start of their contents. */
 const WIDE_CELL_REM = 3.4;
 
-export function createLogs() {
+/** @param {boolean} isReplay The same frame must then look the same, whichever came before it. */
+export function createLogs(isReplay) {
   const ruler = html('div', { class: 'log-ruler', 'aria-hidden': 'true' });
   const rows = html('div', { class: 'log-rows', role: 'grid', 'aria-label': 'Log entries' });
   const remark = html('span', { class: 'log-remark' });
@@ -35,7 +36,8 @@ export function createLogs() {
 
   function draw() {
     const { columns, ...widths } = measure(servers, width_rem);
-    const window = shown = chooseWindow(servers, columns, shown, performance.now());
+    const previous = isReplay ? null : shown;
+    const window = shown = chooseWindow(servers, columns, previous, performance.now());
     const statuses = servers.map((server) => statusOf(server, servers));
     const signature = JSON.stringify(
       [width_rem, selected, window.start, window.scale, statuses, servers.map(fingerprint)]);
@@ -49,8 +51,9 @@ export function createLogs() {
       'data-numbers': widths.numbers > 0,
       'data-wide': widths.cell >= WIDE_CELL_REM,
     });
+    const caveat = isReplay ? '' : '; the rows are sampled separately';
     setText(remark, window.scale > 1
-      ? `Each box is ${formatCount(window.scale)} entries; the rows are sampled separately`
+      ? `Each box is ${formatCount(window.scale)} entries${caveat}`
       : 'Each box is an entry, and shows its term');
     drawRuler(ruler, window, widths.cell);
     reconcile(rows, views, servers.map((server) => server.id), createRow).forEach((view, i) => {
