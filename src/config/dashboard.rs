@@ -32,3 +32,23 @@ impl Dashboard {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use crate::config::ClusterFile;
+
+    #[test]
+    fn hosts_are_names_and_nothing_more() {
+        let parse = |host: &str| {
+            let server = "[[server]]\nid = 1\nclient = \"a:1\"\npeer = \"a:2\"";
+            let text = format!("[cluster]\nid = \"c\"\n[dashboard]\nhosts = [{host:?}]\n{server}");
+            ClusterFile::parse(&text, Path::new("cluster.toml")).map_err(|it| it.to_string())
+        };
+        assert_eq!(parse("raft.test").expect("it is valid").dashboard.hosts, ["raft.test"]);
+        for host in ["", "*", "*.test", "raft.test:443", "https://raft.test"] {
+            assert!(parse(host).is_err_and(|error| error.contains("[dashboard] hosts")), "{host}");
+        }
+    }
+}

@@ -1,7 +1,7 @@
 //! EXPLAIN as a sequence diagram. `web/panels/sequence.js` describes the JSON.
 //!
 //! The steps follow from the command's route and the server's status, like the reply to EXPLAIN.
-//! The command is not executed, so each time was measured on an earlier request, and says on which.
+//! The command is not executed, so each time was measured on another request, and says on which.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -103,12 +103,12 @@ impl Builder<'_> {
 
         if self.send(&followers, &[leader], "stored", "Each follower replies once it is on disk.") {
             let times = followers.iter().map(|id| self.time(*id, leader, Timed::Stored(*id)));
-            self.measure("last entry: from its append until that reply", times.collect());
+            self.measure("a recent entry, from its append to that reply", times.collect());
         }
         let text = format!("On {quorum} of {voters} disks, the entry is committed (§5.3, §5.4).");
         self.add(&[leader], &[], "commit", text + &self.missing_majority());
         let time = self.time(leader, leader, Timed::Commit);
-        self.measure("last entry: from its append until its commit", vec![time]);
+        self.measure("the last entry, from its append to its commit", vec![time]);
 
         self.send(&[leader], &followers, "commit index", "The followers learn of the commit.");
         self.add(&all, &[], "apply", "Each server applies the entry, in log order.");
@@ -119,7 +119,7 @@ impl Builder<'_> {
         let StatusReport { server: own, term, commit, .. } = self.report;
         let (mut others, (voters, quorum)) = (self.followers(), voters_and_quorum(&self.report));
         others.retain(|id| *id != own && self.peer(*id).is_some_and(|peer| peer.votes));
-        let mut text = format!("n{leader} leads term {term}. The read index is its commit index");
+        let mut text = format!("n{leader} leads term {term}. Its commit index is the read index");
         if own == leader {
             text += &format!(", {commit}");
         } else {
@@ -153,8 +153,10 @@ impl Builder<'_> {
         let duration_us = start.elapsed().as_micros() as u64;
         let duration_us = matches!(answer, Answer::Done(_)).then_some(duration_us);
         let measure = match duration_us {
-            Some(_) => "all steps so far, in a trial just now".to_owned(),
-            None => format!("a trial was not confirmed within {EXPLAIN_READ_MS_MAX} ms"),
+            Some(_) => "all steps so far, for a ReadIndex request made just now".to_owned(),
+            None => {
+                format!("a ReadIndex request was not confirmed within {EXPLAIN_READ_MS_MAX} ms")
+            }
         };
         let time = Time { participant: self.report.server, duration_us, age_ms: None };
         self.measure(&measure, vec![time]);
@@ -186,7 +188,7 @@ impl Builder<'_> {
         let id = CommandId::find(command.as_bytes());
         let duration_us = id.and_then(|id| self.node.clients.stats().latest_us(id));
         let time = Time { participant: own, duration_us, age_ms: None };
-        self.measure(&format!("the last {command} on n{own}: from arrival to reply"), vec![time]);
+        self.measure(&format!("the last {command} on n{own}, from arrival to reply"), vec![time]);
     }
 
     // ---- Steps. ----

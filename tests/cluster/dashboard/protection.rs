@@ -4,7 +4,7 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use super::api::Api;
-use crate::support::{Cluster, Connection, HttpResponse};
+use crate::support::{Cluster, Connection, HttpResponse, LEADER_TIMEOUT, wait_for};
 
 fn serve(cluster: &Cluster) -> Api {
     cluster.init(1);
@@ -16,6 +16,11 @@ fn serve(cluster: &Cluster) -> Api {
 #[track_caller]
 fn assert_refused(response: &HttpResponse, status: u16, words: &str) {
     assert!(response.status == status && response.body.contains(words), "{response:?}");
+}
+
+/// Whether the picture has these words of an entry.
+fn shows(api: &Api, words: &str) -> bool {
+    api.get("/api/cluster").to_string().contains(words)
 }
 
 fn port(address: &str) -> &str {
@@ -69,6 +74,9 @@ fn only_the_clusters_own_hosts_and_origins_are_served() {
     assert_refused(&api.send("GET /api/command", body), 405, "POST");
     assert_refused(&api.send("POST /api/command", "INCR n"), 400, "command");
     assert_eq!(api.text("INCR n"), "1", "a refused request was executed");
+    let remote = api.with("X-Forwarded-For", "192.0.2.1");
+    wait_for("the entry in the picture", LEADER_TIMEOUT, || shows(&api, "INCR").then_some(()));
+    assert!(!shows(&remote, "INCR"), "the client port listens only on loopback");
 
     let aliases = ["localhost", "[::1]"].map(|host| format!("http://{host}:{}", port(&peer)));
     for (host, origin) in [
@@ -152,7 +160,11 @@ fn a_secure_server_demands_what_its_client_port_does() {
         assert!(shop.text(command).starts_with("NOPERM"), "{command}");
     }
     assert_refused(&shop.send("GET /api/cluster", ""), 403, "STATUS");
-    set_user("+status");
+    wait_for("the entry in the picture", LEADER_TIMEOUT, || shows(&admin, "secret").then_some(()));
+    for (rules, is_shown) in [("+status +log", false), ("allkeys", true), ("-log", false)] {
+        set_user(rules);
+        assert_eq!(shows(&shop, "secret"), is_shown, "after {rules}");
+    }
     assert_eq!(shop.get("/api/session")["needs_login"], false);
     set_user("off");
     assert_eq!(shop.get("/api/session")["needs_login"], true);

@@ -58,3 +58,12 @@ export function replyLines({ type, text = '', items = [], omitted = 0 }) {
   if (omitted) lines.push(`… (${formatCount(omitted)} more)`);
   return lines.length > 0 ? lines : ['(empty)'];
 }
+
+/**
+ * The first line of a reply to EXPLAIN, as a sentence.
+ * @param {Reply} reply
+ * @returns {string}
+ */
+export function summaryOf({ items }) {
+  return items?.[0]?.text?.replace(/:$/, '.') ?? '';
+}

@@ -3,7 +3,7 @@
 import { html, setAttributes, setText } from '../shared/dom.js';
 import { formatDuration } from '../shared/format.js';
 import { History } from './console-history.js';
-import { replyLines, shorten, withoutSecrets } from './console-text.js';
+import { replyLines, shorten, summaryOf, withoutSecrets } from './console-text.js';
 import { createSequenceDialog } from './sequence.js';
 
 /** @import {Reply} from './console-text.js' */
@@ -47,17 +47,21 @@ export function createConsole(container, api) {
     showLog();
     prompt.input.focus();
   });
+  const expand = button('Expand', () => {
+    expand.ariaPressed = String(log.toggleAttribute('data-expanded'));
+  });
+  expand.ariaPressed = 'false';
   const dialog = createSequenceDialog();
   container.append(html('section', { class: 'card console', 'aria-label': 'Console' }, log,
     html('div', { class: 'console-prompt' },
       html('h2', {}, 'Console'), chooser, prompt.input, button('Send', prompt.submit),
-      clear, examples),
+      expand, clear, examples),
     dialog.element));
   showLog();
 
   function showLog() {
     examples.hidden = log.childElementCount > 0;
-    log.hidden = clear.hidden = !examples.hidden;
+    log.hidden = expand.hidden = clear.hidden = !examples.hidden;
   }
 
   /** @type {(command: string) => Promise<void>} */
@@ -178,9 +182,9 @@ function createRow(server, command) {
   return {
     element,
     finish(result, openDiagram) {
-      const shown = openDiagram ? (result.reply.items ?? []).slice(0, 1) : result.replies;
-      replies.replaceChildren(...groupByOutcome(shown ?? [result.reply]));
-      if (openDiagram) replies.append(button('Show the diagram', openDiagram));
+      replies.replaceChildren(...(openDiagram
+        ? [html('pre', {}, summaryOf(result.reply)), button('Show the diagram', openDiagram)]
+        : groupByOutcome(result.replies ?? [result.reply])));
       if (result.elapsed_us > 0) setText(elapsed, formatDuration(result.elapsed_us / 1000));
       setAttributes(element, { 'aria-busy': null });
     },

@@ -3,6 +3,7 @@
 
 import { html } from '../shared/dom.js';
 import { formatDuration } from '../shared/format.js';
+import { summaryOf } from './console-text.js';
 
 /** @import {Reply} from './console-text.js' */
 
@@ -34,6 +35,9 @@ import { formatDuration } from '../shared/format.js';
 /** A measurement that is older than this is shown with its age. */
 const RECENT_MS = 10_000;
 
+/** The distance between two arrows of a step, and the most between its first and its last. */
+const [ARROW_SPACING_REM, ARROW_SPREAD_REM] = [0.6, 1];
+
 /**
  * @returns {{element: HTMLElement, show: (command: string, reply: Reply, it: Diagram) => void}}
  */
@@ -45,14 +49,13 @@ export function createSequenceDialog() {
   return {
     element,
     show(command, reply, diagram) {
-      const summary = reply.items?.[0]?.text?.replace(/:$/, '.');
-      const note = 'EXPLAIN did not execute the command. The times are from earlier requests.';
+      const note = 'EXPLAIN did not execute the command. The times were measured on other requests.';
       element.style.setProperty('--lanes', String(diagram.participants.length));
       element.replaceChildren(html('div', { class: 'sequence-body' },
         html('header', {},
           html('div', {},
             html('h2', { id: 'sequence-title' }, command),
-            html('p', {}, summary, ' ', html('span', { class: 'muted' }, note))),
+            html('p', {}, summaryOf(reply), ' ', html('span', { class: 'muted' }, note))),
           close),
         draw(diagram)));
       if (!element.open) element.showModal();
@@ -93,29 +96,37 @@ function drawStep(step, participants) {
   });
   const lane = (/** @type {number} */ id) => participants.findIndex((it) => it.id === id);
   const pairs = from.flatMap((sender) => to.map((receiver) => [lane(sender), lane(receiver)]));
-  const arrows = pairs.map(([start, end]) =>
-    span(html('div', { class: 'sequence-arrow', 'data-leftward': end < start }), start, end));
-  // One label serves all arrows. It goes on the shortest, where no lifeline crosses it.
-  const [shortest] = pairs.sort(([a, b], [c, d]) => Math.abs(a - b) - Math.abs(c - d));
-  const caption = shortest && span(
-    html('div', { class: 'sequence-label' }, html('span', {}, label)),
-    shortest[0], shortest[0] + Math.sign(shortest[1] - shortest[0]));
   return html('li', { class: 'sequence-row', 'data-step': label },
     html('p', {}, text, step.measure && html('small', {}, describeMeasure(step))),
-    html('div', { class: 'sequence-lanes' }, ...cells, ...arrows, caption));
+    html('div', { class: 'sequence-lanes' }, ...cells, ...drawArrows(pairs, label)));
 }
 
 /**
- * Stretches an element from the lifeline of one lane to that of another.
- * @param {HTMLElement} element
- * @param {number} start
- * @param {number} end
- * @returns {HTMLElement}
+ * Longer arrows lie above shorter ones, so that they do not look like one chain of messages.
+ * @param {number[][]} pairs The lanes at which each arrow starts and ends.
+ * @param {string} label
+ * @returns {HTMLElement[]}
  */
-function span(element, start, end) {
-  element.style.setProperty('--first', String(Math.min(start, end)));
-  element.style.setProperty('--count', String(Math.abs(end - start)));
-  return element;
+function drawArrows(pairs, label) {
+  if (pairs.length === 0) return [];
+  const length = (/** @type {number[]} */ [start, end]) => Math.abs(end - start);
+  const lengths = [...new Set(pairs.map(length))].sort((a, b) => a - b);
+  const spacingRem = Math.min(ARROW_SPACING_REM, ARROW_SPREAD_REM / (lengths.length - 1));
+  /** @type {(element: HTMLElement, pair: number[], level: number) => HTMLElement} */
+  const place = (element, pair, level) => {
+    element.style.setProperty('--first', String(Math.min(...pair)));
+    element.style.setProperty('--count', String(length(pair)));
+    element.style.setProperty('--rise', `${level * spacingRem}rem`);
+    return element;
+  };
+  const arrows = pairs.map((pair) => {
+    const arrow = html('div', { class: 'sequence-arrow', 'data-leftward': pair[1] < pair[0] });
+    return place(arrow, pair, lengths.indexOf(length(pair)));
+  });
+  // One label serves all arrows. It spans one gap, so that no lifeline crosses it.
+  const [start, end] = pairs.reduce((best, pair) => (length(pair) > length(best) ? pair : best));
+  const caption = html('div', { class: 'sequence-label' }, html('span', {}, label));
+  return [...arrows, place(caption, [start, start + Math.sign(end - start)], lengths.length - 1)];
 }
 
 /**

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::relay::{Admit, Relay};
-use super::script::{Script, first_words};
+use super::script::Script;
 use super::{Call, replies};
 use crate::gateway::ClientId;
 use crate::limits::{CONSOLE_BODY_BYTES_MAX, CONSOLE_BYTES_PER_REQUEST, CONSOLE_REQUESTS_MAX};
@@ -58,8 +58,9 @@ impl Console {
         input: &mut dyn Read,
     ) -> Result<Response, Response> {
         let (text, _share) = self.read_command(call, input)?;
-        let [name, _] = first_words(text.trim());
-        let line = format!("{}{}\n", if name == "EXPLAIN" { "" } else { "EXPLAIN " }, text.trim());
+        let has_name =
+            text.split_whitespace().next().is_some_and(|it| it.eq_ignore_ascii_case("EXPLAIN"));
+        let line = format!("{}{}\n", if has_name { "" } else { "EXPLAIN " }, text.trim());
         let script = match line.lines().count() {
             1 => Script::parse(&line),
             _ => Err("EXPLAIN takes one command, on one line".to_owned()),

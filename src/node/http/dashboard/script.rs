@@ -49,7 +49,7 @@ impl Script {
 }
 
 /// In upper case. Both are empty if the line is invalid, which the connection will explain.
-pub fn first_words(line: &str) -> [String; 2] {
+fn first_words(line: &str) -> [String; 2] {
     let words = quoting::split(line.as_bytes(), ARGUMENTS_MAX).unwrap_or_default();
     let word = |at: usize| words.get(at).map(|it| String::from_utf8_lossy(it).to_ascii_uppercase());
     [word(0).unwrap_or_default(), word(1).unwrap_or_default()]
