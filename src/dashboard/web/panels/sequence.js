@@ -49,7 +49,7 @@ export function createSequenceDialog() {
   return {
     element,
     show(command, reply, diagram) {
-      const note = 'EXPLAIN did not execute the command. The times were measured on other requests.';
+      const note = 'EXPLAIN did not execute the command. The times come from other requests.';
       element.style.setProperty('--lanes', String(diagram.participants.length));
       element.replaceChildren(html('div', { class: 'sequence-body' },
         html('header', {},
