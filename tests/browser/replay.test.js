@@ -60,7 +60,7 @@ test('stepping back shows what stepping forward showed', async () => {
 });
 
 test('it plays, pauses, and follows a click in the diagram', async () => {
-  await click('First step');
+  await page.keyboard.press('Home');
   await click('Play');
   await page.waitForFunction(() => document.querySelector('.player').dataset.step >= 2);
   await click('Pause');

@@ -29,16 +29,18 @@ function showPage(recording) {
   const player = createPlayer(main, recording, {
     onStep(step) {
       clearTimeout(timer);
+      if (step === 0 && !location.hash) return;
       timer = setTimeout(() => history.replaceState(null, '', `#step=${step}`), ADDRESS_DELAY_MS);
     },
   });
-  /** @returns {void} */
-  const followAddress = () => {
-    const match = /^#step=(\d+)$/.exec(location.hash);
+  /** @type {(address: string) => void} */
+  const follow = (address) => {
+    const match = /#step=(\d+)$/.exec(address);
     if (match) player.seek(Number(match[1]));
   };
-  addEventListener('hashchange', followAddress);
-  followAddress();
+  // The timer may have changed `location` again before this event arrives.
+  addEventListener('hashchange', (event) => follow(event.newURL));
+  follow(location.href);
 }
 
 showPage(JSON.parse(document.getElementById('recording')?.textContent ?? ''));
