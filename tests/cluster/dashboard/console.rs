@@ -1,5 +1,7 @@
 //! Commands and EXPLAIN over HTTP.
 
+use std::thread;
+
 use serde_json::{Value, json};
 
 use super::api::json_of;
@@ -9,6 +11,7 @@ use crate::support::{Cluster, LEADER_TIMEOUT, wait_for};
 fn the_console_gets_the_replies_of_the_client_port() {
     let cluster = Cluster::prepare(1);
     cluster.enable_http();
+    cluster.set("teaching", "faults = true");
     cluster.start_all();
     let api = cluster.api(1);
     assert_eq!(api.text(r#"SET "\xff" "a\n\x80""#), "OK");
@@ -38,6 +41,26 @@ fn the_console_gets_the_replies_of_the_client_port() {
     assert!(response.body.len() < 2_200_000, "{} bytes", response.body.len());
     assert_eq!((&replies[0]["omitted"], &replies[2]["text"]), (&json!(1), &json!("2")));
     assert!(replies[1]["omitted"].as_u64() > Some(1_000_000));
+
+    // Waiting commands are bounded, and keep out neither the picture nor the end of their wait.
+    api.command("FAULT PAUSE");
+    let send = || {
+        let api = api.clone();
+        thread::spawn(move || api.post("/api/command", "GET n"))
+    };
+    let mut waiting = Vec::from_iter((0..32).map(|_| send()));
+    wait_for("a refusal", LEADER_TIMEOUT, || {
+        let is_refused = waiting.iter().any(thread::JoinHandle::is_finished);
+        waiting.push(send());
+        is_refused.then_some(())
+    });
+    api.get("/api/cluster");
+    wait_for("the end of the pause", LEADER_TIMEOUT, || {
+        (api.post("/api/command", "FAULT RESUME").status == 200).then_some(())
+    });
+    let statuses =
+        Vec::from_iter(waiting.into_iter().map(|it| it.join().expect("a response").status));
+    assert!(statuses.contains(&200) && statuses.contains(&503), "{statuses:?}");
 }
 
 fn labels(diagram: &Value) -> String {

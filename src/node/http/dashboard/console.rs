@@ -12,7 +12,10 @@ use super::relay::{Admit, Relay};
 use super::script::Script;
 use super::{Call, replies};
 use crate::gateway::ClientId;
-use crate::limits::{CONSOLE_BODY_BYTES_MAX, CONSOLE_BYTES_PER_REQUEST, CONSOLE_REQUESTS_MAX};
+use crate::limits::{
+    CONSOLE_BODY_BYTES_MAX, CONSOLE_BYTES_PER_REQUEST, CONSOLE_REQUESTS_FOR_FAULT,
+    CONSOLE_REQUESTS_MAX,
+};
 use crate::node::client::ClientSocket;
 use crate::node::context::Node;
 use crate::node::dashboard::diagram;
@@ -58,8 +61,7 @@ impl Console {
         input: &mut dyn Read,
     ) -> Result<Response, Response> {
         let (text, _share) = self.read_command(call, input)?;
-        let has_name =
-            text.split_whitespace().next().is_some_and(|it| it.eq_ignore_ascii_case("EXPLAIN"));
+        let has_name = starts_with_word(&text, "EXPLAIN");
         let line = format!("{}{}\n", if has_name { "" } else { "EXPLAIN " }, text.trim());
         let script = match line.lines().count() {
             1 => Script::parse(&line),
@@ -92,14 +94,18 @@ impl Console {
         }
         let length = call.request.json_length(CONSOLE_BODY_BYTES_MAX)?;
         let share = Share { load: &self.load, weight: 1 + length / CONSOLE_BYTES_PER_REQUEST };
-        if self.load.fetch_add(share.weight, Relaxed) + share.weight > CONSOLE_REQUESTS_MAX {
-            let text = "too many commands are in progress; nothing was executed, try again";
-            return Err(Response::text(503, text));
+        let load = self.load.fetch_add(share.weight, Relaxed) + share.weight;
+        let busy = "too many commands are in progress; nothing was executed, try again";
+        if load > CONSOLE_REQUESTS_MAX + CONSOLE_REQUESTS_FOR_FAULT {
+            return Err(Response::text(503, busy));
         }
-        match serde_json::from_slice(&call.request.read_body(input, length)?) {
-            Ok(Body { command }) => Ok((command, share)),
-            Err(_) => Err(Response::text(400, r#"the body must be like {"command": "GET key"}"#)),
+        let Body { command } = serde_json::from_slice(&call.request.read_body(input, length)?)
+            .map_err(|_| Response::text(400, r#"the body must be like {"command": "GET key"}"#))?;
+        let is_fault = starts_with_word(&command, "FAULT") && command.trim().lines().count() == 1;
+        if load > CONSOLE_REQUESTS_MAX && !is_fault {
+            return Err(Response::text(503, busy));
         }
+        Ok((command, share))
     }
 
     /// Executes `script` on a new client connection, as the request's user.
@@ -129,6 +135,10 @@ impl Console {
             Ok(result(replies, start.elapsed()))
         })?
     }
+}
+
+fn starts_with_word(text: &str, word: &str) -> bool {
+    text.split_whitespace().next().is_some_and(|first| first.eq_ignore_ascii_case(word))
 }
 
 /// `reply` is the last reply. If there are several, `replies` has them all.
