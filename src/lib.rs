@@ -40,8 +40,9 @@
 //! | [`transport`] | connections between servers | `tls`; messages of `raft`, `gateway` |
 //! | [`config`], [`limits`] | `cluster.toml`; every bound, with its reason | |
 //! | [`naming`] | the ids of replaced servers and restored clusters (pure) | |
+//! | `dashboard` | the picture of a cluster, and its pages | `raft` |
 //! | [`node`] | the threads of the real server | all of the above |
-//! | [`sim`], [`lab`] | the deterministic simulator; its mutants | `server`, `storage` |
+//! | [`sim`], [`lab`] | the deterministic simulator; its mutants, exercises | `server`, `storage` |
 //!
 //! A *pure* module's outputs depend only on its inputs. `tests/tidy` enforces that, and the
 //! dependencies.

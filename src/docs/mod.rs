@@ -16,6 +16,7 @@ chapters! {
     architecture = "architecture.md",
     commands = "commands.md",
     course = "course.md",
+    dashboard = "dashboard.md",
     deployment = "deployment.md",
     glossary = "glossary.md",
     guarantees = "guarantees.md",
