@@ -107,13 +107,11 @@ export function createReport(recording, { stops }, actions) {
  * @param {Recording} recording
  * @returns {HTMLElement}
  */
-function describeRun({ summary, violation, omitted, command }) {
-  const verdict = violation && `Step ${violation.step} violates a property: ${violation.property}.`;
+function describeRun({ summary, omitted, command }) {
   return html(
     'div',
     { class: 'commentary-body', tabindex: 0 },
     html('p', {}, summary),
-    verdict && html('p', {}, html('strong', {}, verdict)),
     omitted && html('p', { class: 'muted' }, omitted),
     html('dl', {}, ...fact('Replay', command && commandLine(command))),
   );
