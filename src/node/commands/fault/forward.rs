@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use crate::config::Member;
 use crate::node::context::Node;
-use crate::node::shared::faults::{self, crash::CRASHING};
+use crate::node::shared::faults;
+use crate::node::shared::faults::crash::{CRASHING, RESTARTS};
 use crate::protocol::FaultAction;
 use crate::raft::types::ServerId;
 use crate::transport::dial::DialError;
@@ -53,9 +54,9 @@ pub(super) fn forward(
         Err(DialError::Hello { source, .. }) if is_new && is_closed(&source) => Err(too_old()),
         Err(DialError::Hello { source, .. }) => Err(io::Error::other(source)),
     };
-    if is_crash && reply.is_ok() {
-        // So that the client finds the server's connections closed.
-        let _has_crashed = request_past_crash(node, member, &ClusterFault::Recall, FORWARD_TIMEOUT);
+    // Waits for one more answer, so that the client finds the server down, or up again.
+    if reply.as_ref().is_ok_and(|line| is_crash || line.contains(RESTARTS)) {
+        let _any = request_past_crash(node, member, &ClusterFault::Recall, FORWARD_TIMEOUT);
     }
     reply.map_err(|error| format!("server {} could not be told: {error}", member.id))
 }

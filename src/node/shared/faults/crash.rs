@@ -24,6 +24,9 @@ use crate::transport::handshake::Identity;
 /// Why a server takes no FAULT in the moment before its crash. A peer tries again.
 pub const CRASHING: &str = "is crashing; try again";
 
+/// What a crashed server says about itself once it has been told to restart.
+pub const RESTARTS: &str = "restarts";
+
 const MARKER_VARIABLE: &str = "RAFT_FAULT_CRASH";
 
 /// The server is paused for this long before it crashes, so that the reply to FAULT is sent.
@@ -115,7 +118,7 @@ impl Life {
         match self {
             Life::Running | Life::Crashing { .. } => None,
             Life::Crashed { .. } => Some("has crashed".to_owned()),
-            Life::Restarting => Some("restarts".to_owned()),
+            Life::Restarting => Some(RESTARTS.to_owned()),
         }
     }
 
