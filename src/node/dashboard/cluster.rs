@@ -104,7 +104,11 @@ fn gather(node: &Node, query: &Query) -> Vec<ServerEntry> {
         }
         servers.push(entry(node, peer, report));
     }
-    servers.push(entry(node, node.config.member().clone(), own.map(Some).ok_or(Failure::Locked)));
+    let own = match node.faults.is_crash_scheduled() {
+        true => Err(Failure::Crashed),
+        false => own.map(Some).ok_or(Failure::Locked),
+    };
+    servers.push(entry(node, node.config.member().clone(), own));
     servers.sort_by_key(|it| (place(it.id), it.id));
     servers
 }

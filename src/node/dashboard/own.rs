@@ -13,7 +13,7 @@ use crate::node::context::Node;
 use crate::node::shared::dashboard::capture::{Capture, Described};
 use crate::node::shared::dashboard::report::{Position, Report, newer, unix_time_ms};
 use crate::raft::types::ServerId;
-use crate::transport::handshake::inquiry::{Origin, Request};
+use crate::transport::handshake::inquiry::{CRASHED, Origin, Request};
 
 /// The refusal of a server that has no state to report.
 pub const LOCKED: &str = "its state is locked";
@@ -82,7 +82,11 @@ pub fn answer_peer(node: &Node, inquiry: &Request, origin: Origin) -> Result<Vec
     if cluster != node.config.cluster || place(sender) != inquiry.sender.place {
         return Err(format!("n{sender} is not a member of this cluster"));
     }
-    let mut report = report(node, after, wants_history).ok_or(LOCKED)?;
+    let report = report(node, after, wants_history);
+    if node.faults.is_crash_scheduled() {
+        return Err(CRASHED.to_owned());
+    }
+    let mut report = report.ok_or(LOCKED)?;
     let is_protected = node.auth.directory.requires_authentication()
         || node.config.tls.as_ref().is_some_and(|tls| tls.client_certificates);
     let is_peer = node.peers.member(ServerId(sender)).is_some();

@@ -85,8 +85,10 @@ impl Routes {
     }
 
     fn node(&self) -> Result<&Arc<Node>, Response> {
-        let starting = || Response::text(503, format!("starting: {}", self.progress.stage()));
-        self.node.get().ok_or_else(starting)
+        self.node.get().ok_or_else(|| match self.progress.stage() {
+            Progress::CRASHED => Response::text(503, Progress::CRASHED),
+            stage => Response::text(503, format!("starting: {stage}")),
+        })
     }
 }
 

@@ -163,6 +163,11 @@ impl Faults {
         });
     }
 
+    /// Whether the current pause ends with a crash.
+    pub fn is_crash_scheduled(&self) -> bool {
+        matches!(self.inner.lock().life, Life::Crashing { marker: Some(_) })
+    }
+
     /// Returns only if no crash is due, or if the program cannot be executed.
     pub(super) fn crash_if_due(&self) {
         let mut inner = self.inner.lock();
