@@ -101,8 +101,9 @@ fn links_and_slow_motion_outlast_a_crash_and_a_kill() {
     fault(&cluster, 1, "HEAL");
 
     // The followers wait for a timeout of at least 30 ticks, less an idle heartbeat interval of 10.
-    let (leader, follower) = (cluster.leader(), cluster.follower());
     assert_eq!(fault(&cluster, 1, "SLOW 5").concat().matches("runs 5 times slower").count(), 3);
+    let leader = cluster.leader();
+    let follower = leader % 3 + 1;
     assert!(time_of_write(&cluster, leader) >= Duration::from_millis(2 * 75));
     let start = Instant::now();
     fault(&cluster, follower, &format!("CRASH {leader}"));
