@@ -123,6 +123,7 @@ impl Raft {
     }
 
     /// [C3] Accepts `leader` as the leader of the current term, whether or not their logs match.
+    /// Panics if the term has another leader.
     pub(super) fn follow(&mut self, leader: ServerId) {
         let term = self.current_term;
         assert!(!self.is_leader(), "Election Safety: {leader} and {} lead {term}", self.id);

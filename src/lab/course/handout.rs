@@ -19,7 +19,7 @@ const MUTANT_SEEDS: &str = "tests/lab_seeds.txt";
 /// Modules of tests that need the mutants' diffs or the original source.
 const EMPTIED: [&str; 3] = ["src/lab/tests.rs", "src/lab/course/tests.rs", "tests/cli/course.rs"];
 
-const BUILD_SCRIPT: &str = r#"//! The mutants' diffs are left out of an exercise, so the `lab` feature is not available.
+const BUILD_SCRIPT: &str = r#"//! An exercise lacks the mutants' diffs, and so the `lab` feature.
 
 fn main() {
     println!("cargo::rerun-if-changed=src/lab/build.rs");

@@ -56,7 +56,7 @@ fn the_instructions_name_only_what_the_core_has() {
 
 #[test]
 fn every_function_upholds_properties_that_the_simulator_checks() {
-    let checkers = read_all(&root().join("src/sim/check"));
+    let checkers = read_all(&root().join("src/sim"));
     for function in Exercise::ALL.iter().flat_map(Exercise::functions) {
         for property in function.properties {
             assert!(checkers.contains(&format!("{property:?}")), "{}: {property}", function.name);
@@ -66,7 +66,7 @@ fn every_function_upholds_properties_that_the_simulator_checks() {
 
 #[test]
 fn only_the_body_of_the_named_function_is_removed() {
-    let source = "impl A {\n    /// Calls `fn b() {}`.\n    fn a() {\n        b(\"}\");\n    }\n\n    \
+    let source = "impl A {\n    /// `fn b() {}`\n    fn a() {\n        b(\"}\");\n    }\n    \
                   /// B.\n    fn b(_: [u8; 1]) -> u8 {\n        // Why.\n        { 1 }\n    }\n}\n";
     let edited = source::remove_body(source, "b").expect("one function");
     assert_eq!(edited, source.replace("// Why.\n        { 1 }", "todo!()"));

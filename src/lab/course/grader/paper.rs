@@ -152,7 +152,10 @@ fn replay_command(submission: &Submission, name: &str) -> String {
 /// The location and the message of the last panic in a program's standard error.
 fn panic_of(stderr: &str) -> (&str, &str) {
     let panic = stderr.rsplit_once(" panicked at ").and_then(|(_, rest)| rest.split_once(":\n"));
-    let (location, rest) = panic.unwrap_or(("", stderr));
+    // Only a test with `#[should_panic]` fails without a word.
+    let other =
+        if stderr.trim().is_empty() { "no panic, but the test expects one" } else { stderr };
+    let (location, rest) = panic.unwrap_or(("", other));
     (location, rest.split("\nnote: run with").next().unwrap_or(rest))
 }
 
@@ -163,9 +166,9 @@ fn claim(submission: &Submission, name: &str) -> String {
     let source = fs::read_to_string(module.with_extension("rs"))
         .or_else(|_| fs::read_to_string(module.join("mod.rs")))
         .unwrap_or_default();
-    let (before, _) = source.split_once(&format!("#[test]\nfn {function}(")).unwrap_or_default();
-    let mut lines: Vec<&str> =
-        before.lines().rev().map_while(|it| it.strip_prefix("///")).collect();
+    let (before, _) = source.split_once(&format!("\nfn {function}(")).unwrap_or_default();
+    let above = before.lines().rev().skip_while(|line| line.starts_with("#["));
+    let mut lines: Vec<&str> = above.map_while(|it| it.strip_prefix("///")).collect();
     lines.reverse();
     lines.concat().trim().to_owned()
 }
