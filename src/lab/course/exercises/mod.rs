@@ -74,6 +74,11 @@ need not read it. The last section says how to grade your work.
 ";
 
 impl Function {
+    /// The parts of the citation: each tag, and then each section or figure.
+    pub fn references(&self) -> impl Iterator<Item = &str> {
+        self.citation.split_inclusive(']').flat_map(|part| part.split(", ")).map(str::trim)
+    }
+
     fn parse(section: &str) -> Function {
         let section = section.replace("\n  ", " ");
         let field = |start: &str| {

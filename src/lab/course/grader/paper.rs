@@ -109,6 +109,12 @@ impl Results {
             let is_untagged = tagged_functions(submission, &claim(submission, name)).is_empty();
             (!matches!(outcome, Outcome::Endless(_)), is_untagged)
         });
+        failed.dedup_by(|(_, later), (_, earlier)| match (later, earlier) {
+            (Outcome::Failed(later), Outcome::Failed(earlier)) => {
+                panic_of(later) == panic_of(earlier)
+            }
+            _ => false,
+        });
         let shown = if self.has_endless_test() { 1 } else { GRADER_FAILURES_SHOWN_MAX };
         for (name, outcome) in failed.into_iter().take(shown) {
             explain(submission, name, outcome, report);
@@ -173,9 +179,13 @@ fn claim(submission: &Submission, name: &str) -> String {
     lines.concat().trim().to_owned()
 }
 
-/// The exercise's functions that implement the rule whose tag starts `claim`.
+/// The exercise's functions that implement the rule whose tag starts `claim`. Of several, those
+/// that share the most sections with it.
 fn tagged_functions<'a>(submission: &'a Submission, claim: &str) -> Vec<&'a Function> {
     let tag = claim.split(' ').next().filter(|word| word.starts_with('['));
     let has_tag = |function: &&Function| tag.is_some_and(|tag| function.citation.contains(tag));
-    submission.functions.iter().filter(has_tag).collect()
+    let shared = |it: &Function| it.references().filter(|part| claim.contains(part)).count();
+    let tagged = submission.functions.iter().filter(has_tag);
+    let most = tagged.clone().map(shared).max();
+    tagged.filter(|function| Some(shared(function)) == most).collect()
 }

@@ -83,11 +83,11 @@ impl<'a> Report<'a> {
 
     /// Only the tags and sections of the functions' rules.
     pub(super) fn citations(&mut self, functions: &[&Function]) {
-        let mut citations: Vec<&str> = functions.iter().map(|it| it.citation.as_str()).collect();
-        citations.sort_unstable();
-        citations.dedup();
-        if !citations.is_empty() {
-            self.paragraph("rules", &citations.join("; "));
+        let mut references: Vec<&str> = functions.iter().flat_map(|it| it.references()).collect();
+        references.sort_by_key(|part| (!part.starts_with('['), *part));
+        references.dedup();
+        if !references.is_empty() {
+            self.paragraph("rules", &references.join(", "));
         }
     }
 
