@@ -49,8 +49,8 @@ pub const REPORT_INTERVAL_MS_MIN: u64 = 100;
 /// How long viewers wait for a peer's report, from the moment it was requested.
 pub const REPORT_WAIT_MS_MAX: u64 = 150;
 
-/// A state that is older than this is marked as stale.
-pub const REPORT_AGE_MS_MAX: u64 = 1000;
+/// A state that is older than this is marked as stale. A page may poll only once a second.
+pub const REPORT_AGE_MS_MAX: u64 = 1500;
 
 /// The timeout for each step of requesting a peer's report.
 pub const REPORT_TIMEOUT_MS: u64 = 2000;

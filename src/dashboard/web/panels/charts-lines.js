@@ -73,7 +73,7 @@ export function segments(points) {
 export function spread(wanted, spacing, top, bottom) {
   const step = Math.min(spacing, (bottom - top) / Math.max(wanted.length - 1, 1));
   // Labels that are almost level stay in the order of the servers, and so do not keep swapping.
-  const levels = wanted.map((y) => Math.round(y / spacing));
+  const levels = wanted.map((y) => Math.round((5 * y) / spacing));
   const order = [...wanted.keys()].sort((a, b) => levels[a] - levels[b] || a - b);
   const placed = [...wanted];
   let free = top;
