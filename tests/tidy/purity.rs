@@ -60,10 +60,11 @@ fn pure_modules_use_no_io_clock_or_random_order() {
 }
 
 /// S63: the wall clock can jump. It is read only to report it to the `Server`, for benchmark
-/// reports, log lines and metrics, and for the dates of certificates and scheduled backups.
+/// reports, log lines, metrics and the dashboard, and for the dates of certificates and backups.
 #[test]
 fn only_known_files_read_the_wall_clock() {
-    const ALLOWED_IN: [&str; 14] = [
+    const ALLOWED_IN: [&str; 15] = [
+        "src/node/shared/dashboard/report.rs",
         "src/node/threads/backup_writer.rs",
         "src/node/auth/denials.rs",
         "src/node/client/activity/slow_log.rs",
