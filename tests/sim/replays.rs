@@ -44,6 +44,9 @@ fn a_recording_that_starts_late_says_what_is_missing() {
         let recording = record(&options, 7, Some(from_step)).recording;
         assert!(recording.violation.is_some());
         assert!(json!(recording)["steps"][0]["time_us"].as_u64() > Some(0));
-        assert!(recording.omitted.as_ref().is_some_and(|it| it.contains(shown)), "{recording:?}");
+        assert!(
+            recording.omitted.as_ref().is_some_and(|it| it.contains(shown)),
+            "from {from_step}"
+        );
     }
 }

@@ -80,7 +80,7 @@ fn record_plan(options: &Options, plan: Plan, from_step: Option<u64>) -> Replay 
 
     let mut recording = recorder.finish();
     recording.title = format!("Simulation of seed {}", plan.seed);
-    recording.summary = summary(&plan, &first.stats, &result);
+    recording.summary = summary(&plan, &result, offender.is_some());
     recording.command = Some(options.command(plan.seed));
     recording.omitted = (from > 0 || to < steps).then(|| {
         format!(
@@ -131,14 +131,17 @@ fn sentence(RecordedViolation { property, detail, .. }: &RecordedViolation) -> S
     }
 }
 
-fn summary(plan: &Plan, stats: &Stats, result: &CheckResult) -> String {
+fn summary(plan: &Plan, result: &CheckResult, has_offender: bool) -> String {
     let count = |count, noun| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
     let (servers, clients) = (count(plan.servers, "server"), count(plan.clients.count, "client"));
     let network =
         if plan.network.ordered { "keeps messages in order" } else { "reorders messages" };
     let ending = match result {
-        Ok(()) => format!("No property is violated in {} steps.", stats.steps),
-        Err(it) => format!("The run fails after {} steps: {}.", stats.steps, it.property),
+        Ok(()) => "No property is violated.".to_owned(),
+        Err(it) if has_offender => {
+            format!("After the run, the check of the clients' history fails: {}.", it.property)
+        }
+        Err(it) => format!("The run fails: {}.", it.property),
     };
     format!("{servers} and {clients}, on a network that {network}. {ending}")
 }

@@ -133,6 +133,7 @@ fn outcome(result: &Outcome) -> String {
         Outcome::List(items) => {
             format!("[{}]", items.iter().map(outcome).collect::<Vec<_>>().join(", "))
         }
+        Outcome::Watched { seen_at, .. } => format!("OK, at index {seen_at}"),
         other => format!("{other:?}"),
     }
 }

@@ -15,9 +15,13 @@ use crate::sim::workload::{ClientRequest, is_stateful_key};
 use crate::sim::world::Progress;
 
 fn run(seed: u64, steps: Range<u64>) -> World {
+    run_until_reply(seed, steps, None)
+}
+
+fn run_until_reply(seed: u64, steps: Range<u64>, last_reply: Option<usize>) -> World {
     Progress::begin();
     let mut world = World::new(Plan::draw(seed, None, Kinds::ALL), Trace::from(0));
-    world.record(Some(Window { steps: steps.clone(), last_reply: None }));
+    world.record(Some(Window { steps: steps.clone(), last_reply }));
     while world.stats.steps < steps.end {
         world.step().expect("no violation");
     }
@@ -100,9 +104,12 @@ fn the_messages_that_arrive_are_those_of_the_trace() {
 }
 
 #[test]
-fn a_wrong_read_is_found_in_the_history() {
+fn a_recording_ends_with_the_read_that_is_not_linearizable() {
     let mut world = run(7, 2000..2000);
-    let is_get = |asked: &_| matches!(asked, ClientRequest::Read(Query::Get { key }) if !is_stateful_key(key));
+    let is_get = |asked: &_| match asked {
+        ClientRequest::Read(Query::Get { key }) => !is_stateful_key(key),
+        _ => false,
+    };
     let history = &mut world.clients.history;
     let op_id = history.iter().position(|it| it.ret.is_some() && is_get(&it.asked)).expect("a GET");
     history[op_id].outcome = Some(Outcome::Value("never written".into()));
@@ -110,4 +117,9 @@ fn a_wrong_read_is_found_in_the_history() {
     assert_eq!(world.check_history().map_err(|it| it.property), Err("Linearizability"));
     let offender = Progress::take().offender.expect("an offender");
     assert_eq!((offender.op_id, Some(offender.step)), (op_id, ret));
+
+    let world = run_until_reply(7, offender.step - 50..offender.step + 50, Some(op_id));
+    let (recording, entry) = (take_recording(), &world.clients.history[op_id]);
+    let last = items(&recording["steps"]).last().expect("a step")["events"].to_string();
+    assert!(last.contains(&format!("answers client {}: GET", entry.client)), "{last}");
 }
