@@ -51,7 +51,8 @@ test('a gap stays open, and the pointer and the keyboard read earlier values', a
   assert.equal(await readout(), 'now: n1 0, n2 0, n3 –');
   for (const key of ['PageDown', 'PageDown', 'ArrowLeft']) await chart.press(key);
   assert.equal(await readout(), '21 s ago: n1 21, n2 –, n3 21');
-  assert.equal(await page.locator('[data-chart="writes_per_s"] output').textContent(), '42 in all');
+  const total = page.locator('[data-chart="writes_per_s"] output');
+  assert.equal(await total.textContent(), '42/s in all');
   await chart.hover({ position: { x: 2, y: 20 } });
   assert.equal(await readout(), '60 s ago: n1 60, n2 60, n3 60');
 

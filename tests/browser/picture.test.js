@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict';
 import { fileURLToPath } from 'node:url';
 import { after, before, describe, test } from 'node:test';
-import { layOutRing, OUTER_RADIUS } from '../../src/dashboard/web/picture/cluster/ring.js';
+import {
+  layOutRing, markerPoint, OUTER_RADIUS,
+} from '../../src/dashboard/web/picture/cluster/ring.js';
 import * as traffic from '../../src/dashboard/web/picture/cluster/traffic.js';
 import { cellAt, chooseWindow, columnOf } from '../../src/dashboard/web/picture/logs/window.js';
 import { currentLeader, detailOf, statusOf } from '../../src/dashboard/web/picture/roles.js';
@@ -55,8 +57,11 @@ test('the leader decides who is a learner, and votes count only in their term', 
   const servers = [server(1, 5, { role: 'leader', learner: 1002 }), server(1002, 0), server(4, 0)];
   const statuses = servers.map((it) => statusOf(it, servers));
   assert.deepEqual(statuses, ['leader', 'learner', 'non-member']);
+  const absent = (id) => detailOf({ id, condition: 'unreachable', state: null }, servers);
+  assert.deepEqual([3, 1003].map(absent), ['state unknown', 'not a voter']);
   const voters = [server(1, 5, { role: 'candidate' }), server(2, 5), server(3, 5, { term: 1 })];
-  assert.match(detailOf(voters[0], voters), /2 of 3 votes/);
+  assert.equal(detailOf(voters[0], voters), 'awaits the replies');
+  assert.match(detailOf(voters[0], [voters[0], voters[2]]), /1 of 3 votes/);
 });
 
 test('servers neither overlap nor leave the picture', () => {
@@ -72,6 +77,14 @@ test('servers neither overlap nor leave the picture', () => {
       });
     }
   }
+});
+
+test('the marker of a link does not lie on a server that the link passes', () => {
+  const { points } = layOutRing(9, 28, 36);
+  points.forEach((from, i) => points.slice(0, i).forEach((to) => {
+    const { x, y } = markerPoint(from, to, points);
+    assert.ok(points.every((it) => Math.hypot(x - it.x, y - it.y) > OUTER_RADIUS));
+  }));
 });
 
 test('a flood of heartbeats is capped and does not hide a vote', () => {
@@ -133,6 +146,11 @@ test('commits do not drown an election', () => {
   assert.deepEqual(summary(MAIN, '2').slice(0, 2), [['2', 2], ['998', 498]]);
 });
 
+test('a repeated refusal takes one line', () => {
+  const events = times(3, (i) => event(i, 'election', 'RV2', 'n1 refuses n2 its vote.'));
+  assert.deepEqual(linesOf(events, MAIN).lines.map((it) => it.count), [3]);
+});
+
 test('a long timeline is cut around its current event', () => {
   const events = times(5000, (i) => event(i, 'election', 'RV2'));
   const { lines, earlier, later } = linesOf(events, MAIN, '2500');
@@ -188,6 +206,46 @@ describe('the board in a browser', () => {
     await page.keyboard.press('Enter');
     assert.deepEqual(await page.evaluate(() => window.clicked), [[1, 3], [1, 3]]);
     assert.match(await page.locator(':focus').textContent(), /n3 → n1 cut/);
+  });
+
+  test('the labels of one-way cuts do not overlap', async () => {
+    const cuts = times(7, (a) => times(a, (b) => ({ from: a + 1, to: b + 1, is_cut: true })))
+      .flat();
+    await render(times(7, (i) => server(i + 1, 3)), cuts);
+    const boxes = await page.locator('.ring-link text:not(:empty)')
+      .evaluateAll((all) => all.map((it) => it.getBoundingClientRect().toJSON()));
+    assert.ok(boxes.length > 1);
+    const overlap = (a, b) =>
+      a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+    assert.ok(boxes.every((a, i) => !boxes.slice(0, i).some((b) => overlap(a, b))));
+  });
+
+  test('a leader that is cut off is not said to lead', async () => {
+    const servers = [server(1, 3, { role: 'leader' }), server(2, 3), server(3, 3)];
+    const summary = async (...ids) => {
+      await render(servers, ids.map((to) => ({ from: 1, to, is_cut: true, note: '' })));
+      return page.locator('.ring-summary').textContent();
+    };
+    assert.equal(await summary(2), 'n1 leads term 2');
+    assert.equal(await summary(2, 3), 'n1 cannot reach a majority');
+  });
+
+  test('the card explains a follower that seems to be ahead of its leader', async () => {
+    const remark = async (follower) => {
+      await render([server(1, 3, { role: 'leader' }), follower]);
+      return page.locator('.log-remark').textContent();
+    };
+    assert.match(await remark(server(2, 4)), /sampled separately/);
+    const old = { commit_index: 0, terms: [{ term: 1, first: 1, last: 4 }] };
+    assert.doesNotMatch(await remark(server(2, 4, old)), /sampled/);
+  });
+
+  test('a snapshot adjoins the first column only if no entry lies between them', async () => {
+    const snapshot = (index) => ({ snapshot: { index, term: 2 }, first_index: index + 1 });
+    await render([server(1, 900, snapshot(100)), server(2, 900, snapshot(899))]);
+    const gaps = await page.locator('[data-snapshot]')
+      .evaluateAll((all) => all.map((it) => it.hasAttribute('data-gap')));
+    assert.deepEqual(gaps, [true, false]);
   });
 
   test('the keyboard reaches the contents of an entry, which stay text', async () => {

@@ -80,6 +80,9 @@ test('a teacher breaks and repairs a cluster from the page', async (t) => {
   });
 
   await t.test('the controls show the faults that the cluster has, whoever set them', async () => {
+    const leader = await cluster.leader();
+    await server(leader === 1 ? 2 : 1).click();
+    await page.locator('[data-progress]', { hasText: /match_index\d+next_index\d+/ }).waitFor();
     await server(3).click();
     for (const [name, value] of [['disk', '50 ms'], ['Delay', '50 ms'], ['Drop', '20%']]) {
       await choice(name, value).click();
@@ -96,4 +99,11 @@ test('a teacher breaks and repairs a cluster from the page', async (t) => {
   });
 
   assert.deepEqual(errors, []);
+
+  await t.test('a first password brings up the login, with a warning and no error', async () => {
+    await cluster.send(1, 'FAULT SLOW 1');
+    await cluster.send(1, 'ACL SETUSER default >secret');
+    await page.getByText('the password is sent unencrypted').waitFor();
+    assert.equal(await page.locator('[data-gate] [role="alert"]').textContent(), '');
+  });
 });

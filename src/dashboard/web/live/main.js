@@ -89,7 +89,7 @@ async function poll() {
     shell.showUser(null);
     gate.explain('Connecting…', '');
     showTab();
-    void admit(error.message);
+    void admit(live.connection.credentials ? error.message : null);
     return;
   }
   if (live.connection.problem) model.lose(Date.now());

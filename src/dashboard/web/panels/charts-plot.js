@@ -65,7 +65,7 @@ export function createPlot(metric) {
     const limit = lowestLimit(metric, view.series);
     setText(note, noteText(metric, view, limit));
     const sum = drawn.reduce((before, line) => before + (line.shown?.value ?? 0), 0);
-    setText(total, drawn.some((line) => line.shown) ? `${metric.unit.format(sum)} in all` : '');
+    setText(total, drawn.some((line) => line.shown) ? `${metric.unit.format(sum)}/s in all` : '');
     const scale = scaleOf(area, metric, view, drawn, limit);
     ({ left, right } = scale);
     const wanted = drawn.map((it) => scale.y(it.points[it.points.length - 1].value));

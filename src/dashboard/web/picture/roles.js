@@ -2,13 +2,16 @@
 
 import { formatDuration } from '../shared/format.js';
 
-/** @import {Condition, ServerState, ServerView} from '../shared/types.js' */
+/** @import {Condition, Frame, ServerState, ServerView} from '../shared/types.js' */
 
 /**
  * How a server is drawn. Only a server that is up is drawn by its role.
  * @typedef {Exclude<Condition, 'up'> | ServerState['role'] | 'old leader' | 'learner'
  *   | 'non-member'} Status
  */
+
+/** A leader that has not heard from a follower for so long has no evidence that it is there. */
+const SILENCE_TICKS = 30;
 
 /**
  * The leader with the highest term among the servers that are up.
@@ -46,12 +49,22 @@ export function statusOf({ id, condition, state }, servers) {
 }
 
 /**
+ * @param {number} id
+ * @param {ServerView[]} servers
+ * @returns {boolean} There is a leader, and it does not count this server among the voters.
+ */
+export function isNoVoter(id, servers) {
+  return highestLeader(servers)?.voters.includes(id) === false;
+}
+
+/**
  * A few words on a server's vote, or on its last known state.
  * @param {ServerView} server
  * @param {ServerView[]} servers
  * @returns {string}
  */
-export function detailOf({ condition, state, age_ms }, servers) {
+export function detailOf({ id, condition, state, age_ms }, servers) {
+  if (!state && isNoVoter(id, servers)) return 'not a voter';
   if (!state) return condition === 'starting' ? '' : 'state unknown';
   if (condition === 'paused') return `paused as ${state.role}`;
   if (condition !== 'up') {
@@ -62,13 +75,39 @@ export function detailOf({ condition, state, age_ms }, servers) {
   if (laterTerm) return `term ${laterTerm} has begun`;
   // Its vote is that of its old term, and would read as a vote in the coming election.
   if (state.role === 'pre-candidate') return 'asks for pre-votes';
-  if (state.role === 'candidate') {
-    const [votes, voters] = [votesFor(state, servers), state.voters.length];
-    const dots = '●'.repeat(votes) + '○'.repeat(voters - votes);
-    return `${voters <= 5 ? `${dots} ` : ''}${votes} of ${voters} votes`;
-  }
-  if (state.voted_for === null) return 'has not voted';
+  if (state.role === 'candidate') return tally(votesFor(state, servers), state.voters.length);
+  if (state.voted_for === null) return isNoVoter(id, servers) ? 'not a voter' : 'has not voted';
   return state.voted_for === state.id ? 'voted for itself' : `voted for n${state.voted_for}`;
+}
+
+/**
+ * @param {Frame} frame
+ * @param {number} a
+ * @param {number} b
+ * @returns {boolean} The link is cut in at least one direction.
+ */
+export function isCut({ links }, a, b) {
+  return links.some(({ from, to, is_cut }) =>
+    is_cut && ((from === a && to === b) || (from === b && to === a)));
+}
+
+/**
+ * @param {Frame} frame
+ * @param {ServerState} server
+ * @returns {boolean}
+ */
+export function reachesMajority(frame, server) {
+  const reached = server.voters.filter((id) => {
+    if (id === server.id) return true;
+    if (isCut(frame, id, server.id)) return false;
+    const other = frame.servers.find((it) => it.id === id);
+    if (server.role === 'leader' && other?.state && other.state.term > server.term) return false;
+    if (other?.condition === 'up') return true;
+    if (other && other.condition !== 'stale' && other.condition !== 'unreachable') return false;
+    // The page does not see it, but the leader may.
+    return server.followers.some((it) => it.id === id && it.heard_ago_ticks < SILENCE_TICKS);
+  });
+  return reached.length > server.voters.length / 2;
 }
 
 /**
@@ -80,6 +119,18 @@ export function detailOf({ condition, state, age_ms }, servers) {
 function votesFor(candidate, servers) {
   return servers.filter(({ id, state }) => candidate.voters.includes(id)
     && state?.term === candidate.term && state.voted_for === candidate.id).length;
+}
+
+/**
+ * A candidate wins when it receives the votes of a majority, not when they are cast.
+ * @param {number} votes
+ * @param {number} voters
+ * @returns {string}
+ */
+function tally(votes, voters) {
+  if (votes > 1 && 2 * votes > voters) return 'awaits the replies';
+  const dots = '●'.repeat(votes) + '○'.repeat(voters - votes);
+  return `${voters <= 5 ? `${dots} ` : ''}${votes} of ${voters} votes`;
 }
 
 /**

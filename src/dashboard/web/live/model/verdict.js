@@ -1,5 +1,6 @@
 // The state of the cluster in one line. It claims only what current reports show.
 
+import { isCut, reachesMajority } from '../../picture/roles.js';
 import { PREDICATES } from './server.js';
 
 /** @typedef {import('../../shared/types.js').Frame} Frame */
@@ -12,8 +13,6 @@ import { PREDICATES } from './server.js';
  * @property {number | null} leader The leader that can reach a majority.
  */
 
-/** A leader that has not heard from a follower for so long has no evidence that it is there. */
-const SILENCE_TICKS = 30;
 const LIST = new Intl.ListFormat('en-GB');
 
 /**
@@ -41,41 +40,11 @@ export function judge(frame) {
 
 /**
  * @param {Frame} frame
- * @param {number} a
- * @param {number} b
- * @returns {boolean} The link is cut in at least one direction.
- */
-export function isCut({ links }, a, b) {
-  return links.some(({ from, to, is_cut }) =>
-    is_cut && ((from === a && to === b) || (from === b && to === a)));
-}
-
-/**
- * @param {Frame} frame
  * @returns {number}
  */
 function countCuts(frame) {
   const ids = frame.servers.map(({ id }) => id);
   return ids.flatMap((a) => ids.filter((b) => a < b && isCut(frame, a, b))).length;
-}
-
-/**
- * @param {Frame} frame
- * @param {ServerState} server
- * @returns {boolean}
- */
-function reachesMajority(frame, server) {
-  const reached = server.voters.filter((id) => {
-    if (id === server.id) return true;
-    if (isCut(frame, id, server.id)) return false;
-    const other = frame.servers.find((it) => it.id === id);
-    if (server.role === 'leader' && other?.state && other.state.term > server.term) return false;
-    if (other?.condition === 'up') return true;
-    if (other && other.condition !== 'stale' && other.condition !== 'unreachable') return false;
-    // The page does not see it, but the leader may.
-    return server.followers.some((it) => it.id === id && it.heard_ago_ticks < SILENCE_TICKS);
-  });
-  return reached.length > server.voters.length / 2;
 }
 
 /**

@@ -2,9 +2,9 @@
 
 import { createConsole } from '../../panels/console.js';
 import { createBoard } from '../../picture/board.js';
+import { isCut } from '../../picture/roles.js';
 import { html, setAttributes } from '../../shared/dom.js';
 import { Commands } from '../commands.js';
-import { isCut } from '../model/verdict.js';
 import { createServerPanel } from './server-panel.js';
 import { createToolbar } from './toolbar.js';
 

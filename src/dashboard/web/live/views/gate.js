@@ -21,12 +21,13 @@ export function createGate() {
     name: 'password', type: 'password', autocomplete: 'current-password',
   });
   const alert = html('p', { class: 'gate-error', role: 'alert' });
+  const origin = location.protocol === 'https:'
+    ? [html('code', {}, 'run_cluster.sh --secure'), ' prints which file has the password. ']
+    : ['This connection has no TLS, so the password is sent unencrypted. '];
   const form = html('form', { hidden: true },
     html('label', {}, 'User', user), html('label', {}, 'Password', password), alert,
     html('button', { class: 'primary' }, 'Log in'),
-    html('p', { class: 'muted' },
-      html('code', {}, 'run_cluster.sh --secure'), ' prints which file has the password. ',
-      'This page forgets it when you reload or leave.'));
+    html('p', { class: 'muted' }, ...origin, 'This page forgets it when you reload or leave.'));
   /** @type {(credentials: Credentials) => void} */
   let submit = () => {};
   form.addEventListener('submit', (event) => {

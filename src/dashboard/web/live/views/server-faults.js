@@ -1,10 +1,10 @@
 // The teaching controls for one server.
 
+import { isCut } from '../../picture/roles.js';
 import { html } from '../../shared/dom.js';
 import { formatDuration } from '../../shared/format.js';
 import { WRITE } from '../commands.js';
 import { hasReport } from '../model/server.js';
-import { isCut } from '../model/verdict.js';
 import { createAction, createChoice } from './controls.js';
 
 /** @import {Frame, ServerView} from '../../shared/types.js' */

@@ -1,5 +1,6 @@
 // The panel about the selected server: its condition, its own account (WHY), and its variables.
 
+import { highestLeader, isNoVoter, statusOf } from '../../picture/roles.js';
 import { html, setAttributes, setText } from '../../shared/dom.js';
 import { formatCount, formatDuration } from '../../shared/format.js';
 import { PREDICATES, hasReport } from '../model/server.js';
@@ -36,10 +37,12 @@ export function createServerPanel(model, commands, onClose) {
   const [trouble, faults] = [html('p', { class: 'server-trouble' }), createServerFaults(commands)];
   const [whyTitle, why] = [html('h3'), html('ul', { 'data-why': true })];
   const [values, client] = [VARIABLES.map(() => html('dd')), html('dd')];
+  const progress = createProgress();
   const details = html('div', { class: 'server-details' }, whyTitle, why, html('h3', {}, 'State'),
     html('dl', {},
       ...VARIABLES.flatMap(([name], position) => [html('dt', {}, name), values[position]]),
-      html('dt', {}, 'client port'), client));
+      html('dt', {}, 'client port'), client),
+    progress.element);
   const attributes = { class: 'card server-panel', tabindex: -1, hidden: true };
   const element = html('section', { ...attributes, 'aria-labelledby': title.id },
     html('header', {}, title, role, close), faults.element, trouble, details);
@@ -51,15 +54,16 @@ export function createServerPanel(model, commands, onClose) {
       const record = model.server(id);
       const isUp = condition === 'up';
       setText(title, `Server n${id}`);
-      setText(role, isUp && state ? state.role : condition);
+      setText(role, statusOf(server, frame.servers));
       setAttributes(trouble, { hidden: isUp });
-      if (!isUp) setText(trouble, explain(server, model));
+      if (!isUp) setText(trouble, explain(server, frame, model));
       setAttributes(faults.element, { hidden: !model.isTeaching });
       faults.render(frame, server, record?.report?.faults);
 
       setAttributes(details, { hidden: !state });
       if (!state) return;
       VARIABLES.forEach(([, format], position) => setText(values[position], format(state)));
+      progress.render(id, highestLeader(frame.servers));
       setText(client, record?.client ?? '');
       const age = formatDuration(Math.max(1000, Math.round(age_ms / 1000) * 1000));
       setText(whyTitle, isUp ? 'What it says (WHY)' : `What it said ${age} ago (WHY)`);
@@ -69,13 +73,33 @@ export function createServerPanel(model, commands, onClose) {
   };
 }
 
+/** The leader's variables for this server. Beside the panel, the logs have no space for them. */
+function createProgress() {
+  const [title, match, next] = [html('h3'), html('dd'), html('dd')];
+  const element = html('div', { class: 'server-details', 'data-progress': true }, title,
+    html('dl', {}, html('dt', {}, 'match_index'), match, html('dt', {}, 'next_index'), next));
+
+  /** @type {(id: number, leader: ServerState | null) => void} */
+  function render(id, leader) {
+    const follower = leader?.followers.find((it) => it.id === id);
+    setAttributes(element, { hidden: !follower });
+    if (!leader || !follower) return;
+    setText(title, `At the leader, n${leader.id}`);
+    setText(match, formatCount(follower.match_index));
+    setText(next, formatCount(follower.next_index));
+  }
+
+  return { element, render };
+}
+
 /**
  * What is wrong with a server that is not up, and what to do about it.
  * @param {ServerView} server
+ * @param {Frame} frame
  * @param {ClusterModel} model
  * @returns {string}
  */
-function explain({ id, condition }, model) {
+function explain({ id, condition, state }, frame, model) {
   if (model.isLost) return `No server answers this page, so nothing is known about n${id}.`;
   const record = model.server(id);
   const problem = record?.condition === condition ? record.problem : null;
@@ -87,6 +111,10 @@ function explain({ id, condition }, model) {
     return `${fact} Its host or the network may be down. After SIGSTOP, send it SIGCONT.`;
   }
   if (!problem?.includes('refused')) return fact;
+  if (!state && isNoVoter(id, frame.servers)) {
+    return `${fact} It is not a voter. To start it as a new server, run ` +
+      `“raft-server serve --join --config FILE --id ${placeOf(id)}” on its host.`;
+  }
   return `${fact} This page cannot start a process that has ended. On its host, run ` +
     `“raft-server serve --config FILE --id ${placeOf(id)}”; run_cluster.sh prints the exact line.`;
 }

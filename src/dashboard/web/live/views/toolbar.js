@@ -49,7 +49,7 @@ export function createToolbar(model, commands) {
 
       const { last } = commands;
       const text = last?.outcome === 'waiting' ? 'waiting for the reply…' : last?.reply;
-      setText(prompt, last ? `n${last.server} ›` : HINT);
+      setText(prompt, last ? `n${last.server} ›` : isEnabled ? HINT : '');
       setText(command, last?.command ?? '');
       setText(reply, last ? `${last.outcome === 'failed' ? '✕' : '→'} ${text}` : '');
       setAttributes(exchange, { 'data-outcome': last?.outcome, title: text });

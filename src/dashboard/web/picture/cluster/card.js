@@ -2,13 +2,13 @@
 
 import { html, setAttributes, setText, svg } from '../../shared/dom.js';
 import { onResize, reconcile, setVariables } from '../elements.js';
-import { currentLeader } from '../roles.js';
+import { currentLeader, reachesMajority } from '../roles.js';
 import { createLinks } from './links.js';
 import { createMessageLegend, createMessages } from './messages.js';
 import { layOutRing } from './ring.js';
 import { createServer } from './server.js';
 
-/** @import {Frame, ServerView} from '../../shared/types.js' */
+/** @import {Frame} from '../../shared/types.js' */
 
 /**
  * @param {((id: number, element: Element) => void) | undefined} onServer
@@ -47,7 +47,7 @@ export function createCluster(onServer, onLink) {
       .forEach((view, i) => view.update(servers[i], servers, points[i], ids[i] === selected));
     links.update(frame.links, places);
     messages.update(frame.messages, places);
-    summarize(summary, servers);
+    summarize(summary, frame);
   }
 
   onResize(stage, (width_rem, height_rem) => {
@@ -76,13 +76,16 @@ export function createCluster(onServer, onLink) {
 
 /**
  * @param {HTMLElement} summary
- * @param {ServerView[]} servers
+ * @param {Frame} frame
  * @returns {void}
  */
-function summarize(summary, servers) {
+function summarize(summary, frame) {
+  const { servers } = frame;
   const leader = currentLeader(servers);
   const isUncertain = servers.some(({ condition }) => ['stale', 'unreachable'].includes(condition));
   const without = isUncertain ? 'No known leader' : 'No leader';
-  setText(summary, leader ? `n${leader.id} leads term ${leader.term}` : without);
-  setAttributes(summary, { 'data-leader': leader?.id, hidden: servers.length === 0 });
+  const leads = leader !== null && reachesMajority(frame, leader);
+  const claim = leads ? `leads term ${leader.term}` : 'cannot reach a majority';
+  setText(summary, leader ? `n${leader.id} ${claim}` : without);
+  setAttributes(summary, { 'data-leader': leads && leader.id, hidden: servers.length === 0 });
 }

@@ -2,13 +2,16 @@
 
 import { html, setAttributes, setText, svg } from '../../shared/dom.js';
 import { onActivate, reconcile } from '../elements.js';
-import { along, translate } from './ring.js';
+import { MARKER_RADIUS, SERVER_RADIUS, along, markerPoint, translate } from './ring.js';
 
 /** @import {LinkView} from '../../shared/types.js' */
 /** @import {Point} from './ring.js' */
 
 /** With more notes than this, the card's header lists them and the links only change style. */
 const NOTES_DRAWN_MAX = 6;
+/** The size of a label's character, at its largest. */
+const CHARACTER = { width: 8, height: 17 };
+const ONE_WAY_LABEL_Y = 23;
 const SCISSORS_ICON = 'M-2.5 2.5 4-7M2.5 2.5-4-7M-4 2a2.3 2.3 0 1 0 .1 0M4 2a2.3 2.3 0 1 0 .1 0';
 const ONE_WAY_ICON = 'M-7 0H2M-1.5-4 2.5 0-1.5 4M6-5V5';
 
@@ -18,6 +21,7 @@ const ONE_WAY_ICON = 'M-7 0H2M-1.5-4 2.5 0-1.5 4M6-5V5';
  * @property {number} b
  * @property {Point} from Where `a` is.
  * @property {Point} to
+ * @property {Point} marker
  * @property {LinkView[]} cuts The directions that are cut.
  * @property {string} note
  */
@@ -48,9 +52,11 @@ export function createLinks(onLink) {
     const isCrowded = notes.length > NOTES_DRAWN_MAX;
     const keys = pairs.map(({ a, b }) => `${a}-${b}`);
     const links = reconcile(markers, views, keys, (key) => createLink(key, activate));
-    links.forEach((link, i) => link.update(pairs[i], isEnabled, !isCrowded));
+    const labels = isCrowded ? [] : labelsThatFit(pairs, [...places.values()]);
+    links.forEach((link, i) => link.update(pairs[i], isEnabled, labels[i] ?? ''));
     lines.replaceChildren(...links.map((link) => link.line));
-    setText(hint, isCrowded ? `Dotted links: ${[...new Set(notes)].join('; ')}` : '');
+    const unlabelled = new Set(pairs.flatMap(({ note }, i) => (note && !labels[i] ? [note] : [])));
+    setText(hint, unlabelled.size > 0 ? `Dotted links: ${[...unlabelled].join('; ')}` : '');
   }
 
   /** @param {boolean} value */
@@ -72,8 +78,35 @@ function pairsOf(faults, places) {
       && Math.max(it.from, it.to) === b);
     const cuts = own.filter((it) => it.is_cut);
     const notes = new Set(own.filter((it) => it.note && !it.is_cut).map((it) => it.note));
-    return { a, b, from, to, cuts, note: [...notes].join(' / ') };
+    const marker = markerPoint(from, to, [...places.values()]);
+    return { a, b, from, to, marker, cuts, note: [...notes].join(' / ') };
   }));
+}
+
+/**
+ * The label of each link. One that would cover a server, a cut's marker or another label is left
+ * out: the link's style and its tooltip say the same.
+ * @param {Pair[]} pairs
+ * @param {Point[]} servers
+ * @returns {string[]}
+ */
+function labelsThatFit(pairs, servers) {
+  /** @type {(middle: Point, radius: number) => Point & {width: number, height: number}} */
+  const square = (middle, radius) => ({ ...middle, width: 2 * radius, height: 2 * radius });
+  const taken = servers.map((it) => square(it, SERVER_RADIUS));
+  return pairs.map(({ marker, cuts, note }) => {
+    const isOneWay = cuts.length === 1;
+    const label = isOneWay ? `n${cuts[0].from} → n${cuts[0].to} cut` : note;
+    const [x, y] = [marker.x, marker.y + (isOneWay ? ONE_WAY_LABEL_Y : 0)];
+    const [width, height] = [CHARACTER.width * label.length, CHARACTER.height];
+    const markers = pairs.filter((it) => it.cuts.length > 0 && it.marker !== marker)
+      .map((it) => square(it.marker, MARKER_RADIUS));
+    const collides = [...taken, ...markers].some((it) =>
+      2 * Math.abs(it.x - x) < it.width + width && 2 * Math.abs(it.y - y) < it.height + height);
+    if (!label || collides) return '';
+    taken.push({ x, y, width, height });
+    return label;
+  });
 }
 
 /**
@@ -87,7 +120,7 @@ function createLink(key, activate) {
   const icon = svg('path');
   const note = svg('text', { class: 'ring-notes' });
   const element = svg('g', { class: 'ring-link', 'data-link': key },
-    svg('g', { class: 'ring-marker' }, svg('circle', { r: 12 }), icon), note);
+    svg('g', { class: 'ring-marker' }, svg('circle', { r: MARKER_RADIUS }), icon), note);
   line.addEventListener('click', () => activate(a, b));
   onActivate(element, () => activate(a, b));
   for (const part of [line, element]) {
@@ -101,9 +134,9 @@ function createLink(key, activate) {
   /**
    * @param {Pair} pair
    * @param {boolean} isEnabled
-   * @param {boolean} showsNote
+   * @param {string} label
    */
-  function update(pair, isEnabled, showsNote) {
+  function update(pair, isEnabled, label) {
     const { from, to, cuts } = pair;
     const [start, end] = [along(from, to, 0), along(from, to, 1)];
     const d = `M${start.x} ${start.y}L${end.x} ${end.y}`;
@@ -118,12 +151,10 @@ function createLink(key, activate) {
       'data-enabled': isEnabled,
       'data-tip': [fault, isEnabled && action].filter(Boolean).join('\n') || null,
     };
-    // Links between opposite servers all cross in the middle.
-    const isDiameter = Math.hypot(from.x + to.x, from.y + to.y) < 4 && from.y !== to.y;
     setAttributes(line, { ...shared, 'data-tip': null });
     setAttributes(element, {
       ...shared,
-      transform: translate(along(from, to, isDiameter ? 0.36 : 0.5)),
+      transform: translate(pair.marker),
       role: isEnabled ? 'button' : fault !== '' && 'img',
       tabindex: isEnabled && 0,
       'aria-label': isEnabled ? action : fault || null,
@@ -136,9 +167,8 @@ function createLink(key, activate) {
       d: isOneWay ? ONE_WAY_ICON : SCISSORS_ICON,
       transform: isOneWay && `rotate(${degrees + turn})`,
     });
-    const direction = isOneWay ? `n${cuts[0].from} → n${cuts[0].to} cut` : '';
-    setText(note, showsNote ? direction || pair.note : '');
-    setAttributes(note, { y: isOneWay ? 23 : 0 });
+    setText(note, label);
+    setAttributes(note, { y: isOneWay ? ONE_WAY_LABEL_Y : 0 });
   }
 
   return { element, line, update };

@@ -4,6 +4,7 @@
 export const SERVER_RADIUS = 50;
 /** Includes the election timer. */
 export const OUTER_RADIUS = 60;
+export const MARKER_RADIUS = 12;
 
 const CAPTION_HEIGHT = 40;
 const CAPTION_HALF_WIDTH = 76;
@@ -76,6 +77,22 @@ export function along(from, to, fraction, offset = 0) {
   const [dx, dy] = [(to.x - from.x) / length, (to.y - from.y) / length];
   const distance = OUTER_RADIUS + fraction * (length - 2 * OUTER_RADIUS);
   return { x: from.x + dx * distance - dy * offset, y: from.y + dy * distance + dx * offset };
+}
+
+/**
+ * Where a link has its marker: near its middle, and not on a server that the link passes.
+ * @param {Point} from
+ * @param {Point} to
+ * @param {Point[]} servers
+ * @returns {Point}
+ */
+export function markerPoint(from, to, servers) {
+  // Links between opposite servers all cross in the middle.
+  const isDiameter = Math.hypot(from.x + to.x, from.y + to.y) < 4 && from.y !== to.y;
+  const others = servers.filter((it) => it !== from && it !== to);
+  const points = [isDiameter ? 0.36 : 0.5, 0.3, 0.2, 0.1].map((it) => along(from, to, it));
+  return points.find(({ x, y }) => others.every((it) =>
+    Math.hypot(x - it.x, y - it.y) > OUTER_RADIUS + MARKER_RADIUS)) ?? points[0];
 }
 
 /**

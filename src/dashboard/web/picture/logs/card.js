@@ -7,7 +7,7 @@ import { highestLeader, statusOf } from '../roles.js';
 import { createRow } from './row.js';
 import { chooseWindow } from './window.js';
 
-/** @import {ServerView} from '../../shared/types.js' */
+/** @import {ServerState, ServerView} from '../../shared/types.js' */
 /** @import {LogWindow} from './window.js' */
 
 const NAME_REM = 6.4;
@@ -51,10 +51,10 @@ export function createLogs(isReplay) {
       'data-numbers': widths.numbers > 0,
       'data-wide': widths.cell >= WIDE_CELL_REM,
     });
-    const caveat = isReplay ? '' : '; the rows are sampled separately';
-    setText(remark, window.scale > 1
-      ? `Each box is ${formatCount(window.scale)} entries${caveat}`
-      : 'Each box is an entry, and shows its term');
+    const unit = window.scale > 1 ? `${formatCount(window.scale)} entries` : 'an entry';
+    const isSkewed = !isReplay && (window.scale > 1 || seemsAhead(servers, leader));
+    const plain = window.scale > 1 ? '' : ', and shows its term';
+    setText(remark, `Each box is ${unit}${isSkewed ? '; the rows are sampled separately' : plain}`);
     drawRuler(ruler, window, widths.cell);
     reconcile(rows, views, servers.map((server) => server.id), createRow).forEach((view, i) => {
       view.update(servers[i], statuses[i], window, leader);
@@ -84,6 +84,17 @@ export function createLogs(isReplay) {
 }
 
 /**
+ * A follower has something of the leader's term that the leader lacks, so its sample is later.
+ * @param {ServerView[]} servers
+ * @param {ServerState | null} leader
+ * @returns {boolean}
+ */
+function seemsAhead(servers, leader) {
+  return servers.some(({ state }) => leader && state?.terms.at(-1)?.term === leader.term
+    && (state.last_index > leader.last_index || state.commit_index > leader.commit_index));
+}
+
+/**
  * What a row depends on. Timers are left out, because they change in every frame.
  * @param {ServerView} server
  * @returns {unknown[]}
@@ -110,7 +121,7 @@ function measure(servers, width_rem) {
   const longest = formatCount(Math.max(999, ...states.map((state) => state.last_index + 1)));
   const number = DIGIT_REM * longest.length;
   const termDigits = String(Math.max(0, ...states.map((state) => state.term))).length;
-  const gutter = states.some((state) => state.snapshot) ? Math.max(4.6, number + 1.4) : 2.2;
+  const gutter = states.some((state) => state.snapshot) ? Math.max(5.2, number + 2.3) : 2.2;
   const numbers = width_rem > 44 && servers.length > 1 ? number + 3.6 : 0;
   const available = width_rem - NAME_REM - gutter - numbers;
   const isShort = states.every((state) => (state.last_index + 1) * WIDE_CELL_REM <= available);

@@ -163,7 +163,12 @@ function drawBefore(block, state, window) {
     : `Entries up to index ${index}`;
   const compacted = Math.max(0, columnOf(window, state.first_index) - 1);
   setVariables(block, { column: compacted, term: termColor(snapshot?.term ?? 0) });
-  setAttributes(block, { 'data-snapshot': snapshot?.index, 'data-tip': tip, 'aria-label': tip });
+  setAttributes(block, {
+    'data-snapshot': snapshot?.index,
+    'data-gap': Boolean(snapshot && snapshot.index < Math.min(window.start, state.last_index)),
+    'data-tip': tip,
+    'aria-label': tip,
+  });
   setText(block, snapshot ? `snapshot\nto ${index}` : '…');
 }
 
@@ -188,14 +193,12 @@ function drawNote(note, state, follower, window) {
     end > window.columns && `${formatCount(lead)} ahead`,
     transfer && `receiving a snapshot: ${percent} % of ${formatBytes(transfer.total_bytes)}`,
   ].filter(Boolean);
-  const next = follower ? columnOf(window, follower.next_index) : 0;
-  const column = next === end + 1 ? next : end;
   setAttributes(note, {
     hidden: parts.length === 0,
     'data-transfer': Boolean(transfer),
-    'data-at-end': column > window.columns / 2,
+    'data-at-end': end > window.columns / 2,
   });
-  setVariables(note, { column, done: `${percent ?? 0}%` });
+  setVariables(note, { column: end, done: `${percent ?? 0}%` });
   setText(note, parts.join(' · '));
 }
 

@@ -72,5 +72,5 @@ function matches(event, { topic, server }, isCurrent) {
 function routineKind({ server, topic, tag, text }) {
   if (topic === 'commit') return `${server} ${tag}`;
   if (topic === 'snapshot' && text.includes(' saves ')) return `${server} snapshot`;
-  return tag === 'F2' ? text : null;
+  return tag === 'F2' || text.includes(' refuses ') ? text : null;
 }
