@@ -189,6 +189,11 @@ impl Users {
         Ok(before - self.0.by_name.len())
     }
 
+    /// Equal on two servers if they have the same users, with the same passwords and rights.
+    pub(crate) fn fingerprint(&self) -> u64 {
+        self.0.sum.value()
+    }
+
     pub(in crate::kv) fn hash(&self) -> u64 {
         let digest = Digest::of(Kind::Table).number(self.0.by_name.len() as u64);
         let digest = self.0.history.add_to(digest);

@@ -27,6 +27,8 @@ pub struct ReportRequest {
     pub sender: u32,
     pub after: Position,
     pub wants_history: bool,
+    /// The fingerprint of the users that the sender checks its viewers against.
+    pub users: u64,
 }
 
 /// The report for a reader at `after`. `None` if the mutex is stuck and no state has been captured.
@@ -77,7 +79,10 @@ fn capture(node: &Node) -> Option<Arc<Described>> {
 
 /// Answers a peer's request, or says why not.
 pub fn answer_peer(node: &Node, inquiry: &Request, origin: Origin) -> Result<Vec<u8>, String> {
-    let ReportRequest { cluster, sender, after, wants_history } =
+    if !node.config.dashboard.enabled {
+        return Err("its dashboard is off".to_owned());
+    }
+    let ReportRequest { cluster, sender, after, wants_history, users } =
         serde_json::from_slice(&inquiry.body).map_err(|_| "the request cannot be decoded")?;
     if cluster != node.config.cluster || place(sender) != inquiry.sender.place {
         return Err(format!("n{sender} is not a member of this cluster"));
@@ -87,10 +92,13 @@ pub fn answer_peer(node: &Node, inquiry: &Request, origin: Origin) -> Result<Vec
         return Err(CRASHED.to_owned());
     }
     let mut report = report.ok_or(LOCKED)?;
-    let is_protected = node.auth.directory.requires_authentication()
+    let accounts = node.auth.directory.current();
+    let is_protected = !accounts.anonymous_rights().is_some_and(|rights| rights.may_read_log())
         || node.config.tls.as_ref().is_some_and(|tls| tls.client_certificates);
     let is_peer = node.peers.member(ServerId(sender)).is_some();
-    if !(is_peer && may_see_contents(origin, is_protected)) {
+    // A peer that is cut off has missed revocations, and would show a deleted user the new entries.
+    let has_same_users = users == accounts.users.fingerprint();
+    if !(is_peer && has_same_users && may_see_contents(origin, is_protected)) {
         hide_contents(&mut report);
     }
     serde_json::to_vec(&report).map_err(|error| error.to_string())

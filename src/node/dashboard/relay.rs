@@ -80,7 +80,8 @@ fn pause(failure: Option<&Failure>, is_connected: bool) -> Duration {
 fn request(node: &Node, peer: &Member, state: &MirrorState) -> Request {
     let (cluster, sender) = (node.config.cluster.clone(), node.config.id);
     let (party, after) = (Party::new(&cluster, sender), state.position());
-    let body = ReportRequest { cluster, sender, after, wants_history: state.wants_history };
+    let users = node.auth.directory.current().users.fingerprint();
+    let body = ReportRequest { cluster, sender, after, wants_history: state.wants_history, users };
     let body = serde_json::to_vec(&body).expect("a request serializes to JSON");
     Request { sender: party, receiver: place(peer.id), topic: Topic::Report, body }
 }

@@ -80,6 +80,10 @@ impl Routes {
     ) -> Result<Response, Response> {
         self.policy.check(caller)?;
         let node = self.node()?;
+        // Each scrape would keep its connection, until none is left for the dashboard's RESUME.
+        if node.faults.is_paused_until_resumed() {
+            return Err(Response::text(503, "paused by FAULT PAUSE"));
+        }
         let respond = || access::check_user(node, request, caller).map(|()| page(node, request));
         connection.wait_for_server(respond)?
     }

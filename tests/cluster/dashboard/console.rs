@@ -19,6 +19,7 @@ fn the_console_gets_the_replies_of_the_client_port() {
     let expected = json!({ "type": "array", "items": [binary, { "type": "nil" }] });
     assert_eq!(api.command(r#"MGET "\xff" missing"#), expected);
     assert!(api.text("SET \"a").contains("quote"));
+    assert!(api.text("GET / HTTP/1.1").starts_with("This port speaks lines"));
 
     let script = "WATCH n\r\n\n# a comment\nMULTI\nINCR n\nPREFIX none\nEXEC";
     let result = json_of(&api.post("/api/command", script));
@@ -44,6 +45,10 @@ fn the_console_gets_the_replies_of_the_client_port() {
 
     // Waiting commands are bounded, and keep out neither the picture nor the end of their wait.
     api.command("FAULT PAUSE");
+    for path in ["/metrics", "/status"] {
+        let response = cluster.http_get(1, path).expect("a scrape does not wait for a RESUME");
+        assert!(response.status == 503 && response.body.contains("paused"), "{response:?}");
+    }
     let send = || {
         let api = api.clone();
         thread::spawn(move || api.post("/api/command", "GET n"))

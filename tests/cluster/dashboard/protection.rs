@@ -37,8 +37,8 @@ fn only_the_clusters_own_hosts_and_origins_are_served() {
 
     let page = api.send("GET /?x=1", "");
     let sources = format!("localhost:{} {peer}", port(&peer));
-    for words in ["text/html", "frame-ancestors 'none'", "script-src 'self';", &sources, "nosniff"]
-    {
+    let policy = ["default-src 'none'", "frame-ancestors 'none'", "script-src 'self';", &sources];
+    for words in policy.into_iter().chain(["text/html", "nosniff"]) {
         assert!(page.head.contains(words), "{words}: {}", page.head);
     }
     assert!(api.send("GET /assets/shared/dom.js", "").head.contains("text/javascript"));

@@ -198,13 +198,14 @@ fn sees_contents_of_a_peer(cluster: &Cluster) -> bool {
     assert!(has_no_contents(&operator));
 
     fault(cluster, "PARTITION 1");
-    assert_eq!(client.retry("SET private 1"), "+OK");
+    sees_write_on_server_2(cluster, &mut viewer, "SET private 1")
+}
+
+fn sees_write_on_server_2(cluster: &Cluster, viewer: &mut Viewer, write: &str) -> bool {
+    assert_eq!(cluster.client(2).retry(write), "+OK");
     let written = cluster.status(2).expect("it runs").commit;
     let last_index = |it: &Value| it["report"]["state"]["last_index"].as_u64();
-    has_entry(
-        &viewer.until(2, "has the write", |it| last_index(it) >= Some(written)),
-        "SET private",
-    )
+    has_entry(&viewer.until(2, "has the write", |it| last_index(it) >= Some(written)), write)
 }
 
 #[test]
@@ -212,7 +213,13 @@ fn contents_reach_a_peer_with_a_certificate_and_a_user_who_may_read_the_log() {
     let cluster = Cluster::prepare_open(3);
     cluster.enable_tls("");
     cluster.enable_password("");
-    assert!(sees_contents_of_a_peer(&start(cluster)));
+    let cluster = start(cluster);
+    assert!(sees_contents_of_a_peer(&cluster));
+
+    // Server 1 is still cut off, and does not learn of this.
+    assert_eq!(cluster.client(2).retry("ACL SETUSER default -log"), "+OK");
+    let mut viewer = Viewer::new(cluster.api(1));
+    assert!(!sees_write_on_server_2(&cluster, &mut viewer, "SET revoked 1"));
 }
 
 #[test]
@@ -220,6 +227,21 @@ fn with_passwords_a_plain_peer_port_gives_out_no_contents() {
     let cluster = Cluster::prepare_open(3);
     cluster.enable_password("");
     assert!(!sees_contents_of_a_peer(&start(cluster)));
+}
+
+#[test]
+fn a_plain_peer_port_follows_the_rights_of_the_default_user_and_the_dashboard_setting() {
+    let cluster = start(Cluster::prepare_open(3));
+    assert_eq!(cluster.client(1).retry("ACL SETUSER reader on nopass ~* +@all"), "+OK");
+    assert_eq!(cluster.client(1).retry("ACL SETUSER default -log"), "+OK");
+    let reader = cluster.access(1).as_user("reader", "any");
+    let mut viewer = Viewer::new(cluster.api(1).with_access(reader));
+    fault(&cluster, "PARTITION 1");
+    assert!(!sees_write_on_server_2(&cluster, &mut viewer, "SET private 1"));
+
+    cluster.set("dashboard", "enabled = false");
+    cluster.restart(3);
+    viewer.until(3, "refuses", |it| it["problem"] == "it refuses to report: its dashboard is off");
 }
 
 #[test]

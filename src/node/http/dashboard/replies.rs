@@ -67,7 +67,8 @@ impl Replies {
             ("_", _) => json!({ "type": "nil" }),
             (":", _) => json!({ "type": "integer", "text": text }),
             ("-", _) => error(text),
-            _ => json!({ "type": "text", "text": text }),
+            ("+", _) => json!({ "type": "text", "text": text }),
+            _ => error(&line), // a line that looks like HTTP is answered in HTTP
         };
         self.add(with_omitted(reply, omitted), is_kept);
     }

@@ -3,11 +3,17 @@
 use std::time::{Duration, Instant};
 
 use super::Faults;
+use crate::limits::FAULT_MS_MAX;
 
 impl Faults {
     /// Whether a pause has been requested and has not ended.
     pub fn is_paused(&self) -> bool {
         self.read(|state| state.is_paused).unwrap_or(false)
+    }
+
+    /// Whether that pause has no duration, and so may last for hours.
+    pub fn is_paused_until_resumed(&self) -> bool {
+        self.is_paused() && self.inner.lock().pause_duration > Duration::from_millis(FAULT_MS_MAX)
     }
 
     /// Runs `work`, which may take the server mutex, unless a pause would block it. A pause that is
