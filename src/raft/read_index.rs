@@ -5,7 +5,8 @@
 //! anything by then, and its commit index covers every write that completed before the read.
 //!
 //! 1. The leader records its commit index as the *read index*. A new leader does not know how much
-//!    its predecessor committed, so the read index is at least that of its no-op.
+//!    its predecessor committed, so the read index is at least that of its no-op, and the read
+//!    waits until the no-op commits.
 //! 2. It sends a round of heartbeats with a new sequence number and waits for acks from a majority.
 //!    Any number of reads share one round, and no disk is involved.
 //! 3. Any server whose state machine has applied the read index can answer the read.
