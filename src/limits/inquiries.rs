@@ -18,3 +18,9 @@ pub const INQUIRY_PAUSE_MS_MAX: u64 = 500;
 
 /// How often an empty server repeats in its log what it is waiting for.
 pub const WAIT_REMINDER_MS: u64 = 10_000;
+
+/// How long a TLS connection that has carried a report waits for the next request.
+pub(crate) const INQUIRY_IDLE_MS_MAX: u64 = 1500;
+
+/// How long such a connection is used. The next one checks the certificates again.
+pub(crate) const INQUIRY_CONNECTION_MS_MAX: u64 = 30_000;

@@ -171,14 +171,47 @@ pub(crate) fn inquire(
     tls: Option<&PeerTls>,
     timeout: Duration,
 ) -> Result<(SocketAddr, Vec<u8>), DialError> {
-    let tls = tls.map(|tls| PeerTls { timeout, ..tls.clone() });
-    try_addresses(name, last_address, |address| {
-        let (stream, session) =
-            connect(address, ServerId(request.receiver), tls.as_ref(), timeout)?;
-        let channel = Channel { socket: &stream, session: session.as_ref() };
-        let answer = inquiry::ask(channel, request, Instant::now() + timeout);
-        Ok((address, answer.map_err(|source| DialError::Hello { address, source })?))
-    })
+    Inquirer::default().inquire(name, last_address, request, tls, timeout)
+}
+
+/// Sends inquiries to one peer, and keeps a TLS connection for the next one. A handshake costs far
+/// more than a report for the dashboard does.
+#[derive(Default)]
+pub(crate) struct Inquirer {
+    kept: Option<(SocketAddr, TcpStream, TlsSession)>,
+}
+
+impl Inquirer {
+    /// Like [`inquire`]. The request may arrive twice, so it must change nothing.
+    pub(crate) fn inquire(
+        &mut self,
+        name: &str,
+        last_address: Option<SocketAddr>,
+        request: &Request,
+        tls: Option<&PeerTls>,
+        timeout: Duration,
+    ) -> Result<(SocketAddr, Vec<u8>), DialError> {
+        let kept = self.kept.take();
+        let mut ask = |address, stream: TcpStream, session: Option<TlsSession>| {
+            let channel = Channel { socket: &stream, session: session.as_ref() };
+            let answer = inquiry::ask(channel, request, Instant::now() + timeout);
+            let answer = answer.map_err(|source| DialError::Hello { address, source })?;
+            self.kept = session.map(|session| (address, stream, session));
+            Ok((address, answer))
+        };
+        if let Some((address, stream, session)) = kept {
+            match ask(address, stream, Some(session)) {
+                Err(DialError::Hello { source, .. }) if secure::is_closed(&source) => {}
+                result => return result,
+            }
+        }
+        let tls = tls.map(|tls| PeerTls { timeout, ..tls.clone() });
+        try_addresses(name, last_address, |address| {
+            let (stream, session) =
+                connect(address, ServerId(request.receiver), tls.as_ref(), timeout)?;
+            ask(address, stream, session)
+        })
+    }
 }
 
 /// Connects with TLS if this server uses it, unless it is optional and the peer does not.
@@ -210,7 +243,7 @@ fn connect_socket(address: SocketAddr, timeout: Duration) -> Result<TcpStream, D
 fn try_addresses<T>(
     name: &str,
     last_address: Option<SocketAddr>,
-    attempt: impl Fn(SocketAddr) -> Result<T, DialError>,
+    mut attempt: impl FnMut(SocketAddr) -> Result<T, DialError>,
 ) -> Result<T, DialError> {
     let resolve = |source| DialError::Resolve { address: name.to_owned(), source };
     let mut failure = resolve(io::Error::from(io::ErrorKind::NotFound));

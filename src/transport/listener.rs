@@ -286,6 +286,16 @@ impl Opening {
         inquiry::answer(channel, self.packet, ours, self.deadline, respond)
     }
 
+    /// Like `answer_inquiry`. Over TLS, further requests may follow one for a report.
+    pub(crate) fn answer_inquiries(
+        self,
+        ours: &Party,
+        respond: impl Fn(Request) -> Result<Vec<u8>, String>,
+    ) -> Result<(), HandshakeError> {
+        let channel = Channel { socket: &self.stream, session: self.session.as_ref() };
+        inquiry::answer_all(channel, self.packet, ours, self.deadline, &respond)
+    }
+
     /// Refuses a hello because this server is empty. Returns the dialler, which is of this cluster,
     /// and the peer address that it has named.
     pub(crate) fn refuse_hello(

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::cursor::{self, Cursor};
-use super::{own, relay};
+use super::{own, peer_report};
 use crate::config::Member;
 use crate::limits::REPORT_AGE_MS_MAX;
 use crate::naming::place;
@@ -88,12 +88,12 @@ fn gather(node: &Node, query: &Query) -> Vec<ServerEntry> {
     let after = |id| query.after.get(&id).copied().unwrap_or_default();
     let peers = if query.is_local { Vec::new() } else { mirrors(node) };
     for (peer, mirror) in &peers {
-        relay::refresh(node, peer, mirror, query.wants_history);
+        peer_report::refresh(node, peer, mirror, query.wants_history);
     }
     let own = own::report(node, after(node.config.id), query.wants_history);
     let mut servers = Vec::new();
     for (peer, mirror) in peers {
-        relay::wait(&mirror);
+        peer_report::wait(&mirror);
         let state = mirror.state.lock();
         let mut report = match &state.failure {
             Some(failure) => Err(failure.clone()),

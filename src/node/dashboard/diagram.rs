@@ -215,6 +215,7 @@ impl Builder<'_> {
 
     /// What `server` has measured, to be shown at `participant`.
     fn time(&self, participant: u32, server: u32, step: Timed) -> Time {
+        let step = step.name();
         let timing = self.timings.get(&server).into_iter().flatten().find(|it| it.step == step);
         let (duration_us, age_ms) = timing.map(|it| (it.duration_us, it.age_ms)).unzip();
         Time { participant, duration_us, age_ms }

@@ -15,7 +15,7 @@
 //! | `cursor.rs` | a browser's position in each server's report |
 //! | `diagram.rs` | EXPLAIN as a sequence diagram |
 //! | `own.rs` | this server's report, and who may see the contents of its entries |
-//! | `relay.rs` | the request for a peer's report |
+//! | `peer_report.rs` | the request for a peer's report |
 //! | `samples.rs` | the measurements for the charts |
 //!
 //! What is kept between requests is in [`shared::dashboard`](super::shared::dashboard).
@@ -24,7 +24,7 @@ mod cluster;
 mod cursor;
 mod diagram;
 mod own;
-mod relay;
+mod peer_report;
 mod samples;
 
 pub use self::cluster::cluster_json;

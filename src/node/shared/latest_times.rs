@@ -11,7 +11,7 @@ use crate::raft::Raft;
 use crate::raft::types::{Index, ServerId};
 
 /// A step that a server times.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Timed {
     /// A write to the journal, with its sync.
     Fsync,
@@ -21,10 +21,21 @@ pub enum Timed {
     Commit,
 }
 
+impl Timed {
+    /// Its name in a report. A server ignores the names that it does not know.
+    pub fn name(self) -> String {
+        match self {
+            Timed::Fsync => "fsync".to_owned(),
+            Timed::Stored(follower) => format!("stored by {follower}"),
+            Timed::Commit => "commit".to_owned(),
+        }
+    }
+}
+
 /// How long a step has taken, and how long ago.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Timing {
-    pub step: Timed,
+    pub step: String,
     pub duration_us: u64,
     pub age_ms: u64,
 }
@@ -42,7 +53,7 @@ impl LatestTimes {
 
     pub fn read(&self) -> Vec<Timing> {
         let timing = |&(step, start, end): &(Timed, Instant, Instant)| Timing {
-            step,
+            step: step.name(),
             duration_us: end.saturating_duration_since(start).as_micros() as u64,
             age_ms: end.elapsed().as_millis() as u64,
         };

@@ -124,7 +124,7 @@ impl PeerAcceptor {
                 (false, false) => Origin::Unknown,
             };
             let respond = |request| inquiries::answer(&self.node, request, origin);
-            return opening.answer_inquiry(&ours, respond).map(|()| None);
+            return opening.answer_inquiries(&ours, respond).map(|()| None);
         }
         if !opening.is_fault_request() {
             // A peer keeps dialling a paused server, and each attempt would leave a blocked thread.

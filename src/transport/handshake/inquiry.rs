@@ -6,16 +6,17 @@
 //!
 //! Request and answer may be longer than a packet. Each ends with a packet that is not full.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
 use super::checks::check_version;
 use super::wire::{self, ANSWER, HELLO, INQUIRY, Packet, REFUSAL};
-use super::{HandshakeError, PEER_PROTOCOL_VERSION, Refusal};
+use super::{HANDSHAKE_TIMEOUT, HandshakeError, PEER_PROTOCOL_VERSION, Refusal};
 use super::{authenticate, escape, message, send_refusal};
 use crate::limits::{
     CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX, INQUIRY_ANSWER_BYTES_MAX, INQUIRY_BYTES_MAX,
+    INQUIRY_CONNECTION_MS_MAX, INQUIRY_IDLE_MS_MAX,
 };
 use crate::naming;
 use crate::raft::types::ServerId;
@@ -114,6 +115,30 @@ pub(in crate::transport) fn answer(
         Err(reason) => send_refusal(channel, &reason, deadline),
     }
     Ok(())
+}
+
+/// Like [`answer`], but a TLS connection stays open for a while after a report.
+pub(in crate::transport) fn answer_all(
+    channel: Channel<'_>,
+    mut first: Packet,
+    ours: &Party,
+    mut deadline: Instant,
+    respond: &dyn Fn(Request) -> Result<Vec<u8>, String>,
+) -> Result<(), HandshakeError> {
+    let closes_at = Instant::now() + Duration::from_millis(INQUIRY_CONNECTION_MS_MAX);
+    loop {
+        let mut is_report = false;
+        answer(channel, first, ours, deadline, |request| {
+            is_report = request.topic == Topic::Report;
+            respond(request)
+        })?;
+        if !is_report || channel.session.is_none() || Instant::now() >= closes_at {
+            return Ok(());
+        }
+        let idle_until = Instant::now() + Duration::from_millis(INQUIRY_IDLE_MS_MAX);
+        let Ok(next) = wire::receive(channel, idle_until) else { return Ok(()) };
+        (first, deadline) = (next, Instant::now() + HANDSHAKE_TIMEOUT);
+    }
 }
 
 /// An empty server's reply to a hello. Returns the dialler, which has data of this cluster, and

@@ -97,6 +97,9 @@ fn explain_shows_the_path_with_the_times_of_earlier_requests() {
         let leader = cluster.leader();
         let (slow, fast) = (leader % 3 + 1, (leader + 1) % 3 + 1);
         cluster.api(slow).command("FAULT DISK 60");
+        for id in [leader, fast] {
+            cluster.api(id).command("FAULT DISK 0");
+        }
         cluster.api(slow).command("SET b 1");
         let (write, read) = (explain(slow, "SET a 1"), explain(leader, "GET a"));
         let is_slow = |label| time_us(&write, label, slow) >= Some(60_000);
@@ -110,7 +113,6 @@ fn explain_shows_the_path_with_the_times_of_earlier_requests() {
             && time_us(&write, "commit", leader).is_some()
             && time_us(&write, "reply", slow).is_some()
             && time_us(&read, "execute", leader).is_some();
-        cluster.api(slow).command("FAULT DISK 0");
         is_expected.then_some(())
     });
 

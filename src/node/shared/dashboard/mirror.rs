@@ -8,6 +8,7 @@ use parking_lot::{Condvar, Mutex};
 use serde::Serialize;
 
 use super::report::{self, Position, Report, newer};
+use crate::transport::dial::Inquirer;
 
 /// The state of a server's process, as far as the picture is concerned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -55,6 +56,8 @@ pub struct MirrorState {
     pub failure: Option<Failure>,
     /// Where the peer has last answered.
     pub address: Option<SocketAddr>,
+    /// The pending request has it, if there is one.
+    pub inquirer: Inquirer,
     /// When the last request began.
     pub requested_at: Option<Instant>,
     pub is_pending: bool,

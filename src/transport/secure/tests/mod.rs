@@ -3,6 +3,7 @@
 mod fallback;
 mod frames;
 mod identity;
+mod inquiries;
 mod mutations;
 
 use std::cell::RefCell;

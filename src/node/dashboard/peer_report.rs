@@ -4,6 +4,7 @@
 //! viewers does not matter to the peers, and nothing is left running when they have gone.
 
 use std::io::ErrorKind;
+use std::mem::take;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread;
@@ -22,7 +23,7 @@ use crate::node::context::Node;
 use crate::node::shared::dashboard::mirror::{Failure, Mirror, MirrorState};
 use crate::node::shared::dashboard::report::Report;
 use crate::raft::types::ServerId;
-use crate::transport::dial::{self, DialError};
+use crate::transport::dial::DialError;
 use crate::transport::handshake::HandshakeError;
 use crate::transport::handshake::inquiry::{CRASHED, Party, Request, STARTING, Topic};
 use crate::transport::secure::is_closed;
@@ -46,10 +47,13 @@ pub fn refresh(node: &Node, peer: &Member, mirror: &Arc<Mirror>, wants_history: 
         _ => REPORT_TIMEOUT_MS,
     });
     let (id, name, address, mirror) = (peer.id, peer.peer.clone(), state.address, mirror.clone());
+    let mut inquirer = take(&mut state.inquirer);
     let started = thread::Builder::new().name(format!("report-{id}")).spawn(move || {
-        let answer = dial::inquire(&name, address, &request, tls.as_ref(), timeout);
+        let answer = inquirer.inquire(&name, address, &request, tls.as_ref(), timeout);
         let result = answer.map_err(classify).and_then(|(at, bytes)| Ok((at, decode(&bytes, id)?)));
-        finish(&mut mirror.state.lock(), result, is_connected);
+        let mut state = mirror.state.lock();
+        state.inquirer = inquirer;
+        finish(&mut state, result, is_connected);
         mirror.answered.notify_all();
     });
     (state.requested_at, state.is_pending) = (Some(Instant::now()), started.is_ok());
