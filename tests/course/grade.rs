@@ -16,7 +16,12 @@ use lab::course::{CourseError, Scope, grade};
 const USAGE: &str = "usage: cargo grade [--test NAME | --seed N | --seeds N]; see EXERCISE.md";
 
 fn main() -> ExitCode {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    // Read at run time, because the build may have been copied from another exercise.
+    let Some(package) = std::env::var_os("CARGO_MANIFEST_DIR") else {
+        let _ = writeln!(io::stderr(), "{USAGE}");
+        return ExitCode::from(2);
+    };
+    let directory = Path::new(&package).join("../..");
     let scope = scope().ok_or_else(|| CourseError::Usage(USAGE.to_owned()));
     match scope.and_then(|scope| grade(&directory, &scope, "cargo grade", &mut io::stdout())) {
         Ok(has_passed) => ExitCode::from(u8::from(!has_passed)),
