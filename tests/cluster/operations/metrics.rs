@@ -151,7 +151,8 @@ fn assert_documented(metrics: &Metrics) {
 
     let pages = fs::read_dir(source.join("docs")).expect("the manual");
     let pages = pages.map(|entry| entry.expect("a directory entry").path());
-    for file in pages.filter(|it| it.is_file()).chain([source.join("cli/generate/alerts.yml")]) {
+    let pages = pages.filter(|it| it.is_file() && it.extension().is_none_or(|it| it != "png"));
+    for file in pages.chain([source.join("cli/generate/alerts.yml")]) {
         for rest in fs::read_to_string(&file).expect("text").split("raft_server_").skip(1) {
             let name = rest.split(|it: char| !it.is_ascii_lowercase() && it != '_').next();
             let name = family(name.unwrap_or_default());
