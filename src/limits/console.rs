@@ -9,7 +9,7 @@ pub(crate) const CONSOLE_COMMANDS_MAX: usize = 1000;
 /// Maximum number of requests in progress. One with a long body counts as several.
 pub(crate) const CONSOLE_REQUESTS_MAX: usize = 32;
 
-/// So many more may be FAULT commands, since the others may be waiting for a `FAULT RESUME`.
+/// This many more may be FAULT commands, since the others may be waiting for a `FAULT RESUME`.
 pub(crate) const CONSOLE_REQUESTS_FOR_FAULT: usize = 4;
 
 /// Each further part of a body of this size counts as another request.

@@ -10,7 +10,7 @@ pub const GRADER_TEST_SECONDS_MAX: u64 = 3;
 pub const GRADER_SEED_SECONDS_MAX: u64 = 15;
 
 /// How many times its processor time a test or a run may last. This ends one that sleeps forever,
-/// and leaves room for a busy machine.
+/// and allows for a busy machine.
 pub const GRADER_WAIT_FACTOR: u64 = 10;
 
 /// The address space of one test or run, so that an endless loop cannot fill the machine's memory.

@@ -14,7 +14,7 @@ const BINARY = process.env.RAFT_CLUSTER_BINARY;
 if (!BINARY) throw new Error('set RAFT_CLUSTER_BINARY, or use tests/browser/run');
 
 const WEB = fileURLToPath(new URL('../../src/dashboard/web', import.meta.url));
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 const PORT_IN_USE = 6;
 const LOCAL = ['localhost', '127.0.0.1', '::1'];
 
@@ -34,7 +34,7 @@ export function temporaryDirectory() {
 
 /** Resolves to the first truthy result of `condition`. */
 export async function waitFor(what, condition) {
-  const deadline = Date.now() + PATIENCE_MS;
+  const deadline = Date.now() + TIMEOUT_MS;
   for (;;) {
     const result = await condition();
     if (result) return result;
@@ -130,7 +130,7 @@ async function startDev(directory, args) {
 
 async function exchange(port, ca, password, line) {
   const socket = (ca ? tls : net).connect({ host: '127.0.0.1', port, ca, servername: 'localhost' });
-  socket.setTimeout(PATIENCE_MS, () => socket.destroy(new Error(`no reply to ${line}`)));
+  socket.setTimeout(TIMEOUT_MS, () => socket.destroy(new Error(`no reply to ${line}`)));
   socket.write(`${password ? `AUTH ${password}\n` : ''}${line}\nQUIT\n`);
   let text = '';
   for await (const chunk of socket.setEncoding('utf8')) text += chunk;
@@ -151,7 +151,7 @@ export async function openPage(url, { width = 1366, height = 768, dark = false }
     colorScheme: dark ? 'dark' : 'light',
     ignoreHTTPSErrors: true, // the cluster has its own CA
   });
-  page.setDefaultTimeout(PATIENCE_MS);
+  page.setDefaultTimeout(TIMEOUT_MS);
   const errors = [];
   page.on('console', (message) => {
     if (message.type() === 'error') errors.push(`${message.text()} (${message.location().url})`);

@@ -6,7 +6,7 @@ const GLIDE_MS = 220;
 export class Playback {
   /** The step whose state is shown. */
   step = 0;
-  /** Where the messages are shown. It is within one step of `step`, and equal to it at rest. */
+  /** Where the messages are shown. It is within one step of `step`, and equal to it when idle. */
   position = 0;
   /**
    * The step at which playing stops.

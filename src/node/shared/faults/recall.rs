@@ -38,10 +38,10 @@ impl Faults {
         !(recall.knows_links && recall.knows_speed) && recall.asked.insert(peer)
     }
 
-    /// The answer to server `asker`: the slow factor, and whether the link to it is cut.
-    pub fn answer_recall(&self, asker: ServerId) -> String {
+    /// The answer to server `peer`: the slow factor, and whether the link to it is cut.
+    pub fn answer_recall(&self, peer: ServerId) -> String {
         let FaultState { slow_factor, cut_off, .. } = self.state();
-        format!("{slow_factor} {}", cut_off.contains(&asker.0))
+        format!("{slow_factor} {}", cut_off.contains(&peer.0))
     }
 
     /// Adopts what `peer` has answered.
