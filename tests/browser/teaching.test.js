@@ -83,7 +83,11 @@ test('a teacher breaks and repairs a cluster from the page', async (t) => {
     const leader = await cluster.leader();
     await server(leader === 1 ? 2 : 1).click();
     await page.locator('[data-progress]', { hasText: /match_index\d+next_index\d+/ }).waitFor();
-    await server(3).click();
+    const title = await server(3).evaluate((element) => {
+      element.dispatchEvent(new MouseEvent('click', { bubbles: true }));
+      return document.getElementById('server-title').textContent;
+    });
+    assert.equal(title, 'Server n3', 'the panel changes before the next frame');
     for (const [name, value] of [['disk', '50 ms'], ['Delay', '50 ms'], ['Drop', '20%']]) {
       await choice(name, value).click();
       await pressed(choice(name, value));

@@ -46,6 +46,10 @@ export function createClusterView(container, model, connection, refresh) {
     if (selected?.id === id) return close();
     selected = { id, opener };
     board.select(id);
+    // Until the panel is drawn, its buttons would act on the server that was selected before.
+    const frame = model.frame(Date.now());
+    const server = frame.servers.find((it) => it.id === id);
+    if (server) panel.render(frame, server);
     panel.element.hidden = false;
     panel.element.focus();
   }
