@@ -80,6 +80,40 @@ impl From<String> for Bytes {
     }
 }
 
+/// Bytes borrowed from the store, which an outcome copies if they are short and shares if not.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Slice<'a> {
+    /// Part of a buffer that holds other strings too.
+    Packed(&'a [u8]),
+    /// A string with an allocation of its own.
+    Shared(&'a Bytes),
+}
+
+impl<'a> Slice<'a> {
+    /// Like `deref`, but borrows from the store.
+    pub(super) fn get(self) -> &'a [u8] {
+        match self {
+            Slice::Packed(bytes) => bytes,
+            Slice::Shared(bytes) => bytes,
+        }
+    }
+
+    pub(super) fn to_bytes(self) -> Bytes {
+        match self {
+            Slice::Packed(bytes) => Bytes::from(bytes),
+            Slice::Shared(bytes) => bytes.clone(),
+        }
+    }
+}
+
+impl Deref for Slice<'_> {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        self.get()
+    }
+}
+
 impl fmt::Debug for Bytes {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "b\"{}\"", self.escape_ascii())

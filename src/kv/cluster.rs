@@ -30,8 +30,10 @@ impl ClusterVersion {
     pub const V3: ClusterVersion = ClusterVersion(3);
     /// Adds the [roster](super::roster).
     pub const V4: ClusterVersion = ClusterVersion(4);
+    /// Adds [calls](super::command::Call), and with them collections, and databases.
+    pub const V5: ClusterVersion = ClusterVersion(5);
     /// The highest version that this build supports.
-    pub const LATEST: ClusterVersion = ClusterVersion::V4;
+    pub const LATEST: ClusterVersion = ClusterVersion::V5;
 }
 
 impl Default for ClusterVersion {

@@ -4,11 +4,13 @@ use byteview::ByteView;
 
 use super::cluster::{ClusterState, ClusterVersion, Control};
 use super::command::{
-    Bytes, Change, Command, Outcome, Query, QueryContext, RequestId, Write, encoding,
+    Action, Bytes, Change, Command, Outcome, Proposal, Query, QueryContext, RequestId, Statement,
+    Write, encoding,
 };
 use super::dedup::{OnceTable, Sessions};
 use super::digest::{Digest, Kind, Sum};
 use super::store::{EntryContext, Store};
+use super::types::{Budget, Random};
 use super::user_entries::{self, apply_user_change};
 use super::users::{Users, UsersError};
 use crate::limits::{
@@ -76,13 +78,22 @@ impl StateMachine {
             return Applied { request, outcome: is_new.then(apply) };
         }
         let (request, low_water_mark, write) =
-            expect_decoded(index, encoding::decode_shared(command));
+            expect_decoded(index, encoding::decode_proposal(command));
         let is_new = self.sessions.admit(request, low_water_mark);
         let outcome = is_new.then(|| {
             if !self.users.allows_write(revision, timestamp_ms) {
                 return UsersError::Revoked.into();
             }
-            self.execute(&mut entry, write)
+            match write.into_write() {
+                Ok(write) => self.execute(&mut entry, write),
+                Err(Proposal::Single(Statement { action: Action::Call(call), .. })) => {
+                    let budget =
+                        Budget::new(usize::MAX, crate::limits::REPLY_BYTES_MAX, usize::MAX);
+                    let random = Random::new(index ^ timestamp_ms << 20);
+                    call.execute(&mut self.store, &mut entry, &budget, &random)
+                }
+                Err(_) => Outcome::error("ERR not supported"),
+            }
         });
         Applied { request, outcome }
     }
@@ -112,6 +123,10 @@ impl StateMachine {
     /// what TTL returns. `reply_bytes_max` limits the size of the keys and values in the outcome.
     pub fn query(&mut self, query: &Query, now_ms: u64, reply_bytes_max: usize) -> Outcome {
         let (applied_index, work_left) = (self.applied_index, QUERY_WORK_MAX);
+        if let Some(Statement { action: Action::Call(call), .. }) = query.carried() {
+            let budget = Budget::new(usize::MAX, reply_bytes_max, 0);
+            return call.evaluate(&self.store, &budget, &Random::new(applied_index ^ now_ms));
+        }
         self.store.query(query, QueryContext { applied_index, now_ms, work_left, reply_bytes_max })
     }
 

@@ -16,16 +16,19 @@
 //! | `machine` | [`StateMachine`]: start reading here |
 //! | `user_entries` | applies the entries that change users |
 //! | [`dedup`] | detection of retried requests (§8) |
-//! | `exec` | what each command and query does |
+//! | [`types`] | the commands of each data type: syntax and execution |
+//! | `exec` | what each [`Command`](command::Command) and [`Query`](command::Query) does |
 //! | [`command`] | commands, queries and outcomes, and their encoding in the log |
 //! | [`cluster`] | the cluster version, and entries that the leader appends by itself |
 //! | [`roster`] | the server in each place, and its addresses |
 //! | [`users`] | users, their rights, and the entries that change them |
 //! | [`store`] | keys, values, deadlines and their indexes |
+//! | `collections` | the data structures of hashes, lists, sets and sorted sets |
 //! | `bytes`, `digest`, `validate` | byte strings, stable hashes, checks on loaded state |
 
 mod bytes;
 pub mod cluster;
+mod collections;
 pub mod command;
 mod compat;
 pub mod dedup;
@@ -36,6 +39,7 @@ mod restore_index;
 pub mod roster;
 pub mod snapshot;
 pub mod store;
+pub mod types;
 mod user_entries;
 pub mod users;
 mod validate;

@@ -1,6 +1,9 @@
 //! Limits of the state machine. Most of them affect the replicated state, so every server of a
 //! cluster must use the same values.
 
+/// Number of databases that SELECT chooses from, as in Redis.
+pub const DATABASES: usize = 16;
+
 /// Maximum number of keys that FLUSHALL deletes. It is a single entry, and it blocks the applier of
 /// every server while it runs.
 pub const FLUSHED_KEYS_MAX: usize = 100_000;

@@ -256,7 +256,9 @@ impl Request {
             ClientRequest::Introspect(it) => Request::Local(Local::Insight(insight(it)?)),
             ClientRequest::Admin(command) => Request::Local(Local::Admin(admin(command)?)),
             ClientRequest::Quit => Request::Local(Local::Quit),
-            ClientRequest::MemoryUsage { .. } => return Err(unsupported()),
+            ClientRequest::MemoryUsage { .. }
+            | ClientRequest::Propose(_)
+            | ClientRequest::Evaluate { .. } => return Err(unsupported()),
             ClientRequest::Authenticate { .. } | ClientRequest::Acl(_) => {
                 return Err(without_users());
             }

@@ -21,6 +21,7 @@
 
 mod compat;
 pub(crate) mod growth;
+mod proposal;
 mod users;
 
 use byteview::ByteView;
@@ -29,6 +30,7 @@ use thiserror::Error;
 
 #[doc(hidden)]
 pub use compat::*;
+pub use proposal::{decode_proposal, encode_proposal};
 pub use users::{
     decode_user_change, encode_as, encode_user_change, is_user_change, revision, version_needed,
 };
@@ -217,6 +219,9 @@ fn shared_bytes<'a>(command: &ByteView, fields: &'a [u8]) -> Option<(Bytes, &'a 
 pub fn check(bytes: &[u8]) -> Result<RequestId, DecodeError> {
     if is_user_change(bytes) {
         return decode_user_change(bytes).map(|(request, _, _)| request);
+    }
+    if proposal::is_proposal(bytes) {
+        return proposal::decode_tagged(bytes).map(|(request, _, _)| request);
     }
     decode(bytes).map(|(request, _, _)| request)
 }

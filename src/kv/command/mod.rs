@@ -8,28 +8,36 @@
 //! [`limits`](crate::limits). If it depended on a server's settings or clock, servers would
 //! diverge. Time is always *log time*: the timestamps that leaders put on entries, in milliseconds.
 
+mod access;
+mod arity;
 pub mod coalesce;
 mod compat;
 pub mod encoding;
 mod error;
 mod outcome;
+mod proposal;
 mod query;
 pub(crate) mod range;
 mod render;
+mod shape;
 mod size;
 mod time;
 mod write;
 
 pub use super::bytes::Bytes;
 pub use super::store::Change;
+pub(crate) use access::{AclCategory, KeyAccess};
+pub use arity::Arity;
 #[doc(hidden)]
 pub use compat::*;
 pub(crate) use outcome::TooOld;
 pub(super) use outcome::{Deferral, QueryContext, SlowQuery};
 pub use outcome::{DeferredQuery, Outcome, ReadClock};
+pub use proposal::{Action, Call, Database, Proposal, Statement};
 pub(crate) use query::KeySubset;
 pub use query::{DeadlineFormat, Query};
 pub use range::RangeLimit;
+pub use shape::Shape;
 pub use write::{
     Command, Condition, Deadline, ExpireCondition, Expiry, Operation, RequestId, SetReply, Watch,
     Write,

@@ -1,6 +1,8 @@
 //! Size estimates, by which requests are admitted or refused before they execute.
 
-use super::{Bytes, Command, Condition, Operation, Query, RangeLimit, Write};
+use super::{
+    Action, Bytes, Command, Condition, Operation, Proposal, Query, RangeLimit, Statement, Write,
+};
 use crate::limits::{KEY_BYTES_MAX, REPLY_BYTES_MAX, SCAN_KEYS_MAX, VALUE_BYTES_MAX};
 
 /// Estimated fixed size of a command or query, excluding its keys and values.
@@ -175,4 +177,31 @@ impl Query {
 
 fn list_bytes(keys: &[Bytes]) -> usize {
     keys.iter().map(|key| ITEM_BYTES + key.len()).sum()
+}
+
+impl Proposal {
+    /// The size charged against byte limits.
+    pub fn bytes(&self) -> usize {
+        let statements: usize = self.statements().iter().map(Statement::bytes).sum();
+        statements
+            + match self {
+                Proposal::Single(_) => 0,
+                Proposal::Transaction { watches, .. } => {
+                    let watches = watches.iter().map(|(_, watch)| OVERHEAD_BYTES + watch.key.len());
+                    OVERHEAD_BYTES + watches.sum::<usize>()
+                }
+                Proposal::Once { client, .. } => OVERHEAD_BYTES + client.len(),
+            }
+    }
+}
+
+impl Statement {
+    /// The size charged against byte limits.
+    pub fn bytes(&self) -> usize {
+        match &self.action {
+            Action::Command(command) => command.bytes(),
+            Action::Query(query) => query.bytes(),
+            Action::Call(call) => OVERHEAD_BYTES + list_bytes(&call.arguments),
+        }
+    }
 }

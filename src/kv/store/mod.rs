@@ -16,6 +16,7 @@
 
 mod change;
 mod clock;
+mod collections;
 mod deadlines;
 mod key;
 mod loader;
@@ -43,6 +44,7 @@ pub(super) use loader::Loader;
 pub(super) use scan_order::scan_position;
 pub use value::Versioned;
 pub(super) use value::pair_hash;
+pub(super) use value::{Found, Value};
 
 /// The keyspace: every key with its value, version and deadline.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -69,6 +71,11 @@ impl Store {
     /// The value of a key, if the key exists.
     pub fn get(&self, key: &[u8]) -> Option<&Versioned> {
         self.values.get(&Key::new(key)).filter(|found| !self.is_expired(found))
+    }
+
+    /// What the store holds under a key, if the key exists.
+    pub(super) fn find(&self, key: &[u8]) -> Option<Found<'_>> {
+        self.get(key).map(Versioned::as_found)
     }
 
     /// Like `get`, but faster for the next key passed to `prefetch_gets`.
@@ -176,6 +183,7 @@ impl Store {
             self.sum.subtract(found.hash());
             self.bytes = self.bytes - found.value.len() as u64 + value.len() as u64;
             assign(&mut found.value, &value);
+            found.collection = None;
             (found.version, found.digest) = (entry.index, digest);
             let old_ms = std::mem::replace(&mut found.deadline_ms, deadline_ms);
             if old_ms != deadline_ms {
@@ -193,7 +201,13 @@ impl Store {
             self.positions.insert((scan_position(&key), KeyBytes::clone(&name)));
             let mut kept = Bytes::default();
             assign(&mut kept, &value);
-            let new = Versioned { value: kept, version: entry.index, deadline_ms, digest };
+            let new = Versioned {
+                value: kept,
+                version: entry.index,
+                deadline_ms,
+                digest,
+                collection: None,
+            };
             self.values.insert(Key::new(name), new);
         }
         entry.record_change(key, Some(value));

@@ -1,7 +1,8 @@
 //! What the store holds under a key, and its hash.
 
 use super::clock::Clock;
-use crate::kv::bytes::Bytes;
+use crate::kv::bytes::{Bytes, Slice};
+use crate::kv::collections::Collection;
 use crate::kv::digest::{Digest, Kind};
 
 /// A value with its version and deadline.
@@ -17,6 +18,24 @@ pub struct Versioned {
     /// Cached digest of the key and the value. Replacing a value or changing its deadline needs the
     /// old hash, and recomputing that would read the whole old value.
     pub(super) digest: Digest,
+    pub(super) collection: Option<Collection>,
+}
+
+/// What the store holds under a key, borrowed from it.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::kv) struct Found<'a> {
+    pub(in crate::kv) value: Value<'a>,
+    /// See [`Versioned::version`].
+    pub(in crate::kv) version: u64,
+    /// See [`Versioned::deadline_ms`].
+    pub(in crate::kv) deadline_ms: Option<u64>,
+}
+
+/// A value of any type.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::kv) enum Value<'a> {
+    String(Slice<'a>),
+    Collection(&'a Collection),
 }
 
 impl Versioned {
@@ -27,7 +46,13 @@ impl Versioned {
         deadline_ms: Option<u64>,
     ) -> Versioned {
         let digest = pair_digest(key, &value);
-        Versioned { value, version, deadline_ms, digest }
+        Versioned { value, version, deadline_ms, digest, collection: None }
+    }
+
+    pub(super) fn as_found(&self) -> Found<'_> {
+        let string = Value::String(Slice::Shared(&self.value));
+        let value = self.collection.as_ref().map_or(string, Value::Collection);
+        Found { value, version: self.version, deadline_ms: self.deadline_ms }
     }
 
     pub(in crate::kv) fn is_expired(&self, clock: Clock) -> bool {

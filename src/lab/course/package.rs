@@ -28,7 +28,7 @@ unused_variables = \"allow\"
 ";
 
 /// The crates that the three programs use. Their versions and features are the project's.
-const DEPENDENCIES: [&str; 13] = [
+const DEPENDENCIES: [&str; 14] = [
     "byteview",
     "crc32fast",
     "equivalent",
@@ -37,6 +37,7 @@ const DEPENDENCIES: [&str; 13] = [
     "imbl",
     "log",
     "postcard",
+    "rustc_apfloat",
     "rustix",
     "serde",
     "serde_json",

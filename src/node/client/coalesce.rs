@@ -4,7 +4,7 @@
 //! again, so the client sees no difference.
 
 use crate::gateway::Request;
-use crate::kv::command::Write;
+use crate::kv::command::{Proposal, Write};
 use crate::kv::encoding;
 use crate::raft::types::Command;
 
@@ -12,6 +12,8 @@ use crate::raft::types::Command;
 pub enum Unsubmitted {
     /// A write, which is encoded only when nothing more can be merged.
     Write(Write),
+    /// A write that is never merged.
+    Proposal(Proposal),
     /// Any other request.
     Other(Request),
 }
@@ -32,6 +34,9 @@ impl Unsubmitted {
         match self {
             Unsubmitted::Write(write) => {
                 Request::Write(Command(encoding::encode_as(&write, revision)))
+            }
+            Unsubmitted::Proposal(proposal) => {
+                Request::Write(Command(encoding::encode_proposal(proposal, revision)))
             }
             Unsubmitted::Other(request) => request,
         }

@@ -8,7 +8,9 @@ use std::cell::Cell;
 
 use super::denial::Forbidden;
 use super::rights::Rights;
-use crate::kv::command::{Bytes, Command, Condition, Operation, Query, SetReply, Write};
+use crate::kv::command::{
+    Action, Bytes, Command, Condition, Operation, Proposal, Query, SetReply, Statement, Write,
+};
 use crate::kv::glob;
 use crate::protocol::commands::permission::{CommandId, Guard, KeyAccess, Keys};
 use crate::protocol::commands::{Invocation, SessionCommand, after_prefix, writing_commands};
@@ -67,6 +69,16 @@ impl Guard for Checker<'_> {
             Invocation::Request(ClientRequest::Read(query)) if self.is_queued => {
                 rights.check_queued_query(id, query)
             }
+            Invocation::Request(
+                ClientRequest::Propose(Proposal::Single(Statement {
+                    action: Action::Call(call),
+                    ..
+                }))
+                | ClientRequest::Evaluate {
+                    statement: Statement { action: Action::Call(call), .. },
+                    ..
+                },
+            ) => call.keys().try_for_each(|(key, access)| rights.check_each([key], access)),
             Invocation::Request(request) => rights.check_target(id, request_target(request)),
             Invocation::Session(SessionCommand::Subscribe(kind, names)) => {
                 rights.check_channels(*kind, names)
@@ -169,7 +181,9 @@ fn request_target(request: &ClientRequest) -> Target<'_> {
         ClientRequest::Write(Write::Command(command) | Write::Once { command, .. }) => {
             command_target(command)
         }
-        ClientRequest::Write(Write::Transaction { .. }) => Target::Everything,
+        ClientRequest::Write(Write::Transaction { .. })
+        | ClientRequest::Propose(_)
+        | ClientRequest::Evaluate { .. } => Target::Everything,
         ClientRequest::Read(query) | ClientRequest::StaleRead(query) => query_target(query),
         ClientRequest::Watch { keys } => Target::Keys(keys),
         ClientRequest::MemoryUsage { key } => Target::Keys(std::slice::from_ref(key)),

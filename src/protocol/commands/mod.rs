@@ -18,6 +18,7 @@
 
 mod acl;
 mod arguments;
+mod calls;
 mod compat;
 mod connection;
 mod data;
@@ -45,6 +46,7 @@ use crate::protocol::types::{ClientRequest, InvalidRequest, Limits, Reply};
 
 pub use crate::protocol::types::Arity;
 use arguments::Arguments;
+pub use calls::COMMANDS;
 #[doc(hidden)]
 pub use compat::*;
 pub(super) use connection::{Credentials, Hello};
@@ -55,10 +57,10 @@ pub(super) use pubsub::{SubscriptionKind, check_subscription_count};
 pub(super) use range::after_prefix;
 pub(super) use scripts::writing_commands;
 pub use scripts::{ScriptCache, ScriptKind};
-pub use table::COMMANDS;
 pub(super) use topology::HASH_SLOTS;
 
 /// One row of the command table.
+#[derive(Clone, Copy)]
 pub struct CommandSpec {
     /// The command name, in upper case. Lookup is case-insensitive.
     pub name: &'static str,

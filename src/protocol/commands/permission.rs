@@ -5,86 +5,11 @@
 
 use super::arguments::is;
 use super::{COMMANDS, CommandSpec, Invocation};
+pub(crate) use crate::kv::command::{AclCategory, KeyAccess};
 use crate::protocol::types::InvalidRequest;
 
 /// The commands that every connection may send, even before it has authenticated.
 const ALWAYS_ALLOWED: [&str; 4] = ["AUTH", "HELLO", "QUIT", "RESET"];
-
-macro_rules! categories {
-    ($($variant:ident $name:literal,)*) => {
-        /// A set of commands that a rule such as `+@read` can name. All of Redis' categories exist,
-        /// so that rules written for it are valid, but some are empty.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum AclCategory {
-            $($variant,)*
-        }
-
-        impl AclCategory {
-            pub const ALL: &[AclCategory] = &[$(AclCategory::$variant),*];
-
-            /// The name, without its `@`.
-            pub fn name(self) -> &'static str {
-                match self {
-                    $(AclCategory::$variant => $name,)*
-                }
-            }
-
-            /// The name as COMMAND INFO shows it.
-            pub fn tag(self) -> &'static str {
-                match self {
-                    $(AclCategory::$variant => concat!("@", $name),)*
-                }
-            }
-        }
-    };
-}
-
-categories! {
-    Keyspace "keyspace", Read "read", Write "write", Set "set", SortedSet "sortedset", List "list",
-    Hash "hash", String "string", Bitmap "bitmap", HyperLogLog "hyperloglog", Geo "geo",
-    Stream "stream", PubSub "pubsub", Admin "admin", Fast "fast", Slow "slow", Blocking "blocking",
-    Dangerous "dangerous", Connection "connection", Transaction "transaction",
-    Scripting "scripting",
-}
-
-impl AclCategory {
-    pub fn named(name: &[u8]) -> Option<AclCategory> {
-        AclCategory::ALL.iter().copied().find(|category| is(name, category.name()))
-    }
-}
-
-/// The access that a command needs to a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KeyAccess {
-    /// The reply reveals the key's value or its expiry.
-    Read,
-    /// The command changes the key without revealing its value.
-    Write,
-    /// The command changes the key, and reveals, compares or moves its value.
-    ReadAndWrite,
-    /// The command reveals no more than a write could, such as whether the key exists.
-    ReadOrWrite,
-}
-
-impl KeyAccess {
-    /// Whether a key pattern with these flags gives this access.
-    pub fn is_given_by(self, may_read: bool, may_write: bool) -> bool {
-        match self {
-            KeyAccess::Read => may_read,
-            KeyAccess::Write => may_write,
-            KeyAccess::ReadAndWrite => may_read && may_write,
-            KeyAccess::ReadOrWrite => may_read || may_write,
-        }
-    }
-
-    /// This access, and read access too.
-    pub fn and_read(self) -> KeyAccess {
-        match self {
-            KeyAccess::Read | KeyAccess::ReadOrWrite => KeyAccess::Read,
-            KeyAccess::Write | KeyAccess::ReadAndWrite => KeyAccess::ReadAndWrite,
-        }
-    }
-}
 
 /// The access that a command needs to keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,6 +29,8 @@ pub enum Keys {
     /// `ReadAndWrite` to its key. As in Redis, it also needs the right to the command that the
     /// script writes with, or `-@write` would not make a user read-only.
     Script,
+    /// What its row in [`kv::types`](crate::kv::types) says about each key.
+    Call,
     /// Whatever the commands that it wraps need.
     Inner,
 }

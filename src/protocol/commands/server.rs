@@ -54,7 +54,9 @@ pub fn explain(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidReques
 fn route_of(invocation: &Invocation) -> Route {
     match invocation {
         Invocation::Request(request) => match request {
-            ClientRequest::Write(_) => Route::Write,
+            ClientRequest::Write(_) | ClientRequest::Propose(_) => Route::Write,
+            ClientRequest::Evaluate { is_stale: false, .. } => Route::Read,
+            ClientRequest::Evaluate { is_stale: true, .. } => Route::StaleRead,
             ClientRequest::Read(_)
             | ClientRequest::Watch { .. }
             | ClientRequest::MemoryUsage { .. } => Route::Read,

@@ -21,9 +21,9 @@ use super::{acl, connection, data, fault, inspection, options, range, scripts, s
 macro_rules! table {
     ($($name:literal $arguments:literal, $arity:expr, $category:ident, $writes:literal,
        $build:expr, [$($acl:ident)+] $keys:expr $(=> $subcommands:path)?, $summary:literal;)*) => {
-        /// All commands, in the order in which HELP lists them.
+        /// The commands that the protocol parses itself, in the order in which HELP lists them.
         #[allow(deprecated)]
-        pub static COMMANDS: &[CommandSpec] = &[$(CommandSpec {
+        pub(super) const ROWS: &[CommandSpec] = &[$(CommandSpec {
             name: $name,
             arguments: $arguments,
             arity: $arity,

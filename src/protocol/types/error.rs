@@ -10,7 +10,7 @@
 
 use std::fmt;
 
-use super::arity::Arity;
+use crate::kv::command::Arity;
 
 /// An error reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -209,7 +209,7 @@ impl Error {
 /// exhaustively, so these codes cannot have variants.
 fn split_code(text: &str) -> (&'static str, &str) {
     let split = |code: &'static str| Some((code, text.strip_prefix(code)?.strip_prefix(' ')?));
-    ["NOAUTH", "NOPERM", "NOQUORUM", "EXECABORT"]
+    ["NOAUTH", "NOPERM", "NOQUORUM", "EXECABORT", "WRONGTYPE"]
         .into_iter()
         .find_map(split)
         .unwrap_or(("ERR", text))

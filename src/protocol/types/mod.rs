@@ -1,7 +1,6 @@
 //! The requests, replies and errors that the rest of the module shares.
 
 mod acl;
-mod arity;
 mod error;
 mod fault;
 mod inspection;
@@ -11,8 +10,8 @@ mod reply;
 mod request;
 mod topology;
 
+pub use crate::kv::command::Arity;
 pub use acl::{AclCommand, Credential, ParsedRule, Secret};
-pub use arity::Arity;
 pub use error::{Error, InvalidRequest, Refused, TransactionError, Unknown, excerpt};
 pub use fault::{Fault, FaultAction, FaultScope};
 pub use inspection::{ClientFilter, ClientKind, SlowLogSettings};

@@ -3,7 +3,7 @@
 //! A request has one of three outcomes: done, refused (certainly not executed) or unknown. Anything
 //! but done is an [`Error`], whose variant says which.
 
-use crate::kv::command::{Bytes, Change, Outcome};
+use crate::kv::command::{Bytes, Change, Outcome, Shape};
 use crate::limits::{TRANSACTION_CREATED_BYTES_MAX, TRANSACTION_PROCESSED_BYTES_MAX};
 
 use super::error::{Error, InvalidRequest, Refused, Unknown};
@@ -153,6 +153,10 @@ impl From<Refused> for Reply {
 /// Evaluates a deferred query on its copy-on-write view, so call this only where it may take long.
 impl From<Outcome> for Reply {
     fn from(outcome: Outcome) -> Reply {
+        if let Some((Shape::Error, [Outcome::Value(text)])) = outcome.shape() {
+            let text = String::from_utf8_lossy(text);
+            return Reply::err(text.strip_prefix("ERR ").unwrap_or(&text));
+        }
         match outcome {
             Outcome::Done | Outcome::Watched { .. } => Reply::Ok,
             Outcome::Nothing => Reply::Nothing,

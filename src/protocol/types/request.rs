@@ -1,6 +1,6 @@
 //! Parsed client requests.
 
-use crate::kv::command::{Bytes, Query, Write};
+use crate::kv::command::{Bytes, Proposal, Query, Statement, Write};
 
 use super::acl::{AclCommand, Secret};
 use super::fault::{Fault, FaultAction, FaultScope};
@@ -18,6 +18,15 @@ pub enum ClientRequest {
     Read(Query),
     /// A read of this server's current state, which may be stale.
     StaleRead(Query),
+    /// A write that [`Write`] cannot express. It needs cluster version 5.
+    Propose(Proposal),
+    /// A read that [`Query`] cannot express. Pass it on with [`Query::carrying`].
+    Evaluate {
+        /// What to read.
+        statement: Statement,
+        /// Whether it may be stale.
+        is_stale: bool,
+    },
     /// WATCH key…: a linearizable read whose result must be passed to
     /// [`Session::complete_watch`](crate::protocol::Session::complete_watch).
     Watch {
@@ -213,6 +222,8 @@ impl ClientRequest {
         match self {
             ClientRequest::Write(write) => write.bytes(),
             ClientRequest::Read(query) | ClientRequest::StaleRead(query) => query.bytes(),
+            ClientRequest::Propose(proposal) => proposal.bytes(),
+            ClientRequest::Evaluate { statement, .. } => statement.bytes(),
             ClientRequest::Watch { keys } => keys.iter().map(|key| key.len()).sum(),
             ClientRequest::MemoryUsage { key } => key.len(),
             ClientRequest::Feed { prefix, .. } => prefix.len(),

@@ -16,7 +16,7 @@ use crate::kv::command::{RequestId, Write};
 use crate::kv::users::UserChange;
 
 /// Like the tag of a control entry, these are far from the variant numbers of `Write`.
-const REVISION_TAG: u8 = 0x7e;
+pub(super) const REVISION_TAG: u8 = 0x7e;
 const USER_CHANGE_TAG: u8 = 0x7d;
 
 /// Like [`encode`](super::encode), for a write that was authorized under this revision of its user.
@@ -61,6 +61,9 @@ pub fn is_user_change(bytes: &[u8]) -> bool {
 
 /// The lowest cluster version at which a gateway's command may be in the log.
 pub fn version_needed(bytes: &[u8]) -> ClusterVersion {
+    if super::proposal::is_proposal(bytes) {
+        return ClusterVersion::V5;
+    }
     match bytes.get(HEADER_BYTES) {
         Some(&(REVISION_TAG | USER_CHANGE_TAG)) => ClusterVersion::V3,
         _ => ClusterVersion::V1,

@@ -181,6 +181,17 @@ impl Connection {
                 }
                 self.submit(Unsubmitted::Write(write), Place { is_write: true, ..place }, turn);
             }
+            ClientRequest::Propose(proposal) => {
+                self.submit(
+                    Unsubmitted::Proposal(proposal),
+                    Place { is_write: true, ..place },
+                    turn,
+                );
+            }
+            ClientRequest::Evaluate { statement, is_stale } => {
+                let request = if is_stale { Request::StaleRead } else { Request::Read };
+                self.submit(Other(request(Query::carrying(&statement))), place, turn);
+            }
             ClientRequest::Read(query) => {
                 self.submit(Other(Request::Read(query)), place, turn);
             }

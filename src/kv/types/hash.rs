@@ -1,0 +1,199 @@
+//! The commands of hashes: maps from fields to values.
+
+use super::support::float::Extended;
+use super::support::random::Sample;
+use super::support::{
+    Arguments, Executed, Failure, Reader, Spec, Writer, commands, flag, integer, scan,
+};
+use crate::kv::bytes::{Bytes, Slice};
+use crate::kv::collections::Hash;
+use crate::kv::command::{Outcome, Shape, parse_integer};
+
+pub(super) const COMMANDS: &[Spec] = commands! {
+    "HSET" "key field value [field value ...]", at_least(3), Grow(set),
+        [Write Hash Fast] [At(0): Write],
+        "sets the fields and returns how many are new";
+    "HMSET" "key field value [field value ...]", at_least(3),
+        Grow(|writer, arguments| set(writer, arguments).map(|_| Outcome::Done)),
+        [Write Hash Fast] [At(0): Write],
+        "like HSET, but returns OK";
+    "HSETNX" "key field value", exactly(3), Grow(set_if_absent),
+        [Write Hash Fast] [At(0): Write],
+        "sets the field if it does not exist: 1 if set, otherwise 0";
+    "HGET" "key field", exactly(2), Read(get),
+        [Read Hash Fast] [At(0): Read],
+        "returns the field's value, or _ if there is none";
+    "HMGET" "key field [field ...]", at_least(2), Read(get_many),
+        [Read Hash Fast] [At(0): Read],
+        "returns the values of the fields, with _ for each missing field";
+    "HGETALL" "key", exactly(1), Read(get_all),
+        [Read Hash Slow] [At(0): Read],
+        "returns every field, each followed by its value";
+    "HKEYS" "key", exactly(1), Read(|reader, arguments| list(reader, arguments, |it| it.0)),
+        [Read Hash Slow] [At(0): Read],
+        "returns every field";
+    "HVALS" "key", exactly(1), Read(|reader, arguments| list(reader, arguments, |it| it.1)),
+        [Read Hash Slow] [At(0): Read],
+        "returns the value of every field";
+    "HDEL" "key field [field ...]", at_least(2), Shrink(delete),
+        [Write Hash Fast] [At(0): Write],
+        "deletes the fields and returns how many existed";
+    "HEXISTS" "key field", exactly(2), Read(exists),
+        [Read Hash Fast] [At(0): ReadOrWrite],
+        "returns 1 if the field exists, otherwise 0";
+    "HLEN" "key", exactly(1), Read(length),
+        [Read Hash Fast] [At(0): ReadOrWrite],
+        "returns the number of fields";
+    "HSTRLEN" "key field", exactly(2), Read(value_length),
+        [Read Hash Fast] [At(0): ReadOrWrite],
+        "returns the length of the field's value in bytes, or 0 if there is none";
+    "HINCRBY" "key field increment", exactly(3), Grow(increment),
+        [Write Hash Fast] [At(0): ReadAndWrite],
+        "adds to the field's integer value and returns the result";
+    "HINCRBYFLOAT" "key field increment", exactly(3), Grow(increment_by_float),
+        [Write Hash Fast] [At(0): ReadAndWrite],
+        "adds to the field's floating-point value and returns the result";
+    "HRANDFIELD" "key [count] [WITHVALUES]", at_least(1), Read(random_fields),
+        [Read Hash Slow] [At(0): Read],
+        "returns random fields; a negative count allows repetitions";
+    "HSCAN" "key cursor [MATCH glob] [COUNT n]", at_least(2), Read(scan),
+        [Read Hash Slow] [At(0): Read],
+        "returns the next cursor and some fields with their values";
+};
+
+fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+    let key = arguments.word()?;
+    let (pairs, []) = arguments.rest().as_chunks::<2>() else {
+        return Err(Failure::arity(arguments.command));
+    };
+    let mut added = 0;
+    writer.update(key, |hash: &mut Hash| {
+        added = pairs.iter().filter(|[field, value]| hash.insert(field, value)).count();
+        true
+    })?;
+    Ok(integer(added))
+}
+
+fn set_if_absent(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+    let (key, field, value) = (arguments.word()?, arguments.word()?, arguments.word()?);
+    let mut is_new = false;
+    writer.update(key, |hash: &mut Hash| {
+        is_new = hash.get(field).is_none() && hash.insert(field, value);
+        is_new
+    })?;
+    Ok(flag(is_new))
+}
+
+fn get(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    reader.budget.optional(value_of(reader, arguments.word()?, arguments.word()?)?)
+}
+
+fn get_many(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    let hash = reader.get::<Hash>(arguments.word()?)?;
+    let get = |field: &Bytes| reader.budget.optional(hash.and_then(|hash| hash.get(field)));
+    arguments.rest().iter().map(get).collect::<Result<_, _>>().map(Outcome::List)
+}
+
+fn get_all(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    let pairs = reader.get::<Hash>(arguments.word()?)?.into_iter().flat_map(Hash::iter);
+    Ok(Shape::Map.of(reader.budget.values(pairs.flat_map(<[_; 2]>::from))?))
+}
+
+/// HKEYS and HVALS
+fn list(
+    reader: Reader<'_>,
+    mut arguments: Arguments<'_>,
+    part: for<'a> fn((Slice<'a>, Slice<'a>)) -> Slice<'a>,
+) -> Executed {
+    let pairs = reader.get::<Hash>(arguments.word()?)?.into_iter().flat_map(Hash::iter);
+    reader.budget.values(pairs.map(part)).map(Outcome::List)
+}
+
+fn delete(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+    let (key, fields) = (arguments.word()?, arguments.rest());
+    let mut deleted = 0;
+    writer.update(key, |hash: &mut Hash| {
+        deleted = fields.iter().filter(|field| hash.remove(field)).count();
+        deleted > 0
+    })?;
+    Ok(integer(deleted))
+}
+
+fn exists(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    Ok(flag(value_of(reader, arguments.word()?, arguments.word()?)?.is_some()))
+}
+
+fn length(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    Ok(integer(reader.get(arguments.word()?)?.map_or(0, Hash::len)))
+}
+
+fn value_length(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    let value = value_of(reader, arguments.word()?, arguments.word()?)?;
+    Ok(integer(value.map_or(0, |value| value.len())))
+}
+
+fn increment(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+    let (key, field, delta) = (arguments.word()?, arguments.word()?, arguments.integer()?);
+    let current = value_of(writer.reader(), key, field)?.map_or(Some(0), |it| parse_integer(&it));
+    let current = current.ok_or_else(|| Failure::new("hash value is not an integer"))?;
+    let sum = current.checked_add(delta).ok_or(Failure(Outcome::Overflow))?;
+    set_field(writer, key, field, sum.to_string().as_bytes())?;
+    Ok(Outcome::Integer(sum))
+}
+
+fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+    let (key, field) = (arguments.word()?, arguments.word()?);
+    let delta = Extended::parse(arguments.word()?);
+    let delta = delta.ok_or_else(|| Failure::new("value is not a valid float"))?;
+    if !delta.is_finite() {
+        return Err(Failure::new("value is NaN or Infinity"));
+    }
+    let parse = |value: Slice<'_>| {
+        Extended::parse(&value).ok_or_else(|| Failure::new("hash value is not a float"))
+    };
+    let sum = delta.add_to(value_of(writer.reader(), key, field)?.map(parse).transpose()?)?;
+    set_field(writer, key, field, &sum)?;
+    Ok(Outcome::Value(sum))
+}
+
+fn random_fields(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    let (key, budget) = (arguments.word()?, reader.budget);
+    if arguments.rest().is_empty() {
+        let hash = reader.get::<Hash>(key)?;
+        return budget.optional(hash.map(|hash| hash.nth(reader.random.below(hash.len())).0));
+    }
+    let sample = Sample::parse(arguments, Some("WITHVALUES"))?;
+    let Some(hash) = reader.get::<Hash>(key)? else { return Ok(Outcome::List(Vec::new())) };
+    let positions = sample.positions(hash.len(), reader.random, budget)?;
+    let pairs = positions.into_iter().map(|position| hash.nth(position));
+    Ok(match sample.with_values {
+        true => Shape::Pairs.of(budget.values(pairs.flat_map(<[_; 2]>::from))?),
+        false => Outcome::List(budget.values(pairs.map(|(field, _)| field))?),
+    })
+}
+
+fn scan(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    let (key, cursor) = (arguments.word()?, scan::cursor(&mut arguments)?);
+    let Some(hash) = reader.get::<Hash>(key)? else { return Ok(scan::empty_page()) };
+    scan::page(arguments, reader.budget, hash.scan(cursor), |it| Some(reader.budget.value(it)))
+}
+
+fn value_of<'a>(
+    reader: Reader<'a>,
+    key: &[u8],
+    field: &[u8],
+) -> Result<Option<Slice<'a>>, Failure> {
+    Ok(reader.get::<Hash>(key)?.and_then(|hash| hash.get(field)))
+}
+
+fn set_field(
+    writer: &mut Writer<'_, '_>,
+    key: &Bytes,
+    field: &[u8],
+    value: &[u8],
+) -> Result<(), Failure> {
+    writer.update(key, |hash: &mut Hash| {
+        hash.insert(field, value);
+        true
+    })
+}

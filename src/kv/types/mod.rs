@@ -1,0 +1,28 @@
+//! The commands of the data types. Each type has one file, with a table and a function per command
+//! that reads the arguments and executes it. To add a command, add both to its type's file.
+//!
+//! The log holds such a command as a [`Call`](super::command::Call): its name and arguments. Its
+//! syntax and its rules are therefore part of the log format. A new command or option, or a new
+//! result for an old one, needs a new cluster version.
+//!
+//! Every function follows the same rules:
+//!
+//! - It checks its arguments and the types of its keys in the order in which Redis does, and before
+//!   it changes anything. An error leaves the store unchanged.
+//! - It never panics, whatever its arguments: every server would, at every start.
+//! - It charges the [`Budget`] before work or allocation that its arguments do not bound.
+
+mod bits;
+mod hash;
+mod keys;
+mod list;
+mod set;
+mod sort;
+mod sorted_set;
+mod string;
+mod support;
+mod table;
+
+pub(crate) use support::Spec;
+pub(super) use support::{Budget, Random};
+pub(crate) use table::{LISTED, TABLE};

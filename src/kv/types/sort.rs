@@ -1,0 +1,5 @@
+//! SORT.
+
+use super::support::{Spec, commands};
+
+pub(super) const COMMANDS: &[Spec] = commands! {};

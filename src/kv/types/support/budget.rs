@@ -1,0 +1,85 @@
+//! What a command may cost. It counts elements and bytes, never time, so that a limit is reached at
+//! the same point on every server.
+
+use std::cell::Cell;
+
+use super::Failure;
+use crate::kv::bytes::Slice;
+use crate::kv::command::Outcome;
+
+/// What each item of a reply counts in addition to its length.
+const ITEM_BYTES: usize = 8;
+
+/// The budget of one command, or of all those in a transaction.
+#[derive(Debug)]
+pub(in crate::kv) struct Budget {
+    work: Allowance,
+    reply_bytes: Allowance,
+    created_bytes: Allowance,
+}
+
+#[derive(Debug)]
+struct Allowance {
+    max: usize,
+    used: Cell<usize>,
+}
+
+impl Allowance {
+    fn take(&self, amount: usize) -> bool {
+        let used = self.used.get().checked_add(amount).filter(|used| *used <= self.max);
+        used.map(|used| self.used.set(used)).is_some()
+    }
+}
+
+impl Budget {
+    pub(in crate::kv) fn new(work: usize, reply_bytes: usize, created_bytes: usize) -> Budget {
+        let [work, reply_bytes, created_bytes] =
+            [work, reply_bytes, created_bytes].map(|max| Allowance { max, used: Cell::new(0) });
+        Budget { work, reply_bytes, created_bytes }
+    }
+
+    /// Charges for visiting this many stored elements. A read that runs out of work on the applier
+    /// starts again on another thread.
+    pub(in crate::kv) fn visit(&self, elements: usize) -> Result<(), Failure> {
+        let failure = || Failure(Outcome::TooMany { keys_max: self.work.max });
+        self.work.take(elements).then_some(()).ok_or_else(failure)
+    }
+
+    /// Charges for reading, copying or hashing this many stored bytes.
+    pub(in crate::kv) fn process(&self, bytes: usize) -> Result<(), Failure> {
+        self.visit(bytes / 256)
+    }
+
+    /// Charges for items of the reply, which have `bytes` in total.
+    pub(in crate::kv) fn reply(&self, items: usize, bytes: usize) -> Result<(), Failure> {
+        let failure = || Failure(Outcome::ReplyTooBig { bytes_max: self.reply_bytes.max });
+        let bytes = items.saturating_mul(ITEM_BYTES).saturating_add(bytes);
+        self.reply_bytes.take(bytes).then_some(()).ok_or_else(failure)
+    }
+
+    /// Charges for bytes that a command stores and that are not among its arguments.
+    pub(in crate::kv) fn create(&self, bytes: usize) -> Result<(), Failure> {
+        let failure = || Failure(Outcome::TooBig { bytes, bytes_max: self.created_bytes.max });
+        self.created_bytes.take(bytes).then_some(()).ok_or_else(failure)
+    }
+
+    /// A stored string as an item of the reply, charged for.
+    pub(in crate::kv) fn value(&self, value: Slice<'_>) -> Result<Outcome, Failure> {
+        self.visit(1)?;
+        self.reply(1, value.len())?;
+        Ok(Outcome::Value(value.to_bytes()))
+    }
+
+    /// Like `value`, with `Nothing` for an absent one.
+    pub(in crate::kv) fn optional(&self, value: Option<Slice<'_>>) -> Result<Outcome, Failure> {
+        value.map_or(Ok(Outcome::Nothing), |value| self.value(value))
+    }
+
+    /// Like `value`, for each.
+    pub(in crate::kv) fn values<'a>(
+        &self,
+        values: impl IntoIterator<Item = Slice<'a>>,
+    ) -> Result<Vec<Outcome>, Failure> {
+        values.into_iter().map(|value| self.value(value)).collect()
+    }
+}

@@ -1,0 +1,114 @@
+//! A command's access to its database.
+
+use super::{Budget, Failure, Random};
+use crate::kv::bytes::{Bytes, Slice};
+use crate::kv::collections::{Collection, CollectionType};
+use crate::kv::store::{EntryContext, Store, Value};
+
+/// What a command that only reads is given.
+#[derive(Clone, Copy)]
+pub(in crate::kv) struct Reader<'a> {
+    pub(in crate::kv::types) store: &'a Store,
+    pub(in crate::kv::types) budget: &'a Budget,
+    pub(in crate::kv::types) random: &'a Random,
+}
+
+/// What a command that writes is given.
+pub(in crate::kv) struct Writer<'a, 'entry> {
+    pub(in crate::kv::types) store: &'a mut Store,
+    pub(in crate::kv::types) entry: &'a mut EntryContext<'entry>,
+    pub(in crate::kv::types) budget: &'a Budget,
+    pub(in crate::kv::types) random: &'a Random,
+    /// Maximum length of a string that the command lengthens.
+    pub(in crate::kv::types) value_bytes_max: usize,
+}
+
+impl<'a> Reader<'a> {
+    /// The value of a key, whatever its type.
+    pub(in crate::kv::types) fn value(self, key: &[u8]) -> Option<Value<'a>> {
+        self.store.find(key).map(|found| found.value)
+    }
+
+    /// The collection at a key. Fails if the key has another type.
+    pub(in crate::kv::types) fn get<C: CollectionType>(
+        self,
+        key: &[u8],
+    ) -> Result<Option<&'a C>, Failure> {
+        match self.value(key) {
+            None => Ok(None),
+            Some(Value::Collection(it)) => C::of(it).map(Some).ok_or_else(Failure::wrong_type),
+            Some(Value::String(_)) => Err(Failure::wrong_type()),
+        }
+    }
+
+    /// The string at a key. Fails if the key has another type.
+    pub(in crate::kv::types) fn string(self, key: &[u8]) -> Result<Option<Slice<'a>>, Failure> {
+        match self.value(key) {
+            None => Ok(None),
+            Some(Value::String(string)) => Ok(Some(string)),
+            Some(Value::Collection(_)) => Err(Failure::wrong_type()),
+        }
+    }
+}
+
+impl Writer<'_, '_> {
+    pub(in crate::kv::types) fn reader(&self) -> Reader<'_> {
+        Reader { store: self.store, budget: self.budget, random: self.random }
+    }
+
+    /// See [`Reader::get`].
+    pub(in crate::kv::types) fn get<C: CollectionType>(
+        &self,
+        key: &[u8],
+    ) -> Result<Option<&C>, Failure> {
+        self.reader().get(key)
+    }
+
+    /// Modifies the collection at a key, which starts empty if the key is absent and is deleted if
+    /// it ends empty. `modify` is called once, and returns whether the key counts as written, for
+    /// its version, WATCH and FEED. It must if it has changed anything.
+    pub(in crate::kv::types) fn update<C: CollectionType>(
+        &mut self,
+        key: &Bytes,
+        mut modify: impl FnMut(&mut C) -> bool,
+    ) -> Result<(), Failure> {
+        if self.get::<C>(key)?.is_some() {
+            let mut modify = |it: &mut Collection| C::of_mut(it).is_some_and(&mut modify);
+            self.store.modify_collection(self.entry, key, &mut modify);
+        } else {
+            let mut collection = C::default();
+            modify(&mut collection);
+            self.replace(key, collection.into());
+        }
+        Ok(())
+    }
+
+    /// Replaces a key of any type, and removes its deadline. An empty collection deletes the key.
+    pub(in crate::kv::types) fn replace(&mut self, key: &Bytes, collection: Collection) {
+        if collection.len() > 0 {
+            self.store.put_collection(self.entry, key, collection, None);
+        } else {
+            self.delete(key);
+        }
+    }
+
+    /// Sets a key of any type to a string, and removes its deadline.
+    pub(in crate::kv::types) fn replace_string(&mut self, key: &Bytes, value: Bytes) {
+        self.store.put(self.entry, key.clone(), value, None);
+    }
+
+    /// Sets a key that is absent or holds a string, and keeps its deadline.
+    pub(in crate::kv::types) fn update_string(&mut self, key: &Bytes, value: Bytes) {
+        let deadline_ms = self.store.find(key).and_then(|found| found.deadline_ms);
+        self.store.put(self.entry, key.clone(), value, deadline_ms);
+    }
+
+    /// Deletes a key of any type. Returns whether it existed.
+    pub(in crate::kv::types) fn delete(&mut self, key: &Bytes) -> bool {
+        let exists = self.store.find(key).is_some();
+        if exists {
+            self.store.remove(self.entry, key);
+        }
+        exists
+    }
+}

@@ -1,0 +1,41 @@
+//! The errors of commands, worded as in Redis because clients compare them.
+
+use crate::kv::command::Outcome;
+
+/// The result of a command's function.
+pub(in crate::kv) type Executed = Result<Outcome, Failure>;
+
+/// The outcome of a command that has changed nothing.
+#[derive(Debug)]
+pub(in crate::kv) struct Failure(pub(in crate::kv) Outcome);
+
+impl Failure {
+    /// An error with the code `ERR`.
+    pub(in crate::kv::types) fn new(message: &str) -> Failure {
+        Failure(Outcome::error(&format!("ERR {message}")))
+    }
+
+    pub(in crate::kv::types) fn wrong_type() -> Failure {
+        Failure(Outcome::wrong_type())
+    }
+
+    pub(in crate::kv::types) fn syntax() -> Failure {
+        Failure::new("syntax error")
+    }
+
+    pub(in crate::kv::types) fn not_integer() -> Failure {
+        Failure(Outcome::NotInteger)
+    }
+
+    /// For a number of arguments that the arity in the table cannot rule out.
+    pub(in crate::kv::types) fn arity(command: &str) -> Failure {
+        let command = command.to_ascii_lowercase();
+        Failure::new(&format!("wrong number of arguments for '{command}' command"))
+    }
+}
+
+impl From<Failure> for Outcome {
+    fn from(failure: Failure) -> Outcome {
+        failure.0
+    }
+}

@@ -1,0 +1,41 @@
+//! What the commands of all types are written with.
+//!
+//! | file | content |
+//! |---|---|
+//! | `spec` | a row of a type's table |
+//! | `arguments` | the cursor over a call's arguments |
+//! | `context` | a command's access to the store |
+//! | `budget` | what a command may cost |
+//! | `failure` | its errors |
+//! | `float` | floating-point numbers as text |
+//! | `random` | deterministic random choices |
+//! | `scan` | what HSCAN, SSCAN and ZSCAN share |
+
+mod arguments;
+mod budget;
+mod context;
+mod failure;
+pub(super) mod float;
+pub(super) mod random;
+pub(super) mod scan;
+mod spec;
+
+pub(super) use arguments::{Arguments, index_range, is};
+pub(in crate::kv) use budget::Budget;
+pub(super) use context::{Reader, Writer};
+pub(super) use failure::{Executed, Failure};
+pub(in crate::kv) use random::Random;
+pub(crate) use spec::Spec;
+pub(super) use spec::{Positions, Run, commands};
+
+use crate::kv::command::Outcome;
+
+/// A count or a length as an outcome.
+pub(super) fn integer(count: usize) -> Outcome {
+    Outcome::Integer(i64::try_from(count).unwrap_or(i64::MAX))
+}
+
+/// 1 or 0.
+pub(super) fn flag(holds: bool) -> Outcome {
+    Outcome::Integer(i64::from(holds))
+}

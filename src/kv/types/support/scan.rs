@@ -1,0 +1,63 @@
+//! What HSCAN, SSCAN and ZSCAN share: their options, and where a page ends.
+
+use super::{Arguments, Budget, Executed, Failure};
+use crate::kv::bytes::{Bytes, Slice};
+use crate::kv::command::Outcome;
+use crate::kv::glob::Pattern;
+
+/// The default of COUNT.
+const COUNT: usize = 10;
+
+/// Reads a cursor.
+pub(in crate::kv::types) fn cursor(arguments: &mut Arguments<'_>) -> Result<u64, Failure> {
+    let cursor = std::str::from_utf8(arguments.word()?).ok().and_then(|text| text.parse().ok());
+    cursor.ok_or_else(|| Failure::new("invalid cursor"))
+}
+
+/// The reply for an absent key.
+pub(in crate::kv::types) fn empty_page() -> Outcome {
+    reply(0, Vec::new())
+}
+
+/// Reads `[MATCH glob] [COUNT n]`, and returns the next cursor and a page of `candidates`. Each has
+/// a cursor, a name, and a rest that `rest` turns into another item of the page, if any.
+pub(in crate::kv::types) fn page<'a, T>(
+    mut arguments: Arguments<'_>,
+    budget: &Budget,
+    candidates: impl Iterator<Item = (u64, Slice<'a>, T)>,
+    rest: impl Fn(T) -> Option<Executed>,
+) -> Executed {
+    let (mut glob, mut count) = (None, COUNT);
+    while !arguments.rest().is_empty() {
+        if arguments.keyword("MATCH") {
+            glob = Some(arguments.word()?);
+        } else if arguments.keyword("COUNT") {
+            let positive = usize::try_from(arguments.integer()?).ok().filter(|count| *count > 0);
+            count = positive.ok_or_else(Failure::syntax)?;
+        } else {
+            return Err(Failure::syntax());
+        }
+    }
+    let glob_bytes = glob.map_or(0, |glob| glob.len());
+    if glob_bytes > crate::limits::KEY_BYTES_CEILING {
+        return Err(Failure::new("the pattern is longer than any key"));
+    }
+    let pattern = glob.map(|glob| Pattern::new(glob));
+    let (mut items, mut last) = (Vec::new(), None);
+    for (visited, (cursor, name, other)) in candidates.enumerate() {
+        if visited >= count && last != Some(cursor) {
+            return Ok(reply(cursor, items));
+        }
+        last = Some(cursor);
+        budget.visit(1 + name.len().saturating_mul(glob_bytes) / 1024)?;
+        if pattern.as_ref().is_none_or(|pattern| pattern.matches(&name)) {
+            items.push(budget.value(name)?);
+            items.extend(rest(other).transpose()?);
+        }
+    }
+    Ok(reply(0, items))
+}
+
+fn reply(cursor: u64, items: Vec<Outcome>) -> Outcome {
+    Outcome::List(vec![Outcome::Value(Bytes::from(cursor.to_string())), Outcome::List(items)])
+}

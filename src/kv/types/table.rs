@@ -1,0 +1,132 @@
+//! The table of all calls, and their execution.
+
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::support::{Arguments, Budget, Random, Reader, Run, Spec, Writer};
+use super::{bits, hash, keys, list, set, sort, sorted_set, string};
+use crate::kv::command::{Bytes, Call, KeyAccess, Outcome};
+use crate::kv::store::{EntryContext, Store};
+
+/// The commands that are always calls.
+const COMMANDS: &[&[Spec]] = &[
+    hash::COMMANDS,
+    list::COMMANDS,
+    set::COMMANDS,
+    sorted_set::COMMANDS,
+    string::COMMANDS,
+    bits::COMMANDS,
+    keys::COMMANDS,
+    sort::COMMANDS,
+];
+
+/// Commands that the protocol parses, and turns into a call only in the forms that
+/// [`Command`](crate::kv::command::Command) and [`Query`](crate::kv::command::Query) lack.
+const FORMS: &[&[Spec]] = &[string::FORMS, keys::FORMS];
+
+/// How many rows at the start of [`TABLE`] the protocol lists as commands.
+pub(crate) const LISTED: usize = count(COMMANDS);
+
+/// Every call.
+pub(crate) const TABLE: &[&Spec] = &{
+    let mut table = [&hash::COMMANDS[0]; LISTED + count(FORMS)];
+    let (commands, forms) = table.split_at_mut(LISTED);
+    fill(commands, COMMANDS);
+    fill(forms, FORMS);
+    table
+};
+
+const fn count(files: &[&[Spec]]) -> usize {
+    match files {
+        [] => 0,
+        [first, rest @ ..] => first.len() + count(rest),
+    }
+}
+
+const fn fill(table: &mut [&'static Spec], files: &[&'static [Spec]]) {
+    let [first, rest @ ..] = files else { return };
+    let mut row = 0;
+    while row < first.len() {
+        table[row] = &first[row];
+        row += 1;
+    }
+    fill(table.split_at_mut(row).1, rest);
+}
+
+impl Call {
+    /// The call with this name, in upper case, unless there is none or the number of arguments is
+    /// wrong. `value_bytes_max` limits the length of a string that the call lengthens.
+    pub fn new(name: &[u8], arguments: Vec<Bytes>, value_bytes_max: u64) -> Option<Call> {
+        let row = TABLE.iter().position(|spec| spec.name.as_bytes() == name)?;
+        TABLE[row].arity.allows(arguments.len()).then_some(Call { row, arguments, value_bytes_max })
+    }
+
+    /// The name of the command, in upper case.
+    pub fn name(&self) -> &'static str {
+        self.spec().name
+    }
+
+    /// The arguments after the name.
+    pub fn arguments(&self) -> &[Bytes] {
+        &self.arguments
+    }
+
+    /// Whether the command may modify the store.
+    pub fn writes(&self) -> bool {
+        self.spec().writes()
+    }
+
+    pub(crate) fn spec(&self) -> &'static Spec {
+        TABLE[self.row]
+    }
+
+    /// The keys among the arguments, each with the access that the call needs.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = (&Bytes, KeyAccess)> {
+        self.spec().keys.iter().flat_map(|(positions, access)| {
+            self.arguments[positions.among(&self.arguments)].iter().map(|key| (key, *access))
+        })
+    }
+
+    /// Executes the call as part of `entry`.
+    pub(in crate::kv) fn execute(
+        &self,
+        store: &mut Store,
+        entry: &mut EntryContext<'_>,
+        budget: &Budget,
+        random: &Random,
+    ) -> Outcome {
+        let (Run::Grow(run) | Run::Shrink(run)) = self.spec().run else {
+            return self.evaluate(store, budget, random);
+        };
+        let value_bytes_max = usize::try_from(self.value_bytes_max).unwrap_or(usize::MAX);
+        let mut writer = Writer { store, entry, budget, random, value_bytes_max };
+        run(&mut writer, Arguments::new(self)).unwrap_or_else(Outcome::from)
+    }
+
+    /// Evaluates a call that only reads.
+    pub(in crate::kv) fn evaluate(
+        &self,
+        store: &Store,
+        budget: &Budget,
+        random: &Random,
+    ) -> Outcome {
+        let Run::Read(run) = self.spec().run else {
+            return Outcome::error("ERR a write must go through the log");
+        };
+        run(Reader { store, budget, random }, Arguments::new(self)).unwrap_or_else(Outcome::from)
+    }
+}
+
+impl Serialize for Call {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        (self.name(), &self.arguments, self.value_bytes_max).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Call {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Call, D::Error> {
+        let (name, arguments, value_bytes_max): (&[u8], _, _) =
+            Deserialize::deserialize(deserializer)?;
+        Call::new(name, arguments, value_bytes_max).ok_or_else(|| Error::custom("unknown call"))
+    }
+}
