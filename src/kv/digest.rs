@@ -63,6 +63,8 @@ pub(super) enum Kind {
     User,
     /// The roster.
     Roster,
+    /// A key with its collection.
+    CollectionPair,
 }
 
 /// A hash in progress.

@@ -1,6 +1,7 @@
 //! Writes to keys that hold a collection.
 
 use super::key::Key;
+use super::value::collection_digest;
 use super::{EntryContext, Store};
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::Collection;
@@ -14,8 +15,13 @@ impl Store {
         collection: Collection,
         deadline_ms: Option<u64>,
     ) {
-        self.put(entry, key.clone(), Bytes::default(), deadline_ms);
+        self.put_unreported(entry, key, &Bytes::default(), deadline_ms, Bytes::clone_from);
         let (_, found) = self.values.get_mut(&Key::new(key)).expect("the key was just put");
+        self.sum.subtract(found.hash());
+        found.digest = collection_digest(key, collection.state_hash());
+        self.sum.add(found.hash());
+        self.bytes += collection.bytes() as u64;
+        report(entry, key.clone(), &collection);
         found.collection = Some(collection);
     }
 
@@ -28,14 +34,25 @@ impl Store {
         modify: &mut dyn FnMut(&mut Collection) -> bool,
     ) {
         let (_, found) = self.values.get_mut(&Key::new(key)).expect("the key exists");
+        let old_hash = found.hash();
         let collection = found.collection.as_mut().expect("the key holds a collection");
+        let old_bytes = collection.bytes();
         if !modify(collection) {
             return;
         }
+        self.bytes = self.bytes - old_bytes as u64 + collection.bytes() as u64;
         if collection.len() == 0 {
             self.remove(entry, key);
-        } else {
-            self.modify(entry, key.clone(), Bytes::clone);
+            return;
         }
+        report(entry, key.clone(), collection);
+        found.digest = collection_digest(key, collection.state_hash());
+        found.version = entry.index;
+        self.sum.subtract(old_hash);
+        self.sum.add(found.hash());
     }
+}
+
+pub(super) fn report(entry: &mut EntryContext<'_>, key: Bytes, _collection: &Collection) {
+    entry.record_change(key, Some(Bytes::default()));
 }

@@ -3,7 +3,7 @@
 use super::clock::{Clock, FIRST_TIME_OF_DAY, is_time_of_day};
 use super::key::{Key, KeyBytes};
 use super::{EntryContext, Store};
-use crate::kv::bytes::Bytes;
+use crate::kv::bytes::{Bytes, Slice};
 
 impl Store {
     /// The log time, in milliseconds.
@@ -37,6 +37,16 @@ impl Store {
     pub(in crate::kv) fn keys_due_by_time_of_day(&self) -> impl Iterator<Item = &Bytes> {
         let first = (FIRST_TIME_OF_DAY + self.clock.unix_ms()).saturating_add(1);
         self.deadlines.range((first, KeyBytes::default())..).map(|(_, name)| name)
+    }
+
+    /// The keys that exist, but will have expired at the clock reading `later`.
+    pub(in crate::kv) fn due_until(&self, later: Clock) -> impl Iterator<Item = Slice<'_>> {
+        self.keys_due_until(later).map(Slice::Shared)
+    }
+
+    /// The keys that exist and have an absolute deadline.
+    pub(in crate::kv) fn due_by_time_of_day(&self) -> impl Iterator<Item = Slice<'_>> {
+        self.keys_due_by_time_of_day().map(Slice::Shared)
     }
 
     /// Starts an entry: advances log time, then removes some expired keys and old tombstones.

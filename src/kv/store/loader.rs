@@ -15,8 +15,10 @@ use imbl::OrdSet;
 
 use super::clock::{Clock, is_time_of_day, without_mark};
 use super::key::{Key, KeyBytes};
+use super::value::collection_digest;
 use super::{Store, Table, Tombstones, Versioned, scan_position};
 use crate::kv::bytes::Bytes;
+use crate::kv::collections::Collection;
 use crate::kv::digest::Sum;
 use crate::kv::validate::{Validation, ensure};
 
@@ -59,6 +61,25 @@ impl Loader {
         version: u64,
         deadline_ms: Option<u64>,
     ) -> Validation {
+        self.add(key, Versioned::new(key, Bytes::from(value), version, deadline_ms))
+    }
+
+    /// Validates and adds the next key, which holds a collection.
+    pub(in crate::kv) fn collection(
+        &mut self,
+        key: &[u8],
+        collection: Collection,
+        version: u64,
+        deadline_ms: Option<u64>,
+    ) -> Validation {
+        ensure(collection.len() > 0, "a collection is empty")?;
+        let digest = collection_digest(key, collection.state_hash());
+        let (value, collection) = (Bytes::default(), Some(collection));
+        self.add(key, Versioned { value, version, deadline_ms, digest, collection })
+    }
+
+    fn add(&mut self, key: &[u8], found: Versioned) -> Validation {
+        let Versioned { version, deadline_ms, .. } = found;
         let last = self.positions.last();
         ensure(last.is_none_or(|(_, last)| last[..] < *key), "keys are not in order")?;
         ensure(self.is_applied(version), "a key's version is out of range")?;
@@ -67,9 +88,8 @@ impl Loader {
         let is_time = |at_ms| without_mark(at_ms) > 0 && has_clock(at_ms);
         ensure(deadline_ms.is_none_or(is_time), "a deadline is out of range")?;
 
-        let found = Versioned::new(key, Bytes::from(value), version, deadline_ms);
         self.sum.add(found.hash());
-        self.bytes += (key.len() + value.len()) as u64;
+        self.bytes += (key.len() + found.bytes()) as u64;
         let name = KeyBytes::from(key);
         self.positions.push((scan_position(key), KeyBytes::clone(&name)));
         if let Some(deadline_ms) = deadline_ms {

@@ -29,7 +29,7 @@ mod value;
 
 use imbl::OrdSet;
 
-use super::bytes::Bytes;
+use super::bytes::{Bytes, Slice};
 use super::digest::{Digest, Kind, Sum};
 use key::{Key, KeyBytes};
 use table::Table;
@@ -85,6 +85,33 @@ impl Store {
         Some(found).filter(|found| !found.is_expired(clock))
     }
 
+    /// Like `find`, but faster for the next key passed to `prefetch_gets`.
+    pub(super) fn find_prefetched(&mut self, key: &[u8]) -> Option<Found<'_>> {
+        self.get_prefetched(key).map(Versioned::as_found)
+    }
+
+    /// Iterates in key order, starting at `from`. Expired keys are yielded with `None`, so that a
+    /// caller with a work budget can count them.
+    pub(super) fn in_key_order<'a>(
+        &'a self,
+        from: &[u8],
+    ) -> impl Iterator<Item = (Slice<'a>, Option<Found<'a>>)> {
+        self.iter_from(from).map(|(key, it)| (Slice::Shared(key), it.map(Versioned::as_found)))
+    }
+
+    /// Like `in_key_order`, but in SCAN order and with each key's position.
+    pub(super) fn in_scan_order(
+        &self,
+        position: u64,
+    ) -> impl Iterator<Item = (u64, Slice<'_>, Option<Found<'_>>)> {
+        self.scan_from(position).map(|(at, key, _)| (at, Slice::Shared(key), self.find(key)))
+    }
+
+    /// Every key in key order, expired keys included, for a snapshot.
+    pub(super) fn contents(&self) -> impl Iterator<Item = (&[u8], Found<'_>)> {
+        self.pairs().map(|(key, found)| (&key[..], found.as_found()))
+    }
+
     /// Prefetches the memory that GETs of these keys will read.
     pub(super) fn prefetch_gets(&mut self, keys: &[&[u8]]) {
         self.values.prefetch_gets(keys);
@@ -113,6 +140,18 @@ impl Store {
     /// Total size of the keys and values in memory, expired keys included.
     pub fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// The memory that the store takes on this server. No outcome of a write may depend on it.
+    pub fn memory_bytes(&self) -> u64 {
+        self.bytes + 256 * self.values.len() as u64
+    }
+
+    /// The memory that a key takes on this server, with its share of the indexes, if it exists.
+    pub(super) fn memory_bytes_of(&self, key: &[u8]) -> Option<u64> {
+        let found = self.get(key)?;
+        let value = found.collection.as_ref().map_or(found.value.len(), |it| it.memory_bytes());
+        Some((256 + key.len() + value) as u64)
     }
 
     /// Whether no key exists.
@@ -152,7 +191,8 @@ impl Store {
         value: Bytes,
         deadline_ms: Option<u64>,
     ) {
-        self.put_with(entry, key, value, deadline_ms, Bytes::clone_from);
+        self.put_unreported(entry, &key, &value, deadline_ms, Bytes::clone_from);
+        entry.record_change(key, Some(value));
     }
 
     /// Like `put`, but stores a copy, for a value that shares memory with a log entry or another
@@ -164,14 +204,15 @@ impl Store {
         value: Bytes,
         deadline_ms: Option<u64>,
     ) {
-        self.put_with(entry, key, value, deadline_ms, |kept, value| kept.copy_from(value));
+        self.put_unreported(entry, &key, &value, deadline_ms, |kept, value| kept.copy_from(value));
+        entry.record_change(key, Some(value));
     }
 
-    fn put_with(
+    fn put_unreported(
         &mut self,
         entry: &mut EntryContext<'_>,
-        key: Bytes,
-        value: Bytes,
+        key: &Bytes,
+        value: &Bytes,
         deadline_ms: Option<u64>,
         assign: impl FnOnce(&mut Bytes, &Bytes),
     ) {
@@ -181,7 +222,7 @@ impl Store {
         // Keep the stored key, because the other indexes share its memory.
         if let Some((name, found)) = self.values.get_mut(&search_key) {
             self.sum.subtract(found.hash());
-            self.bytes = self.bytes - found.value.len() as u64 + value.len() as u64;
+            self.bytes = self.bytes - found.bytes() as u64 + value.len() as u64;
             assign(&mut found.value, &value);
             found.collection = None;
             (found.version, found.digest) = (entry.index, digest);
@@ -210,7 +251,6 @@ impl Store {
             };
             self.values.insert(Key::new(name), new);
         }
-        entry.record_change(key, Some(value));
     }
 
     /// Replaces the value of an existing key and keeps its deadline.
@@ -218,7 +258,7 @@ impl Store {
         &mut self,
         entry: &mut EntryContext<'_>,
         key: Bytes,
-        modify: impl FnOnce(&Bytes) -> Bytes,
+        modify: impl FnOnce(&[u8]) -> Bytes,
     ) {
         let found = self.values.get_mut(&Key::new(&key[..]));
         let (_, found) = found.expect("only a key that exists is changed");
@@ -230,6 +270,22 @@ impl Store {
         found.digest = pair_digest(&key, &found.value);
         self.sum.add(found.hash());
         entry.record_change(key, Some(found.value.clone()));
+    }
+
+    /// Edits the string of a key, after padding it with zeros to at least `length_min` bytes, and
+    /// keeps its deadline. An absent key starts empty. The key must not hold a collection.
+    pub(super) fn edit_string(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: &Bytes,
+        length_min: usize,
+        edit: &mut dyn FnMut(&mut [u8]),
+    ) {
+        let found = self.get(key);
+        let mut value = found.map_or(Vec::new(), |found| found.value.to_vec());
+        value.resize(value.len().max(length_min), 0);
+        edit(&mut value);
+        self.put(entry, key.clone(), value.into(), found.and_then(|found| found.deadline_ms));
     }
 
     /// Sets or removes the deadline of an existing key. The deadline must be in the future. As in
@@ -246,9 +302,12 @@ impl Store {
         found.version = entry.index;
         let old_ms = std::mem::replace(&mut found.deadline_ms, deadline_ms);
         self.sum.add(found.hash());
-        let (name, value) = (KeyBytes::clone(name), found.value.clone());
+        let name = KeyBytes::clone(name);
+        match &found.collection {
+            Some(collection) => collections::report(entry, name.clone(), collection),
+            None => entry.record_change(name.clone(), Some(found.value.clone())),
+        }
         self.move_deadline(&name, old_ms, deadline_ms);
-        entry.record_change(name, Some(value));
     }
 
     /// Deletes a key. An absent key is treated as if it had just been created: it too gets a
@@ -319,7 +378,7 @@ impl Store {
     fn unlink(&mut self, search_key: &Key<&[u8]>) -> Option<(Key, Versioned)> {
         let (key, found) = self.values.remove(search_key)?;
         self.sum.subtract(found.hash());
-        self.bytes -= (key.name().len() + found.value.len()) as u64;
+        self.bytes -= (key.name().len() + found.bytes()) as u64;
         self.positions.remove(&(scan_position(key.name()), KeyBytes::clone(key.name())));
         self.move_deadline(key.name(), found.deadline_ms, None);
         Some((key, found))
@@ -355,7 +414,7 @@ impl Store {
         assert_eq!(deadlines, self.deadlines);
         assert_eq!(positions, self.positions);
         assert_eq!(expired, self.expired);
-        let bytes = |(key, found): (&Key, &Versioned)| key.name().len() + found.value.len();
+        let bytes = |(key, found): (&Key, &Versioned)| key.name().len() + found.bytes();
         assert_eq!(self.values.iter().map(bytes).sum::<usize>() as u64, self.bytes);
     }
 }

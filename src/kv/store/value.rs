@@ -38,7 +38,23 @@ pub(in crate::kv) enum Value<'a> {
     Collection(&'a Collection),
 }
 
+impl Found<'_> {
+    /// The contribution of the key to the state hash, recomputed from every byte.
+    pub(in crate::kv) fn recomputed_hash(&self, key: &[u8]) -> u64 {
+        let digest = match self.value {
+            Value::String(string) => pair_digest(key, &string),
+            Value::Collection(it) => collection_digest(key, it.recomputed_hash()),
+        };
+        finish_hash(digest, self.version, self.deadline_ms)
+    }
+}
+
 impl Versioned {
+    /// What the value adds to `Store::bytes`.
+    pub(super) fn bytes(&self) -> usize {
+        self.collection.as_ref().map_or(self.value.len(), Collection::bytes)
+    }
+
     pub(super) fn new(
         key: &[u8],
         value: Bytes,
@@ -66,7 +82,7 @@ impl Versioned {
 
     /// Like `hash`, but ignores the cached digest.
     pub(super) fn recomputed_hash(&self, key: &[u8]) -> u64 {
-        pair_hash(key, &self.value, self.version, self.deadline_ms)
+        self.as_found().recomputed_hash(key)
     }
 }
 
@@ -82,6 +98,10 @@ pub(in crate::kv) fn pair_hash(
 
 pub(super) fn pair_digest(key: &[u8], value: &[u8]) -> Digest {
     Digest::of(Kind::Pair).bytes(key).bytes(value)
+}
+
+pub(super) fn collection_digest(key: &[u8], contents_hash: u64) -> Digest {
+    Digest::of(Kind::CollectionPair).bytes(key).number(contents_hash)
 }
 
 pub(super) fn finish_hash(digest: Digest, version: u64, deadline_ms: Option<u64>) -> u64 {
