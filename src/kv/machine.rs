@@ -4,8 +4,8 @@ use byteview::ByteView;
 
 use super::cluster::{ClusterState, ClusterVersion, Control};
 use super::command::{
-    Action, Bytes, Change, Command, Outcome, Proposal, Query, QueryContext, RequestId, Statement,
-    Write, encoding,
+    Action, Bytes, Change, Command, Event, Outcome, Proposal, Query, QueryContext, RequestId,
+    Statement, Write, encoding,
 };
 use super::dedup::{OnceTable, Sessions};
 use super::digest::{Digest, Kind, Sum};
@@ -41,13 +41,8 @@ pub struct Applied {
 }
 
 impl StateMachine {
-    /// Applies the write in the log entry at `index`. Appends the resulting changes to `changes`,
-    /// including those of expired keys that the entry removes.
-    ///
-    /// # Panics
-    ///
-    /// If `index` is not the next index, or if `command` would not pass [`encoding::check`].
-    /// Continuing would make this server diverge from the others.
+    /// Like [`apply_entry`](Self::apply_entry), but reports only the strings of database 0, and
+    /// nothing of a flush or a swap that is too large to list.
     pub fn apply(
         &mut self,
         index: u64,
@@ -55,12 +50,29 @@ impl StateMachine {
         command: &ByteView,
         changes: &mut Vec<Change>,
     ) -> Applied {
+        as_changes(changes, |events| self.apply_entry(index, timestamp_ms, command, events))
+    }
+
+    /// Applies the write in the log entry at `index`. Appends the resulting events to `events`,
+    /// including those of expired keys that the entry removes.
+    ///
+    /// # Panics
+    ///
+    /// If `index` is not the next index, or if `command` would not pass [`encoding::check`].
+    /// Continuing would make this server diverge from the others.
+    pub fn apply_entry(
+        &mut self,
+        index: u64,
+        timestamp_ms: u64,
+        command: &ByteView,
+        events: &mut Vec<Event>,
+    ) -> Applied {
         if let Some(control) = encoding::decode_control(command) {
-            self.apply_control(index, timestamp_ms, &control, changes);
+            self.apply_leader_entry(index, timestamp_ms, Some(&control), events);
             let request = RequestId { server: 0, incarnation: 0, serial: 0 };
             return Applied { request, outcome: None };
         }
-        let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, changes);
+        let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
         let revision = encoding::revision(command);
         if encoding::is_user_change(command) {
             let (request, low_water_mark, change) =
@@ -100,7 +112,7 @@ impl StateMachine {
 
     /// Applies an entry without a command, such as a new leader's no-op or a clock entry.
     pub fn apply_noop(&mut self, index: u64, timestamp_ms: u64, changes: &mut Vec<Change>) {
-        self.advance_to(index, timestamp_ms, EXPIRED_PER_CLOCK_ENTRY_MAX, changes);
+        as_changes(changes, |events| self.apply_leader_entry(index, timestamp_ms, None, events));
     }
 
     /// Applies an entry that the leader has appended on its own behalf.
@@ -111,7 +123,20 @@ impl StateMachine {
         control: &Control,
         changes: &mut Vec<Change>,
     ) {
-        let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_CLOCK_ENTRY_MAX, changes);
+        let control = Some(control);
+        as_changes(changes, |events| self.apply_leader_entry(index, timestamp_ms, control, events));
+    }
+
+    /// [`apply_control`](Self::apply_control) or [`apply_noop`](Self::apply_noop), with events.
+    pub fn apply_leader_entry(
+        &mut self,
+        index: u64,
+        timestamp_ms: u64,
+        control: Option<&Control>,
+        events: &mut Vec<Event>,
+    ) {
+        let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_CLOCK_ENTRY_MAX, events);
+        let Some(control) = control else { return };
         if let Control::SetTimeOffset(offset_ms) = *control {
             self.store.set_time_offset(&mut entry, offset_ms);
         }
@@ -260,12 +285,11 @@ impl StateMachine {
         index: u64,
         timestamp_ms: u64,
         expired_max: usize,
-        changes: &'a mut Vec<Change>,
+        events: &'a mut Vec<Event>,
     ) -> EntryContext<'a> {
         assert_eq!(index, self.applied_index + 1, "entries are applied in order, each once");
         self.applied_index = index;
-        let version = self.cluster.version();
-        let mut entry = EntryContext { index, version, changes, unreported: None };
+        let mut entry = EntryContext::new(index, self.cluster.version(), events);
         self.store.advance(&mut entry, timestamp_ms, expired_max);
         self.once.evict_idle(self.store.clock_ms(), entry.version);
         entry
@@ -298,6 +322,13 @@ impl StateMachine {
         self.once.record(entry.index, clock_ms, entry.version, (client, sequence), &outcome);
         outcome
     }
+}
+
+fn as_changes<T>(changes: &mut Vec<Change>, apply: impl FnOnce(&mut Vec<Event>) -> T) -> T {
+    let mut events = Vec::new();
+    let applied = apply(&mut events);
+    changes.extend(events.into_iter().filter_map(Event::into_change));
+    applied
 }
 
 fn expect_decoded<T>(index: u64, decoded: Result<T, encoding::DecodeError>) -> T {

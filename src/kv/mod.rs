@@ -24,13 +24,14 @@
 //! | [`users`] | users, their rights, and the entries that change them |
 //! | [`store`] | keys, values, deadlines and their indexes |
 //! | `collections` | the data structures of hashes, lists, sets and sorted sets |
-//! | `bytes`, `digest`, `validate` | byte strings, stable hashes, checks on loaded state |
+//! | `bytes`, `database`, `digest`, `validate` | basic types, stable hashes, checks on loading |
 
 mod bytes;
 pub mod cluster;
 mod collections;
 pub mod command;
 mod compat;
+mod database;
 pub mod dedup;
 mod digest;
 mod exec;

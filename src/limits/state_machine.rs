@@ -8,6 +8,13 @@ pub const DATABASES: usize = 16;
 /// every server while it runs.
 pub const FLUSHED_KEYS_MAX: usize = 100_000;
 
+/// Maximum number of keys that the flushes and swaps of one entry list for FEED, which takes the
+/// applier a few milliseconds. Beyond it, the feeds of the database end with an error.
+pub const LISTED_KEYS_MAX: usize = 100_000;
+
+/// Maximum total length of those keys.
+pub const LISTED_BYTES_MAX: usize = 16 * 1024 * 1024;
+
 /// Maximum number of keys that a query visits on the applier. A longer query runs on another
 /// thread, against a copy-on-write view of the store.
 pub const QUERY_WORK_MAX: usize = 4096;

@@ -25,7 +25,8 @@ mod time;
 mod write;
 
 pub use super::bytes::Bytes;
-pub use super::store::Change;
+pub use super::database::Database;
+pub use super::store::{Change, Effect, Event};
 pub(crate) use access::{AclCategory, KeyAccess};
 pub use arity::Arity;
 #[doc(hidden)]
@@ -33,7 +34,7 @@ pub use compat::*;
 pub(crate) use outcome::TooOld;
 pub(super) use outcome::{Deferral, QueryContext, SlowQuery};
 pub use outcome::{DeferredQuery, Outcome, ReadClock};
-pub use proposal::{Action, Call, Database, Proposal, Statement};
+pub use proposal::{Action, Call, Proposal, Statement};
 pub(crate) use query::KeySubset;
 pub use query::{DeadlineFormat, Query};
 pub use range::RangeLimit;

@@ -11,13 +11,9 @@
 //!   is checked separately. Removing a key that had already expired at WATCH is not a change.
 //! - WATCH is older than the tombstone horizon, so a deletion could have been missed.
 
-use std::collections::BTreeSet;
-
 use super::budget::Usage;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{
-    Change, Command, Operation, Outcome, Query, QueryContext, SetReply, Watch,
-};
+use crate::kv::command::{Command, Operation, Outcome, Query, QueryContext, SetReply, Watch};
 use crate::kv::store::{EntryContext, Store};
 use crate::limits::{REPLY_BYTES_MAX, TRANSACTION_WORK_MAX};
 
@@ -33,16 +29,15 @@ impl Store {
             return Outcome::Aborted;
         }
         if entry.version >= ClusterVersion::V2 && self.may_exceed_budget(&operations) {
-            let mut trial = EntryContext { changes: &mut Vec::new(), unreported: None, ..*entry };
+            let mut events = Vec::new();
+            let mut trial = EntryContext::new(entry.index, entry.version, &mut events);
             let usage = Some(Usage::default());
             let outcome = self.clone().run_operations(&mut trial, operations.clone(), usage);
             if matches!(outcome, Outcome::TooBig { .. }) {
                 return outcome;
             }
         }
-        let outcome = self.run_operations(entry, operations, None);
-        self.report_changes(entry);
-        outcome
+        self.run_operations(entry, operations, None)
     }
 
     /// Returns the `List` of outcomes. With `usage`, it stops with `TooBig` at the first operation
@@ -53,7 +48,7 @@ impl Store {
         operations: Vec<Operation>,
         mut usage: Option<Usage>,
     ) -> Outcome {
-        entry.unreported = Some(Vec::new());
+        entry.merge_events();
         let applied_index = entry.index;
         let now_ms = self.clock_ms();
         // Not the configured limit: this decides which operations execute, so servers must agree.
@@ -96,18 +91,6 @@ impl Store {
             });
         }
         Outcome::List(outcomes)
-    }
-
-    /// Reports the final value of each changed key. Intermediate values must not be visible, and
-    /// reporting one would also share its memory, which the next SET could then not reuse.
-    fn report_changes(&self, entry: &mut EntryContext<'_>) {
-        let mut reported = BTreeSet::new();
-        for key in entry.unreported.take().into_iter().flatten() {
-            if reported.insert(key.clone()) {
-                let value = self.get(&key).map(|found| found.value.clone());
-                entry.changes.push(Change { index: entry.index, key, value });
-            }
-        }
     }
 
     fn has_changed(&self, watch: &Watch) -> bool {

@@ -1,17 +1,24 @@
-//! The changes that applying an entry reports.
+//! The changes that applying an entry reports, for FEED.
 
+use std::collections::BTreeMap;
+
+use super::Value;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::collections::Collection;
+use crate::kv::database::Database;
+use crate::limits::{LISTED_BYTES_MAX, LISTED_KEYS_MAX};
 
-/// A change to one key, as FEED reports it. Entries are atomic: a transaction that writes a key
-/// twice produces one change, with the final value.
+/// A change to one string of database 0. Entries are atomic: a transaction that writes a key twice
+/// produces one change, with the final value. An [`Event`] covers all types and databases.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
     /// The log index of the entry that made the change.
     pub index: u64,
     /// The key.
     pub key: Bytes,
-    /// The new value, or `None` if the key was deleted or expired.
+    /// The new value, or `None` if the key holds no string: it was deleted, has expired, or holds a
+    /// collection.
     pub value: Option<Bytes>,
 }
 
@@ -23,23 +30,175 @@ impl Change {
     }
 }
 
-/// The log entry being applied, and the sink for its changes.
+/// A change to one key of any type and database, as FEED reports it. A transaction that writes a
+/// key twice produces one event, with the final effect.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Event {
+    /// The log index of the entry that made the change.
+    pub index: u64,
+    /// The database of the key.
+    pub database: Database,
+    /// The key. It is empty for [`Effect::Gap`].
+    pub key: Bytes,
+    /// What has become of the key.
+    pub effect: Effect,
+}
+
+/// What an entry has done to a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Effect {
+    /// The key holds this string.
+    String(Bytes),
+    /// The key holds a collection of this type, named as by TYPE.
+    Collection(&'static str),
+    /// The key was deleted or has expired.
+    Deleted,
+    /// Any key of the database may have changed: there were too many to list.
+    Gap,
+}
+
+impl Event {
+    /// See [`Change::bytes`].
+    pub fn bytes(&self) -> usize {
+        self.key.len() + if let Effect::String(value) = &self.effect { value.len() } else { 0 }
+    }
+
+    /// The same as a [`Change`], unless it is a gap or concerns a database other than 0.
+    pub fn into_change(self) -> Option<Change> {
+        let value = match self.effect {
+            _ if self.database != Database::FIRST => return None,
+            Effect::Gap => return None,
+            Effect::String(value) => Some(value),
+            Effect::Collection(_) | Effect::Deleted => None,
+        };
+        Some(Change { index: self.index, key: self.key, value })
+    }
+}
+
+impl From<Change> for Event {
+    fn from(Change { index, key, value }: Change) -> Event {
+        let effect = value.map_or(Effect::Deleted, Effect::String);
+        Event { index, database: Database::FIRST, key, effect }
+    }
+}
+
+/// The log entry being applied, and the sink for its events.
 #[derive(Debug)]
 pub(in crate::kv) struct EntryContext<'a> {
     pub(in crate::kv) index: u64,
     /// The cluster version, which decides the rules for this entry.
     pub(in crate::kv) version: ClusterVersion,
-    pub(in crate::kv) changes: &'a mut Vec<Change>,
-    /// `Some` during a transaction: the keys changed so far, which are reported when it ends.
-    pub(in crate::kv) unreported: Option<Vec<Bytes>>,
+    /// The database that changes are recorded for. Set it before writing to that database.
+    pub(in crate::kv) database: Database,
+    events: &'a mut Vec<Event>,
+    /// From this position on, `events` has at most one event per key.
+    merged_from: Option<usize>,
+    /// The position of each such event. It stays empty, and unallocated, while there is only one.
+    positions: BTreeMap<(Database, Bytes), usize>,
+    /// What flushes and swaps may still list.
+    listed_keys_left: usize,
+    listed_bytes_left: usize,
 }
 
-impl EntryContext<'_> {
-    /// Records a key's new value, or its removal.
-    pub(super) fn record_change(&mut self, key: Bytes, value: Option<Bytes>) {
-        match &mut self.unreported {
-            Some(unreported) => unreported.push(key),
-            None => self.changes.push(Change { index: self.index, key, value }),
+impl<'a> EntryContext<'a> {
+    pub(in crate::kv) fn new(
+        index: u64,
+        version: ClusterVersion,
+        events: &'a mut Vec<Event>,
+    ) -> EntryContext<'a> {
+        EntryContext {
+            index,
+            version,
+            database: Database::FIRST,
+            events,
+            merged_from: None,
+            positions: BTreeMap::new(),
+            listed_keys_left: LISTED_KEYS_MAX,
+            listed_bytes_left: LISTED_BYTES_MAX,
         }
+    }
+
+    /// From here on, a key's event replaces its earlier one, so that no intermediate state of an
+    /// atomic write is visible.
+    pub(in crate::kv) fn merge_events(&mut self) {
+        self.merged_from.get_or_insert(self.events.len());
+    }
+
+    /// Records a key's new string, or its removal.
+    pub(in crate::kv) fn record_change(&mut self, key: Bytes, value: Option<Bytes>) {
+        self.record(key, value.map_or(Effect::Deleted, Effect::String));
+    }
+
+    /// Records a write to a key that holds a collection, or to its deadline.
+    pub(in crate::kv) fn record_collection(&mut self, key: Bytes, collection: &Collection) {
+        self.record(key, Effect::Collection(collection.type_name()));
+    }
+
+    /// Records a key's new value of any type.
+    pub(in crate::kv) fn record_value(&mut self, key: Bytes, value: Value<'_>) {
+        self.record(key, effect_of(value));
+    }
+
+    /// Records the removal of all `count` keys of the database, or a gap if they are too many.
+    pub(in crate::kv) fn record_flush<'k>(
+        &mut self,
+        count: usize,
+        keys: impl Iterator<Item = &'k [u8]>,
+    ) {
+        self.record_all(count, &mut keys.map(|key| (Bytes::from(key), Effect::Deleted)));
+    }
+
+    /// Like `record_flush`, for the keys that the database gains.
+    pub(in crate::kv) fn record_contents<'k>(
+        &mut self,
+        count: usize,
+        pairs: impl Iterator<Item = (&'k [u8], Value<'k>)>,
+    ) {
+        self.record_all(count, &mut pairs.map(|(key, value)| (Bytes::from(key), effect_of(value))));
+    }
+
+    fn record_all(&mut self, count: usize, effects: &mut dyn Iterator<Item = (Bytes, Effect)>) {
+        let Some(keys_left) = self.listed_keys_left.checked_sub(count) else {
+            return self.record_gap();
+        };
+        self.listed_keys_left = keys_left;
+        for (key, effect) in effects {
+            // Before version 5 a flush lists all its keys, however long.
+            if self.version >= ClusterVersion::V5 && key.len() > self.listed_bytes_left {
+                return self.record_gap();
+            }
+            self.listed_bytes_left = self.listed_bytes_left.saturating_sub(key.len());
+            self.record(key, effect);
+        }
+    }
+
+    fn record_gap(&mut self) {
+        let (index, database) = (self.index, self.database);
+        self.events.push(Event { index, database, key: Bytes::default(), effect: Effect::Gap });
+    }
+
+    fn record(&mut self, key: Bytes, effect: Effect) {
+        let end = self.events.len();
+        if let Some(first) = self.merged_from.filter(|first| *first < end) {
+            if self.positions.is_empty() && self.events[first].effect != Effect::Gap {
+                let Event { database, key, .. } = &self.events[first];
+                self.positions.insert((*database, key.clone()), first);
+            }
+            let position = *self.positions.entry((self.database, key.clone())).or_insert(end);
+            if position < end {
+                self.events[position].effect = effect;
+                return;
+            }
+        }
+        self.events.push(Event { index: self.index, database: self.database, key, effect });
+    }
+}
+
+fn effect_of(value: Value<'_>) -> Effect {
+    match value {
+        Value::String(string) => Effect::String(string.to_bytes()),
+        Value::Collection(collection) => Effect::Collection(collection.type_name()),
     }
 }

@@ -37,8 +37,8 @@ use tally::Tally;
 use tombstones::Tombstones;
 use value::{finish_hash, pair_digest};
 
-pub use change::Change;
 pub(super) use change::EntryContext;
+pub use change::{Change, Effect, Event};
 pub(super) use clock::{Clock, is_time_of_day, without_mark};
 pub(super) use loader::Loader;
 pub(super) use scan_order::scan_position;

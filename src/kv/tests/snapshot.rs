@@ -53,7 +53,7 @@ fn populated() -> Server {
     }
     // Leave some keys expired but not yet removed.
     let index = server.machine.applied_index() + 1;
-    server.machine.advance_to(index, server.now_ms + 60, 0, &mut server.changes);
+    server.machine.advance_to(index, server.now_ms + 60, 0, &mut Vec::new());
     server
 }
 
