@@ -54,7 +54,7 @@ pub fn save<D: Disk>(
         membership,
         id,
         state_hash: state.state_hash(),
-        keys: state.store().len() as u64,
+        keys: state.key_count() as u64,
     };
     let mut writer = snapshots.begin(header)?;
     match snapshot::write(state, &mut |item: &[u8]| writer.item(item)) {

@@ -4,23 +4,21 @@ use byteview::ByteView;
 
 use super::cluster::{ClusterState, ClusterVersion, Control};
 use super::command::{
-    Action, Bytes, Change, Command, Event, Outcome, Proposal, Query, QueryContext, RequestId,
-    Statement, Write, encoding,
+    Bytes, Change, Command, Database, Event, Outcome, Proposal, QueryContext, RequestId, Write,
+    encoding,
 };
 use super::dedup::{OnceTable, Sessions};
 use super::digest::{Digest, Kind, Sum};
-use super::store::{EntryContext, Store};
+use super::store::{Databases, EntryContext, Store};
 use super::types::{Budget, Random};
 use super::user_entries::{self, apply_user_change};
 use super::users::{Users, UsersError};
-use crate::limits::{
-    EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX, QUERY_WORK_MAX, RESTORE_INDEX_GAP,
-};
+use crate::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX, RESTORE_INDEX_GAP};
 
 /// The replicated state: equal on all servers after the same entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct StateMachine {
-    pub(super) store: Store,
+    pub(super) databases: Databases,
     pub(super) sessions: Sessions,
     pub(super) once: OnceTable,
     pub(super) cluster: ClusterState,
@@ -98,11 +96,18 @@ impl StateMachine {
             }
             match write.into_write() {
                 Ok(write) => self.execute(&mut entry, write),
-                Err(Proposal::Single(Statement { action: Action::Call(call), .. })) => {
-                    let budget =
-                        Budget::new(usize::MAX, crate::limits::REPLY_BYTES_MAX, usize::MAX);
+                Err(Proposal::Single(statement)) => {
+                    let reply_bytes_max = crate::limits::REPLY_BYTES_MAX;
+                    let budget = Budget::new(usize::MAX, reply_bytes_max, usize::MAX);
                     let random = Random::new(index ^ timestamp_ms << 20);
-                    call.execute(&mut self.store, &mut entry, &budget, &random)
+                    let mut context = QueryContext {
+                        applied_index: index,
+                        now_ms: timestamp_ms,
+                        work_left: crate::limits::TRANSACTION_WORK_MAX,
+                        reply_bytes_max,
+                        version: entry.version,
+                    };
+                    self.databases.execute(&mut entry, statement, &mut context, &budget, &random)
                 }
                 Err(_) => Outcome::error("ERR not supported"),
             }
@@ -138,42 +143,32 @@ impl StateMachine {
         let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_CLOCK_ENTRY_MAX, events);
         let Some(control) = control else { return };
         if let Control::SetTimeOffset(offset_ms) = *control {
-            self.store.set_time_offset(&mut entry, offset_ms);
+            self.databases.set_time_offset(&mut entry, offset_ms);
         }
         self.cluster.apply(index, control, self.sessions.iter().map(|(server, _)| server));
     }
 
-    /// Runs a query against the state at `applied_index`. The caller must ensure that this is
-    /// recent enough (diss. §6.4). `now_ms` is the caller's estimate of log time and affects only
-    /// what TTL returns. `reply_bytes_max` limits the size of the keys and values in the outcome.
-    pub fn query(&mut self, query: &Query, now_ms: u64, reply_bytes_max: usize) -> Outcome {
-        let (applied_index, work_left) = (self.applied_index, QUERY_WORK_MAX);
-        if let Some(Statement { action: Action::Call(call), .. }) = query.carried() {
-            let budget = Budget::new(usize::MAX, reply_bytes_max, 0);
-            return call.evaluate(&self.store, &budget, &Random::new(applied_index ^ now_ms));
-        }
-        self.store.query(query, QueryContext { applied_index, now_ms, work_left, reply_bytes_max })
-    }
-
     /// Prefetches the memory that the next GETs, of these keys, will read. Affects only speed.
     pub fn prefetch_gets<'a>(&mut self, keys: impl Iterator<Item = &'a [u8]>) {
-        self.store.prefetch_gets(&collect_keys(keys));
+        self.databases.first_mut().prefetch_gets(&collect_keys(keys));
     }
 
     /// Prefetches the memory that the SETs among the next commands will touch. Affects only speed.
     pub fn prefetch_sets<'a>(&mut self, commands: impl Iterator<Item = &'a [u8]>) {
-        self.store.prefetch_sets(&collect_keys(commands.filter_map(encoding::key_of_set)));
+        self.databases
+            .first_mut()
+            .prefetch_sets(&collect_keys(commands.filter_map(encoding::key_of_set)));
     }
 
     /// Log time: the highest timestamp applied.
     pub fn clock_ms(&self) -> u64 {
-        self.store.clock_ms()
+        self.store().clock_ms()
     }
 
     /// The earliest deadline of any key in memory, in log time. It is in the past while expired
     /// keys await removal.
     pub fn next_deadline_ms(&self) -> Option<u64> {
-        self.store.next_deadline_ms()
+        self.databases.next_deadline_ms()
     }
 
     /// The index of the last entry applied; 0 before the first.
@@ -181,9 +176,29 @@ impl StateMachine {
         self.applied_index
     }
 
-    /// The keys and values.
+    /// The keys and values of database 0.
     pub fn store(&self) -> &Store {
-        &self.store
+        self.databases.first()
+    }
+
+    /// The keys and values of one database.
+    pub fn database(&self, database: Database) -> &Store {
+        self.databases.get(database)
+    }
+
+    /// Database 0 and those that have been written to, in ascending order.
+    pub fn databases(&self) -> impl Iterator<Item = (Database, &Store)> {
+        self.databases.iter()
+    }
+
+    /// The number of keys that exist, in all databases.
+    pub fn key_count(&self) -> usize {
+        self.databases().map(|(_, store)| store.len()).sum()
+    }
+
+    /// How many keys have expired since the state was created, or loaded from a snapshot.
+    pub(crate) fn expirations(&self) -> u64 {
+        self.databases().map(|(_, store)| store.expirations()).sum()
     }
 
     /// The requests seen from each server.
@@ -215,7 +230,8 @@ impl StateMachine {
     /// A hash of the state, for comparing servers at the same `applied_index`. It is maintained
     /// incrementally and cheap to read. It does not resist deliberate collisions.
     pub fn state_hash(&self) -> u64 {
-        let digest = Digest::of(Kind::State).number(self.applied_index).number(self.store.hash());
+        let digest =
+            Digest::of(Kind::State).number(self.applied_index).number(self.databases.hash());
         let digest = digest.number(self.once.hash()).number(self.sessions.hash());
         match self.cluster.version() {
             ClusterVersion::V1 => digest.value(),
@@ -233,13 +249,14 @@ impl StateMachine {
     /// Recomputes [`state_hash`](Self::state_hash) from every byte of the state, for tests and to
     /// detect memory corruption. Takes time proportional to the size of the state.
     pub fn recomputed_hash(&self) -> u64 {
-        self.hash_with(self.store.recomputed_sum())
+        let pairs: Vec<Sum> = self.databases().map(|(_, store)| store.recomputed_sum()).collect();
+        self.hash_with(&pairs)
     }
 
-    /// Recomputes the hash, given the sum of the hashes of all key-value pairs.
-    pub(super) fn hash_with(&self, pairs: Sum) -> u64 {
+    /// Recomputes the hash, given the sum of the hashes of the pairs in each database.
+    pub(super) fn hash_with(&self, pairs: &[Sum]) -> u64 {
         let mut copy = self.clone();
-        copy.store.recompute_sums(pairs);
+        copy.databases.recompute_sums(pairs);
         copy.once.recompute_sums();
         copy.sessions.recompute_sums();
         copy.users.recompute_sums();
@@ -249,7 +266,7 @@ impl StateMachine {
     /// Simulates a bit flip: the state no longer matches its hash.
     #[cfg(test)]
     pub fn damage(&mut self) {
-        self.store.damage();
+        self.databases.first_mut().damage();
     }
 
     /// Turns a backup's state into the initial state of a new cluster. The ONCE table is kept, so
@@ -290,16 +307,18 @@ impl StateMachine {
         assert_eq!(index, self.applied_index + 1, "entries are applied in order, each once");
         self.applied_index = index;
         let mut entry = EntryContext::new(index, self.cluster.version(), events);
-        self.store.advance(&mut entry, timestamp_ms, expired_max);
-        self.once.evict_idle(self.store.clock_ms(), entry.version);
+        self.databases.advance(&mut entry, timestamp_ms, expired_max);
+        self.once.evict_idle(self.store().clock_ms(), entry.version);
         entry
     }
 
     pub(super) fn execute(&mut self, entry: &mut EntryContext<'_>, write: Write) -> Outcome {
         match write {
-            Write::Command(command) => self.store.execute(entry, command),
+            Write::Command(command) => {
+                self.databases.execute_command(entry, Database::FIRST, command)
+            }
             Write::Transaction { watches, operations } => {
-                self.store.execute_transaction(entry, &watches, operations)
+                self.databases.first_mut().execute_transaction(entry, &watches, operations)
             }
             Write::Once { client, sequence, command } => {
                 self.execute_once(entry, client, sequence, command)
@@ -314,11 +333,11 @@ impl StateMachine {
         sequence: u64,
         command: Command,
     ) -> Outcome {
-        let clock_ms = self.store.clock_ms();
+        let clock_ms = self.store().clock_ms();
         if let Some(cached) = self.once.lookup(entry.index, clock_ms, &client, sequence) {
             return cached;
         }
-        let outcome = self.store.execute(entry, command);
+        let outcome = self.databases.execute_command(entry, Database::FIRST, command);
         self.once.record(entry.index, clock_ms, entry.version, (client, sequence), &outcome);
         outcome
     }

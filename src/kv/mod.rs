@@ -13,16 +13,18 @@
 //! | module | content |
 //! |---|---|
 //! | [`snapshot`] | the whole state as bytes, and back (§7) |
+//! | `reads` | reads outside the log, and how slow ones leave the applier |
 //! | `machine` | [`StateMachine`]: start reading here |
 //! | `user_entries` | applies the entries that change users |
 //! | [`dedup`] | detection of retried requests (§8) |
+//! | `statement` | runs one command, query or call in its database |
 //! | [`types`] | the commands of each data type: syntax and execution |
 //! | `exec` | what each [`Command`](command::Command) and [`Query`](command::Query) does |
 //! | [`command`] | commands, queries and outcomes, and their encoding in the log |
 //! | [`cluster`] | the cluster version, and entries that the leader appends by itself |
 //! | [`roster`] | the server in each place, and its addresses |
 //! | [`users`] | users, their rights, and the entries that change them |
-//! | [`store`] | keys, values, deadlines and their indexes |
+//! | [`store`] | the databases: keys, values, deadlines and their indexes |
 //! | `collections` | the data structures of hashes, lists, sets and sorted sets |
 //! | `bytes`, `database`, `digest`, `validate` | basic types, stable hashes, checks on loading |
 
@@ -36,9 +38,11 @@ pub mod dedup;
 mod digest;
 mod exec;
 mod machine;
+mod reads;
 mod restore_index;
 pub mod roster;
 pub mod snapshot;
+mod statement;
 pub mod store;
 pub mod types;
 mod user_entries;

@@ -25,14 +25,14 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
     wake(&node.clients.complete(answers));
     loop {
         let (mut machine, mut handoff) = (node.state_machine.lock(), &node.snapshot_handoff);
-        let earlier_expirations = machine.store().expirations();
+        let earlier_expirations = machine.expirations();
         let mut executed =
             server::execute_bounded_at(&mut machine, &mut tasks, clock, bounds, &mut handoff);
         let cluster = machine.cluster().clone();
         let applied_index = machine.applied_index();
         let users = machine.users().clone();
         let earlier = if executed.restored_at.is_some() { 0 } else { earlier_expirations };
-        node.expired_keys.fetch_add(machine.store().expirations() - earlier, Relaxed);
+        node.expired_keys.fetch_add(machine.expirations() - earlier, Relaxed);
         drop(machine);
         users::publish(node, users, Index(applied_index));
         let mut subscribers = executed.restored_at.map_or(Vec::new(), |at| node.changes.reset(at));

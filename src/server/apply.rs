@@ -146,9 +146,7 @@ pub fn execute_bounded_at(
             Task::Query(PendingRead { client, slot, query }) => {
                 readers += usize::from(last_reader.replace(client) != Some(client));
                 answers += query.requests() - 1;
-                let outcome = machine.query(&query, clock.now_ms, limits.reply_bytes_max);
-                let (store, applied_index) = (machine.store(), machine.applied_index());
-                let outcome = store.mark_if_too_old(query, outcome, clock, applied_index);
+                let outcome = machine.query_at(query, clock, limits.reply_bytes_max);
                 Some(Finished::Answered { client, slot, outcome })
             }
         };

@@ -23,13 +23,17 @@ pub struct StoreStats {
 }
 
 impl StoreStats {
-    /// The statistics of this state machine's store.
+    /// The statistics of all databases of this state machine.
     pub fn of(machine: &StateMachine) -> StoreStats {
         let next_deadline = machine.next_deadline_ms().map(Timestamp);
-        let store = machine.store();
-        let [keys, held, expiring] =
-            [store.len(), store.len_with_expired(), store.expiring()].map(|it| it as u64);
-        StoreStats { next_deadline, keys, held, expiring, bytes: store.bytes() }
+        let mut stats = StoreStats { next_deadline, ..StoreStats::default() };
+        for (_, store) in machine.databases() {
+            stats.keys += store.len() as u64;
+            stats.held += store.len_with_expired() as u64;
+            stats.expiring += store.expiring() as u64;
+            stats.bytes += store.bytes();
+        }
+        stats
     }
 
     /// The approximate size of a snapshot of the store.

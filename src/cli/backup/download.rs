@@ -99,7 +99,7 @@ fn verify(file: &Spool, announced: &Announced) -> Result<Header, DownloadError> 
         return Err(server_error(DAMAGED, "sent a different snapshot than it announced"));
     }
     let state = state_file::build(reader).map_err(unreadable)?;
-    if state.store().len() as u64 != header.keys {
+    if state.key_count() as u64 != header.keys {
         return Err(server_error(DAMAGED, "sent a snapshot with a wrong key count"));
     }
     Ok(header)

@@ -105,7 +105,7 @@ fn read_directory(directory: &Path, check: Check) -> Result<Source, Failure> {
         membership: owner.membership,
         id,
         state_hash: state.state_hash(),
-        keys: state.store().len() as u64,
+        keys: state.key_count() as u64,
     };
     Ok(Source { header, state, is_directory: true })
 }

@@ -3,7 +3,8 @@
 //! An outcome is independent of the client's protocol: the same value is formatted as a line of
 //! text or as RESP.
 
-use super::{Bytes, Query};
+use super::{Action, Bytes, Query};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::digest::{Digest, Kind};
 use crate::kv::store::Store;
 use crate::limits::OVERDUE_MS;
@@ -133,8 +134,10 @@ pub(in crate::kv) enum Deferral {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(in crate::kv) struct SlowQuery {
     pub(in crate::kv) store: Store,
-    pub(in crate::kv) query: Query,
+    pub(in crate::kv) action: Action,
     pub(in crate::kv) context: QueryContext,
+    /// The seed of its random choices.
+    pub(in crate::kv) seed: u64,
 }
 
 /// The inputs of a query other than the store, and its limits.
@@ -147,6 +150,8 @@ pub(in crate::kv) struct QueryContext {
     pub(in crate::kv) work_left: usize,
     /// Maximum size of the keys and values in the outcome.
     pub(in crate::kv) reply_bytes_max: usize,
+    /// The version whose rules apply: that of the entry, or the latest outside the log.
+    pub(in crate::kv) version: ClusterVersion,
 }
 
 /// What a server knows about the time beyond the entries that it has applied.

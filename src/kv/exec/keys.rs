@@ -1,5 +1,6 @@
 //! Commands that treat a key as a whole, whatever its value: DEL, RENAME, COPY and FLUSHALL.
 
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Bytes, Outcome};
 use crate::kv::store::{EntryContext, Store, Versioned};
 use crate::limits::FLUSHED_KEYS_MAX;
@@ -51,9 +52,9 @@ impl Store {
         Outcome::Integer(1)
     }
 
-    /// FLUSHALL is bounded because it blocks the applier of every server.
+    /// Below cluster version 5 this takes time for each key, and is therefore bounded.
     pub(super) fn flush(&mut self, entry: &mut EntryContext<'_>) -> Outcome {
-        if self.len() > FLUSHED_KEYS_MAX {
+        if entry.version < ClusterVersion::V5 && self.len() > FLUSHED_KEYS_MAX {
             return Outcome::TooMany { keys_max: FLUSHED_KEYS_MAX };
         }
         self.clear(entry);

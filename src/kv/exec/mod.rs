@@ -28,6 +28,8 @@ mod strings;
 mod subset;
 mod transaction;
 
+pub(super) use overdue::Read;
+
 use super::command::{Command, Outcome};
 use super::store::{EntryContext, Store};
 

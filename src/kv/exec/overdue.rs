@@ -7,56 +7,84 @@
 //! So does a read that depends on the time of day, if the leader has appended a correction of it.
 
 use super::glob;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{
-    Bytes, DeadlineFormat, Deferral, DeferredQuery, Outcome, Query, QueryContext, ReadClock, TooOld,
+    Bytes, Call, DeadlineFormat, Deferral, DeferredQuery, Outcome, Query, QueryContext, ReadClock,
+    TooOld,
 };
 use crate::kv::store::{Store, is_time_of_day};
 use crate::limits::{OVERDUE_KEYS_MAX, OVERDUE_MS, OVERDUE_WORK_MAX};
 
-impl Store {
-    /// Wraps the outcome of `query` in a [`TooOld`] if it depends on an entry that is still to
-    /// come. Only the gateway knows whether the read must be linearizable.
-    pub(crate) fn mark_if_too_old(
-        &self,
-        query: Query,
-        outcome: Outcome,
-        clock: ReadClock,
-        applied_index: u64,
-    ) -> Outcome {
-        let is_overdue = self.reads_overdue_key(&query, &outcome, clock.now_ms);
-        let lacks_correction =
-            applied_index < clock.correction_index && self.reads_time_of_day(&query, &outcome);
-        let lacks_time_of_day = query.is_time() && self.clock().offset_ms.is_none();
-        if !(is_overdue || lacks_correction || lacks_time_of_day) {
-            return outcome;
-        }
+/// A request that only reads.
+#[derive(Clone, Copy)]
+pub(in crate::kv) enum Read<'a> {
+    Query(&'a Query),
+    Call(&'a Call),
+}
+
+/// Why a state is too old for a read. See [`TooOld`] for the fields.
+pub(in crate::kv) struct Staleness {
+    clock: ReadClock,
+    applied_index: u64,
+    overdue_at_ms: Option<u64>,
+    lacks_correction: bool,
+    lacks_time_of_day: bool,
+}
+
+impl Staleness {
+    /// Wraps the outcome. Only the gateway knows whether the read must be linearizable.
+    pub(in crate::kv) fn mark(self, query: Query, outcome: Outcome) -> Outcome {
         let too_old = TooOld {
             query,
             outcome,
+            clock: self.clock,
+            applied_index: self.applied_index,
+            overdue_at_ms: self.overdue_at_ms,
+            lacks_correction: self.lacks_correction,
+            lacks_time_of_day: self.lacks_time_of_day,
+        };
+        Outcome::Frozen(Box::new(DeferredQuery(Deferral::TooOld(Box::new(too_old)))))
+    }
+}
+
+impl Store {
+    /// `Some` if the outcome of `read` depends on an entry that is still to come.
+    pub(in crate::kv) fn staleness(
+        &self,
+        read: Read<'_>,
+        outcome: &Outcome,
+        clock: ReadClock,
+        applied_index: u64,
+    ) -> Option<Staleness> {
+        let is_overdue = self.reads_overdue_key(read, outcome, clock.now_ms);
+        let lacks_correction =
+            applied_index < clock.correction_index && self.reads_time_of_day(read, outcome);
+        let is_time = matches!(read, Read::Query(query) if query.is_time());
+        let lacks_time_of_day = is_time && self.clock().offset_ms.is_none();
+        (is_overdue || lacks_correction || lacks_time_of_day).then(|| Staleness {
             clock,
             applied_index,
             overdue_at_ms: is_overdue.then(|| self.clock_ms()),
             lacks_correction,
             lacks_time_of_day,
-        };
-        Outcome::Frozen(Box::new(DeferredQuery(Deferral::TooOld(Box::new(too_old)))))
+        })
     }
 
-    fn reads_overdue_key(&self, query: &Query, outcome: &Outcome, now_ms: u64) -> bool {
+    fn reads_overdue_key(&self, read: Read<'_>, outcome: &Outcome, now_ms: u64) -> bool {
         let cutoff = self.clock().advanced_to(now_ms.saturating_sub(OVERDUE_MS));
         let is_overdue = |deadline| cutoff.has_reached(deadline);
         cutoff != self.clock()
-            && self.reads_any(query, outcome, self.keys_due_until(cutoff), is_overdue)
+            && self.reads_any(read, outcome, self.keys_due_until(cutoff), is_overdue)
     }
 
-    fn reads_time_of_day(&self, query: &Query, outcome: &Outcome) -> bool {
-        match query {
-            Query::TimeToLive {
+    fn reads_time_of_day(&self, read: Read<'_>, outcome: &Outcome) -> bool {
+        match read {
+            Read::Query(Query::TimeToLive {
                 key,
                 format: DeadlineFormat::UnixSeconds | DeadlineFormat::UnixMilliseconds,
-            } => self.get(key).is_some_and(|found| found.deadline_ms.is_some()),
-            _ if query.is_time() => true,
-            _ => self.reads_any(query, outcome, self.keys_due_by_time_of_day(), is_time_of_day),
+            }) => self.find(key).is_some_and(|found| found.deadline_ms.is_some()),
+            Read::Query(query) if query.is_time() => true,
+            _ => self.reads_any(read, outcome, self.keys_due_by_time_of_day(), is_time_of_day),
         }
     }
 
@@ -64,13 +92,18 @@ impl Store {
     /// satisfies `is_affected`.
     fn reads_any<'a>(
         &self,
-        query: &Query,
+        read: Read<'_>,
         outcome: &Outcome,
-        affected: impl Iterator<Item = &'a Bytes>,
+        mut affected: impl Iterator<Item = &'a Bytes>,
         is_affected: impl Fn(u64) -> bool,
     ) -> bool {
         let is_affected = |key: &Bytes| {
             self.get(key).and_then(|found| found.deadline_ms).is_some_and(&is_affected)
+        };
+        let query = match read {
+            Read::Query(query) => query,
+            Read::Call(call) if call.reads_unnamed_keys() => return affected.next().is_some(),
+            Read::Call(call) => return call.keys().any(|(key, _)| is_affected(key)),
         };
         // A few affected keys are quicker to rule out than the keys that a scan returns.
         let scans = |is_in_range: &dyn Fn(&Bytes) -> bool| {
@@ -116,8 +149,14 @@ impl Store {
         let returned = match outcome {
             Outcome::Frozen(_) => {
                 let (work_left, reply_bytes_max) = (OVERDUE_WORK_MAX, usize::MAX);
-                let mut context =
-                    QueryContext { applied_index: 0, now_ms: 0, work_left, reply_bytes_max };
+                let version = ClusterVersion::LATEST;
+                let mut context = QueryContext {
+                    applied_index: 0,
+                    now_ms: 0,
+                    work_left,
+                    reply_bytes_max,
+                    version,
+                };
                 let outcome = self.evaluate(query, &mut context);
                 return context.work_left == 0 || self.may_return(query, &outcome, is_affected);
             }

@@ -1,37 +1,15 @@
 //! Dispatches queries.
-//!
-//! Every other request waits while the applier runs a query, so its work is bounded. Replies are
-//! measured before they are built, and a query that would visit many keys is *deferred*: it is
-//! returned with a copy-on-write view of the store, for another thread to run.
 
 use super::strings::value_or_nothing;
 use super::{integer, scan};
-use crate::kv::command::{
-    Deferral, DeferredQuery, Outcome, Query, QueryContext, RangeLimit, SlowQuery,
-};
+use crate::kv::command::{Outcome, Query, QueryContext, RangeLimit};
 use crate::kv::store::Store;
-
-impl DeferredQuery {
-    /// Runs the query to completion. Never returns [`Outcome::Frozen`].
-    pub fn run(&self) -> Outcome {
-        match &self.0 {
-            Deferral::Slow(slow) => {
-                let mut context = slow.context.clone();
-                let outcome = slow.store.evaluate(&slow.query, &mut context);
-                context.bounded(outcome)
-            }
-            Deferral::TooOld(too_old) => match &too_old.outcome {
-                Outcome::Frozen(slow) => slow.run(),
-                outcome => outcome.clone(),
-            },
-        }
-    }
-}
+use crate::limits::QUERY_WORK_MAX;
 
 impl QueryContext {
     /// Replaces an oversized outcome with an error. An outcome only references its values, so
     /// nothing large has been allocated yet.
-    pub(super) fn bounded(&self, outcome: Outcome) -> Outcome {
+    pub(in crate::kv) fn bounded(&self, outcome: Outcome) -> Outcome {
         match outcome.bytes() > self.reply_bytes_max {
             true => Outcome::ReplyTooBig { bytes_max: self.reply_bytes_max },
             false => outcome,
@@ -40,31 +18,34 @@ impl QueryContext {
 }
 
 impl Store {
-    /// Runs a fast query now and defers a slow one.
-    pub(in crate::kv) fn query(&mut self, query: &Query, mut context: QueryContext) -> Outcome {
+    /// Runs a query, unless it is too slow for the applier.
+    pub(in crate::kv) fn query(
+        &mut self,
+        query: &Query,
+        context: &QueryContext,
+    ) -> Option<Outcome> {
         let outcome = match query {
-            Query::Get { key } => Some(value_or_nothing(self.get_prefetched(key))),
+            Query::Get { key } => value_or_nothing(self.get_prefetched(key)),
             // The reply limit applies to each GET separately.
-            Query::GetEach { keys } => return self.get_each(keys, &context),
-            Query::Keys { .. } => None,
+            Query::GetEach { keys } => return Some(self.get_each(keys, context)),
+            Query::Keys { .. } => return None,
+            Query::Scan { count, .. } if *count > QUERY_WORK_MAX => return None,
+            Query::Exists { keys } | Query::GetMany { keys } if keys.len() > QUERY_WORK_MAX => {
+                return None;
+            }
             // A RANGE is slow if it visits many keys. It applies the reply limit itself, but not to
             // the cursor, or a pair that just fits could never be paged past.
-            Query::Range { .. } => match self.evaluate(query, &mut context) {
-                Outcome::TooMany { .. } => None,
-                outcome => return outcome,
+            Query::Range { .. } => match self.evaluate(query, &mut context.clone()) {
+                Outcome::TooMany { .. } => return None,
+                outcome => return Some(outcome),
             },
-            _ => Some(self.evaluate(query, &mut context)),
+            _ => self.evaluate(query, &mut context.clone()),
         };
-        if let Some(outcome) = outcome {
-            return context.bounded(outcome);
-        }
-        context.work_left = usize::MAX;
-        let slow = Box::new(SlowQuery { store: self.clone(), query: query.clone(), context });
-        Outcome::Frozen(Box::new(DeferredQuery(Deferral::Slow(slow))))
+        Some(context.bounded(outcome))
     }
 
     /// Evaluates a query. Returns `TooMany` if it exhausts its work budget.
-    pub(super) fn evaluate(&self, query: &Query, context: &mut QueryContext) -> Outcome {
+    pub(in crate::kv) fn evaluate(&self, query: &Query, context: &mut QueryContext) -> Outcome {
         match query {
             Query::Get { key } => value_or_nothing(self.get(key)),
             Query::GetVersioned { key } => self.get_versioned(key),

@@ -4,40 +4,31 @@
 //! depends on them. Any number may have to be skipped, so this runs only on a deferred view.
 
 use super::{glob, scan};
-use crate::kv::command::{Deferral, DeferredQuery, KeySubset, Outcome, Query, SlowQuery};
+use crate::kv::command::{KeySubset, Outcome, Query, QueryContext};
+use crate::kv::store::Store;
 
-impl DeferredQuery {
-    /// Runs a SCAN or KEYS in place of the KEYS that was deferred, on its view.
-    pub(crate) fn list(&self, listing: &Query, subset: &KeySubset<'_>) -> Outcome {
-        match &self.0 {
-            Deferral::Slow(slow) => slow.list(listing, subset),
-            Deferral::TooOld(too_old) => match &too_old.outcome {
-                Outcome::Frozen(slow) => slow.list(listing, subset),
-                _ => unreachable!("KEYS is always deferred"),
-            },
-        }
-    }
-}
-
-impl SlowQuery {
-    fn list(&self, listing: &Query, subset: &KeySubset<'_>) -> Outcome {
-        let (store, contains) = (&self.store, subset.contains);
-        let mut context = self.context.clone();
-        let outcome = match listing {
+impl Store {
+    pub(in crate::kv) fn list(
+        &self,
+        listing: &Query,
+        subset: &KeySubset<'_>,
+        context: &mut QueryContext,
+    ) -> Outcome {
+        let contains = subset.contains;
+        match listing {
             Query::Scan { cursor, pattern, count } => {
-                let keys = store.scan_from(*cursor).filter(|(_, key, _)| contains(key));
-                scan::page(keys, pattern.as_ref(), *count, &mut context)
+                let keys = self.scan_from(*cursor).filter(|(_, key, _)| contains(key));
+                scan::page(keys, pattern.as_ref(), *count, context)
             }
             Query::Keys { pattern } => {
                 // Other ranges are not visited, or the time taken would show what is in them.
                 let wanted = glob::literal_prefix(pattern);
                 let prefixes = subset.prefixes.iter().filter_map(|it| intersection(it, &wanted));
-                let keys = prefixes.flat_map(|prefix| store.keys_with_prefix(prefix));
-                scan::matching(keys.filter(|(key, _)| contains(key)), pattern, &mut context)
+                let keys = prefixes.flat_map(|prefix| self.keys_with_prefix(prefix));
+                scan::matching(keys.filter(|(key, _)| contains(key)), pattern, context)
             }
             _ => unreachable!("only SCAN and KEYS list keys"),
-        };
-        context.bounded(outcome)
+        }
     }
 }
 

@@ -54,7 +54,9 @@ impl Store {
         // Not the configured limit: this decides which operations execute, so servers must agree.
         let reply_bytes_max = REPLY_BYTES_MAX;
         let work_left = TRANSACTION_WORK_MAX;
-        let mut context = QueryContext { applied_index, now_ms, work_left, reply_bytes_max };
+        let version = entry.version;
+        let mut context =
+            QueryContext { applied_index, now_ms, work_left, reply_bytes_max, version };
         let mut bytes_left = reply_bytes_max;
         let mut outcomes = Vec::with_capacity(operations.len());
         for operation in operations {

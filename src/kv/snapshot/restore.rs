@@ -116,9 +116,9 @@ impl Restore {
         users.check_loaded().map_err(damaged)?;
         self.once.check_loaded().map_err(damaged)?;
         self.once.recompute_sums();
-        let store = self.store.finish().map_err(damaged)?;
+        let databases = self.store.finish().map_err(damaged)?.into();
         let Restore { sessions, once, cluster, applied_index, hash: expected, .. } = self;
-        let machine = StateMachine { store, sessions, once, cluster, users, applied_index };
+        let machine = StateMachine { databases, sessions, once, cluster, users, applied_index };
         let found = machine.state_hash();
         if found == expected { Ok(machine) } else { Err(RestoreError::Hash { found, expected }) }
     }

@@ -43,7 +43,7 @@ pub fn write<E>(
             pairs.add(pair_hash(key, value, version, deadline_ms));
         }
     }
-    let (kept, found) = (machine.state_hash(), machine.hash_with(pairs));
+    let (kept, found) = (machine.state_hash(), machine.hash_with(&[pairs]));
     assert_eq!(found, kept, "State Machine Safety: the state in memory does not match its hash");
     put(&Record::End { hash: kept })?;
     item(&buffer)
@@ -51,7 +51,7 @@ pub fn write<E>(
 
 /// Every record except `End`, in snapshot order.
 fn records(machine: &StateMachine) -> impl Iterator<Item = Record<'_>> {
-    let store = &machine.store;
+    let store = machine.store();
     let header = Record::Header {
         applied_index: machine.applied_index,
         clock_ms: store.clock_ms(),

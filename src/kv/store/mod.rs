@@ -17,6 +17,7 @@
 mod change;
 mod clock;
 mod collections;
+mod databases;
 mod deadlines;
 mod key;
 mod loader;
@@ -40,6 +41,7 @@ use value::{finish_hash, pair_digest};
 pub(super) use change::EntryContext;
 pub use change::{Change, Effect, Event};
 pub(super) use clock::{Clock, is_time_of_day, without_mark};
+pub(super) use databases::Databases;
 pub(super) use loader::Loader;
 pub(super) use scan_order::scan_position;
 pub use value::Versioned;

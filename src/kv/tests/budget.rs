@@ -44,13 +44,13 @@ fn exceeded(
 ) -> Option<usize> {
     server.write(transaction([extend("a", MIB), Operation::Command(set("kept", "v"))]));
     server.changes.clear();
-    let before = server.machine.store.bytes();
+    let before = server.machine.store().bytes();
     let operations = [Operation::Command(delete("kept"))].into_iter();
     let outcome = server.write(transaction(operations.chain((0..count).map(operation))));
-    server.machine.store.check();
+    server.machine.store().check();
     match outcome {
         Outcome::TooBig { bytes_max, .. } => {
-            assert_eq!((server.machine.store.bytes(), server.changes.len()), (before, 0));
+            assert_eq!((server.machine.store().bytes(), server.changes.len()), (before, 0));
             Some(bytes_max)
         }
         Outcome::List(outcomes) => {
@@ -127,7 +127,7 @@ proptest! {
             let outcome = server.write(write.clone());
             model.advance(server.machine.applied_index(), server.now_ms);
             prop_assert_eq!(outcome, model.apply(&write));
-            prop_assert_eq!(server.machine.store.len(), model.pairs.len());
+            prop_assert_eq!(server.machine.store().len(), model.pairs.len());
         }
     }
 }

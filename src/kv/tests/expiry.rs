@@ -74,7 +74,7 @@ fn expired_keys_are_absent_at_once_and_removed_a_few_at_a_time() {
     assert_eq!(ttl(&mut server, &last, 0, DeadlineFormat::Seconds), Outcome::Integer(-1));
     assert_eq!(server.machine.next_deadline_ms(), None);
     assert_eq!(server.query(Query::Count), Outcome::Integer(2));
-    server.machine.store.check();
+    server.machine.store().check();
 }
 
 /// Like Redis, TTL rounds to the nearest second, so a key set for 10 s shows 10 and not 9.
@@ -110,7 +110,7 @@ fn a_deadline_in_the_past_deletes_the_key() {
         server.tick(100);
         server.write(set("k", "v"));
         assert_eq!(server.write(expire(Deadline::In(i64::MAX))), Outcome::BadDeadline);
-        let version = server.machine.store.get(&bytes("k")).map(|found| found.version);
+        let version = server.machine.store().get(&bytes("k")).map(|found| found.version);
         assert_eq!(version, Some(2), "a refused command changes nothing");
         assert_eq!(server.write(expire(past)), Outcome::Integer(1));
         assert_eq!(server.query(get("k")), Outcome::Nothing);

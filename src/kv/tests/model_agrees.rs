@@ -60,7 +60,7 @@ proptest! {
                 let expected = model.apply(&write);
                 prop_assert_eq!(machine.execute(&mut entry, write), expected);
             }
-            machine.store.check();
+            machine.store().check();
             prop_assert_eq!(machine.state_hash(), machine.recomputed_hash());
 
             let now_ms = machine.clock_ms() + 3;
@@ -79,7 +79,7 @@ proptest! {
             }
 
             // Replaying the changes yields the same keys, except that expired ones may linger.
-            for change in changes {
+            for change in changes.into_iter().filter_map(Event::into_change) {
                 prop_assert_eq!(change.index, index);
                 match change.value {
                     Some(value) => mirror.insert(change.key, value),
@@ -87,13 +87,13 @@ proptest! {
                 };
             }
             let mut live = mirror.clone();
-            live.retain(|key, _| machine.store.get(key).is_some());
+            live.retain(|key, _| machine.store().get(key).is_some());
             let expected = model.pairs.iter().map(|pair| (pair.key.clone(), pair.value.clone()));
             prop_assert_eq!(live, expected.collect());
             prop_assert!(removed_max == 0 || mirror.len() <= model.pairs.len() + 4);
 
             for Pair { key, version, deadline_ms, .. } in &model.pairs {
-                let found = machine.store.get(key).expect("compared above");
+                let found = machine.store().get(key).expect("compared above");
                 prop_assert_eq!(found.version, *version);
                 prop_assert_eq!(found.deadline_ms.map(i128::from), *deadline_ms);
             }

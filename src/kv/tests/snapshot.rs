@@ -133,7 +133,7 @@ fn a_retry_after_a_snapshot_is_executed_once() {
 fn the_whole_state_round_trips() {
     let machine = populated().machine;
     let restored = round_trip(&machine);
-    restored.store.check();
+    restored.store().check();
     assert_eq!(restored, machine);
     assert_eq!(restored.state_hash(), machine.recomputed_hash());
     assert_eq!(round_trip(&StateMachine::default()), StateMachine::default());
@@ -153,18 +153,18 @@ fn partly_pruned_tombstones_round_trip() {
     };
     fill(&mut server, TOMBSTONES_MAX + 2);
     server.write(Command::Flush);
-    assert_eq!(server.machine.store.tombstones().horizon(), server.machine.applied_index());
+    assert_eq!(server.machine.store().tombstones().horizon(), server.machine.applied_index());
     assert_eq!(round_trip(&server.machine), server.machine);
 
     let mut server = Server::default();
     fill(&mut server, TOMBSTONES_PRUNED_PER_ENTRY_MAX + 2);
     server.write(Command::Flush);
     let flushed = server.machine.applied_index();
-    while server.machine.store.tombstones().horizon() == 0 {
+    while server.machine.store().tombstones().horizon() == 0 {
         server.tick(server.now_ms);
     }
-    assert_eq!(server.machine.store.tombstones().horizon(), flushed);
-    assert_eq!(server.machine.store.tombstones().iter().count(), 2);
+    assert_eq!(server.machine.store().tombstones().horizon(), flushed);
+    assert_eq!(server.machine.store().tombstones().iter().count(), 2);
     assert_eq!(round_trip(&server.machine), server.machine);
 }
 
@@ -187,7 +187,7 @@ fn items_are_small_unless_a_value_is_large() {
 
     let items = items(&server.machine);
     let restored = restore(&items).expect("a written snapshot restores");
-    restored.store.check();
+    restored.store().check();
     assert_eq!(restored, server.machine);
     assert!(items.iter().all(|item| !item.is_empty()));
     let larger: Vec<_> = items.iter().filter(|item| item.len() > SNAPSHOT_ITEM_BYTES).collect();
@@ -385,7 +385,7 @@ proptest! {
             if let Some(restored) = &mut restored {
                 prop_assert_eq!(apply(restored), reported);
                 prop_assert_eq!(&*restored, &machine);
-                restored.store.check();
+                restored.store().check();
             }
             prop_assert_eq!(machine.state_hash(), machine.recomputed_hash());
         }
@@ -430,7 +430,7 @@ fn a_mutated_snapshot_is_rejected_or_consistent() {
         }
         let Ok(machine) = restore_crafted(&mutated) else { continue };
         accepted += 1;
-        machine.store.check();
+        machine.store().check();
         assert_eq!(machine.state_hash(), machine.recomputed_hash());
         let (now_ms, changes) = (machine.clock_ms().saturating_add(50), Vec::new());
         let mut server = Server { machine, now_ms, changes };
@@ -442,7 +442,7 @@ fn a_mutated_snapshot_is_rejected_or_consistent() {
             encoding::tag(&mut encoded, request, 1);
             server.machine.apply(index, server.now_ms, &encoded, &mut server.changes);
         }
-        server.machine.store.check();
+        server.machine.store().check();
     }
     assert!(accepted > 1000, "seed {SEED}: only {accepted} mutations passed validation");
 }

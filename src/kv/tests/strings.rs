@@ -21,7 +21,7 @@ fn integers_are_canonical_and_do_not_wrap() {
     let mut server = Server::default();
     let mut add = |delta| {
         let outcome = server.write(Command::Increment { key: bytes("n"), delta });
-        (outcome, server.machine.store.get(&bytes("n")).map(|found| found.version))
+        (outcome, server.machine.store().get(&bytes("n")).map(|found| found.version))
     };
     assert_eq!(add(i64::MAX), (Outcome::Integer(i64::MAX), Some(1)));
     assert_eq!(add(1), (Outcome::Overflow, Some(1)), "a refused increment changes nothing");
@@ -45,7 +45,7 @@ fn append_stops_at_the_largest_value() {
     assert_eq!(server.write(append(1)), Outcome::Integer(max));
     let too_big = Outcome::TooBig { bytes: VALUE_BYTES_MAX + 1, bytes_max: VALUE_BYTES_MAX };
     assert_eq!(server.write(append(1)), too_big);
-    assert_eq!(server.machine.store.get(&bytes("k")).map(|found| found.version), Some(2));
+    assert_eq!(server.machine.store().get(&bytes("k")).map(|found| found.version), Some(2));
 }
 
 /// SETRANGE has the same size limit as APPEND, and also keeps the deadline.
@@ -70,7 +70,7 @@ fn setrange_overwrites_and_zero_pads() {
     server.write(set_for("k", "abc", 1000));
     assert_eq!(server.write(set_range(1, "x")), Outcome::Integer(3));
     assert_eq!(server.query(get("k")), value("axc"));
-    let deadline_ms = server.machine.store.get(b"k").and_then(|found| found.deadline_ms);
+    let deadline_ms = server.machine.store().get(b"k").and_then(|found| found.deadline_ms);
     assert!(deadline_ms.is_some(), "as APPEND does");
 }
 
@@ -84,7 +84,7 @@ fn rename_and_copy_carry_the_deadline() {
         if_absent,
     };
     let copy = |replace| Command::Copy { key: bytes("b"), new_key: bytes("a"), replace };
-    let found = |server: &Server, key: &str| server.machine.store.get(key.as_bytes()).cloned();
+    let found = |server: &Server, key: &str| server.machine.store().get(key.as_bytes()).cloned();
     server.write(set_for("a", "1", 1000));
     let deadline_ms = found(&server, "a").and_then(|found| found.deadline_ms);
     assert_eq!(server.write(rename("x", "a", false)), Outcome::NoSuchKey);
@@ -113,7 +113,7 @@ fn rename_and_copy_carry_the_deadline() {
     assert_eq!(server.write(copy(true)), Outcome::Integer(1));
     let copied = found(&server, "a").map(|found| (found.value, found.deadline_ms));
     assert_eq!(copied, Some((bytes("2"), None)));
-    server.machine.store.check();
+    server.machine.store().check();
 }
 
 #[test]
@@ -272,7 +272,7 @@ fn copy_does_not_share_the_value() {
     server.write(set("k", &"v".repeat(1000)));
     let copy = Command::Copy { key: bytes("k"), new_key: bytes("copy"), replace: false };
     assert_eq!(server.write(copy), Outcome::Integer(1));
-    let address = |key: &[u8]| server.machine.store.get(key).expect("it was set").value.as_ptr();
+    let address = |key: &[u8]| server.machine.store().get(key).expect("it was set").value.as_ptr();
     assert_ne!(address(b"k"), address(b"copy"));
 }
 
@@ -284,7 +284,7 @@ fn getrange_does_not_keep_the_whole_value_alive() {
     let value = Bytes::from(vec![b'x'; 1000]);
     server.write(Command::set(bytes("k"), value, Condition::Always));
     let range = |end| Query::GetRange { key: bytes("k"), start: 0, end };
-    let all = server.machine.store.get(b"k").expect("it was set").value.as_ptr_range();
+    let all = server.machine.store().get(b"k").expect("it was set").value.as_ptr_range();
     for end in [9, 899] {
         let Outcome::Value(part) = server.query(range(end)) else { panic!("a part") };
         assert!(!all.contains(&part.as_ptr()));

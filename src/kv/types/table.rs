@@ -5,8 +5,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::support::{Arguments, Budget, Random, Reader, Run, Spec, Writer};
 use super::{bits, hash, keys, list, set, sort, sorted_set, string};
-use crate::kv::command::{Bytes, Call, KeyAccess, Outcome};
-use crate::kv::store::{EntryContext, Store};
+use crate::kv::command::{Bytes, Call, Database, KeyAccess, KeySubset, Outcome};
+use crate::kv::store::{Databases, EntryContext, Store};
 
 /// The commands that are always calls.
 const COMMANDS: &[&[Spec]] = &[
@@ -87,33 +87,41 @@ impl Call {
         })
     }
 
+    /// Whether the outcome may depend on keys that are not among the arguments.
+    pub(in crate::kv) fn reads_unnamed_keys(&self) -> bool {
+        self.spec().keys.is_empty() || self.name() == "SORT_RO"
+    }
+
     /// Executes the call as part of `entry`.
     pub(in crate::kv) fn execute(
         &self,
-        store: &mut Store,
+        databases: &mut Databases,
+        database: Database,
         entry: &mut EntryContext<'_>,
         budget: &Budget,
         random: &Random,
     ) -> Outcome {
         let (Run::Grow(run) | Run::Shrink(run)) = self.spec().run else {
-            return self.evaluate(store, budget, random);
+            return self.evaluate(databases.get(database), None, budget, random);
         };
         let value_bytes_max = usize::try_from(self.value_bytes_max).unwrap_or(usize::MAX);
-        let mut writer = Writer { store, entry, budget, random, value_bytes_max };
+        let mut writer = Writer { databases, database, entry, budget, random, value_bytes_max };
         run(&mut writer, Arguments::new(self)).unwrap_or_else(Outcome::from)
     }
 
-    /// Evaluates a call that only reads.
+    /// Evaluates a call that only reads. A call that lists keys lists only those in `subset`.
     pub(in crate::kv) fn evaluate(
         &self,
         store: &Store,
+        subset: Option<&KeySubset<'_>>,
         budget: &Budget,
         random: &Random,
     ) -> Outcome {
         let Run::Read(run) = self.spec().run else {
             return Outcome::error("ERR a write must go through the log");
         };
-        run(Reader { store, budget, random }, Arguments::new(self)).unwrap_or_else(Outcome::from)
+        run(Reader { store, subset, budget, random }, Arguments::new(self))
+            .unwrap_or_else(Outcome::from)
     }
 }
 

@@ -3,19 +3,24 @@
 use super::{Budget, Failure, Random};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::{Collection, CollectionType};
-use crate::kv::store::{EntryContext, Store, Value};
+use crate::kv::command::{Database, KeySubset};
+use crate::kv::store::{Databases, EntryContext, Store, Value};
 
 /// What a command that only reads is given.
 #[derive(Clone, Copy)]
 pub(in crate::kv) struct Reader<'a> {
     pub(in crate::kv::types) store: &'a Store,
+    /// The keys that a listing may reveal, unless it may reveal all.
+    pub(in crate::kv::types) subset: Option<&'a KeySubset<'a>>,
     pub(in crate::kv::types) budget: &'a Budget,
     pub(in crate::kv::types) random: &'a Random,
 }
 
 /// What a command that writes is given.
 pub(in crate::kv) struct Writer<'a, 'entry> {
-    pub(in crate::kv::types) store: &'a mut Store,
+    pub(in crate::kv::types) databases: &'a mut Databases,
+    /// The database that the command's keys are in.
+    pub(in crate::kv::types) database: Database,
     pub(in crate::kv::types) entry: &'a mut EntryContext<'entry>,
     pub(in crate::kv::types) budget: &'a Budget,
     pub(in crate::kv::types) random: &'a Random,
@@ -51,9 +56,18 @@ impl<'a> Reader<'a> {
     }
 }
 
-impl Writer<'_, '_> {
+impl<'entry> Writer<'_, 'entry> {
     pub(in crate::kv::types) fn reader(&self) -> Reader<'_> {
-        Reader { store: self.store, budget: self.budget, random: self.random }
+        let store = self.databases.get(self.database);
+        Reader { store, subset: None, budget: self.budget, random: self.random }
+    }
+
+    /// The store of a database, and the entry to pass to its methods.
+    pub(in crate::kv::types) fn select(
+        &mut self,
+        database: Database,
+    ) -> (&mut Store, &mut EntryContext<'entry>) {
+        (self.databases.select(self.entry, database), self.entry)
     }
 
     /// See [`Reader::get`].
@@ -74,7 +88,8 @@ impl Writer<'_, '_> {
     ) -> Result<(), Failure> {
         if self.get::<C>(key)?.is_some() {
             let mut modify = |it: &mut Collection| C::of_mut(it).is_some_and(&mut modify);
-            self.store.modify_collection(self.entry, key, &mut modify);
+            let (store, entry) = self.select(self.database);
+            store.modify_collection(entry, key, &mut modify);
         } else {
             let mut collection = C::default();
             modify(&mut collection);
@@ -86,7 +101,8 @@ impl Writer<'_, '_> {
     /// Replaces a key of any type, and removes its deadline. An empty collection deletes the key.
     pub(in crate::kv::types) fn replace(&mut self, key: &Bytes, collection: Collection) {
         if collection.len() > 0 {
-            self.store.put_collection(self.entry, key, collection, None);
+            let (store, entry) = self.select(self.database);
+            store.put_collection(entry, key, collection, None);
         } else {
             self.delete(key);
         }
@@ -94,20 +110,23 @@ impl Writer<'_, '_> {
 
     /// Sets a key of any type to a string, and removes its deadline.
     pub(in crate::kv::types) fn replace_string(&mut self, key: &Bytes, value: Bytes) {
-        self.store.put(self.entry, key.clone(), value, None);
+        let (store, entry) = self.select(self.database);
+        store.put(entry, key.clone(), value, None);
     }
 
     /// Sets a key that is absent or holds a string, and keeps its deadline.
     pub(in crate::kv::types) fn update_string(&mut self, key: &Bytes, value: Bytes) {
-        let deadline_ms = self.store.find(key).and_then(|found| found.deadline_ms);
-        self.store.put(self.entry, key.clone(), value, deadline_ms);
+        let deadline_ms = self.reader().store.find(key).and_then(|found| found.deadline_ms);
+        let (store, entry) = self.select(self.database);
+        store.put(entry, key.clone(), value, deadline_ms);
     }
 
     /// Deletes a key of any type. Returns whether it existed.
     pub(in crate::kv::types) fn delete(&mut self, key: &Bytes) -> bool {
-        let exists = self.store.find(key).is_some();
+        let exists = self.reader().store.find(key).is_some();
         if exists {
-            self.store.remove(self.entry, key);
+            let (store, entry) = self.select(self.database);
+            store.remove(entry, key);
         }
         exists
     }

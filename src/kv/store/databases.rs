@@ -1,0 +1,185 @@
+//! The numbered databases: one [`Store`] each, all with the same clock.
+//!
+//! Most clusters use only database 0. Another one gets its store from the first entry that writes
+//! to it, and costs nothing until then. It keeps that store when it becomes empty again, because
+//! WATCH needs the tombstones.
+
+use std::iter;
+
+use super::{EntryContext, Store, Tally};
+use crate::kv::database::Database;
+use crate::kv::digest::{Digest, Kind, Sum};
+use crate::kv::validate::{Validation, ensure};
+use crate::limits::DATABASES;
+
+/// Every database.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(in crate::kv) struct Databases {
+    /// Database 0 and those that have been written to, in ascending order.
+    used: Vec<(Database, Store)>,
+    /// What every other database looks like: no keys, and the current clock.
+    unused: Store,
+    /// For each database, the index of the last SWAPDB that involved it, or 0.
+    swapped_at: [u64; DATABASES],
+    /// Counts the reads on this server, to seed their random choices.
+    reads: Tally,
+}
+
+impl Default for Databases {
+    fn default() -> Databases {
+        Databases::from(Store::default())
+    }
+}
+
+/// Database 0 alone.
+impl From<Store> for Databases {
+    fn from(first: Store) -> Databases {
+        let mut unused = Store::default();
+        unused.clock = first.clock;
+        let used = vec![(Database::FIRST, first)];
+        Databases { used, unused, swapped_at: [0; DATABASES], reads: Tally::default() }
+    }
+}
+
+impl Databases {
+    pub(in crate::kv) fn first(&self) -> &Store {
+        &self.used[0].1
+    }
+
+    pub(in crate::kv) fn first_mut(&mut self) -> &mut Store {
+        &mut self.used[0].1
+    }
+
+    pub(in crate::kv) fn get(&self, database: Database) -> &Store {
+        self.position(database).map_or(&self.unused, |at| &self.used[at].1)
+    }
+
+    /// A store for a query that prefetches. Nothing may be written to it.
+    pub(in crate::kv) fn for_query(&mut self, database: Database) -> &mut Store {
+        self.position(database).map_or(&mut self.unused, |at| &mut self.used[at].1)
+    }
+
+    /// A store to write to. The changes that `entry` records next are in this database.
+    pub(in crate::kv) fn select(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        database: Database,
+    ) -> &mut Store {
+        entry.database = database;
+        let at = self.position(database).unwrap_or_else(|at| {
+            self.used.insert(at, (database, self.unused.clone()));
+            at
+        });
+        &mut self.used[at].1
+    }
+
+    /// Database 0 and those that have been written to, in ascending order.
+    pub(in crate::kv) fn iter(&self) -> impl Iterator<Item = (Database, &Store)> {
+        self.used.iter().map(|(database, store)| (*database, store))
+    }
+
+    /// Starts an entry: advances the clock, and removes up to `removed_max` expired keys in total.
+    /// The databases take turns to go first, so that a backlog in one does not starve the others.
+    pub(in crate::kv) fn advance(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        timestamp_ms: u64,
+        mut removed_max: usize,
+    ) {
+        let turn = if self.used.len() == 1 { 0 } else { entry.index % self.used.len() as u64 };
+        let (later, sooner) = self.used.split_at_mut(turn as usize);
+        for (database, store) in sooner.iter_mut().chain(later) {
+            let before = store.len_with_expired();
+            entry.database = *database;
+            store.advance(entry, timestamp_ms, removed_max);
+            removed_max = removed_max.saturating_sub(before - store.len_with_expired());
+        }
+        entry.database = Database::FIRST;
+        self.unused.clock = self.first().clock;
+    }
+
+    /// See [`Store::set_time_offset`].
+    pub(in crate::kv) fn set_time_offset(&mut self, entry: &mut EntryContext<'_>, offset_ms: i64) {
+        for (database, store) in &mut self.used {
+            entry.database = *database;
+            store.set_time_offset(entry, offset_ms);
+        }
+        entry.database = Database::FIRST;
+        self.unused.clock = self.first().clock;
+    }
+
+    /// The earliest deadline of any key in memory, expired keys included, in log time.
+    pub(in crate::kv) fn next_deadline_ms(&self) -> Option<u64> {
+        self.iter().filter_map(|(_, store)| store.next_deadline_ms()).min()
+    }
+
+    /// Exchanges the keys of two different databases.
+    pub(in crate::kv) fn swap(&mut self, entry: &mut EntryContext<'_>, pair: [Database; 2]) {
+        for database in pair {
+            self.select(entry, database);
+            self.swapped_at[usize::from(database.number())] = entry.index;
+        }
+        if let [Ok(one), Ok(other)] = pair.map(|database| self.position(database)) {
+            (self.used[one].0, self.used[other].0) = (pair[1], pair[0]);
+            self.used.swap(one, other);
+        }
+    }
+
+    /// The index of the last SWAPDB that involved this database, or 0.
+    pub(in crate::kv) fn swapped_at(&self, database: Database) -> u64 {
+        self.swapped_at[usize::from(database.number())]
+    }
+
+    /// Like [`Store::last_modified`]. SWAPDB counts as a write to every key of both databases.
+    pub(in crate::kv) fn last_modified(&self, database: Database, key: &[u8]) -> u64 {
+        self.get(database).last_modified(key).max(self.swapped_at(database))
+    }
+
+    /// A number that differs at each call. It is not part of the replicated state.
+    pub(in crate::kv) fn next_read(&mut self) -> u64 {
+        self.reads.0 += 1;
+        self.reads.0
+    }
+
+    /// The hash of all databases. While only database 0 has been used, it is that of its store.
+    pub(in crate::kv) fn hash(&self) -> u64 {
+        if let [(_, first)] = &self.used[..] {
+            return first.hash();
+        }
+        let add = |digest: Digest, (database, store): (Database, &Store)| {
+            digest
+                .number(database.number().into())
+                .number(self.swapped_at(database))
+                .number(store.hash())
+        };
+        self.iter().fold(Digest::of(Kind::Table), add).value()
+    }
+
+    /// Calls [`Store::recompute_sums`] with one of `pairs` for each item of `iter`.
+    pub(in crate::kv) fn recompute_sums(&mut self, pairs: &[Sum]) {
+        iter::zip(&mut self.used, pairs).for_each(|((_, store), sum)| store.recompute_sums(*sum));
+    }
+
+    /// Validates and adds the next database of a snapshot.
+    pub(in crate::kv) fn load(
+        &mut self,
+        database: Database,
+        store: Store,
+        swapped_at: u64,
+    ) -> Validation {
+        if database == Database::FIRST && self.used.len() == 1 {
+            *self = Databases::from(store);
+        } else {
+            let is_next = self.position(database) == Err(self.used.len());
+            ensure(is_next, "databases are not in order")?;
+            ensure(store.clock == self.unused.clock, "databases have different clocks")?;
+            self.used.push((database, store));
+        }
+        self.swapped_at[usize::from(database.number())] = swapped_at;
+        Ok(())
+    }
+
+    fn position(&self, database: Database) -> Result<usize, usize> {
+        self.used.binary_search_by_key(&database, |(database, _)| *database)
+    }
+}
