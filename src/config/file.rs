@@ -117,6 +117,7 @@ impl ClusterFile {
         let mut file = deserialize(&text).map_err(|it| explain(it, &text))?;
         file.raw = toml::from_str(&text).map_err(|error| explain(error, &text))?;
         file.path = path.to_owned();
+        file.adjust_dependent_limits();
         file.validate()?;
         Ok(file)
     }

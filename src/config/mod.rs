@@ -17,6 +17,7 @@
 mod backup_directory;
 mod compat;
 mod dashboard;
+mod dependent;
 mod effective;
 mod error;
 mod file;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 
+use super::dependent::REQUEST_BYTES_MIN;
 use super::text::with_lookalike;
 use super::{ClusterFile, ConfigError, ExtraServer, PLACEHOLDER_CLUSTER, Server};
 use crate::limits::{self, CLUSTER_ID_BYTES_MAX, TICK_MS};
@@ -16,6 +17,9 @@ const QUOTA_SEGMENTS_MIN: u64 = 4;
 
 /// A segment must hold a few batches, or every write would start a new file.
 const SEGMENT_BYTES_MIN: u64 = 4096;
+
+/// With less, a pipeline would wait for its client after every few replies.
+const UNREAD_BYTES_MIN: u64 = limits::REPLY_BYTES_FLOOR as u64;
 
 impl ClusterFile {
     /// Rejects a configuration that cannot work, with a one-line message that says what to do.
@@ -80,8 +84,6 @@ impl ClusterFile {
     fn check_limits(&self) -> Result<(), String> {
         let set = &self.limits;
         let one_request = set.request_bytes as u64;
-        // The reply to EXEC has its own fixed limit.
-        let one_reply = set.reply_bytes.max(limits::REPLY_BYTES_MAX) as u64;
         let one_pair = set.key_bytes.saturating_add(set.value_bytes) as u64;
         let connections = limits::CONNECTIONS_FOR_OPERATORS as u64 + 1;
         let election = self.raft.election_ms[1];
@@ -105,7 +107,7 @@ impl ClusterFile {
         at_least("[limits] pipeline_commands", set.pipeline_commands as u64, 1, "one command")?;
         at_least("[limits] pipeline_bytes", set.pipeline_bytes as u64, 1, "one command")?;
         at_least("[limits] reply_bytes", set.reply_bytes as u64, one_pair, "a key and its value")?;
-        at_least("[limits] unread_reply_bytes", unread, one_reply, "one full reply")?;
+        at_least("[limits] unread_reply_bytes", unread, UNREAD_BYTES_MIN, "a few replies")?;
         at_least("[limits] gateway_bytes", gateway, one_request, "one full request")?;
         at_least("[limits] uncommitted_bytes", uncommitted, one_request, "one full request")?;
         if let memory @ 1.. = self.extra_limits.client_memory_bytes as u64 {
@@ -143,9 +145,10 @@ impl ClusterFile {
     fn check_request_limits(&self) -> Result<(), String> {
         let set = &self.limits;
         let bounds = [
+            ("request_bytes", set.request_bytes, REQUEST_BYTES_MIN, limits::REQUEST_BYTES_CEILING),
             ("line_bytes", set.line_bytes, 1024, set.request_bytes),
             ("key_bytes", set.key_bytes, 1, limits::KEY_BYTES_CEILING),
-            ("value_bytes", set.value_bytes, 1, limits::REPLY_BYTES_MAX.min(set.request_bytes)),
+            ("value_bytes", set.value_bytes, 1, limits::VALUE_BYTES_CEILING.min(set.request_bytes)),
             ("arguments", set.arguments, 8, limits::ARGUMENTS_CEILING),
             (
                 "reply_bytes",
@@ -153,7 +156,6 @@ impl ClusterFile {
                 limits::REPLY_BYTES_FLOOR,
                 limits::REPLY_BYTES_CEILING,
             ),
-            ("request_bytes", set.request_bytes, 4096, limits::REQUEST_BYTES_CEILING),
             ("transaction_commands", set.transaction_commands, 1, limits::ARGUMENTS_CEILING),
             ("transaction_bytes", set.transaction_bytes, 1024, limits::REQUEST_BYTES_CEILING),
         ];

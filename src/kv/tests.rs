@@ -22,7 +22,7 @@ use byteview::ByteView;
 
 use super::command::*;
 use super::{Applied, StateMachine};
-use crate::limits::REPLY_BYTES_MAX;
+use crate::limits::V4_REPLY_BYTES_MAX;
 
 /// Drives a state machine, with writes 1 ms apart.
 #[derive(Clone, Default)]
@@ -57,7 +57,7 @@ impl Server {
     }
 
     fn query(&mut self, query: Query) -> Outcome {
-        match self.machine.query(&query, self.now_ms, REPLY_BYTES_MAX) {
+        match self.machine.query(&query, self.now_ms, V4_REPLY_BYTES_MAX) {
             Outcome::Frozen(deferred) => deferred.run(),
             outcome => outcome,
         }

@@ -7,6 +7,7 @@
 //! | file | limits on |
 //! |---|---|
 //! | `requests.rs` | the size of one request and of its reply |
+//! | `version_4.rs` | the same in entries and clusters of version 4 and below |
 //! | `clients.rs` | connections, pipelines and what is buffered for clients |
 //! | `subscriptions.rs` | the channels of a connection, and its unread messages |
 //! | `replication.rs` | the Raft log: replication, applying, snapshots, compaction |
@@ -54,6 +55,7 @@ mod subscriptions;
 mod tls;
 mod transport;
 mod users;
+mod version_4;
 
 pub use acl::*;
 pub use authentication::*;
@@ -82,6 +84,7 @@ pub use subscriptions::*;
 pub use tls::*;
 pub use transport::*;
 pub use users::*;
+pub(crate) use version_4::*;
 
 /// Length of one tick. Every timeout of the core and the gateway is a multiple of it.
 pub const TICK_MS: u64 = 10;

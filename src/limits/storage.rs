@@ -37,8 +37,9 @@ pub const RECYCLING_FREE_SEGMENTS_MIN: u64 = 8;
 /// its own.
 pub const SNAPSHOT_ITEM_BYTES: usize = 32 * 1024;
 
-/// Maximum size of a snapshot item, and therefore of any indivisible part of the state machine.
-pub const SNAPSHOT_ITEM_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// Maximum size of a snapshot item, and therefore of any indivisible part of the state machine. It
+/// holds a key with a field and a value of the highest length that can be configured.
+pub const SNAPSHOT_ITEM_BYTES_MAX: usize = 2 * super::VALUE_BYTES_CEILING + 1024 * 1024;
 
 /// Target size of a snapshot block: a group of items that is checksummed and written as a unit.
 pub const SNAPSHOT_BLOCK_BYTES: usize = 64 * 1024;

@@ -15,7 +15,7 @@ use super::budget::Usage;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Command, Operation, Outcome, Query, QueryContext, SetReply, Watch};
 use crate::kv::store::{EntryContext, Store};
-use crate::limits::{REPLY_BYTES_MAX, TRANSACTION_WORK_MAX};
+use crate::limits::{TRANSACTION_WORK_MAX, V4_REPLY_BYTES_MAX};
 
 impl Store {
     /// Executes the operations in order, unless a watched key has changed.
@@ -52,7 +52,7 @@ impl Store {
         let applied_index = entry.index;
         let now_ms = self.clock_ms();
         // Not the configured limit: this decides which operations execute, so servers must agree.
-        let reply_bytes_max = REPLY_BYTES_MAX;
+        let reply_bytes_max = V4_REPLY_BYTES_MAX;
         let work_left = TRANSACTION_WORK_MAX;
         let version = entry.version;
         let mut context =

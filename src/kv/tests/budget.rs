@@ -5,11 +5,13 @@ use proptest::prelude::*;
 use super::model::Model;
 use super::*;
 use crate::limits::{
-    TRANSACTION_COMMANDS_MAX, TRANSACTION_CREATED_BYTES_MAX, TRANSACTION_PROCESSED_BYTES_MAX,
-    VALUE_BYTES_MAX,
+    TRANSACTION_CREATED_BYTES_MAX, TRANSACTION_PROCESSED_BYTES_MAX, V4_VALUE_BYTES_MAX,
 };
 
-const MIB: usize = VALUE_BYTES_MAX;
+/// The longest transaction that a server of version 4 accepts by default.
+const COMMANDS: usize = 1024;
+
+const MIB: usize = V4_VALUE_BYTES_MAX;
 
 /// A SETRANGE that leaves a value of at least `length` bytes.
 fn extend(key: &str, length: usize) -> Operation {
@@ -87,7 +89,7 @@ fn a_transaction_that_processes_too_much_is_not_executed() {
         |_| Operation::Query(Query::GetRange { key: bytes("a"), start: 1, end: -1 }),
     ];
     for kind in kinds {
-        let budget = exceeded(Server::at_version_2(), TRANSACTION_COMMANDS_MAX, kind);
+        let budget = exceeded(Server::at_version_2(), COMMANDS, kind);
         assert_eq!(budget, Some(TRANSACTION_PROCESSED_BYTES_MAX));
     }
 }
@@ -97,7 +99,7 @@ fn the_longest_transaction_on_values_of_ordinary_size_is_executed() {
     let kinds: [fn(usize) -> Operation; 3] =
         [|_| append("log"), |_| extend("b", 64 * 1024), |it| extend(&it.to_string(), 16 * 1024)];
     for kind in kinds {
-        assert_eq!(exceeded(Server::at_version_2(), TRANSACTION_COMMANDS_MAX, kind), None);
+        assert_eq!(exceeded(Server::at_version_2(), COMMANDS, kind), None);
     }
 }
 

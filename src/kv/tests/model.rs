@@ -4,7 +4,7 @@
 use crate::kv::command::*;
 use crate::kv::glob;
 use crate::limits::{
-    REPLY_BYTES_MAX, TRANSACTION_CREATED_BYTES_MAX, TRANSACTION_PROCESSED_BYTES_MAX,
+    TRANSACTION_CREATED_BYTES_MAX, TRANSACTION_PROCESSED_BYTES_MAX, V4_REPLY_BYTES_MAX,
 };
 
 /// A key with its value.
@@ -55,7 +55,7 @@ impl Model {
                 {
                     return too_big;
                 }
-                let mut bytes_left = REPLY_BYTES_MAX;
+                let mut bytes_left = V4_REPLY_BYTES_MAX;
                 let each = |operation: &Operation| {
                     let before = self.clone();
                     let outcome = match operation {
@@ -64,7 +64,7 @@ impl Model {
                     };
                     if outcome.bytes() > bytes_left {
                         *self = before;
-                        return Outcome::ReplyTooBig { bytes_max: REPLY_BYTES_MAX };
+                        return Outcome::ReplyTooBig { bytes_max: V4_REPLY_BYTES_MAX };
                     }
                     bytes_left -= outcome.bytes();
                     outcome

@@ -67,11 +67,11 @@ proptest! {
             machine.prefetch_gets(KEYS.iter().map(|key| key.as_bytes()));
             for key in KEYS {
                 let get = get(key);
-                let outcome = machine.query(&get, now_ms, REPLY_BYTES_MAX);
+                let outcome = machine.query(&get, now_ms, V4_REPLY_BYTES_MAX);
                 prop_assert_eq!(outcome, model.query(&get, i128::from(now_ms)), "{}", get);
             }
             if !matches!(query, Query::Scan { .. }) {
-                let mut outcome = machine.query(&query, now_ms, REPLY_BYTES_MAX);
+                let mut outcome = machine.query(&query, now_ms, V4_REPLY_BYTES_MAX);
                 if let Outcome::Frozen(deferred) = outcome {
                     outcome = deferred.run();
                 }

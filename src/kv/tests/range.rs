@@ -61,7 +61,7 @@ fn a_reply_without_a_cursor_is_complete_or_an_error() {
         let count = |server: &mut Server, limit| pairs(run(server, range(bytes(""), limit)));
         let mut large = fill(Server::at_version_2(), 100, 50_000);
         assert_eq!(count(&mut large, RangeLimit::First(50)), Ok(50));
-        let too_big = Err(Outcome::ReplyTooBig { bytes_max: REPLY_BYTES_MAX });
+        let too_big = Err(Outcome::ReplyTooBig { bytes_max: V4_REPLY_BYTES_MAX });
         assert_eq!(count(&mut large, RangeLimit::First(90)), too_big);
         assert_eq!(count(&mut large, RangeLimit::All), too_big);
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 
 use super::*;
-use crate::limits::{RANGE_PAIRS_MAX, REPLY_BYTES_MAX, SCAN_KEYS_MAX};
+use crate::limits::{RANGE_PAIRS_MAX, SCAN_KEYS_MAX, V4_REPLY_BYTES_MAX};
 
 fn page(
     server: &mut Server,
@@ -141,7 +141,7 @@ fn keys_returns_every_match_or_an_error() {
     server.write(set("other", "v"));
     let keys = |server: &mut Server, pattern: &str| {
         let asked =
-            server.machine.query(&Query::Keys { pattern: bytes(pattern) }, 0, REPLY_BYTES_MAX);
+            server.machine.query(&Query::Keys { pattern: bytes(pattern) }, 0, V4_REPLY_BYTES_MAX);
         assert!(matches!(asked, Outcome::Frozen(_)), "KEYS is always deferred");
         server.query(Query::Keys { pattern: bytes(pattern) })
     };
@@ -155,7 +155,8 @@ fn keys_returns_every_match_or_an_error() {
     assert_eq!(keys(&mut server, r"\user:7"), Outcome::List(vec![value("user:7")]));
 
     // A deferred query sees the store as of its arrival.
-    let outcome = server.machine.query(&Query::Keys { pattern: bytes("o*") }, 0, REPLY_BYTES_MAX);
+    let outcome =
+        server.machine.query(&Query::Keys { pattern: bytes("o*") }, 0, V4_REPLY_BYTES_MAX);
     server.write(Command::Flush);
     let Outcome::Frozen(deferred) = outcome else { panic!("KEYS is always deferred") };
     assert_eq!(deferred.run(), Outcome::List(vec![value("other")]));

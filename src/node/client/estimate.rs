@@ -8,7 +8,7 @@
 use super::read_window::{returns_old_value, values_max};
 use crate::config::Limits;
 use crate::kv::command::{Command, Operation, Query, Write};
-use crate::limits::{BACKUP_READ_BYTES_MAX, REPLY_BYTES_MAX};
+use crate::limits::{BACKUP_READ_BYTES_MAX, V4_REPLY_BYTES_MAX};
 use crate::protocol::{AdminCommand, ClientRequest, Incoming, Introspection, Step};
 
 /// The estimates for the requests of one connection, in their order.
@@ -22,8 +22,8 @@ pub struct Estimator {
 impl Estimator {
     /// The estimator for a new connection.
     pub fn new(limits: &Limits) -> Estimator {
-        let reply_bytes = limits.reply_bytes.max(REPLY_BYTES_MAX);
-        Estimator { value_bytes: limits.value_bytes, reply_bytes, derived_values: 0 }
+        let value_bytes = limits.value_bytes.min(crate::limits::V4_VALUE_BYTES_MAX);
+        Estimator { value_bytes, reply_bytes: V4_REPLY_BYTES_MAX, derived_values: 0 }
     }
 
     /// The memory needed beyond `incoming.bytes`, to which this adds the commands of an EXEC.

@@ -56,7 +56,9 @@ pub fn server_options(config: &Effective) -> (raft::Options, gateway::Options) {
 /// The monitor for this server's data directory.
 pub fn disk_monitor(config: &Effective, recycled_max: usize, urgency: Urgency) -> DiskMonitor {
     let (quota_bytes, segment_bytes) = (config.storage.quota_bytes, config.storage.segment_bytes);
-    let request_bytes = config.limits.request_bytes.max(config.limits.transaction_bytes) as u64;
+    let request_bytes = config.limits.request_bytes.max(config.limits.transaction_bytes);
+    // Space for a larger entry is reserved when one arrives.
+    let request_bytes = request_bytes.min(limits::USUAL_REQUEST_BYTES_MAX) as u64;
     let entry_bytes_max = request_bytes + request_bytes / 4; // encoding adds at most a quarter
     DiskMonitor::new(
         &config.data,
@@ -98,9 +100,10 @@ pub fn client_memory_bytes(config: &Effective) -> usize {
 
 fn default_client_memory_bytes(limits: &Limits, memory_bytes: u64) -> usize {
     let share = usize::try_from(memory_bytes / CLIENT_MEMORY_SHARE).unwrap_or(usize::MAX);
-    // Raised limits on requests or replies need memory for a few of the largest at once.
+    // A few of the largest requests or replies fit at once. On a small machine they take turns.
     let largest = limits.request_bytes.max(limits.reply_bytes);
-    share.min(limits::CLIENT_MEMORY_BYTES_MAX.max(4 * largest)).max(largest)
+    let bytes_min = largest.min(limits::USUAL_REQUEST_BYTES_MAX);
+    share.min(limits::CLIENT_MEMORY_BYTES_MAX.max(4 * largest)).max(bytes_min)
 }
 
 fn store_bytes_max(configured: u64, memory_bytes: u64) -> u64 {
@@ -135,7 +138,9 @@ mod tests {
     fn the_default_client_memory_follows_the_machine_and_the_largest_reply() {
         let mib = |limits: &Limits, memory: u64| default_client_memory_bytes(limits, memory) >> 20;
         let memories = [16 << 20, 256 << 20, 64 << 30, u64::MAX];
-        assert_eq!(memories.map(|memory| mib(&Limits::default(), memory)), [4, 32, 128, 128]);
-        assert_eq!(mib(&Limits { reply_bytes: 64 << 20, ..Limits::default() }, 64 << 30), 256);
+        assert_eq!(memories.map(|memory| mib(&Limits::default(), memory)), [4, 32, 256, 256]);
+        assert_eq!(mib(&Limits { reply_bytes: 128 << 20, ..Limits::default() }, 64 << 30), 512);
+        let low = Limits { request_bytes: 1 << 20, reply_bytes: 1 << 20, ..Limits::default() };
+        assert_eq!(mib(&low, 64 << 30), 128);
     }
 }

@@ -33,9 +33,11 @@ pub(super) fn draw(
     ClientRequest::Write(Write::Command(match random.below(12) {
         0..5 => Command::set(key, value, Condition::Always),
         5 => Command::set(key, value, Condition::IfAbsent),
-        6 | 7 => {
-            Command::Append { key, value, value_bytes_max: crate::limits::VALUE_BYTES_MAX as u64 }
-        }
+        6 | 7 => Command::Append {
+            key,
+            value,
+            value_bytes_max: crate::limits::V4_VALUE_BYTES_MAX as u64,
+        },
         8 => {
             // DEL has no value, so the id goes into a second key, which never exists.
             Command::Delete { keys: vec![key, Bytes::from(format!("{op_id}.").into_bytes())] }

@@ -2,7 +2,7 @@
 
 use super::{SET_MANY_VARIANTS, SET_VARIANTS, body, decode_body};
 use crate::kv::command::{Command, Operation, Write};
-use crate::limits::{TRANSACTION_CREATED_BYTES_MAX, VALUE_BYTES_MAX};
+use crate::limits::{TRANSACTION_CREATED_BYTES_MAX, V4_VALUE_BYTES_MAX};
 
 /// The approximate per-key overhead in memory: the key's row, its entries in the hash table and in
 /// two ordered indexes, and allocator rounding.
@@ -49,8 +49,8 @@ impl Command {
         match self {
             Command::SetMany { pairs, .. } => (pairs.len() as u64, 0),
             Command::SetRange { offset, value_bytes_max, .. } => (1, *offset.min(value_bytes_max)),
-            // The value is not known yet. It is longer only if the limit has been raised.
-            Command::Copy { .. } => (1, VALUE_BYTES_MAX as u64),
+            // The value is not known yet. Few are longer than this.
+            Command::Copy { .. } => (1, V4_VALUE_BYTES_MAX as u64),
             _ => (1, 0),
         }
     }
