@@ -34,6 +34,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
         let earlier = if executed.restored_at.is_some() { 0 } else { earlier_expirations };
         node.expired_keys.fetch_add(machine.expirations() - earlier, Relaxed);
         drop(machine);
+        node.clients.version().raise(cluster.version());
         users::publish(node, users, Index(applied_index));
         let mut subscribers = executed.restored_at.map_or(Vec::new(), |at| node.changes.reset(at));
         let changes = std::mem::take(&mut executed.changes);

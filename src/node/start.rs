@@ -165,6 +165,7 @@ fn build_node(
     } = state;
     server.support_version(ClusterVersion::LATEST);
     server.observe_cluster(state_machine.cluster());
+    clients.version().raise(state_machine.cluster().version());
     known_peers.ids().chain(identity.membership.clone()).for_each(|id| server.report_used_id(id));
     server.finished(Vec::new(), StoreStats::of(&state_machine), None);
     if let Some(directory) = identity.directory {

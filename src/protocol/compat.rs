@@ -250,13 +250,15 @@ impl Request {
             ClientRequest::Write(write) => Request::Write(write),
             ClientRequest::Read(query) => Request::Read(query),
             ClientRequest::StaleRead(query) => Request::StaleRead(query),
-            ClientRequest::Watch { keys } => Request::Watch { keys },
+            ClientRequest::Watch { keys, .. } => Request::Watch { keys },
             ClientRequest::WaitIndex { index, wait_ms } => Request::WaitIndex { index, wait_ms },
             ClientRequest::Feed { prefix, from, .. } => Request::Feed { prefix, from },
             ClientRequest::Introspect(it) => Request::Local(Local::Insight(insight(it)?)),
             ClientRequest::Admin(command) => Request::Local(Local::Admin(admin(command)?)),
             ClientRequest::Quit => Request::Local(Local::Quit),
             ClientRequest::MemoryUsage { .. }
+            | ClientRequest::Select(_)
+            | ClientRequest::LearnVersion
             | ClientRequest::Propose(_)
             | ClientRequest::Evaluate { .. } => return Err(unsupported()),
             ClientRequest::Authenticate { .. } | ClientRequest::Acl(_) => {

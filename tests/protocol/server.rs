@@ -80,7 +80,7 @@ impl Server {
             ClientRequest::Introspect(_) | ClientRequest::Admin(_) => {
                 Reply::Lines(vec!["fine".into()])
             }
-            ClientRequest::Watch { keys } => {
+            ClientRequest::Watch { keys, .. } => {
                 let outcome = self.machine.query(&Query::Watch { keys }, 0, REPLY_BYTES_MAX);
                 self.session.complete_watch(match &outcome {
                     Outcome::Watched { seen_at, existed } => Some((*seen_at, existed.clone())),

@@ -1,6 +1,6 @@
 //! The state of a connection: protocol, name, transaction, watched keys and feed.
 
-use raft_server::kv::command::{Bytes, Command, Operation, Query, Watch, Write};
+use raft_server::kv::command::{Bytes, Command, Database, Operation, Query, Watch, Write};
 use raft_server::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_COMMANDS_MAX};
 use raft_server::protocol::{
     ClientRequest, InvalidRequest, Limits, Protocol, Reply, Session, Step, commands,
@@ -60,7 +60,10 @@ fn client_reply_suppresses_the_right_replies() {
 fn exec_is_one_write_with_what_watch_saw() {
     let mut client = session();
     let keys = vec![bytes("a"), bytes("b")];
-    assert_eq!(next(&mut client, "WATCH a b\n"), Step::Execute(ClientRequest::Watch { keys }));
+    assert_eq!(
+        next(&mut client, "WATCH a b\n"),
+        Step::Execute(ClientRequest::Watch { database: Database::FIRST, keys })
+    );
     client.complete_watch(Some((5, vec![true, false])));
     next(&mut client, "WATCH a c\n");
     client.complete_watch(Some((9, vec![true, true])));
@@ -286,7 +289,12 @@ fn after_feed_only_ping_and_quit_are_accepted() {
 
     let refused = "-ERR FEED needs RESP3, which has push messages: send HELLO 3 first\r\n:0\r\n";
     assert_eq!(replies([words("FEED x"), words("DBSIZE")].concat()), refused);
-    let feed = ClientRequest::Feed { prefix: bytes("x"), from: None, progress_ms: None };
+    let feed = ClientRequest::Feed {
+        database: Database::FIRST,
+        prefix: bytes("x"),
+        from: None,
+        progress_ms: None,
+    };
     let result = steps([words("HELLO 3"), words("FEED x")].concat());
     assert_eq!(result[1], Step::Execute(feed));
 }

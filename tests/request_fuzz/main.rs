@@ -229,7 +229,7 @@ fn run_session(
                 Step::Close(reason) => reason.encode_message(incoming.protocol, encoded),
                 Step::Execute(request) => {
                     encoded.extend_from_slice(b"request\n");
-                    if let ClientRequest::Watch { keys } = &request {
+                    if let ClientRequest::Watch { keys, .. } = &request {
                         session.complete_watch(Some((1, vec![true; keys.len()])));
                     }
                     login.handle(&mut session, &request, incoming.filter.is_some());

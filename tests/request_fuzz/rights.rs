@@ -75,8 +75,8 @@ fn is_within(request: &ClientRequest, is_filtered: bool) -> bool {
                 Operation::Query(query) => is_query_within(query),
             })
         }
-        ClientRequest::Watch { keys } => keys.iter().all(|key| **key == *KEY.as_bytes()),
-        ClientRequest::MemoryUsage { key } => **key == *KEY.as_bytes(),
+        ClientRequest::Watch { keys, .. } => keys.iter().all(|key| **key == *KEY.as_bytes()),
+        ClientRequest::MemoryUsage { key, .. } => **key == *KEY.as_bytes(),
         ClientRequest::Feed { .. } | ClientRequest::Introspect(Introspection::Log { .. }) => false,
         _ => true,
     }

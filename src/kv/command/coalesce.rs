@@ -6,7 +6,7 @@
 
 use std::slice;
 
-use super::{Bytes, Command, Condition, Expiry, Query, SetReply, Write};
+use super::{Action, Bytes, Command, Condition, Expiry, Query, SetReply, Statement, Write};
 
 /// Maximum number of keys in a coalesced batch.
 pub const COALESCED_KEYS_MAX: usize = 32;
@@ -15,6 +15,18 @@ pub const COALESCED_KEYS_MAX: usize = 32;
 /// values would save nothing, because their cost is dominated by their length.
 const BYTES_MAX: usize = 16 * 1024;
 
+impl Statement {
+    /// Like [`Write::coalesce`] and [`Query::coalesce`], within one database.
+    pub(crate) fn coalesce(&mut self, next: &Statement) -> bool {
+        match (&mut self.action, &next.action) {
+            _ if self.database != next.database => false,
+            (Action::Command(batch), Action::Command(next)) => batch.coalesce(next),
+            (Action::Query(batch), Action::Query(next)) => batch.coalesce(next),
+            _ => false,
+        }
+    }
+}
+
 impl Write {
     /// Merges the client's next write into this one. Returns `false`, and changes nothing, if the
     /// two cannot be merged.
@@ -22,14 +34,20 @@ impl Write {
     /// A batch writes each key at most once, because FEED reports one change per key and entry.
     pub fn coalesce(&mut self, next: &Write) -> bool {
         let (Write::Command(batch), Write::Command(next)) = (self, next) else { return false };
+        batch.coalesce(next)
+    }
+}
+
+impl Command {
+    fn coalesce(&mut self, next: &Command) -> bool {
         let Some(next) = plain_pair(next) else { return false };
-        if let Some(first) = plain_pair(batch)
+        if let Some(first) = plain_pair(self)
             && fits(slice::from_ref(&first), &next)
         {
-            *batch = Command::SetMany { pairs: vec![first, next], if_absent: false };
+            *self = Command::SetMany { pairs: vec![first, next], if_absent: false };
             return true;
         }
-        match batch {
+        match self {
             Command::SetMany { pairs, if_absent: false } if fits(pairs, &next) => {
                 pairs.push(next);
                 true

@@ -16,6 +16,7 @@ mod bits;
 mod hash;
 mod keys;
 mod list;
+mod name_index;
 mod set;
 mod sort;
 mod sorted_set;
@@ -23,6 +24,7 @@ mod string;
 mod support;
 mod table;
 
+pub(crate) use name_index::NameIndex;
 pub(crate) use support::Spec;
 pub(super) use support::{Budget, Random};
 pub(crate) use table::{LISTED, TABLE};

@@ -4,7 +4,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::support::{Arguments, Budget, Random, Reader, Run, Spec, Writer};
-use super::{bits, hash, keys, list, set, sort, sorted_set, string};
+use super::{NameIndex, bits, hash, keys, list, set, sort, sorted_set, string};
 use crate::kv::command::{Bytes, Call, Database, KeyAccess, KeySubset, Outcome};
 use crate::kv::store::{Databases, EntryContext, Store};
 
@@ -36,6 +36,15 @@ pub(crate) const TABLE: &[&Spec] = &{
     table
 };
 
+static INDEX: NameIndex = {
+    let (mut index, mut row) = (NameIndex::EMPTY, 0);
+    while row < TABLE.len() {
+        index.insert(TABLE[row].name, row);
+        row += 1;
+    }
+    index
+};
+
 const fn count(files: &[&[Spec]]) -> usize {
     match files {
         [] => 0,
@@ -57,7 +66,7 @@ impl Call {
     /// The call with this name, in upper case, unless there is none or the number of arguments is
     /// wrong. `value_bytes_max` limits the length of a string that the call lengthens.
     pub fn new(name: &[u8], arguments: Vec<Bytes>, value_bytes_max: u64) -> Option<Call> {
-        let row = TABLE.iter().position(|spec| spec.name.as_bytes() == name)?;
+        let row = INDEX.candidates(name).find(|row| TABLE[*row].name.as_bytes() == name)?;
         TABLE[row].arity.allows(arguments.len()).then_some(Call { row, arguments, value_bytes_max })
     }
 

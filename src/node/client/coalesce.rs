@@ -4,27 +4,33 @@
 //! again, so the client sees no difference.
 
 use crate::gateway::Request;
-use crate::kv::command::{Proposal, Write};
+use crate::kv::command::{Action, Database, Proposal, Query, Statement};
 use crate::kv::encoding;
 use crate::raft::types::Command;
 
-/// A request for the gateway that later ones may still be merged into.
+/// A request for the gateway that later ones may still be merged into. It is encoded only when
+/// nothing more can be.
 pub enum Unsubmitted {
-    /// A write, which is encoded only when nothing more can be merged.
-    Write(Write),
-    /// A write that is never merged.
-    Proposal(Proposal),
+    Write(Proposal),
+    /// A linearizable read.
+    Read(Statement),
+    StaleRead(Statement),
     /// Any other request.
     Other(Request),
 }
 
 impl Unsubmitted {
+    /// A linearizable read.
+    pub fn query(database: Database, query: Query) -> Unsubmitted {
+        Unsubmitted::Read(Statement { database, action: Action::Query(query) })
+    }
+
     /// Merges `next` into this request if possible. Returns whether it did.
     pub fn merge(&mut self, next: &Unsubmitted) -> bool {
-        use Unsubmitted::{Other, Write};
+        use Unsubmitted::{Read, Write};
         match (self, next) {
-            (Write(write), Write(next)) => write.coalesce(next),
-            (Other(Request::Read(query)), Other(Request::Read(next))) => query.coalesce(next),
+            (Write(Proposal::Single(batch)), Write(Proposal::Single(next)))
+            | (Read(batch), Read(next)) => batch.coalesce(next),
             _ => false,
         }
     }
@@ -32,13 +38,19 @@ impl Unsubmitted {
     /// The request as the gateway takes it. `revision` is that of the user who has authorized it.
     pub fn encode(self, revision: u64) -> Request {
         match self {
-            Unsubmitted::Write(write) => {
-                Request::Write(Command(encoding::encode_as(&write, revision)))
-            }
-            Unsubmitted::Proposal(proposal) => {
+            Unsubmitted::Write(proposal) => {
                 Request::Write(Command(encoding::encode_proposal(proposal, revision)))
             }
+            Unsubmitted::Read(statement) => Request::Read(into_query(statement)),
+            Unsubmitted::StaleRead(statement) => Request::StaleRead(into_query(statement)),
             Unsubmitted::Other(request) => request,
         }
+    }
+}
+
+fn into_query(statement: Statement) -> Query {
+    match statement {
+        Statement { database: Database::FIRST, action: Action::Query(query) } => query,
+        statement => Query::carrying(&statement),
     }
 }

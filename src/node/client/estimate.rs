@@ -7,7 +7,7 @@
 
 use super::read_window::{returns_old_value, values_max};
 use crate::config::Limits;
-use crate::kv::command::{Command, Operation, Query, Write};
+use crate::kv::command::{Action, Command, Proposal, Query};
 use crate::limits::{BACKUP_READ_BYTES_MAX, V4_REPLY_BYTES_MAX};
 use crate::protocol::{AdminCommand, ClientRequest, Incoming, Introspection, Step};
 
@@ -34,18 +34,17 @@ impl Estimator {
         }
         let Step::Execute(request) = &incoming.step else { return 0 };
         let bytes = match request {
-            ClientRequest::Write(write @ Write::Transaction { operations, .. }) => {
-                incoming.bytes += write.bytes();
-                let estimates = operations.iter().map(|operation| match operation {
-                    Operation::Command(command) => self.command(command),
-                    Operation::Query(query) => self.query(query),
+            ClientRequest::Propose(_) | ClientRequest::Evaluate { .. } => {
+                if let ClientRequest::Propose(proposal @ Proposal::Transaction { .. }) = request {
+                    incoming.bytes += proposal.bytes();
+                }
+                let estimates = request.statements().iter().map(|it| match &it.action {
+                    Action::Command(command) => self.command(command),
+                    Action::Query(query) => self.query(query),
+                    Action::Call(_) => 0,
                 });
                 estimates.fold(0, usize::saturating_add)
             }
-            ClientRequest::Write(Write::Command(command) | Write::Once { command, .. }) => {
-                self.command(command)
-            }
-            ClientRequest::Read(query) | ClientRequest::StaleRead(query) => self.query(query),
             ClientRequest::Introspect(
                 Introspection::Log { .. }
                 | Introspection::ClientList

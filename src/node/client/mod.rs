@@ -35,7 +35,8 @@ mod socket;
 pub use self::activity::SlowEntry;
 pub use self::answer::to_reply;
 pub use self::connection::{
-    Action, Command, Connection, ConnectionReport, LoginRequest, LoginVerdict, Stall, Submission,
+    Action, AppliedVersion, Command, Connection, ConnectionReport, LoginRequest, LoginVerdict,
+    Stall, Submission,
 };
 pub use self::handle::{Client, Flushed, wake_all};
 pub use self::memory::MemoryBudget;

@@ -6,7 +6,7 @@
 //! shrinks it at once.
 
 use super::memory::MemoryBudget;
-use crate::kv::command::{Command, Operation, Query, SetReply, Write};
+use crate::kv::command::{Action, Command, Query, SetReply};
 use crate::protocol::ClientRequest;
 
 /// The window of a new connection.
@@ -49,19 +49,11 @@ impl ReadWindow {
 
 /// Whether the reply to `request` may refer to stored values.
 pub fn returns_values(request: &ClientRequest) -> bool {
-    match request {
-        ClientRequest::Read(query) | ClientRequest::StaleRead(query) => reads_values(query),
-        ClientRequest::Write(Write::Command(command) | Write::Once { command, .. }) => {
-            returns_old_value(command)
-        }
-        ClientRequest::Write(Write::Transaction { operations, .. }) => {
-            operations.iter().any(|operation| match operation {
-                Operation::Command(command) => returns_old_value(command),
-                Operation::Query(query) => reads_values(query),
-            })
-        }
-        _ => false,
-    }
+    request.statements().iter().any(|statement| match &statement.action {
+        Action::Command(command) => returns_old_value(command),
+        Action::Query(query) => reads_values(query),
+        Action::Call(_) => true,
+    })
 }
 
 fn reads_values(query: &Query) -> bool {

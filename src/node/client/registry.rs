@@ -13,7 +13,7 @@ use super::meter::RequestMeter;
 use super::own_logins::OwnLogins;
 use super::own_requests::OwnRequests;
 use super::request_stats::RequestStats;
-use super::{Client, ClientSocket, Connection, MemoryBudget, Scripts};
+use super::{AppliedVersion, Client, ClientSocket, Connection, MemoryBudget, Scripts};
 use crate::config::Limits;
 use crate::gateway::{Answered, ClientId};
 use crate::limits::CONNECTIONS_FOR_OPERATORS;
@@ -29,6 +29,7 @@ pub struct Clients {
     limits: Limits,
     memory: Arc<MemoryBudget>,
     scripts: Arc<Scripts>,
+    version: AppliedVersion,
     is_cluster_mode: bool,
     stats: Arc<RequestStats>,
     activity: Arc<Activity>,
@@ -60,6 +61,7 @@ impl Clients {
             limits,
             memory,
             scripts: Arc::default(),
+            version: AppliedVersion::default(),
             is_cluster_mode: false,
             stats: Arc::default(),
             activity: Arc::default(),
@@ -85,8 +87,9 @@ impl Clients {
         if self.is_cluster_mode {
             session.report_cluster_mode();
         }
-        let mut connection =
-            Connection::new(id, session, &self.limits, &self.memory).with_users(auth);
+        let mut connection = Connection::new(id, session, &self.limits, &self.memory)
+            .with_users(auth)
+            .with_version(&self.version);
         *connection.meter() = RequestMeter::new(Some(Arc::clone(&self.stats)));
         Arc::new(Client::new(id, address, socket, connection, Arc::clone(&self.activity)))
     }
@@ -98,7 +101,9 @@ impl Clients {
             // The console has only lines, even for long values. A line may take twice its size.
             limits.line_bytes = limits.line_bytes.max(limits.request_bytes / 2);
         }
-        Session::new(id.0, address.to_string(), limits, scripts).for_node()
+        let mut session = Session::new(id.0, address.to_string(), limits, scripts);
+        session.set_cluster_version(self.version.get());
+        session
     }
 
     /// Adds a client unless the table is full. The last few places are reserved, so that an
@@ -173,6 +178,11 @@ impl Clients {
         let mut clients: Vec<Arc<Client>> = self.table.read().open.values().cloned().collect();
         clients.sort_by_key(|client| client.id);
         clients
+    }
+
+    /// The cluster version that the connections go by.
+    pub fn version(&self) -> &AppliedVersion {
+        &self.version
     }
 
     /// The server's own requests to its gateway.

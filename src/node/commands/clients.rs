@@ -98,7 +98,7 @@ fn fields(client: &Client, report: &ConnectionReport) -> String {
         ("age", &client.opened.elapsed().as_secs()),
         ("idle", &active.elapsed().as_secs()),
         ("flags", &flags(report)),
-        ("db", &0),
+        ("db", &session.database.number()),
         ("sub", &report.channels),
         ("psub", &report.patterns),
         ("ssub", &0),

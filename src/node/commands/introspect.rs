@@ -17,11 +17,11 @@ use crate::raft::types::{Entry, Index, Payload};
 const LOG_BYTES_MAX: usize = 1024 * 1024;
 
 /// Redis settings that clients query, with the values that describe this server: every write is
-/// synced, nothing is evicted, and there is one database.
+/// synced, and nothing is evicted.
 const REDIS_SETTINGS: [(&str, &str); 6] = [
     ("appendfsync", "always"),
     ("appendonly", "yes"),
-    ("databases", "1"),
+    ("databases", "16"),
     ("maxmemory-policy", "noeviction"),
     ("save", ""),
     ("timeout", "0"),

@@ -11,6 +11,7 @@ pub mod relay;
 mod slow_log;
 mod status;
 pub mod topology;
+mod version;
 pub mod why;
 
 pub use self::status::{status, status_lines};
@@ -33,7 +34,9 @@ pub fn may_block(command: &Command) -> bool {
         | Command::Admin(
             Add { .. } | BackupBegin { .. } | BackupRead { .. } | Fault { .. } | KillClients { .. },
         ) => true,
-        Command::Admin(AdminCommand::Member(_) | FaultAction { .. }) => true,
+        Command::Admin(AdminCommand::Member(_) | FaultAction { .. }) | Command::LearnVersion => {
+            true
+        }
         _ => false,
     }
 }
@@ -54,8 +57,9 @@ pub fn execute(node: &Node, client: &Client, command: &Command) -> Reply {
             if reply.bytes() > bytes_max { Reply::reply_too_big(bytes_max) } else { reply }
         }
         Command::Admin(command) => admin::execute(node, client, command),
+        Command::LearnVersion => version::learn(node),
         Command::Acl(command) => acl::execute(node, client, command),
-        Command::Subscribe { prefix, from, progress_ms } => {
+        Command::Subscribe { database: _, prefix, from, progress_ms } => {
             subscribe(node, client, prefix, *from, *progress_ms)
         }
     }
@@ -67,7 +71,7 @@ fn check_administrator(client: &Client, command: &Command) -> Result<(), Reply> 
     let is_admin = match command {
         Command::Admin(command) => *command != AdminCommand::Members,
         Command::Acl(command) => command.is_admin(),
-        Command::Introspect(_) | Command::Subscribe { .. } => false,
+        Command::Introspect(_) | Command::Subscribe { .. } | Command::LearnVersion => false,
     };
     if !is_admin {
         return Ok(());

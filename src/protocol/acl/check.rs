@@ -9,7 +9,7 @@ use std::cell::Cell;
 use super::denial::Forbidden;
 use super::rights::Rights;
 use crate::kv::command::{
-    Action, Bytes, Command, Condition, Operation, Proposal, Query, SetReply, Statement, Write,
+    Action, Bytes, Command, Condition, Proposal, Query, SetReply, Statement, Write,
 };
 use crate::kv::glob;
 use crate::protocol::commands::permission::{CommandId, Guard, KeyAccess, Keys};
@@ -70,15 +70,9 @@ impl Guard for Checker<'_> {
                 rights.check_queued_query(id, query)
             }
             Invocation::Request(
-                ClientRequest::Propose(Proposal::Single(Statement {
-                    action: Action::Call(call),
-                    ..
-                }))
-                | ClientRequest::Evaluate {
-                    statement: Statement { action: Action::Call(call), .. },
-                    ..
-                },
-            ) => call.keys().try_for_each(|(key, access)| rights.check_each([key], access)),
+                ClientRequest::Propose(Proposal::Single(statement))
+                | ClientRequest::Evaluate { statement, .. },
+            ) => rights.check_action(id, &statement.action, self.is_queued),
             Invocation::Request(request) => rights.check_target(id, request_target(request)),
             Invocation::Session(SessionCommand::Subscribe(kind, names)) => {
                 rights.check_channels(*kind, names)
@@ -97,20 +91,31 @@ impl Rights {
     pub(in crate::protocol) fn check_transaction<'a>(
         &self,
         watched: impl Iterator<Item = &'a Bytes>,
-        queued: impl Iterator<Item = (CommandId, &'a Operation)>,
+        queued: impl Iterator<Item = (CommandId, &'a Statement)>,
     ) -> Result<(), Forbidden> {
-        for (id, operation) in queued {
+        for (id, statement) in queued {
             self.check_command(id)?;
-            match operation {
-                Operation::Command(command) => self.check_write(id, command)?,
-                Operation::Query(query) => self.check_queued_query(id, query)?,
-            }
+            self.check_action(id, &statement.action, true)?;
         }
         self.check_each(watched, KeyAccess::ReadOrWrite)
     }
 
     pub(super) fn check_prefix(&self, prefix: &[u8]) -> Result<(), Forbidden> {
         self.check_range(prefix, after_prefix(prefix).as_deref())
+    }
+
+    fn check_action(
+        &self,
+        id: CommandId,
+        action: &Action,
+        is_queued: bool,
+    ) -> Result<(), Forbidden> {
+        match action {
+            Action::Command(command) => self.check_write(id, command),
+            Action::Query(query) if is_queued => self.check_queued_query(id, query),
+            Action::Query(query) => self.check_target(id, query_target(query)),
+            Action::Call(call) => self.check_call(id, call),
+        }
     }
 
     /// Every server executes a transaction without knowing its user, so its SCAN and KEYS cannot
@@ -162,7 +167,7 @@ impl Rights {
         }
     }
 
-    fn check_each<'a>(
+    pub(super) fn check_each<'a>(
         &self,
         keys: impl IntoIterator<Item = &'a Bytes>,
         access: KeyAccess,
@@ -185,13 +190,15 @@ fn request_target(request: &ClientRequest) -> Target<'_> {
         | ClientRequest::Propose(_)
         | ClientRequest::Evaluate { .. } => Target::Everything,
         ClientRequest::Read(query) | ClientRequest::StaleRead(query) => query_target(query),
-        ClientRequest::Watch { keys } => Target::Keys(keys),
-        ClientRequest::MemoryUsage { key } => Target::Keys(std::slice::from_ref(key)),
+        ClientRequest::Watch { keys, .. } => Target::Keys(keys),
+        ClientRequest::MemoryUsage { key, .. } => Target::Keys(std::slice::from_ref(key)),
         ClientRequest::Feed { prefix, .. } => Target::Prefix(prefix),
         ClientRequest::WaitIndex { .. }
         | ClientRequest::Introspect(_)
         | ClientRequest::Admin(_)
         | ClientRequest::Authenticate { .. }
+        | ClientRequest::Select(_)
+        | ClientRequest::LearnVersion
         | ClientRequest::Acl(_)
         | ClientRequest::Quit => Target::Nothing,
     }

@@ -11,7 +11,9 @@
 use std::sync::Arc;
 
 use super::rights::Rights;
-use crate::kv::command::{Bytes, DeferredQuery, KeySubset, Outcome, Query, Write};
+use crate::kv::command::{
+    Action, Bytes, DeferredQuery, KeySubset, Outcome, Proposal, Query, Statement,
+};
 use crate::kv::users::DEFAULT_USER;
 use crate::protocol::commands::permission::KeyAccess;
 use crate::protocol::types::ClientRequest;
@@ -26,20 +28,22 @@ pub struct KeyFilter {
     listing: Arc<Query>,
 }
 
-/// Adapts a request that has passed its checks. If this returns a filter, the request's outcome
-/// must be run through it.
+/// Adapts a request that has passed its checks and has its general form. If this returns a filter,
+/// the request's outcome must be run through it.
 pub(in crate::protocol) fn confine(
     rights: &Arc<Rights>,
     request: &mut ClientRequest,
 ) -> Option<KeyFilter> {
     match request {
-        ClientRequest::Write(Write::Once { client, .. }) => {
+        ClientRequest::Propose(Proposal::Once { client, .. }) => {
             scope(client, rights);
             None
         }
-        ClientRequest::Read(query) | ClientRequest::StaleRead(query)
-            if matches!(query, Query::Keys { .. } | Query::Scan { .. })
-                && !rights.keys.allows_all(KeyAccess::Read) =>
+        ClientRequest::Evaluate {
+            statement: Statement { action: Action::Query(query), .. },
+            ..
+        } if matches!(query, Query::Keys { .. } | Query::Scan { .. })
+            && !rights.keys.allows_all(KeyAccess::Read) =>
         {
             let listing = std::mem::replace(query, Query::Keys { pattern: "*".into() });
             Some(KeyFilter { rights: Arc::clone(rights), listing: Arc::new(listing) })

@@ -10,10 +10,12 @@
 //! | `rights.rs` | the commands and channels of a user |
 //! | `patterns.rs` | the keys of a user |
 //! | `check.rs` | whether a parsed command is within both |
+//! | `calls.rs` | the same for the commands of the data types |
 //! | `confine.rs` | SCAN, KEYS and ONCE, which are adapted to the user instead of refused |
 //! | `denial.rs` | why a request was denied, and ACL LOG |
 //! | `render.rs` | ACL GETUSER, LIST, USERS and GENPASS |
 
+mod calls;
 mod check;
 mod confine;
 mod denial;

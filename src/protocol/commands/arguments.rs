@@ -1,5 +1,6 @@
 //! A cursor over a command's arguments, with the checks that many commands share.
 
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Bytes, parse_integer};
 use crate::protocol::types::{InvalidRequest, Limits, excerpt};
 
@@ -16,14 +17,24 @@ pub struct Arguments<'a> {
     pub(super) guard: Option<&'a dyn Guard>,
     /// See [`Context::has_users`].
     pub has_users: bool,
+    /// See [`Context::cluster_version`].
+    pub cluster_version: ClusterVersion,
     words: std::vec::IntoIter<Bytes>,
 }
 
 impl<'a> Arguments<'a> {
     /// Wraps a whole request, including the command name. `command` is set after the lookup.
     pub(super) fn new(words: Vec<Bytes>, context: Context<'a>) -> Self {
-        let Context { limits, scripts, guard, has_users } = context;
-        Arguments { command: "", limits, scripts, guard, has_users, words: words.into_iter() }
+        let Context { limits, scripts, guard, has_users, cluster_version } = context;
+        Arguments {
+            command: "",
+            limits,
+            scripts,
+            guard,
+            has_users,
+            cluster_version,
+            words: words.into_iter(),
+        }
     }
 
     /// The number of remaining arguments.
@@ -111,6 +122,11 @@ impl<'a> Arguments<'a> {
             excerpt(got)
         ))
     }
+}
+
+/// Checks the length of an argument that has turned out to be a key.
+pub fn check_key(key: &[u8], limits: &Limits) -> Result<(), InvalidRequest> {
+    check_at_most(key.len(), "bytes of the key", limits.key_bytes, "key_bytes")
 }
 
 /// Case-insensitive comparison with a keyword.

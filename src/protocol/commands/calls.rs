@@ -2,7 +2,7 @@
 //!
 //! Their rows are derived from those there. Here only the lengths of their arguments are checked.
 
-use super::arguments::Arguments;
+use super::arguments::{Arguments, check_key};
 use super::permission::Keys;
 use super::table::ROWS;
 use super::{Category, CommandSpec, Invocation, compat};
@@ -46,6 +46,7 @@ pub(super) fn call(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRe
     let value_bytes_max = arguments.limits.value_bytes as u64;
     let call = Call::new(arguments.command.as_bytes(), words, value_bytes_max)
         .expect("the name and the arity were checked");
+    call.keys().try_for_each(|(key, _)| check_key(key, arguments.limits))?;
     let writes = call.writes();
     let statement = Statement { database: Database::FIRST, action: Action::Call(call) };
     Ok(Invocation::Request(match writes {

@@ -1,6 +1,7 @@
 //! Names from earlier releases.
 #![allow(deprecated, missing_docs)]
 
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::Bytes;
 use crate::protocol::compat::{Local, Request, without_users};
 use crate::protocol::types::{InvalidRequest, Limits, Reply};
@@ -72,7 +73,13 @@ pub fn understand(
     limits: &Limits,
     scripts: &dyn ScriptCache,
 ) -> Result<Action, InvalidRequest> {
-    let context = Context { limits, scripts, guard: None, has_users: false };
+    let context = Context {
+        limits,
+        scripts,
+        guard: None,
+        has_users: false,
+        cluster_version: ClusterVersion::V1,
+    };
     Ok(match super::parse(arguments, context)?.1 {
         Invocation::Request(request) => Action::Ask(Request::of(request)?),
         Invocation::Reply(reply) => Action::Answer(reply),
@@ -97,7 +104,9 @@ fn session_action(command: SessionCommand) -> Result<Action, InvalidRequest> {
             return Err(crate::protocol::compat::unsupported());
         }
         SessionCommand::WhoAmI => return Err(without_users()),
-        SessionCommand::SetLibraryName(_) | SessionCommand::SetLibraryVersion(_) => {
+        SessionCommand::Select(_)
+        | SessionCommand::SetLibraryName(_)
+        | SessionCommand::SetLibraryVersion(_) => {
             return Ok(Action::Answer(Reply::Ok));
         }
         SessionCommand::SetName(name) => Session::SetName(name),

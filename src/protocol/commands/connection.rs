@@ -1,6 +1,7 @@
 //! Connection commands, WATCH and ONCE.
 
-use crate::kv::command::{Bytes, Write, parse_integer};
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::command::{Bytes, Database, Proposal, Write, parse_integer};
 use crate::kv::users::DEFAULT_USER;
 use crate::limits::CONNECTION_NAME_BYTES_MAX;
 use crate::protocol::types::{Arity, ClientRequest, InvalidRequest, Reply, Secret, excerpt};
@@ -64,10 +65,13 @@ pub fn no_op(_: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
 
 /// SELECT index
 pub fn select(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    match arguments.number()? {
-        0 => Ok(Invocation::Reply(Reply::Ok)),
-        _ => Err(InvalidRequest::DatabaseIndex),
+    let number = arguments.number()?;
+    if number != 0 && arguments.cluster_version < ClusterVersion::V5 {
+        return Err(InvalidRequest::DatabaseIndex);
     }
+    let out_of_range = || InvalidRequest::Other("DB index is out of range".to_owned());
+    let database = Database::new(number).ok_or_else(out_of_range)?;
+    Ok(Invocation::Session(SessionCommand::Select(database)))
 }
 
 /// HELLO [version [AUTH username password] [SETNAME name]]
@@ -198,7 +202,10 @@ fn set_info(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
 
 /// WATCH key…
 pub fn watch(arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    Ok(Invocation::Request(ClientRequest::Watch { keys: arguments.keys()? }))
+    Ok(Invocation::Request(ClientRequest::Watch {
+        database: Database::FIRST,
+        keys: arguments.keys()?,
+    }))
 }
 
 /// ONCE client sequence command…
@@ -221,6 +228,10 @@ pub fn once(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
     match build(id, arguments)?.1 {
         Invocation::Request(ClientRequest::Write(Write::Command(command))) => {
             Ok(Invocation::Request(ClientRequest::Write(Write::once(client, sequence, command))))
+        }
+        Invocation::Request(ClientRequest::Propose(Proposal::Single(statement))) => {
+            let once = Proposal::Once { client, sequence, statement };
+            Ok(Invocation::Request(ClientRequest::Propose(once)))
         }
         _ => Err(not_a_write()),
     }

@@ -24,7 +24,7 @@ const SECTIONS: [(Category, &str); 6] = [
 
 const CONCLUSION: &[&str] = &[
     "There are three kinds of error. The first word of an error says what to do:",
-    "  invalid  ERR TOOBIG NOTINT NOPROTO NOAUTH NOPERM NOSCRIPT WRONGPASS EXECABORT:",
+    "  invalid  ERR TOOBIG NOTINT WRONGTYPE NOPROTO NOAUTH NOPERM NOSCRIPT WRONGPASS EXECABORT:",
     "           not executed; correct the request",
     "  refused  NOLEADER NOTLEADER TRYAGAIN NOSPACE LOADING SHUTDOWN,",
     "           ERR max number of clients reached: not executed; retry here or on another server",

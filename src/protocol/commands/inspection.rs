@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::arguments::{Arguments, is};
 use super::server::{admin, introspect};
 use super::{Invocation, help};
-use crate::kv::command::parse_integer;
+use crate::kv::command::{Database, parse_integer};
 use crate::limits::SLOW_ENTRIES_MAX;
 use crate::protocol::types::{
     AdminCommand, Arity, ClientFilter, ClientKind, ClientRequest, Introspection, InvalidRequest,
@@ -51,7 +51,7 @@ pub fn memory(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest
                 return Err(arguments.unexpected("SAMPLES and a count of 0 or more", &option));
             }
         }
-        Ok(Invocation::Request(ClientRequest::MemoryUsage { key }))
+        Ok(Invocation::Request(ClientRequest::MemoryUsage { database: Database::FIRST, key }))
     } else if is(&word, "STATS") {
         check_arity(&arguments, "MEMORY STATS", Arity::exactly(0))?;
         introspect(Introspection::MemoryStats)

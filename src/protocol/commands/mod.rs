@@ -41,7 +41,8 @@ mod table;
 mod topology;
 mod unknown;
 
-use crate::kv::command::Bytes;
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::command::{Bytes, Database};
 use crate::protocol::types::{ClientRequest, InvalidRequest, Limits, Reply};
 
 pub use crate::protocol::types::Arity;
@@ -166,6 +167,7 @@ pub(super) enum SessionCommand {
     Subscribe(SubscriptionKind, Vec<Bytes>),
     /// UNSUBSCRIBE, PUNSUBSCRIBE
     Unsubscribe(SubscriptionKind, Vec<Bytes>),
+    Select(Database),
     Multi,
     Exec,
     Discard,
@@ -183,6 +185,8 @@ pub(super) struct Context<'a> {
     /// There is a password, or a user besides `default`. An error must then not quote an argument
     /// whose meaning is unknown.
     pub has_users: bool,
+    /// A command may be parsed into a form that needs this version, but no later one.
+    pub cluster_version: ClusterVersion,
 }
 
 /// Parses a request. `arguments` must not be empty; the first is the command name.

@@ -6,6 +6,7 @@
 use super::arguments::is;
 use super::{COMMANDS, CommandSpec, Invocation};
 pub(crate) use crate::kv::command::{AclCategory, KeyAccess};
+use crate::kv::types::NameIndex;
 use crate::protocol::types::InvalidRequest;
 
 /// The commands that every connection may send, even before it has authenticated.
@@ -55,7 +56,15 @@ pub struct CommandId {
 impl CommandId {
     /// The command with this name.
     pub fn find(name: &[u8]) -> Option<CommandId> {
-        let row = COMMANDS.iter().position(|spec| is(name, spec.name))?;
+        static INDEX: NameIndex = {
+            let (mut index, mut row) = (NameIndex::EMPTY, 0);
+            while row < COMMANDS.len() {
+                index.insert(COMMANDS[row].name, row);
+                row += 1;
+            }
+            index
+        };
+        let row = INDEX.candidates(name).find(|row| is(name, COMMANDS[*row].name))?;
         Some(CommandId { row: u16::try_from(row).ok()?, part: 0 })
     }
 

@@ -1,6 +1,6 @@
 //! Introspection and admin commands, and FEED.
 
-use crate::kv::command::parse_integer;
+use crate::kv::command::{Database, parse_integer};
 use crate::limits::{
     BACKUP_READ_BYTES_MAX, FEED_PROGRESS_MS, LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX,
 };
@@ -69,6 +69,8 @@ fn route_of(invocation: &Invocation) -> Route {
             ClientRequest::Acl(command) if command.is_admin() => Route::Admin,
             ClientRequest::Introspect(_)
             | ClientRequest::Authenticate { .. }
+            | ClientRequest::Select(_)
+            | ClientRequest::LearnVersion
             | ClientRequest::Acl(_)
             | ClientRequest::Quit => Route::Local,
         },
@@ -176,7 +178,12 @@ pub fn feed(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
         let (min, max) = FEED_PROGRESS_MS.into_inner();
         return Err(InvalidRequest::Other(format!("FEED: PROGRESS takes from {min} to {max} ms")));
     }
-    Ok(Invocation::Request(ClientRequest::Feed { prefix, from, progress_ms }))
+    Ok(Invocation::Request(ClientRequest::Feed {
+        database: Database::FIRST,
+        prefix,
+        from,
+        progress_ms,
+    }))
 }
 
 /// COMMAND [COUNT|LIST|INFO [name…]|DOCS [name…]]

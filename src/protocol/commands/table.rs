@@ -338,7 +338,7 @@ table! {
         "describes the commands in machine-readable form";
     "SELECT" "index", Arity::exactly(1), Connection, false, connection::select,
         [Fast Connection] Keyless,
-        "accepts 0, the only database";
+        "switches this connection to the database with this number, from 0 to 15";
     "RESET" "", Arity::exactly(0), Connection, false,
         |_| Ok(Invocation::Session(SessionCommand::Reset)),
         [Fast Connection] Keyless,

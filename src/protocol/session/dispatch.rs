@@ -1,10 +1,7 @@
 //! Decides what each command means in the session's current state.
-//!
-//! A transaction can queue only commands that the state machine executes. Commands about the
-//! connection or the server are refused inside one: every server executes the transaction when it
-//! applies the entry, but only one of them has the connection.
 
-use crate::kv::command::{Bytes, Operation, Query, Write};
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::command::{Bytes, Database, Query};
 use crate::protocol::acl;
 use crate::protocol::commands::permission::CommandId;
 use crate::protocol::commands::{Hello, Invocation, SessionCommand, help};
@@ -23,10 +20,11 @@ impl Session {
     /// lines end with CR alone. Call it before `finish`, or before closing after a timeout.
     pub fn explain_partial_line(&mut self) -> Option<Incoming> {
         let decoded = self.parser.explain_partial_line()?;
-        Some(self.handle(decoded))
+        Some(self.handle(decoded, None))
     }
 
-    pub(super) fn handle(&mut self, decoded: Decoded) -> Incoming {
+    /// With a `refusal`, the request is not parsed, and gets that reply.
+    pub(super) fn handle(&mut self, decoded: Decoded, refusal: Option<Reply>) -> Incoming {
         let Decoded { what, form: framing, bytes } = decoded;
         let name = match &what {
             DecodedKind::Arguments(arguments) => Some(arguments[0].clone()),
@@ -43,11 +41,19 @@ impl Session {
                 self.reject(false, InvalidRequest::not_authenticated())
             }
             DecodedKind::Wrong { wrong: error, word } => self.reject(is_watch(&word), error),
+            DecodedKind::Arguments(arguments) if let Some(refusal) = refusal => {
+                self.select_failed |= is_select(&arguments[0]);
+                self.transaction.poison();
+                if arguments[0].eq_ignore_ascii_case(b"EXEC") {
+                    self.transaction = Transaction::default();
+                }
+                Step::Reply(refusal)
+            }
             DecodedKind::Arguments(arguments) => {
                 let is_watch = is_watch(&arguments[0]);
                 let parsed = self.parse(arguments, framing);
                 command = parsed.as_ref().ok().map(|(id, _)| *id);
-                match parsed.and_then(|(id, invocation)| self.dispatch(id, invocation, framing)) {
+                match parsed.and_then(|(id, it)| self.dispatch(id, it, framing, bytes)) {
                     Ok(step) => step,
                     Err(error) => self.reject(is_watch, error),
                 }
@@ -57,6 +63,11 @@ impl Session {
             (Step::Execute(request), Some(rights)) => acl::confine(rights, request),
             _ => None,
         };
+        if !self.is_for_node
+            && let Step::Execute(request) = step
+        {
+            step = Step::Execute(request.simplified());
+        }
         // Chosen last, because HELLO is answered in the version that it selects. Pushes, and the
         // changes of a feed, are sent even if replies are suppressed.
         let is_pushed = matches!(step, Step::Execute(ClientRequest::Feed { .. }) | Step::Push(_));
@@ -78,23 +89,28 @@ impl Session {
         }
     }
 
-    /// Parses a command, but refuses FLUSHDB after a failed SELECT. Laravel keeps its cache in
-    /// database 1 and ignores the error from SELECT, so clearing its cache would delete every key.
+    /// Parses a command, but refuses FLUSHDB after a SELECT that would have worked in Redis. Laravel
+    /// keeps its cache in database 1 and ignores the error from SELECT, so clearing its cache would
+    /// delete the keys of database 0.
     fn parse(
         &mut self,
         arguments: Vec<Bytes>,
         framing: Framing,
     ) -> Result<(CommandId, Invocation), InvalidRequest> {
-        let is = |name: &str| arguments[0].eq_ignore_ascii_case(name.as_bytes());
-        let is_select = is("SELECT");
-        if self.select_failed && is("FLUSHDB") {
-            return Err(InvalidRequest::DatabaseIndex);
+        let has_databases = self.cluster_version >= ClusterVersion::V5;
+        let is_select = is_select(&arguments[0]);
+        if self.select_failed && arguments[0].eq_ignore_ascii_case(b"FLUSHDB") {
+            let text = "FLUSHDB is refused because the last SELECT failed; send SELECT again";
+            return Err(match has_databases {
+                true => InvalidRequest::Other(text.to_owned()),
+                false => InvalidRequest::DatabaseIndex,
+            });
         }
-        let invocation = self.parse_permitted(arguments, framing);
-        if is_select {
-            self.select_failed = invocation.is_err();
+        let parsed = self.parse_permitted(arguments, framing);
+        if is_select && let Err(error) = &parsed {
+            self.select_failed |= !has_databases || error.is_no_permission();
         }
-        invocation
+        parsed
     }
 
     /// As in Redis, a misplaced MULTI, EXEC, DISCARD or WATCH leaves the transaction intact, and
@@ -114,6 +130,7 @@ impl Session {
         id: CommandId,
         invocation: Invocation,
         framing: Framing,
+        request_bytes: usize,
     ) -> Result<Step, InvalidRequest> {
         if (self.has_feed || self.transaction.is_open()) && !self.login.has_users() {
             invocation.check_without_users()?;
@@ -123,28 +140,34 @@ impl Session {
             return Err(InvalidRequest::Other(text.to_owned()));
         }
         self.check_subscribed_mode(id, &invocation, framing)?;
+        self.check_version(id, &invocation)?;
+        let database = self.transaction.database().unwrap_or(self.database);
+        let invocation = match invocation {
+            Invocation::Request(request) => Invocation::Request(request.in_database(database)),
+            invocation => invocation,
+        };
         match invocation {
             Invocation::Request(ClientRequest::Quit) => {
                 self.parser.stop();
                 Ok(Step::Execute(ClientRequest::Quit))
             }
-            Invocation::Request(ClientRequest::Watch { keys }) => {
-                self.transaction.watch(&keys, &self.limits)?;
-                Ok(Step::Execute(ClientRequest::Watch { keys }))
+            Invocation::Request(ClientRequest::Watch { database, keys }) => {
+                let watched = keys.iter().map(|key| (database, key.clone()));
+                self.transaction.watch(watched.collect(), &self.limits)?;
+                Ok(Step::Execute(ClientRequest::Watch { database, keys }))
             }
             Invocation::Session(SessionCommand::Auth(credentials))
                 if self.login.is_unchanged_by(&credentials) =>
             {
-                self.dispatch(id, Invocation::Reply(Reply::Ok), framing)
-            }
-            Invocation::Request(ClientRequest::MemoryUsage { key })
-                if self.transaction.is_open() && self.inspection.is_for_node =>
-            {
-                self.queue_usage(id, key)
+                self.dispatch(id, Invocation::Reply(Reply::Ok), framing, request_bytes)
             }
             invocation if self.transaction.is_open() && !ends_or_nests_multi(&invocation) => {
-                self.transaction.queue(id, queueable(invocation)?, &self.limits)?;
-                Ok(Step::Reply(Reply::Text("QUEUED")))
+                self.queue(id, invocation, request_bytes)
+            }
+            Invocation::Session(SessionCommand::Select(selected))
+                if self.is_for_node && selected != database =>
+            {
+                Ok(Step::Execute(ClientRequest::Select(selected)))
             }
             Invocation::Session(command) => self.execute(command, framing),
             Invocation::Reply(reply) => Ok(Step::Reply(reply)),
@@ -160,7 +183,7 @@ impl Session {
         }
     }
 
-    fn execute(
+    pub(super) fn execute(
         &mut self,
         command: SessionCommand,
         framing: Framing,
@@ -168,12 +191,10 @@ impl Session {
         let reply = match command {
             SessionCommand::Multi => self.transaction.begin().map(|()| Reply::Ok)?,
             SessionCommand::Discard => self.transaction.discard().map(|()| Reply::Ok)?,
-            SessionCommand::Exec => {
-                self.find_usage_steps();
-                match self.check_transaction(framing).and_then(|()| self.transaction.take())? {
-                    Some(write) => return Ok(Step::Execute(ClientRequest::Write(write))),
-                    None => Reply::List(Vec::new()),
-                }
+            SessionCommand::Exec => return self.exec(framing),
+            SessionCommand::Select(database) => {
+                self.complete_select(Some(database));
+                Reply::Ok
             }
             SessionCommand::Unwatch => {
                 self.transaction.unwatch();
@@ -184,7 +205,7 @@ impl Session {
             SessionCommand::Reset => {
                 self.clear_subscriptions();
                 self.transaction = Transaction::default();
-                (self.version, self.name) = (1, Bytes::default());
+                (self.version, self.name, self.database) = (1, Bytes::default(), Database::FIRST);
                 (self.select_failed, self.suppressed_replies) = (false, 0);
                 self.log_out();
                 Reply::Text("RESET")
@@ -218,7 +239,7 @@ impl Session {
             SessionCommand::GetName if self.name.is_empty() => Reply::Nothing,
             SessionCommand::GetName => Reply::Value(self.name.clone()),
             SessionCommand::Id => Reply::Integer(self.id()),
-            SessionCommand::Info if self.inspection.is_for_node => {
+            SessionCommand::Info if self.is_for_node => {
                 return Ok(Step::Execute(ClientRequest::Introspect(Introspection::ClientInfo)));
             }
             SessionCommand::Info => Reply::Lines(vec![self.client_info(framing)]),
@@ -264,6 +285,10 @@ fn is_watch(word: &[u8]) -> bool {
     word.eq_ignore_ascii_case(b"WATCH")
 }
 
+fn is_select(word: &[u8]) -> bool {
+    word.eq_ignore_ascii_case(b"SELECT")
+}
+
 fn is_allowed_during_feed(invocation: &Invocation) -> bool {
     matches!(
         invocation,
@@ -276,36 +301,4 @@ fn is_allowed_during_feed(invocation: &Invocation) -> bool {
 fn ends_or_nests_multi(invocation: &Invocation) -> bool {
     use SessionCommand::{Discard, Exec, Multi, Reset};
     matches!(invocation, Invocation::Session(Multi | Exec | Discard | Reset))
-}
-
-/// The operation that represents the command inside a transaction.
-fn queueable(invocation: Invocation) -> Result<Operation, InvalidRequest> {
-    let query = match invocation {
-        Invocation::Request(ClientRequest::Write(Write::Command(command))) => {
-            return Ok(Operation::Command(command));
-        }
-        Invocation::Request(ClientRequest::Read(query)) => query,
-        // These do not touch the store, but each needs its place in the reply to EXEC.
-        Invocation::Reply(Reply::Ok)
-        | Invocation::Session(
-            SessionCommand::Unwatch
-            | SessionCommand::SetLibraryName(_)
-            | SessionCommand::SetLibraryVersion(_),
-        ) => Query::Acknowledge,
-        Invocation::Session(SessionCommand::Ping { message }) => Query::Echo { message },
-        Invocation::Session(SessionCommand::Echo { message }) => {
-            Query::Echo { message: Some(message) }
-        }
-        Invocation::Session(_) => {
-            let text = "connection commands are not allowed in a transaction; EXEC will execute \
-                        nothing";
-            return Err(InvalidRequest::Other(text.to_owned()));
-        }
-        _ => {
-            let text = "a transaction can contain only commands on keys, without ONCE or STALE; \
-                        EXEC will execute nothing";
-            return Err(InvalidRequest::Other(text.to_owned()));
-        }
-    };
-    Ok(Operation::Query(query))
 }

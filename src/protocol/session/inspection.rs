@@ -1,7 +1,7 @@
 //! What a session contributes to CLIENT LIST, SLOWLOG and MEMORY USAGE.
 
 use super::{Incoming, Session, Step};
-use crate::kv::command::{Bytes, Operation, Query};
+use crate::kv::command::{Action, Bytes, Database, Query, Statement};
 use crate::protocol::commands::CommandId;
 use crate::protocol::types::{InvalidRequest, Reply};
 use crate::protocol::wire::{DecodedKind, Framing, InputBuffer};
@@ -9,8 +9,6 @@ use crate::protocol::wire::{DecodedKind, Framing, InputBuffer};
 /// The part of a session that only those commands use.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Inspection {
-    /// See [`Session::for_node`].
-    pub(super) is_for_node: bool,
     /// From CLIENT SETINFO, or empty.
     library_name: Bytes,
     library_version: Bytes,
@@ -24,7 +22,7 @@ pub(super) struct Inspection {
 /// the state machine can execute, and the caller makes one reply of their two outcomes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct UsageStep {
-    /// The position of the STRLEN among the operations.
+    /// The position of the STRLEN among the statements.
     pub position: usize,
     pub key_bytes: usize,
 }
@@ -35,6 +33,7 @@ pub(crate) struct SessionReport {
     pub name: Bytes,
     /// `None` until the connection has authenticated.
     pub user: Option<Bytes>,
+    pub database: Database,
     pub library_name: Bytes,
     pub library_version: Bytes,
     /// The protocol of the last reply, as HELLO numbers it.
@@ -47,20 +46,17 @@ pub(crate) struct SessionReport {
 }
 
 impl Session {
-    /// Declares that the caller answers CLIENT INFO, and combines the outcomes of a [`UsageStep`].
-    pub(crate) fn for_node(mut self) -> Session {
-        self.inspection.is_for_node = true;
-        self
-    }
-
     /// Like `next`, but shows `observe` the request's arguments before parsing consumes them.
     pub(crate) fn next_observed(&mut self, observe: impl FnOnce(&[Bytes])) -> Option<Incoming> {
+        if let Some(held) = self.held.take() {
+            return Some(self.handle(held.decoded, held.refusal));
+        }
         let decoded = self.parser.next()?;
         if let DecodedKind::Arguments(arguments) = &decoded.what {
             observe(arguments);
         }
         self.inspection.framing = Some(decoded.form);
-        Some(self.handle(decoded))
+        Some(self.handle_or_hold(decoded))
     }
 
     pub(crate) fn report(&self) -> SessionReport {
@@ -68,6 +64,7 @@ impl Session {
         SessionReport {
             name: self.name.clone(),
             user: self.rights().map(|rights| rights.name().clone()),
+            database: self.database,
             library_name: library_name.clone(),
             library_version: library_version.clone(),
             protocol: self.protocol(framing.unwrap_or(Framing::Array)).number(),
@@ -97,19 +94,26 @@ impl Session {
     pub(super) fn queue_usage(
         &mut self,
         id: CommandId,
+        database: Database,
         key: Bytes,
     ) -> Result<Step, InvalidRequest> {
         for query in [Query::Exists { keys: vec![key.clone()] }, Query::Length { key }] {
-            self.transaction.queue(id, Operation::Query(query), &self.limits)?;
+            let statement = Statement { database, action: Action::Query(query) };
+            self.transaction.queue(id, statement, &self.limits)?;
         }
         Ok(Step::Reply(Reply::Text("QUEUED")))
+    }
+
+    /// How many of them precede this position.
+    pub(super) fn usage_steps_before(&self, position: usize) -> usize {
+        self.inspection.usage_steps.partition_point(|step| step.position < position)
     }
 
     /// Call it before EXEC takes the queue.
     pub(super) fn find_usage_steps(&mut self) {
         let steps = self.transaction.queued().enumerate();
-        let usages = steps.filter_map(|(position, (id, operation))| match operation {
-            Operation::Query(Query::Length { key }) if id.spec().name == "MEMORY" => {
+        let usages = steps.filter_map(|(position, (id, statement))| match &statement.action {
+            Action::Query(Query::Length { key }) if id.spec().name == "MEMORY" => {
                 Some(UsageStep { position, key_bytes: key.len() })
             }
             _ => None,

@@ -144,8 +144,7 @@ impl Session {
             return Reply::err("ACL DRYRUN takes a user and a command");
         }
         let (checker, scripts) = (Checker::new(&rights, false), &ReadOnlyCache(&*self.scripts));
-        let context =
-            Context { limits: &self.limits, scripts, guard: Some(&checker), has_users: true };
+        let context = Context { scripts, guard: Some(&checker), has_users: true, ..self.context() };
         let parsed = commands::parse(arguments, context);
         match checker.into_forbidden() {
             Some(forbidden) => Reply::Value(forbidden.explain(user).into()),
@@ -159,15 +158,24 @@ impl Session {
             && !CommandId::find(word).is_some_and(|it| it.is_always_allowed())
     }
 
+    /// The context for parsing without a check of rights.
+    pub(super) fn context(&self) -> Context<'_> {
+        Context {
+            limits: &self.limits,
+            scripts: &*self.scripts,
+            guard: None,
+            has_users: self.login.has_users(),
+            cluster_version: self.cluster_version,
+        }
+    }
+
     /// Parses a command, and checks it against the user's rights.
     pub(super) fn parse_permitted(
         &mut self,
         arguments: Vec<Bytes>,
         framing: Framing,
     ) -> Result<(CommandId, Invocation), InvalidRequest> {
-        let has_users = self.login.has_users();
-        let context =
-            Context { limits: &self.limits, scripts: &*self.scripts, guard: None, has_users };
+        let context = self.context();
         let Some(rights) = self.login.restrictions() else {
             return commands::parse(arguments, context);
         };
@@ -251,7 +259,7 @@ fn unauthenticated(limits: &Limits) -> Limits {
 
 /// Keeps a dry run of SCRIPT LOAD or EVAL from caching its script.
 #[derive(Debug)]
-struct ReadOnlyCache<'a>(&'a dyn ScriptCache);
+pub(super) struct ReadOnlyCache<'a>(pub(super) &'a dyn ScriptCache);
 
 impl ScriptCache for ReadOnlyCache<'_> {
     fn remember(&self, _: String, _: ScriptKind) {}

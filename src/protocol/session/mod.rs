@@ -1,20 +1,23 @@
 //! The state of one client connection, without I/O.
 //!
 //! A [`Session`] turns bytes into requests and keeps the state that spans them: the protocol
-//! version chosen by HELLO, the connection's name and user, the MULTI queue, the watched keys, its
-//! subscriptions, and whether a FEED is active. It answers commands about the connection itself and
-//! passes all others to the caller as [`ClientRequest`]s. After a [`Step::Close`] or a QUIT it
-//! ignores all input, so no later request is executed.
+//! version chosen by HELLO, the connection's name, user and database, the MULTI queue, the watched
+//! keys, its subscriptions, and whether a FEED is active. It answers commands about the connection
+//! itself and passes all others to the caller as [`ClientRequest`]s. After a [`Step::Close`] or a
+//! QUIT it ignores all input, so no later request is executed.
 
 mod dispatch;
 mod inspection;
 mod login;
+mod queueing;
 mod subscriptions;
 mod transaction;
+mod version;
 
 use std::sync::Arc;
 
-use crate::kv::command::{Bytes, Watch};
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::command::{Bytes, Database, Watch};
 use crate::protocol::acl::KeyFilter;
 use crate::protocol::commands::{self, CommandId, ScriptCache};
 use crate::protocol::types::{ClientRequest, Limits, Reply};
@@ -23,8 +26,10 @@ use crate::protocol::wire::{CloseReason, Parser, Protocol};
 use inspection::Inspection;
 pub(crate) use inspection::{SessionReport, UsageStep};
 use login::Login;
+pub(crate) use queueing::LocalSteps;
 use subscriptions::Subscriptions;
 use transaction::Transaction;
+use version::HeldRequest;
 
 /// The Redis version whose behavior the commands follow. Clients check it.
 pub const REDIS_VERSION: &str = "7.2.0";
@@ -57,7 +62,13 @@ pub struct Session {
     /// The name set by CLIENT SETNAME, or empty.
     name: Bytes,
     login: Login,
+    /// The one chosen by SELECT.
+    database: Database,
+    cluster_version: ClusterVersion,
+    held: Option<Box<HeldRequest>>,
     transaction: Transaction,
+    /// Those of the last EXEC, until the caller takes them.
+    local_steps: Option<LocalSteps>,
     subscriptions: Subscriptions,
     has_feed: bool,
     /// The `mode` that HELLO reports.
@@ -69,6 +80,8 @@ pub struct Session {
     /// Why the server is not part of the cluster, if it is not.
     exclusion: Option<&'static str>,
     inspection: Inspection,
+    /// See [`Session::for_node`].
+    is_for_node: bool,
 }
 
 /// One request from the client, parsed.
@@ -119,7 +132,11 @@ impl Session {
             version: 1,
             name: Bytes::default(),
             login: Login::new(),
+            database: Database::FIRST,
+            cluster_version: ClusterVersion::V1,
+            held: None,
             transaction: Transaction::default(),
+            local_steps: None,
             subscriptions: Subscriptions::default(),
             has_feed: false,
             mode: "standalone",
@@ -127,7 +144,15 @@ impl Session {
             suppressed_replies: 0,
             exclusion: None,
             inspection: Inspection::default(),
+            is_for_node: false,
         }
+    }
+
+    /// Declares that the caller is a running server. It gets writes and reads in their general
+    /// form, answers CLIENT INFO and [`ClientRequest::LearnVersion`], runs [`LocalSteps`], and
+    /// combines the outcomes of a [`UsageStep`].
+    pub(crate) fn for_node(self) -> Session {
+        Session { is_for_node: true, ..self }
     }
 
     /// Makes HELLO report a Redis Cluster.
@@ -162,7 +187,7 @@ impl Session {
     /// [`Step::Close`] if the input ended within a request.
     pub fn finish(&mut self) -> Option<Incoming> {
         let decoded = self.parser.finish()?;
-        Some(self.handle(decoded))
+        Some(self.handle(decoded, None))
     }
 
     /// Records the result of the last [`ClientRequest::Watch`]: the applied index at which it read,
@@ -172,9 +197,15 @@ impl Session {
         self.transaction.complete_watch(seen);
     }
 
+    /// Switches to the database of a SELECT. `None` means that the SELECT was refused.
+    pub(crate) fn complete_select(&mut self, database: Option<Database>) {
+        self.select_failed = database.is_none();
+        self.database = database.unwrap_or(self.database);
+    }
+
     /// Records that an EXEC with these watches was refused. They also guard the next transaction,
     /// because some clients retry from MULTI and not from WATCH.
-    pub(crate) fn restore_watches(&mut self, watches: Vec<Watch>) {
+    pub(crate) fn restore_watches(&mut self, watches: Vec<(Database, Watch)>) {
         self.transaction.restore_watches(watches);
     }
 
@@ -211,7 +242,11 @@ impl Session {
 
     /// The memory held for buffered input, the transaction and the subscriptions, in bytes.
     pub fn held_bytes(&self) -> usize {
-        self.parser.held_bytes() + self.transaction.held_bytes() + self.subscriptions.held_bytes()
+        let request_bytes = self.held.as_ref().map_or(0, |held| held.decoded.bytes);
+        request_bytes
+            + self.parser.held_bytes()
+            + self.transaction.held_bytes()
+            + self.subscriptions.held_bytes()
     }
 
     /// The most that the session will hold when its current request and transaction are complete,
@@ -239,6 +274,7 @@ impl Session {
     /// Ends the input, and frees the partial request and the transaction.
     pub(crate) fn discard_input(&mut self) {
         self.parser.stop();
+        self.held = None;
         self.transaction = Transaction::default();
     }
 

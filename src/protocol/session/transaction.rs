@@ -6,19 +6,31 @@
 
 use std::collections::BTreeMap;
 
-use crate::kv::command::{Bytes, Operation, Watch, Write};
+use crate::kv::command::{Action, Bytes, Database, Proposal, Query, Statement, Watch};
 use crate::protocol::commands::permission::CommandId;
+use crate::protocol::commands::{Invocation, SessionCommand};
 use crate::protocol::types::{InvalidRequest, Limits, TransactionError};
 
 /// Memory overhead of a queued command or a watched key.
 const OVERHEAD_BYTES: usize = 64;
 
 /// The size of one place in the queue.
-const SLOT_BYTES: usize = size_of::<Operation>() + size_of::<CommandId>();
+const SLOT_BYTES: usize = size_of::<Statement>() + size_of::<CommandId>();
 
 /// A hint for TOOBIG errors: some clients wrap every pipeline in a transaction by default.
 const PIPELINE_HINT: &str =
     "; send them without MULTI, in redis-py with pipeline(transaction=False)";
+
+/// A key, and the database that it is in.
+type Key = (Database, Bytes);
+
+/// A queued command that the connection's own server executes after the entry has been applied.
+#[derive(Clone, Debug)]
+pub struct LocalStep {
+    /// The position of its reply in that of EXEC.
+    pub position: usize,
+    pub invocation: Invocation,
+}
 
 /// A connection's transaction and its watched keys.
 #[derive(Clone, Debug, Default)]
@@ -26,23 +38,28 @@ pub struct Transaction {
     /// The commands since MULTI, or `None` outside a transaction.
     queue: Option<Queue>,
     /// What the first WATCH of each key observed.
-    watched: BTreeMap<Bytes, Seen>,
+    watched: BTreeMap<Key, Seen>,
     watched_bytes: usize,
     /// The keys of a WATCH whose read is still in flight.
-    pending_keys: Vec<Bytes>,
+    pending_keys: Vec<Key>,
     /// The keys that a WATCH could not read. EXEC aborts unless a retry has read them.
-    unread_keys: Vec<Bytes>,
+    unread_keys: Vec<Key>,
     /// A WATCH has failed in a way that no retry mends, so the transaction must not execute.
     watch_failed: bool,
+    /// The memory of `pending_keys`, `unread_keys` and `restored`.
+    other_keys_bytes: usize,
     /// The watches of a refused EXEC, until the client starts over with WATCH.
-    restored: Vec<Watch>,
+    restored: Vec<(Database, Watch)>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Queue {
-    operations: Vec<Operation>,
-    /// The command behind each operation, whose rights EXEC checks again.
+    statements: Vec<Statement>,
+    /// The command behind each statement, whose rights EXEC checks again.
     commands: Vec<CommandId>,
+    local_steps: Vec<LocalStep>,
+    /// That of the last SELECT in the queue.
+    database: Option<Database>,
     bytes: usize,
     /// A command failed to queue. EXEC will abort, so nothing is kept.
     poisoned: bool,
@@ -76,39 +93,63 @@ impl Transaction {
         }
     }
 
-    /// Queues an operation. Requires an open transaction.
+    /// Queues a statement. Requires an open transaction.
     pub fn queue(
         &mut self,
         command: CommandId,
-        operation: Operation,
+        statement: Statement,
         limits: &Limits,
     ) -> Result<(), InvalidRequest> {
         let queue = self.queue.as_mut().expect("the caller checked is_open");
         if queue.poisoned {
             return Ok(());
         }
-        let bytes = queue.bytes + operation_bytes(&operation);
-        let count = queue.operations.len() + 1;
-        let error = too_big("queued commands", count, limits.transaction_commands)
-            .or_else(|| too_big("bytes of queued commands", bytes, limits.transaction_bytes));
+        let bytes = queue.bytes + statement.bytes();
+        let count = queue.statements.len() + 1;
+        let error = too_many("queued commands", count, limits)
+            .or_else(|| too_big("bytes of queued commands", bytes, limits));
         if let Some(InvalidRequest::TooBig(text)) = error {
             self.poison();
             return Err(InvalidRequest::TooBig(text + PIPELINE_HINT));
         }
         queue.bytes = bytes;
-        queue.operations.push(operation);
+        queue.statements.push(statement);
         queue.commands.push(command);
         Ok(())
     }
 
-    /// The queued operations, each with its command.
-    pub fn queued(&self) -> impl Iterator<Item = (CommandId, &Operation)> {
-        self.queue.iter().flat_map(|queue| queue.commands.iter().copied().zip(&queue.operations))
+    /// Queues a [`LocalStep`] that holds about `bytes`. In the entry, a query without effect takes
+    /// its place.
+    pub fn queue_local(
+        &mut self,
+        command: CommandId,
+        (invocation, bytes): (Invocation, usize),
+        limits: &Limits,
+    ) -> Result<(), InvalidRequest> {
+        if let Some(queue) = self.queue.as_mut().filter(|queue| !queue.poisoned) {
+            if let Invocation::Session(SessionCommand::Select(database)) = invocation {
+                queue.database = Some(database);
+            }
+            queue.bytes += size_of::<LocalStep>() + bytes;
+            queue.local_steps.push(LocalStep { position: queue.statements.len(), invocation });
+        }
+        let action = Action::Query(Query::Acknowledge);
+        self.queue(command, Statement { database: Database::FIRST, action }, limits)
     }
 
-    /// How many operations are queued; `None` outside a transaction.
+    /// The database that a queued SELECT has chosen for the commands after it.
+    pub fn database(&self) -> Option<Database> {
+        self.queue.as_ref()?.database
+    }
+
+    /// The queued statements, each with its command.
+    pub fn queued(&self) -> impl Iterator<Item = (CommandId, &Statement)> {
+        self.queue.iter().flat_map(|queue| queue.commands.iter().copied().zip(&queue.statements))
+    }
+
+    /// How many commands are queued; `None` outside a transaction.
     pub fn queued_commands(&self) -> Option<usize> {
-        self.queue.as_ref().map(|queue| queue.operations.len())
+        self.queue.as_ref().map(|queue| queue.statements.len())
     }
 
     /// How many keys guard the next EXEC.
@@ -118,12 +159,13 @@ impl Transaction {
 
     /// The keys that guard the next EXEC.
     pub fn watched_keys(&self) -> impl Iterator<Item = &Bytes> {
-        self.watched.keys().chain(self.restored.iter().map(|watch| &watch.key))
+        let restored = self.restored.iter().map(|(_, watch)| &watch.key);
+        self.watched.keys().map(|(_, key)| key).chain(restored)
     }
 
-    /// EXEC: returns the write to propose, or `None` if nothing was queued or watched. Ends the
-    /// transaction and clears the watched keys, unless there was no MULTI.
-    pub fn take(&mut self) -> Result<Option<Write>, InvalidRequest> {
+    /// EXEC: returns the proposal and the local steps, or `None` if nothing was queued or watched.
+    /// Ends the transaction and clears the watched keys, unless there was no MULTI.
+    pub fn take(&mut self) -> Result<Option<(Proposal, Vec<LocalStep>)>, InvalidRequest> {
         let transaction = std::mem::take(self);
         let queue = transaction.queue.ok_or(TransactionError::ExecOutside);
         let queue = match queue {
@@ -141,15 +183,15 @@ impl Transaction {
         if transaction.watch_failed || !has_read_all {
             return Err(InvalidRequest::WatchFailed);
         }
-        if queue.operations.is_empty() && transaction.watched.is_empty() {
+        if queue.statements.is_empty() && transaction.watched.is_empty() {
             return Ok(None);
         }
-        let watches = transaction.watched.into_iter();
-        let watches =
-            watches.map(|(key, Seen { at, existed })| Watch { key, seen_at: at, existed });
-        let (watches, operations) =
-            (watches.chain(transaction.restored).collect(), queue.operations);
-        Ok(Some(Write::Transaction { watches, operations }))
+        let watches = transaction.watched.into_iter().map(|((database, key), seen)| {
+            (database, Watch { key, seen_at: seen.at, existed: seen.existed })
+        });
+        let (watches, statements) =
+            (watches.chain(transaction.restored).collect(), queue.statements);
+        Ok(Some((Proposal::Transaction { watches, statements }, queue.local_steps)))
     }
 
     /// DISCARD
@@ -167,7 +209,7 @@ impl Transaction {
     }
 
     /// WATCH: records that these keys are being read.
-    pub fn watch(&mut self, keys: &[Bytes], limits: &Limits) -> Result<(), InvalidRequest> {
+    pub fn watch(&mut self, keys: Vec<Key>, limits: &Limits) -> Result<(), InvalidRequest> {
         if self.is_open() {
             return Err(TransactionError::WatchInside.into());
         }
@@ -175,22 +217,24 @@ impl Transaction {
         let new = || keys.iter().filter(|key| !self.watched.contains_key(*key));
         let count = self.watched.len() + new().count();
         let bytes = self.watched_bytes + new().map(watched_key_bytes).sum::<usize>();
-        let error = too_big("watched keys", count, limits.transaction_commands)
-            .or_else(|| too_big("bytes of watched keys", bytes, limits.transaction_bytes));
+        let error = too_many("watched keys", count, limits)
+            .or_else(|| too_big("bytes of watched keys", bytes, limits));
         if let Some(error) = error {
             self.watch_failed();
             return Err(error);
         }
         // An earlier WATCH that was never completed counts as failed.
         self.watch_failed |= !self.pending_keys.is_empty();
-        self.pending_keys = keys.to_vec();
+        self.pending_keys = keys;
         self.restored = Vec::new();
+        self.measure_other_keys();
         Ok(())
     }
 
     /// Makes the watches of a refused EXEC guard the next one.
-    pub fn restore_watches(&mut self, watches: Vec<Watch>) {
+    pub fn restore_watches(&mut self, watches: Vec<(Database, Watch)>) {
         self.restored = watches;
+        self.measure_other_keys();
     }
 
     /// Records a refused WATCH. A pipelining client may already have sent MULTI and EXEC, relying
@@ -218,6 +262,13 @@ impl Transaction {
             _ if self.unread_keys.is_empty() => self.unread_keys = pending_keys,
             _ => self.watch_failed |= !pending_keys.is_empty() && pending_keys != self.unread_keys,
         }
+        self.measure_other_keys();
+    }
+
+    fn measure_other_keys(&mut self) {
+        let restored = self.restored.iter().map(|(_, watch)| watch.key.len() + OVERHEAD_BYTES);
+        let unread = self.pending_keys.iter().chain(&self.unread_keys).map(watched_key_bytes);
+        self.other_keys_bytes = unread.chain(restored).sum();
     }
 
     /// The most that will be held at EXEC, in bytes.
@@ -231,24 +282,24 @@ impl Transaction {
         let queued = self
             .queue
             .as_ref()
-            .map_or(0, |queue| queue.bytes + queue.operations.capacity() * SLOT_BYTES);
-        let restored = self.restored.iter().map(|watch| &watch.key);
-        let other_keys = self.pending_keys.iter().chain(&self.unread_keys).chain(restored);
-        queued + other_keys.map(watched_key_bytes).sum::<usize>() + self.watched_bytes
+            .map_or(0, |queue| queue.bytes + queue.statements.capacity() * SLOT_BYTES);
+        queued + self.other_keys_bytes + self.watched_bytes
     }
 }
 
-fn watched_key_bytes(key: &Bytes) -> usize {
+fn watched_key_bytes((_, key): &Key) -> usize {
     key.len() + OVERHEAD_BYTES
 }
 
-fn operation_bytes(operation: &Operation) -> usize {
-    match operation {
-        Operation::Command(command) => command.bytes(),
-        Operation::Query(query) => query.bytes(),
-    }
+fn too_many(what: &str, count: usize, limits: &Limits) -> Option<InvalidRequest> {
+    over_limit(what, count, limits.transaction_commands, "transaction_commands")
 }
 
-fn too_big(what: &str, size: usize, max: usize) -> Option<InvalidRequest> {
-    (size > max).then(|| InvalidRequest::TooBig(format!("{what}: {size}, the limit is {max}")))
+fn too_big(what: &str, bytes: usize, limits: &Limits) -> Option<InvalidRequest> {
+    over_limit(what, bytes, limits.transaction_bytes, "transaction_bytes")
+}
+
+fn over_limit(what: &str, size: usize, max: usize, setting: &str) -> Option<InvalidRequest> {
+    let text = || format!("{what}: {size}, the limit is {max} (limits.{setting})");
+    (size > max).then(|| InvalidRequest::TooBig(text()))
 }

@@ -69,7 +69,7 @@ pub enum InvalidRequest {
         /// The command, or `None` if the state machine detected the error.
         command: Option<&'static str>,
     },
-    /// ERR: SELECT of anything but 0.
+    /// ERR: a database other than 0, below cluster version 5.
     DatabaseIndex,
     /// ERR: an invalid SCAN cursor.
     Cursor,
@@ -209,13 +209,25 @@ impl Error {
 /// exhaustively, so these codes cannot have variants.
 fn split_code(text: &str) -> (&'static str, &str) {
     let split = |code: &'static str| Some((code, text.strip_prefix(code)?.strip_prefix(' ')?));
-    ["NOAUTH", "NOPERM", "NOQUORUM", "EXECABORT", "WRONGTYPE"]
+    ["NOAUTH", "NOPERM", "NOQUORUM", "EXECABORT", "WRONGTYPE", "TRYAGAIN"]
         .into_iter()
         .find_map(split)
         .unwrap_or(("ERR", text))
 }
 
 impl InvalidRequest {
+    /// An error of the state machine, which is a code and a message as in RESP.
+    pub(super) fn from_text(text: &str) -> InvalidRequest {
+        match text.split_once(' ') {
+            Some(("ERR", message)) => [InvalidRequest::NotInteger, InvalidRequest::Overflow]
+                .into_iter()
+                .find(|error| error.resp_message() == text)
+                .unwrap_or_else(|| InvalidRequest::Other(message.to_owned())),
+            Some(("TOOBIG", message)) => InvalidRequest::TooBig(message.to_owned()),
+            _ => InvalidRequest::Other(text.to_owned()),
+        }
+    }
+
     /// NOAUTH: the connection has not authenticated.
     pub(crate) fn not_authenticated() -> InvalidRequest {
         InvalidRequest::Other("NOAUTH Authentication required.".to_owned())

@@ -21,7 +21,7 @@ pub enum Reply {
     Nothing,
     /// Bytes, such as a stored value.
     Value(Bytes),
-    /// An array of replies.
+    /// An array of replies, unless it has a [shape](Reply::shape).
     List(Vec<Reply>),
     /// A null array: a transaction was aborted because a watched key changed.
     NoList,
@@ -52,6 +52,14 @@ impl Reply {
             }
             _ => 0,
         }
+    }
+
+    /// The shape and the items after the mark, if this is a marked list. As in an [`Outcome`], such
+    /// a list stands for a double, a set or the like. The mark is never sent.
+    pub fn shape(&self) -> Option<(Shape, &[Reply])> {
+        let Reply::List(list) = self else { return None };
+        let (Reply::Text(mark), items) = list.split_first()? else { return None };
+        Some((Shape::with_mark(mark)?, items))
     }
 
     /// ERR: the request is invalid. The text says what is wrong and where.
@@ -154,8 +162,7 @@ impl From<Refused> for Reply {
 impl From<Outcome> for Reply {
     fn from(outcome: Outcome) -> Reply {
         if let Some((Shape::Error, [Outcome::Value(text)])) = outcome.shape() {
-            let text = String::from_utf8_lossy(text);
-            return Reply::err(text.strip_prefix("ERR ").unwrap_or(&text));
+            return InvalidRequest::from_text(&String::from_utf8_lossy(text)).into();
         }
         match outcome {
             Outcome::Done | Outcome::Watched { .. } => Reply::Ok,

@@ -1,6 +1,6 @@
 //! Parsed client requests.
 
-use crate::kv::command::{Bytes, Proposal, Query, Statement, Write};
+use crate::kv::command::{Action, Bytes, Database, Proposal, Query, Statement, Write};
 
 use super::acl::{AclCommand, Secret};
 use super::fault::{Fault, FaultAction, FaultScope};
@@ -18,9 +18,9 @@ pub enum ClientRequest {
     Read(Query),
     /// A read of this server's current state, which may be stale.
     StaleRead(Query),
-    /// A write that [`Write`] cannot express. It needs cluster version 5.
+    /// A write in its general form. Unless a [`Write`] can express it, it needs cluster version 5.
     Propose(Proposal),
-    /// A read that [`Query`] cannot express. Pass it on with [`Query::carrying`].
+    /// A read in its general form. Pass it on with [`Query::carrying`].
     Evaluate {
         /// What to read.
         statement: Statement,
@@ -30,11 +30,15 @@ pub enum ClientRequest {
     /// WATCH key…: a linearizable read whose result must be passed to
     /// [`Session::complete_watch`](crate::protocol::Session::complete_watch).
     Watch {
+        /// The database that they are in.
+        database: Database,
         /// The keys to watch.
         keys: Vec<Bytes>,
     },
     /// MEMORY USAGE key: a linearizable read of the memory that the key and its value take.
     MemoryUsage {
+        /// The database that it is in.
+        database: Database,
         /// The key.
         key: Bytes,
     },
@@ -47,6 +51,8 @@ pub enum ClientRequest {
     },
     /// FEED prefix [FROM index] [PROGRESS ms]: subscribes to changes of keys.
     Feed {
+        /// The database that the keys are in.
+        database: Database,
         /// The key prefix.
         prefix: Bytes,
         /// The log index of the first change to send, or `None` for future changes only.
@@ -66,6 +72,12 @@ pub enum ClientRequest {
         /// The password to verify.
         password: Secret,
     },
+    /// SELECT of another database, which must not take effect if an earlier request of its pipeline
+    /// is refused. Only the sessions of a running server return this.
+    Select(Database),
+    /// The next request depends on the cluster version, and the session's may be out of date.
+    /// Only the sessions of a running server return this.
+    LearnVersion,
     /// A subcommand of ACL.
     Acl(AclCommand),
     /// QUIT: reply OK, then close the connection. The session ignores all later input.
@@ -217,6 +229,59 @@ pub enum AdminCommand {
 }
 
 impl ClientRequest {
+    /// Moves a parsed request to the selected database. Writes and reads get their general form.
+    pub(crate) fn in_database(mut self, selected: Database) -> ClientRequest {
+        let evaluate = |query: Query, is_stale| {
+            let database = if is_keyless(&query) { Database::FIRST } else { selected };
+            let statement = Statement { database, action: Action::Query(query) };
+            ClientRequest::Evaluate { statement, is_stale }
+        };
+        match self {
+            ClientRequest::Write(write) => self = ClientRequest::Propose(write.into()),
+            ClientRequest::Read(query) => return evaluate(query, false),
+            ClientRequest::StaleRead(query) => return evaluate(query, true),
+            _ => {}
+        }
+        if let ClientRequest::Propose(
+            Proposal::Single(Statement { database, .. })
+            | Proposal::Once { statement: Statement { database, .. }, .. },
+        )
+        | ClientRequest::Evaluate { statement: Statement { database, .. }, .. }
+        | ClientRequest::Watch { database, .. }
+        | ClientRequest::MemoryUsage { database, .. }
+        | ClientRequest::Feed { database, .. } = &mut self
+        {
+            *database = selected;
+        }
+        self
+    }
+
+    /// The same as a `Write`, `Read` or `StaleRead`, if one of them can express it.
+    pub(crate) fn simplified(self) -> ClientRequest {
+        match self {
+            ClientRequest::Propose(proposal) => {
+                proposal.into_write().map_or_else(ClientRequest::Propose, ClientRequest::Write)
+            }
+            ClientRequest::Evaluate {
+                statement: Statement { database: Database::FIRST, action: Action::Query(query) },
+                is_stale,
+            } => match is_stale {
+                true => ClientRequest::StaleRead(query),
+                false => ClientRequest::Read(query),
+            },
+            request => request,
+        }
+    }
+
+    /// The statements of a write or read in its general form.
+    pub(crate) fn statements(&self) -> &[Statement] {
+        match self {
+            ClientRequest::Propose(proposal) => proposal.statements(),
+            ClientRequest::Evaluate { statement, .. } => std::slice::from_ref(statement),
+            _ => &[],
+        }
+    }
+
     /// The size of this request, as counted against the byte limits.
     pub fn bytes(&self) -> usize {
         match self {
@@ -224,13 +289,15 @@ impl ClientRequest {
             ClientRequest::Read(query) | ClientRequest::StaleRead(query) => query.bytes(),
             ClientRequest::Propose(proposal) => proposal.bytes(),
             ClientRequest::Evaluate { statement, .. } => statement.bytes(),
-            ClientRequest::Watch { keys } => keys.iter().map(|key| key.len()).sum(),
-            ClientRequest::MemoryUsage { key } => key.len(),
+            ClientRequest::Watch { keys, .. } => keys.iter().map(|key| key.len()).sum(),
+            ClientRequest::MemoryUsage { key, .. } => key.len(),
             ClientRequest::Feed { prefix, .. } => prefix.len(),
             ClientRequest::WaitIndex { .. }
             | ClientRequest::Introspect(_)
             | ClientRequest::Admin(_)
             | ClientRequest::Authenticate { .. }
+            | ClientRequest::Select(_)
+            | ClientRequest::LearnVersion
             | ClientRequest::Acl(_)
             | ClientRequest::Quit => 0,
         }
@@ -254,4 +321,9 @@ impl ClientRequest {
             )
         )
     }
+}
+
+/// Whether the outcome is the same in every database.
+fn is_keyless(query: &Query) -> bool {
+    *query == Query::AppliedIndex || query.is_time()
 }

@@ -7,6 +7,7 @@
 use crate::kv::command::Change;
 use crate::protocol::types::Reply;
 
+use super::protocol::Protocol;
 use super::text;
 
 /// A request's line ending, which its reply mirrors.
@@ -37,19 +38,8 @@ pub fn encode(reply: &Reply, end: LineEnd, out: &mut Vec<u8>) {
         Reply::Integer(number) => encode_number(b':', *number, out),
         Reply::Nothing | Reply::NoList => out.push(b'_'),
         Reply::Value(value) => encode_text(value, out),
-        Reply::List(items) => {
-            encode_count(items.len(), end, out);
-            items.iter().for_each(|item| encode(item, end, out));
-            return; // every item has ended its own line
-        }
-        Reply::Map(pairs) => {
-            encode_count(2 * pairs.len(), end, out);
-            for (name, value) in pairs {
-                encode(name, end, out);
-                encode(value, end, out);
-            }
-            return;
-        }
+        // Every item ends its own line.
+        Reply::List(_) | Reply::Map(_) => return Protocol::Line(end).encode_into(reply, out),
         Reply::Lines(lines) | Reply::Info(lines) => {
             encode_count(lines.len(), end, out);
             for line in lines {

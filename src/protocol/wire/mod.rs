@@ -3,6 +3,7 @@
 //! [`Parser`] splits a byte stream into the arguments of requests, and [`Protocol`] encodes
 //! replies. Neither knows any command.
 
+mod aggregate;
 mod array;
 mod close;
 pub mod line;

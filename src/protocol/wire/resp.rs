@@ -16,6 +16,7 @@ use crate::kv::command::Change;
 use crate::protocol::types::Reply;
 
 use super::line::encode_error_text;
+use super::protocol::Protocol;
 
 /// The version of RESP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,20 +41,10 @@ pub fn encode(reply: &Reply, version: Version, out: &mut Vec<u8>) {
         Reply::NoList if version == Version::Two => out.extend_from_slice(b"*-1\r\n"),
         Reply::Nothing | Reply::NoList => out.extend_from_slice(b"_\r\n"),
         Reply::Value(value) => encode_bulk(value, out),
-        Reply::List(items) => {
-            encode_number(b'*', items.len(), out);
-            items.iter().for_each(|item| encode(item, version, out));
-        }
-        Reply::Map(pairs) => {
-            match version {
-                Version::Two => encode_number(b'*', 2 * pairs.len(), out),
-                Version::Three => encode_number(b'%', pairs.len(), out),
-            }
-            for (name, value) in pairs {
-                encode(name, version, out);
-                encode(value, version, out);
-            }
-        }
+        Reply::List(_) | Reply::Map(_) => match version {
+            Version::Two => Protocol::Resp2.encode_into(reply, out),
+            Version::Three => Protocol::Resp3.encode_into(reply, out),
+        },
         Reply::Lines(lines) => encode_lines(lines, "\n", version, out),
         Reply::Info(lines) => encode_lines(lines, "\r\n", version, out),
         Reply::Change(change) => encode_change(change, version, out),

@@ -2,7 +2,6 @@
 //! takes them.
 
 use crate::kv::command::Bytes;
-use crate::protocol::types::Reply;
 
 use super::line;
 use super::protocol::Protocol;
@@ -17,36 +16,33 @@ pub(crate) trait Sink {
     fn defer(&mut self, value: DeferredValue);
 }
 
+/// A plain buffer takes every value at once.
+impl Sink for Vec<u8> {
+    fn buffer(&mut self) -> &mut Vec<u8> {
+        self
+    }
+
+    fn should_defer(&self, _: usize) -> bool {
+        false
+    }
+
+    fn defer(&mut self, mut value: DeferredValue) {
+        value.copy_to(self, usize::MAX);
+    }
+}
+
 impl Protocol {
-    /// Produces the same bytes as [`encode`](Self::encode).
-    pub(crate) fn encode_into(self, reply: &Reply, sink: &mut impl Sink) {
-        let end = match self {
-            Protocol::Silence => return,
-            Protocol::Line(end) => end.bytes(),
-            Protocol::Resp2 | Protocol::Resp3 => b"\r\n",
+    /// Encodes what surrounds a value, and passes the value itself to [`Sink::defer`].
+    pub(super) fn defer(self, value: &Bytes, sink: &mut dyn Sink) {
+        let form = if let Protocol::Line(_) = self {
+            sink.buffer().push(b'+');
+            Form::Undecided
+        } else {
+            self.encode_header(b'$', value.len(), sink.buffer());
+            Form::Plain
         };
-        let header = |sigil: u8, count: usize, out: &mut Vec<u8>| {
-            line::encode_number(sigil, count, out);
-            out.extend_from_slice(end);
-        };
-        match reply {
-            Reply::List(items) => {
-                header(b'*', items.len(), sink.buffer());
-                items.iter().for_each(|item| self.encode_into(item, sink));
-            }
-            Reply::Value(value) if sink.should_defer(value.len()) => {
-                let form = if let Protocol::Line(_) = self {
-                    sink.buffer().push(b'+');
-                    Form::Undecided
-                } else {
-                    header(b'$', value.len(), sink.buffer());
-                    Form::Plain
-                };
-                sink.defer(DeferredValue { value: value.clone(), form, position: 0, skip: 0 });
-                sink.buffer().extend_from_slice(end);
-            }
-            _ => self.encode(reply, sink.buffer()),
-        }
+        sink.defer(DeferredValue { value: value.clone(), form, position: 0, skip: 0 });
+        sink.buffer().extend_from_slice(self.line_end());
     }
 }
 

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use super::arguments::{self, ArgumentQueue};
 use super::{Activity, SlowEntry};
-use crate::kv::command::{Bytes, Query};
+use crate::kv::command::{Action, Bytes, Query};
 use crate::protocol::commands::CommandId;
 use crate::protocol::{ClientRequest, Error, Reply, Step};
 
@@ -130,10 +130,8 @@ impl RequestTrace {
 /// Whether the reply to `request` counts as hits and misses.
 pub fn is_lookup(request: &ClientRequest) -> bool {
     use Query::{Get, GetMany, GetVersioned};
-    let (ClientRequest::Read(query) | ClientRequest::StaleRead(query)) = request else {
-        return false;
-    };
-    matches!(query, Get { .. } | GetVersioned { .. } | GetMany { .. })
+    let ClientRequest::Evaluate { statement, .. } = request else { return false };
+    matches!(statement.action, Action::Query(Get { .. } | GetVersioned { .. } | GetMany { .. }))
 }
 
 fn is(command: Option<CommandId>, name: &str) -> bool {

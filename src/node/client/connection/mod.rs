@@ -16,6 +16,7 @@ mod access;
 mod confirm;
 mod feed;
 mod inspection;
+mod local_steps;
 mod login;
 mod memory;
 mod parse;
@@ -23,6 +24,7 @@ mod pipeline;
 mod subscriber;
 #[cfg(test)]
 mod tests;
+mod version;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -31,10 +33,12 @@ use std::time::{Duration, Instant};
 use self::access::AccessState;
 use self::feed::Feed;
 pub use self::inspection::ConnectionReport;
+use self::local_steps::PendingExec;
 pub use self::login::LoginVerdict;
 use self::memory::Memory;
 pub use self::memory::Stall;
 use self::pipeline::Pipeline;
+pub use self::version::AppliedVersion;
 use super::answer::to_reply;
 use super::memory::MemoryBudget;
 use super::memory_usage::PendingUsages;
@@ -43,7 +47,7 @@ use super::reply_queue::{Place, ReplyQueue, Response};
 use crate::config::Limits;
 use crate::gateway::{self, Answer, ClientId, Slot};
 use crate::kv::DeferredQuery;
-use crate::kv::command::{Bytes, Outcome};
+use crate::kv::command::{Bytes, Database, Outcome};
 use crate::protocol::acl::{AclCommand, Secret};
 use crate::protocol::{AdminCommand, Introspection, Protocol, Reply, Session};
 
@@ -95,7 +99,9 @@ pub enum Command {
     /// A subcommand of ACL.
     Acl(AclCommand),
     /// The start of a FEED.
-    Subscribe { prefix: Bytes, from: Option<u64>, progress_ms: Option<u64> },
+    Subscribe { database: Database, prefix: Bytes, from: Option<u64>, progress_ms: Option<u64> },
+    /// Brings the [`AppliedVersion`] up to date.
+    LearnVersion,
 }
 
 /// The state of one client connection.
@@ -110,6 +116,10 @@ pub struct Connection {
     pipeline: Pipeline,
     feed: Option<Feed>,
     usages: PendingUsages,
+    version: AppliedVersion,
+    /// The current command is [`Command::LearnVersion`].
+    is_learning_version: bool,
+    reply_bytes_max: usize,
     /// The published messages that have been queued since all output was last sent.
     message_backlog_bytes: usize,
     /// Queries too slow for the applier, each with its own view of the store.
@@ -151,6 +161,12 @@ enum Blocked {
     EarlierReplies(Slot, Box<Command>),
     /// The command is being executed.
     Command(Slot),
+    /// The earlier requests must be answered before the database changes.
+    Select(Slot, Database),
+    /// An EXEC has local steps that have yet to run.
+    Exec(Box<PendingExec>),
+    /// One of those is being executed as a command.
+    LocalStep(Box<PendingExec>),
     /// The earlier requests must be answered before the user changes.
     BeforeAuthentication(Slot, Box<LoginRequest>),
     /// The password is being checked.
@@ -167,7 +183,7 @@ impl Connection {
     ) -> Connection {
         Connection {
             id,
-            session,
+            session: session.for_node(),
             access: AccessState::default(),
             replies: ReplyQueue::new(limits, budget),
             memory: Memory::new(budget, id, limits),
@@ -176,6 +192,9 @@ impl Connection {
             pipeline: Pipeline::default(),
             feed: None,
             usages: PendingUsages::default(),
+            version: AppliedVersion::default(),
+            is_learning_version: false,
+            reply_bytes_max: limits.reply_bytes,
             message_backlog_bytes: 0,
             long_queries: VecDeque::new(),
             is_running_queries: false,
@@ -199,6 +218,7 @@ impl Connection {
     ) -> Action {
         self.meter().set_time(now);
         self.follow_users();
+        self.session.set_cluster_version(self.version.get());
         let is_in_use = self.has_work_in_progress();
         self.memory.count_transfer(received.len());
         let action = match &mut self.phase {
@@ -287,7 +307,7 @@ impl Connection {
                 watched = Some((seen_at, existed));
                 self.replies.complete(slot, Reply::Ok);
             }
-            answer => self.reply(slot, to_reply(answer)),
+            answer => self.reply_after_local_steps(slot, to_reply(answer)),
         }
         if matches!(self.blocked, Some(Blocked::Watch(watch)) if watch == slot) {
             self.blocked = None;
@@ -297,11 +317,16 @@ impl Connection {
 
     /// Takes the reply to the command of the last [`Action::Execute`].
     pub fn complete_command(&mut self, reply: Reply) {
-        let Some(Blocked::Command(slot)) = self.blocked.take() else {
-            unreachable!("a command is completed once, after it was handed out");
+        let slot = match self.blocked.take() {
+            Some(Blocked::Command(slot)) => slot,
+            Some(Blocked::LocalStep(exec)) => return self.complete_local_step(exec, reply),
+            _ => unreachable!("a command is completed once, after it was handed out"),
         };
         if self.is_closed() {
             return;
+        }
+        if std::mem::take(&mut self.is_learning_version) && reply != Reply::Ok {
+            self.session.refuse_held_request(reply.clone());
         }
         // A feed that has started accepts no further commands, so this was its `Subscribe`.
         if matches!(reply, Reply::Error(_)) && self.feed.take().is_some() {
@@ -408,6 +433,7 @@ impl Connection {
     }
 
     fn has_work_in_progress(&self) -> bool {
-        self.is_running_queries || matches!(self.blocked, Some(Blocked::Command(_)))
+        self.is_running_queries
+            || matches!(self.blocked, Some(Blocked::Command(_) | Blocked::LocalStep(_)))
     }
 }

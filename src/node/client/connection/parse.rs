@@ -7,7 +7,7 @@ use super::feed::Feed;
 use super::memory::Next;
 use super::{Action, Blocked, Command, Connection, LoginRequest, Phase, Submission};
 use crate::gateway::{Request, Slot};
-use crate::kv::command::{Query, Write};
+use crate::kv::command::{Database, Proposal, Query};
 use crate::limits::TICK_MS;
 use crate::node::client::activity::is_lookup;
 use crate::node::client::coalesce::Unsubmitted;
@@ -109,6 +109,14 @@ impl Connection {
             };
             self.complete_command(refusal);
             Some(Action::Continue)
+        } else if let Some(Blocked::Select(slot, database)) = self.blocked
+            && self.replies.has_reached(slot)
+        {
+            self.blocked = None;
+            self.select(slot, database);
+            Some(Action::Continue)
+        } else if let Some(action) = self.run_local_step() {
+            Some(action)
         } else if self.blocked.is_some() {
             Some(self.begin_authentication().unwrap_or(Action::Wait))
         } else if !self.adopt_revision()
@@ -134,6 +142,9 @@ impl Connection {
 
     fn route(&mut self, incoming: Incoming, turn: &mut Turn<'_>) {
         let Incoming { step, protocol, bytes, filter, command } = incoming;
+        if matches!(step, Step::Execute(ClientRequest::LearnVersion)) {
+            return self.learn_version();
+        }
         let arrival = self.replies.meter.begin(command);
         let record_bytes = self.replies.trace.begin(command, &step, arrival.at);
         let place =
@@ -166,54 +177,35 @@ impl Connection {
     }
 
     fn route_request(&mut self, request: ClientRequest, place: Place, turn: &mut Turn<'_>) {
-        use Unsubmitted::Other;
         match request {
-            ClientRequest::Write(write) => {
-                if self.needs_confirming_read() {
-                    let silent = Place::new(Protocol::Silence, 0, None);
-                    self.submit_last(turn);
-                    self.submit(Other(Request::Read(Query::AppliedIndex)), silent, turn);
-                }
-                let slot = self.replies.next_slot();
-                self.pipeline.observe_write(slot, &write);
-                if matches!(write, Write::Transaction { .. }) {
-                    self.usages.add_transaction(slot, self.session.take_usage_steps());
-                }
-                self.submit(Unsubmitted::Write(write), Place { is_write: true, ..place }, turn);
-            }
-            ClientRequest::Propose(proposal) => {
-                self.submit(
-                    Unsubmitted::Proposal(proposal),
-                    Place { is_write: true, ..place },
-                    turn,
-                );
-            }
+            ClientRequest::Propose(proposal) => self.propose(proposal, place, turn),
             ClientRequest::Evaluate { statement, is_stale } => {
-                let request = if is_stale { Request::StaleRead } else { Request::Read };
-                self.submit(Other(request(Query::carrying(&statement))), place, turn);
+                let read = if is_stale { Unsubmitted::StaleRead } else { Unsubmitted::Read };
+                self.submit(read(statement), place, turn);
             }
-            ClientRequest::Read(query) => {
-                self.submit(Other(Request::Read(query)), place, turn);
+            ClientRequest::Write(_) | ClientRequest::Read(_) | ClientRequest::StaleRead(_) => {
+                unreachable!("the session of a connection returns the general forms")
             }
-            ClientRequest::StaleRead(query) => {
-                self.submit(Other(Request::StaleRead(query)), place, turn);
-            }
-            ClientRequest::MemoryUsage { key } => {
+            ClientRequest::MemoryUsage { database, key } => {
                 let query = self.usages.query(self.replies.next_slot(), key);
-                self.submit(Other(Request::Read(query)), place, turn);
+                self.submit(Unsubmitted::query(database, query), place, turn);
             }
-            ClientRequest::Watch { keys } => {
-                let slot = self.submit(Other(Request::Read(Query::Watch { keys })), place, turn);
-                self.blocked = Some(Blocked::Watch(slot));
+            ClientRequest::Watch { database, keys } => {
+                let watch = Unsubmitted::query(database, Query::Watch { keys });
+                self.blocked = Some(Blocked::Watch(self.submit(watch, place, turn)));
             }
+            ClientRequest::Select(database) => {
+                self.blocked = Some(Blocked::Select(self.replies.push(place), database));
+            }
+            ClientRequest::LearnVersion => self.learn_version(),
             ClientRequest::WaitIndex { index, wait_ms } => {
                 let (index, ticks) = (Index(index), wait_ms.div_ceil(TICK_MS));
-                self.submit(Other(Request::Wait { index, ticks }), place, turn);
+                self.submit(Unsubmitted::Other(Request::Wait { index, ticks }), place, turn);
             }
-            ClientRequest::Feed { prefix, from, progress_ms } => {
+            ClientRequest::Feed { database, prefix, from, progress_ms } => {
                 let slot = self.replies.next_slot();
                 self.feed = Some(Feed::new(prefix.clone(), place.protocol, slot));
-                self.schedule(Command::Subscribe { prefix, from, progress_ms }, place);
+                self.schedule(Command::Subscribe { database, prefix, from, progress_ms }, place);
             }
             ClientRequest::Introspect(query) => self.schedule(Command::Introspect(query), place),
             ClientRequest::Admin(command) => self.schedule(Command::Admin(command), place),
@@ -225,6 +217,21 @@ impl Connection {
             }
             ClientRequest::Quit => self.respond(Response::Reply(Reply::Ok), place, turn),
         }
+    }
+
+    fn propose(&mut self, proposal: Proposal, place: Place, turn: &mut Turn<'_>) {
+        if self.needs_confirming_read() {
+            let silent = Place::new(Protocol::Silence, 0, None);
+            self.submit_last(turn);
+            self.submit(Unsubmitted::query(Database::FIRST, Query::AppliedIndex), silent, turn);
+        }
+        let slot = self.replies.next_slot();
+        if let Proposal::Transaction { watches, .. } = &proposal {
+            self.pipeline.observe_exec(slot, watches);
+            self.usages.add_transaction(slot, self.session.take_usage_steps());
+            self.expect_local_steps(slot);
+        }
+        self.submit(Unsubmitted::Write(proposal), Place { is_write: true, ..place }, turn);
     }
 
     /// A request whose reply is known at once.
@@ -257,7 +264,7 @@ impl Connection {
     }
 
     /// A request for the driver.
-    fn schedule(&mut self, command: Command, place: Place) {
+    pub(super) fn schedule(&mut self, command: Command, place: Place) {
         let slot = self.replies.push(place);
         self.blocked = Some(Blocked::EarlierReplies(slot, Box::new(command)));
     }

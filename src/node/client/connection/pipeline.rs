@@ -10,13 +10,13 @@
 //! pauses gets its replies after [`WITHHOLD_MAX`] and is disconnected.
 //!
 //! Commands that only describe the server or change the connection's own state are still answered,
-//! so the client and the server agree on whether a transaction is open.
+//! so the client and the server agree on whether a transaction is open. SELECT and AUTH are not.
 
 use std::time::{Duration, Instant};
 
 use super::{Action, Command, Connection, Phase};
 use crate::gateway::{Answer, Slot};
-use crate::kv::command::{Watch, Write};
+use crate::kv::command::{Database, Proposal, Watch};
 use crate::kv::users::UsersError;
 use crate::limits::{REFUSED_PIPELINE_MS_MAX, REFUSED_PIPELINE_PAUSE_MS};
 use crate::protocol::{ClientRequest, Error, Refused, Reply, Step};
@@ -40,7 +40,7 @@ pub(super) struct Pipeline {
     has_ended: bool,
     /// The pending EXEC that has watches. There is at most one, because the next WATCH is answered
     /// after it.
-    guarded_exec: Option<(Slot, Vec<Watch>)>,
+    guarded_exec: Option<(Slot, Vec<(Database, Watch)>)>,
 }
 
 impl Pipeline {
@@ -64,12 +64,10 @@ impl Pipeline {
         self.is_withholding = true;
     }
 
-    /// Remembers the watches of the write in `slot`, in case it is refused.
-    pub(super) fn observe_write(&mut self, slot: Slot, write: &Write) {
-        if let Write::Transaction { watches, .. } = write
-            && !watches.is_empty()
-        {
-            self.guarded_exec = Some((slot, watches.clone()));
+    /// Remembers the watches of the EXEC in `slot`, in case it is refused.
+    pub(super) fn observe_exec(&mut self, slot: Slot, watches: &[(Database, Watch)]) {
+        if !watches.is_empty() {
+            self.guarded_exec = Some((slot, watches.to_vec()));
         }
     }
 
@@ -100,8 +98,12 @@ impl Connection {
         match request {
             ClientRequest::Introspect(_) | ClientRequest::Quit => return None,
             ClientRequest::Watch { .. } => self.session.complete_watch(None),
+            ClientRequest::LearnVersion => self.session.refuse_held_request(refusal.clone()),
+            ClientRequest::Select(_) => self.session.complete_select(None),
             ClientRequest::Feed { .. } => self.session.cancel_feed(),
-            ClientRequest::Write(Write::Transaction { watches, .. }) if !watches.is_empty() => {
+            ClientRequest::Propose(Proposal::Transaction { watches, .. })
+                if !watches.is_empty() =>
+            {
                 self.session.restore_watches(watches.clone());
             }
             _ => {}
@@ -129,6 +131,14 @@ impl Connection {
     /// requests before it as the new user.
     pub(super) fn pipeline_refusal(&self) -> Option<Reply> {
         self.pipeline.refusal.clone().map(Reply::from)
+    }
+
+    /// Executes a SELECT, unless an earlier request was refused: the retry of that request must
+    /// reach the same database.
+    pub(super) fn select(&mut self, slot: Slot, database: Database) {
+        let refusal = self.pipeline_refusal();
+        self.session.complete_select(refusal.is_none().then_some(database));
+        self.replies.complete(slot, refusal.unwrap_or(Reply::Ok));
     }
 
     /// Gives a refused EXEC's watches back to the session.
@@ -202,6 +212,6 @@ fn invites_retry(answer: &Answer) -> bool {
 
 /// An operator must be able to log in and look at such a server.
 fn is_served_while_excluded(request: &ClientRequest) -> bool {
-    use ClientRequest::{Acl, Admin, Authenticate};
-    matches!(request, Admin(_) | Authenticate { .. } | Acl(_))
+    use ClientRequest::{Acl, Admin, Authenticate, Select};
+    matches!(request, Admin(_) | Authenticate { .. } | Acl(_) | Select(_))
 }

@@ -1,0 +1,41 @@
+//! A [`Connection`] follows the cluster version, which decides what its session accepts.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use super::{Command, Connection};
+use crate::kv::cluster::ClusterVersion;
+use crate::node::client::reply_queue::Place;
+use crate::protocol::{ClientRequest, Protocol};
+
+/// The cluster version that this server has applied, shared by all connections.
+#[derive(Clone, Default)]
+pub struct AppliedVersion(Arc<AtomicU32>);
+
+impl AppliedVersion {
+    pub fn raise(&self, version: ClusterVersion) {
+        if self.get() < version {
+            self.0.fetch_max(version.0, Ordering::Release);
+        }
+    }
+
+    pub fn get(&self) -> ClusterVersion {
+        ClusterVersion(self.0.load(Ordering::Acquire)).max(ClusterVersion::V1)
+    }
+}
+
+impl Connection {
+    /// Makes a new connection follow the server's version.
+    pub fn with_version(self, version: &AppliedVersion) -> Connection {
+        Connection { version: version.clone(), ..self }
+    }
+
+    /// Has the driver bring the version up to date. The client has not sent this command, and gets
+    /// no reply to it.
+    pub(super) fn learn_version(&mut self) {
+        if self.refuse_request(&ClientRequest::LearnVersion).is_none() {
+            self.schedule(Command::LearnVersion, Place::new(Protocol::Silence, 0, None));
+            self.is_learning_version = true;
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! Finds out the cluster version for a request that needs a later one than this server has applied.
+
+use std::time::Duration;
+
+use crate::gateway::Answer;
+use crate::kv::cluster::ClusterVersion;
+use crate::node::client::to_reply;
+use crate::node::context::Node;
+use crate::node::users;
+use crate::protocol::Reply;
+use crate::server::Server;
+
+/// How long a request waits for the leader to raise the version, if all members support that.
+const RISE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Replies OK if the applied version is then the cluster's, and otherwise with a refusal.
+pub fn learn(node: &Node) -> Reply {
+    match users::catch_up(node, users::gateway_timeout(node)) {
+        Answer::Done(_) => {}
+        Answer::Unknown => return Reply::busy(NOT_KNOWN),
+        refused @ Answer::Refused(_) => return to_reply(refused),
+    }
+    users::wait_until(node, RISE_TIMEOUT, |server| !is_about_to_rise(server));
+    if node.server.read(is_about_to_rise) { Reply::busy(NOT_KNOWN) } else { Reply::Ok }
+}
+
+const NOT_KNOWN: &str =
+    "this server does not know the cluster version yet; nothing was executed, try again";
+
+fn is_about_to_rise(server: &Server) -> bool {
+    let latest = ClusterVersion::LATEST;
+    let mut peers = server.raft().membership().peers_of(server.raft().id());
+    server.cluster().version() < latest
+        && (server.log_has_version(latest)
+            || peers.all(|peer| server.supported_version(peer) >= Some(latest)))
+}

@@ -1,0 +1,88 @@
+//! Encodes the replies that contain other replies, in all protocols.
+//!
+//! Only RESP3 has a type for each [`Shape`]. The other protocols get a flat array, or a value.
+//!
+//! ```text
+//!            RESP3                     RESP2 and lines
+//! Double     ,1.5                      the value 1.5
+//! Set        ~2 a b                    *2 a b
+//! Map        %2 a x b y                *4 a x b y
+//! Pairs      *2 *2 a x *2 b y          *4 a x b y
+//! Scored     *2 *2 a ,1 *2 b ,2        *4 a 1 b 2
+//! ```
+
+use super::line;
+use super::protocol::Protocol;
+use super::value::Sink;
+use crate::kv::command::Shape;
+use crate::protocol::types::Reply;
+
+impl Protocol {
+    /// Produces the same bytes as [`encode`](Self::encode), but lets `sink` defer large values.
+    pub(crate) fn encode_into(self, reply: &Reply, sink: &mut dyn Sink) {
+        match reply {
+            _ if self == Protocol::Silence => {}
+            Reply::List(items) => match reply.shape() {
+                Some((shape, items)) => self.encode_shape(shape, items, sink),
+                None => self.encode_items(b'*', items.len(), items, sink),
+            },
+            Reply::Map(pairs) => {
+                match self {
+                    Protocol::Resp3 => self.encode_header(b'%', pairs.len(), sink.buffer()),
+                    _ => self.encode_header(b'*', 2 * pairs.len(), sink.buffer()),
+                }
+                for (name, value) in pairs {
+                    self.encode_into(name, sink);
+                    self.encode_into(value, sink);
+                }
+            }
+            Reply::Value(value) if sink.should_defer(value.len()) => self.defer(value, sink),
+            _ => self.encode(reply, sink.buffer()),
+        }
+    }
+
+    fn encode_shape(self, shape: Shape, items: &[Reply], sink: &mut dyn Sink) {
+        match (shape, items) {
+            (Shape::Double, [number]) => self.encode_double(number, sink),
+            _ if self != Protocol::Resp3 => self.encode_items(b'*', items.len(), items, sink),
+            (Shape::Set, _) => self.encode_items(b'~', items.len(), items, sink),
+            (Shape::Map, _) => self.encode_items(b'%', items.len() / 2, items, sink),
+            (Shape::Pairs | Shape::Scored, _) => {
+                self.encode_header(b'*', items.len() / 2, sink.buffer());
+                for [name, value] in items.as_chunks().0 {
+                    self.encode_header(b'*', 2, sink.buffer());
+                    self.encode_into(name, sink);
+                    match shape {
+                        Shape::Scored => self.encode_double(value, sink),
+                        _ => self.encode_into(value, sink),
+                    }
+                }
+            }
+            (Shape::Double | Shape::Error, _) => self.encode_items(b'*', items.len(), items, sink),
+        }
+    }
+
+    fn encode_double(self, number: &Reply, sink: &mut dyn Sink) {
+        let (Protocol::Resp3, Reply::Value(text)) = (self, number) else {
+            return self.encode_into(number, sink);
+        };
+        let out = sink.buffer();
+        out.push(b',');
+        out.extend_from_slice(text);
+        out.extend_from_slice(self.line_end());
+    }
+
+    fn encode_items(self, sigil: u8, count: usize, items: &[Reply], sink: &mut dyn Sink) {
+        self.encode_header(sigil, count, sink.buffer());
+        items.iter().for_each(|item| self.encode_into(item, sink));
+    }
+
+    pub(super) fn encode_header(self, sigil: u8, count: usize, out: &mut Vec<u8>) {
+        line::encode_number(sigil, count, out);
+        out.extend_from_slice(self.line_end());
+    }
+
+    pub(super) fn line_end(self) -> &'static [u8] {
+        if let Protocol::Line(end) = self { end.bytes() } else { b"\r\n" }
+    }
+}
