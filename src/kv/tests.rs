@@ -16,6 +16,7 @@ pub(super) mod strategies;
 mod strings;
 mod time_of_day;
 mod transactions;
+mod types;
 mod users;
 
 use byteview::ByteView;

@@ -1,0 +1,173 @@
+//! Tests of the commands of each type, as scripts of command lines and expected outcomes.
+//!
+//! A line of a script reads `ZADD z 1 a => :1`. Without `=>`, the command must only succeed. A word
+//! may contain `\xNN`, and `""` is the empty word. Outcomes are written as follows:
+//!
+//! | outcome | text |
+//! |---|---|
+//! | `Done`, `Nothing`, the null list | `OK`, `_`, `_list` |
+//! | an integer, a value, a constant string | `:1`, `word`, `+hash` |
+//! | a list, a list with a [`Shape`] | `[a :1]`, `Scored[a 1]` |
+//! | an error | `-ERR syntax error`, or `-NotInteger` for a variant; `-WRONGTYPE` stands alone |
+
+use super::Server;
+use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::command::*;
+
+/// A state machine at the latest cluster version that takes command lines.
+#[derive(Clone)]
+pub(super) struct Client {
+    pub(super) server: Server,
+    pub(super) database: Database,
+    pub(super) value_bytes_max: u64,
+}
+
+impl Client {
+    pub(super) fn new() -> Client {
+        let mut server = Server::default();
+        let raise = Control::RaiseVersion(ClusterVersion::LATEST);
+        server.machine.apply_control(1, 0, &raise, &mut server.changes);
+        Client { server, database: Database::FIRST, value_bytes_max: 1 << 20 }
+    }
+
+    /// Runs a script, and reports every line whose outcome differs.
+    #[track_caller]
+    pub(super) fn check(&mut self, script: &str) {
+        let mut differences = String::new();
+        for line in script.lines().map(str::trim).filter(|line| !line.is_empty()) {
+            let (command, expected) = line.split_once(" => ").unzip();
+            let actual = self.run(command.unwrap_or(line));
+            if expected.map_or(actual.starts_with('-'), |expected| expected.trim() != actual) {
+                differences += &format!("\n{line}\n    got {actual}");
+            }
+        }
+        assert!(differences.is_empty(), "{differences}");
+        let machine = &self.server.machine;
+        assert_eq!(machine.state_hash(), machine.recomputed_hash());
+    }
+
+    /// Runs one command line, and renders its outcome.
+    pub(super) fn run(&mut self, line: &str) -> String {
+        render(&self.execute(line.split_whitespace().map(unescape).collect()))
+    }
+
+    /// Whether a command line counts as a write to any key, for WATCH and FEED.
+    pub(super) fn writes(&mut self, line: &str) -> bool {
+        self.server.changes.clear();
+        self.run(line);
+        !self.server.changes.is_empty()
+    }
+
+    /// Executes a call, SELECT, or one of the few plain commands that `action` knows.
+    pub(super) fn execute(&mut self, words: Vec<Bytes>) -> Outcome {
+        if *words[0] == *b"SELECT" {
+            self.database = parse_integer(&words[1]).and_then(Database::new).expect("a database");
+            return Outcome::Done;
+        }
+        let statement = Statement { database: self.database, action: self.action(&words) };
+        match &statement.action {
+            Action::Command(_) => self.propose(Proposal::Single(statement)),
+            Action::Call(call) if call.writes() => self.propose(Proposal::Single(statement)),
+            Action::Query(query) if self.database == Database::FIRST => {
+                self.server.query(query.clone())
+            }
+            _ => self.server.query(Query::carrying(&statement)),
+        }
+    }
+
+    /// Applies an entry, 1 ms after the last.
+    pub(super) fn propose(&mut self, proposal: Proposal) -> Outcome {
+        let Server { machine, now_ms, changes } = &mut self.server;
+        *now_ms += 1;
+        let index = machine.applied_index() + 1;
+        let mut bytes = encoding::encode_proposal(proposal, 0);
+        encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, 1);
+        machine.apply(index, *now_ms, &bytes, changes).outcome.expect("each request is new")
+    }
+
+    fn action(&self, words: &[Bytes]) -> Action {
+        let (name, arguments) = (&words[0][..], &words[1..]);
+        let key = || arguments[0].clone();
+        let set = |expiry| Command::Set {
+            key: key(),
+            value: arguments[1].clone(),
+            condition: Condition::Always,
+            expiry,
+            answer: SetReply::Done,
+        };
+        let deadline = |ms: &Bytes| Deadline::In(parse_integer(ms).expect("milliseconds"));
+        match (name, arguments) {
+            (b"SET", [_, _]) => Action::Command(set(Expiry::Never)),
+            (b"SET", [_, _, px, ms]) if **px == *b"PX" => {
+                Action::Command(set(Expiry::Set(deadline(ms))))
+            }
+            (b"DEL", _) => Action::Command(Command::Delete { keys: arguments.to_vec() }),
+            (b"PEXPIRE", [_, ms]) => Action::Command(Command::Expire {
+                key: key(),
+                deadline: deadline(ms),
+                condition: ExpireCondition::Always,
+            }),
+            (b"GET", [_]) => Action::Query(Query::Get { key: key() }),
+            (b"TYPE", [_]) => Action::Query(Query::Type { key: key() }),
+            (b"EXISTS", _) => Action::Query(Query::Exists { keys: arguments.to_vec() }),
+            (b"PTTL", [_]) => {
+                let format = DeadlineFormat::Milliseconds;
+                Action::Query(Query::TimeToLive { key: key(), format })
+            }
+            _ => match Call::new(name, arguments.to_vec(), self.value_bytes_max) {
+                Some(call) => Action::Call(call),
+                None => panic!("no call has this name and arity: {words:?}"),
+            },
+        }
+    }
+}
+
+/// Runs a script on an empty state machine.
+#[track_caller]
+fn check(script: &str) {
+    Client::new().check(script);
+}
+
+fn unescape(word: &str) -> Bytes {
+    let mut parts = word.split("\\x");
+    let mut bytes = Vec::from(parts.next().filter(|first| *first != "\"\"").unwrap_or(""));
+    for part in parts {
+        bytes.push(u8::from_str_radix(&part[..2], 16).expect("two hexadecimal digits"));
+        bytes.extend(part[2..].bytes());
+    }
+    bytes.into()
+}
+
+/// The text of an outcome. Only that of an error starts with a minus sign, so a value that does is
+/// quoted.
+pub(super) fn render(outcome: &Outcome) -> String {
+    match outcome {
+        Outcome::Value(value) if value.starts_with(b"-") => format!("\"{}\"", item(outcome)),
+        _ => item(outcome),
+    }
+}
+
+fn item(outcome: &Outcome) -> String {
+    let list = |items: &[Outcome]| items.iter().map(item).collect::<Vec<_>>().join(" ");
+    let escape = |byte: &u8| match byte.is_ascii_graphic() {
+        true => char::from(*byte).to_string(),
+        false => format!("\\x{byte:02x}"),
+    };
+    match (outcome, outcome.shape()) {
+        _ if *outcome == Outcome::wrong_type() => "-WRONGTYPE".into(),
+        (_, Some((Shape::Error, [Outcome::Value(text)]))) => {
+            format!("-{}", String::from_utf8_lossy(text))
+        }
+        (_, Some((shape, items))) => format!("{shape:?}[{}]", list(items)),
+        (Outcome::List(items), _) => format!("[{}]", list(items)),
+        (Outcome::Done, _) => "OK".into(),
+        (Outcome::Nothing, _) => "_".into(),
+        (Outcome::Aborted, _) => "_list".into(),
+        (Outcome::Integer(integer), _) => format!(":{integer}"),
+        (Outcome::Value(value), _) if value.is_empty() => "\"\"".into(),
+        (Outcome::Value(value), _) => value.iter().map(escape).collect(),
+        (Outcome::Text(text), _) if text.starts_with('-') => text.to_string(),
+        (Outcome::Text(text), _) => format!("+{text}"),
+        (error, _) => format!("-{error:?}"),
+    }
+}
