@@ -18,6 +18,7 @@
 //! | `restore.rs` | the id of a restored cluster |
 //! | `backups.rs` | scheduled backups |
 //! | `state_machine.rs` | the work of one entry or query, tombstones, ONCE |
+//! | `numbers.rs` | floating-point numbers, bit offsets, LCS |
 //! | `tls.rs` | certificates and TLS handshakes |
 //! | `users.rs` | users and their rules |
 //! | `acl.rs` | the ACL commands, requests before authentication |
@@ -43,6 +44,7 @@ mod inquiries;
 mod inspection;
 mod keyspace;
 mod logging;
+mod numbers;
 mod replays;
 mod replication;
 mod reports;
@@ -72,6 +74,7 @@ pub use inquiries::*;
 pub(crate) use inspection::*;
 pub use keyspace::*;
 pub use logging::*;
+pub(crate) use numbers::*;
 pub(crate) use replays::*;
 pub use replication::*;
 pub(crate) use reports::*;

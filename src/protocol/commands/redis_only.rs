@@ -6,23 +6,19 @@
 use super::arguments::is;
 
 const COMMANDS: &str = "\
-    bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop \
+    bgrewriteaof bgsave blmove blmpop blpop brpop \
     brpoplpush bzmpop bzpopmax bzpopmin debug dump eval_ro evalsha_ro failover fcall fcall_ro \
     function geoadd geodist geohash geopos georadius georadius_ro georadiusbymember \
-    georadiusbymember_ro geosearch geosearchstore getbit hdel hexists hexpire hexpireat \
+    georadiusbymember_ro geosearch geosearchstore hdel hexists hexpire hexpireat \
     hexpiretime hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hpersist hpexpire \
-    hpexpireat hpexpiretime hpttl hrandfield hscan hset hsetnx hstrlen httl hvals incrbyfloat \
-    lastsave latency lcs lindex linsert llen lmove lmpop lolwut lpop lpos lpush lpushx lrange \
+    hpexpireat hpexpiretime hpttl hrandfield hscan hset hsetnx hstrlen httl hvals \
+    lastsave latency lindex linsert llen lmove lmpop lolwut lpop lpos lpush lpushx lrange \
     lrem lset ltrim migrate module monitor move object pfadd pfcount pfdebug pfmerge pfselftest \
     psync publish pubsub randomkey replconf replicaof restore restore-asking rpop rpoplpush rpush \
-    rpushx sadd save scard sdiff sdiffstore setbit shutdown sinter sintercard sinterstore \
+    rpushx sadd save scard sdiff sdiffstore shutdown sinter sintercard sinterstore \
     sismember slaveof smembers smismember smove sort sort_ro spop spublish srandmember srem sscan \
     ssubscribe sunion sunionstore sunsubscribe swapdb sync wait waitaof xack xadd xautoclaim \
-    xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim zadd \
-    zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore zlexcount zmpop zmscore \
-    zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem \
-    zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore \
-    zrevrank zscan zscore zunion zunionstore";
+    xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim";
 
 #[rustfmt::skip]
 const SUBCOMMANDS: &[(&str, &str)] = &[

@@ -1,0 +1,59 @@
+//! The longest common subsequence of two strings, by dynamic programming.
+
+use crate::kv::types::support::{Budget, Failure};
+use crate::limits::LCS_PAIRS_MAX;
+
+/// Comparing this many pairs of bytes takes about as long as visiting a stored element.
+const PAIRS_PER_VISIT: usize = 64;
+
+/// A part of the subsequence that is contiguous in both strings.
+pub(super) struct Match {
+    pub(super) in_a: usize,
+    pub(super) in_b: usize,
+    pub(super) length: usize,
+}
+
+/// The parts of a longest common subsequence, from last to first. Among several it chooses the one
+/// that Redis does.
+pub(super) fn longest(a: &[u8], b: &[u8], budget: &Budget) -> Result<Vec<Match>, Failure> {
+    let pairs = a.len().saturating_mul(b.len());
+    if pairs > LCS_PAIRS_MAX {
+        let limit = format!("the product of their lengths may be at most {LCS_PAIRS_MAX}");
+        return Err(Failure::new(&format!("the strings are too long for LCS: {limit}")));
+    } else if pairs == 0 {
+        return Ok(Vec::new());
+    }
+    budget.visit(pairs / PAIRS_PER_VISIT)?;
+
+    // For each pair of prefixes, whether dropping the last byte of `a` leaves a longer subsequence
+    // than dropping that of `b`. Of the lengths only one row is kept. They fit into 16 bits,
+    // because none exceeds the square root of `pairs`.
+    let mut drops_a = vec![0u64; pairs.div_ceil(64)];
+    let mut lengths = vec![0u16; b.len()];
+    for (row, a_byte) in a.iter().enumerate() {
+        let (mut diagonal, mut left) = (0, 0);
+        for (pair, (b_byte, length)) in (row * b.len()..).zip(b.iter().zip(&mut lengths)) {
+            let above = *length;
+            drops_a[pair / 64] |= u64::from(above > left) << (pair % 64);
+            *length = if a_byte == b_byte { diagonal + 1 } else { above.max(left) };
+            (diagonal, left) = (above, *length);
+        }
+    }
+
+    let mut matches: Vec<Match> = Vec::new();
+    let (mut a_end, mut b_end) = (a.len(), b.len());
+    while a_end > 0 && b_end > 0 {
+        let (in_a, in_b) = (a_end - 1, b_end - 1);
+        let pair = in_a * b.len() + in_b;
+        if a[in_a] == b[in_b] {
+            let next = matches.pop_if(|next| (next.in_a, next.in_b) == (a_end, b_end));
+            matches.push(Match { in_a, in_b, length: 1 + next.map_or(0, |next| next.length) });
+            (a_end, b_end) = (in_a, in_b);
+        } else if drops_a[pair / 64] >> (pair % 64) & 1 == 1 {
+            a_end = in_a;
+        } else {
+            b_end = in_b;
+        }
+    }
+    Ok(matches)
+}
