@@ -70,11 +70,21 @@ impl Connection {
         self.exchange(&format!("{line}\n"), timeout).map_err(|error| explain(error, timeout))
     }
 
+    /// The stream itself, with `timeout` for each read and write.
+    pub fn into_stream(self, timeout: Duration) -> io::Result<BufReader<Stream<TcpStream>>> {
+        self.set_timeout(timeout)?;
+        Ok(self.stream)
+    }
+
+    fn set_timeout(&self, timeout: Duration) -> io::Result<()> {
+        let socket = self.stream.get_ref().socket();
+        socket.set_read_timeout(Some(timeout))?;
+        socket.set_write_timeout(Some(timeout))
+    }
+
     fn exchange(&mut self, request: &str, timeout: Duration) -> io::Result<Reply> {
-        let stream = self.stream.get_mut();
-        stream.socket().set_read_timeout(Some(timeout))?;
-        stream.socket().set_write_timeout(Some(timeout))?;
-        stream.write_all(request.as_bytes())?;
+        self.set_timeout(timeout)?;
+        self.stream.get_mut().write_all(request.as_bytes())?;
         let reply = read_reply(&mut self.stream.by_ref().take(REPLY_BYTES_MAX as u64), true)?;
         let Reply::Error(error) = &reply else { return Ok(reply) };
         Rejection::in_reply(error.as_bytes()).map_or(Ok(reply), |denial| Err(denial.into()))

@@ -216,7 +216,8 @@ fn of_all_servers<T, E>(
     file.servers.iter().map(|server| section(server.id)).collect()
 }
 
-fn system_ca_file() -> Option<PathBuf> {
+/// The file with the public CAs.
+pub fn system_ca_file() -> Option<PathBuf> {
     let named = env::var_os("SSL_CERT_FILE").filter(|name| !name.is_empty()).map(PathBuf::from);
     named.or_else(|| SYSTEM_CA_FILES.iter().map(PathBuf::from).find(|file| file.exists()))
 }

@@ -15,6 +15,7 @@ mod exit;
 mod files;
 mod generate;
 mod host;
+mod import;
 mod journal;
 mod lab;
 mod log_format;
@@ -101,6 +102,13 @@ enum Command {
     /// copy of it, instead of a file. That server must be stopped. Its whole log is applied,
     /// committed or not.
     Restore(restore::RestoreArguments),
+    /// Copy the keys of a running Redis into a cluster, and verify them
+    ///
+    /// Strings, hashes, lists, sets and sorted sets keep their databases and deadlines. Everything
+    /// else is listed. Redis is only read. Each key is copied as it is at that moment, so stop the
+    /// writers for an exact copy. Keys that only the cluster has are left alone, and running the
+    /// command again writes only what is missing.
+    Import(import::ImportArguments),
     /// Give the user `default` a new password and all rights, if the password is lost
     ///
     /// Run it on the host of any one server, with write access to its data directory. It leaves the
@@ -165,6 +173,7 @@ fn dispatch(arguments: Arguments) -> Result<i32, Failure> {
         Some(Command::Certs(arguments)) => certs::run(&arguments),
         Some(Command::Backup(arguments)) => backup::run(&arguments),
         Some(Command::Restore(arguments)) => restore::run(arguments),
+        Some(Command::Import(arguments)) => import::run(&arguments),
         Some(Command::ResetPassword(arguments)) => reset_password::run(arguments),
         Some(Command::Status(arguments)) => status::run(&arguments),
         Some(Command::Member(arguments)) => member::run(&arguments),

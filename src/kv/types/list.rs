@@ -1,5 +1,362 @@
-//! The commands of lists.
+//! The commands of lists: sequences of elements, from the left (index 0) to the right (index -1).
 
-use super::support::{Spec, commands};
+use std::ops::Range;
 
-pub(super) const COMMANDS: &[Spec] = commands! {};
+use super::support::{
+    Arguments, Budget, Executed, Failure, Reader, Spec, Writer, commands, index_range, integer,
+};
+use crate::kv::bytes::{Bytes, Slice};
+use crate::kv::collections::List;
+use crate::kv::command::Outcome;
+
+pub(super) const COMMANDS: &[Spec] = commands! {
+    "LPUSH" "key element [element ...]", at_least(2), Grow(|w, a| push(w, a, End::Left)),
+        [Write List Fast] [At(0): Write],
+        "adds the elements at the left and returns the new length";
+    "RPUSH" "key element [element ...]", at_least(2), Grow(|w, a| push(w, a, End::Right)),
+        [Write List Fast] [At(0): Write],
+        "adds the elements at the right and returns the new length";
+    "LPUSHX" "key element [element ...]", at_least(2),
+        Grow(|w, a| push_if_present(w, a, End::Left)),
+        [Write List Fast] [At(0): Write],
+        "like LPUSH, but only if the list exists";
+    "RPUSHX" "key element [element ...]", at_least(2),
+        Grow(|w, a| push_if_present(w, a, End::Right)),
+        [Write List Fast] [At(0): Write],
+        "like RPUSH, but only if the list exists";
+    "LPOP" "key [count]", at_least(1), Shrink(|w, a| pop(w, a, End::Left)),
+        [Write List Fast] [At(0): ReadAndWrite],
+        "removes and returns the leftmost element, or that many";
+    "RPOP" "key [count]", at_least(1), Shrink(|w, a| pop(w, a, End::Right)),
+        [Write List Fast] [At(0): ReadAndWrite],
+        "removes and returns the rightmost element, or that many";
+    "LMPOP" "numkeys key [key ...] LEFT|RIGHT [COUNT count]", at_least(3), Shrink(pop_first),
+        [Write List Slow] [Counted(0): ReadAndWrite],
+        "pops from the first list that exists, and returns its key and the elements";
+    "LMOVE" "key newkey LEFT|RIGHT LEFT|RIGHT", exactly(4), Grow(move_element),
+        [Write List Slow] [At(0): ReadAndWrite, At(1): Write],
+        "pops an element from one list, pushes it onto another, and returns it";
+    "RPOPLPUSH" "key newkey", exactly(2), Grow(move_right_to_left),
+        [Write List Slow] [At(0): ReadAndWrite, At(1): Write],
+        "the same as LMOVE key newkey RIGHT LEFT";
+    "LLEN" "key", exactly(1), Read(length),
+        [Read List Fast] [At(0): ReadOrWrite],
+        "returns the number of elements";
+    "LINDEX" "key index", exactly(2), Read(get),
+        [Read List Slow] [At(0): Read],
+        "returns the element at the index, or _ if there is none";
+    "LRANGE" "key start stop", exactly(3), Read(get_range),
+        [Read List Slow] [At(0): Read],
+        "returns the elements from start to stop; -1 is the last";
+    "LPOS" "key element [RANK rank] [COUNT count] [MAXLEN n]", at_least(2), Read(find),
+        [Read List Slow] [At(0): Read],
+        "returns the index of the element, or those of several occurrences";
+    "LSET" "key index element", exactly(3), Grow(set),
+        [Write List Slow] [At(0): Write],
+        "replaces the element at the index";
+    "LINSERT" "key BEFORE|AFTER pivot element", exactly(4), Grow(insert),
+        [Write List Slow] [At(0): Write],
+        "inserts next to the pivot and returns the new length, or -1 without a pivot";
+    "LREM" "key count element", exactly(3), Shrink(remove),
+        [Write List Slow] [At(0): Write],
+        "removes count occurrences, from the right if negative, or all if 0";
+    "LTRIM" "key start stop", exactly(3), Shrink(trim),
+        [Write List Slow] [At(0): Write],
+        "keeps only the elements from start to stop";
+};
+
+#[derive(Clone, Copy)]
+enum End {
+    Left,
+    Right,
+}
+
+impl End {
+    fn parse(arguments: &mut Arguments<'_>) -> Result<End, Failure> {
+        if arguments.keyword("LEFT") {
+            Ok(End::Left)
+        } else {
+            arguments.keyword("RIGHT").then_some(End::Right).ok_or_else(Failure::syntax)
+        }
+    }
+
+    /// A negative count or rank starts at the right.
+    fn of_sign(number: i64) -> (End, usize) {
+        let magnitude = usize::try_from(number.unsigned_abs()).unwrap_or(usize::MAX);
+        (if number < 0 { End::Right } else { End::Left }, magnitude)
+    }
+
+    /// The positions of up to `count` elements at this end.
+    fn positions(self, list: &List, count: usize) -> Range<usize> {
+        match self {
+            End::Left => 0..count.min(list.len()),
+            End::Right => list.len().saturating_sub(count)..list.len(),
+        }
+    }
+
+    /// Up to `count` elements with their positions, going inwards from this end.
+    fn elements(self, list: &List, count: usize) -> impl Iterator<Item = (usize, Slice<'_>)> {
+        let mut positions = self.positions(list, count);
+        let mut elements = list.range(positions.clone());
+        std::iter::from_fn(move || match self {
+            End::Left => positions.next().zip(elements.next()),
+            End::Right => positions.next_back().zip(elements.next_back()),
+        })
+    }
+
+    fn push(self, list: &mut List, element: &[u8]) {
+        list.insert(if let End::Left = self { 0 } else { list.len() }, element);
+    }
+}
+
+fn push(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, end: End) -> Executed {
+    let (key, elements) = (arguments.word()?, arguments.rest());
+    let mut len = 0;
+    writer.update(key, |list: &mut List| {
+        elements.iter().for_each(|element| end.push(list, element));
+        len = list.len();
+        true
+    })?;
+    Ok(integer(len))
+}
+
+fn push_if_present(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>, end: End) -> Executed {
+    match writer.get::<List>({ arguments }.word()?)? {
+        Some(_) => push(writer, arguments, end),
+        None => Ok(integer(0)),
+    }
+}
+
+fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, end: End) -> Executed {
+    let key = arguments.word()?;
+    match arguments.rest().len() {
+        0 => {
+            let popped = take(writer, key, end, 1)?.and_then(|mut popped| popped.pop());
+            Ok(popped.unwrap_or(Outcome::Nothing))
+        }
+        1 => {
+            let count = arguments.count(0, "value is out of range, must be positive")?;
+            Ok(take(writer, key, end, count)?.map_or(Outcome::NULL_LIST, Outcome::List))
+        }
+        _ => Err(Failure::arity(arguments.command)),
+    }
+}
+
+fn pop_first(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+    let key_count = arguments.count(1, "numkeys should be greater than 0")?;
+    let (keys, end) = (arguments.words(key_count)?, End::parse(&mut arguments)?);
+    let count = match arguments.keyword("COUNT") {
+        true => arguments.count(1, "count should be greater than 0")?,
+        false => 1,
+    };
+    arguments.finish()?;
+    for key in keys {
+        if writer.get::<List>(key)?.is_some() {
+            let name = writer.budget.value(Slice::Packed(key))?;
+            let popped = take(writer, key, end, count)?.unwrap_or_default();
+            return Ok(Outcome::List(vec![name, Outcome::List(popped)]));
+        }
+    }
+    Ok(Outcome::NULL_LIST)
+}
+
+/// Pops up to `count` elements, unless they do not fit in the reply. `None` if the key is absent.
+fn take(
+    writer: &mut Writer<'_, '_>,
+    key: &Bytes,
+    end: End,
+    count: usize,
+) -> Result<Option<Vec<Outcome>>, Failure> {
+    let Some(list) = writer.get::<List>(key)? else { return Ok(None) };
+    let popped = writer.budget.values(end.elements(list, count).map(|(_, element)| element))?;
+    writer.update(key, |list: &mut List| {
+        list.remove_range(end.positions(list, count));
+        count > 0
+    })?;
+    Ok(Some(popped))
+}
+
+fn move_element(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+    let (source, destination) = (arguments.word()?, arguments.word()?);
+    let (from, to) = (End::parse(&mut arguments)?, End::parse(&mut arguments)?);
+    transfer(writer, (source, from), (destination, to))
+}
+
+fn move_right_to_left(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+    transfer(writer, (arguments.word()?, End::Right), (arguments.word()?, End::Left))
+}
+
+fn transfer(
+    writer: &mut Writer<'_, '_>,
+    (source, from): (&Bytes, End),
+    (destination, to): (&Bytes, End),
+) -> Executed {
+    let Some(list) = writer.get::<List>(source)? else { return Ok(Outcome::Nothing) };
+    let element = list.nth(from.positions(list, 1).start).to_bytes();
+    writer.get::<List>(destination)?;
+    writer.budget.process(element.len())?;
+    let outcome = writer.budget.value(Slice::Shared(&element))?;
+    // The push comes first, so that a list that is rotated never gets empty and loses its deadline.
+    writer.update(destination, |list: &mut List| {
+        to.push(list, &element);
+        true
+    })?;
+    writer.update(source, |list: &mut List| {
+        list.remove_range(from.positions(list, 1));
+        true
+    })?;
+    Ok(outcome)
+}
+
+fn length(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    Ok(integer(reader.get(arguments.word()?)?.map_or(0, List::len)))
+}
+
+fn get(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    let Some(list) = reader.get::<List>(arguments.word()?)? else { return Ok(Outcome::Nothing) };
+    reader.budget.optional(position(list, arguments.integer()?).map(|at| list.nth(at)))
+}
+
+fn get_range(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    let (key, start, stop) = (arguments.word()?, arguments.integer()?, arguments.integer()?);
+    let list = reader.get::<List>(key)?;
+    let elements = list.into_iter().flat_map(|it| it.range(index_range(start, stop, it.len())));
+    reader.budget.values(elements).map(Outcome::List)
+}
+
+fn find(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    let (key, wanted) = (arguments.word()?, arguments.word()?);
+    let (mut rank, mut count, mut visited_max) = (1, None, 0);
+    while !arguments.rest().is_empty() {
+        if arguments.keyword("RANK") {
+            rank = parse_rank(&mut arguments)?;
+        } else if arguments.keyword("COUNT") {
+            count = Some(arguments.count(0, "COUNT can't be negative")?);
+        } else if arguments.keyword("MAXLEN") {
+            visited_max = arguments.count(0, "MAXLEN can't be negative")?;
+        } else {
+            return Err(Failure::syntax());
+        }
+    }
+    let (end, rank) = End::of_sign(rank);
+    let mut found = Vec::new();
+    if let Some(list) = reader.get::<List>(key)? {
+        let candidates = end.elements(list, all_if_zero(visited_max));
+        let limit = all_if_zero(count.unwrap_or(1)).saturating_add(rank - 1);
+        found = occurrences(candidates, wanted, limit, reader.budget)?;
+    }
+    let mut found = found.into_iter().skip(rank - 1).map(integer);
+    reader.budget.reply(found.len(), 0)?;
+    Ok(match count {
+        Some(_) => Outcome::List(found.collect()),
+        None => found.next().unwrap_or(Outcome::Nothing),
+    })
+}
+
+fn parse_rank(arguments: &mut Arguments<'_>) -> Result<i64, Failure> {
+    match arguments.integer()? {
+        0 => Err(Failure::new(
+            "RANK can't be zero: use 1 to start from the first match, 2 from the second ... or \
+             use negative to start from the end of the list",
+        )),
+        i64::MIN => Err(Failure::cannot_negate()),
+        rank => Ok(rank),
+    }
+}
+
+fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+    let key = arguments.word()?;
+    let list = writer.get::<List>(key)?.ok_or(Failure(Outcome::NoSuchKey))?;
+    let at = position(list, arguments.integer()?);
+    let (at, element) = (at.ok_or_else(|| Failure::new("index out of range"))?, arguments.word()?);
+    writer.update(key, |list: &mut List| {
+        list.replace(at, element);
+        true
+    })?;
+    Ok(Outcome::Done)
+}
+
+fn insert(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+    let key = arguments.word()?;
+    let is_after = arguments.keyword("AFTER");
+    if !is_after && !arguments.keyword("BEFORE") {
+        return Err(Failure::syntax());
+    }
+    let (pivot, element) = (arguments.word()?, arguments.word()?);
+    let Some(list) = writer.get::<List>(key)? else { return Ok(integer(0)) };
+    let len = list.len();
+    let [at] = occurrences(End::Left.elements(list, len), pivot, 1, writer.budget)?[..] else {
+        return Ok(Outcome::Integer(-1));
+    };
+    writer.update(key, |list: &mut List| {
+        list.insert(at + usize::from(is_after), element);
+        true
+    })?;
+    Ok(integer(len + 1))
+}
+
+fn remove(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+    let (key, (end, count)) = (arguments.word()?, End::of_sign(arguments.integer()?));
+    let Some(list) = writer.get::<List>(key)? else { return Ok(integer(0)) };
+    let candidates = end.elements(list, list.len());
+    let mut found = occurrences(candidates, arguments.word()?, all_if_zero(count), writer.budget)?;
+    found.sort_unstable();
+    writer.update(key, |list: &mut List| {
+        // From the right, so that the remaining positions stay valid.
+        for run in found.chunk_by(|left, right| left + 1 == *right).rev() {
+            list.remove_range(run[0]..run[0] + run.len());
+        }
+        !found.is_empty()
+    })?;
+    Ok(integer(found.len()))
+}
+
+fn trim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+    let (key, start, stop) = (arguments.word()?, arguments.integer()?, arguments.integer()?);
+    let len = writer.get(key)?.map_or(0, List::len);
+    let kept = index_range(start, stop, len);
+    if kept.is_empty() {
+        writer.delete(key);
+        return Ok(Outcome::Done);
+    }
+    writer.budget.visit(len - kept.len())?;
+    writer.update(key, |list: &mut List| {
+        list.remove_range(kept.end..len);
+        list.remove_range(0..kept.start);
+        true
+    })?;
+    Ok(Outcome::Done)
+}
+
+/// The positions of the first `limit` candidates that equal `wanted`.
+fn occurrences<'a>(
+    candidates: impl Iterator<Item = (usize, Slice<'a>)>,
+    wanted: &[u8],
+    limit: usize,
+    budget: &Budget,
+) -> Result<Vec<usize>, Failure> {
+    let mut found = Vec::new();
+    for (position, element) in candidates {
+        budget.visit(1)?;
+        if element.len() == wanted.len() {
+            budget.process(wanted.len())?;
+            found.extend((*element == *wanted).then_some(position));
+        }
+        if found.len() == limit {
+            break;
+        }
+    }
+    Ok(found)
+}
+
+/// The position of an index, which counts from the right if it is negative.
+fn position(list: &List, index: i64) -> Option<usize> {
+    match End::of_sign(index) {
+        (End::Left, index) => Some(index).filter(|index| *index < list.len()),
+        (End::Right, index) => list.len().checked_sub(index),
+    }
+}
+
+fn all_if_zero(count: usize) -> usize {
+    if count == 0 { usize::MAX } else { count }
+}

@@ -1,5 +1,280 @@
-//! The commands of sets.
+//! The commands of sets: unordered collections of distinct members.
 
-use super::support::{Spec, commands};
+use super::support::random::Sample;
+use super::support::{
+    Arguments, Budget, Executed, Failure, Reader, Spec, Writer, commands, flag, integer, scan,
+    stored_bytes,
+};
+use crate::kv::bytes::{Bytes, Slice};
+use crate::kv::collections::Set;
+use crate::kv::command::{Outcome, Shape};
 
-pub(super) const COMMANDS: &[Spec] = commands! {};
+pub(super) const COMMANDS: &[Spec] = commands! {
+    "SADD" "key member [member ...]", at_least(2), Grow(add),
+        [Write Set Fast] [At(0): Write],
+        "adds the members and returns how many are new";
+    "SREM" "key member [member ...]", at_least(2), Shrink(remove),
+        [Write Set Fast] [At(0): Write],
+        "removes the members and returns how many existed";
+    "SPOP" "key [count]", at_least(1), Shrink(pop),
+        [Write Set Fast] [At(0): ReadAndWrite],
+        "removes and returns a random member, or that many";
+    "SMOVE" "key newkey member", exactly(3), Grow(move_member),
+        [Write Set Fast] [At(0): ReadAndWrite, At(1): Write],
+        "moves the member to another set: 1 if it existed, otherwise 0";
+    "SCARD" "key", exactly(1), Read(length),
+        [Read Set Fast] [At(0): ReadOrWrite],
+        "returns the number of members";
+    "SISMEMBER" "key member", exactly(2), Read(contains),
+        [Read Set Fast] [At(0): ReadOrWrite],
+        "returns 1 if the member exists, otherwise 0";
+    "SMISMEMBER" "key member [member ...]", at_least(2), Read(contains_each),
+        [Read Set Fast] [At(0): Read],
+        "like SISMEMBER, for each member";
+    "SMEMBERS" "key", exactly(1), Read(|r, a| combine(r, a, intersection)),
+        [Read Set Slow] [At(0): Read],
+        "returns every member";
+    "SRANDMEMBER" "key [count]", at_least(1), Read(random_members),
+        [Read Set Slow] [At(0): Read],
+        "returns random members; a negative count allows repetitions";
+    "SSCAN" "key cursor [MATCH glob] [COUNT n]", at_least(2), Read(scan),
+        [Read Set Slow] [At(0): Read],
+        "returns the next cursor and some members";
+    "SINTER" "key [key ...]", at_least(1), Read(|r, a| combine(r, a, intersection)),
+        [Read Set Slow] [From(0): Read],
+        "returns the members that are in all of the sets";
+    "SUNION" "key [key ...]", at_least(1), Read(|r, a| combine(r, a, union)),
+        [Read Set Slow] [From(0): Read],
+        "returns the members that are in any of the sets";
+    "SDIFF" "key [key ...]", at_least(1), Read(|r, a| combine(r, a, difference)),
+        [Read Set Slow] [From(0): Read],
+        "returns the members of the first set that are in none of the others";
+    "SINTERCARD" "numkeys key [key ...] [LIMIT n]", at_least(2), Read(intersection_length),
+        [Read Set Slow] [Counted(0): Read],
+        "returns how many members are in all of the sets, counting up to the limit";
+    "SINTERSTORE" "newkey key [key ...]", at_least(2), Grow(|w, a| store(w, a, intersection)),
+        [Write Set Slow] [At(0): Write, From(1): Read],
+        "sets newkey to the result of SINTER and returns its size";
+    "SUNIONSTORE" "newkey key [key ...]", at_least(2), Grow(|w, a| store(w, a, union)),
+        [Write Set Slow] [At(0): Write, From(1): Read],
+        "sets newkey to the result of SUNION and returns its size";
+    "SDIFFSTORE" "newkey key [key ...]", at_least(2), Grow(|w, a| store(w, a, difference)),
+        [Write Set Slow] [At(0): Write, From(1): Read],
+        "sets newkey to the result of SDIFF and returns its size";
+};
+
+fn add(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>) -> Executed {
+    change_each(writer, arguments, Set::insert)
+}
+
+fn remove(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>) -> Executed {
+    change_each(writer, arguments, Set::remove)
+}
+
+fn change_each(
+    writer: &mut Writer<'_, '_>,
+    mut arguments: Arguments<'_>,
+    change: fn(&mut Set, &[u8]) -> bool,
+) -> Executed {
+    let (key, members) = (arguments.word()?, arguments.rest());
+    let mut changed = 0;
+    writer.update(key, |set: &mut Set| {
+        changed = members.iter().filter(|member| change(set, member)).count();
+        changed > 0
+    })?;
+    Ok(integer(changed))
+}
+
+fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+    let key = arguments.word()?;
+    let count = match arguments.rest().len() {
+        0 => None,
+        1 => Some(arguments.count(0, "value is out of range, must be positive")?),
+        _ => return Err(Failure::syntax()),
+    };
+    let mut popped = Vec::new();
+    if let Some(set) = writer.get::<Set>(key)? {
+        let count = count.unwrap_or(1).min(set.len());
+        writer.budget.visit(count)?;
+        let positions = writer.random.distinct(count, set.len());
+        popped = writer.budget.values(positions.into_iter().map(|position| set.nth(position)))?;
+    }
+    writer.update(key, |set: &mut Set| {
+        let is_removed = |it: &&Outcome| matches!(it, Outcome::Value(it) if set.remove(it));
+        popped.iter().filter(is_removed).count() > 0
+    })?;
+    Ok(match count {
+        Some(_) => Shape::Set.of(popped),
+        None => popped.pop().unwrap_or(Outcome::Nothing),
+    })
+}
+
+fn move_member(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+    let (source, destination, member) = (arguments.word()?, arguments.word()?, arguments.word()?);
+    let Some(set) = writer.get::<Set>(source)? else { return Ok(flag(false)) };
+    writer.get::<Set>(destination)?;
+    let exists = set.contains(member);
+    if exists && source != destination {
+        writer.update(source, |set: &mut Set| set.remove(member))?;
+        writer.update(destination, |set: &mut Set| set.insert(member))?;
+    }
+    Ok(flag(exists))
+}
+
+fn length(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    Ok(integer(reader.get(arguments.word()?)?.map_or(0, Set::len)))
+}
+
+fn contains(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    let (set, member) = (reader.get::<Set>(arguments.word()?)?, arguments.word()?);
+    Ok(flag(set.is_some_and(|set| set.contains(member))))
+}
+
+fn contains_each(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    let (set, members) = (reader.get::<Set>(arguments.word()?)?, arguments.rest());
+    reader.budget.visit(members.len())?;
+    let contains = |member: &Bytes| flag(set.is_some_and(|set| set.contains(member)));
+    Ok(Outcome::List(members.iter().map(contains).collect()))
+}
+
+fn random_members(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    let (key, budget) = (arguments.word()?, reader.budget);
+    if arguments.rest().is_empty() {
+        let set = reader.get::<Set>(key)?;
+        return budget.optional(set.map(|set| set.nth(reader.random.below(set.len()))));
+    }
+    if arguments.rest().len() > 1 {
+        return Err(Failure::syntax());
+    }
+    let sample = Sample::parse(arguments, None)?;
+    let Some(set) = reader.get::<Set>(key)? else { return Ok(Outcome::List(Vec::new())) };
+    let positions = sample.positions(set.len(), reader.random, budget)?;
+    budget.values(positions.into_iter().map(|position| set.nth(position))).map(Outcome::List)
+}
+
+fn scan(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    let (key, cursor) = (arguments.word()?, scan::cursor(&mut arguments)?);
+    let Some(set) = reader.get::<Set>(key)? else { return Ok(scan::empty_page()) };
+    let candidates = set.scan(cursor).map(|(cursor, member)| (cursor, member, ()));
+    scan::page(arguments, reader.budget, candidates, |()| None)
+}
+
+/// The operands of a set operation, at least one. An absent key is `None`.
+type Operands<'a> = Vec<Option<&'a Set>>;
+
+/// The members of a result, each once.
+type Members<'a> = Result<Vec<Slice<'a>>, Failure>;
+
+type Operation = for<'a> fn(Operands<'a>, &Budget) -> Members<'a>;
+
+fn operands<'a>(reader: Reader<'a>, keys: &[Bytes]) -> Result<Operands<'a>, Failure> {
+    reader.budget.visit(keys.len())?;
+    keys.iter().map(|key| reader.get::<Set>(key)).collect()
+}
+
+fn combine(reader: Reader<'_>, arguments: Arguments<'_>, operation: Operation) -> Executed {
+    let members = operation(operands(reader, arguments.rest())?, reader.budget)?;
+    Ok(Shape::Set.of(reader.budget.values(members)?))
+}
+
+fn store(
+    writer: &mut Writer<'_, '_>,
+    mut arguments: Arguments<'_>,
+    operation: Operation,
+) -> Executed {
+    let destination = arguments.word()?;
+    let members = operation(operands(writer.reader(), arguments.rest())?, writer.budget)?;
+    writer.budget.create(stored_bytes(&members))?;
+    let mut set = Set::default();
+    let len = members.iter().filter(|member| set.insert(member)).count();
+    writer.replace(destination, set.into());
+    Ok(integer(len))
+}
+
+fn intersection_length(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    let key_count = arguments.count(1, "numkeys should be greater than 0")?;
+    let too_many = |_| Failure::new("Number of keys can't be greater than number of args");
+    let keys = arguments.words(key_count).map_err(too_many)?;
+    let mut limit = 0;
+    while arguments.keyword("LIMIT") {
+        limit = arguments.count(0, "LIMIT can't be negative")?;
+    }
+    arguments.finish()?;
+    let limit = if limit == 0 { usize::MAX } else { limit };
+    Ok(integer(intersection_up_to(limit, operands(reader, keys)?, reader.budget)?.len()))
+}
+
+fn intersection<'a>(operands: Operands<'a>, budget: &Budget) -> Members<'a> {
+    intersection_up_to(usize::MAX, operands, budget)
+}
+
+/// Visits only the smallest set, and asks the smaller of the others first.
+fn intersection_up_to<'a>(limit: usize, operands: Operands<'a>, budget: &Budget) -> Members<'a> {
+    let mut sets: Vec<&Set> = operands.into_iter().collect::<Option<_>>().unwrap_or_default();
+    sets.sort_by_key(|set| set.len());
+    let Some((smallest, others)) = sets.split_first() else { return Ok(Vec::new()) };
+    select(smallest, others, true, limit, budget)
+}
+
+fn union<'a>(operands: Operands<'a>, budget: &Budget) -> Members<'a> {
+    sorted_members(operands.into_iter().flatten(), budget)
+}
+
+/// Either looks up each member of the first set in the others, or collects the members of the
+/// others, whichever is less work.
+fn difference<'a>(operands: Operands<'a>, budget: &Budget) -> Members<'a> {
+    let Some((Some(first), others)) = operands.split_first() else { return Ok(Vec::new()) };
+    let others: Vec<&Set> = others.iter().copied().flatten().collect();
+    let other_members: usize = others.iter().map(|set| set.len()).sum();
+    if first.len().saturating_mul(others.len()) <= first.len() + other_members {
+        return select(first, &others, false, usize::MAX, budget);
+    }
+    let excluded = sorted_members(others.into_iter(), budget)?;
+    let mut members = select(first, &[], false, usize::MAX, budget)?;
+    members.retain(|member| excluded.binary_search_by_key(&member.get(), |it| it.get()).is_err());
+    Ok(members)
+}
+
+/// The first `limit` members of `set` for which each of the `others` gives the answer `contains`.
+fn select<'a>(
+    set: &'a Set,
+    others: &[&Set],
+    contains: bool,
+    limit: usize,
+    budget: &Budget,
+) -> Members<'a> {
+    let mut selected = Vec::new();
+    for member in set.iter() {
+        let agreeing = others.iter().take_while(|it| it.contains(&member) == contains).count();
+        budget.visit(1 + agreeing)?;
+        budget.process(member.len().saturating_mul(others.len().min(1 + agreeing)))?;
+        selected.extend((agreeing == others.len()).then_some(member));
+        if selected.len() == limit {
+            break;
+        }
+    }
+    Ok(selected)
+}
+
+/// The members of all the sets, each once.
+fn sorted_members<'a>(sets: impl Iterator<Item = &'a Set>, budget: &Budget) -> Members<'a> {
+    let mut members = Vec::new();
+    let mut distinct = 0;
+    for set in sets {
+        budget.visit(set.len())?;
+        budget.process(set.iter().map(|member| member.len()).sum())?;
+        members.extend(set.iter());
+        // A key may be named many times, and its members must not pile up.
+        if members.len() > 2 * distinct {
+            sort_distinct(&mut members);
+            distinct = members.len();
+        }
+    }
+    sort_distinct(&mut members);
+    Ok(members)
+}
+
+fn sort_distinct(members: &mut Vec<Slice<'_>>) {
+    members.sort_by_key(|member| member.get());
+    members.dedup_by_key(|member| member.get());
+}

@@ -98,7 +98,12 @@ impl Call {
 
     /// Whether the outcome may depend on keys that are not among the arguments.
     pub(in crate::kv) fn reads_unnamed_keys(&self) -> bool {
-        self.spec().keys.is_empty() || self.name() == "SORT_RO"
+        self.spec().keys.is_empty() || self.has_key_pattern()
+    }
+
+    /// Whether the call reads the values of keys that it finds by a pattern.
+    pub(crate) fn has_key_pattern(&self) -> bool {
+        self.name().starts_with("SORT") && sort::has_key_pattern(&self.arguments)
     }
 
     /// Executes the call as part of `entry`.

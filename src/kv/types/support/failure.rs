@@ -27,6 +27,12 @@ impl Failure {
         Failure(Outcome::NotInteger)
     }
 
+    /// For `i64::MIN` where the sign of a number is an option.
+    pub(in crate::kv::types) fn cannot_negate() -> Failure {
+        let max = i64::MAX;
+        Failure::new(&format!("value is out of range, value must between -{max} and {max}"))
+    }
+
     /// For a number of arguments that the arity in the table cannot rule out.
     pub(in crate::kv::types) fn arity(command: &str) -> Failure {
         let command = command.to_ascii_lowercase();

@@ -28,6 +28,7 @@ pub(in crate::kv) use random::Random;
 pub(crate) use spec::Spec;
 pub(super) use spec::{Positions, Run, commands};
 
+use crate::kv::bytes::Slice;
 use crate::kv::command::Outcome;
 
 /// A count or a length as an outcome.
@@ -38,4 +39,10 @@ pub(super) fn integer(count: usize) -> Outcome {
 /// 1 or 0.
 pub(super) fn flag(holds: bool) -> Outcome {
     Outcome::Integer(i64::from(holds))
+}
+
+/// About what these elements add to a collection, for [`Budget::create`].
+pub(super) fn stored_bytes(elements: &[Slice<'_>]) -> usize {
+    const OVERHEAD_BYTES: usize = 8;
+    elements.iter().fold(0, |sum, element| (OVERHEAD_BYTES + element.len()).saturating_add(sum))
 }

@@ -52,9 +52,7 @@ impl Sample {
     ) -> Result<Sample, Failure> {
         let count = arguments.integer()?;
         if count == i64::MIN {
-            let max = i64::MAX;
-            let message = format!("value is out of range, value must between -{max} and {max}");
-            return Err(Failure::new(&message));
+            return Err(Failure::cannot_negate());
         }
         let with_values = keyword.is_some_and(|keyword| arguments.keyword(keyword));
         arguments.finish()?;

@@ -1,0 +1,149 @@
+"""Random commands over all types, for differential.py.
+
+A template is a command in which lower-case words stand for generators, `[a b]` is optional, `{a b}`
+is repeated and `A|B` is a choice. A few commands are then damaged, to compare the errors too.
+"""
+
+import re
+
+TEMPLATES = """
+SET string value [NX|XX] [GET] [KEEPTTL]; SET string value PXAT deadline; GET string; GETDEL string
+MSET {string value}; MSETNX {string value}; MGET {any}; SETNX any value; GETSET string value
+APPEND string value; STRLEN string; SETRANGE string small value; GETRANGE string small index
+INCR string; DECRBY string integer; INCRBY string integer; INCRBYFLOAT string float
+GETEX string PERSIST; GETEX string PXAT deadline; LCS text text [LEN]; SET text value
+SETBIT string offset 0|1; GETBIT string offset; BITCOUNT string [index index] [BIT]
+BITPOS string 0|1 [index] [index] [BIT]; BITOP AND|OR|XOR any {string}; BITOP NOT any string
+BITFIELD string [OVERFLOW WRAP|SAT|FAIL] {SET|INCRBY width offset integer} [GET width offset]
+DEL {any}; UNLINK any; EXISTS {any}; TYPE any; RENAME any any; RENAMENX any any; TOUCH {any}
+COPY any any [DB database] [REPLACE]; MOVE any database; DBSIZE; KEYS glob; PERSIST any
+PEXPIREAT any deadline [NX|XX|GT|LT]; PEXPIRETIME any; EXPIREAT any 1
+
+HSET hash {member value}; HSET hash {member integer}; HMSET hash {member value}; HSET hash fields
+HSETNX hash member value; HGET hash member; HMGET hash {member}; HGETALL hash; HKEYS hash
+HVALS hash; HDEL hash {member}; HEXISTS hash member; HLEN hash; HSTRLEN hash member
+HINCRBY hash member integer; HINCRBYFLOAT hash member float; HRANDFIELD hash 9999 [WITHVALUES]
+HSCAN hash 0 COUNT 99999 [MATCH glob]; HDEL hash members
+
+LPUSH list {member}; RPUSH list {member}; LPUSHX list {member}; RPUSHX list {member}
+RPUSH list members; LPOP list [count]; RPOP list [count]; LMPOP 2 list list LEFT|RIGHT [COUNT count]
+LMOVE list list LEFT|RIGHT LEFT|RIGHT; RPOPLPUSH list list; LLEN list; LINDEX list index
+LRANGE list index index; LPOS list member [RANK index] [COUNT count] [MAXLEN count]
+LSET list index member; LINSERT list BEFORE|AFTER member member; LREM list index member
+LTRIM list small index; SORT list|set|zset ALPHA [LIMIT index index] [DESC] [STORE list]
+SORT_RO list|zset BY nosort [DESC] [LIMIT index index] [GET # GET hash:*->a GET string:*]
+SORT list|set|zset BY string:* [DESC] [STORE list]
+
+SADD set {member}; SADD set {integer}; SADD set members; SREM set {member}; SREM set members
+SMOVE set set member; SCARD set; SISMEMBER set member; SMISMEMBER set {member}; SMEMBERS set
+SINTER {set}; SUNION {set}; SDIFF {set}; SINTERCARD 2 set set [LIMIT count]; SPOP set 0|9999
+SINTERSTORE any {set}; SUNIONSTORE set {set}; SDIFFSTORE set {set}; SRANDMEMBER set 0|9999
+SSCAN set 0 COUNT 99999 [MATCH glob]
+
+ZADD zset {score member}; ZADD zset [NX|XX] [GT|LT] [CH] {score member}; ZADD zset scored
+ZADD zset [NX|XX] [GT|LT] INCR score member; ZINCRBY zset score member; ZCARD zset
+ZREM zset {member}; ZREM zset members; ZSCORE zset member; ZMSCORE zset {member}
+ZRANK zset member; ZREVRANK zset member; ZCOUNT zset bound bound; ZPOPMIN zset [count]
+ZPOPMAX zset [count]; ZMPOP 2 zset zset MIN|MAX [COUNT count]; ZRANDMEMBER zset 9999 [WITHSCORES]
+ZRANGE zset index index [REV] [WITHSCORES]; ZREVRANGE zset index index [WITHSCORES]
+ZRANGE zset bound bound BYSCORE [REV] [LIMIT index index] [WITHSCORES]
+ZRANGEBYSCORE zset bound bound [WITHSCORES] [LIMIT index index]
+ZREVRANGEBYSCORE zset bound bound [WITHSCORES] [LIMIT index index]
+ZRANGESTORE zset zset index index [REV]; ZRANGESTORE zset zset bound bound BYSCORE [LIMIT count count]
+ZREMRANGEBYRANK zset index index; ZREMRANGEBYSCORE zset bound bound; ZSCAN zset 0 COUNT 99999
+ZUNION|ZINTER 2 zset zset|set [WEIGHTS small small] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]
+ZUNIONSTORE|ZINTERSTORE zset 2 zset|set zset [WEIGHTS score score] [AGGREGATE SUM|MIN|MAX]
+ZDIFF 2 zset zset|set [WITHSCORES]; ZDIFFSTORE zset 2 zset zset; ZINTERCARD 2 zset set [LIMIT count]
+ZADD names {0 member}; ZLEXCOUNT names edge edge; ZRANGEBYLEX names edge edge [LIMIT index index]
+ZREVRANGEBYLEX names edge edge; ZREMRANGEBYLEX names edge edge; ZRANGE names edge edge BYLEX [REV]
+"""
+
+TYPES = ["string", "hash", "list", "set", "zset"]
+MEMBERS = ["a", "b", "c", "ab", "", "0", "1", "2", "-7", "007", "x" * 70, "y" * 700, b"\xff\r\n"]
+INTEGERS = [0, 1, -1, 5, 100, 2**31, 2**63 - 1, -(2**63)]
+SCORES = [0, 1, 2, 3, -1, 1.5, -2.25, 0.1, "1e3", "inf", "-inf", "+inf", 2**53]
+NONSENSE = ["nonsense", "", "1.5", "-1", "nan", "99999999999999999999"]
+
+# Far in the future, in Unix milliseconds: no key expires during a run.
+DEADLINE_MS = 4_000_000_000_000
+
+
+class Commands:
+    def __init__(self, random):
+        self.random = random
+        self.templates = [it.strip() for it in re.split(r"[;\n]", TEMPLATES) if it.strip()]
+
+    def next(self):
+        """One command."""
+        words = self.expand(self.random.choice(self.templates))
+        # Damage to these would make the reply random, or break the rules of a special key.
+        is_fragile = words[0] in ("SPOP", "EXPIREAT") or re.search("RAND|SCAN|SORT", words[0])
+        if self.random.random() > 0.05 or len(words) < 2 or is_fragile or "names" in words:
+            return words
+        position = self.random.randrange(1, len(words))
+        if self.random.random() < 0.4:
+            return words[:position] + words[position + 1 :]
+        # The first argument stays, so that no new key appears.
+        return words[: max(position, 2)] + [self.random.choice(NONSENSE)] + words[position + 1 :]
+
+    def expand(self, template):
+        words = []
+        for part in re.findall(r"\[[^]]*\]|\{[^}]*\}|\S+", template):
+            if part[0] == "[":
+                words += self.expand(part[1:-1]) if self.random.random() < 0.4 else []
+            elif part[0] == "{":
+                for _ in range(self.random.randint(1, 3)):
+                    words += self.expand(part[1:-1])
+            else:
+                words += self.generate(self.random.choice(part.split("|")))
+        return words
+
+    def generate(self, name):
+        choice, between = self.random.choice, self.random.randint
+        if name in TYPES or name == "any":
+            kind = choice(TYPES) if name == "any" or self.random.random() < 0.03 else name
+            return [f"{kind}:{between(0, 2)}"]
+        if name in ("members", "fields", "scored"):
+            # Enough to leave the packed forms, and to come back.
+            start, prefix = between(0, 300), choice(["", "m"])
+            members = [f"{prefix}{it}" for it in range(start, start + between(1, 400))]
+            if name == "members":
+                return members
+            pairs = [(between(0, 50), it) if name == "scored" else (it, 1) for it in members]
+            return [word for pair in pairs for word in pair]
+        generators = {
+            "text": lambda: f"text:{between(0, 1)}",
+            "member": lambda: choice(MEMBERS),
+            "value": lambda: choice(MEMBERS + INTEGERS + [1.5, "3e2"]),
+            "integer": lambda: choice(INTEGERS),
+            "float": lambda: choice([1, -1, 0.1, 0.2, 2.5, "1e10", "5.0e3", "1e-7", "inf"]),
+            "score": lambda: choice(SCORES),
+            "bound": lambda: choice(["", "("]) + str(choice(SCORES)),
+            "edge": lambda: choice(["-", "+", "[a", "(a", "[b", "(c", "[", "(0", "[z"]),
+            "index": lambda: choice([between(-4, 4), between(-300, 300), -1]),
+            "count": lambda: choice([0, 1, 2, 3, 150]),
+            "small": lambda: between(0, 5),
+            "offset": lambda: between(0, 100),
+            "width": lambda: choice(["u1", "u8", "i5", "i16", "u63", "i64"]),
+            "database": lambda: choice([0, 1, 15]),
+            "deadline": lambda: DEADLINE_MS + between(0, 9),
+            "glob": lambda: choice(["*", "*1", "[ah]*", "?", "m1?"]),
+        }
+        return [generators[name]() if name in generators else name]
+
+    def sequence(self, length):
+        """About `length` commands, with transactions, changes of database, and flushes."""
+        commands = []
+        while len(commands) < length:
+            draw = self.random.random()
+            if draw < 0.02:
+                commands += [self.expand("WATCH {any}"), self.next(), ["MULTI"]]
+                commands += [self.next() for _ in range(self.random.randint(0, 5))]
+                commands.append(["EXEC" if self.random.random() < 0.9 else "DISCARD"])
+            elif draw < 0.025:
+                commands.append(self.expand("SELECT database"))
+            elif draw < 0.026:
+                commands.append(self.expand("FLUSHDB|FLUSHDB|FLUSHALL [ASYNC]"))
+            else:
+                commands.append(self.next())
+        return commands

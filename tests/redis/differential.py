@@ -1,0 +1,126 @@
+#!/usr/bin/env python3
+"""Sends the same random commands to Redis and to a cluster, and compares replies and final state.
+
+Each seed uses one protocol version and one server. After the last, the state is compared once more
+after all servers have been killed and have restarted from a snapshot and their logs.
+"""
+
+import argparse
+import random
+import re
+import sys
+
+import servers
+from commands import Commands
+
+PIPELINE = 200
+
+UNORDERED = {"KEYS", "HKEYS", "HVALS", "SMEMBERS", "SINTER", "SUNION", "SDIFF", "SPOP"}
+UNORDERED |= {"SRANDMEMBER", "SSCAN", "HRANDFIELD", "ZRANDMEMBER"}
+UNORDERED_PAIRS = {"HGETALL", "HSCAN", "ZSCAN"}
+
+
+def normalize(command, reply):
+    """Removes what Redis leaves open: the order within a set, and the digits of a score."""
+    name, (kind, contents) = command[0], reply
+    if name.startswith("Z"):
+        kind, contents = with_short_floats(reply)
+    if not isinstance(contents, list):
+        return kind, contents
+    items = contents[1][1] if name.endswith("SCAN") else contents
+    has_pairs = "RAND" in name and str(command[-1]).startswith("WITH")
+    if name in UNORDERED_PAIRS or has_pairs and items and items[0][0] != "*":
+        items[:] = sorted(zip(items[::2], items[1::2], strict=True))
+    elif name in UNORDERED:
+        items.sort()
+    return kind, contents
+
+
+def with_short_floats(reply):
+    """Redis 7.0 prints 17 digits, and later versions the fewest that give the same number."""
+    kind, contents = reply
+    if isinstance(contents, list):
+        return kind, [with_short_floats(item) for item in contents]
+    if kind in "$," and contents and re.fullmatch(rb"-?\d+(\.\d+|(\.\d+)?e.\d+|\d{16,})", contents):
+        return kind, repr(float(contents)).encode()
+    return reply
+
+
+def run(client, commands):
+    """The normalized replies. Those in the reply to EXEC are normalized for their commands."""
+    replies, queued = [], []
+    for start in range(0, len(commands), PIPELINE):
+        replies += client.pipeline(commands[start : start + PIPELINE])
+    for position, (command, reply) in enumerate(zip(commands, replies, strict=True)):
+        if command[0] == "MULTI":
+            queued = []
+        elif reply == ("+", b"QUEUED"):
+            queued.append(command)
+        elif command[0] == "EXEC" and isinstance(reply[1], list):
+            replies[position] = "*", list(map(normalize, queued, reply[1]))
+        else:
+            replies[position] = normalize(command, reply)
+    return replies
+
+
+def show(value):
+    text = repr(value)
+    return text if len(text) <= 300 else f"{text[:300]}…"
+
+
+def compare_replies(commands, expected, found):
+    for position, replies in enumerate(zip(expected, found, strict=True)):
+        if replies[0] != replies[1]:
+            earlier = [f"    {show(it)}" for it in commands[max(0, position - 6) : position + 1]]
+            lines = [f"command {position}, the last of these:", *earlier]
+            return "\n".join([*lines, f"  Redis {show(replies[0])}", f"  ours  {show(replies[1])}"])
+    return None
+
+
+def compare_states(redis_port, port):
+    expected, found = servers.contents(redis_port), servers.contents(port)
+    for key in sorted(expected.keys() | found.keys()):
+        if expected.get(key) != found.get(key):
+            return f"key {key}:\n  Redis {show(expected.get(key))}\n  ours  {show(found.get(key))}"
+    return None
+
+
+def check_seed(seed, length, redis_port, port):
+    commands = [["FLUSHALL"], *Commands(random.Random(seed)).sequence(length)]
+    protocol = 2 + seed % 2
+    expected = run(servers.Client(redis_port, protocol), commands)
+    half = len(commands) // 2
+    while commands[half - 1][0] != "EXEC" and half < len(commands):
+        half += 1
+    client = servers.Client(port, protocol)
+    found = run(client, commands[:half])
+    client.call("RAFT", "SNAPSHOT")
+    found += run(client, commands[half:])
+    return compare_replies(commands, expected, found) or compare_states(redis_port, port)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seed", type=int, default=1, help="the first seed")
+    parser.add_argument("--seeds", type=int, default=6, help="how many seeds")
+    parser.add_argument("--commands", type=int, default=3000, help="commands per seed")
+    arguments = parser.parse_args()
+    failures = 0
+    with servers.redis() as redis_port, servers.Cluster(3) as cluster:
+        for seed in range(arguments.seed, arguments.seed + arguments.seeds):
+            difference = check_seed(seed, arguments.commands, redis_port, cluster.ports[seed % 3])
+            if difference:
+                failures += 1
+                print(f"FAILED  seed {seed}, {difference}", flush=True)
+        cluster.kill()
+        cluster.start()
+        for port in cluster.ports:
+            if not failures and (difference := compare_states(redis_port, port)):
+                failures += 1
+                print(f"FAILED  after a restart, {difference}")
+    print(f"{arguments.seeds} seeds of {arguments.commands} commands, {failures} differences")
+    return 1 if failures else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

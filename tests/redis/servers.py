@@ -1,0 +1,181 @@
+"""A Redis and a cluster of ours on free ports, and a RESP client that keeps the reply types."""
+
+import contextlib
+import os
+import random
+import socket
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
+
+
+class Client:
+    """A reply is a pair: its type byte as text, and its contents."""
+
+    def __init__(self, port, protocol=2):
+        self.socket = socket.create_connection(("127.0.0.1", port), timeout=60)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.input = self.socket.makefile("rb")
+        if protocol == 3:
+            self.call("HELLO", 3)
+
+    def call(self, *command):
+        return self.pipeline([command])[0]
+
+    def pipeline(self, commands):
+        request = bytearray()
+        for command in commands:
+            request += b"*%d\r\n" % len(command)
+            for word in command:
+                word = word if isinstance(word, bytes) else str(word).encode()
+                request += b"$%d\r\n%s\r\n" % (len(word), word)
+        self.socket.sendall(request)
+        return [self.read() for _ in commands]
+
+    def read(self):
+        line = self.input.readline()
+        if not line:
+            raise ConnectionError("the server has closed the connection")
+        kind, rest = chr(line[0]), line[1:-2]
+        if kind in "$=" and rest != b"-1":
+            return kind, self.input.read(int(rest) + 2)[:-2]
+        if kind in "*~%" and rest != b"-1":
+            return kind, [self.read() for _ in range(int(rest) * (2 if kind == "%" else 1))]
+        return kind, int(rest) if kind == ":" else None if kind in "$*_" else rest
+
+
+def free_ports(count):
+    """Below the ports that systems give to outgoing connections."""
+    ports = []
+    for port in random.SystemRandom().sample(range(10000, 32000), 1000):
+        with contextlib.suppress(OSError), socket.socket() as probe:
+            probe.bind(("127.0.0.1", port))
+            ports.append(port)
+        if len(ports) == count:
+            return ports
+    raise OSError("no free ports")
+
+
+@contextlib.contextmanager
+def running(command):
+    process = subprocess.Popen(command, stdout=subprocess.DEVNULL)
+    try:
+        yield process
+    finally:
+        process.kill()
+        process.wait()
+
+
+def wait_until_writable(port):
+    deadline = time.monotonic() + 30
+    while time.monotonic() < deadline:
+        with contextlib.suppress(OSError):
+            if Client(port).call("HDEL", "ready", "field") == (":", 0):
+                return
+        time.sleep(0.05)
+    raise TimeoutError(f"the server at port {port} accepts no writes")
+
+
+@contextlib.contextmanager
+def redis(*options):
+    """Yields the port. REDIS_SERVER names another program than redis-server."""
+    [port] = free_ports(1)
+    with tempfile.TemporaryDirectory() as directory:
+        program = os.environ.get("REDIS_SERVER", "redis-server")
+        settings = ["--port", str(port), "--bind", "127.0.0.1", "--save", "", "--dir", directory]
+        with running([program, *settings, *options]):
+            wait_until_writable(port)
+            yield port
+
+
+def binary():
+    """RAFT_CLUSTER_BINARY, or else the build that run_cluster.sh uses."""
+    if "RAFT_CLUSTER_BINARY" in os.environ:
+        return os.path.abspath(os.environ["RAFT_CLUSTER_BINARY"])
+    subprocess.run(["cargo", "build", "--profile", "quick"], cwd=ROOT, check=True)
+    return str(TARGET / "quick" / "raft-server")
+
+
+class Cluster:
+    """Servers with their data in a temporary directory. `ports` are their client ports."""
+
+    def __init__(self, size, settings=""):
+        self.size, self.settings, self.binary = size, settings, binary()
+
+    def __enter__(self):
+        self.directory = tempfile.TemporaryDirectory()
+        self.config = Path(self.directory.name) / "cluster.toml"
+        ports = free_ports(2 * self.size)
+        self.ports, self.processes = ports[: self.size], []
+        text = f'[cluster]\nid = "redis"\n{self.settings}\n'
+        for number, port in enumerate(self.ports, 1):
+            text += f'[[server]]\nid = {number}\nclient = "127.0.0.1:{port}"\n'
+            text += f'peer = "127.0.0.1:{ports[-number]}"\ndata = "{number}"\n'
+        self.config.write_text(text)
+        for number in range(1, self.size + 1):
+            subprocess.run(self.command("init", number), check=True, capture_output=True)
+        try:
+            self.start()
+        except BaseException:
+            self.kill()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        ended = [process for process in self.processes if process.poll() is not None]
+        self.kill()
+        log = (self.config.parent / "log").read_text(errors="replace")
+        self.directory.cleanup()
+        if ended:
+            raise RuntimeError(f"a server has ended:\n{log[-3000:]}")
+
+    def command(self, name, number):
+        return [self.binary, name, "--config", self.config, "--id", str(number)]
+
+    def start(self):
+        with open(self.config.parent / "log", "a") as log:
+            for number in range(1, self.size + 1):
+                process = subprocess.Popen(self.command("serve", number), stdout=log, stderr=log)
+                self.processes.append(process)
+        for port in self.ports:
+            wait_until_writable(port)
+
+    def kill(self):
+        while self.processes:
+            process = self.processes.pop()
+            process.kill()
+            process.wait()
+
+
+def contents(port):
+    """Every key of every database, with its type, value and whether it expires."""
+    readers = {
+        b"string": lambda key: ("GET", key),
+        b"list": lambda key: ("LRANGE", key, 0, -1),
+        b"set": lambda key: ("SMEMBERS", key),
+        b"hash": lambda key: ("HGETALL", key),
+        b"zset": lambda key: ("ZRANGE", key, 0, -1, "WITHSCORES"),
+        b"stream": lambda key: ("XLEN", key),
+    }
+    client, found = Client(port), {}
+    for database in range(16):
+        keys = [key for _, key in client.pipeline([("SELECT", database), ("KEYS", "*")])[1][1]]
+        types = [name for _, name in client.pipeline([("TYPE", key) for key in keys])]
+        values = client.pipeline([readers[it](key) for key, it in zip(keys, types, strict=True)])
+        deadlines = client.pipeline([("PEXPIRETIME", key) for key in keys])
+        for key, name, (_, value), (_, deadline) in zip(
+            keys, types, values, deadlines, strict=True
+        ):
+            if name == b"set":
+                value = sorted(value)
+            elif name == b"hash":
+                value = sorted(zip(value[::2], value[1::2], strict=True))
+            elif name == b"zset":
+                scores = [float(score) for _, score in value[1::2]]
+                value = list(zip(value[::2], scores, strict=True))
+            found[database, key] = name, value, deadline
+    return found
