@@ -33,6 +33,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
         let users = machine.users().clone();
         let earlier = if executed.restored_at.is_some() { 0 } else { earlier_expirations };
         node.expired_keys.fetch_add(machine.expirations() - earlier, Relaxed);
+        node.key_counts.update(&machine);
         drop(machine);
         node.clients.version().raise(cluster.version());
         users::publish(node, users, Index(applied_index));

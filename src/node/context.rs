@@ -15,6 +15,7 @@ use super::shared::change_buffer::ChangeBuffer;
 use super::shared::dashboard::Dashboard;
 use super::shared::discovery::Discovery;
 use super::shared::faults::Faults;
+use super::shared::key_counts::KeyCounts;
 use super::shared::links::Links;
 use super::shared::log_sampler::LogSampler;
 use super::shared::master_watch::MasterWatch;
@@ -48,6 +49,8 @@ pub struct Node {
     pub changes: ChangeBuffer,
     /// The keys that have expired in the entries applied since the start.
     pub expired_keys: AtomicU64,
+    /// The number of keys in each database.
+    pub key_counts: KeyCounts,
 
     /// The open client connections.
     pub clients: Clients,

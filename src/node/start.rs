@@ -19,6 +19,7 @@ use super::shared::change_buffer::ChangeBuffer;
 use super::shared::dashboard::Dashboard;
 use super::shared::discovery::{Discovery, StartSender};
 use super::shared::founding::Founding;
+use super::shared::key_counts::KeyCounts;
 use super::shared::links::Links;
 use super::shared::notifier::{Notifier, notifier};
 use super::shared::peers::{Peers, peer_tls};
@@ -206,6 +207,7 @@ fn build_node(
         readiness: Readiness::new(&config.raft),
         changes: ChangeBuffer::new(state_machine.applied_index(), config.limits.feed_history_bytes),
         expired_keys: Default::default(),
+        key_counts: KeyCounts::of(&state_machine),
         state_machine: Mutex::new(state_machine),
         clients: clients.with_cluster_mode(config.redis.cluster_mode),
         master_watch: Mutex::default(),

@@ -5,6 +5,7 @@
 //! own entry. An absolute one refers to the replicated time of day (`store/clock.rs`). So every
 //! server expires the same keys at the same entry, whatever its clock says.
 
+use super::strings::Typed;
 use crate::kv::command::{Bytes, Deadline, DeadlineFormat, ExpireCondition, Expiry, Outcome};
 use crate::kv::store::{EntryContext, Store};
 
@@ -37,7 +38,7 @@ impl Store {
     pub(super) fn lifetime_after_set(&self, key: &Bytes, expiry: Expiry) -> Option<Lifetime> {
         match expiry {
             Expiry::Never => Some(Lifetime::Persistent),
-            Expiry::Keep => Some(match self.get(key).and_then(|found| found.deadline_ms) {
+            Expiry::Keep => Some(match self.find(key).and_then(|found| found.deadline_ms) {
                 Some(deadline_ms) => Lifetime::Until(deadline_ms),
                 None => Lifetime::Persistent,
             }),
@@ -53,7 +54,7 @@ impl Store {
         condition: ExpireCondition,
     ) -> Outcome {
         let Some(lifetime) = self.lifetime(deadline) else { return Outcome::BadDeadline };
-        let Some(found) = self.get(key) else { return Outcome::Integer(0) };
+        let Some(found) = self.find(key) else { return Outcome::Integer(0) };
         let current_ms = found.deadline_ms.map_or(u64::MAX, |at| self.clock().ms_until(at));
         // A deadline in the past compares as now, which is earlier than that of any existing key.
         let new_ms = match lifetime {
@@ -75,7 +76,7 @@ impl Store {
     }
 
     pub(super) fn persist(&mut self, entry: &mut EntryContext<'_>, key: &Bytes) -> Outcome {
-        let had_one = self.get(key).is_some_and(|found| found.deadline_ms.is_some());
+        let had_one = self.find(key).is_some_and(|found| found.deadline_ms.is_some());
         if had_one {
             self.set_deadline(entry, key, None);
         }
@@ -87,12 +88,12 @@ impl Store {
         entry: &mut EntryContext<'_>,
         key: &Bytes,
         expiry: Expiry,
-    ) -> Outcome {
+    ) -> Typed {
         let Some(lifetime) = self.lifetime_after_set(key, expiry) else {
-            return Outcome::BadDeadline;
+            return Ok(Outcome::BadDeadline);
         };
-        let Some(found) = self.get(key) else { return Outcome::Nothing };
-        let value = found.value.clone();
+        let Some(value) = self.string(key)? else { return Ok(Outcome::Nothing) };
+        let value = value.to_bytes();
         match expiry {
             Expiry::Never => {
                 self.persist(entry, key);
@@ -100,14 +101,14 @@ impl Store {
             Expiry::Keep => {}
             Expiry::Set(_) => self.set_lifetime(entry, key, lifetime),
         }
-        Outcome::Value(value)
+        Ok(Outcome::Value(value))
     }
 
     /// TTL and its variants. `now_ms` is this server's estimate of log time and is ignored if it is
     /// behind the store's clock. It affects only the number returned, so an existing key may show
     /// 0.
     pub(super) fn time_to_live(&self, key: &Bytes, format: DeadlineFormat, now_ms: u64) -> Outcome {
-        let Some(found) = self.get(key) else { return Outcome::Integer(-2) };
+        let Some(found) = self.find(key) else { return Outcome::Integer(-2) };
         let Some(deadline_ms) = found.deadline_ms else { return Outcome::Integer(-1) };
         let clock = self.clock().advanced_to(now_ms);
         let left_ms = clock.ms_until(deadline_ms);

@@ -1,19 +1,41 @@
-//! Commands that treat a key as a whole, whatever its value: DEL, RENAME, COPY and FLUSHALL.
+//! Commands that treat a key as a whole, whatever its type: DEL, RENAME, COPY and FLUSHDB.
 
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::collections::Collection;
 use crate::kv::command::{Bytes, Outcome};
-use crate::kv::store::{EntryContext, Store, Versioned};
+use crate::kv::store::{EntryContext, Found, Store, Value};
 use crate::limits::FLUSHED_KEYS_MAX;
 
+/// A key's value and deadline, detached from the store so that they can be written to another key.
+pub(in crate::kv) struct Detached {
+    value: OwnedValue,
+    deadline_ms: Option<u64>,
+}
+
+enum OwnedValue {
+    String(Bytes),
+    /// A clone, which takes constant time.
+    Collection(Collection),
+}
+
+impl From<Found<'_>> for Detached {
+    fn from(found: Found<'_>) -> Detached {
+        let value = match found.value {
+            Value::String(string) => OwnedValue::String(string.to_bytes()),
+            Value::Collection(collection) => OwnedValue::Collection(collection.clone()),
+        };
+        Detached { value, deadline_ms: found.deadline_ms }
+    }
+}
+
 impl Store {
-    /// Deletes a key if it exists.
-    pub(super) fn delete(
-        &mut self,
-        entry: &mut EntryContext<'_>,
-        key: &Bytes,
-    ) -> Option<Versioned> {
-        self.get(key)?;
-        self.remove(entry, key)
+    /// Deletes a key. Returns whether it existed.
+    pub(super) fn delete(&mut self, entry: &mut EntryContext<'_>, key: &Bytes) -> bool {
+        let exists = self.find(key).is_some();
+        if exists {
+            self.remove(entry, key);
+        }
+        exists
     }
 
     pub(super) fn rename(
@@ -23,14 +45,15 @@ impl Store {
         new_key: Bytes,
         if_absent: bool,
     ) -> Outcome {
-        let Some(found) = self.get(key).cloned() else { return Outcome::NoSuchKey };
-        if if_absent && self.get(&new_key).is_some() {
+        let Some(found) = self.find(key) else { return Outcome::NoSuchKey };
+        if if_absent && self.find(&new_key).is_some() {
             return Outcome::Integer(0);
         }
         // Renaming a key to itself changes nothing.
         if *key != new_key {
+            let moved = Detached::from(found);
             self.remove(entry, key);
-            self.put(entry, new_key, found.value, found.deadline_ms);
+            self.put_moved(entry, new_key, moved);
         }
         if if_absent { Outcome::Integer(1) } else { Outcome::Done }
     }
@@ -42,14 +65,42 @@ impl Store {
         new_key: Bytes,
         replace: bool,
     ) -> Outcome {
-        let Some(found) = self.get(key).cloned() else { return Outcome::Integer(0) };
-        if !replace && self.get(&new_key).is_some() {
+        let Some(found) = self.find(key) else { return Outcome::Integer(0) };
+        if !replace && self.find(&new_key).is_some() {
             return Outcome::Integer(0);
         }
-        // The two keys could share the value, but would not after a restart from a snapshot. A
-        // restarting server must not need more memory than a running one.
-        self.put_copy(entry, new_key, found.value, found.deadline_ms);
+        self.put_copied(entry, new_key, found.into());
         Outcome::Integer(1)
+    }
+
+    /// Sets a key to what another one held until it was removed.
+    pub(in crate::kv) fn put_moved(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: Bytes,
+        Detached { value, deadline_ms }: Detached,
+    ) {
+        match value {
+            OwnedValue::String(string) => self.put(entry, key, string, deadline_ms),
+            OwnedValue::Collection(it) => self.put_collection(entry, &key, it, deadline_ms),
+        }
+    }
+
+    /// Sets a key to what another one still holds.
+    ///
+    /// The two could share a string, but would not after a restart from a snapshot, and a
+    /// restarting server must not need more memory than a running one. They do share a collection,
+    /// which may be too large to copy within one entry, but each counts it in full.
+    pub(in crate::kv) fn put_copied(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: Bytes,
+        copied: Detached,
+    ) {
+        match copied.value {
+            OwnedValue::String(string) => self.put_copy(entry, key, string, copied.deadline_ms),
+            OwnedValue::Collection(_) => self.put_moved(entry, key, copied),
+        }
     }
 
     /// Below cluster version 5 this takes time for each key, and is therefore bounded.

@@ -9,7 +9,7 @@
 //! | file | content |
 //! |---|---|
 //! | `mod.rs`, `query.rs` | dispatch of commands and of queries |
-//! | `strings.rs` | the string type; each data type has one file |
+//! | `strings.rs` | strings; the other data types are in [`types`](super::types) |
 //! | `keys.rs`, `expiry.rs` | commands on keys of any type, and on their deadlines |
 //! | `overdue.rs` | reads that the state is too old for |
 //! | `range.rs`, `scan.rs`, `glob.rs` | queries over many keys, and their patterns |
@@ -28,7 +28,9 @@ mod strings;
 mod subset;
 mod transaction;
 
+pub(super) use keys::Detached;
 pub(super) use overdue::Read;
+pub(super) use scan::{Cost, collect_page};
 
 use super::command::{Command, Outcome};
 use super::store::{EntryContext, Store};
@@ -36,41 +38,39 @@ use super::store::{EntryContext, Store};
 impl Store {
     /// Executes a command as part of `entry`.
     pub(super) fn execute(&mut self, entry: &mut EntryContext<'_>, command: Command) -> Outcome {
-        match command {
+        let typed = match command {
             Command::Set { key, value, condition, expiry, answer } => {
                 match self.lifetime_after_set(&key, expiry) {
-                    None => Outcome::BadDeadline,
+                    None => Ok(Outcome::BadDeadline),
                     Some(lifetime) => self.set(entry, key, value, &condition, lifetime, answer),
                 }
             }
             Command::Delete { keys } => {
-                integer(keys.iter().filter(|key| self.delete(entry, key).is_some()).count())
+                Ok(integer(keys.iter().filter(|key| self.delete(entry, key)).count()))
             }
             Command::DeleteIfEqual { key, old } => self.delete_if_equal(entry, &key, &old),
-            Command::GetAndDelete { key } => match self.delete(entry, &key) {
-                Some(found) => Outcome::Value(found.value),
-                None => Outcome::Nothing,
-            },
+            Command::GetAndDelete { key } => self.get_and_delete(entry, &key),
             Command::GetAndExpire { key, expiry } => self.get_and_expire(entry, &key, expiry),
             Command::Append { key, value, value_bytes_max } => {
-                self.append(entry, key, value, value_bytes_max)
+                self.append(entry, &key, &value, value_bytes_max)
             }
             Command::CompareAndSet { key, old, new } => self.compare_and_set(entry, key, &old, new),
             Command::Increment { key, delta } => self.increment(entry, key, delta),
-            Command::SetMany { pairs, if_absent } => self.set_many(entry, pairs, if_absent),
+            Command::SetMany { pairs, if_absent } => Ok(self.set_many(entry, pairs, if_absent)),
             Command::Expire { key, deadline, condition } => {
-                self.expire(entry, &key, deadline, condition)
+                Ok(self.expire(entry, &key, deadline, condition))
             }
-            Command::Persist { key } => self.persist(entry, &key),
+            Command::Persist { key } => Ok(self.persist(entry, &key)),
             Command::SetRange { key, offset, value, value_bytes_max } => {
-                self.set_range(entry, key, offset, &value, value_bytes_max)
+                self.set_range(entry, &key, offset, &value, value_bytes_max)
             }
             Command::Rename { key, new_key, if_absent } => {
-                self.rename(entry, &key, new_key, if_absent)
+                Ok(self.rename(entry, &key, new_key, if_absent))
             }
-            Command::Copy { key, new_key, replace } => self.copy(entry, &key, new_key, replace),
-            Command::Flush => self.flush(entry),
-        }
+            Command::Copy { key, new_key, replace } => Ok(self.copy(entry, &key, new_key, replace)),
+            Command::Flush => Ok(self.flush(entry)),
+        };
+        typed.unwrap_or_else(|wrong_type| wrong_type)
     }
 }
 

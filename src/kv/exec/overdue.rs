@@ -7,6 +7,7 @@
 //! So does a read that depends on the time of day, if the leader has appended a correction of it.
 
 use super::glob;
+use crate::kv::bytes::Slice;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{
     Bytes, Call, DeadlineFormat, Deferral, DeferredQuery, Outcome, Query, QueryContext, ReadClock,
@@ -73,8 +74,7 @@ impl Store {
     fn reads_overdue_key(&self, read: Read<'_>, outcome: &Outcome, now_ms: u64) -> bool {
         let cutoff = self.clock().advanced_to(now_ms.saturating_sub(OVERDUE_MS));
         let is_overdue = |deadline| cutoff.has_reached(deadline);
-        cutoff != self.clock()
-            && self.reads_any(read, outcome, self.keys_due_until(cutoff), is_overdue)
+        cutoff != self.clock() && self.reads_any(read, outcome, self.due_until(cutoff), is_overdue)
     }
 
     fn reads_time_of_day(&self, read: Read<'_>, outcome: &Outcome) -> bool {
@@ -84,7 +84,7 @@ impl Store {
                 format: DeadlineFormat::UnixSeconds | DeadlineFormat::UnixMilliseconds,
             }) => self.find(key).is_some_and(|found| found.deadline_ms.is_some()),
             Read::Query(query) if query.is_time() => true,
-            _ => self.reads_any(read, outcome, self.keys_due_by_time_of_day(), is_time_of_day),
+            _ => self.reads_any(read, outcome, self.due_by_time_of_day(), is_time_of_day),
         }
     }
 
@@ -94,11 +94,11 @@ impl Store {
         &self,
         read: Read<'_>,
         outcome: &Outcome,
-        mut affected: impl Iterator<Item = &'a Bytes>,
+        mut affected: impl Iterator<Item = Slice<'a>>,
         is_affected: impl Fn(u64) -> bool,
     ) -> bool {
         let is_affected = |key: &Bytes| {
-            self.get(key).and_then(|found| found.deadline_ms).is_some_and(&is_affected)
+            self.find(key).and_then(|found| found.deadline_ms).is_some_and(&is_affected)
         };
         let query = match read {
             Read::Query(query) => query,
@@ -106,8 +106,8 @@ impl Store {
             Read::Call(call) => return call.keys().any(|(key, _)| is_affected(key)),
         };
         // A few affected keys are quicker to rule out than the keys that a scan returns.
-        let scans = |is_in_range: &dyn Fn(&Bytes) -> bool| {
-            affected.enumerate().any(|(seen, key)| seen == OVERDUE_KEYS_MAX || is_in_range(key))
+        let scans = |is_in_range: &dyn Fn(&[u8]) -> bool| {
+            affected.enumerate().any(|(seen, key)| seen == OVERDUE_KEYS_MAX || is_in_range(&key))
         };
         match query {
             Query::Get { key }
@@ -122,7 +122,7 @@ impl Store {
             | Query::Watch { keys } => keys.iter().any(is_affected),
             Query::Range { .. } if query.is_time() => false,
             Query::Range { from, to, .. } => {
-                scans(&|key| key >= from && to.as_ref().is_none_or(|to| key < to))
+                scans(&|key| *key >= **from && to.as_ref().is_none_or(|to| *key < **to))
                     && self.may_return(query, outcome, &is_affected)
             }
             Query::Keys { pattern } | Query::Scan { pattern: Some(pattern), .. } => {

@@ -1,6 +1,8 @@
 //! Dispatches queries.
 
-use super::strings::value_or_nothing;
+use std::convert::identity;
+
+use super::strings::get;
 use super::{integer, scan};
 use crate::kv::command::{Outcome, Query, QueryContext, RangeLimit};
 use crate::kv::store::Store;
@@ -25,20 +27,24 @@ impl Store {
         context: &QueryContext,
     ) -> Option<Outcome> {
         let outcome = match query {
-            Query::Get { key } => value_or_nothing(self.get_prefetched(key)),
+            Query::Get { key } => get(self.find_prefetched(key)),
             // The reply limit applies to each GET separately.
             Query::GetEach { keys } => return Some(self.get_each(keys, context)),
             Query::Keys { .. } => return None,
-            Query::Scan { count, .. } if *count > QUERY_WORK_MAX => return None,
+            Query::Scan { count, .. } if self.len_with_expired().min(*count) > QUERY_WORK_MAX => {
+                return None;
+            }
             Query::Exists { keys } | Query::GetMany { keys } if keys.len() > QUERY_WORK_MAX => {
                 return None;
             }
-            // A RANGE is slow if it visits many keys. It applies the reply limit itself, but not to
-            // the cursor, or a pair that just fits could never be paged past.
-            Query::Range { .. } => match self.evaluate(query, &mut context.clone()) {
-                Outcome::TooMany { .. } => return None,
-                outcome => return Some(outcome),
-            },
+            // These are slow if they run out of work. They apply the reply limit themselves, but
+            // not to the cursor, or a pair that just fits could never be paged past.
+            Query::Range { .. } | Query::Scan { .. } => {
+                match self.evaluate(query, &mut context.clone()) {
+                    Outcome::TooMany { .. } => return None,
+                    outcome => return Some(outcome),
+                }
+            }
             _ => self.evaluate(query, &mut context.clone()),
         };
         Some(context.bounded(outcome))
@@ -47,32 +53,35 @@ impl Store {
     /// Evaluates a query. Returns `TooMany` if it exhausts its work budget.
     pub(in crate::kv) fn evaluate(&self, query: &Query, context: &mut QueryContext) -> Outcome {
         match query {
-            Query::Get { key } => value_or_nothing(self.get(key)),
-            Query::GetVersioned { key } => self.get_versioned(key),
-            Query::GetRange { key, start, end } => self.get_range(key, *start, *end),
+            Query::Get { key } => get(self.find(key)),
+            Query::GetVersioned { key } => self.get_versioned(key).unwrap_or_else(identity),
+            Query::GetRange { key, start, end } => {
+                self.get_range(key, (*start, *end), context.version).unwrap_or_else(identity)
+            }
             Query::Exists { keys } => {
-                integer(keys.iter().filter(|key| self.get(key).is_some()).count())
+                integer(keys.iter().filter(|key| self.find(key).is_some()).count())
             }
             Query::Type { key } => {
-                Outcome::Text(if self.get(key).is_some() { "string" } else { "none" })
+                Outcome::Text(self.find(key).map_or("none", |found| found.value.type_name()))
             }
-            Query::Length { key } => integer(self.get(key).map_or(0, |found| found.value.len())),
-            Query::GetMany { keys } | Query::GetEach { keys } => {
-                Outcome::List(keys.iter().map(|key| value_or_nothing(self.get(key))).collect())
+            Query::Length { key } => self.length(key).map_or_else(identity, integer),
+            Query::GetMany { keys } => self.get_many(keys, context),
+            Query::GetEach { keys } => {
+                Outcome::List(keys.iter().map(|key| get(self.find(key))).collect())
             }
             Query::Range { .. } if query.is_time() => self.time(context.now_ms),
             Query::Range { from, to, pairs_max } => {
                 self.range(from, to.as_ref(), RangeLimit::of(*pairs_max), context)
             }
             Query::Scan { cursor, pattern, count } => {
-                scan::page(self.scan_from(*cursor), pattern.as_ref(), *count, context)
+                scan::page(self.keys_from(*cursor), pattern.as_ref(), *count, context)
             }
             Query::Keys { pattern } => self.keys(pattern, context),
             Query::Count => integer(self.len()),
             Query::TimeToLive { key, format } => self.time_to_live(key, *format, context.now_ms),
             Query::Watch { keys } => Outcome::Watched {
                 seen_at: context.applied_index,
-                existed: keys.iter().map(|key| self.get(key).is_some()).collect(),
+                existed: keys.iter().map(|key| self.find(key).is_some()).collect(),
             },
             Query::AppliedIndex => {
                 let index = i64::try_from(context.applied_index);

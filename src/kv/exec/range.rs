@@ -1,18 +1,19 @@
-//! RANGE and PREFIX.
+//! RANGE and PREFIX. They return strings, and skip keys of other types.
 //!
 //! A client must be able to tell a complete reply from one that a limit has cut short. So a reply
 //! without a cursor is complete or an error, and a page says in its cursor whether more may follow.
 
+use crate::kv::bytes::Slice;
 use crate::kv::command::range::cursor_after;
 use crate::kv::command::{Bytes, Outcome, QueryContext, RangeLimit};
-use crate::kv::store::Store;
+use crate::kv::store::{Store, Value};
 use crate::limits::{RANGE_BYTES_MAX, RANGE_PAIRS_MAX, TRANSACTION_WORK_MAX};
 
 /// The start of a range.
 struct Collected {
     /// Key, value, key, value …
     list: Vec<Outcome>,
-    /// The last key that is in the list or was skipped as expired.
+    /// The last key that is in the list or was skipped.
     last_visited: Option<Bytes>,
     /// The limit that was reached before the end of the range.
     cut: Option<Cut>,
@@ -36,7 +37,7 @@ impl Store {
         let (pairs_max, reply_bytes_max) = (limit.returned_max(), context.reply_bytes_max);
         let collected = match limit {
             RangeLimit::First(_) => self.collect(from, to, pairs_max, reply_bytes_max, context),
-            // Only one more pair proves that the range is too long: the next key may have expired.
+            // Only one more pair proves that the range is too long: the next key may be skipped.
             RangeLimit::All => self.collect(from, to, pairs_max + 1, reply_bytes_max, context),
             RangeLimit::Page(_) => {
                 self.collect(from, to, pairs_max, RANGE_BYTES_MAX.min(reply_bytes_max), context)
@@ -83,7 +84,7 @@ impl Store {
         context: &mut QueryContext,
     ) -> Collected {
         let (mut list, mut bytes, mut last_visited, mut cut) = (Vec::new(), 0, None, None);
-        let range = self.iter_from(from).take_while(|(key, _)| to.is_none_or(|to| *key < to));
+        let range = self.in_key_order(from).take_while(|(key, _)| to.is_none_or(|to| **key < **to));
         for (key, found) in range {
             if list.len() == 2 * pairs_max {
                 cut = Some(Cut::Pairs(pairs_max));
@@ -94,17 +95,17 @@ impl Store {
                 break;
             }
             context.work_left -= 1;
-            if let Some(found) = found {
-                bytes += key.len() + found.value.len();
+            if let Some(Value::String(value)) = found.map(|found| found.value) {
+                bytes += key.len() + value.len();
                 if bytes > bytes_max && !list.is_empty() {
                     cut = Some(Cut::Bytes(bytes_max));
                     break;
                 }
-                list.extend([Outcome::Value(key.clone()), Outcome::Value(found.value.clone())]);
+                list.extend([key, value].map(|it| Outcome::Value(it.to_bytes())));
             }
             last_visited = Some(key);
         }
-        Collected { list, last_visited: last_visited.cloned(), cut }
+        Collected { list, last_visited: last_visited.map(Slice::to_bytes), cut }
     }
 }
 

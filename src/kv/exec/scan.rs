@@ -4,9 +4,11 @@
 //! SCAN's cursors.
 
 use super::glob;
+use crate::kv::bytes::Slice;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Bytes, Outcome, QueryContext};
 use crate::kv::store::Store;
-use crate::limits::{RANGE_PAIRS_MAX, SCAN_KEYS_MAX, TRANSACTION_WORK_MAX};
+use crate::limits::{RANGE_PAIRS_MAX, SCAN_COUNT_MAX, SCAN_KEYS_MAX, TRANSACTION_WORK_MAX};
 
 /// The cost of visiting a key: 1, plus more if matching the pattern may be slow.
 fn work(key: &[u8], pattern: Option<&Bytes>) -> usize {
@@ -20,70 +22,116 @@ impl Store {
     }
 
     /// The flag is false for expired keys.
-    pub(super) fn keys_with_prefix(&self, prefix: &[u8]) -> impl Iterator<Item = (&Bytes, bool)> {
-        let keys = self.iter_from(prefix).take_while(move |(key, _)| key.starts_with(prefix));
+    pub(in crate::kv) fn keys_with_prefix(
+        &self,
+        prefix: &[u8],
+    ) -> impl Iterator<Item = (Slice<'_>, bool)> {
+        let keys = self.in_key_order(prefix).take_while(move |(key, _)| key.starts_with(prefix));
         keys.map(|(key, found)| (key, found.is_some()))
+    }
+
+    /// The keys from a cursor on, with their positions. The flag is false for expired keys.
+    pub(super) fn keys_from(&self, cursor: u64) -> impl Iterator<Item = (u64, Slice<'_>, bool)> {
+        self.in_scan_order(cursor).map(|(position, key, found)| (position, key, found.is_some()))
     }
 }
 
-/// One page of SCAN. Keys with equal positions are never split across pages, because a cursor could
-/// not say where to continue.
+/// One page of SCAN. It is shorter than `count` if the work budget is.
 pub(super) fn page<'a>(
-    candidates: impl Iterator<Item = (u64, &'a Bytes, bool)>,
+    mut candidates: impl Iterator<Item = (u64, Slice<'a>, bool)>,
     pattern: Option<&Bytes>,
     count: usize,
     context: &mut QueryContext,
 ) -> Outcome {
-    if context.work_left == 0 {
-        return Outcome::TooMany { keys_max: TRANSACTION_WORK_MAX };
+    let too_many = || Outcome::TooMany { keys_max: TRANSACTION_WORK_MAX };
+    let QueryContext { work_left, reply_bytes_max, version, .. } = *context;
+    if work_left == 0 {
+        return too_many();
     }
-    let work_max = count.clamp(1, SCAN_KEYS_MAX).min(context.work_left);
+    let is_old = version < ClusterVersion::V5;
+    let work_max = count.clamp(1, if is_old { SCAN_KEYS_MAX } else { SCAN_COUNT_MAX });
+    let (mut work_done, mut bytes) = (0, 0);
+    let mut charge = |cost: Cost| {
+        match cost {
+            Cost::Work(work) if work > work_left && !is_old => return Err(too_many()),
+            Cost::Work(work) => work_done += work,
+            Cost::Reply(key_bytes) => bytes += key_bytes,
+        }
+        match bytes > reply_bytes_max {
+            true => Err(Outcome::ReplyTooBig { bytes_max: reply_bytes_max }),
+            false => Ok(()),
+        }
+    };
+    match collect_page(&mut candidates, pattern, work_max.min(work_left), &mut charge) {
+        Ok(page) => {
+            context.work_left = work_left.saturating_sub(work_done);
+            page
+        }
+        Err(error) => error,
+    }
+}
+
+/// What a page is about to spend on one key.
+pub(in crate::kv) enum Cost {
+    /// The work of visiting it.
+    Work(usize),
+    /// Its length, because it is returned.
+    Reply(usize),
+}
+
+/// Returns the next cursor, and the candidates with a true flag that match, once `work_max` has
+/// been done. Keys with equal positions are never split across pages, because a cursor could not
+/// say where to continue.
+pub(in crate::kv) fn collect_page(
+    candidates: &mut dyn Iterator<Item = (u64, Slice<'_>, bool)>,
+    pattern: Option<&Bytes>,
+    work_max: usize,
+    charge: &mut dyn FnMut(Cost) -> Result<(), Outcome>,
+) -> Result<Outcome, Outcome> {
     let glob = pattern.map(|pattern| glob::Pattern::new(pattern));
-    let (mut work_done, mut bytes, mut last) = (0, 0, None);
-    let mut next_cursor = 0;
+    let (mut work_done, mut last, mut next_cursor) = (0, None, 0);
     let mut keys = Vec::new();
-    for (position, key, exists) in candidates {
+    for (position, key, is_wanted) in candidates {
         if work_done >= work_max && last != Some(position) {
             next_cursor = position;
             break;
         }
         last = Some(position);
-        work_done += work(key, pattern);
-        if exists && glob.as_ref().is_none_or(|glob| glob.matches(key)) {
-            bytes += key.len();
-            keys.push(Outcome::Value(key.clone()));
-        }
-        if bytes > context.reply_bytes_max {
-            return Outcome::ReplyTooBig { bytes_max: context.reply_bytes_max };
+        let work = work(&key, pattern);
+        charge(Cost::Work(work))?;
+        work_done += work;
+        if is_wanted && glob.as_ref().is_none_or(|glob| glob.matches(&key)) {
+            charge(Cost::Reply(key.len()))?;
+            keys.push(Outcome::Value(key.to_bytes()));
         }
     }
-    context.work_left = context.work_left.saturating_sub(work_done);
     let next_cursor = Outcome::Value(Bytes::from(next_cursor.to_string()));
-    Outcome::List(vec![next_cursor, Outcome::List(keys)])
+    Ok(Outcome::List(vec![next_cursor, Outcome::List(keys)]))
 }
 
 /// The reply to KEYS: the candidates that exist and match.
 pub(super) fn matching<'a>(
-    candidates: impl Iterator<Item = (&'a Bytes, bool)>,
+    candidates: impl Iterator<Item = (Slice<'a>, bool)>,
     pattern: &Bytes,
     context: &mut QueryContext,
 ) -> Outcome {
+    let is_old = context.version < ClusterVersion::V5;
     let glob = glob::Pattern::new(pattern);
     let (mut keys, mut bytes) = (Vec::new(), 0);
     for (key, exists) in candidates {
-        let Some(left) = context.work_left.checked_sub(work(key, Some(pattern))) else {
+        let Some(left) = context.work_left.checked_sub(work(&key, Some(pattern))) else {
             return Outcome::TooMany { keys_max: TRANSACTION_WORK_MAX };
         };
         context.work_left = left;
-        if exists && glob.matches(key) {
-            if keys.len() == RANGE_PAIRS_MAX {
+        if exists && glob.matches(&key) {
+            if is_old && keys.len() == RANGE_PAIRS_MAX {
                 return Outcome::TooMany { keys_max: RANGE_PAIRS_MAX };
             }
             bytes += key.len();
             if bytes > context.reply_bytes_max {
                 return Outcome::ReplyTooBig { bytes_max: context.reply_bytes_max };
             }
-            keys.push(Outcome::Value(key.clone()));
+            keys.push(Outcome::Value(key.to_bytes()));
         }
     }
     Outcome::List(keys)

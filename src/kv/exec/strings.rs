@@ -1,12 +1,18 @@
 //! Commands and queries on string values.
-
-use byteview::ByteView;
+//!
+//! Those that read a key's string fail with WRONGTYPE if it holds a collection. SET and MSET
+//! replace a value of any type.
 
 use super::expiry::Lifetime;
 use super::integer;
+use crate::kv::bytes::Slice;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::coalesce::COALESCED_KEYS_MAX;
 use crate::kv::command::{Bytes, Condition, Outcome, QueryContext, SetReply, parse_integer};
-use crate::kv::store::{EntryContext, Store, Versioned};
+use crate::kv::store::{EntryContext, Found, Store, Value};
+
+/// The outcome of a command or query. The error is WRONGTYPE.
+pub(super) type Typed = Result<Outcome, Outcome>;
 
 impl Store {
     pub(super) fn set(
@@ -17,24 +23,22 @@ impl Store {
         condition: &Condition,
         lifetime: Lifetime,
         answer: SetReply,
-    ) -> Outcome {
+    ) -> Typed {
         // Most SETs do not depend on the old value, so skip the lookup.
         let is_plain = *condition == Condition::Always && answer != SetReply::Old;
-        let found = if is_plain { None } else { self.get(&key) };
+        let found = if is_plain { None } else { self.find(&key) };
         let holds = match condition {
             Condition::Always => true,
             Condition::IfAbsent => found.is_none(),
             Condition::IfPresent => found.is_some(),
-            Condition::IfEqual(old) => found.is_some_and(|found| found.value == *old),
+            Condition::IfEqual(old) => string_of(found)?.is_some_and(|it| *it == **old),
             Condition::IfVersion(version) => found.map_or(0, |found| found.version) == *version,
         };
         let outcome = match (answer, holds) {
             (SetReply::Done, true) => Outcome::Done,
             (SetReply::Done, false) => Outcome::Nothing,
             (SetReply::Flag, _) => Outcome::Integer(i64::from(holds)),
-            (SetReply::Old, _) => {
-                found.map_or(Outcome::Nothing, |found| Outcome::Value(found.value.clone()))
-            }
+            (SetReply::Old, _) => value_or_nothing(string_of(found)?),
         };
         if holds {
             match lifetime {
@@ -49,7 +53,7 @@ impl Store {
                 }
             }
         }
-        outcome
+        Ok(outcome)
     }
 
     pub(super) fn set_many(
@@ -58,7 +62,7 @@ impl Store {
         pairs: Vec<(Bytes, Bytes)>,
         if_absent: bool,
     ) -> Outcome {
-        if if_absent && pairs.iter().any(|(key, _)| self.get(key).is_some()) {
+        if if_absent && pairs.iter().any(|(key, _)| self.find(key).is_some()) {
             return Outcome::Integer(0);
         }
         let mut pairs = pairs.into_iter();
@@ -75,56 +79,47 @@ impl Store {
     pub(super) fn append(
         &mut self,
         entry: &mut EntryContext<'_>,
-        key: Bytes,
-        addition: Bytes,
+        key: &Bytes,
+        addition: &[u8],
         value_bytes_max: u64,
-    ) -> Outcome {
-        let current_bytes = self.get(&key).map(|found| found.value.len());
-        let bytes = current_bytes.unwrap_or(0) + addition.len();
-        if bytes as u64 > value_bytes_max {
-            let bytes_max =
-                usize::try_from(value_bytes_max).expect("the limit is below a length in memory");
-            return Outcome::TooBig { bytes, bytes_max };
-        }
-        if current_bytes.is_none() {
-            self.put(entry, key, addition, None);
-        } else {
-            self.modify(entry, key, |current| ByteView::fused(current, &addition).into());
-        }
-        integer(bytes)
+    ) -> Typed {
+        let length = self.length(key)?;
+        Ok(self.write_at(entry, key, length, (length, addition), value_bytes_max))
     }
 
     pub(super) fn set_range(
         &mut self,
         entry: &mut EntryContext<'_>,
-        key: Bytes,
+        key: &Bytes,
         offset: u64,
-        part: &Bytes,
+        part: &[u8],
         value_bytes_max: u64,
-    ) -> Outcome {
-        let found = self.get(&key);
-        let current = found.map_or(Bytes::default(), |found| found.value.clone());
+    ) -> Typed {
+        let length = self.length(key)?;
         if part.is_empty() {
-            return integer(current.len());
+            return Ok(integer(length));
         }
         let start = usize::try_from(offset).unwrap_or(usize::MAX);
+        Ok(self.write_at(entry, key, length, (start, part), value_bytes_max))
+    }
+
+    /// Writes `part` at `start` into a string of `length` bytes, and returns its new length.
+    fn write_at(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: &Bytes,
+        length: usize,
+        (start, part): (usize, &[u8]),
+        value_bytes_max: u64,
+    ) -> Outcome {
         let end = start.saturating_add(part.len());
-        let bytes = current.len().max(end);
+        let bytes = length.max(end);
         if bytes as u64 > value_bytes_max {
             let bytes_max =
                 usize::try_from(value_bytes_max).expect("the limit is below a length in memory");
             return Outcome::TooBig { bytes, bytes_max };
         }
-        let mut value = ByteView::with_size(bytes);
-        let mut buffer = value.get_mut().expect("the buffer is not shared yet");
-        buffer[..current.len()].copy_from_slice(&current);
-        buffer[start..end].copy_from_slice(part);
-        drop(buffer);
-        let value = Bytes::from(value);
-        match found {
-            Some(_) => self.modify(entry, key, |_| value),
-            None => self.put(entry, key, value, None),
-        }
+        self.edit_string(entry, key, bytes, &mut |value| value[start..end].copy_from_slice(part));
         integer(bytes)
     }
 
@@ -133,77 +128,132 @@ impl Store {
         entry: &mut EntryContext<'_>,
         key: Bytes,
         delta: i64,
-    ) -> Outcome {
-        let current = self.get(&key).map(|found| parse_integer(&found.value));
-        let Some(number) = current.unwrap_or(Some(0)) else { return Outcome::NotInteger };
-        let Some(sum) = number.checked_add(delta) else { return Outcome::Overflow };
+    ) -> Typed {
+        let current = self.string(&key)?.map(|string| parse_integer(&string));
+        let Some(number) = current.unwrap_or(Some(0)) else { return Ok(Outcome::NotInteger) };
+        let Some(sum) = number.checked_add(delta) else { return Ok(Outcome::Overflow) };
         let value = Bytes::from(sum.to_string());
         match current {
             Some(_) => self.modify(entry, key, |_| value),
             None => self.put(entry, key, value, None),
         }
-        Outcome::Integer(sum)
+        Ok(Outcome::Integer(sum))
     }
 
     pub(super) fn compare_and_set(
         &mut self,
         entry: &mut EntryContext<'_>,
         key: Bytes,
-        old: &Bytes,
+        old: &[u8],
         new: Bytes,
-    ) -> Outcome {
-        match self.get(&key) {
+    ) -> Typed {
+        Ok(match self.string(&key)? {
             None => Outcome::Nothing,
-            Some(found) if found.value != *old => Outcome::Integer(0),
+            Some(current) if *current != *old => Outcome::Integer(0),
             Some(_) => {
                 self.modify(entry, key, |_| new);
                 Outcome::Integer(1)
             }
-        }
+        })
     }
 
     pub(super) fn delete_if_equal(
         &mut self,
         entry: &mut EntryContext<'_>,
         key: &Bytes,
-        old: &Bytes,
-    ) -> Outcome {
-        let is_equal = self.get(key).is_some_and(|found| found.value == *old);
+        old: &[u8],
+    ) -> Typed {
+        let is_equal = self.string(key)?.is_some_and(|current| *current == *old);
         if is_equal {
             self.remove(entry, key);
         }
-        Outcome::Integer(i64::from(is_equal))
+        Ok(Outcome::Integer(i64::from(is_equal)))
     }
 
-    pub(super) fn get_versioned(&self, key: &Bytes) -> Outcome {
-        let Some(found) = self.get(key) else { return Outcome::Nothing };
+    pub(super) fn get_and_delete(&mut self, entry: &mut EntryContext<'_>, key: &Bytes) -> Typed {
+        let Some(value) = self.string(key)?.map(Slice::to_bytes) else {
+            return Ok(Outcome::Nothing);
+        };
+        self.remove(entry, key);
+        Ok(Outcome::Value(value))
+    }
+
+    pub(super) fn get_versioned(&self, key: &Bytes) -> Typed {
+        let Some(found) = self.find(key) else { return Ok(Outcome::Nothing) };
         let version = i64::try_from(found.version).expect("an index fits into 63 bits");
-        Outcome::List(vec![Outcome::Value(found.value.clone()), Outcome::Integer(version)])
+        let value = value_or_nothing(string_of(Some(found))?);
+        Ok(Outcome::List(vec![value, Outcome::Integer(version)]))
     }
 
     pub(super) fn get_each(&mut self, keys: &[Bytes], context: &QueryContext) -> Outcome {
         self.prefetch_gets(&keys.iter().map(|key| &key[..]).collect::<Vec<_>>());
-        let get = |key: &Bytes| context.bounded(value_or_nothing(self.get_prefetched(key)));
+        let get = |key: &Bytes| context.bounded(get(self.find_prefetched(key)));
         Outcome::List(keys.iter().map(get).collect())
+    }
+
+    /// MGET, for which a key of another type is absent.
+    /// Short values are copied, so the reply is measured first.
+    pub(super) fn get_many(&self, keys: &[Bytes], context: &QueryContext) -> Outcome {
+        let strings: Vec<_> = keys.iter().map(|key| self.string(key).unwrap_or(None)).collect();
+        let bytes: usize = strings.iter().flatten().map(|string| string.len()).sum();
+        match bytes > context.reply_bytes_max {
+            true => Outcome::ReplyTooBig { bytes_max: context.reply_bytes_max },
+            false => Outcome::List(strings.into_iter().map(value_or_nothing).collect()),
+        }
     }
 
     /// GETRANGE copies a substring. If it shared the value's memory, one byte could keep a megabyte
     /// alive without counting against any limit.
-    pub(super) fn get_range(&self, key: &Bytes, start: i64, end: i64) -> Outcome {
-        let Some(found) = self.get(key) else { return Outcome::Value(Bytes::default()) };
-        let value = &found.value;
+    pub(super) fn get_range(
+        &self,
+        key: &Bytes,
+        (start, end): (i64, i64),
+        version: ClusterVersion,
+    ) -> Typed {
+        let empty = Ok(Outcome::Value(Bytes::default()));
+        let Some(value) = self.string(key)? else { return empty };
         let length = i64::try_from(value.len()).expect("lengths in memory fit into 63 bits");
         let from_left = |at: i64| if at < 0 { at.saturating_add(length) } else { at };
-        let (start, end) = (from_left(start).max(0), from_left(end).min(length - 1));
+        // As in Redis, an end before the first byte stands for that byte, unless the range is
+        // negative and reversed.
+        let is_clamped = version >= ClusterVersion::V5 && !(end < start && start < 0);
+        let end = if is_clamped { from_left(end).max(0) } else { from_left(end) };
+        let (start, end) = (from_left(start).max(0), end.min(length - 1));
         if start > end {
-            return Outcome::Value(Bytes::default());
+            return empty;
         }
         let at = |at: i64| usize::try_from(at).expect("the offset is within the value");
         let is_all = start == 0 && end == length - 1;
-        Outcome::Value(if is_all { value.clone() } else { value[at(start)..=at(end)].into() })
+        let range = if is_all { value.to_bytes() } else { value[at(start)..=at(end)].into() };
+        Ok(Outcome::Value(range))
+    }
+
+    /// The length of a key's string, or 0 if the key is absent.
+    pub(super) fn length(&self, key: &[u8]) -> Result<usize, Outcome> {
+        Ok(self.string(key)?.map_or(0, |string| string.len()))
+    }
+
+    /// A key's string, if the key exists.
+    pub(super) fn string(&self, key: &[u8]) -> Result<Option<Slice<'_>>, Outcome> {
+        string_of(self.find(key))
     }
 }
 
-pub(super) fn value_or_nothing(found: Option<&Versioned>) -> Outcome {
-    found.map_or(Outcome::Nothing, |found| Outcome::Value(found.value.clone()))
+/// The outcome of a GET that has found this.
+#[inline]
+pub(super) fn get(found: Option<Found<'_>>) -> Outcome {
+    string_of(found).map_or_else(|wrong_type| wrong_type, value_or_nothing)
+}
+
+#[inline]
+fn string_of(found: Option<Found<'_>>) -> Result<Option<Slice<'_>>, Outcome> {
+    match found.map(|found| found.value) {
+        None => Ok(None),
+        Some(Value::String(string)) => Ok(Some(string)),
+        Some(Value::Collection(_)) => Err(Outcome::wrong_type()),
+    }
+}
+
+fn value_or_nothing(string: Option<Slice<'_>>) -> Outcome {
+    string.map_or(Outcome::Nothing, |string| Outcome::Value(string.to_bytes()))
 }

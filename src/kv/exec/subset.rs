@@ -17,7 +17,7 @@ impl Store {
         let contains = subset.contains;
         match listing {
             Query::Scan { cursor, pattern, count } => {
-                let keys = self.scan_from(*cursor).filter(|(_, key, _)| contains(key));
+                let keys = self.keys_from(*cursor).filter(|(_, key, _)| contains(key));
                 scan::page(keys, pattern.as_ref(), *count, context)
             }
             Query::Keys { pattern } => {

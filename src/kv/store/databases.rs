@@ -115,8 +115,13 @@ impl Databases {
 
     /// Exchanges the keys of two different databases.
     pub(in crate::kv) fn swap(&mut self, entry: &mut EntryContext<'_>, pair: [Database; 2]) {
-        for database in pair {
-            self.select(entry, database);
+        entry.merge_events();
+        for (database, other) in [(pair[0], pair[1]), (pair[1], pair[0])] {
+            let old = self.select(entry, database);
+            entry.record_flush(old.len_with_expired(), old.contents().map(|(key, _)| key));
+            let new = self.get(other);
+            let pairs = new.in_key_order(&[]).filter_map(|(key, it)| Some((key.get(), it?.value)));
+            entry.record_contents(new.len_with_expired(), pairs);
             self.swapped_at[usize::from(database.number())] = entry.index;
         }
         if let [Ok(one), Ok(other)] = pair.map(|database| self.position(database)) {

@@ -38,6 +38,16 @@ pub(in crate::kv) enum Value<'a> {
     Collection(&'a Collection),
 }
 
+impl Value<'_> {
+    /// What TYPE returns.
+    pub(in crate::kv) fn type_name(self) -> &'static str {
+        match self {
+            Value::String(_) => "string",
+            Value::Collection(collection) => collection.type_name(),
+        }
+    }
+}
+
 impl Found<'_> {
     /// The contribution of the key to the state hash, recomputed from every byte.
     pub(in crate::kv) fn recomputed_hash(&self, key: &[u8]) -> u64 {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 
 use super::*;
-use crate::limits::{RANGE_PAIRS_MAX, SCAN_KEYS_MAX, V4_REPLY_BYTES_MAX};
+use crate::limits::{QUERY_WORK_MAX, RANGE_PAIRS_MAX, SCAN_KEYS_MAX, V4_REPLY_BYTES_MAX};
 
 fn page(
     server: &mut Server,
@@ -81,6 +81,15 @@ proptest! {
     }
 }
 
+/// Runs a query in a transaction, at the server's cluster version.
+fn in_transaction(server: &mut Server, query: Query) -> Outcome {
+    let operations = vec![Operation::Query(query)];
+    match server.write(Write::Transaction { watches: Vec::new(), operations }) {
+        Outcome::List(mut outcomes) => outcomes.remove(0),
+        other => panic!("not a list, but {other:?}"),
+    }
+}
+
 /// The applier visits a bounded number of keys, whatever COUNT requests.
 #[test]
 fn a_page_is_bounded() {
@@ -88,7 +97,17 @@ fn a_page_is_bounded() {
     for number in 0..3 * SCAN_KEYS_MAX {
         server.write(set(&number.to_string(), "v"));
     }
-    let (cursor, keys) = page(&mut server, 0, None, usize::MAX);
+    let scan = |count| Query::Scan { cursor: 0, pattern: None, count };
+    let Outcome::List(old) = in_transaction(&mut server, scan(usize::MAX)) else { panic!() };
+    assert!(matches!(&old[1], Outcome::List(keys) if keys.len() == SCAN_KEYS_MAX));
+    let pairs = (0..QUERY_WORK_MAX).map(|number| (bytes(&format!("-{number}")), bytes("v")));
+    server.write(Command::SetMany { pairs: pairs.collect(), if_absent: false });
+    for (count, is_deferred) in [(QUERY_WORK_MAX, false), (QUERY_WORK_MAX + 1, true)] {
+        let outcome = server.machine.query(&scan(count), 0, V4_REPLY_BYTES_MAX);
+        assert_eq!(matches!(outcome, Outcome::Frozen(_)), is_deferred);
+        assert_eq!(page(&mut server, 0, None, count).1.len(), count);
+    }
+    let (cursor, keys) = page(&mut server, 0, None, SCAN_KEYS_MAX);
     assert_eq!(keys.len(), SCAN_KEYS_MAX);
     let (_, more) = page(&mut server, cursor, None, 0);
     assert_eq!(more.len(), 1, "there is always progress");
@@ -149,7 +168,11 @@ fn keys_returns_every_match_or_an_error() {
         Outcome::List(list) => list.len(),
         other => panic!("not a list, but {other:?}"),
     };
-    assert_eq!(keys(&mut server, "*"), Outcome::TooMany { keys_max: RANGE_PAIRS_MAX });
+    let all = Query::Keys { pattern: bytes("*") };
+    assert_eq!(count(keys(&mut server, "*")), RANGE_PAIRS_MAX + 1);
+    let Outcome::Frozen(deferred) = server.machine.query(&all, 0, 1000) else { panic!() };
+    assert_eq!(deferred.run(), Outcome::ReplyTooBig { bytes_max: 1000 });
+    assert_eq!(in_transaction(&mut server, all), Outcome::TooMany { keys_max: RANGE_PAIRS_MAX });
     assert_eq!(count(keys(&mut server, "user:*")), RANGE_PAIRS_MAX);
     assert_eq!(keys(&mut server, "o?h[a-f]r"), Outcome::List(vec![value("other")]));
     assert_eq!(keys(&mut server, r"\user:7"), Outcome::List(vec![value("user:7")]));

@@ -219,8 +219,8 @@ fn a_range_over_many_expired_keys_is_deferred() {
     assert_eq!(deferred.run(), Outcome::List(vec![value("z"), value("v")]));
 }
 
-/// As in Redis, both ends are inclusive and negative offsets count from the end. Unlike Redis, an
-/// end before the first byte returns nothing instead of the first byte.
+/// As in Redis, both ends are inclusive and negative offsets count from the end. An end before the
+/// first byte stands for that byte, except in a transaction below cluster version 5.
 #[test]
 fn getrange_clamps_its_offsets() {
     let mut server = Server::default();
@@ -234,12 +234,18 @@ fn getrange_clamps_its_offsets() {
         (5, 3, ""),
         (16, 20, ""),
         (-1, -5, ""),
-        (0, i64::MIN, ""),
+        (0, i64::MIN, "T"),
+        (-30, -20, "T"),
+        (-20, -30, ""),
     ] {
         let query = Query::GetRange { key: bytes("k"), start, end };
         assert_eq!(server.query(query), value(part), "{start} {end}");
     }
     assert_eq!(server.query(Query::GetRange { key: bytes("-"), start: 0, end: -1 }), value(""));
+    let operations =
+        vec![Operation::Query(Query::GetRange { key: bytes("k"), start: 0, end: -99 })];
+    let outcome = server.write(Write::Transaction { watches: Vec::new(), operations });
+    assert_eq!(outcome, Outcome::List(vec![value("")]));
 }
 
 /// Outcomes reference the keys in the store, so unread replies that repeat the same keys take no

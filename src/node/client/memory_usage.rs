@@ -1,7 +1,7 @@
-//! MEMORY USAGE, derived from the outcomes of ordinary queries.
+//! MEMORY USAGE below cluster version 5, derived from the outcomes of ordinary queries.
 //!
-//! The state machine has no query for it. A new one could not be part of a transaction while a
-//! server of an older version has to execute that transaction too.
+//! From version 5 on it is a call. A call cannot be part of a transaction while a server of an
+//! older version has to execute that transaction too.
 
 use std::collections::BTreeMap;
 

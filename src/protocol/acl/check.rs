@@ -209,9 +209,9 @@ fn command_target(command: &Command) -> Target<'_> {
         Command::Set { key, answer: SetReply::Old, .. }
         | Command::Set {
             key, condition: Condition::IfEqual(_) | Condition::IfVersion(_), ..
-        } => Target::Inspected(key),
+        }
+        | Command::DeleteIfEqual { key, .. } => Target::Inspected(key),
         Command::Set { key, .. }
-        | Command::DeleteIfEqual { key, .. }
         | Command::GetAndDelete { key }
         | Command::GetAndExpire { key, .. }
         | Command::Append { key, .. }

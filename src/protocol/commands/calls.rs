@@ -6,7 +6,7 @@ use super::arguments::{Arguments, check_key};
 use super::permission::Keys;
 use super::table::ROWS;
 use super::{Category, CommandSpec, Invocation, compat};
-use crate::kv::command::{Action, Call, Database, Proposal, Statement};
+use crate::kv::command::{Action, Bytes, Call, Database, Proposal, Statement};
 use crate::kv::types::{self, Spec};
 use crate::protocol::types::{ClientRequest, InvalidRequest};
 
@@ -43,6 +43,14 @@ const fn row(spec: &'static Spec) -> CommandSpec {
 /// Passes a command to the state machine as it was sent.
 pub(super) fn call(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let words = (0..arguments.count()).map(|_| arguments.value()).collect::<Result<_, _>>()?;
+    form(&arguments, words)
+}
+
+/// Passes the command that is being parsed to the state machine, with `words` as its arguments.
+pub(super) fn form(
+    arguments: &Arguments<'_>,
+    words: Vec<Bytes>,
+) -> Result<Invocation, InvalidRequest> {
     let value_bytes_max = arguments.limits.value_bytes as u64;
     let call = Call::new(arguments.command.as_bytes(), words, value_bytes_max)
         .expect("the name and the arity were checked");

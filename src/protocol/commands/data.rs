@@ -1,12 +1,17 @@
 //! String and key commands, SCAN and KEYS.
+//!
+//! A form that [`Command`] and [`Query`] cannot express becomes a call, with its options in a fixed
+//! order. Where an older form means the same in a cluster that has only strings and database 0, it
+//! is used below cluster version 5.
 
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Bytes, Command, DeadlineFormat, Query, Write, parse_integer};
-use crate::limits::SCAN_KEYS_MAX;
+use crate::limits::SCAN_COUNT_MAX;
 use crate::protocol::types::{Arity, ClientRequest, InvalidRequest};
 
-use super::Invocation;
 use super::arguments::{Arguments, is};
-use super::options::{cursor, pairs};
+use super::options::{cursor, pairs, refuse_digest};
+use super::{Invocation, calls, help};
 
 /// The default COUNT of SCAN.
 const SCAN_COUNT: usize = 10;
@@ -77,14 +82,22 @@ pub fn delete(arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     write(Command::Delete { keys: arguments.keys()? })
 }
 
-/// DELEX key IFEQ old
-pub fn delete_if_equal(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let key = arguments.key()?;
-    let option = arguments.word();
-    if !is(&option, "IFEQ") {
-        return Err(arguments.unexpected("IFEQ old", &option));
+/// DELEX key [IFEQ old|IFNE old]
+pub fn delete_if(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let (key, got) = (arguments.key()?, arguments.count() + 1);
+    let Some(option) = arguments.next() else { return write(Command::Delete { keys: vec![key] }) };
+    if got != 3 {
+        return Err(InvalidRequest::Arity { command: "DELEX", arity: Arity::exactly(3), got });
     }
-    write(Command::DeleteIfEqual { key, old: arguments.value()? })
+    refuse_digest(&option)?;
+    if !is(&option, "IFEQ") && !is(&option, "IFNE") {
+        return Err(InvalidRequest::Other("Invalid condition. Use IFEQ or IFNE".to_owned()));
+    }
+    let old = arguments.value()?;
+    match is(&option, "IFEQ") && !has_calls(&arguments) {
+        true => write(Command::DeleteIfEqual { key, old }),
+        false => calls::form(&arguments, vec![key, option, old]),
+    }
 }
 
 /// APPEND key value
@@ -111,18 +124,27 @@ pub fn rename(mut arguments: Arguments<'_>, if_absent: bool) -> Result<Invocatio
     write(Command::Rename { key, new_key, if_absent })
 }
 
-/// COPY key newkey [DB 0] [REPLACE]
+/// COPY key newkey [DB database] [REPLACE]
 pub fn copy(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let (key, new_key) = (arguments.key()?, arguments.key()?);
-    let mut replace = false;
+    let (mut database, mut replace) = (None, false);
     while let Some(option) = arguments.next() {
         if is(&option, "REPLACE") {
             replace = true;
-        } else if !is(&option, "DB") {
-            return Err(arguments.unexpected("REPLACE or DB 0", &option));
-        } else if arguments.number_of("DB")? != 0 {
-            return Err(InvalidRequest::DatabaseIndex);
+        } else if is(&option, "DB") {
+            database = Some(arguments.number_of("DB")?);
+        } else {
+            return Err(arguments.unexpected("REPLACE or DB database", &option));
         }
+    }
+    match database {
+        Some(number) if has_calls(&arguments) => {
+            let mut words = vec![key, new_key, "DB".into(), number.to_string().into()];
+            words.extend(replace.then(|| "REPLACE".into()));
+            return calls::form(&arguments, words);
+        }
+        None | Some(0) => {}
+        Some(_) => return Err(InvalidRequest::DatabaseIndex),
     }
     if key == new_key {
         let text = "source and destination objects are the same";
@@ -176,17 +198,18 @@ pub fn flush(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest>
         Some(word) if !is(&word, "ASYNC") && !is(&word, "SYNC") => {
             Err(arguments.unexpected("ASYNC or SYNC", &word))
         }
+        _ if has_calls(&arguments) => calls::form(&arguments, Vec::new()),
         _ => write(Command::Flush),
     }
 }
 
-/// SCAN cursor [MATCH glob] [COUNT n] [TYPE string]
+/// SCAN cursor [MATCH glob] [COUNT n] [TYPE type]
 pub fn scan(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let cursor = cursor(&arguments.word())?;
-    let (mut pattern, mut count, mut strings) = (None, SCAN_COUNT, true);
+    let (mut pattern, mut count, mut type_name) = (None, SCAN_COUNT, None);
     while let Some(option) = arguments.next() {
         let argument = arguments.next();
-        let expected = "MATCH glob, COUNT n or TYPE string";
+        let expected = "MATCH glob, COUNT n or TYPE type";
         let argument = argument.ok_or_else(|| arguments.unexpected(expected, &option))?;
         if is(&option, "MATCH") {
             if argument.len() > arguments.limits.key_bytes {
@@ -200,18 +223,49 @@ pub fn scan(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
             let positive = usize::try_from(number).ok().filter(|number| *number > 0);
             let invalid =
                 || InvalidRequest::Syntax("SCAN: COUNT takes a positive number".to_owned());
-            count = positive.ok_or_else(invalid)?.min(SCAN_KEYS_MAX);
+            count = positive.ok_or_else(invalid)?.min(SCAN_COUNT_MAX);
         } else if is(&option, "TYPE") {
-            strings = is(&argument, "STRING");
+            type_name = Some(argument);
         } else {
             return Err(arguments.unexpected(expected, &option));
         }
     }
-    // All values are strings, so for any other type SCAN starts past the last key and finds none.
-    read(Query::Scan { cursor: if strings { cursor } else { u64::MAX }, pattern, count })
+    match type_name {
+        Some(name) if has_calls(&arguments) => {
+            let (cursor, count) = (cursor.to_string().into(), count.to_string().into());
+            let mut words = vec![cursor, "TYPE".into(), name, "COUNT".into(), count];
+            words.extend(pattern.into_iter().flat_map(|pattern| ["MATCH".into(), pattern]));
+            calls::form(&arguments, words)
+        }
+        // All values are strings, so SCAN starts past the last key and finds none.
+        Some(name) if !is(&name, "STRING") => {
+            read(Query::Scan { cursor: u64::MAX, pattern, count })
+        }
+        _ => read(Query::Scan { cursor, pattern, count }),
+    }
 }
 
 /// KEYS glob
 pub fn keys(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     read(Query::Keys { pattern: arguments.pattern()? })
+}
+
+/// OBJECT ENCODING|VERSION|REFCOUNT|IDLETIME|FREQ key | HELP
+pub fn object(arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    const NAMES: [&str; 5] =
+        ["OBJECT ENCODING", "OBJECT VERSION", "OBJECT REFCOUNT", "OBJECT IDLETIME", "OBJECT FREQ"];
+    let (word, got) = (&arguments.words()[0], arguments.count() - 1);
+    match (NAMES.into_iter().find(|name| is(word, &name["OBJECT ".len()..])), got) {
+        (Some(_), 1) => calls::call(arguments),
+        (None, 0) => Ok(Invocation::Reply(help::subcommands("OBJECT"))),
+        (name, _) => {
+            let (command, count) = name.map_or(("OBJECT HELP", 0), |name| (name, 1));
+            Err(InvalidRequest::Arity { command, arity: Arity::exactly(count), got })
+        }
+    }
+}
+
+/// Whether every server can execute calls.
+pub fn has_calls(arguments: &Arguments<'_>) -> bool {
+    arguments.cluster_version >= ClusterVersion::V5
 }

@@ -98,7 +98,7 @@ fn details(name: &str) -> &'static [&'static str] {
         "SET" => &[
             "Options may come in any order. If the condition does not hold, the reply is _.",
             "  NX  only if the key does not exist     XX  only if it exists",
-            "  IFEQ old  only if the value equals old",
+            "  IFEQ old  only if the value equals old     IFNE old  unless it does",
             "  IFVER version  only if last changed at that log index (see GETV); 0: no such key",
             "  GET  returns the previous value instead of OK",
             "  EX seconds, PX milliseconds  expires after that time",
@@ -111,13 +111,25 @@ fn details(name: &str) -> &'static [&'static str] {
             "Example: SETRANGE color 5 dark",
         ],
         "FLUSHALL" | "FLUSHDB" => &[
-            "With more than 100000 keys the reply is TOOBIG and nothing is deleted: use SCAN and",
-            "DEL instead. ASYNC and SYNC make no difference.",
+            "The memory is freed in the background, so ASYNC and SYNC make no difference. Below",
+            "cluster version 5, more than 100000 keys get TOOBIG and nothing is deleted.",
         ],
         "RENAME" | "RENAMENX" => &["Example: RENAME color colour"],
         "COPY" => &[
-            "REPLACE overwrites an existing newkey. DB 0 is the only database.",
+            "REPLACE overwrites an existing newkey. DB names the database of newkey.",
             "Example: COPY color backup:color REPLACE",
+        ],
+        "OBJECT" => &[
+            "OBJECT ENCODING key  Redis' name for the nearest representation of the value",
+            "OBJECT VERSION key   the log index of the key's last change, whatever its type",
+            "OBJECT REFCOUNT key  always 1",
+            "IDLETIME and FREQ return an error, because accesses are not tracked.",
+            "Example: OBJECT ENCODING color",
+        ],
+        "MOVE" => &["The key keeps its time to live.", "Example: MOVE color 1"],
+        "SWAPDB" => &[
+            "Aborts every transaction that watches a key of either database.",
+            "Example: SWAPDB 0 1",
         ],
         "GETV" => &[
             "Returns a list of two: the value, and the log index at which it was last changed.",
@@ -157,6 +169,7 @@ fn details(name: &str) -> &'static [&'static str] {
             "in one reply, you get TOOBIG. With CURSOR 0 it returns the next cursor and one page:",
             "repeat the command with that cursor until it is 0. A page may be short or empty.",
             "RANGE without to has no upper bound. PREFIX \"\" starts at the first key.",
+            "Keys that hold a hash, a list, a set or a sorted set are skipped.",
             "Example: PREFIX user: LIMIT 100 CURSOR 0",
         ],
         "SCAN" => &[

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::arguments::{Arguments, is};
 use super::server::{admin, introspect};
-use super::{Invocation, help};
+use super::{Invocation, calls, data, help};
 use crate::kv::command::{Database, parse_integer};
 use crate::limits::SLOW_ENTRIES_MAX;
 use crate::protocol::types::{
@@ -45,11 +45,14 @@ pub fn memory(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest
     if is(&word, "USAGE") {
         check_arity(&arguments, "MEMORY USAGE", Arity::at_least(1))?;
         let key = arguments.key()?;
-        // A string has no elements to sample, so the count is only checked.
+        // The size of a collection is known without sampling, so the count is only checked.
         while let Some(option) = arguments.next() {
             if !is(&option, "SAMPLES") || arguments.number_of("SAMPLES")? < 0 {
                 return Err(arguments.unexpected("SAMPLES and a count of 0 or more", &option));
             }
+        }
+        if data::has_calls(&arguments) {
+            return calls::form(&arguments, vec![word, key]);
         }
         Ok(Invocation::Request(ClientRequest::MemoryUsage { database: Database::FIRST, key }))
     } else if is(&word, "STATS") {

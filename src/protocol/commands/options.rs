@@ -9,9 +9,9 @@ use crate::kv::command::{
 };
 use crate::protocol::types::{ClientRequest, InvalidRequest, excerpt};
 
-use super::Invocation;
 use super::arguments::{Arguments, is};
 use super::data::write;
+use super::{Invocation, calls};
 
 /// A larger relative time could overflow `i64` when added to a timestamp. (2^43 ms after 1970 is
 /// the year 2248.)
@@ -30,36 +30,72 @@ pub fn set(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
                 &mut condition,
                 option,
                 found,
-                "SET takes only one of NX, XX, IFEQ and IFVER",
+                "SET takes only one of NX, XX, IFEQ, IFNE and IFVER",
             )?;
         } else if let Some(found) = expiry_option(&option, &mut arguments)? {
             let text = "SET takes only one of EX, PX, EXAT, PXAT and KEEPTTL";
             set_once(&mut expiry, option, found, text)?;
         } else {
             let expected =
-                "NX, XX, IFEQ old, IFVER n, GET, EX s, PX ms, EXAT s, PXAT ms or KEEPTTL";
+                "NX, XX, IFEQ old, IFNE old, IFVER n, GET, EX s, PX ms, EXAT s, PXAT ms or KEEPTTL";
             return Err(arguments.unexpected(expected, &option));
         }
     }
-    let condition = condition.map_or(Condition::Always, |(_, condition)| condition);
     let expiry = expiry.map_or(Expiry::Never, |(_, expiry)| expiry);
-    write(Command::Set { key, value, condition, expiry, answer })
+    match condition.map_or(SetIf::Holds(Condition::Always), |(_, condition)| condition) {
+        SetIf::Holds(condition) => write(Command::Set { key, value, condition, expiry, answer }),
+        SetIf::Differs(old) => {
+            let mut words = vec![key, value, "IFNE".into(), old];
+            words.extend((answer == SetReply::Old).then(|| "GET".into()));
+            words.extend(expiry_words(expiry));
+            calls::form(&arguments, words)
+        }
+    }
+}
+
+/// The condition of a SET.
+enum SetIf {
+    Holds(Condition),
+    /// IFNE old
+    Differs(Bytes),
+}
+
+fn expiry_words(expiry: Expiry) -> Vec<Bytes> {
+    match expiry {
+        Expiry::Never => Vec::new(),
+        Expiry::Keep => vec!["KEEPTTL".into()],
+        Expiry::Set(Deadline::In(ms)) => vec!["PX".into(), ms.to_string().into()],
+        Expiry::Set(Deadline::At(ms)) => vec!["PXAT".into(), ms.to_string().into()],
+    }
+}
+
+/// Refuses the conditions of Redis 8.4 that compare a hash of the value.
+pub fn refuse_digest(option: &[u8]) -> Result<(), InvalidRequest> {
+    if is(option, "IFDEQ") || is(option, "IFDNE") {
+        let text = "IFDEQ and IFDNE are not supported: compare the value with IFEQ or IFNE";
+        return Err(InvalidRequest::Other(text.to_owned()));
+    }
+    Ok(())
 }
 
 fn condition_option(
     option: &[u8],
     arguments: &mut Arguments<'_>,
-) -> Result<Option<Condition>, InvalidRequest> {
+) -> Result<Option<SetIf>, InvalidRequest> {
+    refuse_digest(option)?;
     Ok(if is(option, "NX") {
-        Some(Condition::IfAbsent)
+        Some(SetIf::Holds(Condition::IfAbsent))
     } else if is(option, "XX") {
-        Some(Condition::IfPresent)
+        Some(SetIf::Holds(Condition::IfPresent))
     } else if is(option, "IFEQ") {
         require_argument(arguments, "SET: IFEQ takes the old value")?;
-        Some(Condition::IfEqual(arguments.value()?))
+        Some(SetIf::Holds(Condition::IfEqual(arguments.value()?)))
+    } else if is(option, "IFNE") {
+        require_argument(arguments, "SET: IFNE takes the old value")?;
+        Some(SetIf::Differs(arguments.value()?))
     } else if is(option, "IFVER") {
         require_argument(arguments, "SET: IFVER takes the version, as returned by GETV")?;
-        Some(Condition::IfVersion(arguments.position(0)?))
+        Some(SetIf::Holds(Condition::IfVersion(arguments.position(0)?)))
     } else {
         None
     })

@@ -13,11 +13,11 @@ const COMMANDS: &str = "\
     hexpiretime hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hpersist hpexpire \
     hpexpireat hpexpiretime hpttl hrandfield hscan hset hsetnx hstrlen httl hvals \
     lastsave latency lindex linsert llen lmove lmpop lolwut lpop lpos lpush lpushx lrange \
-    lrem lset ltrim migrate module monitor move object pfadd pfcount pfdebug pfmerge pfselftest \
-    psync publish pubsub randomkey replconf replicaof restore restore-asking rpop rpoplpush rpush \
+    lrem lset ltrim migrate module monitor pfadd pfcount pfdebug pfmerge pfselftest \
+    psync publish pubsub replconf replicaof restore restore-asking rpop rpoplpush rpush \
     rpushx sadd save scard sdiff sdiffstore shutdown sinter sintercard sinterstore \
     sismember slaveof smembers smismember smove sort sort_ro spop spublish srandmember srem sscan \
-    ssubscribe sunion sunionstore sunsubscribe swapdb sync wait waitaof xack xadd xautoclaim \
+    ssubscribe sunion sunionstore sunsubscribe sync wait waitaof xack xadd xautoclaim \
     xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim";
 
 #[rustfmt::skip]
@@ -34,7 +34,6 @@ const SUBCOMMANDS: &[(&str, &str)] = &[
     ("latency", "doctor graph help histogram history latest reset"),
     ("memory", "doctor malloc-stats purge"),
     ("module", "help list load loadex unload"),
-    ("object", "encoding freq help idletime refcount"),
     ("pubsub", "channels help numpat numsub shardchannels shardnumsub"),
     ("script", "debug flush help kill"),
     ("xgroup", "create createconsumer delconsumer destroy help setid"),

@@ -1,7 +1,9 @@
 //! The subcommands in the command table, and their ACL categories. One that is not listed here is
 //! refused as unknown, whatever its command's parser accepts.
 
-use super::permission::AclCategory::{self, Admin, Connection, Dangerous, Read, Scripting, Slow};
+use super::permission::AclCategory::{
+    self, Admin, Connection, Dangerous, Keyspace, Read, Scripting, Slow,
+};
 use super::permission::{KeyAccess, Keys, Subcommand};
 
 const ADMIN: &[AclCategory] = &[Admin, Slow, Dangerous];
@@ -62,6 +64,19 @@ pub const MEMORY: &[Subcommand] = &[
     row("STATS", &[Slow]),
     row("HELP", &[Slow]),
 ];
+
+pub const OBJECT: &[Subcommand] = &[
+    object("ENCODING"),
+    object("VERSION"),
+    object("REFCOUNT"),
+    object("IDLETIME"),
+    object("FREQ"),
+    row("HELP", &[Keyspace, Slow]),
+];
+
+const fn object(name: &'static str) -> Subcommand {
+    Subcommand { keys: Some(Keys::Call), ..row(name, &[Keyspace, Read, Slow]) }
+}
 
 pub const SLOWLOG: &[Subcommand] =
     &[row("GET", ADMIN), row("LEN", ADMIN), row("RESET", ADMIN), row("HELP", &[Slow])];

@@ -45,7 +45,7 @@ table! {
     "GET" "key [STALE]", Arity::between(1, 2), Data, false, data::get,
         [Read String Fast] Named(Read),
         "returns the key's value, or _ if there is none";
-    "SET" "key value [NX|XX|IFEQ old|IFVER version] [GET] \
+    "SET" "key value [NX|XX|IFEQ old|IFNE old|IFVER version] [GET] \
         [EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds|KEEPTTL]",
         Arity::at_least(2), Data, true, options::set,
         [Write String Slow] Named(Write),
@@ -114,7 +114,11 @@ table! {
         "the same as EXISTS";
     "TYPE" "key", Arity::exactly(1), Data, false, |a| data::read_key(a, |key| Query::Type { key }),
         [Keyspace Read Fast] Named(ReadOrWrite),
-        "returns string, or none if there is no such key";
+        "returns string, hash, list, set or zset, or none if there is no such key";
+    "OBJECT" "ENCODING key|VERSION key|REFCOUNT key|HELP", Arity::at_least(1), Data, false,
+        data::object,
+        [Slow] Keyless => subcommands::OBJECT,
+        "returns the encoding or the version of a key of any type";
     "SUBSTR" "key start end", Arity::exactly(3), Data, false, data::get_range,
         [Read String Slow] Named(Read),
         "the same as GETRANGE";
@@ -124,22 +128,22 @@ table! {
     "RENAMENX" "key newkey", Arity::exactly(2), Data, true, |a| data::rename(a, true),
         [Keyspace Write Fast] FromTo(ReadAndWrite, Write),
         "renames the key if newkey does not exist: 1 if renamed, otherwise 0";
-    "COPY" "key newkey [REPLACE] [DB 0]", Arity::at_least(2), Data, true, data::copy,
+    "COPY" "key newkey [REPLACE] [DB database]", Arity::at_least(2), Data, true, data::copy,
         [Keyspace Write Slow] FromTo(Read, Write),
         "copies the value and its expiry: 1 if copied, 0 if no key or newkey exists";
     "FLUSHALL" "[ASYNC|SYNC]", Arity::between(0, 1), Data, true, data::flush,
         [Keyspace Write Slow Dangerous] All(Write),
-        "deletes every key";
+        "deletes every key of all databases";
     "FLUSHDB" "[ASYNC|SYNC]", Arity::between(0, 1), Data, true, data::flush,
         [Keyspace Write Slow Dangerous] All(Write),
-        "the same as FLUSHALL";
+        "deletes every key of the selected database";
 
     "CAS" "key old new", Arity::exactly(3), Transactions, true, data::compare_and_set,
         [Write String Fast] Named(ReadAndWrite),
         "sets the key if its value equals old: 1 if set, 0 if not, _ if no such key";
-    "DELEX" "key IFEQ old", Arity::exactly(3), Transactions, true, data::delete_if_equal,
-        [Write String Fast] Named(ReadAndWrite),
-        "deletes the key if its value equals old: 1 if deleted, otherwise 0";
+    "DELEX" "key [IFEQ old|IFNE old]", Arity::at_least(1), Transactions, true, data::delete_if,
+        [Write String Fast] Named(Write),
+        "deletes the key if its value equals old, or differs: 1 if deleted, otherwise 0";
     "EVAL" "script numkeys [key argument…]", Arity::at_least(2), Transactions, true, scripts::eval,
         [Slow Scripting] Script,
         "runs a well-known script that handles a lock or adds a key; no others";
@@ -230,16 +234,16 @@ table! {
     "RANGE" "from [to] [LIMIT n] [CURSOR cursor]", Arity::at_least(1), Scan, false, range::range,
         [Keyspace Read Slow] Range,
         "returns the keys and values from `from` up to but excluding `to`, in order";
-    "SCAN" "cursor [MATCH glob] [COUNT n] [TYPE string]", Arity::at_least(1), Scan, false,
+    "SCAN" "cursor [MATCH glob] [COUNT n] [TYPE type]", Arity::at_least(1), Scan, false,
         data::scan,
         [Keyspace Read Slow] Filtered,
         "returns some keys and the next cursor; a scan starts and ends at cursor 0";
     "KEYS" "glob", Arity::exactly(1), Scan, false, data::keys,
         [Keyspace Read Slow Dangerous] Filtered,
-        "returns the matching keys, unless there are too many";
+        "returns the matching keys, if they fit in a reply";
     "DBSIZE" "", Arity::exactly(0), Scan, false, |_| data::read(Query::Count),
         [Keyspace Read Fast] Keyless,
-        "returns the number of keys";
+        "returns the number of keys in the selected database";
     "FEED" "prefix [FROM index] [PROGRESS ms]", Arity::between(1, 5), Scan, false, server::feed,
         [Keyspace Read Slow] Range,
         "streams every change to keys that start with the prefix";

@@ -29,6 +29,11 @@ pub(in crate::kv) struct Writer<'a, 'entry> {
 }
 
 impl<'a> Reader<'a> {
+    /// Whether a listing may reveal this key.
+    pub(in crate::kv::types) fn may_list(self, key: &[u8]) -> bool {
+        self.subset.is_none_or(|subset| (subset.contains)(key))
+    }
+
     /// The value of a key, whatever its type.
     pub(in crate::kv::types) fn value(self, key: &[u8]) -> Option<Value<'a>> {
         self.store.find(key).map(|found| found.value)

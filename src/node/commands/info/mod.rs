@@ -13,7 +13,6 @@ use crate::kv::command::Bytes;
 use crate::node::context::Node;
 use crate::protocol::REDIS_VERSION;
 use crate::protocol::introspect::{RoleName, StatusReport};
-use crate::server::Server;
 
 /// A section's name, and the function that makes its lines.
 type Section = (&'static str, fn(&Node, &StatusReport) -> Vec<String>);
@@ -31,7 +30,7 @@ const SECTIONS: [Section; 13] = [
     ("Sentinel", |node, _| topology::sentinel(node)),
     ("Cluster", |node, _| topology::cluster(node)),
     ("Raft", raft_section),
-    ("Keyspace", |node, _| keyspace_section(node)),
+    ("Keyspace", |node, _| node.key_counts.lines()),
 ];
 
 /// The lines of the requested sections. As in Redis, the default is all but `commandstats`.
@@ -66,11 +65,6 @@ fn persistence_section(status: &StatusReport) -> Vec<String> {
         "aof_rewrite_in_progress:0".to_owned(),
         format!("aof_last_write_status:{}", if status.disk_full { "err" } else { "ok" }),
     ]
-}
-
-fn keyspace_section(node: &Node) -> Vec<String> {
-    let store = node.server.read(Server::store);
-    vec![format!("db0:keys={},expires={},avg_ttl=0", store.keys, store.expiring)]
 }
 
 fn server_section(node: &Node) -> Vec<String> {
