@@ -358,10 +358,10 @@ impl Patch {
         }
         writer.budget.process(length)?;
         writer.budget.create(length - old.len())?;
-        let mut string = old.to_vec();
-        string.resize(length, 0);
-        self.bytes.iter().for_each(|(index, byte)| string[*index] = *byte);
-        writer.update_string(key, string.into());
+        let (store, entry) = writer.select(writer.database);
+        store.edit_string(entry, key, length, &mut |string| {
+            self.bytes.iter().for_each(|(index, byte)| string[*index] = *byte);
+        });
         Ok(())
     }
 }

@@ -151,7 +151,8 @@ fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>)
     let parse = |value: Slice<'_>| {
         Extended::parse(&value).ok_or_else(|| Failure::new("hash value is not a float"))
     };
-    let sum = delta.add_to(value_of(writer.reader(), key, field)?.map(parse).transpose()?)?;
+    let current = value_of(writer.reader(), key, field)?.map(parse).transpose()?;
+    let sum = delta.add_to(current, writer.budget)?;
     set_field(writer, key, field, &sum)?;
     Ok(Outcome::Value(sum))
 }

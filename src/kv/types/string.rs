@@ -24,12 +24,11 @@ fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>)
     };
     let key = arguments.word()?;
     let current = writer.reader().string(key)?.map(|text| parse(&text)).transpose()?;
-    let sum = parse(arguments.word()?)?.add_to(current)?;
+    let sum = parse(arguments.word()?)?.add_to(current, writer.budget)?;
     if sum.len() > writer.value_bytes_max {
         let (bytes, bytes_max) = (sum.len(), writer.value_bytes_max);
         return Err(Failure(Outcome::TooBig { bytes, bytes_max }));
     }
-    writer.budget.reply(1, sum.len())?;
     writer.update_string(key, sum.clone());
     Ok(Outcome::Value(sum))
 }

@@ -10,6 +10,11 @@
 //! | a list, a list with a [`Shape`] | `[a :1]`, `Scored[a 1]` |
 //! | an error | `-ERR syntax error`, or `-NotInteger` for a variant; `-WRONGTYPE` stands alone |
 
+mod bits;
+mod hostile;
+mod sorted_set;
+mod string;
+
 use super::Server;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::command::*;
@@ -20,6 +25,8 @@ pub(super) struct Client {
     pub(super) server: Server,
     pub(super) database: Database,
     pub(super) value_bytes_max: u64,
+    /// What the entries have reported for FEED.
+    pub(super) events: Vec<Event>,
 }
 
 impl Client {
@@ -27,7 +34,7 @@ impl Client {
         let mut server = Server::default();
         let raise = Control::RaiseVersion(ClusterVersion::LATEST);
         server.machine.apply_control(1, 0, &raise, &mut server.changes);
-        Client { server, database: Database::FIRST, value_bytes_max: 1 << 20 }
+        Client { server, database: Database::FIRST, value_bytes_max: 1 << 20, events: Vec::new() }
     }
 
     /// Runs a script, and reports every line whose outcome differs.
@@ -53,9 +60,9 @@ impl Client {
 
     /// Whether a command line counts as a write to any key, for WATCH and FEED.
     pub(super) fn writes(&mut self, line: &str) -> bool {
-        self.server.changes.clear();
+        self.events.clear();
         self.run(line);
-        !self.server.changes.is_empty()
+        !self.events.is_empty()
     }
 
     /// Executes a call, SELECT, or one of the few plain commands that `action` knows.
@@ -77,12 +84,13 @@ impl Client {
 
     /// Applies an entry, 1 ms after the last.
     pub(super) fn propose(&mut self, proposal: Proposal) -> Outcome {
-        let Server { machine, now_ms, changes } = &mut self.server;
+        let Server { machine, now_ms, .. } = &mut self.server;
         *now_ms += 1;
         let index = machine.applied_index() + 1;
         let mut bytes = encoding::encode_proposal(proposal, 0);
         encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, 1);
-        machine.apply(index, *now_ms, &bytes, changes).outcome.expect("each request is new")
+        let applied = machine.apply_entry(index, *now_ms, &bytes, &mut self.events);
+        applied.outcome.expect("each request is new")
     }
 
     fn action(&self, words: &[Bytes]) -> Action {

@@ -7,7 +7,7 @@
 use rustc_apfloat::Float;
 use rustc_apfloat::ieee::{Double, X87DoubleExtended};
 
-use super::Failure;
+use super::{Budget, Failure};
 use crate::kv::bytes::Bytes;
 use crate::limits::{FLOAT_DIGITS_MAX, FLOAT_TEXT_BYTES_MAX};
 
@@ -60,13 +60,21 @@ impl Extended {
         self.0.is_finite()
     }
 
-    /// The sum as INCRBYFLOAT stores it. An absent `current` counts as 0.
-    pub(in crate::kv::types) fn add_to(self, current: Option<Extended>) -> Result<Bytes, Failure> {
+    /// The sum as INCRBYFLOAT stores and returns it, charged for. An absent `current` counts as 0.
+    pub(in crate::kv::types) fn add_to(
+        self,
+        current: Option<Extended>,
+        budget: &Budget,
+    ) -> Result<Bytes, Failure> {
         let sum = Extended(current.map_or(self.0, |current| (current.0 + self.0).value));
-        match sum.is_finite() {
-            true => Ok(sum.format().into()),
-            false => Err(Failure::new("increment would produce NaN or Infinity")),
+        if !sum.is_finite() {
+            return Err(Failure::new("increment would produce NaN or Infinity"));
         }
+        let text = sum.format();
+        // Converting a digit takes about as long as visiting an element.
+        budget.visit(text.len())?;
+        budget.reply(1, text.len())?;
+        Ok(text.into())
     }
 
     /// Rounds a finite number to 17 decimals, ties to even, and omits trailing zeros. This hides

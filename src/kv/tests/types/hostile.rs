@@ -1,0 +1,154 @@
+//! The rules that every row of the table must follow, whatever its arguments and its budget.
+//!
+//! The arguments are generated from each row's usage and then damaged, so a new row is covered
+//! without a change here.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use super::{Client, render, unescape};
+use crate::kv::StateMachine;
+use crate::kv::command::*;
+use crate::kv::store::Value;
+use crate::kv::types::{Budget, Random, Spec, TABLE};
+
+const CALLS_PER_ROW: u64 = 300;
+
+/// A word that is too long for a packed collection.
+const LONG: &str = "0123456789012345678901234567890123456789012345678901234567890123456789";
+
+/// Keys of every type: small, with one element and a deadline, and not packed.
+const SETUP: &str = "
+    SET string 12
+    SET string1 LONG PX 9000
+    HSET hash 0 1 1 2 2 a
+    HSET hash1 1 1
+    HSET hash2 0 1 1 LONG LONG 2
+    RPUSH list 2 1 0 1
+    RPUSH list1 1
+    RPUSH list2 0 LONG 1
+    SADD set 0 1 2
+    SADD set1 1
+    SADD set2 0 1 LONG
+    ZADD zset 0 0 1 1 inf 2
+    ZADD zset1 1 1
+    ZADD zset2 -inf 0 1 1 1 LONG
+    PEXPIRE hash1 9000
+    PEXPIRE list1 9000
+    PEXPIRE set1 9000
+    PEXPIRE zset1 9000";
+
+const KEYS: &str =
+    "none string string1 hash hash1 hash2 list list1 list2 set set1 set2 zset zset1 zset2";
+
+const HOSTILE: &str = r#""" \x00 \xff LONG * # ( [ - + 0.5 -0 inf -inf nan 1e308 1e4932 0x1p-1074
+    16 64 -100 2147483648 4294967295 4294967296 4611686018427387904 -4611686018427387904
+    9223372036854775807 -9223372036854775807 -9223372036854775808 18446744073709551615
+    #9223372036854775807 *->1 BY GET STORE LIMIT COUNT MATCH WITHSCORES NX"#;
+
+fn pick(random: &Random, words: &str) -> Bytes {
+    let words: Vec<_> = words.split_whitespace().collect();
+    match words[random.below(words.len())] {
+        "LONG" => LONG.into(),
+        word => unescape(word),
+    }
+}
+
+/// Arguments that follow the usage, but for a few.
+fn arguments(spec: &Spec, random: &Random) -> Vec<Bytes> {
+    let (mut words, mut is_skipped, mut depth) = (Vec::new(), false, 0);
+    for token in spec.usage.split_whitespace() {
+        if depth == 0 {
+            is_skipped = token.starts_with('[') && random.below(2) == 0;
+        }
+        depth = depth + token.matches('[').count() - token.matches(']').count();
+        let name = pick(random, &token.replace(['[', ']'], "").replace('|', " "));
+        let choices = match &name[..] {
+            _ if is_skipped => continue,
+            b"..." => continue,
+            b"numkeys" => "1 2",
+            b"min" | b"max" => "- + [1 (1 0 1 inf",
+            b"type" => "i1 u8 i64 u63 hash",
+            b"source" | b"destination" | [b'k', b'e', b'y', ..] => KEYS,
+            [b'A'..=b'Z', ..] => std::str::from_utf8(&name).expect("a keyword"),
+            _ => "0 1 1 2 -1",
+        };
+        words.push(pick(random, choices));
+    }
+    while random.below(2) == 0 {
+        let at = random.below(words.len() + 1);
+        match (random.below(6), at < words.len()) {
+            (0, true) => drop(words.remove(at)),
+            (1, true) => words[at] = words[random.below(words.len())].clone(),
+            (2, _) | (_, false) => words.insert(at, pick(random, HOSTILE)),
+            (_, true) => words[at] = pick(random, HOSTILE),
+        }
+    }
+    words
+}
+
+/// A key's version, and its deadline and contents.
+fn describe(machine: &StateMachine, key: &[u8]) -> Option<(u64, (Option<u64>, Vec<u8>))> {
+    let found = machine.store().find(key)?;
+    let contents = match found.value {
+        Value::String(string) => string.to_vec(),
+        Value::Collection(collection) => {
+            assert!(collection.len() > 0, "an empty collection stays");
+            collection.recomputed_hash().to_le_bytes().into()
+        }
+    };
+    Some((found.version, (found.deadline_ms, contents)))
+}
+
+/// Executes a call on a copy of `start`. Returns whether it has succeeded and, if a write, written.
+fn check_rules(start: &StateMachine, call: &Call, random: &Random) -> bool {
+    let allowance = || if random.below(6) == 0 { random.below(40) } else { 20_000 };
+    let budget = Budget::new(allowance(), allowance(), allowance());
+    let (mut after, mut events, index) = (start.clone(), Vec::new(), start.applied_index() + 1);
+    let mut entry = after.advance_to(index, start.clock_ms(), 0, &mut events);
+    let before = after.clone();
+    let outcome = call.execute(&mut after.databases, Database::FIRST, &mut entry, &budget, random);
+
+    let has_failed = render(&outcome).starts_with('-');
+    let has_changed = after.state_hash() != before.state_hash() || !events.is_empty();
+    assert!(!(has_changed && has_failed), "a failure changes the state: {outcome:?}");
+    assert!(!has_changed || call.writes(), "a read changes the state");
+    let keys = KEYS.split(' ').map(Bytes::from).chain(call.arguments().iter().cloned());
+    for key in keys.filter(|_| has_changed) {
+        let (old, new) = (describe(&before, &key), describe(&after, &key));
+        if old != new && !call.spec().keys.is_empty() {
+            let is_written = |access: KeyAccess| !access.is_given_by(true, false);
+            let is_named = call.keys().any(|(named, access)| *named == key && is_written(access));
+            assert!(is_named, "{key:?} changes without write access");
+            assert!(new.is_none_or(|(version, _)| version == index), "{key:?} keeps its version");
+            assert!(!events.is_empty(), "{key:?} changes without an event");
+        }
+    }
+    if call.writes() {
+        assert_eq!(after.state_hash(), after.recomputed_hash(), "the state hash is wrong");
+    }
+    !has_failed && has_changed == call.writes()
+}
+
+#[test]
+fn no_call_panics_fails_halfway_or_writes_to_a_key_that_it_does_not_name() {
+    let mut client = Client::new();
+    client.check(&SETUP.replace("LONG", LONG));
+    let start = &client.server.machine;
+    let hash = start.recomputed_hash();
+    let mut never_effective = Vec::new();
+    for spec in TABLE {
+        let mut effective = 0;
+        for seed in 0..CALLS_PER_ROW {
+            let random = Random::new(seed);
+            let arguments = arguments(spec, &random);
+            let Some(call) = Call::new(spec.name.as_bytes(), arguments, 1000) else { continue };
+            match catch_unwind(AssertUnwindSafe(|| check_rules(start, &call, &random))) {
+                Ok(is_effective) => effective += usize::from(is_effective),
+                Err(_) => panic!("seed {seed}: {} {:?}", spec.name, call.arguments()),
+            }
+        }
+        never_effective.extend((effective == 0).then_some(spec.name));
+    }
+    assert_eq!(never_effective, [""; 0], "the arguments never reach the work of these commands");
+    assert_eq!(start.recomputed_hash(), hash, "a write to a copy has changed the original");
+}
