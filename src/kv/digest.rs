@@ -65,6 +65,8 @@ pub(super) enum Kind {
     Roster,
     /// A key with its collection.
     CollectionPair,
+    /// An element of a collection, or all of them.
+    Element,
 }
 
 /// A hash in progress.

@@ -34,6 +34,7 @@ mod acl;
 mod authentication;
 mod backups;
 mod clients;
+mod collections;
 mod compat;
 mod console;
 mod course;
@@ -63,6 +64,7 @@ pub use acl::*;
 pub use authentication::*;
 pub(crate) use backups::*;
 pub use clients::*;
+pub use collections::*;
 #[doc(hidden)]
 pub use compat::*;
 pub(crate) use console::*;

@@ -2,19 +2,43 @@
 //!
 //! A clone takes constant time and shares memory with the original. An operation on one element
 //! takes logarithmic time at most. Every order is the same on all servers, and after a restart.
+//!
+//! All four types are built from one structure, the [`sequence`]: a single allocation while it is
+//! small, and a copy-on-write B+ tree when it is large.
+//!
+//! | type | order while packed | order as a tree |
+//! |---|---|---|
+//! | [`List`] | position | position |
+//! | [`Hash`](struct@Hash) | insertion | hash of the field |
+//! | [`Set`] | numeric if all are integers, otherwise insertion | hash of the member |
+//! | [`SortedSet`] | score | score, and a second tree by hash of the member |
 
+mod builder;
+mod form;
 mod hash;
 mod list;
+mod sequence;
 mod set;
 mod sorted_set;
+mod table;
+#[cfg(test)]
+mod tests;
 
+pub(super) use builder::Builder;
+pub use form::Element;
+pub(super) use form::Form;
 pub(super) use hash::Hash;
 pub(super) use list::List;
-pub(super) use set::Set;
+pub(super) use set::{Member, Set};
 pub(super) use sorted_set::SortedSet;
 
+use sorted_set::Members;
+
+/// The size up to which Redis packs a list.
+const LISTPACK_BYTES_MAX: usize = 8192;
+
 /// A value that is not a string.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug)]
 pub(super) enum Collection {
     Hash(Hash),
     List(List),
@@ -53,17 +77,19 @@ collection_types!(Hash, List, Set, SortedSet);
 impl Collection {
     /// What TYPE returns.
     pub(super) fn type_name(&self) -> &'static str {
-        match self {
-            Collection::Hash(_) => "hash",
-            Collection::List(_) => "list",
-            Collection::Set(_) => "set",
-            Collection::SortedSet(_) => "zset",
-        }
+        self.form().type_name()
     }
 
     /// What OBJECT ENCODING returns: Redis' name for the nearest representation.
     pub(super) fn encoding(&self) -> &'static str {
-        "listpack"
+        match self.form() {
+            // An element of a listpack has a second length, at its end.
+            Form::List if self.bytes() + self.len() > LISTPACK_BYTES_MAX => "quicklist",
+            Form::List | Form::PackedHash | Form::PackedSet | Form::PackedSortedSet => "listpack",
+            Form::IntegerSet => "intset",
+            Form::Hash | Form::Set => "hashtable",
+            Form::SortedSet => "skiplist",
+        }
     }
 
     /// The number of fields, elements or members.
@@ -78,21 +104,40 @@ impl Collection {
 
     /// About the size of the contents in a snapshot, in constant time. The same on all servers.
     pub(super) fn bytes(&self) -> usize {
-        self.len() * 16
+        match self {
+            Collection::Hash(hash) => hash.0.0.bytes(),
+            Collection::List(list) => list.0.bytes(),
+            Collection::Set(set) => set.table.0.bytes(),
+            Collection::SortedSet(SortedSet(Members::Packed(packed))) => packed.bytes(),
+            Collection::SortedSet(SortedSet(Members::Trees(trees))) => trees.by_score.bytes(),
+        }
     }
 
     /// The memory that it takes on this server, in constant time. No outcome may depend on it.
     pub(super) fn memory_bytes(&self) -> usize {
-        self.len() * 32
+        match self {
+            Collection::Hash(hash) => hash.0.0.memory_bytes(),
+            Collection::List(list) => list.0.memory_bytes(),
+            Collection::Set(set) => set.table.0.memory_bytes(),
+            Collection::SortedSet(SortedSet(Members::Packed(packed))) => packed.memory_bytes(),
+            Collection::SortedSet(SortedSet(Members::Trees(trees))) => {
+                2 * trees.by_score.memory_bytes() + trees.by_score.long_memory_bytes()
+            }
+        }
     }
+}
 
-    /// The hash of its type and contents, in constant time.
-    pub(super) fn state_hash(&self) -> u64 {
-        self.len() as u64
+/// The first position below `len` for which `is_before` is false, or `len`, by binary search. The
+/// positions that it asks about depend only on `len` and the answers.
+fn partition_point(len: usize, is_before: &dyn Fn(usize) -> bool) -> usize {
+    let (mut low, mut high) = (0_usize, len);
+    while low < high {
+        let middle = low.midpoint(high);
+        if is_before(middle) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
     }
-
-    /// Like `state_hash`, but recomputed from every byte.
-    pub(super) fn recomputed_hash(&self) -> u64 {
-        self.len() as u64
-    }
+    low
 }

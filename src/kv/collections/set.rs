@@ -1,41 +1,201 @@
 //! A set of members.
+//!
+//! A small set of integers is packed in numeric order, each in as few bytes as it needs. Any other
+//! member turns it into an ordinary [`Table`] for good.
 
-use super::Hash;
-use crate::kv::bytes::Slice;
+use std::borrow::Borrow;
+use std::cmp::Ordering;
+use std::ops::Deref;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(in crate::kv) struct Set(Hash);
+use super::partition_point;
+use super::sequence::{Entry, Text};
+use super::table::{Table, entry_hash};
+use crate::kv::bytes::{Bytes, Slice};
+use crate::limits::{PACKED_SET_INTEGERS_MAX, PACKED_SET_MEMBERS_MAX};
+
+/// The length of `i64::MIN` as text.
+const DIGITS_MAX: usize = 20;
+
+#[derive(Clone, Debug)]
+pub(in crate::kv) struct Set {
+    pub(super) table: Table,
+    /// Whether the names in the table are integers in binary, and not the members themselves.
+    pub(super) is_binary: bool,
+}
+
+impl Default for Set {
+    fn default() -> Set {
+        Set { table: Table::new(false), is_binary: true }
+    }
+}
 
 impl Set {
     pub(in crate::kv) fn len(&self) -> usize {
-        self.0.len()
+        self.table.0.len()
     }
 
     pub(in crate::kv) fn contains(&self, member: &[u8]) -> bool {
-        self.0.get(member).is_some()
+        self.find(member).1.is_some()
     }
 
     /// Returns whether the member is new.
     pub(in crate::kv) fn insert(&mut self, member: &[u8]) -> bool {
-        self.0.insert(member, b"")
+        if self.is_binary {
+            let (position, old) = self.find(member);
+            if old.is_some() {
+                return false;
+            }
+            if let Some(integer) = parse_integer(member)
+                && self.len() < PACKED_SET_INTEGERS_MAX
+            {
+                let mut bytes = [0; 8];
+                let name = Text::Inline(encode_integer(integer, &mut bytes));
+                let new = Entry { order: 0, name, value: Text::EMPTY };
+                self.table.replace(position, None, Some(new));
+                return true;
+            }
+            let mut table = Table::new(false);
+            for member in self.iter() {
+                table.insert(&member, b"", PACKED_SET_MEMBERS_MAX);
+            }
+            *self = Set { table, is_binary: false };
+        }
+        self.table.insert(member, b"", PACKED_SET_MEMBERS_MAX)
     }
 
     /// Returns whether the member existed.
     pub(in crate::kv) fn remove(&mut self, member: &[u8]) -> bool {
-        self.0.remove(member)
+        let (position, Some(old)) = self.find(member) else { return false };
+        self.table.replace(position, Some(entry_hash(old)), None);
+        true
     }
 
     /// The member at this position of `iter`, which must be below `len`.
-    pub(in crate::kv) fn nth(&self, position: usize) -> Slice<'_> {
-        self.0.nth(position).0
+    pub(in crate::kv) fn nth(&self, position: usize) -> Member<'_> {
+        self.member(self.table.0.nth(position))
     }
 
-    pub(in crate::kv) fn iter(&self) -> impl Iterator<Item = Slice<'_>> {
-        self.0.iter().map(|(member, _)| member)
+    pub(in crate::kv) fn iter(&self) -> impl Iterator<Item = Member<'_>> {
+        self.table.0.iter().map(|entry| self.member(entry))
     }
 
-    /// See [`Hash::scan`].
-    pub(in crate::kv) fn scan(&self, cursor: u64) -> impl Iterator<Item = (u64, Slice<'_>)> {
-        self.0.scan(cursor).map(|(cursor, member, _)| (cursor, member))
+    /// See [`Hash::scan`](super::Hash::scan).
+    pub(in crate::kv) fn scan(&self, cursor: u64) -> impl Iterator<Item = (u64, Member<'_>)> {
+        self.table.scan(cursor).map(|entry| (entry.order, self.member(entry)))
     }
+
+    /// See [`Table::find`].
+    fn find(&self, member: &[u8]) -> (usize, Option<Entry<'_>>) {
+        if !self.is_binary {
+            return self.table.find(member);
+        }
+        let Some(integer) = parse_integer(member) else { return (0, None) };
+        let integer_at = |position| decode_integer(self.table.0.nth(position).name.get());
+        let position = partition_point(self.len(), &|position| integer_at(position) < integer);
+        let exists = position < self.len() && integer_at(position) == integer;
+        (position, exists.then(|| self.table.0.nth(position)))
+    }
+
+    fn member<'a>(&self, entry: Entry<'a>) -> Member<'a> {
+        match self.is_binary {
+            true => Member::of_integer(decode_integer(entry.name.get())),
+            false => Member::Stored(entry.name.slice()),
+        }
+    }
+}
+
+/// A member of a set or a sorted set, as text.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::kv) enum Member<'a> {
+    Stored(Slice<'a>),
+    /// An integer that is stored in binary. Its text is `digits[start..]`.
+    Printed {
+        digits: [u8; DIGITS_MAX],
+        start: u8,
+    },
+}
+
+impl Member<'_> {
+    fn of_integer(integer: i64) -> Member<'static> {
+        let (mut digits, mut start) = ([b'-'; DIGITS_MAX], DIGITS_MAX);
+        let mut rest = integer.unsigned_abs();
+        while rest > 0 || start == DIGITS_MAX {
+            start -= 1;
+            digits[start] = b'0' + (rest % 10) as u8;
+            rest /= 10;
+        }
+        Member::Printed { digits, start: start as u8 - u8::from(integer < 0) }
+    }
+
+    pub(in crate::kv) fn as_slice(&self) -> Slice<'_> {
+        match self {
+            Member::Stored(slice) => *slice,
+            Member::Printed { digits, start } => Slice::Packed(&digits[usize::from(*start)..]),
+        }
+    }
+
+    pub(in crate::kv) fn to_bytes(self) -> Bytes {
+        self.as_slice().to_bytes()
+    }
+}
+
+impl<'a> From<Slice<'a>> for Member<'a> {
+    fn from(slice: Slice<'a>) -> Member<'a> {
+        Member::Stored(slice)
+    }
+}
+
+impl Deref for Member<'_> {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        self.as_slice().get()
+    }
+}
+
+impl Borrow<[u8]> for Member<'_> {
+    fn borrow(&self) -> &[u8] {
+        self
+    }
+}
+
+impl PartialEq for Member<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        **self == **other
+    }
+}
+
+impl Eq for Member<'_> {}
+
+impl PartialOrd for Member<'_> {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+/// Bytewise.
+impl Ord for Member<'_> {
+    fn cmp(&self, other: &Self) -> Ordering {
+        (**self).cmp(other)
+    }
+}
+
+/// The integer that prints as exactly this member. `+1`, `01` and `-0` are not integers.
+pub(super) fn parse_integer(member: &[u8]) -> Option<i64> {
+    let text = str::from_utf8(member.get(..DIGITS_MAX).unwrap_or(member)).ok()?;
+    text.parse().ok().filter(|integer| *Member::of_integer(*integer) == *member)
+}
+
+/// Little-endian, without the high bytes that only repeat the sign.
+pub(super) fn encode_integer(integer: i64, bytes: &mut [u8; 8]) -> &[u8] {
+    *bytes = integer.to_le_bytes();
+    let sign_bits = if integer < 0 { integer.leading_ones() } else { integer.leading_zeros() };
+    &bytes[..8 - (sign_bits as usize - 1) / 8]
+}
+
+pub(super) fn decode_integer(bytes: &[u8]) -> i64 {
+    let is_negative = bytes.last().is_some_and(|byte| byte.cast_signed() < 0);
+    let mut all = [if is_negative { u8::MAX } else { 0 }; 8];
+    all[..bytes.len()].copy_from_slice(bytes);
+    i64::from_le_bytes(all)
 }

@@ -1,62 +1,220 @@
 //! Members ordered by score, and then bytewise. No score is NaN, and -0 ranks as 0.
+//!
+//! A small set is packed, in that order. A large one is two trees of the same entries: one in that
+//! order, for ranks and ranges, and one in the order of a [`Table`](super::table::Table), to find a
+//! member's score and for SCAN.
 
 use std::ops::Range;
 
-use crate::kv::bytes::{Bytes, Slice};
+use triomphe::Arc;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(in crate::kv) struct SortedSet(Vec<(Bytes, u64)>);
+use super::sequence::{Entry, Iter, Layout, Packed, Text, Tree, digest};
+use super::table::{entry_hash, name_order, scan_tree};
+use super::{Member, partition_point};
+use crate::kv::digest::Sum;
+use crate::limits::{PACKED_ELEMENT_BYTES_MAX, PACKED_SORTED_SET_MEMBERS_MAX};
+
+/// A longer member is not inline, so that the two trees share it.
+pub(super) const INLINE_MEMBER_BYTES_MAX: usize = PACKED_ELEMENT_BYTES_MAX;
+
+#[derive(Clone, Debug)]
+pub(in crate::kv) struct SortedSet(pub(super) Members);
+
+/// The name of an entry is the member, and the value is the score.
+#[derive(Clone, Debug)]
+pub(super) enum Members {
+    Packed(Packed),
+    Trees(Arc<Trees>),
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Trees {
+    pub(super) by_score: Tree,
+    pub(super) by_name: Tree,
+    pub(super) sum: Sum,
+}
+
+impl Default for SortedSet {
+    fn default() -> SortedSet {
+        SortedSet(Members::Packed(Packed::new(true)))
+    }
+}
 
 impl SortedSet {
     pub(in crate::kv) fn len(&self) -> usize {
-        self.0.len()
+        match &self.0 {
+            Members::Packed(packed) => packed.len(),
+            Members::Trees(trees) => trees.by_score.len(),
+        }
     }
 
     pub(in crate::kv) fn score(&self, member: &[u8]) -> Option<f64> {
-        self.rank(member).map(|rank| self.nth(rank).1)
+        match &self.0 {
+            Members::Packed(packed) => packed.find(member).map(|(_, entry)| score_of(entry)),
+            Members::Trees(trees) => {
+                trees.by_name.search(name_order(digest(member)), member).1.map(score_of)
+            }
+        }
     }
 
     pub(in crate::kv) fn rank(&self, member: &[u8]) -> Option<usize> {
-        self.0.iter().position(|(it, _)| **it == *member)
+        match &self.0 {
+            Members::Packed(packed) => packed.find(member).map(|(rank, _)| rank),
+            Members::Trees(trees) => {
+                Some(trees.by_score.search(score_order(self.score(member)?), member).0)
+            }
+        }
     }
 
     /// Returns the previous score.
     pub(in crate::kv) fn insert(&mut self, member: &[u8], score: f64) -> Option<f64> {
-        let old = self.remove(member);
-        let rank = self.partition_point(&|it, its_score| (its_score, it) < (score, member));
-        self.0.insert(rank, (member.into(), score.to_bits()));
+        let old = self.score(member);
+        if old.map(f64::to_bits) == Some(score.to_bits()) {
+            return old;
+        }
+        if old.is_some() {
+            self.remove(member);
+        }
+        if member.len() > PACKED_ELEMENT_BYTES_MAX || self.len() >= PACKED_SORTED_SET_MEMBERS_MAX {
+            self.unpack();
+        }
+        let (mut long, mut bytes) = (None, [0; 8]);
+        let name = Text::new(member, INLINE_MEMBER_BYTES_MAX, &mut long);
+        let new = Entry { order: score_order(score), name, value: encode_score(score, &mut bytes) };
+        match &mut self.0 {
+            Members::Packed(packed) => {
+                let rank = partition_point(packed.len(), &|rank| {
+                    let entry = packed.nth(rank);
+                    (score_of(entry), entry.name.get()) < (score, member)
+                });
+                let mut sum = packed.sum();
+                sum.add(entry_hash(new));
+                packed.splice(rank..rank, Some(new), sum);
+            }
+            Members::Trees(trees) => Arc::make_mut(trees).insert(new),
+        }
         old
     }
 
     /// Returns the score that the member had.
     pub(in crate::kv) fn remove(&mut self, member: &[u8]) -> Option<f64> {
-        self.rank(member).map(|rank| f64::from_bits(self.0.remove(rank).1))
+        let rank = self.rank(member)?;
+        let score = self.nth(rank).1;
+        self.remove_range(rank..rank + 1);
+        Some(score)
     }
 
     /// The number of members for which `is_before` holds. They must precede all others; if they do
     /// not, the result is some rank that is the same on all servers.
     pub(in crate::kv) fn partition_point(&self, is_before: &dyn Fn(&[u8], f64) -> bool) -> usize {
-        self.0.partition_point(|(member, score)| is_before(member, f64::from_bits(*score)))
+        // A descent of the tree would be faster, but would ask about members that depend on its
+        // shape.
+        partition_point(self.len(), &|rank| {
+            let (member, score) = self.nth(rank);
+            is_before(&member, score)
+        })
     }
 
     /// The member with this rank, which must be below `len`.
-    pub(in crate::kv) fn nth(&self, rank: usize) -> (Slice<'_>, f64) {
-        (Slice::Shared(&self.0[rank].0), f64::from_bits(self.0[rank].1))
+    pub(in crate::kv) fn nth(&self, rank: usize) -> (Member<'_>, f64) {
+        let entry = match &self.0 {
+            Members::Packed(packed) => packed.nth(rank),
+            Members::Trees(trees) => trees.by_score.nth(rank),
+        };
+        (entry.name.slice().into(), score_of(entry))
     }
 
     pub(in crate::kv) fn range(
         &self,
         ranks: Range<usize>,
-    ) -> impl DoubleEndedIterator<Item = (Slice<'_>, f64)> {
-        ranks.map(|rank| self.nth(rank))
+    ) -> impl DoubleEndedIterator<Item = (Member<'_>, f64)> {
+        self.entries(ranks).map(|entry| (entry.name.slice().into(), score_of(entry)))
     }
 
     pub(in crate::kv) fn remove_range(&mut self, ranks: Range<usize>) {
-        self.0.drain(ranks);
+        if ranks.is_empty() {
+            return;
+        }
+        match &mut self.0 {
+            Members::Packed(packed) => {
+                let mut sum = packed.sum();
+                packed.range(ranks.clone()).for_each(|entry| sum.subtract(entry_hash(entry)));
+                packed.splice(ranks, None, sum);
+            }
+            Members::Trees(trees) => Arc::make_mut(trees).remove_range(ranks),
+        }
     }
 
     /// See [`Hash::scan`](super::Hash::scan).
-    pub(in crate::kv) fn scan(&self, _cursor: u64) -> impl Iterator<Item = (u64, Slice<'_>, f64)> {
-        self.range(0..self.len()).map(|(member, score)| (0, member, score))
+    pub(in crate::kv) fn scan(&self, cursor: u64) -> impl Iterator<Item = (u64, Member<'_>, f64)> {
+        let entries = match &self.0 {
+            Members::Packed(packed) => packed.iter(),
+            Members::Trees(trees) => scan_tree(&trees.by_name, cursor),
+        };
+        entries.map(|entry| (entry.order, entry.name.slice().into(), score_of(entry)))
     }
+
+    pub(super) fn entries(&self, ranks: Range<usize>) -> Iter<'_> {
+        match &self.0 {
+            Members::Packed(packed) => packed.range(ranks),
+            Members::Trees(trees) => trees.by_score.range(ranks),
+        }
+    }
+
+    fn unpack(&mut self) {
+        if let Members::Packed(packed) = &self.0 {
+            self.0 = Members::Trees(Arc::new(Trees::collect(packed.iter())));
+        }
+    }
+}
+
+impl Trees {
+    pub(super) const LAYOUT: Layout = Layout { has_orders: true, has_values: true };
+
+    fn collect<'a>(entries: impl Iterator<Item = Entry<'a>>) -> Trees {
+        let (by_score, by_name) = (Tree::new(Trees::LAYOUT), Tree::new(Trees::LAYOUT));
+        let mut trees = Trees { by_score, by_name, sum: Sum::default() };
+        entries.for_each(|entry| trees.insert(entry));
+        trees
+    }
+
+    fn insert(&mut self, entry: Entry<'_>) {
+        self.by_score.insert_sorted(Entry { order: score_order(score_of(entry)), ..entry });
+        self.by_name.insert_sorted(Entry { order: name_order(entry.name.digest()), ..entry });
+        self.sum.add(entry_hash(entry));
+    }
+
+    fn remove_range(&mut self, ranks: Range<usize>) {
+        let len = self.by_score.len();
+        // Each member is a separate search in `by_name`, so handle the smaller part.
+        if ranks.len() > len / 4 * 3 {
+            let (before, after) = (0..ranks.start, ranks.end..len);
+            *self = Trees::collect(self.by_score.range(before).chain(self.by_score.range(after)));
+            return;
+        }
+        for entry in self.by_score.range(ranks.clone()) {
+            self.by_name.remove_sorted(name_order(entry.name.digest()), entry.name.get());
+            self.sum.subtract(entry_hash(entry));
+        }
+        self.by_score.splice(ranks, None);
+    }
+}
+
+/// An integer that compares as the score does.
+pub(super) fn score_order(score: f64) -> u64 {
+    // The addition turns -0 into 0.
+    let score = score + 0.0;
+    if score < 0.0 { !score.to_bits() } else { score.to_bits() | 1 << 63 }
+}
+
+/// Big-endian, without trailing zero bytes. A small integer then takes two or three.
+pub(super) fn encode_score(score: f64, bytes: &mut [u8; 8]) -> Text<'_> {
+    *bytes = score.to_be_bytes();
+    Text::Inline(&bytes[..8 - score.to_bits().trailing_zeros() as usize / 8])
+}
+
+pub(super) fn score_of(entry: Entry<'_>) -> f64 {
+    let (stored, mut bytes) = (entry.value.get(), [0; 8]);
+    bytes[..stored.len()].copy_from_slice(stored);
+    f64::from_be_bytes(bytes)
 }

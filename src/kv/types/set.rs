@@ -5,8 +5,8 @@ use super::support::{
     Arguments, Budget, Executed, Failure, Reader, Spec, Writer, commands, flag, integer, scan,
     stored_bytes,
 };
-use crate::kv::bytes::{Bytes, Slice};
-use crate::kv::collections::Set;
+use crate::kv::bytes::Bytes;
+use crate::kv::collections::{Member, Set};
 use crate::kv::command::{Outcome, Shape};
 
 pub(super) const COMMANDS: &[Spec] = commands! {
@@ -141,7 +141,8 @@ fn random_members(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed 
     let (key, budget) = (arguments.word()?, reader.budget);
     if arguments.rest().is_empty() {
         let set = reader.get::<Set>(key)?;
-        return budget.optional(set.map(|set| set.nth(reader.random.below(set.len()))));
+        let member = set.map(|set| set.nth(reader.random.below(set.len())));
+        return budget.optional(member.as_ref().map(Member::as_slice));
     }
     if arguments.rest().len() > 1 {
         return Err(Failure::syntax());
@@ -163,7 +164,7 @@ fn scan(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
 type Operands<'a> = Vec<Option<&'a Set>>;
 
 /// The members of a result, each once.
-type Members<'a> = Result<Vec<Slice<'a>>, Failure>;
+type Members<'a> = Result<Vec<Member<'a>>, Failure>;
 
 type Operation = for<'a> fn(Operands<'a>, &Budget) -> Members<'a>;
 
@@ -231,7 +232,7 @@ fn difference<'a>(operands: Operands<'a>, budget: &Budget) -> Members<'a> {
     }
     let excluded = sorted_members(others.into_iter(), budget)?;
     let mut members = select(first, &[], false, usize::MAX, budget)?;
-    members.retain(|member| excluded.binary_search_by_key(&member.get(), |it| it.get()).is_err());
+    members.retain(|member| excluded.binary_search(member).is_err());
     Ok(members)
 }
 
@@ -274,7 +275,7 @@ fn sorted_members<'a>(sets: impl Iterator<Item = &'a Set>, budget: &Budget) -> M
     Ok(members)
 }
 
-fn sort_distinct(members: &mut Vec<Slice<'_>>) {
-    members.sort_by_key(|member| member.get());
-    members.dedup_by_key(|member| member.get());
+fn sort_distinct(members: &mut Vec<Member<'_>>) {
+    members.sort();
+    members.dedup();
 }

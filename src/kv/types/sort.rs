@@ -11,7 +11,7 @@ use super::support::{
     Arguments, Executed, Failure, Reader, Spec, Writer, commands, integer, is, stored_bytes,
 };
 use crate::kv::bytes::{Bytes, Slice};
-use crate::kv::collections::{Collection, List};
+use crate::kv::collections::{Collection, List, Member};
 use crate::kv::command::Outcome;
 use crate::kv::store::Value;
 
@@ -88,7 +88,8 @@ fn sort(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, options) = (arguments.word()?, Options::parse(arguments, true)?);
     let Some(destination) = options.store else { return reply(writer.reader(), key, options) };
     let results = results(writer.reader(), key, options)?;
-    let elements: Vec<_> = results.iter().map(|it| it.unwrap_or(Slice::Packed(b""))).collect();
+    let elements: Vec<_> =
+        results.iter().map(|it| it.unwrap_or(Slice::Packed(b"").into())).collect();
     writer.budget.create(stored_bytes(&elements))?;
     let mut list = List::default();
     elements.iter().for_each(|element| list.insert(list.len(), element));
@@ -103,7 +104,8 @@ fn sort_read_only(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed 
 
 fn reply(reader: Reader<'_>, key: &[u8], options: Options<'_>) -> Executed {
     let results = results(reader, key, options)?.into_iter();
-    results.map(|it| reader.budget.optional(it)).collect::<Result<_, _>>().map(Outcome::List)
+    let value = |it: Option<Member<'_>>| reader.budget.optional(it.as_ref().map(Member::as_slice));
+    results.map(value).collect::<Result<_, _>>().map(Outcome::List)
 }
 
 /// The sorted elements within the limit, or what GET finds for each.
@@ -111,7 +113,7 @@ fn results<'a>(
     reader: Reader<'a>,
     key: &[u8],
     mut options: Options<'_>,
-) -> Result<Vec<Option<Slice<'a>>>, Failure> {
+) -> Result<Vec<Option<Member<'a>>>, Failure> {
     let collection = match reader.value(key) {
         None => return Ok(Vec::new()),
         Some(Value::Collection(Collection::Hash(_)) | Value::String(_)) => {
@@ -148,10 +150,10 @@ fn elements<'a>(
     reader: Reader<'_>,
     collection: &'a Collection,
     positions: Range<usize>,
-) -> Result<Vec<Slice<'a>>, Failure> {
+) -> Result<Vec<Member<'a>>, Failure> {
     reader.budget.visit(positions.len())?;
     Ok(match collection {
-        Collection::List(list) => list.range(positions).collect(),
+        Collection::List(list) => list.range(positions).map(Member::from).collect(),
         Collection::SortedSet(set) => set.range(positions).map(|(member, _)| member).collect(),
         Collection::Set(set) => positions.map(|position| set.nth(position)).collect(),
         Collection::Hash(_) => Vec::new(),
@@ -160,25 +162,23 @@ fn elements<'a>(
 
 fn sorted<'a>(
     reader: Reader<'a>,
-    elements: Vec<Slice<'a>>,
+    elements: Vec<Member<'a>>,
     options: &Options<'_>,
-) -> Result<Vec<Slice<'a>>, Failure> {
+) -> Result<Vec<Member<'a>>, Failure> {
     let not_a_number = || Failure::new("One or more scores can't be converted into double");
     let mut rows = Vec::with_capacity(elements.len());
     for element in elements {
         let weight = options.by.map_or(Ok(Some(element)), |by| look_up(reader, by, element))?;
-        let weight = weight.map(Slice::get);
-        reader.budget.process(element.len() + weight.map_or(0, <[u8]>::len))?;
-        let (number, text) = match weight {
+        reader.budget.process(element.len() + weight.map_or(0, |it| it.len()))?;
+        let (number, text) = match weight.as_deref() {
             _ if options.is_text => (0.0, weight),
             None | Some(b"") => (0.0, None),
             Some(text) => (parse_double(text.trim_ascii_start()).ok_or_else(not_a_number)?, None),
         };
         rows.push((number, text, element));
     }
-    rows.sort_by(|(number, text, element), other| {
-        let order = (number, text, element.get()).partial_cmp(&(&other.0, &other.1, other.2.get()));
-        let order = order.unwrap_or(Ordering::Equal); // no number is NaN
+    rows.sort_by(|row, other| {
+        let order = row.partial_cmp(other).unwrap_or(Ordering::Equal); // no number is NaN
         if options.is_descending { order.reverse() } else { order }
     });
     Ok(rows.into_iter().map(|(_, _, element)| element).collect())
@@ -188,8 +188,8 @@ fn sorted<'a>(
 fn look_up<'a>(
     reader: Reader<'a>,
     pattern: &[u8],
-    element: Slice<'a>,
-) -> Result<Option<Slice<'a>>, Failure> {
+    element: Member<'a>,
+) -> Result<Option<Member<'a>>, Failure> {
     reader.budget.visit(1)?;
     reader.budget.process(pattern.len() + element.len())?;
     let Some(star) = pattern.iter().position(|byte| *byte == b'*') else {
@@ -199,8 +199,10 @@ fn look_up<'a>(
     let arrow = rest.windows(2).position(|it| it == b"->").filter(|at| at + 2 < rest.len());
     let suffix = &rest[..arrow.unwrap_or(rest.len())];
     Ok(match (reader.value(&[prefix, &element, suffix].concat()), arrow) {
-        (Some(Value::String(value)), None) => Some(value),
-        (Some(Value::Collection(Collection::Hash(hash))), Some(at)) => hash.get(&rest[at + 2..]),
+        (Some(Value::String(value)), None) => Some(value.into()),
+        (Some(Value::Collection(Collection::Hash(hash))), Some(at)) => {
+            hash.get(&rest[at + 2..]).map(Member::from)
+        }
         _ => None,
     })
 }

@@ -279,7 +279,8 @@ fn random_members(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed 
     let (key, budget) = (arguments.word()?, reader.budget);
     if arguments.rest().is_empty() {
         let set = reader.get::<SortedSet>(key)?;
-        return budget.optional(set.map(|set| set.nth(reader.random.below(set.len())).0));
+        let member = set.map(|set| set.nth(reader.random.below(set.len())).0);
+        return budget.optional(member.as_ref().map(|member| member.as_slice()));
     }
     let sample = Sample::parse(arguments, Some("WITHSCORES"))?;
     let Some(set) = reader.get::<SortedSet>(key)? else { return Ok(Outcome::List(Vec::new())) };

@@ -6,13 +6,12 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use crate::kv::bytes::Slice;
-use crate::kv::collections::Collection;
+use crate::kv::collections::{Collection, Member};
 use crate::kv::store::Value;
 use crate::kv::types::support::{Budget, Failure, Reader};
 
 /// A member and its score.
-pub(super) type Scored<'a> = (Slice<'a>, f64);
+pub(super) type Scored<'a> = (Member<'a>, f64);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Operator {
@@ -88,7 +87,7 @@ impl Operator {
             Operator::Difference => difference(first, others, budget)?,
         };
         members.sort_unstable_by(|(a, a_score), (b, b_score)| {
-            a_score.partial_cmp(b_score).unwrap_or(Ordering::Equal).then_with(|| a.get().cmp(b))
+            a_score.partial_cmp(b_score).unwrap_or(Ordering::Equal).then_with(|| a.cmp(b))
         });
         Ok(members)
     }
@@ -122,17 +121,17 @@ fn union<'a>(
     aggregate: Aggregate,
     budget: &Budget,
 ) -> Result<Vec<Scored<'a>>, Failure> {
-    let mut totals: BTreeMap<&[u8], Scored<'a>> = BTreeMap::new();
+    let mut totals: BTreeMap<Member<'a>, f64> = BTreeMap::new();
     for source in sources {
         budget.visit(source.len())?;
         for (member, score) in source.iter() {
             budget.process(member.len())?;
             let score = zero_if_nan(score * source.weight);
-            let add = |(_, total): &mut Scored<'a>| *total = aggregate.of(*total, score);
-            totals.entry(member.get()).and_modify(add).or_insert((member, score));
+            let add = |total: &mut f64| *total = aggregate.of(*total, score);
+            totals.entry(member).and_modify(add).or_insert(score);
         }
     }
-    Ok(totals.into_values().collect())
+    Ok(totals.into_iter().collect())
 }
 
 fn intersection<'a>(
@@ -166,18 +165,18 @@ fn difference<'a>(
     budget: &Budget,
 ) -> Result<Vec<Scored<'a>>, Failure> {
     budget.visit(first.len())?;
-    let keyed = |it: Scored<'a>| budget.process(it.0.len()).map(|()| (it.0.get(), it));
-    let mut remainder = first.iter().map(keyed).collect::<Result<BTreeMap<_, _>, _>>()?;
+    let charged = |it: Scored<'a>| budget.process(it.0.len()).map(|()| it);
+    let mut remainder = first.iter().map(charged).collect::<Result<BTreeMap<_, _>, _>>()?;
     for other in others {
         if other.len() < remainder.len() {
             for (member, _) in other.iter() {
                 charge(budget, &member)?;
-                remainder.remove(member.get());
+                remainder.remove(&member);
             }
         } else {
             remainder.keys().try_for_each(|member| charge(budget, member))?;
             remainder.retain(|member, _| other.score(member).is_none());
         }
     }
-    Ok(remainder.into_values().collect())
+    Ok(remainder.into_iter().collect())
 }

@@ -5,6 +5,7 @@ use std::cell::Cell;
 
 use super::Failure;
 use crate::kv::bytes::Slice;
+use crate::kv::collections::Member;
 use crate::kv::command::Outcome;
 
 /// What each item of a reply counts in addition to its length.
@@ -64,7 +65,11 @@ impl Budget {
     }
 
     /// A stored string as an item of the reply, charged for.
-    pub(in crate::kv) fn value(&self, value: Slice<'_>) -> Result<Outcome, Failure> {
+    pub(in crate::kv) fn value<'a>(
+        &self,
+        value: impl Into<Member<'a>>,
+    ) -> Result<Outcome, Failure> {
+        let value = value.into();
         self.visit(1)?;
         self.reply(1, value.len())?;
         Ok(Outcome::Value(value.to_bytes()))
@@ -78,7 +83,7 @@ impl Budget {
     /// Like `value`, for each.
     pub(in crate::kv) fn values<'a>(
         &self,
-        values: impl IntoIterator<Item = Slice<'a>>,
+        values: impl IntoIterator<Item = impl Into<Member<'a>>>,
     ) -> Result<Vec<Outcome>, Failure> {
         values.into_iter().map(|value| self.value(value)).collect()
     }

@@ -28,7 +28,8 @@ pub(in crate::kv) use random::Random;
 pub(crate) use spec::Spec;
 pub(super) use spec::{Positions, Run, commands};
 
-use crate::kv::bytes::Slice;
+use std::ops::Deref;
+
 use crate::kv::command::Outcome;
 
 /// A count or a length as an outcome.
@@ -42,7 +43,7 @@ pub(super) fn flag(holds: bool) -> Outcome {
 }
 
 /// About what these elements add to a collection, for [`Budget::create`].
-pub(super) fn stored_bytes(elements: &[Slice<'_>]) -> usize {
+pub(super) fn stored_bytes(elements: &[impl Deref<Target = [u8]>]) -> usize {
     const OVERHEAD_BYTES: usize = 8;
     elements.iter().fold(0, |sum, element| (OVERHEAD_BYTES + element.len()).saturating_add(sum))
 }

@@ -1,7 +1,8 @@
 //! What HSCAN, SSCAN and ZSCAN share: their options, and where a page ends.
 
 use super::{Arguments, Budget, Executed, Failure};
-use crate::kv::bytes::{Bytes, Slice};
+use crate::kv::bytes::Bytes;
+use crate::kv::collections::Member;
 use crate::kv::command::Outcome;
 use crate::kv::glob::Pattern;
 
@@ -24,7 +25,7 @@ pub(in crate::kv::types) fn empty_page() -> Outcome {
 pub(in crate::kv::types) fn page<'a, T>(
     mut arguments: Arguments<'_>,
     budget: &Budget,
-    candidates: impl Iterator<Item = (u64, Slice<'a>, T)>,
+    candidates: impl Iterator<Item = (u64, impl Into<Member<'a>>, T)>,
     rest: impl Fn(T) -> Option<Executed>,
 ) -> Executed {
     let (mut glob, mut count) = (None, COUNT);
@@ -49,6 +50,7 @@ pub(in crate::kv::types) fn page<'a, T>(
             return Ok(reply(cursor, items));
         }
         last = Some(cursor);
+        let name: Member<'_> = name.into();
         budget.visit(1 + name.len().saturating_mul(glob_bytes) / 1024)?;
         if pattern.as_ref().is_none_or(|pattern| pattern.matches(&name)) {
             items.push(budget.value(name)?);

@@ -1,0 +1,117 @@
+//! Rebuilds a collection from its elements in a snapshot, which are untrusted input.
+
+use triomphe::Arc;
+
+use super::sequence::{Entry, INLINE_BYTES_MAX, Layout, Packed, Sequence, Text, Tree};
+use super::set::{decode_integer, encode_integer, parse_integer};
+use super::sorted_set::{INLINE_MEMBER_BYTES_MAX, Members, Trees, encode_score, score_order};
+use super::table::{Table, entry_hash, name_order};
+use super::{Collection, Element, Form, Hash, List, Set, SortedSet};
+use crate::kv::digest::Sum;
+use crate::kv::validate::{Validation, ensure};
+use crate::limits::PACKED_ELEMENT_BYTES_MAX;
+
+/// A collection under construction. Elements are appended, so the leaves end up full.
+#[derive(Debug)]
+pub(in crate::kv) struct Builder {
+    form: Form,
+    tree: Tree,
+}
+
+impl Builder {
+    pub(in crate::kv) fn new(form: Form) -> Builder {
+        let has_orders = !matches!(form, Form::List | Form::IntegerSet);
+        Builder { form, tree: Tree::new(Layout { has_orders, has_values: form.has_values() }) }
+    }
+
+    /// Validates and adds the next element, in the order of [`Collection::each_element`].
+    pub(in crate::kv) fn push(&mut self, element: Element<'_>) -> Validation {
+        use Form::{IntegerSet, PackedHash, PackedSet, PackedSortedSet};
+        let (mut long_name, mut long_value, mut bytes) = (None, None, [0; 8]);
+        let entry = match (self.form, element) {
+            (Form::List, Element::Plain(element)) => Entry {
+                order: 0,
+                name: Text::new(element, INLINE_BYTES_MAX, &mut long_name),
+                value: Text::EMPTY,
+            },
+            (IntegerSet, Element::Plain(member)) => {
+                let integer = parse_integer(member).ok_or("a member is not an integer")?;
+                let name = Text::Inline(encode_integer(integer, &mut bytes));
+                Entry { order: 0, name, value: Text::EMPTY }
+            }
+            (PackedSet | Form::Set, Element::Plain(member)) => {
+                named(Text::new(member, INLINE_BYTES_MAX, &mut long_name), Text::EMPTY)
+            }
+            (PackedHash | Form::Hash, Element::Field(field, value)) => named(
+                Text::new(field, INLINE_BYTES_MAX, &mut long_name),
+                Text::new(value, INLINE_BYTES_MAX, &mut long_value),
+            ),
+            (PackedSortedSet | Form::SortedSet, Element::Scored(member, score)) => {
+                ensure(!score.is_nan(), "a score is not a number")?;
+                let name = Text::new(member, INLINE_MEMBER_BYTES_MAX, &mut long_name);
+                Entry { order: score_order(score), name, value: encode_score(score, &mut bytes) }
+            }
+            _ => return Err("an element does not match the type of its collection"),
+        };
+        if let Some(len_max) = self.form.packed_len_max() {
+            let longest = entry.name.get().len().max(entry.value.get().len());
+            let fits = self.tree.len() < len_max && longest <= PACKED_ELEMENT_BYTES_MAX;
+            ensure(fits, "a packed collection is too large")?;
+        }
+        ensure(self.may_follow(entry), "elements are not in order")?;
+        self.tree.push(entry);
+        Ok(())
+    }
+
+    fn may_follow(&self, entry: Entry<'_>) -> bool {
+        let last = || self.tree.len().checked_sub(1).map(|last| self.tree.nth(last));
+        match self.form {
+            Form::List | Form::PackedHash | Form::PackedSet => true,
+            Form::IntegerSet => last().is_none_or(|last| {
+                decode_integer(last.name.get()) < decode_integer(entry.name.get())
+            }),
+            _ => last().is_none_or(|last| last.key() < entry.key()),
+        }
+    }
+
+    pub(in crate::kv) fn finish(self) -> Result<Collection, &'static str> {
+        let Builder { form, tree } = self;
+        ensure(tree.len() > 0, "a collection is empty")?;
+        let sum = || tree.iter().map(entry_hash).collect::<Sum>();
+        let packed = || Packed::collect(form.has_values(), sum(), tree.iter());
+        let table = || match form.packed_len_max() {
+            Some(_) => Table(Sequence::Packed(packed())),
+            None => Table(Sequence::of_tree(tree.clone(), sum())),
+        };
+        if matches!(form, Form::PackedHash | Form::PackedSet | Form::PackedSortedSet) {
+            sorted_by_name(&tree)?;
+        }
+        Ok(match form {
+            Form::List => List::of_tree(tree).into(),
+            Form::PackedHash | Form::Hash => Hash(table()).into(),
+            Form::IntegerSet | Form::PackedSet | Form::Set => {
+                Set { table: table(), is_binary: form == Form::IntegerSet }.into()
+            }
+            Form::PackedSortedSet => SortedSet(Members::Packed(packed())).into(),
+            Form::SortedSet => {
+                let mut by_name = Tree::new(Trees::LAYOUT);
+                sorted_by_name(&tree)?.into_iter().for_each(|entry| by_name.push(entry));
+                let trees = Trees { sum: sum(), by_score: tree, by_name };
+                SortedSet(Members::Trees(Arc::new(trees))).into()
+            }
+        })
+    }
+}
+
+fn named<'a>(name: Text<'a>, value: Text<'a>) -> Entry<'a> {
+    Entry { order: name_order(name.digest()), name, value }
+}
+
+/// The entries in the order of a table. Fails if two have the same name.
+fn sorted_by_name(tree: &Tree) -> Result<Vec<Entry<'_>>, &'static str> {
+    let mut entries: Vec<_> = tree.iter().map(|entry| named(entry.name, entry.value)).collect();
+    entries.sort_unstable_by(|a, b| a.key().cmp(&b.key()));
+    let is_unique = entries.windows(2).all(|pair| pair[0].key() != pair[1].key());
+    ensure(is_unique, "a collection has a name twice")?;
+    Ok(entries)
+}

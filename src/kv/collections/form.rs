@@ -1,0 +1,170 @@
+//! A collection as a snapshot and the state hash see it: a form, and elements in order.
+
+use serde::{Deserialize, Serialize};
+
+use super::Collection;
+use super::list::list_sum;
+use super::sequence::{Entry, Iter, digest};
+use super::sorted_set::{Members, score_of, score_order};
+use super::table::{name_order, pair_hash};
+use crate::kv::digest::{Digest, Kind, Sum};
+use crate::limits::{
+    PACKED_HASH_FIELDS_MAX, PACKED_SET_INTEGERS_MAX, PACKED_SET_MEMBERS_MAX,
+    PACKED_SORTED_SET_MEMBERS_MAX,
+};
+
+/// The type of a collection, and its representation as far as that affects the order of elements.
+/// The order decides what SPOP removes, so the form is part of the replicated state. The positions
+/// of the variants are part of the snapshot format and of the state hash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::kv) enum Form {
+    List,
+    PackedHash,
+    Hash,
+    IntegerSet,
+    PackedSet,
+    Set,
+    PackedSortedSet,
+    SortedSet,
+}
+
+/// An element of a collection of any type.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Element<'a> {
+    /// An element of a list, or a member of a set.
+    Plain(&'a [u8]),
+    /// A field of a hash, and its value.
+    Field(&'a [u8], &'a [u8]),
+    /// A member of a sorted set, and its score.
+    Scored(&'a [u8], f64),
+}
+
+impl Form {
+    /// What TYPE returns.
+    pub(in crate::kv) fn type_name(self) -> &'static str {
+        match self {
+            Form::List => "list",
+            Form::PackedHash | Form::Hash => "hash",
+            Form::IntegerSet | Form::PackedSet | Form::Set => "set",
+            Form::PackedSortedSet | Form::SortedSet => "zset",
+        }
+    }
+
+    pub(super) fn has_values(self) -> bool {
+        !matches!(self, Form::List | Form::IntegerSet | Form::PackedSet | Form::Set)
+    }
+
+    /// The maximum number of elements, if the form is a packed one.
+    pub(super) fn packed_len_max(self) -> Option<usize> {
+        match self {
+            Form::PackedHash => Some(PACKED_HASH_FIELDS_MAX),
+            Form::IntegerSet => Some(PACKED_SET_INTEGERS_MAX),
+            Form::PackedSet => Some(PACKED_SET_MEMBERS_MAX),
+            Form::PackedSortedSet => Some(PACKED_SORTED_SET_MEMBERS_MAX),
+            Form::List | Form::Hash | Form::Set | Form::SortedSet => None,
+        }
+    }
+}
+
+impl Collection {
+    pub(in crate::kv) fn form(&self) -> Form {
+        match self {
+            Collection::List(_) => Form::List,
+            Collection::Hash(hash) if hash.0.0.tree().is_some() => Form::Hash,
+            Collection::Hash(_) => Form::PackedHash,
+            Collection::Set(set) if set.is_binary => Form::IntegerSet,
+            Collection::Set(set) if set.table.0.tree().is_some() => Form::Set,
+            Collection::Set(_) => Form::PackedSet,
+            Collection::SortedSet(set) => match set.0 {
+                Members::Packed(_) => Form::PackedSortedSet,
+                Members::Trees(_) => Form::SortedSet,
+            },
+        }
+    }
+
+    /// Calls `each` on every element in order, stopping at the first error.
+    pub(in crate::kv) fn each_element<E>(
+        &self,
+        each: &mut dyn FnMut(Element<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        if let Collection::Set(set) = self {
+            return set.iter().try_for_each(|member| each(Element::Plain(&member)));
+        }
+        self.entries().try_for_each(|entry| {
+            each(match self {
+                Collection::Hash(_) => Element::Field(entry.name.get(), entry.value.get()),
+                Collection::SortedSet(_) => Element::Scored(entry.name.get(), score_of(entry)),
+                _ => Element::Plain(entry.name.get()),
+            })
+        })
+    }
+
+    /// The hash of its form and contents, in constant time.
+    pub(in crate::kv) fn state_hash(&self) -> u64 {
+        self.hash_with(match self {
+            Collection::Hash(hash) => hash.0.0.sum(),
+            Collection::List(list) => list.0.sum(),
+            Collection::Set(set) => set.table.0.sum(),
+            Collection::SortedSet(set) => match &set.0 {
+                Members::Packed(packed) => packed.sum(),
+                Members::Trees(trees) => trees.sum,
+            },
+        })
+    }
+
+    /// Like `state_hash`, but recomputed from every byte. It differs if the entries of a sorted
+    /// tree are out of order, because a snapshot of them could not be loaded.
+    pub(in crate::kv) fn recomputed_hash(&self) -> u64 {
+        let form = self.form();
+        if form == Form::List {
+            return self.hash_with(list_sum(self.entries().map(|it| digest(it.name.get()))));
+        }
+        let (mut sum, mut previous) = (Sum::default(), None);
+        for entry in self.entries() {
+            let name = digest(entry.name.get());
+            sum.add(pair_hash(name, digest(entry.value.get())));
+            let key = match form {
+                Form::Hash | Form::Set => (name_order(name), entry.name.get()),
+                Form::SortedSet => (score_order(score_of(entry)), entry.name.get()),
+                _ => continue,
+            };
+            sum.add(u64::from(previous.replace(key) >= Some(key)));
+        }
+        self.hash_with(sum)
+    }
+
+    fn hash_with(&self, sum: Sum) -> u64 {
+        let digest = Digest::of(Kind::Element).number(self.form() as u64);
+        digest.number(self.len() as u64).number(sum.value()).value()
+    }
+
+    fn entries(&self) -> Iter<'_> {
+        match self {
+            Collection::Hash(hash) => hash.0.0.iter(),
+            Collection::List(list) => list.0.iter(),
+            Collection::Set(set) => set.table.0.iter(),
+            Collection::SortedSet(set) => set.entries(0..set.len()),
+        }
+    }
+}
+
+/// Equal collections behave alike, whatever the shapes of their trees.
+impl PartialEq for Collection {
+    fn eq(&self, other: &Collection) -> bool {
+        fn strings(entry: Entry<'_>) -> [&[u8]; 2] {
+            [entry.name.get(), entry.value.get()]
+        }
+        self.form() == other.form()
+            && self.state_hash() == other.state_hash()
+            && self.entries().map(strings).eq(other.entries().map(strings))
+    }
+}
+
+impl Eq for Collection {}
+
+impl std::hash::Hash for Collection {
+    fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
+        state.write_u64(self.state_hash());
+    }
+}

@@ -1,0 +1,102 @@
+//! Entries that are looked up by name: what hashes and sets are made of.
+//!
+//! A small table is packed, in insertion order. Once it has too many entries or too long a string,
+//! it becomes a tree sorted by the hashes of the names, and stays one. Unlike the order of a hash
+//! table, this order does not change as the table grows, so a hash can serve as a SCAN cursor.
+
+use super::sequence::{
+    Entry, INLINE_BYTES_MAX, Iter, Layout, Packed, Sequence, Text, Tree, digest,
+};
+use crate::kv::digest::{Digest, Kind};
+use crate::limits::PACKED_ELEMENT_BYTES_MAX;
+
+/// Where a name with this digest is in a tree. A client can store 53 bits exactly in a
+/// floating-point number, so a cursor must not have more.
+pub(super) fn name_order(digest: u64) -> u64 {
+    digest >> 12
+}
+
+/// The contribution of an entry to the sum of its table or sorted set.
+pub(super) fn entry_hash(entry: Entry<'_>) -> u64 {
+    pair_hash(entry.name.digest(), entry.value.digest())
+}
+
+/// Combines two digests. Their order matters.
+pub(super) fn pair_hash(first: u64, second: u64) -> u64 {
+    Digest::of(Kind::Element).number(first).number(second).value()
+}
+
+/// The entries of a tree sorted by [`name_order`], from a cursor on.
+pub(super) fn scan_tree(tree: &Tree, cursor: u64) -> Iter<'_> {
+    tree.range(tree.search(cursor, b"").0..tree.len())
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Table(pub(super) Sequence);
+
+impl Table {
+    pub(super) fn new(has_values: bool) -> Table {
+        Table(Sequence::Packed(Packed::new(has_values)))
+    }
+
+    /// The entry with this name and its position, or else the position that it would get.
+    pub(super) fn find(&self, name: &[u8]) -> (usize, Option<Entry<'_>>) {
+        match &self.0 {
+            Sequence::Packed(packed) => match packed.find(name) {
+                Some((position, entry)) => (position, Some(entry)),
+                None => (packed.len(), None),
+            },
+            Sequence::Tree(it) => it.0.search(name_order(digest(name)), name),
+        }
+    }
+
+    /// Returns whether the name is new. With more than `packed_max` entries it becomes a tree.
+    pub(super) fn insert(&mut self, name: &[u8], value: &[u8], packed_max: usize) -> bool {
+        if name.len().max(value.len()) > PACKED_ELEMENT_BYTES_MAX {
+            self.unpack();
+        }
+        let (position, old) = self.find(name);
+        if old.is_some_and(|old| old.value.get() == value) {
+            return false;
+        }
+        let is_new = old.is_none();
+        let (mut long_name, mut long_value) = (None, None);
+        let name = Text::new(name, INLINE_BYTES_MAX, &mut long_name);
+        let value = Text::new(value, INLINE_BYTES_MAX, &mut long_value);
+        let new = Entry { order: name_order(name.digest()), name, value };
+        self.replace(position, old.map(entry_hash), Some(new));
+        if self.0.len() > packed_max {
+            self.unpack();
+        }
+        is_new
+    }
+
+    /// Returns whether the name existed.
+    pub(super) fn remove(&mut self, name: &[u8]) -> bool {
+        let (position, Some(old)) = self.find(name) else { return false };
+        self.replace(position, Some(entry_hash(old)), None);
+        true
+    }
+
+    /// Puts `new` at a position, in place of the entry there if its hash is given.
+    pub(super) fn replace(&mut self, position: usize, old: Option<u64>, new: Option<Entry<'_>>) {
+        let mut sum = self.0.sum();
+        sum.subtract(old.unwrap_or(0));
+        sum.add(new.map_or(0, entry_hash));
+        self.0.splice(position..position + usize::from(old.is_some()), new, sum);
+    }
+
+    /// The entries from a cursor on. The order of each is its cursor, and 0 if they are packed.
+    pub(super) fn scan(&self, cursor: u64) -> Iter<'_> {
+        self.0.tree().map_or_else(|| self.0.iter(), |tree| scan_tree(tree, cursor))
+    }
+
+    fn unpack(&mut self) {
+        let Sequence::Packed(packed) = &self.0 else { return };
+        let mut tree = Tree::new(Layout { has_orders: true, has_values: packed.has_values() });
+        for entry in packed.iter() {
+            tree.insert_sorted(Entry { order: name_order(entry.name.digest()), ..entry });
+        }
+        self.0 = Sequence::of_tree(tree, packed.sum());
+    }
+}
