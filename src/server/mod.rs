@@ -64,6 +64,7 @@ mod inputs;
 mod late_entries;
 mod outputs;
 mod relay;
+mod replicas;
 mod roster;
 mod space;
 mod store_stats;

@@ -51,7 +51,7 @@ DIFFERENCES = [
      (OK, "int", ANYTHING, 1),
      (OK, *[Fails("ERR", "unknown command")] * 2, 1)),
     ("settings stand in cluster.toml", ("CONFIG SET maxmemory 0",), (OK,),
-     (Fails("ERR", "subcommand"),)),
+     (Fails("ERR", "cluster.toml"),)),
     ("no scripts but those for locks", (["EVAL", "return 1", "0"],), (1,),
      (Fails("NOPERM", "release a lock"),)),
     ("a wrong argument spoils the whole transaction",

@@ -25,6 +25,6 @@ mod support;
 mod table;
 
 pub(crate) use name_index::NameIndex;
-pub(crate) use support::Spec;
 pub(super) use support::{Budget, Random};
+pub(crate) use support::{Positions, Spec};
 pub(crate) use table::{LISTED, TABLE};

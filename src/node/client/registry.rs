@@ -1,12 +1,12 @@
 //! The table of open client connections.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
 use super::activity::Activity;
 use super::meter::RequestMeter;
@@ -22,6 +22,8 @@ use crate::protocol::{self, Session};
 
 /// All open client connections.
 pub struct Clients {
+    /// What CONFIG SET has given to settings that have no effect.
+    pub ignored_settings: Mutex<BTreeMap<&'static str, String>>,
     table: RwLock<Table>,
     own_requests: OwnRequests,
     own_logins: OwnLogins,
@@ -54,6 +56,7 @@ impl Clients {
     /// An empty table. `connections_max` may be lower than configured, for lack of descriptors.
     pub fn new(limits: Limits, connections_max: usize, memory: Arc<MemoryBudget>) -> Clients {
         Clients {
+            ignored_settings: Mutex::default(),
             table: RwLock::default(),
             own_requests: OwnRequests::default(),
             own_logins: OwnLogins::default(),

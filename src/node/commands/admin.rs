@@ -2,7 +2,7 @@
 //!
 //! A RAFT command only starts an operation; STATUS shows its progress.
 
-use super::{clients, fault, info, members, relay, slow_log};
+use super::{clients, fault, info, members, relay, settings, slow_log};
 use crate::config::Member;
 use crate::node::client::Client;
 use crate::node::context::Node;
@@ -39,7 +39,7 @@ pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
             clients::kill(node, client, filter, returns_count)
         }
         AdminCommand::ResetSlowLog => slow_log::reset(node),
-        AdminCommand::ConfigureSlowLog(settings) => slow_log::configure(node, settings),
+        AdminCommand::Configure { slow_log, ref ignored } => settings::set(node, slow_log, ignored),
         AdminCommand::ResetStatistics => info::reset_statistics(node),
         AdminCommand::Fault { ref fault, local_only } => {
             let is_everywhere = fault.is_cluster_wide() && !local_only;

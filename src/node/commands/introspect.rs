@@ -1,12 +1,10 @@
 //! What a server reports about itself: STATUS, WHY, EXPLAIN, INFO, LOG, CONFIG GET and more.
 
-use super::info::{info, memory_stats, store_bytes_max};
+use super::info::{info, memory_stats};
 use super::status::{status, status_lines};
 use super::why::Facts;
-use super::{clients, slow_log};
-use crate::kv::command::Bytes;
+use super::{clients, replicas, settings, slow_log};
 use crate::kv::encoding;
-use crate::kv::glob::Pattern;
 use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::protocol::introspect::explain;
@@ -15,17 +13,6 @@ use crate::raft::types::{Entry, Index, Payload};
 
 /// Bytes of commands that one LOG decodes. Of later commands it shows only the size.
 const LOG_BYTES_MAX: usize = 1024 * 1024;
-
-/// Redis settings that clients query, with the values that describe this server: every write is
-/// synced, and nothing is evicted.
-const REDIS_SETTINGS: [(&str, &str); 6] = [
-    ("appendfsync", "always"),
-    ("appendonly", "yes"),
-    ("databases", "16"),
-    ("maxmemory-policy", "noeviction"),
-    ("save", ""),
-    ("timeout", "0"),
-];
 
 /// Answers a query about this server.
 pub fn answer(node: &Node, client: &Client, query: &Introspection) -> Reply {
@@ -38,13 +25,16 @@ pub fn answer(node: &Node, client: &Client, query: &Introspection) -> Reply {
         }
         Introspection::Info { sections } => Reply::Info(info(node, sections)),
         Introspection::Log { from, count } => Reply::Lines(log_lines(node, *from, *count)),
-        Introspection::ConfigGet { patterns } => settings(node, patterns),
+        Introspection::ConfigGet { patterns } => settings::get(node, patterns),
         Introspection::ClientList => clients::list(node, &ClientFilter::default()),
         Introspection::SelectedClients(filter) => clients::list(node, filter),
         Introspection::ClientInfo => clients::info(client),
         Introspection::SlowLog { count } => slow_log::entries(node, *count),
         Introspection::SlowLogLength => slow_log::length(node),
         Introspection::MemoryStats => memory_stats(node),
+        Introspection::Replicas { replicas, on_disk, wait_ms } => {
+            replicas::wait(node, *replicas, *on_disk, *wait_ms)
+        }
     }
 }
 
@@ -81,21 +71,4 @@ fn log_line(entry: &Entry, commit_index: Index, decoded_bytes: &mut usize) -> St
     };
     let state = if entry.id.index <= commit_index { "" } else { " (not committed)" };
     format!("{} {} {}ms {text}{state}", entry.id.index, entry.id.term, entry.stamp.0)
-}
-
-/// The settings whose names match one of the glob patterns.
-fn settings(node: &Node, patterns: &[Bytes]) -> Reply {
-    let redis = REDIS_SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned()));
-    let derived = [
-        ("maxclients".to_owned(), node.clients.connections_max().to_string()),
-        ("maxmemory".to_owned(), store_bytes_max(node).to_string()),
-    ];
-    let own = node.config.settings().into_iter();
-    let own = own.map(|(section, key, value)| (format!("{section}.{key}"), value));
-    let globs: Vec<Pattern> =
-        patterns.iter().map(|pattern| Pattern::new(&pattern.to_ascii_lowercase())).collect();
-    let text = |text: String| Reply::Value(Bytes::from(text.into_bytes()));
-    let matching = (redis.into_iter().chain(derived).chain(slow_log::settings(node)).chain(own))
-        .filter(|(name, _)| globs.iter().any(|glob| glob.matches(name.as_bytes())));
-    Reply::Map(matching.map(|(name, value)| (text(name), text(value))).collect())
 }

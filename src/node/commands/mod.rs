@@ -8,6 +8,8 @@ mod info;
 mod introspect;
 mod members;
 pub mod relay;
+mod replicas;
+mod settings;
 mod slow_log;
 mod status;
 pub mod topology;
@@ -19,7 +21,7 @@ use super::client::{Client, Command};
 use super::context::Node;
 use crate::limits::{FEED_AHEAD_ENTRIES_MAX, TICK_MS};
 use crate::protocol::acl::AclCommand;
-use crate::protocol::{AdminCommand, Introspection, InvalidRequest, Reply};
+use crate::protocol::{AdminCommand, Introspection, InvalidRequest, Reply, SlowLogSettings};
 use crate::server::Unhealthy;
 
 /// Whether the command can take long, and so must not run on a thread that serves other clients.
@@ -37,6 +39,7 @@ pub fn may_block(command: &Command) -> bool {
         Command::Admin(AdminCommand::Member(_) | FaultAction { .. }) | Command::LearnVersion => {
             true
         }
+        Command::Introspect(Introspection::Replicas { wait_ms, .. }) => *wait_ms > 0,
         _ => false,
     }
 }
@@ -69,6 +72,9 @@ pub fn execute(node: &Node, client: &Client, command: &Command) -> Reply {
 /// client must then be on the server's own host.
 fn check_administrator(client: &Client, command: &Command) -> Result<(), Reply> {
     let is_admin = match command {
+        Command::Admin(AdminCommand::Configure { slow_log, .. }) => {
+            *slow_log != SlowLogSettings::default()
+        }
         Command::Admin(command) => *command != AdminCommand::Members,
         Command::Acl(command) => command.is_admin(),
         Command::Introspect(_) | Command::Subscribe { .. } | Command::LearnVersion => false,

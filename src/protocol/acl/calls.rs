@@ -9,20 +9,35 @@ use crate::kv::command::{Call, KeyAccess};
 use crate::protocol::commands::permission::{CommandId, Keys};
 
 impl Rights {
-    pub(super) fn check_call(&self, id: CommandId, call: &Call) -> Result<(), Forbidden> {
+    /// `is_queued` says that the call is a step of a transaction.
+    pub(super) fn check_call(
+        &self,
+        id: CommandId,
+        call: &Call,
+        is_queued: bool,
+    ) -> Result<(), Forbidden> {
         call.keys().try_for_each(|(key, access)| self.check_each([key], access))?;
         match access_to_all_keys(id, call) {
-            Some(access) if !self.keys.allows_all(access) => Err(Forbidden::AllKeys(id)),
+            Some(access) if !self.keys.allows_all(access) => match lists_keys(call) {
+                true if is_queued => Err(Forbidden::QueuedListing(id)),
+                true => Ok(()),
+                false => Err(Forbidden::AllKeys(id)),
+            },
             _ => Ok(()),
         }
     }
+}
+
+/// Whether the call returns only names of keys, and can skip those that its user cannot read.
+pub(super) fn lists_keys(call: &Call) -> bool {
+    matches!(call.name(), "SCAN" | "RANDOMKEY")
 }
 
 fn access_to_all_keys(id: CommandId, call: &Call) -> Option<KeyAccess> {
     match id.keys() {
         Keys::All(access) => Some(access),
         _ if call.spec().keys.is_empty() && call.writes() => Some(KeyAccess::ReadAndWrite),
-        _ if call.spec().keys.is_empty() => Some(KeyAccess::Read),
+        _ if call.spec().keys.is_empty() || call.has_key_pattern() => Some(KeyAccess::Read),
         _ => None,
     }
 }

@@ -114,7 +114,7 @@ impl Rights {
             Action::Command(command) => self.check_write(id, command),
             Action::Query(query) if is_queued => self.check_queued_query(id, query),
             Action::Query(query) => self.check_target(id, query_target(query)),
-            Action::Call(call) => self.check_call(id, call),
+            Action::Call(call) => self.check_call(id, call, is_queued),
         }
     }
 

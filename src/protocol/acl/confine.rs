@@ -10,10 +10,9 @@
 
 use std::sync::Arc;
 
+use super::calls::lists_keys;
 use super::rights::Rights;
-use crate::kv::command::{
-    Action, Bytes, DeferredQuery, KeySubset, Outcome, Proposal, Query, Statement,
-};
+use crate::kv::command::{Action, Bytes, DeferredQuery, KeySubset, Outcome, Proposal, Query};
 use crate::kv::users::DEFAULT_USER;
 use crate::protocol::commands::permission::KeyAccess;
 use crate::protocol::types::ClientRequest;
@@ -21,7 +20,7 @@ use crate::protocol::types::ClientRequest;
 /// The start of a ONCE client name that belongs to one user. It is not valid in any text.
 const SCOPE_MARK: &[u8] = b"\xffuser:";
 
-/// A SCAN or KEYS of a user who cannot read all keys.
+/// A SCAN, KEYS or RANDOMKEY of a user who cannot read all keys.
 #[derive(Clone, Debug)]
 pub struct KeyFilter {
     rights: Arc<Rights>,
@@ -39,16 +38,25 @@ pub(in crate::protocol) fn confine(
             scope(client, rights);
             None
         }
-        ClientRequest::Evaluate {
-            statement: Statement { action: Action::Query(query), .. },
-            ..
-        } if matches!(query, Query::Keys { .. } | Query::Scan { .. })
-            && !rights.keys.allows_all(KeyAccess::Read) =>
+        ClientRequest::Evaluate { statement, .. }
+            if is_listing(&statement.action) && !rights.keys.allows_all(KeyAccess::Read) =>
         {
-            let listing = std::mem::replace(query, Query::Keys { pattern: "*".into() });
+            let listing = match &statement.action {
+                Action::Query(query) => query.clone(),
+                _ => Query::carrying(statement),
+            };
+            statement.action = Action::Query(Query::Keys { pattern: "*".into() });
             Some(KeyFilter { rights: Arc::clone(rights), listing: Arc::new(listing) })
         }
         _ => None,
+    }
+}
+
+fn is_listing(action: &Action) -> bool {
+    match action {
+        Action::Query(query) => matches!(query, Query::Keys { .. } | Query::Scan { .. }),
+        Action::Call(call) => lists_keys(call),
+        Action::Command(_) => false,
     }
 }
 

@@ -3,7 +3,7 @@
 //! Their rows are derived from those there. Here only the lengths of their arguments are checked.
 
 use super::arguments::{Arguments, check_key};
-use super::permission::Keys;
+use super::permission::{AclCategory, Keys};
 use super::table::ROWS;
 use super::{Category, CommandSpec, Invocation, compat};
 use crate::kv::command::{Action, Bytes, Call, Database, Proposal, Statement};
@@ -30,13 +30,26 @@ const fn row(spec: &'static Spec) -> CommandSpec {
         arguments: spec.usage,
         arity: spec.arity,
         summary: spec.summary,
-        category: Category::Data,
+        category: category(spec.categories),
         group: compat::Group::of(Category::Data),
         writes: spec.writes(),
         acl_categories: spec.categories,
         subcommands: &[],
         keys: Keys::Call,
+        call: Some(spec),
         build: call,
+    }
+}
+
+/// A command belongs to a type if it is in the ACL category of that type and of no other.
+const fn category(acl_categories: &[AclCategory]) -> Category {
+    match acl_categories {
+        [_, AclCategory::Hash, _] => Category::Hash,
+        [_, AclCategory::List, _] => Category::List,
+        [_, AclCategory::Set, _] => Category::Set,
+        [_, AclCategory::SortedSet, _] => Category::SortedSet,
+        [_, AclCategory::Bitmap, _] => Category::Bitmap,
+        _ => Category::Data,
     }
 }
 

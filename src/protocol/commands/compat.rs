@@ -33,7 +33,12 @@ impl Group {
 impl Group {
     pub(super) const fn of(category: Category) -> Group {
         match category {
-            Category::Data => Group::Data,
+            Category::Data
+            | Category::Hash
+            | Category::List
+            | Category::Set
+            | Category::SortedSet
+            | Category::Bitmap => Group::Data,
             Category::Transactions => Group::Transactions,
             Category::Expiry => Group::Expiry,
             Category::Scan => Group::Scan,
@@ -83,11 +88,14 @@ pub fn understand(
     Ok(match super::parse(arguments, context)?.1 {
         Invocation::Request(request) => Action::Ask(Request::of(request)?),
         Invocation::Reply(reply) => Action::Answer(reply),
-        Invocation::Session(command) => session_action(command)?,
+        Invocation::Session(command) => session_action(command, scripts)?,
     })
 }
 
-fn session_action(command: SessionCommand) -> Result<Action, InvalidRequest> {
+fn session_action(
+    command: SessionCommand,
+    scripts: &dyn ScriptCache,
+) -> Result<Action, InvalidRequest> {
     let local = |local| Ok(Action::Ask(Request::Local(local)));
     Ok(Action::Session(match command {
         SessionCommand::Ping { message } => return local(Local::Ping { message }),
@@ -102,6 +110,10 @@ fn session_action(command: SessionCommand) -> Result<Action, InvalidRequest> {
         }
         SessionCommand::Subscribe(..) | SessionCommand::Unsubscribe(..) => {
             return Err(crate::protocol::compat::unsupported());
+        }
+        SessionCommand::LoadScript { name, kind } => {
+            scripts.remember(name.clone(), kind);
+            return Ok(Action::Answer(Reply::Value(name.into())));
         }
         SessionCommand::WhoAmI => return Err(without_users()),
         SessionCommand::Select(_)

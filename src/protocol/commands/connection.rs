@@ -69,9 +69,11 @@ pub fn select(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest
     if number != 0 && arguments.cluster_version < ClusterVersion::V5 {
         return Err(InvalidRequest::DatabaseIndex);
     }
-    let out_of_range = || InvalidRequest::Other("DB index is out of range".to_owned());
-    let database = Database::new(number).ok_or_else(out_of_range)?;
-    Ok(Invocation::Session(SessionCommand::Select(database)))
+    Ok(match Database::new(number) {
+        Some(database) => Invocation::Session(SessionCommand::Select(database)),
+        // As in Redis, this does not abort a transaction.
+        None => Invocation::Reply(Reply::err("DB index is out of range")),
+    })
 }
 
 /// HELLO [version [AUTH username password] [SETNAME name]]

@@ -7,7 +7,7 @@
 use crate::kv::command::Bytes;
 use crate::protocol::types::Reply;
 
-use super::{COMMANDS, Category, CommandSpec, find};
+use super::{AclCategory, COMMANDS, Category, CommandSpec, find, key_positions};
 
 /// The format requires the version that introduced each command.
 const SINCE: &str = "1.0.0";
@@ -46,13 +46,11 @@ fn info_of(spec: &CommandSpec) -> Reply {
     // Redis counts the command name, and negates the arity if it is a minimum.
     let min = i64::try_from(spec.arity.min + 1).expect("few arguments");
     let is_fixed = spec.arity.max == Some(spec.arity.min);
-    let (first, last, step) = key_positions(spec.arguments);
-    let flag = if spec.writes { "write" } else { "readonly" };
-    let flags = if first > 0 || spec.writes { vec![Reply::Text(flag)] } else { Vec::new() };
+    let (first, last, step) = key_positions::fixed(spec);
     let mut fields = vec![
         text(&spec.name.to_ascii_lowercase()),
         Reply::Integer(if is_fixed { min } else { -min }),
-        Reply::List(flags),
+        flags(spec, first > 0),
         Reply::Integer(first),
         Reply::Integer(last),
         Reply::Integer(step),
@@ -61,6 +59,18 @@ fn info_of(spec: &CommandSpec) -> Reply {
     fields.extend((0..2).map(|_| Reply::List(Vec::new())));
     fields.push(Reply::List((spec.name == "MEMORY").then(memory_usage_info).into_iter().collect()));
     Reply::List(fields)
+}
+
+fn flags(spec: &CommandSpec, has_keys: bool) -> Reply {
+    let is_call = spec.call.is_some();
+    let flags = [
+        ("write", spec.writes),
+        ("readonly", !spec.writes && (has_keys || is_call)),
+        ("denyoom", spec.call.is_some_and(|call| call.may_grow())),
+        ("fast", is_call && spec.acl_categories.contains(&AclCategory::Fast)),
+        ("movablekeys", key_positions::are_movable(spec)),
+    ];
+    Reply::List(flags.iter().filter(|(_, holds)| *holds).map(|(it, _)| Reply::Text(it)).collect())
 }
 
 /// MEMORY USAGE is the only subcommand with a key. A cluster client cannot send it without this.
@@ -73,35 +83,16 @@ fn memory_usage_info() -> Reply {
     Reply::List(fields)
 }
 
-/// Whether the argument at `position` of a well-formed request with `count` arguments is a key.
-/// Both numbers include the command name.
-pub(in crate::protocol) fn is_key(name: &[u8], position: usize, count: usize) -> bool {
-    let Some(spec) = super::find(name).filter(|spec| spec.arity.allows(count - 1)) else {
-        return false;
-    };
-    let (first, last, step) = key_positions(spec.arguments);
-    let [position, count] = [position, count].map(|it| i64::try_from(it).unwrap_or(i64::MAX));
-    match last {
-        0 => false,
-        -1 => (count - first) % step == 0 && (position - first) % step == 0,
-        _ => (first..=last).contains(&position),
-    }
-}
-
-/// First key position, last key position and step. 0 means no keys, -1 the last argument.
-fn key_positions(usage: &str) -> (i64, i64, i64) {
-    match usage {
-        usage if !usage.starts_with("key") => (0, 0, 0),
-        usage if usage.starts_with("key newkey") => (1, 2, 1),
-        usage if usage.contains("[key value ...]") => (1, -1, 2),
-        usage if usage.contains("[key ...]") => (1, -1, 1),
-        _ => (1, 1, 1),
-    }
-}
-
 fn docs_of(spec: &CommandSpec) -> Reply {
+    let is_string = spec.acl_categories.contains(&AclCategory::String);
     let group = match spec.category {
+        Category::Data if spec.call.is_some() && !is_string => "generic",
         Category::Data | Category::Expiry => "string",
+        Category::Hash => "hash",
+        Category::List => "list",
+        Category::Set => "set",
+        Category::SortedSet => "sorted-set",
+        Category::Bitmap => "bitmap",
         Category::Transactions => "transactions",
         Category::Scan => "generic",
         Category::Server => "server",
@@ -109,6 +100,7 @@ fn docs_of(spec: &CommandSpec) -> Reply {
     };
     let complexity = match spec.category {
         Category::Scan => "O(N) in the keys examined",
+        _ if spec.call.is_some() => "O(N) in the elements given, visited or returned",
         _ => "O(N) in the keys and bytes given",
     };
     Reply::Map(vec![
@@ -116,14 +108,14 @@ fn docs_of(spec: &CommandSpec) -> Reply {
         (text("since"), text(SINCE)),
         (text("group"), text(group)),
         (text("complexity"), text(complexity)),
-        (text("arguments"), Reply::List(arguments(spec.arguments))),
+        (text("arguments"), Reply::List(arguments(spec))),
     ])
 }
 
 /// Describes each argument of a usage string.
-fn arguments(usage: &str) -> Vec<Reply> {
+fn arguments(spec: &CommandSpec) -> Vec<Reply> {
     let mut found = Vec::new();
-    let mut rest = usage.trim();
+    let mut rest = spec.arguments.trim();
     while !rest.is_empty() {
         let (item, flags, after) = match rest.strip_prefix('[') {
             Some(optional) => {
@@ -136,7 +128,11 @@ fn arguments(usage: &str) -> Vec<Reply> {
                 (inside, flags, after)
             }
             None => {
-                let end = required_end(rest);
+                // The alternatives of a call are single words.
+                let end = match spec.call {
+                    Some(_) => rest.find(' ').unwrap_or(rest.len()),
+                    None => required_end(rest),
+                };
                 (&rest[..end], &[][..], &rest[end..])
             }
         };
@@ -189,10 +185,11 @@ fn argument(item: &str, flags: &[&'static str]) -> Reply {
 /// The Redis type of the argument with this name.
 fn kind(name: &str) -> &'static str {
     match name {
-        "key" => "key",
+        "key" | "key1" | "key2" | "newkey" | "destination" => "key",
+        "score" | "weight" => "double",
         "glob" => "pattern",
         "seconds" | "milliseconds" | "number" | "n" | "index" | "offset" | "count" | "start"
-        | "end" | "cursor" | "version" | "sequence" => "integer",
+        | "end" | "cursor" | "version" | "sequence" | "numkeys" | "stop" | "rank" => "integer",
         _ => "string",
     }
 }

@@ -3,6 +3,7 @@
 use crate::kv::command::Bytes;
 use crate::protocol::types::Reply;
 
+use super::arguments::is;
 use super::{COMMANDS, Category, CommandSpec, find, unknown};
 
 const INTRODUCTION: &[&str] = &[
@@ -22,6 +23,18 @@ const SECTIONS: [(Category, &str); 6] = [
     (Category::Connection, "Connection"),
 ];
 
+/// The sections of the data types, each with its topic. The overview lists only their names.
+const TYPE_SECTIONS: [(Category, &str, &str); 5] = [
+    (Category::Hash, "Hashes", "@hash"),
+    (Category::List, "Lists", "@list"),
+    (Category::Set, "Sets", "@set"),
+    (Category::SortedSet, "Sorted sets", "@sortedset"),
+    (Category::Bitmap, "Bits", "@bitmap"),
+];
+
+/// The width at which a list of names is wrapped.
+const NAMES_CHARS_MAX: usize = 96;
+
 const CONCLUSION: &[&str] = &[
     "There are three kinds of error. The first word of an error says what to do:",
     "  invalid  ERR TOOBIG NOTINT WRONGTYPE NOPROTO NOAUTH NOPERM NOSCRIPT WRONGPASS EXECABORT:",
@@ -35,6 +48,9 @@ const CONCLUSION: &[&str] = &[
 pub fn help(command: Option<&Bytes>) -> Reply {
     match command {
         None => Reply::Lines(overview()),
+        Some(word) if let Some((category, ..)) = TYPE_SECTIONS.iter().find(|it| is(word, it.2)) => {
+            Reply::Lines(summaries(*category).collect())
+        }
         Some(word) => match find(word) {
             None => Reply::from(unknown::command(word, &[], false)),
             Some(spec) => Reply::Lines(explanation(spec)),
@@ -56,10 +72,29 @@ fn overview() -> Vec<String> {
     let mut lines: Vec<String> = INTRODUCTION.iter().map(|line| (*line).to_owned()).collect();
     for (category, title) in SECTIONS {
         lines.push(format!("{title}:"));
-        let specs = COMMANDS.iter().filter(|spec| spec.category == category);
-        lines.extend(specs.map(|spec| format!("  {:<36} {}", short_usage(spec), spec.summary)));
+        lines.extend(summaries(category));
+    }
+    for (category, title, topic) in TYPE_SECTIONS {
+        lines.push(format!("{title} (HELP {topic} describes them):"));
+        lines.extend(names(category));
     }
     lines.extend(CONCLUSION.iter().map(|line| (*line).to_owned()));
+    lines
+}
+
+fn summaries(category: Category) -> impl Iterator<Item = String> {
+    let specs = COMMANDS.iter().filter(move |spec| spec.category == category);
+    specs.map(|spec| format!("  {:<36} {}", short_usage(spec), spec.summary))
+}
+
+fn names(category: Category) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for spec in COMMANDS.iter().filter(|spec| spec.category == category) {
+        match lines.last_mut().filter(|line| line.len() + spec.name.len() < NAMES_CHARS_MAX) {
+            Some(line) => *line += &format!(" {}", spec.name),
+            None => lines.push(format!("  {}", spec.name)),
+        }
+    }
     lines
 }
 
@@ -140,9 +175,9 @@ fn details(name: &str) -> &'static [&'static str] {
         "MULTI" | "EXEC" | "DISCARD" => &[
             "After MULTI, each command that reads or writes keys returns QUEUED. EXEC executes",
             "them atomically and returns a list of their replies. A command that fails does not",
-            "roll back the others. ONCE, WATCH, and server and connection commands other than",
-            "PING and ECHO are refused inside a transaction. If a command fails to queue, EXEC",
-            "executes nothing (EXECABORT).",
+            "roll back the others. Commands such as SELECT, INFO and CONFIG can be queued too.",
+            "ONCE, WATCH, AUTH, HELLO, subscriptions and commands that act on the cluster cannot.",
+            "If a command fails to queue, EXEC executes nothing (EXECABORT).",
             "Example: MULTI, INCR visits, GET color, EXEC",
         ],
         "WATCH" => &[
@@ -244,6 +279,17 @@ fn details(name: &str) -> &'static [&'static str] {
             "STALE. On a timeout the result is smaller than the index. The wait is capped at half",
             "the request deadline (CONFIG GET limits.request_deadline_ms).",
         ],
+        "WAIT" | "WAITAOF" => &[
+            "Every acknowledged write is on the disks of a majority, so this is never needed for",
+            "safety. It waits for more servers than that until the timeout, or the request",
+            "deadline if that is shorter or the timeout is 0.",
+            "Example: WAIT 2 1000",
+        ],
+        "FUNCTION" => &[
+            "FUNCTION LIST   returns an empty list",
+            "FUNCTION FLUSH  has no effect",
+            "Functions are left out of this server, and so are the other subcommands and FCALL.",
+        ],
         "SENTINEL" => &[
             "The leader is the master. Its name is [redis] sentinel_name, by default mymaster.",
             "SENTINEL GET-MASTER-ADDR-BY-NAME name  the leader's host and port, or nothing",
@@ -306,8 +352,9 @@ fn details(name: &str) -> &'static [&'static str] {
         ],
         "CONFIG" => &[
             "SET changes slowlog-log-slower-than (microseconds; -1 logs nothing) or",
-            "slowlog-max-len, on this server and until it restarts. All other settings are in",
-            "cluster.toml. RESETSTAT starts the counters of INFO at zero again.",
+            "slowlog-max-len, on this server and until it restarts. It accepts and ignores the",
+            "encoding thresholds of Redis. All other settings are in cluster.toml.",
+            "RESETSTAT starts the counters of INFO at zero again.",
             "Example: CONFIG GET *",
         ],
         "INFO" => &[

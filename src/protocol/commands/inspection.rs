@@ -1,5 +1,5 @@
-//! SLOWLOG, MEMORY, CONFIG SET, and the filters of CLIENT LIST and CLIENT KILL. The errors have
-//! the texts of Redis.
+//! SLOWLOG, MEMORY, and the filters of CLIENT LIST and CLIENT KILL. The errors have the texts of
+//! Redis.
 
 use std::collections::BTreeSet;
 
@@ -7,10 +7,9 @@ use super::arguments::{Arguments, is};
 use super::server::{admin, introspect};
 use super::{Invocation, calls, data, help};
 use crate::kv::command::{Database, parse_integer};
-use crate::limits::SLOW_ENTRIES_MAX;
 use crate::protocol::types::{
     AdminCommand, Arity, ClientFilter, ClientKind, ClientRequest, Introspection, InvalidRequest,
-    SlowLogSettings, excerpt,
+    excerpt,
 };
 
 /// The default count of SLOWLOG GET.
@@ -68,39 +67,6 @@ pub fn memory(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest
 pub fn reset_statistics(arguments: &Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     check_arity(arguments, "CONFIG RESETSTAT", Arity::exactly(0))?;
     admin(AdminCommand::ResetStatistics)
-}
-
-/// CONFIG SET name value [name value …]. Only the slow log can be set; for any other name, the
-/// result is `unknown`.
-pub fn config_set(
-    arguments: &Arguments<'_>,
-    unknown: InvalidRequest,
-) -> Result<Invocation, InvalidRequest> {
-    check_arity(arguments, "CONFIG SET", Arity::at_least(1))?;
-    let mut settings = SlowLogSettings::default();
-    for pair in arguments.words().chunks(2) {
-        let number = |name: &str, min: i64, max: i64| {
-            let got = arguments.count();
-            let value = pair.get(1).ok_or(InvalidRequest::Pairs { command: "CONFIG SET", got })?;
-            let reason = match parse_integer(value) {
-                Some(number) if (min..=max).contains(&number) => return Ok(number),
-                Some(_) => format!("argument must be between {min} and {max} inclusive"),
-                None => "argument couldn't be parsed into an integer".to_owned(),
-            };
-            Err(error(format!(
-                "CONFIG SET failed (possibly related to argument '{name}') - {reason}"
-            )))
-        };
-        if is(&pair[0], SlowLogSettings::THRESHOLD) {
-            settings.threshold_us = Some(number(SlowLogSettings::THRESHOLD, -1, i64::MAX)?);
-        } else if is(&pair[0], SlowLogSettings::ENTRIES_MAX) {
-            let entries = number(SlowLogSettings::ENTRIES_MAX, 0, SLOW_ENTRIES_MAX as i64)?;
-            settings.entries_max = usize::try_from(entries).ok();
-        } else {
-            return Err(unknown);
-        }
-    }
-    admin(AdminCommand::ConfigureSlowLog(settings))
 }
 
 /// CLIENT LIST [TYPE type] [ID id…]
@@ -168,7 +134,7 @@ fn client_kind(word: &[u8]) -> Result<ClientKind, InvalidRequest> {
     }
 }
 
-fn check_arity(
+pub(super) fn check_arity(
     arguments: &Arguments<'_>,
     command: &'static str,
     arity: Arity,

@@ -2,14 +2,18 @@
 //!
 //! [`COMMANDS`] has one row per command. Parsing, arity errors, HELP and COMMAND are all derived
 //! from it, and so are the rights of users. To add a command, add a row to `table.rs` and a
-//! function that parses its arguments.
+//! function that parses its arguments. A command of a data type is added to its file in
+//! [`kv::types`](crate::kv::types) instead.
 //!
 //! | file | content |
 //! |---|---|
 //! | `table`, `subcommands` | the rows |
+//! | `calls` | the rows of the data types' commands |
+//! | `key_positions` | which arguments are keys |
 //! | `permission` | the columns that access control uses |
 //! | `data`, `options`, `scripts`, `connection`, `server`, `fault` | the parsing functions |
-//! | `inspection` | those of SLOWLOG, MEMORY, CONFIG SET, CLIENT LIST and CLIENT KILL |
+//! | `inspection` | those of SLOWLOG, MEMORY, CLIENT LIST and CLIENT KILL |
+//! | `settings` | that of CONFIG SET |
 //! | `acl`, `rules` | those of ACL, and of the rules of ACL SETUSER |
 //! | `topology`, `pubsub` | those of SENTINEL, CLUSTER and ROLE, and of subscriptions |
 //! | `redis_only` | the names of the commands that only Redis has |
@@ -26,6 +30,7 @@ mod docs;
 mod fault;
 pub mod help;
 mod inspection;
+mod key_positions;
 mod options;
 pub(super) mod permission;
 mod pubsub;
@@ -35,6 +40,7 @@ mod redis_only;
 mod rules;
 mod scripts;
 mod server;
+mod settings;
 mod subcommands;
 mod suggest;
 mod table;
@@ -43,6 +49,7 @@ mod unknown;
 
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Bytes, Database};
+use crate::kv::types::Spec;
 use crate::protocol::types::{ClientRequest, InvalidRequest, Limits, Reply};
 
 pub use crate::protocol::types::Arity;
@@ -51,13 +58,14 @@ pub use calls::COMMANDS;
 #[doc(hidden)]
 pub use compat::*;
 pub(super) use connection::{Credentials, Hello};
-pub(super) use docs::is_key;
+pub(super) use key_positions::is_key;
 pub(crate) use permission::{AclCategory, CommandId};
 use permission::{Guard, Keys, Subcommand};
 pub(super) use pubsub::{SubscriptionKind, check_subscription_count};
 pub(super) use range::after_prefix;
 pub(super) use scripts::writing_commands;
 pub use scripts::{ScriptCache, ScriptKind};
+pub(crate) use settings::{FIXED_SETTINGS, IGNORED_SETTINGS};
 pub(super) use topology::HASH_SLOTS;
 
 /// One row of the command table.
@@ -82,6 +90,8 @@ pub struct CommandSpec {
     subcommands: &'static [Subcommand],
     /// The access that it needs to keys.
     keys: Keys,
+    /// Its row in [`kv::types`](crate::kv::types), if it is always a call.
+    call: Option<&'static Spec>,
     /// Parses the arguments, whose number has been checked against `arity`.
     build: fn(Arguments<'_>) -> Result<Invocation, InvalidRequest>,
     #[doc(hidden)]
@@ -105,6 +115,16 @@ pub enum Category {
     Server,
     /// The connection itself.
     Connection,
+    /// Hashes.
+    Hash,
+    /// Lists.
+    List,
+    /// Sets.
+    Set,
+    /// Sorted sets.
+    SortedSet,
+    /// Strings as arrays of bits.
+    Bitmap,
 }
 
 /// A parsed command, classified by what handles it.
@@ -147,6 +167,11 @@ pub(super) enum SessionCommand {
     Auth(Credentials),
     /// ACL WHOAMI
     WhoAmI,
+    /// SCRIPT LOAD
+    LoadScript {
+        name: String,
+        kind: ScriptKind,
+    },
     /// CLIENT SETNAME
     SetName(Bytes),
     /// CLIENT SETINFO LIB-NAME

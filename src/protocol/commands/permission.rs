@@ -118,6 +118,11 @@ impl CommandId {
         self.part().and_then(|it| it.keys).unwrap_or(self.spec().keys)
     }
 
+    /// Whether the client asks it to wait.
+    pub fn waits(self) -> bool {
+        matches!(self.spec().name, "WAIT" | "WAITAOF" | "WAITINDEX")
+    }
+
     pub fn is_always_allowed(self) -> bool {
         ALWAYS_ALLOWED.contains(&self.spec().name)
     }

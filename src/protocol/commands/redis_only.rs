@@ -4,21 +4,17 @@
 //! stored, and has no effect until the command exists.
 
 use super::arguments::is;
+use super::permission::CommandId;
 
 const COMMANDS: &str = "\
-    bgrewriteaof bgsave blmove blmpop blpop brpop \
-    brpoplpush bzmpop bzpopmax bzpopmin debug dump eval_ro evalsha_ro failover fcall fcall_ro \
-    function geoadd geodist geohash geopos georadius georadius_ro georadiusbymember \
-    georadiusbymember_ro geosearch geosearchstore hdel hexists hexpire hexpireat \
-    hexpiretime hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hpersist hpexpire \
-    hpexpireat hpexpiretime hpttl hrandfield hscan hset hsetnx hstrlen httl hvals \
-    lastsave latency lindex linsert llen lmove lmpop lolwut lpop lpos lpush lpushx lrange \
-    lrem lset ltrim migrate module monitor pfadd pfcount pfdebug pfmerge pfselftest \
-    psync publish pubsub replconf replicaof restore restore-asking rpop rpoplpush rpush \
-    rpushx sadd save scard sdiff sdiffstore shutdown sinter sintercard sinterstore \
-    sismember slaveof smembers smismember smove sort sort_ro spop spublish srandmember srem sscan \
-    ssubscribe sunion sunionstore sunsubscribe sync wait waitaof xack xadd xautoclaim \
-    xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim";
+    bgrewriteaof bgsave blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin debug dump \
+    eval_ro evalsha_ro failover fcall fcall_ro geoadd geodist geohash geopos georadius \
+    georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore hexpire \
+    hexpireat hexpiretime hpersist hpexpire hpexpireat hpexpiretime hpttl httl lastsave latency \
+    lolwut migrate module monitor pfadd pfcount pfdebug pfmerge pfselftest psync publish pubsub \
+    replconf replicaof restore restore-asking save shutdown slaveof spublish ssubscribe \
+    sunsubscribe sync xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread \
+    xreadgroup xrevrange xsetid xtrim";
 
 #[rustfmt::skip]
 const SUBCOMMANDS: &[(&str, &str)] = &[
@@ -28,9 +24,9 @@ const SUBCOMMANDS: &[(&str, &str)] = &[
     ("cluster", "addslots addslotsrange bumpepoch count-failure-reports countkeysinslot delslots \
         delslotsrange failover flushslots forget getkeysinslot links meet myshardid replicas \
         replicate reset saveconfig set-config-epoch setslot slaves"),
-    ("command", "getkeys getkeysandflags help"),
+    ("command", "getkeysandflags help"),
     ("config", "help rewrite"),
-    ("function", "delete dump flush help kill list load restore stats"),
+    ("function", "delete dump kill load restore stats"),
     ("latency", "doctor graph help histogram history latest reset"),
     ("memory", "doctor malloc-stats purge"),
     ("module", "help list load loadex unload"),
@@ -42,10 +38,27 @@ const SUBCOMMANDS: &[(&str, &str)] = &[
 
 /// Whether only Redis has the command with a name such as `debug` or `config|rewrite`.
 pub fn contains(name: &[u8]) -> bool {
-    let is_listed = |name, list: &str| list.split(' ').any(|it| is(name, it));
+    is_listed(name) && CommandId::named(name).is_none()
+}
+
+/// The feature that a command belongs to, if that is left out on purpose.
+pub fn left_out_feature(command: &[u8]) -> Option<&'static str> {
+    let features = [
+        ("geo", "geospatial indexes"),
+        ("pf", "HyperLogLogs"),
+        ("fcall", "functions"),
+        ("module", "modules"),
+    ];
+    let has_prefix = |prefix: &str| command.get(..prefix.len()).is_some_and(|it| is(it, prefix));
+    let (_, feature) = features.into_iter().find(|(prefix, _)| has_prefix(prefix))?;
+    (contains(command) && !command.contains(&b'|')).then_some(feature)
+}
+
+fn is_listed(name: &[u8]) -> bool {
+    let is_in = |name, list: &str| list.split(' ').any(|it| is(name, it));
     let Some(bar) = name.iter().position(|byte| *byte == b'|') else {
-        return is_listed(name, COMMANDS);
+        return is_in(name, COMMANDS);
     };
     let (command, subcommand) = (&name[..bar], &name[bar + 1..]);
-    SUBCOMMANDS.iter().any(|(it, list)| is(command, it) && is_listed(subcommand, list))
+    SUBCOMMANDS.iter().any(|(it, list)| is(command, it) && is_in(subcommand, list))
 }

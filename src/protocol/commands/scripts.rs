@@ -19,12 +19,12 @@ use std::sync::LazyLock;
 
 use sha1_smol::Sha1;
 
-use crate::kv::command::{Bytes, Command, Condition, SetReply};
+use crate::kv::command::{Command, Condition, SetReply};
 use crate::protocol::types::{Arity, InvalidRequest, Reply, excerpt};
 
 use super::arguments::{Arguments, is};
 use super::options::positive_expiry;
-use super::{Invocation, data};
+use super::{Invocation, SessionCommand, data};
 
 /// The scripts that clients have sent to this server, keyed by SHA-1. All connections share one
 /// cache, because a client may send the text on one connection and use the hash on another.
@@ -196,12 +196,9 @@ fn local_binding(tokens: &[String]) -> Option<(String, String, usize)> {
     Some((name.clone(), value, length + 3))
 }
 
-/// Recognizes a script and adds it to the cache. Returns its kind and its SHA-1.
-fn recognize(script: &[u8], cache: &dyn ScriptCache) -> Option<(ScriptKind, String)> {
-    let kind = ScriptKind::of(script)?;
-    let name = Sha1::from(script).digest().to_string();
-    cache.remember(name.clone(), kind);
-    Some((kind, name))
+/// The kind of a script and its SHA-1.
+fn recognize(script: &[u8]) -> Option<(ScriptKind, String)> {
+    Some((ScriptKind::of(script)?, Sha1::from(script).digest().to_string()))
 }
 
 fn look_up(name: &[u8], cache: &dyn ScriptCache) -> Option<ScriptKind> {
@@ -211,8 +208,9 @@ fn look_up(name: &[u8], cache: &dyn ScriptCache) -> Option<ScriptKind> {
 /// EVAL script 1 key argument…
 pub fn eval(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let script = arguments.word();
-    let (kind, _) = recognize(&script, arguments.scripts)
-        .ok_or(InvalidRequest::UnknownScript { command: "EVAL" })?;
+    let (kind, name) =
+        recognize(&script).ok_or(InvalidRequest::UnknownScript { command: "EVAL" })?;
+    arguments.scripts.remember(name, kind);
     translate(kind, arguments)
 }
 
@@ -234,8 +232,8 @@ pub fn script(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest
     match (is(&word, "LOAD"), words.next()) {
         (true, Some(script)) => {
             let unknown = InvalidRequest::UnknownScript { command: "SCRIPT LOAD" };
-            let (_, name) = recognize(&script, cache).ok_or(unknown)?;
-            Ok(Invocation::Reply(Reply::Value(Bytes::from(name.as_bytes()))))
+            let (kind, name) = recognize(&script).ok_or(unknown)?;
+            Ok(Invocation::Session(SessionCommand::LoadScript { name, kind }))
         }
         _ => Err(InvalidRequest::UnknownSubcommand { command: "SCRIPT", word: excerpt(&word) }),
     }

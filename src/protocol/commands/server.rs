@@ -5,11 +5,15 @@ use crate::limits::{
     BACKUP_READ_BYTES_MAX, FEED_PROGRESS_MS, LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX,
 };
 use crate::protocol::types::{
-    AclCommand, AdminCommand, Arity, ClientRequest, Introspection, InvalidRequest, Route, excerpt,
+    AclCommand, AdminCommand, Arity, ClientRequest, Introspection, InvalidRequest, Reply, Route,
+    excerpt,
 };
 
 use super::arguments::{Arguments, is};
-use super::{Invocation, SessionCommand, build, docs, inspection, take_command};
+use super::{
+    Invocation, SessionCommand, build, docs, help, inspection, key_positions, settings,
+    take_command,
+};
 
 /// The default count of LOG.
 const LOG_ENTRIES_SHOWN: usize = 10;
@@ -111,6 +115,50 @@ pub fn wait_index(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidReq
     Ok(Invocation::Request(ClientRequest::WaitIndex { index, wait_ms }))
 }
 
+/// WAIT replicas timeout | WAITAOF local replicas timeout
+pub fn wait(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let error = |text: &str| InvalidRequest::Other(text.to_owned());
+    let local = (arguments.count() == 3).then(|| arguments.position(0)).transpose()?;
+    if local > Some(1) {
+        return Err(error("value is out of range, value must between 0 and 1"));
+    }
+    let replicas = usize::try_from(arguments.number()?).unwrap_or(0);
+    let timeout = arguments.number().or(Err(error("timeout is not an integer or out of range")))?;
+    let wait_ms = match u64::try_from(timeout).or(Err(error("timeout is negative")))? {
+        0 => u64::MAX,
+        wait_ms => wait_ms,
+    };
+    introspect(Introspection::Replicas { replicas, on_disk: local.map(|it| it == 1), wait_ms })
+}
+
+/// FUNCTION FLUSH [ASYNC|SYNC] | LIST [LIBRARYNAME glob] [WITHCODE] | HELP. There are no functions.
+pub fn function(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    let word = arguments.word();
+    let reply = if is(&word, "FLUSH") {
+        inspection::check_arity(&arguments, "FUNCTION FLUSH", Arity::between(0, 1))?;
+        if arguments.next().is_some_and(|mode| !is(&mode, "ASYNC") && !is(&mode, "SYNC")) {
+            let text = "FUNCTION FLUSH only supports SYNC|ASYNC option";
+            return Err(InvalidRequest::Other(text.to_owned()));
+        }
+        Reply::Ok
+    } else if is(&word, "LIST") {
+        while let Some(option) = arguments.next() {
+            if is(&option, "LIBRARYNAME") {
+                arguments.argument_of("LIBRARYNAME")?;
+            } else if !is(&option, "WITHCODE") {
+                return Err(InvalidRequest::Other(format!(
+                    "Unknown argument {}",
+                    excerpt(&option)
+                )));
+            }
+        }
+        Reply::List(Vec::new())
+    } else {
+        help::subcommands("FUNCTION")
+    };
+    Ok(Invocation::Reply(reply))
+}
+
 /// CONFIG GET pattern… | CONFIG SET name value… | CONFIG RESETSTAT
 pub fn config(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let word = arguments.word();
@@ -118,8 +166,7 @@ pub fn config(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest
         return inspection::reset_statistics(&arguments);
     }
     if is(&word, "SET") {
-        let unknown = InvalidRequest::UnknownSubcommand { command: "CONFIG", word: excerpt(&word) };
-        return inspection::config_set(&arguments, unknown);
+        return settings::set(&arguments);
     }
     if arguments.count() == 0 {
         return Err(InvalidRequest::Arity {
@@ -186,7 +233,7 @@ pub fn feed(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
     }))
 }
 
-/// COMMAND [COUNT|LIST|INFO [name…]|DOCS [name…]]
+/// COMMAND [COUNT|LIST|INFO [name…]|DOCS [name…]|GETKEYS command…]
 pub fn command(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let word = arguments.next();
     let names: Vec<_> = arguments.into_words().collect();
@@ -194,6 +241,7 @@ pub fn command(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidReques
         None => docs::info(&[]),
         Some(word) if is(word, "INFO") => docs::info(&names),
         Some(word) if is(word, "DOCS") => docs::docs(&names),
+        Some(word) if is(word, "GETKEYS") => key_positions::keys_of(&names)?,
         Some(word) if is(word, "COUNT") && names.is_empty() => docs::count(),
         Some(word) if is(word, "LIST") && names.is_empty() => docs::list(),
         Some(word) => {

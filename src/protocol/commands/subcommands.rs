@@ -55,9 +55,16 @@ pub const COMMAND: &[Subcommand] = &[
     row("LIST", CONNECTION),
     row("INFO", CONNECTION),
     row("DOCS", CONNECTION),
+    row("GETKEYS", CONNECTION),
 ];
 
 pub const CONFIG: &[Subcommand] = &[row("GET", ADMIN), row("SET", ADMIN), row("RESETSTAT", ADMIN)];
+
+pub const FUNCTION: &[Subcommand] = &[
+    row("FLUSH", &[AclCategory::Write, Slow, Scripting]),
+    row("LIST", &[Slow, Scripting]),
+    row("HELP", &[Slow, Scripting]),
+];
 
 pub const MEMORY: &[Subcommand] = &[
     Subcommand { keys: Some(Keys::Named(KeyAccess::Read)), ..row("USAGE", &[Read, Slow]) },

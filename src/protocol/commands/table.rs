@@ -34,6 +34,7 @@ macro_rules! table {
             acl_categories: &[$(AclCategory::$acl),+],
             subcommands: table!(@or_none $($subcommands)?),
             keys: $keys,
+            call: None,
             build: $build,
         }),*];
     };
@@ -269,6 +270,15 @@ table! {
     "WAITINDEX" "index milliseconds", Arity::exactly(2), Server, false, server::wait_index,
         [Read Slow Blocking] Keyless,
         "waits until this server has applied the index; returns its applied index";
+    "WAIT" "replicas milliseconds", Arity::exactly(2), Server, false, server::wait,
+        [Slow Connection] Keyless,
+        "returns how many other servers hold this connection's writes";
+    "WAITAOF" "local replicas milliseconds", Arity::exactly(3), Server, false, server::wait,
+        [Slow Connection] Keyless,
+        "like WAIT, but also returns 1 if the writes are on this server's disk";
+    "FUNCTION" "FLUSH|LIST|HELP [option ...]", Arity::at_least(1), Server, false, server::function,
+        [Slow] Keyless => subcommands::FUNCTION,
+        "answers as a server without functions; none can be loaded";
     "CONFIG" "GET glob|SET name value|RESETSTAT", Arity::at_least(1), Server, false, server::config,
         [Slow] Keyless => subcommands::CONFIG,
         "shows the settings of this server, or changes those of its slow log";
@@ -336,7 +346,7 @@ table! {
         Arity::at_least(1), Connection, false, connection::client,
         [Slow] Keyless => subcommands::CLIENT,
         "shows or changes this connection, or lists or closes any";
-    "COMMAND" "[COUNT|LIST|INFO|DOCS] [name ...]", Arity::at_least(0), Connection, false,
+    "COMMAND" "[COUNT|LIST|INFO|DOCS|GETKEYS] [name ...]", Arity::at_least(0), Connection, false,
         server::command,
         [Slow Connection] Keyless => subcommands::COMMAND,
         "describes the commands in machine-readable form";

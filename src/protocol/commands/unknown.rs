@@ -22,6 +22,9 @@ const BEFORE_PASSWORD: [&str; 9] =
     ["AUTH", "AUTHENTICATE", "HELLO", "ACL", "SETUSER", "LOGIN", "PASS", "PASSWORD", "REQUIREPASS"];
 
 pub fn command(word: &[u8], arguments: &[Bytes], has_users: bool) -> InvalidRequest {
+    if let Some(feature) = redis_only::left_out_feature(word) {
+        return left_out(&format!("command '{}'", excerpt(word)), feature);
+    }
     let arguments = &arguments[..arguments.len().min(SHOWN_ARGUMENTS_MAX)];
     let quoted = if has_users { &[] } else { before_password(word, arguments) };
     InvalidRequest::UnknownCommand {
@@ -29,6 +32,11 @@ pub fn command(word: &[u8], arguments: &[Bytes], has_users: bool) -> InvalidRequ
         arguments: quoted.iter().map(|argument| format!("'{}' ", excerpt(argument))).collect(),
         nearest: suggest::nearest(word),
     }
+}
+
+/// It starts like any unknown command's error, which clients test for.
+fn left_out(what: &str, feature: &str) -> InvalidRequest {
+    InvalidRequest::Other(format!("unknown {what}: {feature} are left out of this server"))
 }
 
 /// The arguments up to the first that may be a password.
@@ -47,6 +55,9 @@ pub fn subcommand(spec: &CommandSpec, word: &[u8], has_users: bool) -> InvalidRe
         let text = "ACL SAVE and ACL LOAD are not needed: users are kept in the replicated log, so \
                     every acknowledged change is already durable";
         return InvalidRequest::Other(text.to_owned());
+    }
+    if spec.name == "FUNCTION" {
+        return left_out(&format!("subcommand '{}'", shown(word, has_users)), "functions");
     }
     let is_safe = spec.name != "ACL" || spec.subcommands.iter().any(|it| resembles(word, it.name));
     let word = if is_safe { shown(word, has_users) } else { REDACTED.to_owned() };

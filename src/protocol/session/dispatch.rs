@@ -223,6 +223,10 @@ impl Session {
             SessionCommand::WhoAmI => {
                 self.rights().map_or(Reply::Nothing, |rights| Reply::Value(rights.name().clone()))
             }
+            SessionCommand::LoadScript { name, kind } => {
+                self.scripts.remember(name.clone(), kind);
+                Reply::Value(name.into())
+            }
             SessionCommand::SetName(name) => {
                 self.name = name;
                 Reply::Ok

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use super::queueing::QueuedScripts;
 use super::{Session, Step};
 use crate::kv::command::Bytes;
 use crate::kv::users::{DEFAULT_USER, Users};
@@ -175,7 +176,7 @@ impl Session {
         arguments: Vec<Bytes>,
         framing: Framing,
     ) -> Result<(CommandId, Invocation), InvalidRequest> {
-        let context = self.context();
+        let context = Context { scripts: &QueuedScripts(self), ..self.context() };
         let Some(rights) = self.login.restrictions() else {
             return commands::parse(arguments, context);
         };
@@ -257,7 +258,7 @@ fn unauthenticated(limits: &Limits) -> Limits {
     }
 }
 
-/// Keeps a dry run of SCRIPT LOAD or EVAL from caching its script.
+/// Keeps a dry run of EVAL from caching its script.
 #[derive(Debug)]
 pub(super) struct ReadOnlyCache<'a>(pub(super) &'a dyn ScriptCache);
 

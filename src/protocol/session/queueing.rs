@@ -10,8 +10,8 @@ use std::collections::VecDeque;
 use super::transaction::LocalStep;
 use super::{Session, Step};
 use crate::kv::command::{Action, Database, Proposal, Query, Statement};
-use crate::protocol::commands::{CommandId, Invocation, SessionCommand};
-use crate::protocol::types::{AdminCommand, ClientRequest, InvalidRequest, Reply};
+use crate::protocol::commands::{CommandId, Invocation, ScriptCache, ScriptKind, SessionCommand};
+use crate::protocol::types::{AdminCommand, ClientRequest, Introspection, InvalidRequest, Reply};
 use crate::protocol::wire::Framing;
 
 /// The local steps of an EXEC that have yet to run.
@@ -94,6 +94,15 @@ impl Session {
     pub(crate) fn run_local_step(&mut self, steps: &mut LocalSteps) -> Option<(usize, Step)> {
         let LocalStep { position, invocation } = steps.steps.pop_front()?;
         let step = match invocation {
+            // As in Redis, WAIT does not wait in a transaction.
+            Invocation::Request(ClientRequest::Introspect(Introspection::Replicas {
+                replicas,
+                on_disk,
+                ..
+            })) => {
+                let query = Introspection::Replicas { replicas, on_disk, wait_ms: 0 };
+                Step::Execute(ClientRequest::Introspect(query))
+            }
             Invocation::Request(request) => Step::Execute(request),
             Invocation::Reply(reply) => Step::Reply(reply),
             Invocation::Session(command) => {
@@ -104,11 +113,25 @@ impl Session {
     }
 }
 
+/// The script cache as a command in a transaction sees it, including the queued SCRIPT LOADs.
+#[derive(Debug)]
+pub(super) struct QueuedScripts<'a>(pub(super) &'a Session);
+
+impl ScriptCache for QueuedScripts<'_> {
+    fn remember(&self, name: String, kind: ScriptKind) {
+        self.0.scripts.remember(name, kind);
+    }
+
+    fn recall(&self, name: &str) -> Option<ScriptKind> {
+        self.0.scripts.recall(name).or_else(|| self.0.transaction.queued_script(name))
+    }
+}
+
 /// Those that are left out block, act on the cluster, or change the user or the form of replies.
 fn is_local_step(invocation: &Invocation) -> bool {
-    use AdminCommand::{ConfigureSlowLog, Members, ResetSlowLog, ResetStatistics};
+    use AdminCommand::{Configure, Members, ResetSlowLog, ResetStatistics};
     use SessionCommand::{GetName, Help, Id, Info, Select, SetLibraryName, SetLibraryVersion};
-    use SessionCommand::{SetName, WhoAmI};
+    use SessionCommand::{LoadScript, SetName, WhoAmI};
     match invocation {
         Invocation::Reply(_) => true,
         Invocation::Session(command) => matches!(
@@ -121,15 +144,14 @@ fn is_local_step(invocation: &Invocation) -> bool {
                 | Id
                 | Info
                 | WhoAmI
+                | LoadScript { .. }
                 | Help { .. }
         ),
         Invocation::Request(ClientRequest::Acl(command)) => !command.is_admin(),
         Invocation::Request(request) => matches!(
             request,
             ClientRequest::Introspect(_)
-                | ClientRequest::Admin(
-                    ConfigureSlowLog(_) | ResetSlowLog | ResetStatistics | Members
-                )
+                | ClientRequest::Admin(Configure { .. } | ResetSlowLog | ResetStatistics | Members)
         ),
     }
 }
@@ -140,8 +162,8 @@ fn not_queueable(invocation: &Invocation) -> InvalidRequest {
             "connection commands are not allowed in a transaction; EXEC will execute nothing"
         }
         _ => {
-            "a transaction can contain only commands on keys, without ONCE or STALE; EXEC will \
-             execute nothing"
+            "a transaction can contain only commands on keys, without ONCE or STALE, and those that \
+             describe the server; EXEC will execute nothing"
         }
     };
     InvalidRequest::Other(text.to_owned())

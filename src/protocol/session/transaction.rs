@@ -7,8 +7,9 @@
 use std::collections::BTreeMap;
 
 use crate::kv::command::{Action, Bytes, Database, Proposal, Query, Statement, Watch};
+use crate::protocol::commands::SessionCommand::{LoadScript, Select};
 use crate::protocol::commands::permission::CommandId;
-use crate::protocol::commands::{Invocation, SessionCommand};
+use crate::protocol::commands::{Invocation, ScriptKind};
 use crate::protocol::types::{InvalidRequest, Limits, TransactionError};
 
 /// Memory overhead of a queued command or a watched key.
@@ -58,6 +59,8 @@ struct Queue {
     /// The command behind each statement, whose rights EXEC checks again.
     commands: Vec<CommandId>,
     local_steps: Vec<LocalStep>,
+    /// The scripts that those will load, by their SHA-1.
+    scripts: BTreeMap<String, ScriptKind>,
     /// That of the last SELECT in the queue.
     database: Option<Database>,
     bytes: usize,
@@ -127,8 +130,12 @@ impl Transaction {
         limits: &Limits,
     ) -> Result<(), InvalidRequest> {
         if let Some(queue) = self.queue.as_mut().filter(|queue| !queue.poisoned) {
-            if let Invocation::Session(SessionCommand::Select(database)) = invocation {
-                queue.database = Some(database);
+            match &invocation {
+                Invocation::Session(Select(database)) => queue.database = Some(*database),
+                Invocation::Session(LoadScript { name, kind }) => {
+                    queue.scripts.insert(name.clone(), *kind);
+                }
+                _ => {}
             }
             queue.bytes += size_of::<LocalStep>() + bytes;
             queue.local_steps.push(LocalStep { position: queue.statements.len(), invocation });
@@ -140,6 +147,11 @@ impl Transaction {
     /// The database that a queued SELECT has chosen for the commands after it.
     pub fn database(&self) -> Option<Database> {
         self.queue.as_ref()?.database
+    }
+
+    /// The script with this SHA-1, if a SCRIPT LOAD of it is queued.
+    pub fn queued_script(&self, name: &str) -> Option<ScriptKind> {
+        self.queue.as_ref()?.scripts.get(name).copied()
     }
 
     /// The queued statements, each with its command.

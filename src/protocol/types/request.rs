@@ -133,6 +133,15 @@ pub enum Introspection {
     SlowLogLength,
     /// MEMORY STATS
     MemoryStats,
+    /// WAIT or WAITAOF: how many other servers hold the connection's acknowledged writes.
+    Replicas {
+        /// The number to wait for.
+        replicas: usize,
+        /// For WAITAOF, whether to wait for this server's disk too.
+        on_disk: Option<bool>,
+        /// The timeout, in milliseconds.
+        wait_ms: u64,
+    },
 }
 
 /// The path that a command takes through the cluster.
@@ -211,8 +220,13 @@ pub enum AdminCommand {
     },
     /// SLOWLOG RESET: empties the slow log.
     ResetSlowLog,
-    /// CONFIG SET: changes this server's slow log until it restarts.
-    ConfigureSlowLog(SlowLogSettings),
+    /// CONFIG SET: changes settings of this server until it restarts.
+    Configure {
+        /// Those of the slow log.
+        slow_log: SlowLogSettings,
+        /// The names and values of those that only CONFIG GET shows.
+        ignored: Vec<(&'static str, String)>,
+    },
     /// CONFIG RESETSTAT: starts the counters of INFO at zero again.
     ResetStatistics,
     /// RAFT MEMBERS: this server's view of the members. Any host may ask for it.
@@ -310,7 +324,9 @@ impl ClientRequest {
         matches!(
             self,
             ClientRequest::Introspect(
-                Introspection::ClientList | Introspection::SelectedClients(_)
+                Introspection::ClientList
+                    | Introspection::SelectedClients(_)
+                    | Introspection::Replicas { .. }
             ) | ClientRequest::Admin(
                 Add { .. }
                     | BackupBegin { .. }

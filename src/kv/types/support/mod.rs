@@ -25,8 +25,8 @@ pub(in crate::kv) use budget::Budget;
 pub(super) use context::{Reader, Writer};
 pub(super) use failure::{Executed, Failure};
 pub(in crate::kv) use random::Random;
-pub(crate) use spec::Spec;
-pub(super) use spec::{Positions, Run, commands};
+pub(crate) use spec::{Positions, Spec};
+pub(super) use spec::{Run, commands};
 
 use std::ops::Deref;
 

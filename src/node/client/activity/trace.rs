@@ -75,7 +75,7 @@ impl RequestTrace {
             return;
         }
         // The time that a client has asked to wait does not count, nor for the requests behind.
-        if is(command, "WAITINDEX") {
+        if command.is_some_and(CommandId::waits) {
             self.waited_until = Some(arrived + latency);
         }
         if let Some(until) = self.waited_until {

@@ -1,0 +1,43 @@
+//! CONFIG GET and CONFIG SET.
+
+use super::info::store_bytes_max;
+use super::slow_log;
+use crate::kv::command::Bytes;
+use crate::kv::glob::Pattern;
+use crate::node::context::Node;
+use crate::protocol::commands::{FIXED_SETTINGS, IGNORED_SETTINGS};
+use crate::protocol::{Reply, SlowLogSettings};
+
+/// The settings whose names match one of the glob patterns.
+pub fn get(node: &Node, patterns: &[Bytes]) -> Reply {
+    let fixed = FIXED_SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let derived = [
+        ("maxclients".to_owned(), node.clients.connections_max().to_string()),
+        ("maxmemory".to_owned(), store_bytes_max(node).to_string()),
+    ];
+    let own = node.config.settings().into_iter();
+    let own = own.map(|(section, key, value)| (format!("{section}.{key}"), value));
+    let all = fixed.into_iter().chain(derived).chain(slow_log::settings(node)).chain(own);
+    let globs: Vec<Pattern> =
+        patterns.iter().map(|pattern| Pattern::new(&pattern.to_ascii_lowercase())).collect();
+    let text = |text: String| Reply::Value(Bytes::from(text.into_bytes()));
+    let matching = all
+        .chain(ignored(node))
+        .filter(|(name, _)| globs.iter().any(|glob| glob.matches(name.as_bytes())));
+    Reply::Map(matching.map(|(name, value)| (text(name), text(value))).collect())
+}
+
+fn ignored(node: &Node) -> Vec<(String, String)> {
+    let values = node.clients.ignored_settings.lock();
+    let settings = IGNORED_SETTINGS.iter().flat_map(|setting| {
+        let value = values.get(setting.names[0]).map_or(setting.default, String::as_str);
+        setting.names.iter().map(move |name| ((*name).to_owned(), value.to_owned()))
+    });
+    settings.collect()
+}
+
+/// The changes concern this server, and last until it restarts.
+pub fn set(node: &Node, slow_log: SlowLogSettings, ignored: &[(&'static str, String)]) -> Reply {
+    node.clients.ignored_settings.lock().extend(ignored.iter().cloned());
+    slow_log::configure(node, slow_log)
+}

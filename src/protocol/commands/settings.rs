@@ -1,0 +1,165 @@
+//! CONFIG SET. Only the settings of the slow log have an effect.
+//!
+//! Applications and test suites also set how Redis encodes values and frees memory. No reply depends
+//! on that, so those settings are accepted, and kept only for CONFIG GET. A setting that would
+//! change what a client sees, such as `maxmemory`, is refused.
+
+use super::arguments::{Arguments, is};
+use super::inspection::check_arity;
+use super::server::admin;
+use super::{Invocation, unknown};
+use crate::kv::command::{Bytes, parse_integer};
+use crate::limits::SLOW_ENTRIES_MAX;
+use crate::protocol::types::{AdminCommand, Arity, InvalidRequest, SlowLogSettings};
+
+/// A setting of Redis that has no effect here.
+pub(crate) struct IgnoredSetting {
+    /// Its name, and any older one.
+    pub names: &'static [&'static str],
+    /// The default of Redis. A new value must be of the same kind: a number, yes or no, or text.
+    pub default: &'static str,
+}
+
+const fn ignored(names: &'static [&'static str], default: &'static str) -> IgnoredSetting {
+    IgnoredSetting { names, default }
+}
+
+pub(crate) const IGNORED_SETTINGS: &[IgnoredSetting] = &[
+    ignored(&["hash-max-listpack-entries", "hash-max-ziplist-entries"], "512"),
+    ignored(&["hash-max-listpack-value", "hash-max-ziplist-value"], "64"),
+    ignored(&["list-max-listpack-size", "list-max-ziplist-size"], "-2"),
+    ignored(&["list-max-ziplist-entries"], "512"),
+    ignored(&["list-max-ziplist-value"], "64"),
+    ignored(&["list-compress-depth"], "0"),
+    ignored(&["set-max-intset-entries"], "512"),
+    ignored(&["set-max-listpack-entries"], "128"),
+    ignored(&["set-max-listpack-value"], "64"),
+    ignored(&["zset-max-listpack-entries", "zset-max-ziplist-entries"], "128"),
+    ignored(&["zset-max-listpack-value", "zset-max-ziplist-value"], "64"),
+    ignored(&["stream-node-max-bytes"], "4096"),
+    ignored(&["stream-node-max-entries"], "100"),
+    ignored(&["hll-sparse-max-bytes"], "3000"),
+    ignored(&["lazyfree-lazy-eviction"], "no"),
+    ignored(&["lazyfree-lazy-expire"], "no"),
+    ignored(&["lazyfree-lazy-server-del"], "no"),
+    ignored(&["lazyfree-lazy-user-del"], "no"),
+    ignored(&["lazyfree-lazy-user-flush"], "no"),
+    ignored(&["replica-lazy-flush", "slave-lazy-flush"], "no"),
+    ignored(&["activedefrag"], "no"),
+    ignored(&["activerehashing"], "yes"),
+    ignored(&["rdbcompression"], "yes"),
+    ignored(&["rdb-key-save-delay"], "0"),
+    ignored(&["sanitize-dump-payload"], "no"),
+    ignored(&["save"], ""),
+];
+
+/// Settings of Redis that describe this server: every write is synced, and nothing is evicted.
+/// Setting one to its value succeeds.
+pub(crate) const FIXED_SETTINGS: [(&str, &str); 5] = [
+    ("appendfsync", "always"),
+    ("appendonly", "yes"),
+    ("databases", "16"),
+    ("maxmemory-policy", "noeviction"),
+    ("timeout", "0"),
+];
+
+/// Those that follow from cluster.toml.
+const DERIVED_SETTINGS: [&str; 2] = ["maxclients", "maxmemory"];
+
+/// The longest value of a setting that is text.
+const TEXT_BYTES_MAX: usize = 128;
+
+/// CONFIG SET name value [name value …]. Sets all, or none.
+pub(super) fn set(arguments: &Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    check_arity(arguments, "CONFIG SET", Arity::at_least(1))?;
+    let find = |word: &Bytes| {
+        names().find(|name| is(word, name)).ok_or_else(|| {
+            let word = unknown::shown(word, arguments.has_users);
+            let text = format!("Unknown option or number of arguments for CONFIG SET - '{word}'");
+            InvalidRequest::Other(text)
+        })
+    };
+    let names: Vec<&str> =
+        arguments.words().iter().step_by(2).map(find).collect::<Result<_, _>>()?;
+    let (pairs, []) = arguments.words().as_chunks::<2>() else {
+        return Err(InvalidRequest::Pairs { command: "CONFIG SET", got: arguments.count() });
+    };
+    let (mut slow_log, mut ignored) = (SlowLogSettings::default(), Vec::new());
+    for (name, [_, value]) in names.into_iter().zip(pairs) {
+        if let Err(reason) = set_one(name, value, &mut slow_log, &mut ignored) {
+            // As in Redis, this does not abort a transaction.
+            let text =
+                format!("CONFIG SET failed (possibly related to argument '{name}') - {reason}");
+            return Ok(Invocation::Reply(InvalidRequest::Other(text).into()));
+        }
+    }
+    admin(AdminCommand::Configure { slow_log, ignored })
+}
+
+fn names() -> impl Iterator<Item = &'static str> {
+    let ignored = IGNORED_SETTINGS.iter().flat_map(|setting| setting.names).copied();
+    let slow_log = [SlowLogSettings::THRESHOLD, SlowLogSettings::ENTRIES_MAX];
+    ignored.chain(slow_log).chain(FIXED_SETTINGS.map(|(name, _)| name)).chain(DERIVED_SETTINGS)
+}
+
+fn set_one(
+    name: &str,
+    value: &[u8],
+    slow_log: &mut SlowLogSettings,
+    ignored: &mut Vec<(&'static str, String)>,
+) -> Result<(), String> {
+    if name == SlowLogSettings::THRESHOLD {
+        slow_log.threshold_us = Some(number(value, -1, i64::MAX)?);
+    } else if name == SlowLogSettings::ENTRIES_MAX {
+        slow_log.entries_max = usize::try_from(number(value, 0, SLOW_ENTRIES_MAX as i64)?).ok();
+    } else if let Some(setting) = IGNORED_SETTINGS.iter().find(|it| it.names.contains(&name)) {
+        ignored.retain(|(earlier, _)| *earlier != setting.names[0]);
+        ignored.push((setting.names[0], setting.parse(value)?));
+    } else if !FIXED_SETTINGS.iter().any(|(fixed, only)| *fixed == name && is(value, only)) {
+        return Err("can't set immutable config; this server's settings are in cluster.toml".into());
+    }
+    Ok(())
+}
+
+impl IgnoredSetting {
+    /// The value as CONFIG GET shows it.
+    fn parse(&self, value: &[u8]) -> Result<String, String> {
+        let text = String::from_utf8_lossy(value).to_ascii_lowercase();
+        match self.default {
+            "" if text.len() <= TEXT_BYTES_MAX => Ok(text),
+            "" => Err(format!("argument must have at most {TEXT_BYTES_MAX} bytes")),
+            "yes" | "no" if text == "yes" || text == "no" => Ok(text),
+            "no" if self.names == ["sanitize-dump-payload"] && text == "clients" => Ok(text),
+            "yes" | "no" => Err("argument must be 'yes' or 'no'".to_owned()),
+            default => {
+                let digits = text.trim_end_matches(char::is_alphabetic);
+                let min = if default.starts_with('-') { i32::MIN.into() } else { 0 };
+                let unit = unit_bytes(&text[digits.len()..]).ok_or(NOT_INTEGER)?;
+                Ok(number(digits.as_bytes(), min, i64::MAX)?.saturating_mul(unit).to_string())
+            }
+        }
+    }
+}
+
+const NOT_INTEGER: &str = "argument couldn't be parsed into an integer";
+
+fn number(value: &[u8], min: i64, max: i64) -> Result<i64, String> {
+    let number = parse_integer(value).ok_or(NOT_INTEGER)?;
+    let is_in_range = (min..=max).contains(&number);
+    is_in_range
+        .then_some(number)
+        .ok_or(format!("argument must be between {min} and {max} inclusive"))
+}
+
+fn unit_bytes(unit: &str) -> Option<i64> {
+    Some(match unit {
+        "" | "b" => 1,
+        "k" => 1_000,
+        "m" => 1_000_000,
+        "g" => 1_000_000_000,
+        "kb" => 1 << 10,
+        "mb" => 1 << 20,
+        "gb" => 1 << 30,
+        _ => return None,
+    })
+}
