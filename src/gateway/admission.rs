@@ -1,7 +1,7 @@
 //! Admission control: a request that cannot succeed is refused on arrival, before it has any
 //! effect.
 
-use super::{Gateway, Refusal, Request};
+use super::{Footprint, Gateway, Refusal, Request};
 use crate::raft::types::Index;
 
 impl Gateway {
@@ -28,8 +28,8 @@ impl Gateway {
         self.behind_since.is_some_and(|since| self.now - since >= self.options.deadline_ticks)
     }
 
-    /// The reason to refuse a request whatever its size, if there is one.
-    pub(super) fn refusal(&self, request: &Request) -> Option<Refusal> {
+    /// The reason to refuse a request however few others are pending, if there is one.
+    pub(super) fn refusal(&self, request: &Request, footprint: Footprint) -> Option<Refusal> {
         let needs_leader = matches!(request, Request::Write(_) | Request::Read(_));
         if self.stopping {
             Some(Refusal::Stopping)
@@ -38,7 +38,7 @@ impl Gateway {
         } else if self.is_stuck() && needs_leader {
             Some(Refusal::Behind)
         } else {
-            self.space_refusal(request)
+            self.space_refusal(request, footprint)
         }
     }
 }

@@ -7,8 +7,8 @@
 
 use std::collections::VecDeque;
 
-use super::connection::{PendingRequest, Stage};
-use super::{Answer, ClientId, Gateway, Refusal, Request, Slot};
+use super::connection::Stage;
+use super::{Answer, ClientId, Footprint, Gateway, Refusal, Request, Slot, is_large};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Backpressure {
@@ -29,7 +29,23 @@ impl Backpressure {
 
 impl Gateway {
     pub(super) fn has_capacity(&self, bytes: usize) -> bool {
+        let bytes = self.charged_bytes(bytes);
         self.pending_bytes + bytes <= self.options.pending_bytes_max
+    }
+
+    /// Adds an admitted request to the totals.
+    pub(super) fn charge(&mut self, Footprint { bytes, growth_bytes }: Footprint) {
+        let charged_bytes = self.charged_bytes(bytes);
+        self.pending_bytes += charged_bytes;
+        self.pending_large_bytes += if is_large(bytes) { charged_bytes } else { 0 };
+        self.pending_growth_bytes += growth_bytes;
+    }
+
+    pub(super) fn release(&mut self, Footprint { bytes, growth_bytes }: Footprint) {
+        let charged_bytes = self.charged_bytes(bytes);
+        self.pending_bytes -= charged_bytes;
+        self.pending_large_bytes -= if is_large(bytes) { charged_bytes } else { 0 };
+        self.pending_growth_bytes -= growth_bytes;
     }
 
     /// Whether a request fits now. If not, records why.
@@ -44,10 +60,11 @@ impl Gateway {
 
     /// Whether a new request need not queue up. One that cannot grow the store takes nothing from
     /// writes that wait for the growth window, so it passes those of other connections.
-    pub(super) fn has_next_turn(&self, client: ClientId, growth_bytes: u64) -> bool {
+    pub(super) fn has_next_turn(&self, client: ClientId, footprint: Footprint) -> bool {
         self.backpressure.is_empty()
+            || self.fits_beside_large(client, footprint.bytes)
             || self.backpressure.waits_for_growth
-                && growth_bytes == 0
+                && footprint.growth_bytes == 0
                 && self.connections[&client].waiting.is_empty()
     }
 
@@ -66,7 +83,8 @@ impl Gateway {
 
     /// Refuses a request that would not fit even if nothing else were pending.
     pub(super) fn size_refusal(&self, bytes: usize) -> Option<Refusal> {
-        (bytes > self.options.pending_bytes_max).then(|| self.too_much_pending())
+        (self.charged_bytes(bytes) > self.options.pending_bytes_max)
+            .then(|| self.too_much_pending())
     }
 
     pub(super) fn wait_for_capacity(
@@ -74,13 +92,11 @@ impl Gateway {
         client: ClientId,
         slot: Slot,
         request: Request,
-        growth_bytes: u64,
+        footprint: Footprint,
     ) {
         self.pending_requests += 1;
         let connection = self.connections.entry(client).or_default();
-        connection
-            .pending
-            .push(slot, PendingRequest::new(self.now, 0, growth_bytes, Stage::Waiting));
+        connection.add_pending(slot, self.now, footprint, Stage::Waiting);
         connection.waiting.push_back((slot, request));
         if !std::mem::replace(&mut connection.has_turn, true) {
             self.backpressure.turns.push_back(client);
@@ -91,10 +107,10 @@ impl Gateway {
     pub(super) fn admit_waiting(&mut self) {
         while let Some(&client) = self.backpressure.turns.front() {
             let needs = self.connections.get(&client).and_then(|connection| {
-                let (slot, request) = connection.waiting.front()?;
-                Some((request.bytes(), connection.pending.get(*slot)?.growth_bytes))
+                let (slot, _) = connection.waiting.front()?;
+                Some(connection.pending.get(*slot)?.footprint)
             });
-            if needs.is_some_and(|(bytes, growth_bytes)| !self.can_admit(bytes, growth_bytes)) {
+            if needs.is_some_and(|it| !self.can_admit(it.bytes, it.growth_bytes)) {
                 return;
             }
             self.backpressure.turns.pop_front();
@@ -112,18 +128,19 @@ impl Gateway {
 
     /// Ends a request's wait. The reasons to refuse it may have changed since it arrived.
     fn admit(&mut self, client: ClientId, slot: Slot, request: Request) {
-        let (refusal, wait_ticks_max) = (self.refusal(&request), self.wait_ticks_max());
-        let connection = self.connections.get_mut(&client).expect("it has a waiting request");
-        let pending = connection.pending.get_mut(slot).expect("a waiting request is pending");
+        let pending = self.connections[&client].pending.get(slot);
+        let pending = pending.expect("a waiting request is pending");
+        let (footprint, refusal) = (pending.footprint, self.refusal(&request, pending.footprint));
+        let wait_ticks_max = self.wait_ticks_max() + pending.extension_ticks / 2;
         let is_late = self.now - pending.accepted_at > wait_ticks_max;
         if refusal.is_some() || is_late {
             let refusal = refusal.unwrap_or(self.wait_refusal());
             return self.answer(client, slot, Answer::Refused(refusal));
         }
-        (pending.bytes, pending.stage) = (request.bytes(), Stage::Queued);
-        pending.admitted_at = self.now;
-        self.pending_bytes += pending.bytes;
-        self.pending_growth_bytes += pending.growth_bytes;
+        let connection = self.connections.get_mut(&client).expect("it has a waiting request");
+        let pending = connection.pending.get_mut(slot).expect("a waiting request is pending");
+        (pending.admitted_at, pending.stage) = (self.now, Stage::Queued);
+        self.charge(footprint);
         self.start_or_queue(client, slot, request);
     }
 

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use super::sequence_map::{IDLE_CAPACITY, SequenceMap};
-use super::{Answer, Answered, ClientId, Gateway, Refusal, Request, Slot};
+use super::{Answer, Answered, ClientId, Footprint, Gateway, Refusal, Request, Slot, large};
 use crate::kv::command::{Query, ReadClock};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,6 +35,8 @@ pub(super) struct Connection {
     pub(super) is_pipelined: bool,
     /// The refusal that extends to the rest of the current pipeline.
     pub(super) refusal: Option<Refusal>,
+    /// Up to this tick, the time that passes does not count toward the deadline of a request.
+    extended_until: u64,
     /// The client has hung up, so answers are discarded.
     closed: bool,
 }
@@ -44,29 +46,15 @@ pub(super) struct PendingRequest {
     pub(super) accepted_at: u64,
     /// Later than `accepted_at` if it has waited for capacity.
     pub(super) admitted_at: u64,
-    /// Its share of `Gateway::pending_bytes`.
-    pub(super) bytes: usize,
-    /// Its share of `Gateway::pending_growth_bytes`, once it is admitted.
-    pub(super) growth_bytes: u64,
+    /// How much later than usual its deadline is: see [`large`].
+    pub(super) extension_ticks: u64,
+    /// It counts toward the gateway's totals once it is admitted.
+    pub(super) footprint: Footprint,
     pub(super) stage: Stage,
     /// It is a read that need not be linearizable.
     pub(super) is_stale: bool,
     /// For a read that executes again, the clock at its first execution. Boxed because it is rare.
     pub(super) first_clock: Option<Box<ReadClock>>,
-}
-
-impl PendingRequest {
-    pub(super) fn new(now: u64, bytes: usize, growth_bytes: u64, stage: Stage) -> PendingRequest {
-        PendingRequest {
-            accepted_at: now,
-            admitted_at: now,
-            bytes,
-            growth_bytes,
-            stage,
-            is_stale: false,
-            first_clock: None,
-        }
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,6 +85,22 @@ pub(super) struct Completion {
 }
 
 impl Connection {
+    /// Records a request that has been accepted at tick `now`.
+    pub(super) fn add_pending(&mut self, slot: Slot, now: u64, footprint: Footprint, stage: Stage) {
+        let inherited = if self.pending.is_empty() { now } else { self.extended_until.max(now) };
+        self.extended_until = inherited + large::extension_ticks(footprint.bytes);
+        let request = PendingRequest {
+            accepted_at: now,
+            admitted_at: now,
+            extension_ticks: self.extended_until - now,
+            footprint,
+            stage,
+            is_stale: false,
+            first_clock: None,
+        };
+        self.pending.push(slot, request);
+    }
+
     /// A write waits until the earlier reads are answered. Requests after a WAITINDEX wait for it,
     /// because they must see the entry that it waits for. A read can start despite earlier writes:
     /// it waits for them, and for earlier reads, just before it executes.
@@ -135,16 +139,13 @@ impl Gateway {
     /// Each request is refused or not on its own. For a client that would send a whole pipeline
     /// again after one refusal, use [`submit_pipelined`](Self::submit_pipelined).
     pub fn submit(&mut self, client: ClientId, slot: Slot, request: Request) {
-        let bytes = request.bytes();
-        let is_full = || (!self.has_capacity(bytes)).then(|| self.too_much_pending());
-        match self.refusal(&request).or_else(is_full) {
+        let footprint = Footprint::of(&request);
+        let is_full = || (!self.has_capacity(footprint.bytes)).then(|| self.too_much_pending());
+        match self.refusal(&request, footprint).or_else(is_full) {
             Some(refusal) => {
                 self.answers.push(Answered { client, slot, answer: Answer::Refused(refusal) });
             }
-            None => {
-                let growth_bytes = request.growth_bytes();
-                self.accept(client, slot, request, bytes, growth_bytes);
-            }
+            None => self.accept(client, slot, request, footprint),
         }
     }
 
@@ -153,14 +154,12 @@ impl Gateway {
         client: ClientId,
         slot: Slot,
         request: Request,
-        bytes: usize,
-        growth_bytes: u64,
+        footprint: Footprint,
     ) {
         self.pending_requests += 1;
-        self.pending_growth_bytes += growth_bytes;
-        self.pending_bytes += bytes;
-        let pending = PendingRequest::new(self.now, bytes, growth_bytes, Stage::Queued);
-        self.connections.entry(client).or_default().pending.push(slot, pending);
+        self.charge(footprint);
+        let connection = self.connections.entry(client).or_default();
+        connection.add_pending(slot, self.now, footprint, Stage::Queued);
         self.start_or_queue(client, slot, request);
     }
 
@@ -295,10 +294,6 @@ impl Gateway {
         let Some(connection) = self.connections.get_mut(&client) else { return completion };
         let Some(request) = connection.pending.remove(slot) else { return completion };
         self.pending_requests -= 1;
-        self.pending_bytes -= request.bytes;
-        if request.stage != Stage::Waiting {
-            self.pending_growth_bytes -= request.growth_bytes;
-        }
         match request.stage {
             Stage::Waiting => remove_slot(&mut connection.waiting, slot),
             Stage::Queued => remove_slot(&mut connection.queue, slot),
@@ -319,6 +314,9 @@ impl Gateway {
         completion.client_is_connected = !connection.closed;
         completion.was_last = connection.pending.is_empty();
         completion.has_queue = !connection.queue.is_empty();
+        if request.stage != Stage::Waiting {
+            self.release(request.footprint);
+        }
         completion
     }
 

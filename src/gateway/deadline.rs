@@ -1,4 +1,5 @@
 //! Deadlines: every request is answered within `Options::deadline_ticks`, even without a leader.
+//! A [large](super::large) request gets more time.
 
 use super::connection::Stage;
 use super::{Answer, ClientId, Gateway, Refusal, Slot};
@@ -14,7 +15,8 @@ impl Gateway {
         let mut expired: Vec<(ClientId, Slot, u64)> = Vec::new();
         for (&client, connection) in &self.connections {
             for (slot, request) in connection.pending.iter() {
-                let deadline = request.accepted_at + self.options.deadline_ticks;
+                let deadline =
+                    request.accepted_at + self.options.deadline_ticks + request.extension_ticks;
                 if deadline > self.now {
                     self.next_deadline = self.next_deadline.min(deadline);
                     break; // deadlines increase with slots

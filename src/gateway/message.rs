@@ -131,6 +131,12 @@ impl GatewayMessage {
         is_correction.then_some((Term(question.serial), *read_index))
     }
 
+    /// Whether this message forwards a [large](super::large) write, which is always sent alone.
+    pub(crate) fn has_large_write(&self) -> bool {
+        matches!(self, GatewayMessage::Forward { commands, .. }
+            if commands.first().is_some_and(|command| super::is_large(command.len())))
+    }
+
     /// Validates everything that does not depend on the receiver's state, so that a peer's bytes
     /// never reach the state machine unchecked. Must succeed before the message is passed to
     /// `Server::step`.

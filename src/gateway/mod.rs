@@ -23,6 +23,7 @@
 //! | `deadline` | answering requests that have timed out |
 //! | `space` | refusing writes when disks or memory are full |
 //! | `growth` | how much the writes in flight may add to the store |
+//! | `large` | deadlines, retries and admission of large requests |
 //! | `message` | messages between gateways |
 //! | `sequence_map` | a map for increasing keys |
 //!
@@ -57,6 +58,7 @@ mod deadline;
 mod growth;
 mod inbox;
 mod interface;
+mod large;
 pub mod message;
 mod overdue;
 mod pipeline;
@@ -73,6 +75,7 @@ use self::inbox::Inbox;
 pub use self::interface::{
     Answer, Answered, ClientId, Options, PendingRead, Refusal, Request, Slot,
 };
+pub(crate) use self::large::{Footprint, is_large};
 use self::message::GatewayMessage;
 use self::reads::Reads;
 use self::space::ClusterSpace;
@@ -107,6 +110,8 @@ pub struct Gateway {
     next_deadline: u64,
     pending_requests: usize,
     pending_bytes: usize,
+    /// The part of `pending_bytes` that large requests take.
+    pending_large_bytes: usize,
     /// The most that the admitted writes can add to the store.
     pending_growth_bytes: u64,
     backpressure: Backpressure,
@@ -117,6 +122,8 @@ pub struct Gateway {
     /// `reads` may hold reads that have timed out or whose client has hung up.
     has_abandoned_reads: bool,
     space: ClusterSpace,
+    /// This server's disk usage, and how many more bytes its journal can get.
+    disk_headroom: Option<(Space, u64)>,
     /// Queued messages for peers. Forwards and ReadIndex requests are built on demand instead.
     outbox: BTreeMap<ServerId, Vec<GatewayMessage>>,
     answers: Vec<Answered>,
@@ -141,6 +148,7 @@ impl Gateway {
             next_deadline: 0,
             pending_requests: 0,
             pending_bytes: 0,
+            pending_large_bytes: 0,
             pending_growth_bytes: 0,
             backpressure: Backpressure::default(),
             writes: Writes::default(),
@@ -148,6 +156,7 @@ impl Gateway {
             reads: Reads::default(),
             has_abandoned_reads: false,
             space: ClusterSpace::default(),
+            disk_headroom: None,
             outbox: BTreeMap::new(),
             answers: Vec::new(),
         }
@@ -196,7 +205,8 @@ impl Gateway {
             self.reads.progress_at = self.now;
         }
         // Tracked separately: progress of reads must not hide a lost write, or the reverse.
-        if self.writes.are_stalled(self.now, self.options.resend_ticks) {
+        let resend_ticks = self.options.resend_ticks + self.writes.extension_ticks() / 2;
+        if self.writes.are_stalled(self.now, resend_ticks) {
             self.writes.start_attempt(self.now);
         }
         if self.reads.are_stalled(self.now, self.options.resend_ticks) {

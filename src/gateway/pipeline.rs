@@ -8,7 +8,7 @@
 //! Invariant: no request is refused for a retry once a later write of its connection has been sent.
 
 use super::connection::Stage;
-use super::{Answer, Answered, ClientId, Gateway, Refusal, Request, Slot};
+use super::{Answer, Answered, ClientId, Footprint, Gateway, Refusal, Request, Slot};
 
 impl Refusal {
     /// Whether the same request may succeed a moment later. A lack of space lasts until somebody
@@ -30,17 +30,29 @@ impl Gateway {
     ///
     /// Do not use both methods for one client.
     pub fn submit_pipelined(&mut self, client: ClientId, slot: Slot, request: Request) {
-        let (bytes, growth_bytes) = (request.bytes(), request.growth_bytes());
-        let refusal = self.refusal(&request).or_else(|| self.size_refusal(bytes));
+        let footprint = Footprint::of(&request);
+        self.submit_measured(client, slot, request, footprint);
+    }
+
+    /// Like [`submit_pipelined`](Self::submit_pipelined), but does not look into the request.
+    pub(crate) fn submit_measured(
+        &mut self,
+        client: ClientId,
+        slot: Slot,
+        request: Request,
+        footprint: Footprint,
+    ) {
+        let Footprint { bytes, growth_bytes } = footprint;
+        let refusal = self.refusal(&request, footprint).or_else(|| self.size_refusal(bytes));
         let connection = self.connections.entry(client).or_default();
         connection.is_pipelined = true;
         if let Some(refusal) = connection.refusal.or(refusal) {
             connection.refusal = refusal.invites_retry().then_some(refusal);
             self.answers.push(Answered { client, slot, answer: Answer::Refused(refusal) });
-        } else if self.has_next_turn(client, growth_bytes) && self.can_admit(bytes, growth_bytes) {
-            self.accept(client, slot, request, bytes, growth_bytes);
+        } else if self.has_next_turn(client, footprint) && self.can_admit(bytes, growth_bytes) {
+            self.accept(client, slot, request, footprint);
         } else {
-            self.wait_for_capacity(client, slot, request, growth_bytes);
+            self.wait_for_capacity(client, slot, request, footprint);
         }
     }
 

@@ -18,8 +18,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::message::GatewayMessage;
-use super::{Gateway, Refusal, Request};
-use crate::kv::encoding;
+use super::{Footprint, Gateway, Refusal, Request};
 use crate::raft::types::ServerId;
 
 /// How much disk space a server has left, in increasing order.
@@ -156,18 +155,18 @@ impl Gateway {
     }
 
     /// The reason to refuse this request for lack of disk space or memory, if there is one.
-    pub(super) fn space_refusal(&self, request: &Request) -> Option<Refusal> {
-        if self.space.full_server.is_none() && !self.store_is_full() {
-            return None;
-        }
-        let Request::Write(command) = request else { return None };
-        let grows_store = encoding::needs_space(&command.0);
+    pub(super) fn space_refusal(&self, request: &Request, footprint: Footprint) -> Option<Refusal> {
+        let Request::Write(_) = request else { return None };
+        let grows_store = footprint.growth_bytes > 0;
         if self.store_is_full() && grows_store {
             let (used_bytes, limit_bytes) = (self.space.store_bytes, self.options.store_bytes_max);
             return Some(Refusal::StoreFull { used_bytes, limit_bytes });
         }
-        let (server, space) = self.space.full_server?;
-        let is_refused = space.level == Level::None || grows_store;
-        is_refused.then_some(Refusal::NoSpace { server, space })
+        match self.space.full_server {
+            Some((server, space)) if space.level == Level::None || grows_store => {
+                Some(Refusal::NoSpace { server, space })
+            }
+            _ => self.large_write_refusal(footprint),
+        }
     }
 }

@@ -10,10 +10,13 @@
 
 use super::message::GatewayMessage;
 use super::sequence_map::SequenceMap;
-use super::{Answer, ClientId, Gateway, PendingRead, Slot};
+use super::{Answer, ClientId, Gateway, PendingRead, Slot, large};
 use crate::kv::command::{Outcome, Query, RequestId};
 use crate::kv::encoding;
 use crate::raft::types::{Command, Entry, Payload, ServerId};
+
+/// After a refusal, large writes wait for this fraction of their deadline's extension.
+const LARGE_BACKOFF_DIVISOR: u64 = 16;
 
 /// The writes that have started and not completed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,6 +36,8 @@ pub(super) struct Writes {
     last_abandoned: u64,
     /// The number of writes that have piggybacked reads.
     with_reads: usize,
+    /// The total size of the large writes in `started`.
+    large_bytes: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,6 +67,7 @@ impl Writes {
         let low_water_mark = self.started.first_key().unwrap_or(sequence);
         let request = RequestId { server: server.0, incarnation, serial: sequence };
         encoding::tag(&mut command.0, request, low_water_mark);
+        self.large_bytes += large_bytes(&command);
         let write =
             PendingWrite { client, slot, command, sent: false, abandoned: false, reads: vec![] };
         self.started.push(sequence, write);
@@ -73,14 +79,24 @@ impl Writes {
     pub(super) fn finish(&mut self, sequence: u64) -> Vec<(Slot, Query)> {
         let reads = self.take_reads(sequence);
         if self.started.get(sequence).is_some_and(|write| !write.abandoned) {
-            self.started.remove(sequence);
+            self.discard(sequence);
         }
         while let Some(first) = self.started.first_key()
             && self.started.get(first).is_some_and(|write| write.abandoned)
         {
-            self.started.remove(first);
+            self.discard(first);
         }
         reads
+    }
+
+    fn discard(&mut self, sequence: u64) {
+        let write = self.started.remove(sequence);
+        self.large_bytes -= write.map_or(0, |write| large_bytes(&write.command));
+    }
+
+    /// How much longer than usual the pending writes may take, because of their size.
+    pub(super) fn extension_ticks(&self) -> u64 {
+        large::extension_ticks(self.large_bytes)
     }
 
     /// Removes a write that the state machine has seen, even if it was abandoned.
@@ -185,6 +201,10 @@ impl Writes {
     }
 }
 
+fn large_bytes(command: &Command) -> usize {
+    if large::is_large(command.len()) { command.len() } else { 0 }
+}
+
 impl Gateway {
     /// If this server leads: the next write to propose, with its sequence number. Returns the same
     /// write until `proposed` is called for it.
@@ -226,7 +246,9 @@ impl Gateway {
     pub fn handle_forward_refused(&mut self, from: ServerId, incarnation: u64, attempt: u64) {
         let is_current = (incarnation, attempt) == (self.incarnation, self.writes.attempt);
         if is_current && self.follows(from) {
-            self.writes.backoff_until = Some(self.now + self.options.backoff_ticks);
+            let extension_ticks = self.writes.extension_ticks() / LARGE_BACKOFF_DIVISOR;
+            self.writes.backoff_until =
+                Some(self.now + self.options.backoff_ticks + extension_ticks);
         }
     }
 

@@ -11,8 +11,18 @@ pub const CONNECTIONS_FOR_OPERATORS: usize = 4;
 /// client may go without reading any of its pending replies.
 pub const REQUEST_ARRIVAL_SECONDS_MAX: u64 = 30;
 
-/// Every request gets a reply within this time.
+/// Every request gets a reply within this time, plus an extension if it is large.
 pub const REQUEST_DEADLINE_MS: u64 = 5000;
+
+/// A large request's deadline is extended by one second for this many bytes. That is enough to
+/// forward it and replicate it to four followers over one link of 100 Mbit/s.
+const DEADLINE_BYTES_PER_SECOND: u64 = 2 * 1024 * 1024;
+
+/// The time that a request of this size gets beyond `limits.request_deadline_ms`.
+pub(crate) fn deadline_extension_ms(request_bytes: usize) -> u64 {
+    let excess_bytes = request_bytes.saturating_sub(super::USUAL_REQUEST_BYTES_MAX) as u64;
+    excess_bytes.saturating_mul(1000) / DEADLINE_BYTES_PER_SECOND
+}
 
 /// The server stops reading from a connection that has this many unanswered commands.
 pub const PIPELINE_COMMANDS_MAX: usize = 1024;

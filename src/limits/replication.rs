@@ -102,3 +102,6 @@ pub const COMPACTION_STEP_ENTRIES: u64 = 4096;
 /// Maximum size of the log retained for a follower that is receiving a snapshot, so that it can
 /// continue from the snapshot's last entry. A slower follower needs another snapshot.
 pub const LOG_CATCH_UP_BYTES_MAX: u64 = 256 * 1024 * 1024;
+
+/// Maximum number of messages with one peer's writes that a leader keeps until it can append them.
+pub(crate) const QUEUED_FORWARDS_MAX: usize = 1024;

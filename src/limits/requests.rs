@@ -31,8 +31,8 @@ pub const REQUEST_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// log entry, of which a server holds several copies while it replicates and applies it.
 pub const REQUEST_BYTES_CEILING: usize = 128 * 1024 * 1024;
 
-/// A server always has disk space and memory ready for a request of this size. For a larger one it
-/// reserves them when the request arrives.
+/// A server always has disk space and memory ready for a request of this size. A longer one is
+/// called *large*: they are reserved when it arrives, and its deadline is extended.
 pub(crate) const USUAL_REQUEST_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// An oversized RESP array is refused and skipped if it has at most this many arguments; a longer

@@ -14,6 +14,9 @@ pub const SEGMENT_BYTES_MAX: u64 = 256 * 1024 * 1024;
 /// The newest segment is preallocated, by writing zeros, in steps of this size.
 pub const PREALLOCATION_STEP_BYTES: u64 = THROTTLE_CHUNK_BYTES;
 
+/// Space for a large entry is preallocated in steps of this size, because the entry waits for it.
+pub(crate) const LARGE_PREALLOCATION_STEP_BYTES: u64 = WRITE_BYTES_MAX as u64;
+
 /// Assumed block size of the file system. With larger blocks a write may have to wait for a block
 /// to be read; with smaller ones it is slightly longer than necessary.
 pub const BLOCK_BYTES: u64 = 4096;

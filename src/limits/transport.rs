@@ -2,9 +2,19 @@
 
 use super::replication::APPEND_BYTES_MAX;
 
-/// Maximum size of a frame. It must hold the largest single message: one entry or one forwarded
-/// command of maximum size, which is always admitted. A larger batch is split across frames.
+/// Maximum size of a frame. A larger batch is split across frames, and a large command is sent in
+/// fragments.
 pub const FRAME_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// A longer command is sent in fragments. It is the only command in its message.
+pub(crate) const UNFRAGMENTED_BYTES_MAX: usize = 2 * APPEND_BYTES_MAX;
+
+/// Size of a fragment, which is all that a heartbeat waits for: 10 ms at 100 Mbit/s.
+pub(crate) const FRAGMENT_BYTES: usize = 128 * 1024;
+
+/// Maximum size of an encoded command: a transaction whose commands and watched keys are both at
+/// the ceiling. The lengths that encoding adds to a single request take far less.
+pub(crate) const COMMAND_BYTES_MAX: usize = 2 * super::REQUEST_BYTES_CEILING + 1024 * 1024;
 
 /// Buffer capacity that an idle link retains. A full AppendEntries usually fits, and the memory of
 /// an occasional huge frame is released.

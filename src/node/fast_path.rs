@@ -68,11 +68,16 @@ fn try_send(server: &SharedServer, link: &Link, peer: ServerId) -> bool {
     let taken = server.take(|server| {
         // A snapshot chunk must be read from disk, which can block.
         let needs_disk = server.raft().has_snapshot_chunk(peer);
-        (!needs_disk).then(|| (server.take_messages(peer), server.has_messages(peer)))
+        let fragments = server.accepts_fragments(peer);
+        (!needs_disk).then(|| (server.take_messages(peer), server.has_messages(peer), fragments))
     });
-    let Some((messages, has_more)) = taken else { return false };
-    let frame = Frame { raft: messages.raft, gateway: messages.gateway };
-    (frame.is_empty() || matches!(link.send(&frame), Sent::All)) && !has_more
+    let Some((messages, has_more, accepts_fragments)) = taken else { return false };
+    let mut frame = Frame { raft: messages.raft, gateway: messages.gateway };
+    if accepts_fragments {
+        link.hold_back_large(&mut frame);
+    }
+    let is_sent = frame.is_empty() || matches!(link.send(&frame), Sent::All);
+    is_sent && !has_more && !link.has_fragments()
 }
 
 fn is_small(batch: &ApplyBatch) -> bool {

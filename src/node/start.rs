@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Sender, bounded};
+use crossbeam_channel::{Sender, bounded, unbounded};
 use parking_lot::Mutex;
 
 use super::auth::password_file::PasswordFile;
@@ -35,8 +35,8 @@ use super::threads::peer_sender::PeerSender;
 use super::threads::segment_worker::SegmentWorker;
 use super::threads::snapshotter::Snapshotter;
 use super::threads::{
-    applier, backup_writer, client_memory, default_password, discovery, password_hasher, sampler,
-    ticker,
+    applier, backup_writer, client_memory, client_timer, default_password, discovery,
+    password_hasher, sampler, ticker,
 };
 use crate::config::Effective;
 use crate::kv::cluster::ClusterVersion;
@@ -63,6 +63,7 @@ pub fn start_threads(
     let (reset_check, sighups) = notifier();
     let (authenticator, attempts) = bounded(ATTEMPT_QUEUE_MAX);
     let (applier, apply_batches) = bounded(1);
+    let (client_timer, due_work) = unbounded();
     let (discovery, discovery_wakeups) = notifier();
     let (poller, poll_queue) = create_poller(config)?.unzip();
     let links = Arc::default();
@@ -82,7 +83,8 @@ pub fn start_threads(
         SegmentWorker::new(journal_disk, throttle, channels.log_writer.clone());
 
     // The threads.
-    start(&node, "ticker", |node| ticker::run(&node))?;
+    start(&node, "ticker", move |node| ticker::run(&node, &client_timer))?;
+    start(&node, "client-timer", move |node| client_timer::run(&node, &due_work))?;
     start(&node, "log-writer", move |node| {
         let wakeups = log_writer_wakeups;
         let writer =

@@ -2,7 +2,7 @@
 
 use super::divergence::StateHash;
 use super::{Finished, Messages, Server, StoreStats};
-use crate::gateway::{ClientId, Request, Slot};
+use crate::gateway::{ClientId, Footprint, Request, Slot};
 use crate::raft::durability::WriteTicket;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{ServerId, SnapshotId};
@@ -115,6 +115,18 @@ impl Server {
     ) {
         for (client, slot, request) in requests {
             self.gateway.submit_pipelined(client, slot, request);
+        }
+        self.relay();
+    }
+
+    /// Like [`submit_pipelined`](Self::submit_pipelined), in time that does not depend on the size
+    /// of the requests.
+    pub(crate) fn submit_measured(
+        &mut self,
+        requests: impl Iterator<Item = ((ClientId, Slot, Request), Footprint)>,
+    ) {
+        for ((client, slot, request), footprint) in requests {
+            self.gateway.submit_measured(client, slot, request, footprint);
         }
         self.relay();
     }

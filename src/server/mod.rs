@@ -48,6 +48,7 @@
 //! server. If that time comes and no client writes, the leader appends an entry that carries only a
 //! timestamp. Every state machine expires the key when it applies that entry.
 
+mod append_queue;
 mod apply;
 pub(crate) mod bootstrap;
 pub mod clock;
@@ -76,6 +77,7 @@ mod users;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use self::append_queue::AppendQueue;
 pub use self::apply::{
     ApplyLimits, Executed, execute, execute_at, execute_bounded, execute_bounded_at,
 };
@@ -115,6 +117,7 @@ use crate::raft::{self, Raft, Recovered};
 pub struct Server {
     raft: Raft,
     gateway: Gateway,
+    append_queue: AppendQueue,
     clock: LogClock,
     lateness: Lateness,
     time_of_day: TimeOfDay,
@@ -185,6 +188,7 @@ impl Server {
         Server {
             raft,
             gateway,
+            append_queue: AppendQueue::default(),
             clock,
             lateness,
             time_of_day: TimeOfDay::default(),

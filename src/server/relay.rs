@@ -1,7 +1,9 @@
 //! Connects the core and the gateway, neither of which knows about the other.
 
 use super::Server;
+use super::append_queue::{Blocked, Forward};
 use super::divergence::StateHash;
+use crate::gateway::is_large;
 use crate::gateway::message::GatewayMessage;
 use crate::kv::encoding;
 use crate::raft::types::{Command, ServerId};
@@ -23,12 +25,7 @@ impl Server {
         self.raise_version_if_supported();
         self.record_directories();
         self.correct_time_of_day();
-        while let Some((sequence, command)) = self.gateway.next_proposal() {
-            if !self.try_propose(command) {
-                break; // the write stays at the head of the queue
-            }
-            self.gateway.proposed(sequence);
-        }
+        self.propose_waiting_writes();
         while let Some(number) = self.gateway.next_read_request() {
             if self.raft.request_read(ReadId(number)).is_err() {
                 self.gateway.read_failed(number);
@@ -54,10 +51,8 @@ impl Server {
         }
         match message {
             GatewayMessage::Forward { incarnation, attempt, part, commands } => {
-                if self.gateway.accepts_forward(from, incarnation, attempt, part)
-                    && !self.propose_all(from, commands)
-                {
-                    self.gateway.refuse_forward(from, incarnation, attempt);
+                if self.gateway.accepts_forward(from, incarnation, attempt, part) {
+                    self.handle_forward(Forward { from, incarnation, attempt, commands });
                 }
             }
             GatewayMessage::ForwardRefused { incarnation, attempt } => {
@@ -88,26 +83,41 @@ impl Server {
 
     /// Proposes a gateway's command. It fails if the backlog or the disk is full, or if the command
     /// needs a cluster version that the log lacks: an old member could not decode the entry.
-    fn try_propose(&mut self, command: Command) -> bool {
-        self.log_has_version(encoding::version_needed(&command.0))
-            && self.propose_write(command).is_ok()
+    fn try_propose(&mut self, command: Command) -> Result<(), Blocked> {
+        let bytes = command.len();
+        if !self.log_has_version(encoding::version_needed(&command.0)) {
+            return Err(Blocked { bytes, refusal: None });
+        }
+        let entry =
+            self.propose_write(command).map_err(|it| Blocked { bytes, refusal: Some(it) })?;
+        if is_large(bytes) {
+            self.append_queue.last_large = entry.index;
+        }
+        Ok(())
     }
 
-    /// Proposes forwarded commands, except those already appended in this term. Returns whether all
-    /// are now in the log. A server that is not the leader refuses them and never forwards them
-    /// again.
-    fn propose_all(&mut self, from: ServerId, commands: Vec<Command>) -> bool {
-        for command in commands {
+    /// Proposes the unsent writes of this server's gateway. One that fails stays the next.
+    pub(super) fn propose_own(&mut self) -> Result<(), Blocked> {
+        while let Some((sequence, command)) = self.gateway.next_proposal() {
+            self.try_propose(command)?;
+            self.gateway.proposed(sequence);
+        }
+        Ok(())
+    }
+
+    /// Proposes forwarded commands, except those already appended in this term. A server that is
+    /// not the leader refuses them and never forwards them again.
+    pub(super) fn propose_forwarded(&mut self, forward: &Forward) -> Result<(), Blocked> {
+        let from = forward.from;
+        for command in &forward.commands {
             let request = encoding::request_id(&command.0).expect("check_shape has decoded it");
             if self.gateway.has_appended(from, request) {
                 continue;
             }
-            if !self.try_propose(command) {
-                return false;
-            }
+            self.try_propose(command.clone())?;
             self.gateway.appended(from, request);
             self.raft.await_commit(from, self.raft.log().last_index());
         }
-        true
+        Ok(())
     }
 }

@@ -35,6 +35,11 @@ impl Server {
         self.relay();
     }
 
+    /// Reports how many more bytes the journal can get, which decides on large writes.
+    pub(crate) fn set_disk_headroom(&mut self, space: Space, bytes: u64) {
+        self.gateway.set_disk_headroom(space, bytes);
+    }
+
     /// This server's disk usage.
     pub fn space(&self) -> Space {
         self.gateway.space_of(self.raft.id())

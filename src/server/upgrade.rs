@@ -112,6 +112,12 @@ impl Server {
         self.versions.peers.get(&peer).is_some_and(|it| *it < self.versions.required)
     }
 
+    /// Whether large commands may be sent to `peer` in fragments. If not, the cluster is below
+    /// version 5, and every command fits in a frame.
+    pub(crate) fn accepts_fragments(&self, peer: ServerId) -> bool {
+        self.versions.peers.get(&peer).is_none_or(|it| *it >= ClusterVersion::V5)
+    }
+
     /// Whether an entry that is appended now will execute at `version` or a higher one.
     pub fn log_has_version(&self, version: ClusterVersion) -> bool {
         let is_in_log = |entry: &EntryId| is_stored(self.raft.log(), *entry);

@@ -5,6 +5,8 @@
 //! would otherwise be noticed only after up to 16 MiB of further traffic (S57).
 //!
 //! Since protocol version 7, the payload may instead be an empty [`Frame`] followed by a `Notice`.
+//! Between servers that support cluster version 5, it may also be an empty `Frame` followed by
+//! the byte `0x40` and a `Fragment` of a large command.
 //!
 //! Frame boundaries carry no meaning: one frame's messages may be delivered in two, or two frames'
 //! in one. Only the order among Raft messages, and among gateway messages, is preserved.
@@ -14,12 +16,16 @@ use std::io::{self, Read};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use super::fragments::{Fragment, Reassembly};
 use crate::gateway::message::GatewayMessage;
 use crate::limits::{FRAME_BYTES_MAX, LINK_IDLE_BYTES_MAX};
 use crate::raft::message::{Malformed, Message};
 use crate::raft::types::EntryId;
 
 const HEADER_BYTES: usize = 12;
+
+/// Precedes a fragment. It is far from the variant numbers of [`Notice`].
+const FRAGMENT_TAG: u8 = 0x40;
 
 /// The initial size of the read buffer. It grows with the bytes that arrive, never with the length
 /// that a header claims.
@@ -62,6 +68,25 @@ impl Notice {
     }
 }
 
+impl Fragment<'_> {
+    /// Appends a frame that holds only this fragment.
+    pub(super) fn encode(&self, buffer: &mut Vec<u8>) {
+        let start = buffer.len();
+        buffer.extend_from_slice(&[0; HEADER_BYTES]);
+        let payload = (Frame::default(), FRAGMENT_TAG, self.total_bytes, self.offset);
+        postcard::to_io(&payload, &mut *buffer).expect("writing to memory cannot fail");
+        buffer.extend_from_slice(self.bytes);
+        let (header, payload) = buffer[start..].split_at_mut(HEADER_BYTES);
+        write_header(header, payload);
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Fragment<'_>> {
+        let fields = bytes.strip_prefix(&[FRAGMENT_TAG])?;
+        let ((total_bytes, offset), bytes) = postcard::take_from_bytes(fields).ok()?;
+        Some(Fragment { total_bytes, offset, bytes })
+    }
+}
+
 fn write_header(header: &mut [u8], payload: &[u8]) {
     let length = u32::try_from(payload.len()).expect("FRAME_BYTES_MAX fits in 32 bits");
     header[..4].copy_from_slice(&length.to_le_bytes());
@@ -77,8 +102,8 @@ impl Frame {
     }
 
     /// Appends the encoded frame to `buffer`; an empty frame appends nothing, and an oversized one
-    /// is split. A single message always fits, because the limits on AppendEntries and forwarded
-    /// commands are far below the frame limit (S56).
+    /// is split. A single message always fits (S56): the limits on AppendEntries and forwarded
+    /// commands are far below the frame limit, and a large command is sent in fragments.
     pub fn encode(&self, buffer: &mut Vec<u8>) {
         if self.is_empty() {
             return;
@@ -140,6 +165,7 @@ pub struct FrameReader {
     end: usize,
     /// The newest notice that has not been taken.
     pub(super) notice: Option<Notice>,
+    reassembly: Reassembly,
 }
 
 impl FrameReader {
@@ -179,14 +205,21 @@ impl FrameReader {
         }
         // The decoder does not trust element counts: a claimed 2^60 fails at the end of the
         // payload instead of exhausting memory.
-        let Ok((frame, rest)) = postcard::take_from_bytes::<Frame>(payload) else {
+        let Ok((mut frame, rest)) = postcard::take_from_bytes::<Frame>(payload) else {
             return Err(FrameError::Undecodable(length));
         };
-        if !rest.is_empty() {
-            match postcard::take_from_bytes(rest) {
-                Ok((notice, [])) if frame.is_empty() => self.notice = Some(notice),
-                _ => return Err(FrameError::Undecodable(length)),
-            }
+        let is_valid = if rest.is_empty() {
+            self.reassembly.complete(&mut frame)
+        } else if let Some(fragment) = Fragment::decode(rest) {
+            frame.is_empty() && self.reassembly.add(&fragment)
+        } else if let Ok((notice, [])) = postcard::take_from_bytes(rest) {
+            self.notice = Some(notice).filter(|_| frame.is_empty());
+            frame.is_empty()
+        } else {
+            false
+        };
+        if !is_valid {
+            return Err(FrameError::Undecodable(length));
         }
         frame.raft.iter().try_for_each(Message::check_shape)?;
         self.start += HEADER_BYTES + length;

@@ -17,6 +17,7 @@ use super::channel::Channel;
 #[doc(hidden)]
 pub use super::compat::link_names::*;
 use super::dial::Dialled;
+use super::fragments::FragmentQueue;
 use super::frame::{Frame, Notice};
 use super::secure::TlsSession;
 use super::socket;
@@ -39,6 +40,7 @@ struct State {
     /// The current frame, of which the socket has accepted the first `sent` bytes.
     bytes: Vec<u8>,
     sent: usize,
+    fragments: FragmentQueue,
 }
 
 /// The result of sending a frame.
@@ -119,6 +121,28 @@ impl LinkGuard<'_> {
         self.finish_blocking()
     }
 
+    /// Takes the large commands out of `frame`, and the messages that must not pass them. The
+    /// sender thread sends those with `send_fragment`. The peer must support cluster version 5.
+    pub(crate) fn hold_back_large(&mut self, frame: &mut Frame) {
+        self.state.fragments.hold_back(frame);
+    }
+
+    /// Whether `send_fragment` has anything to send.
+    pub(crate) fn has_fragments(&self) -> bool {
+        !self.state.fragments.is_empty()
+    }
+
+    /// Like `send_blocking`, for the next part of what has been held back.
+    pub(crate) fn send_fragment(&mut self) -> Sent {
+        assert!(!self.has_remainder(), "a remainder is sent before the next frame");
+        let State { stream, bytes, fragments, .. } = &mut *self.state;
+        fragments.encode_next(bytes);
+        if let Some(stream) = stream {
+            socket::keep_send_queue_short(stream, !fragments.is_empty());
+        }
+        self.finish_blocking()
+    }
+
     /// Like `send_blocking`, for a notice.
     pub(crate) fn send_notice(&mut self, notice: Notice) -> Sent {
         assert!(!self.has_remainder(), "a remainder is sent before the next frame");
@@ -164,7 +188,7 @@ impl State {
         if let Some(stream) = self.stream.take() {
             socket::close(&stream);
         }
-        self.session = None;
+        (self.session, self.fragments) = (None, FragmentQueue::default());
         self.clear(); // half of a frame would be garbage on the next connection
     }
 

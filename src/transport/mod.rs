@@ -10,11 +10,14 @@
 //! which `secure` sets up. A connection may instead carry one *inquiry* and its answer, for example
 //! from a server that has no id yet.
 //!
+//! A large command is sent in `fragments`, between which heartbeats and other small messages pass.
+//!
 //! This module starts no threads; `node` runs it. It makes no Raft decisions and never retransmits
 //! a lost message, because Raft and the gateway retry on their own (§5.5).
 
 mod channel;
 pub mod dial;
+mod fragments;
 pub mod frame;
 pub mod handshake;
 pub mod link;

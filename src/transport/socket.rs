@@ -28,6 +28,17 @@ pub fn prepare_for_peer(stream: &TcpStream) -> io::Result<()> {
     Ok(())
 }
 
+/// Sets whether the kernel accepts only about one fragment beyond what it has sent. It would
+/// otherwise queue megabytes, and on a slow link every heartbeat would wait behind them.
+#[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
+pub(super) fn keep_send_queue_short(stream: &TcpStream, is_short: bool) {
+    #[cfg(target_os = "linux")]
+    {
+        let bytes = if is_short { crate::limits::FRAGMENT_BYTES as u32 } else { 0 }; // the default
+        let _only_affects_latency = SockRef::from(stream).set_tcp_notsent_lowat(bytes);
+    }
+}
+
 /// Sets up a client connection: small replies leave at once, and the connection ends if the
 /// client's host disappears. The client itself may idle indefinitely.
 pub fn prepare_for_client(stream: &TcpStream) -> io::Result<()> {

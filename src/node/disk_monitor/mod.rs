@@ -152,15 +152,19 @@ impl DiskMonitor {
             let raft = server.raft();
             (
                 raft.free_bytes(),
-                raft.wanted_bytes(),
+                self.wanted_bytes(server),
                 raft.wants_more_space(),
                 raft.snapshot_is_late(),
             )
         });
         self.snapshot_urgency.set(is_late || self.space_urgency.is_on());
         let mut reserved = journal.reserve(wanted)?;
-        // An unusually large entry, from a server with higher limits, needs several steps at once.
-        while is_blocked && reserved == Reserved::Some && journal.available_bytes() < wanted {
+        // A large entry needs several steps, without a pause unless something else can be written.
+        while reserved == Reserved::Some
+            && journal.available_bytes() < wanted
+            && (is_blocked || wanted > self.reservation.ahead_bytes)
+            && !server.read(|server| server.raft().has_write())
+        {
             reserved = journal.reserve(wanted)?;
         }
         self.is_reserving = reserved == Reserved::Some;
@@ -175,6 +179,17 @@ impl DiskMonitor {
             server.update(|server| server.set_free_space(available_bytes));
         }
         Ok(())
+    }
+
+    /// A leader does not try to reserve for a large proposal that cannot fit. The attempt would
+    /// take all the space that is left.
+    fn wanted_bytes(&self, server: &Server) -> u64 {
+        let (raft, bytes) = (server.raft(), server.raft().wanted_bytes());
+        let is_hopeless = bytes > self.reservation.ahead_bytes
+            && raft.is_leader()
+            && !raft.is_blocked_on_space()
+            && !server.gateway().fits_on_disk(usize::try_from(bytes).unwrap_or(usize::MAX));
+        if is_hopeless { 0 } else { bytes }
     }
 
     /// When `step` must be called again if nothing is written.
@@ -216,7 +231,11 @@ impl DiskMonitor {
             log::info!("starting a new segment to free the last one");
         }
         let Usage { used_bytes, limit_bytes, .. } = usage;
-        self.report(server, Space { level: decision.level, used_bytes, limit_bytes }, needs);
+        let space = Space { level: decision.level, used_bytes, limit_bytes };
+        let obtainable_bytes = if self.is_refused { 0 } else { decision.budget_bytes };
+        let headroom_bytes = reserved.saturating_add(obtainable_bytes);
+        server.take(|server| server.set_disk_headroom(space, headroom_bytes));
+        self.report(server, space, needs);
         if decision.wants_snapshot && !is_saving {
             self.request_snapshot(server, free.bytes >= needs.snapshot_bytes);
         }

@@ -33,6 +33,9 @@ const READ_BYTES_MAX: usize = 256 * 1024;
 /// for the applier.
 const DROPPED_MAX: usize = 4096;
 
+/// A tick that cannot get the lock within this time is skipped.
+const TICK_WAIT_MAX: std::time::Duration = std::time::Duration::from_millis(2);
+
 /// Changes whose memory is prefetched together before they are dropped.
 const PREFETCHED_CHANGES: usize = 32;
 
@@ -165,7 +168,8 @@ impl ChangeBuffer {
     /// Advances time by one tick, and takes the server's health. Returns the subscribers that have
     /// a progress report to read, or their last page.
     pub fn tick(&self, health: Result<(), Unhealthy>) -> Vec<ClientId> {
-        let mut state = self.state.lock();
+        // Appending the changes of a large entry takes long, and heartbeats must not wait for it.
+        let Some(mut state) = self.state.try_lock_for(TICK_WAIT_MAX) else { return Vec::new() };
         state.now_ticks += 1;
         let mut woken = Vec::new();
         while state.progress_timers.first().is_some_and(|(at, _)| *at <= state.now_ticks) {

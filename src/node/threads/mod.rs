@@ -10,6 +10,7 @@ pub mod client_handshaker;
 pub mod client_memory;
 pub mod client_poller;
 mod client_reader;
+pub mod client_timer;
 mod client_writer;
 pub mod crashed_acceptor;
 pub mod default_password;

@@ -8,6 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use self::delay::DelayQueue;
+use crate::gateway::message::{GatewayMessage, MalformedGatewayMessage};
 use crate::node::context::Node;
 use crate::node::fast_path;
 use crate::node::shared::links::Link;
@@ -27,7 +28,7 @@ const REPLACED: &str = "it has been replaced";
 /// What the server is told.
 enum Input {
     Frame(Frame),
-    /// Part of a large frame. It counts as a heartbeat, since real ones queue behind it.
+    /// Part of a frame, or a fragment. It counts as a heartbeat, since real ones queue behind it.
     Part,
     Removal(RemovalNotice),
     /// The connection has ended. It is an input so that it cannot overtake delayed frames.
@@ -124,9 +125,33 @@ impl Receiver<'_> {
             self.inbound.take_received_bytes();
             return None;
         }
-        Some(match frame.gateway.iter().find_map(|it| it.check_shape(peer).err()) {
-            Some(error) => Input::End(format!("dropped: {error}")),
-            None => Input::Frame(frame),
+        Some(match self.check(&frame.gateway) {
+            Err(error) => Input::End(format!("dropped: {error}")),
+            Ok(()) => Input::Frame(frame),
+        })
+    }
+
+    /// Checking a large forwarded command means decoding it. Another thread does that, while this
+    /// one stands in for the heartbeat acks that wait in the socket.
+    fn check(&self, messages: &[GatewayMessage]) -> Result<(), MalformedGatewayMessage> {
+        let (node, peer) = (self.node, self.inbound.peer.server);
+        let check = || messages.iter().try_for_each(|message| message.check_shape(peer));
+        if !messages.iter().any(GatewayMessage::has_large_write) {
+            return check();
+        }
+        let (done, result) = crossbeam_channel::bounded(1);
+        let heartbeat = Duration::from_millis(node.config.raft.heartbeat_ms);
+        thread::scope(|scope| {
+            let builder = thread::Builder::new().name(format!("peer-check-{}", peer.0));
+            if builder.spawn_scoped(scope, || done.send(check())).is_err() {
+                return check();
+            }
+            loop {
+                match result.recv_timeout(heartbeat) {
+                    Ok(result) => return result,
+                    Err(_) => node.server.update(|server| server.part_arrived(peer)),
+                }
+            }
         })
     }
 

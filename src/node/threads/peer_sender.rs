@@ -1,7 +1,8 @@
 //! A peer sender: keeps a connection to one peer, and writes that peer's messages to it.
 //!
 //! Messages are not queued. The sender takes them from the server only when it can send them, so
-//! they are up to date, and everything that has accumulated goes out in one frame.
+//! they are up to date, and everything that has accumulated goes out in one frame. While a large
+//! command is being sent, such frames alternate with its fragments.
 
 mod outage;
 
@@ -113,9 +114,17 @@ impl PeerSender {
         let Some(mut link) = connection.lock_if_up() else { return false };
         // The fast path may have left the end of a frame.
         let mut is_up = !link.has_remainder() || finish(&mut link, Sent::Rest);
-        while is_up && let Some(frame) = self.next_frame() {
-            let sent = link.send_blocking(&frame);
-            is_up = finish(&mut link, sent);
+        while is_up {
+            if let Some(frame) = self.next_frame(&mut link) {
+                let sent = link.send_blocking(&frame);
+                is_up = finish(&mut link, sent);
+            } else if !link.has_fragments() {
+                break;
+            }
+            if is_up && link.has_fragments() {
+                let sent = link.send_fragment();
+                is_up = finish(&mut link, sent);
+            }
         }
         if is_up
             && let Some(notice) = self.next_notice(notices)
@@ -144,12 +153,17 @@ impl PeerSender {
         Some(Notice::Removed { committed: notice.committed })
     }
 
-    fn next_frame(&self) -> Option<Frame> {
+    fn next_frame(&self, link: &mut LinkGuard<'_>) -> Option<Frame> {
         let peer = self.peer;
-        let mut messages =
-            self.server.take(|it| it.has_messages(peer).then(|| it.take_messages(peer)))?;
+        let (mut messages, accepts_fragments) = self.server.take(|it| {
+            it.has_messages(peer).then(|| (it.take_messages(peer), it.accepts_fragments(peer)))
+        })?;
         self.snapshot_files.read_chunks(&mut messages.raft);
-        Some(Frame { raft: messages.raft, gateway: messages.gateway })
+        let mut frame = Frame { raft: messages.raft, gateway: messages.gateway };
+        if accepts_fragments {
+            link.hold_back_large(&mut frame);
+        }
+        Some(frame)
     }
 
     /// Dials with exponential backoff until the peer accepts; `None` once the link is removed.

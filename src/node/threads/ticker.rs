@@ -5,26 +5,27 @@
 //!
 //! In slow motion (FAULT SLOW) the timer keeps its pace, and the server gets only every nth tick.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crossbeam_channel::Sender;
+
+use super::client_timer::Due;
 use crate::limits::TICK_MS;
-use crate::node::client::wake_all;
 use crate::node::commands::topology;
 use crate::node::context::Node;
 use crate::node::shared::readiness::Observation;
 use crate::server::Server;
 
 /// The body of the thread.
-pub fn run(node: &Node) {
+pub fn run(node: &Node, client_timer: &Sender<Due>) {
     let mut pace = Pace::default();
     for now in crossbeam_channel::tick(Duration::from_millis(TICK_MS)) {
         if node.faults.is_paused() {
             pause(node);
         }
+        let mut answers = Vec::new();
         if pace.is_tick_due(node) {
-            let timeouts = node.server.tick();
-            node.clients.complete(timeouts).iter().for_each(|client| client.wake());
+            answers = node.server.tick();
             node.readiness.tick(&node.server.read(Observation::of), Instant::now());
             topology::tick(node);
         } else {
@@ -32,7 +33,9 @@ pub fn run(node: &Node) {
         }
         node.clients.sample_rates(now);
         let subscribers = node.changes.tick(node.server.read(Server::health));
-        wake_all(node.clients.announce_changes(subscribers).iter().map(Arc::as_ref));
+        if !answers.is_empty() || !subscribers.is_empty() {
+            client_timer.send(Due { answers, subscribers }).expect("the thread never ends");
+        }
     }
 }
 

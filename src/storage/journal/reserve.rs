@@ -8,7 +8,7 @@
 //! so there a full disk can still fail a write and stop the server.)
 //!
 //! The journal itself reserves a little between two writes: one step ahead in the active segment,
-//! and an *inline* spare that fits the largest entry. Under load, and if space is plentiful,
+//! and an *inline* spare that fits any usual entry. Under load, and if space is plentiful,
 //! [`maintenance`](super::maintenance) adds segment-sized *ready* spares in the background.
 //!
 //! Recovery ignores zeros after the last batch, and the stale batches of a recycled segment. A
@@ -31,6 +31,7 @@ use super::error::{JournalError, io_error};
 use super::maintenance::SegmentTask;
 use super::spare::{create_spare, zero_fill};
 use super::writer::Journal;
+use crate::limits::LARGE_PREALLOCATION_STEP_BYTES;
 use crate::raft::durability::WRITE_OVERHEAD_BYTES;
 use crate::storage::disk::{Disk, Throttle};
 
@@ -42,7 +43,7 @@ pub use super::spare::{Spare, is_no_space};
 pub struct Reservation {
     /// The active segment is extended by this much at a time.
     pub step_bytes: u64,
-    /// The minimum size of the spare. The largest entry must fit.
+    /// The minimum size of the spare. A larger entry waits until the spare has been extended.
     pub ahead_bytes: u64,
     /// Space that is set aside for terms and votes and is not available for entries.
     pub kept_bytes: u64,
@@ -167,6 +168,8 @@ impl<D: Disk> Journal<D> {
         let needed_bytes = ahead_bytes.max(wanted_bytes.saturating_add(2 * kept_bytes));
         if space.spare_bytes() < needed_bytes {
             // Only one step, because writes wait meanwhile.
+            let is_large = wanted_bytes > ahead_bytes.max(LARGE_PREALLOCATION_STEP_BYTES);
+            let step_bytes = if is_large { LARGE_PREALLOCATION_STEP_BYTES } else { step_bytes };
             return self.extend_inline_spare(needed_bytes.min(space.inline_bytes() + step_bytes));
         }
         if !space.ready.is_empty() {

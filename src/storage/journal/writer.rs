@@ -19,6 +19,9 @@ use crate::raft::durability::{WRITE_OVERHEAD_BYTES, Write};
 use crate::raft::types::{Entry, EntryId, HardState, Index, SnapshotId};
 use crate::storage::disk::{Disk, DiskFile};
 
+/// The memory of a larger batch is not kept for the next one.
+const BUFFER_BYTES_MAX: usize = 4 * limits::WRITE_BYTES_MAX;
+
 /// The parameters for opening a journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
@@ -158,6 +161,8 @@ impl<D: Disk> Journal<D> {
         let entry_bytes: u64 = write.entries.iter().map(|entry| entry.bytes() as u64).sum();
         self.ensure_space(WRITE_OVERHEAD_BYTES + entry_bytes)?;
         let prior = self.begin_batch();
+        // With space for a head and padding, so that a large batch is not moved when they are added.
+        self.buffer.reserve(entry_bytes as usize + 2 * limits::BLOCK_BYTES as usize);
         if let Some(hard_state) = write.hard_state {
             self.add_hard_state(hard_state);
         }
@@ -170,6 +175,9 @@ impl<D: Disk> Journal<D> {
         self.write_batch(prior, false)?;
         note_log_end(&mut self.closed, self.last.index);
         self.sealed = false;
+        if self.buffer.capacity() > BUFFER_BYTES_MAX {
+            self.buffer = Vec::new();
+        }
         Ok(())
     }
 

@@ -1,0 +1,70 @@
+//! Large requests: those above 4 MiB, whose transfer takes longer than the usual timeouts allow.
+//!
+//! - The deadline grows with the size. Later requests of the same connection wait for the large
+//!   one, so they get the rest of its extension.
+//! - While a large write is in flight, the gateway waits longer before it sends all writes again.
+//! - A large request counts as three quarters of `Options::pending_bytes_max` at most. So any size
+//!   is admitted, and small requests of other connections can use the last quarter meanwhile.
+//! - A large write that would not fit on the disk is refused on arrival.
+
+use super::{ClientId, Gateway, Refusal, Request};
+use crate::limits::{TICK_MS, USUAL_REQUEST_BYTES_MAX, deadline_extension_ms};
+
+/// Whether a request or command of this size is large.
+pub(crate) fn is_large(bytes: usize) -> bool {
+    bytes > USUAL_REQUEST_BYTES_MAX
+}
+
+pub(super) fn extension_ticks(bytes: usize) -> u64 {
+    deadline_extension_ms(bytes) / TICK_MS
+}
+
+/// The sizes of a request. Finding them may take a pass over it, so a caller can do that before it
+/// takes a lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Footprint {
+    /// See [`Request::bytes`].
+    pub(super) bytes: usize,
+    /// See [`Request::growth_bytes`]. It is 0 unless the request needs space.
+    pub(super) growth_bytes: u64,
+}
+
+impl Footprint {
+    pub(crate) fn of(request: &Request) -> Footprint {
+        Footprint { bytes: request.bytes(), growth_bytes: request.growth_bytes() }
+    }
+}
+
+impl Gateway {
+    /// What a request of this size adds to `pending_bytes`.
+    pub(super) fn charged_bytes(&self, bytes: usize) -> usize {
+        if is_large(bytes) { bytes.min(self.options.pending_bytes_max / 4 * 3) } else { bytes }
+    }
+
+    /// Whether a new request may pass those that wait, because it takes nothing that they need.
+    pub(super) fn fits_beside_large(&self, client: ClientId, bytes: usize) -> bool {
+        let small_bytes = self.pending_bytes - self.pending_large_bytes + bytes;
+        self.pending_large_bytes > 0
+            && !is_large(bytes)
+            && small_bytes <= self.options.pending_bytes_max / 4
+            && self.connections[&client].waiting.is_empty()
+    }
+
+    /// Sets how many more bytes the journal can get, on the disk and within the quota.
+    pub(crate) fn set_disk_headroom(&mut self, space: super::Space, bytes: u64) {
+        self.disk_headroom = Some((space, bytes));
+    }
+
+    /// Whether the journal can reserve this much.
+    pub(crate) fn fits_on_disk(&self, bytes: usize) -> bool {
+        self.disk_headroom.is_none_or(|(_, headroom_bytes)| bytes as u64 <= headroom_bytes)
+    }
+
+    /// A write that grows the store takes its space again in the next snapshot.
+    pub(super) fn large_write_refusal(&self, footprint: Footprint) -> Option<Refusal> {
+        let (space, _) = self.disk_headroom.filter(|_| is_large(footprint.bytes))?;
+        let copies = if footprint.growth_bytes > 0 { 2 } else { 1 };
+        let fits = self.fits_on_disk(copies * footprint.bytes);
+        (!fits).then_some(Refusal::NoSpace { server: self.id, space })
+    }
+}

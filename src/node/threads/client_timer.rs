@@ -1,0 +1,30 @@
+//! Passes what a tick has produced to the client connections.
+//!
+//! The ticker must not do that itself. A connection is locked while its large request is parsed and
+//! encoded, and no heartbeat would be sent meanwhile.
+
+use std::sync::Arc;
+
+use crossbeam_channel::Receiver;
+
+use crate::gateway::{Answered, ClientId};
+use crate::node::client::wake_all;
+use crate::node::context::Node;
+
+/// The work of one tick. Each request and each feed is due only once until it is served, which
+/// bounds the channel.
+pub struct Due {
+    /// Timeouts and refusals that would otherwise wait for a busy applier.
+    pub answers: Vec<Answered>,
+    /// The feeds that must end or report their progress.
+    pub subscribers: Vec<ClientId>,
+}
+
+/// The body of the thread.
+pub fn run(node: &Node, ticks: &Receiver<Due>) {
+    for Due { answers, subscribers } in ticks {
+        let mut clients = node.clients.complete(answers);
+        clients.extend(node.clients.announce_changes(subscribers));
+        wake_all(clients.iter().map(Arc::as_ref));
+    }
+}
