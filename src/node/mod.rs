@@ -94,7 +94,7 @@ pub fn serve(config: &Effective) -> Result<(), ServeError> {
 /// Like [`serve`], with a choice of what an empty data directory means. If the cluster admits the
 /// server at other addresses than it has bound, the program is executed again with its arguments.
 pub fn serve_with(config: &Effective, when_empty: WhenEmpty) -> Result<(), ServeError> {
-    let config = &adopt(config);
+    let config = &lifecycle::options::fit_to_memory(adopt(config));
     let logger = start_logger(config)?;
     let result = run(config, when_empty, &logger);
     logger.silence_other_threads();

@@ -8,13 +8,17 @@
 use super::read_window::{returns_old_value, values_max};
 use crate::config::Limits;
 use crate::kv::command::{Action, Command, Proposal, Query};
-use crate::limits::{BACKUP_READ_BYTES_MAX, V4_REPLY_BYTES_MAX};
+use crate::limits::{BACKUP_READ_BYTES_MAX, USUAL_REQUEST_BYTES_MAX};
 use crate::protocol::{AdminCommand, ClientRequest, Incoming, Introspection, Step};
+
+/// No value and no reply is estimated at more than this. With the limits themselves, a few ordinary
+/// requests would reserve the whole budget. What a reply takes beyond is charged when it arrives.
+const VALUE_BYTES: usize = 1024 * 1024;
+const REPLY_BYTES: usize = USUAL_REQUEST_BYTES_MAX;
 
 /// The estimates for the requests of one connection, in their order.
 pub struct Estimator {
     value_bytes: usize,
-    reply_bytes: usize,
     /// Values that unanswered writes derive from stored ones, and no later reply was charged for.
     derived_values: usize,
 }
@@ -22,8 +26,7 @@ pub struct Estimator {
 impl Estimator {
     /// The estimator for a new connection.
     pub fn new(limits: &Limits) -> Estimator {
-        let value_bytes = limits.value_bytes.min(crate::limits::V4_VALUE_BYTES_MAX);
-        Estimator { value_bytes, reply_bytes: V4_REPLY_BYTES_MAX, derived_values: 0 }
+        Estimator { value_bytes: limits.value_bytes.min(VALUE_BYTES), derived_values: 0 }
     }
 
     /// The memory needed beyond `incoming.bytes`, to which this adds the commands of an EXEC.
@@ -50,13 +53,13 @@ impl Estimator {
                 | Introspection::ClientList
                 | Introspection::SelectedClients(_)
                 | Introspection::SlowLog { .. },
-            ) => self.reply_bytes,
+            ) => REPLY_BYTES,
             ClientRequest::Admin(AdminCommand::BackupRead { count_bytes, .. }) => {
                 BACKUP_READ_BYTES_MAX.min(*count_bytes)
             }
             _ => 0,
         };
-        bytes.min(self.reply_bytes)
+        bytes.min(REPLY_BYTES)
     }
 
     fn command(&mut self, command: &Command) -> usize {

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::cgroup;
-use crate::config::{Effective, Limits, Member};
+use crate::config::{Effective, Limits, Member, Origin};
 use crate::limits::{self, TICK_MS};
 use crate::node::disk_monitor::DiskMonitor;
 use crate::raft::types::ServerId;
@@ -17,6 +17,29 @@ const STORE_MEMORY_SHARE: u64 = 3;
 
 /// By default the client connections may take one part in this many of the memory.
 const CLIENT_MEMORY_SHARE: u64 = 8;
+
+/// By default one request may take one part in this many of the memory. It is held as received, as
+/// a log entry, in the journal's buffer and in the store.
+const REQUEST_MEMORY_SHARE: u64 = 5;
+
+/// Lowers the default limits on requests where a single one could exhaust the memory.
+pub fn fit_to_memory(mut config: Effective) -> Effective {
+    let bytes_max = default_request_bytes_max(memory_bytes(&config));
+    let is_default = |key| config.origin(&format!("limits.{key}_bytes")) == Some(Origin::Default);
+    let defaults = ["request", "transaction", "line", "value"].map(is_default);
+    let Limits { request_bytes, transaction_bytes, line_bytes, value_bytes, .. } =
+        &mut config.limits;
+    let sizes = [request_bytes, transaction_bytes, line_bytes, value_bytes];
+    for (bytes, _) in sizes.into_iter().zip(defaults).filter(|(_, is_default)| *is_default) {
+        *bytes = bytes_max.min(*bytes);
+    }
+    config
+}
+
+fn default_request_bytes_max(memory_bytes: u64) -> usize {
+    let share = usize::try_from(memory_bytes / REQUEST_MEMORY_SHARE).unwrap_or(usize::MAX);
+    share.max(limits::USUAL_REQUEST_BYTES_MAX)
+}
 
 /// The identity that the data directory must have according to the configuration.
 pub fn expected(config: &Effective) -> ExpectedIdentity {
@@ -133,6 +156,12 @@ fn memory_bytes(config: &Effective) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_small_machine_lowers_the_default_limit_on_requests() {
+        let mib = |memory: u64| default_request_bytes_max(memory << 20) >> 20;
+        assert_eq!([16, 160, 320].map(mib), [4, 32, limits::REQUEST_BYTES_MAX >> 20]);
+    }
 
     #[test]
     fn the_default_client_memory_follows_the_machine_and_the_largest_reply() {

@@ -87,6 +87,15 @@ impl<'a> Arguments<'a> {
         at_most(self.word(), "bytes of the value", self.limits.value_bytes, "value_bytes")
     }
 
+    /// The length to which APPEND and SETRANGE may grow a value. Below cluster version 5, every
+    /// member must be able to put it in a snapshot.
+    pub fn created_value_bytes_max(&self) -> u64 {
+        match self.cluster_version >= ClusterVersion::V5 {
+            true => self.limits.value_bytes as u64,
+            false => self.limits.value_bytes.min(crate::limits::V4_ENTRY_BYTES_MAX) as u64,
+        }
+    }
+
     /// The remaining arguments as keys.
     pub fn keys(mut self) -> Result<Vec<Bytes>, InvalidRequest> {
         (0..self.count()).map(|_| self.key()).collect()

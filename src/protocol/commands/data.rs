@@ -103,7 +103,7 @@ pub fn delete_if(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequ
 /// APPEND key value
 pub fn append(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let (key, value) = (arguments.key()?, arguments.value()?);
-    let value_bytes_max = arguments.limits.value_bytes as u64;
+    let value_bytes_max = arguments.created_value_bytes_max();
     write(Command::Append { key, value, value_bytes_max })
 }
 
@@ -114,7 +114,7 @@ pub fn set_range(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequ
     let offset =
         offset.map_err(|_negative| InvalidRequest::Other("offset is out of range".to_owned()))?;
     let value = arguments.value()?;
-    let value_bytes_max = arguments.limits.value_bytes as u64;
+    let value_bytes_max = arguments.created_value_bytes_max();
     write(Command::SetRange { key, offset, value, value_bytes_max })
 }
 
@@ -214,7 +214,7 @@ pub fn scan(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
         if is(&option, "MATCH") {
             if argument.len() > arguments.limits.key_bytes {
                 return Err(InvalidRequest::TooBig(
-                    "bytes of the pattern: longer than any key".to_owned(),
+                    "bytes of the pattern: longer than any key (limits.key_bytes)".to_owned(),
                 ));
             }
             pattern = Some(argument);

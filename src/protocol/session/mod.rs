@@ -31,6 +31,9 @@ use subscriptions::Subscriptions;
 use transaction::Transaction;
 use version::HeldRequest;
 
+/// The steps of [`Session::peak_bytes`]. Each applies up to a quarter of its size.
+const PEAK_STEP_BYTES: [usize; 3] = [1 << 20, 4 << 20, 16 << 20];
+
 /// The Redis version whose behavior the commands follow. Clients check it.
 pub const REDIS_VERSION: &str = "7.2.0";
 
@@ -251,14 +254,16 @@ impl Session {
 
     /// The most that the session will hold when its current request and transaction are complete,
     /// or 0 if neither holds more than `small_bytes` so far.
+    ///
+    /// Few of them come near the limits. So while one is short, the result is only a step ahead.
     pub(crate) fn peak_bytes(&self, small_bytes: usize) -> usize {
-        let request_bytes = self.parser.peak_bytes(small_bytes);
-        let is_large = self.has_large_transaction(small_bytes);
-        if is_large || request_bytes > 0 && self.transaction.is_open() {
-            request_bytes + self.transaction.peak_bytes(&self.limits)
-        } else {
-            request_bytes
+        let mut bytes = self.parser.peak_bytes(small_bytes);
+        if self.has_large_transaction(small_bytes) || bytes > 0 && self.transaction.is_open() {
+            bytes += self.transaction.peak_bytes(&self.limits);
         }
+        let announced_bytes = self.announced_bytes();
+        let step_bytes = PEAK_STEP_BYTES.into_iter().find(|step| announced_bytes <= step / 4);
+        bytes.min(step_bytes.unwrap_or(usize::MAX))
     }
 
     /// The size of the transaction, and of the current request as far as its headers show.

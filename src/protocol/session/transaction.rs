@@ -283,6 +283,13 @@ impl Transaction {
         self.other_keys_bytes = unread.chain(restored).sum();
     }
 
+    /// The size of the queued commands and the watched keys, which encoding does not exceed by more
+    /// than a header.
+    pub fn entry_bytes(&self) -> usize {
+        let queued_bytes = self.queue.as_ref().map_or(0, |queue| queue.bytes);
+        queued_bytes + self.other_keys_bytes + self.watched_bytes
+    }
+
     /// The most that will be held at EXEC, in bytes.
     pub fn peak_bytes(&self, limits: &Limits) -> usize {
         let watched = if self.is_open() { self.watched_bytes } else { limits.transaction_bytes };

@@ -8,9 +8,11 @@
 //! [`ClientRequest::LearnVersion`] first. Only then is the request parsed, or refused.
 
 use super::login::ReadOnlyCache;
+use super::transaction::Transaction;
 use super::{Incoming, Session, Step};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Action, Database};
+use crate::kv::command::{Action, Command, Database, Statement};
+use crate::limits::V4_ENTRY_BYTES_MAX;
 use crate::protocol::commands::{self, CommandId, Context, Invocation, SessionCommand};
 use crate::protocol::types::{ClientRequest, InvalidRequest, Reply};
 use crate::protocol::wire::{Decoded, DecodedKind, Protocol};
@@ -67,13 +69,22 @@ impl Session {
 
     /// Refuses what a server of the cluster might be unable to execute.
     pub(super) fn check_version(
-        &self,
+        &mut self,
         id: CommandId,
         invocation: &Invocation,
     ) -> Result<(), InvalidRequest> {
         let version = self.cluster_version;
         if version >= ClusterVersion::V5 || !self.needs_version_5(invocation) {
             return Ok(());
+        }
+        if self.is_too_large_for_version_4(invocation) {
+            if is_exec(invocation) {
+                self.transaction = Transaction::default();
+            }
+            return Err(InvalidRequest::TooBig(format!(
+                "a write of more than {V4_ENTRY_BYTES_MAX} bytes needs cluster version 5, and the \
+                 cluster is at version {version}: upgrade every server; STATUS shows which are left"
+            )));
         }
         Err(InvalidRequest::Other(format!(
             "this {} needs cluster version 5, and the cluster is at version {version}: upgrade \
@@ -82,7 +93,32 @@ impl Session {
         )))
     }
 
+    /// Whether an older server could not receive the entry, or not put the value in a snapshot.
+    fn is_too_large_for_version_4(&self, invocation: &Invocation) -> bool {
+        let bytes = match invocation {
+            Invocation::Request(ClientRequest::Propose(proposal)) => match proposal.statements() {
+                [
+                    Statement {
+                        action: Action::Command(Command::SetRange { offset, value, .. }),
+                        ..
+                    },
+                ] if *offset < self.limits.value_bytes as u64 && !value.is_empty() => {
+                    proposal.bytes().max(*offset as usize + value.len())
+                }
+                _ => proposal.bytes(),
+            },
+            _ if is_exec(invocation) && self.transaction.is_open() => {
+                self.transaction.entry_bytes()
+            }
+            _ => 0,
+        };
+        bytes > V4_ENTRY_BYTES_MAX
+    }
+
     fn needs_version_5(&self, invocation: &Invocation) -> bool {
+        if self.is_too_large_for_version_4(invocation) {
+            return true;
+        }
         match invocation {
             Invocation::Session(SessionCommand::Select(database)) => *database != Database::FIRST,
             Invocation::Request(request) => {
@@ -91,4 +127,8 @@ impl Session {
             Invocation::Session(_) | Invocation::Reply(_) => false,
         }
     }
+}
+
+fn is_exec(invocation: &Invocation) -> bool {
+    matches!(invocation, Invocation::Session(SessionCommand::Exec))
 }

@@ -81,7 +81,19 @@ impl Reply {
     pub fn reply_too_big(bytes_max: usize) -> Reply {
         Reply::too_big_because(format!(
             "the reply would exceed {bytes_max} bytes; ask for fewer keys at once, or page through \
-             PREFIX and RANGE with CURSOR 0"
+             PREFIX and RANGE with CURSOR 0 (limits.reply_bytes)"
+        ))
+    }
+
+    fn value_too_big(bytes: usize, bytes_max: usize) -> Reply {
+        let source = match bytes_max {
+            crate::limits::V4_ENTRY_BYTES_MAX => {
+                "limits.value_bytes, or cluster version 4 and below"
+            }
+            _ => "limits.value_bytes",
+        };
+        Reply::too_big_because(format!(
+            "bytes of the resulting value: {bytes}, the limit is {bytes_max} ({source})"
         ))
     }
 
@@ -189,9 +201,7 @@ impl From<Outcome> for Reply {
             Outcome::TooBig { bytes_max: TRANSACTION_PROCESSED_BYTES_MAX, .. } => {
                 Reply::over_budget("process", TRANSACTION_PROCESSED_BYTES_MAX)
             }
-            Outcome::TooBig { bytes, bytes_max } => {
-                Reply::too_big("bytes of the resulting value", bytes, bytes_max)
-            }
+            Outcome::TooBig { bytes, bytes_max } => Reply::value_too_big(bytes, bytes_max),
             Outcome::ReplyTooBig { bytes_max } => Reply::reply_too_big(bytes_max),
             Outcome::TooMany { keys_max } => Reply::too_big_because(format!(
                 "more than {keys_max} keys at once; nothing was executed, process them in batches \

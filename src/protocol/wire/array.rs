@@ -9,6 +9,8 @@
 //! say where it ends, so the rest is dropped as it arrives and the connection stays open. Only
 //! malformed arrays and absurdly large declared sizes close the connection.
 
+use std::fmt;
+
 use crate::kv::command::{Bytes, parse_integer};
 use crate::limits::{SKIPPED_ARGUMENTS_MAX, SKIPPED_BYTES_MAX};
 use crate::protocol::types::{InvalidRequest, Limits};
@@ -181,7 +183,7 @@ impl Array {
             return Err(Malformed::Count);
         }
         if self.remaining > limits.arguments {
-            self.refuse(format!("arguments: {count}, the limit is {}", limits.arguments));
+            self.refuse(format_args!("arguments: {count}"), limits.arguments, "arguments");
         }
         self.expected = Expected::Length;
         Ok(Some(consumed))
@@ -206,16 +208,14 @@ impl Array {
             return Err(Malformed::Length);
         }
         if length > limits.value_bytes {
-            let max = limits.value_bytes;
-            self.refuse(format!("bytes of an argument: {length}, the limit is {max}"));
+            let what = format_args!("bytes of an argument: {length}");
+            self.refuse(what, limits.value_bytes, "value_bytes");
         } else if length > limits.key_bytes && self.expects_key() {
-            let max = limits.key_bytes;
-            self.refuse(format!(
-                "bytes of the key: {length}, the limit is {max} (limits.key_bytes)"
-            ));
+            self.refuse(format_args!("bytes of the key: {length}"), limits.key_bytes, "key_bytes");
         } else if self.declared_bytes > limits.request_bytes {
-            let (bytes, max) = (self.declared_bytes, limits.request_bytes);
-            self.refuse(format!("bytes of the request: {bytes} or more, the limit is {max}"));
+            let bytes = self.declared_bytes;
+            let what = format_args!("bytes of the request: {bytes} or more");
+            self.refuse(what, limits.request_bytes, "request_bytes");
         }
         // The session needs the command name even if the request is refused.
         let is_name = !self.has_name && length <= NAME_BYTES_MAX;
@@ -268,8 +268,9 @@ impl Array {
     }
 
     /// Drops everything but the command name from now on. The first reason is the one reported.
-    fn refuse(&mut self, why: String) {
-        self.too_big.get_or_insert(why);
+    fn refuse(&mut self, what: fmt::Arguments<'_>, max: usize, setting: &str) {
+        self.too_big
+            .get_or_insert_with(|| format!("{what}, the limit is {max} (limits.{setting})"));
         self.arguments.truncate(1);
         self.arguments.shrink_to_fit();
         self.arguments.retain(|name| name.len() <= NAME_BYTES_MAX);

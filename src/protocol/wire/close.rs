@@ -56,7 +56,7 @@ impl CloseReason {
                 This port speaks lines and RESP, not HTTP. Try: nc HOST PORT, then HELP\r\n",
             ),
             CloseReason::LineTooLong { bytes_max } => {
-                let text = format!("the line is longer than {bytes_max} bytes");
+                let text = format!("the line is longer than {bytes_max} bytes (limits.line_bytes)");
                 protocol.encode(&Reply::too_big_because(text), out);
             }
             CloseReason::Unterminated => match protocol {

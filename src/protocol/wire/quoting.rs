@@ -41,7 +41,7 @@ pub enum QuotingError {
         column: usize,
     },
     /// More arguments than a request may have.
-    #[error("the line has more than {arguments_max} arguments")]
+    #[error("the line has more than {arguments_max} arguments (limits.arguments)")]
     TooMany {
         /// The limit.
         arguments_max: usize,

@@ -61,7 +61,9 @@ pub fn is_user_change(bytes: &[u8]) -> bool {
 
 /// The lowest cluster version at which a gateway's command may be in the log.
 pub fn version_needed(bytes: &[u8]) -> ClusterVersion {
-    if super::proposal::is_proposal(bytes) {
+    // A session measures a write without its header and its revision.
+    let is_too_large = bytes.len() > crate::limits::V4_ENTRY_BYTES_MAX + 1024;
+    if is_too_large || super::proposal::is_proposal(bytes) {
         return ClusterVersion::V5;
     }
     match bytes.get(HEADER_BYTES) {

@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 
 use super::{Connection, Phase};
 use crate::config::Limits;
-use crate::gateway::ClientId;
-use crate::limits::UNAUTHENTICATED_READ_BYTES_MAX;
+use crate::gateway::{ClientId, Slot};
+use crate::kv::command::Outcome;
+use crate::limits::{UNAUTHENTICATED_READ_BYTES_MAX, deadline_extension_ms};
 use crate::node::client::estimate::Estimator;
 use crate::node::client::memory::{Account, MemoryBudget};
 use crate::protocol::{Incoming, Reply};
@@ -28,6 +29,9 @@ const SLACK_BYTES: usize = 128 * 1024;
 /// Progress is the transfer of a sixteenth of what the connection holds, or of this many bytes. A
 /// client therefore cannot keep its memory by sending or reading a byte now and then.
 const PROGRESS_BYTES_MAX: usize = 256 * 1024;
+
+/// A reply with more elements than this is dropped if the budget is far exceeded.
+const UNDROPPED_ELEMENTS_MAX: usize = 1024;
 
 /// A connection's state with regard to memory.
 pub(super) struct Memory {
@@ -113,7 +117,10 @@ impl Connection {
             self.memory.refuse_at = None;
             return next;
         }
-        self.memory.refuse_at.get_or_insert(now + self.memory.wait_max);
+        // Large requests take turns, and each turn is long.
+        let extension_ms = deadline_extension_ms(self.memory.account.wanted_bytes()) / 2;
+        let wait_max = self.memory.wait_max + Duration::from_millis(extension_ms);
+        self.memory.refuse_at.get_or_insert(now + wait_max);
         if self.is_overdue(now) { self.refuse_waiting_request() } else { next }
     }
 
@@ -266,6 +273,20 @@ impl Connection {
         let Memory { account, is_finishing, .. } = &self.memory;
         let is_reserved = *is_finishing && account.reserved_bytes() > 0;
         (!is_reserved && account.budget().is_scarce()).then_some(SCARCE_READ_BYTES)
+    }
+
+    /// The size of a collection is not known before it is read, so nothing is reserved for it. If
+    /// many such replies arrive faster than their clients read them, the later ones are dropped.
+    pub(super) fn drop_if_far_over_budget(&self, slot: Slot, outcome: Outcome) -> Outcome {
+        let is_long = matches!(&outcome, Outcome::List(it) if it.len() > UNDROPPED_ELEMENTS_MAX);
+        if is_long && self.memory.account.budget().is_far_exceeded() && !self.replies.is_write(slot)
+        {
+            return Outcome::error(
+                "OOM the memory for clients (limits.client_memory_bytes) is used up by unread \
+                 replies; read again later, or in smaller parts",
+            );
+        }
+        outcome
     }
 
     /// Whether most of the budget is free.

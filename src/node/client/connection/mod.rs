@@ -307,6 +307,10 @@ impl Connection {
                 watched = Some((seen_at, existed));
                 self.replies.complete(slot, Reply::Ok);
             }
+            Answer::Done(outcome) => {
+                let outcome = self.drop_if_far_over_budget(slot, outcome);
+                self.reply_after_local_steps(slot, outcome.into());
+            }
             answer => self.reply_after_local_steps(slot, to_reply(answer)),
         }
         if matches!(self.blocked, Some(Blocked::Watch(watch)) if watch == slot) {

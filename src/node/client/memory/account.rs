@@ -54,6 +54,11 @@ impl Account {
         self.reserved_bytes
     }
 
+    /// The reservation that the connection waits for, or 0.
+    pub fn wanted_bytes(&self) -> usize {
+        self.wanted.map_or(0, |(_, bytes)| bytes)
+    }
+
     /// Whether the connection waits for a reservation.
     pub fn is_waiting(&self) -> bool {
         self.wanted.is_some()

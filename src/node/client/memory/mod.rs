@@ -5,8 +5,8 @@
 //!
 //! - While most of the budget is free, connections only report what they hold.
 //! - Beyond that, a connection reserves memory before it grows, and waits if there is none. A
-//!   reservation covers the whole request or transaction, so a connection that has one can finish
-//!   without waiting again. Small requests, one at a time, need no reservation.
+//!   reservation covers the whole request or transaction, unless that grows fourfold, so most
+//!   connections finish without waiting again. Small requests, one at a time, need no reservation.
 //! - An eighth of the budget is the *small share*, for connections that need little. It is counted
 //!   separately, so it stays available when large connections have exceeded the budget.
 //! - The budget may be held by connections that all wait for more. One connection at a time may
@@ -115,6 +115,12 @@ impl MemoryBudget {
     /// Whether memory must be freed.
     pub fn is_exhausted(&self) -> bool {
         self.used_bytes() > self.limit_bytes || self.waiting() > 0
+    }
+
+    /// Whether more is used than the overdraft and a burst of replies explain.
+    pub fn is_far_exceeded(&self) -> bool {
+        let margin_bytes = self.limit_bytes.max(crate::limits::REPLY_BYTES_MAX).saturating_mul(2);
+        self.used_bytes().saturating_sub(self.limit_bytes) > margin_bytes
     }
 
     /// The connection whose [`Account::grant`] is next.
