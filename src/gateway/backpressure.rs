@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 
 use super::connection::Stage;
 use super::{Answer, ClientId, Footprint, Gateway, Refusal, Request, Slot, is_large};
+use crate::kv::encoding::growth::Growth;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Backpressure {
@@ -34,24 +35,24 @@ impl Gateway {
     }
 
     /// Adds an admitted request to the totals.
-    pub(super) fn charge(&mut self, Footprint { bytes, growth_bytes }: Footprint) {
+    pub(super) fn charge(&mut self, Footprint { bytes, growth }: Footprint) {
         let charged_bytes = self.charged_bytes(bytes);
         self.pending_bytes += charged_bytes;
         self.pending_large_bytes += if is_large(bytes) { charged_bytes } else { 0 };
-        self.pending_growth_bytes += growth_bytes;
+        self.pending_growth += growth;
     }
 
-    pub(super) fn release(&mut self, Footprint { bytes, growth_bytes }: Footprint) {
+    pub(super) fn release(&mut self, Footprint { bytes, growth }: Footprint) {
         let charged_bytes = self.charged_bytes(bytes);
         self.pending_bytes -= charged_bytes;
         self.pending_large_bytes -= if is_large(bytes) { charged_bytes } else { 0 };
-        self.pending_growth_bytes -= growth_bytes;
+        self.pending_growth -= growth;
     }
 
     /// Whether a request fits now. If not, records why.
-    pub(super) fn can_admit(&mut self, bytes: usize, growth_bytes: u64) -> bool {
+    pub(super) fn can_admit(&mut self, bytes: usize, growth: Growth) -> bool {
         let has_capacity = self.has_capacity(bytes);
-        let fits = has_capacity && self.fits_growth_window(growth_bytes);
+        let fits = has_capacity && self.fits_growth_window(growth);
         if !fits {
             self.backpressure.waits_for_growth = has_capacity;
         }
@@ -64,7 +65,7 @@ impl Gateway {
         self.backpressure.is_empty()
             || self.fits_beside_large(client, footprint.bytes)
             || self.backpressure.waits_for_growth
-                && footprint.growth_bytes == 0
+                && footprint.growth == Growth::NONE
                 && self.connections[&client].waiting.is_empty()
     }
 
@@ -110,7 +111,7 @@ impl Gateway {
                 let (slot, _) = connection.waiting.front()?;
                 Some(connection.pending.get(*slot)?.footprint)
             });
-            if needs.is_some_and(|it| !self.can_admit(it.bytes, it.growth_bytes)) {
+            if needs.is_some_and(|it| !self.can_admit(it.bytes, it.growth)) {
                 return;
             }
             self.backpressure.turns.pop_front();

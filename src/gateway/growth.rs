@@ -1,13 +1,13 @@
 //! Bounds how much the writes in flight can grow the store.
 //!
 //! Writes are refused once the store is full, but its size is known only after they have been
-//! applied. A SETRANGE or COPY of 20 bytes can add a megabyte, so the writes that are admitted in
+//! applied. A SETRANGE or COPY of 20 bytes can add megabytes, so the writes that are admitted in
 //! the meantime could add many times the limit. Each write therefore counts with the most that it
 //! can add. One that does not fit in the *window* waits (`backpressure`) until earlier ones have
 //! been applied. By then the store may be full, and the write is refused.
 
 use super::{Gateway, Request};
-use crate::kv::encoding::growth::growth_bytes;
+use crate::kv::encoding::growth::Growth;
 
 /// The window is this fraction of the remaining space, because other servers admit writes too.
 const REMAINING_SPACE_DIVISOR: u64 = 8;
@@ -21,26 +21,26 @@ const WINDOW_BYTES_MIN: u64 = 64 * 1024;
 
 impl Request {
     /// An estimate of the most that the request can add to the memory of the store.
-    pub(super) fn growth_bytes(&self) -> u64 {
+    pub(super) fn growth(&self) -> Growth {
         match self {
-            Request::Write(command) => growth_bytes(&command.0),
-            Request::Read(_) | Request::StaleRead(_) | Request::Wait { .. } => 0,
+            Request::Write(command) => Growth::of(&command.0),
+            Request::Read(_) | Request::StaleRead(_) | Request::Wait { .. } => Growth::NONE,
         }
     }
 }
 
 impl Gateway {
-    /// Whether a request that can add `growth_bytes` need not wait. A write on its own always
+    /// Whether a request with this `growth` need not wait. A write on its own always
     /// fits, and a full store has its refusal ready.
-    pub(super) fn fits_growth_window(&self, growth_bytes: u64) -> bool {
+    pub(super) fn fits_growth_window(&self, growth: Growth) -> bool {
         let limit_bytes = self.options.store_bytes_max;
         let remaining_bytes = limit_bytes.saturating_sub(self.space.store_bytes);
         let window_bytes = (remaining_bytes / REMAINING_SPACE_DIVISOR)
             .max(limit_bytes / LIMIT_DIVISOR)
             .max(WINDOW_BYTES_MIN);
-        self.pending_growth_bytes + growth_bytes <= window_bytes
-            || growth_bytes == 0
-            || self.pending_growth_bytes == 0
+        (self.pending_growth + growth).bytes_in(self.space.store_bytes) <= window_bytes
+            || growth == Growth::NONE
+            || self.pending_growth == Growth::NONE
             || self.store_is_full()
     }
 }

@@ -8,6 +8,7 @@
 //! - A large write that would not fit on the disk is refused on arrival.
 
 use super::{ClientId, Gateway, Refusal, Request};
+use crate::kv::encoding::growth::Growth;
 use crate::limits::{TICK_MS, USUAL_REQUEST_BYTES_MAX, deadline_extension_ms};
 
 /// Whether a request or command of this size is large.
@@ -25,13 +26,13 @@ pub(super) fn extension_ticks(bytes: usize) -> u64 {
 pub(crate) struct Footprint {
     /// See [`Request::bytes`].
     pub(super) bytes: usize,
-    /// See [`Request::growth_bytes`]. It is 0 unless the request needs space.
-    pub(super) growth_bytes: u64,
+    /// See [`Request::growth`]. There is none unless the request needs space.
+    pub(super) growth: Growth,
 }
 
 impl Footprint {
     pub(crate) fn of(request: &Request) -> Footprint {
-        Footprint { bytes: request.bytes(), growth_bytes: request.growth_bytes() }
+        Footprint { bytes: request.bytes(), growth: request.growth() }
     }
 }
 
@@ -63,7 +64,7 @@ impl Gateway {
     /// A write that grows the store takes its space again in the next snapshot.
     pub(super) fn large_write_refusal(&self, footprint: Footprint) -> Option<Refusal> {
         let (space, _) = self.disk_headroom.filter(|_| is_large(footprint.bytes))?;
-        let copies = if footprint.growth_bytes > 0 { 2 } else { 1 };
+        let copies = if footprint.growth != Growth::NONE { 2 } else { 1 };
         let fits = self.fits_on_disk(copies * footprint.bytes);
         (!fits).then_some(Refusal::NoSpace { server: self.id, space })
     }

@@ -81,6 +81,7 @@ use self::reads::Reads;
 use self::space::ClusterSpace;
 pub use self::space::{Level, Space};
 use self::writes::Writes;
+use crate::kv::encoding::growth::Growth;
 use crate::raft::types::{Index, ServerId, Term};
 
 /// The pending client requests of one server.
@@ -113,7 +114,7 @@ pub struct Gateway {
     /// The part of `pending_bytes` that large requests take.
     pending_large_bytes: usize,
     /// The most that the admitted writes can add to the store.
-    pending_growth_bytes: u64,
+    pending_growth: Growth,
     backpressure: Backpressure,
     writes: Writes,
     /// While we lead: what each peer has forwarded in this term.
@@ -149,7 +150,7 @@ impl Gateway {
             pending_requests: 0,
             pending_bytes: 0,
             pending_large_bytes: 0,
-            pending_growth_bytes: 0,
+            pending_growth: Growth::NONE,
             backpressure: Backpressure::default(),
             writes: Writes::default(),
             inboxes: BTreeMap::new(),

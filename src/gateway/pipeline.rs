@@ -42,14 +42,14 @@ impl Gateway {
         request: Request,
         footprint: Footprint,
     ) {
-        let Footprint { bytes, growth_bytes } = footprint;
+        let Footprint { bytes, growth } = footprint;
         let refusal = self.refusal(&request, footprint).or_else(|| self.size_refusal(bytes));
         let connection = self.connections.entry(client).or_default();
         connection.is_pipelined = true;
         if let Some(refusal) = connection.refusal.or(refusal) {
             connection.refusal = refusal.invites_retry().then_some(refusal);
             self.answers.push(Answered { client, slot, answer: Answer::Refused(refusal) });
-        } else if self.has_next_turn(client, footprint) && self.can_admit(bytes, growth_bytes) {
+        } else if self.has_next_turn(client, footprint) && self.can_admit(bytes, growth) {
             self.accept(client, slot, request, footprint);
         } else {
             self.wait_for_capacity(client, slot, request, footprint);

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::message::GatewayMessage;
 use super::{Footprint, Gateway, Refusal, Request};
+use crate::kv::encoding::growth::Growth;
 use crate::raft::types::ServerId;
 
 /// How much disk space a server has left, in increasing order.
@@ -157,7 +158,7 @@ impl Gateway {
     /// The reason to refuse this request for lack of disk space or memory, if there is one.
     pub(super) fn space_refusal(&self, request: &Request, footprint: Footprint) -> Option<Refusal> {
         let Request::Write(_) = request else { return None };
-        let grows_store = footprint.growth_bytes > 0;
+        let grows_store = footprint.growth != Growth::NONE;
         if self.store_is_full() && grows_store {
             let (used_bytes, limit_bytes) = (self.space.store_bytes, self.options.store_bytes_max);
             return Some(Refusal::StoreFull { used_bytes, limit_bytes });

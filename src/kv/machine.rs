@@ -3,14 +3,10 @@
 use byteview::ByteView;
 
 use super::cluster::{ClusterState, ClusterVersion, Control};
-use super::command::{
-    Bytes, Change, Command, Database, Event, Outcome, Proposal, QueryContext, RequestId, Write,
-    encoding,
-};
+use super::command::{Change, Database, Event, Outcome, RequestId, encoding};
 use super::dedup::{OnceTable, Sessions};
 use super::digest::{Digest, Kind, Sum};
 use super::store::{Databases, EntryContext, Store};
-use super::types::{Budget, Random};
 use super::user_entries::{self, apply_user_change};
 use super::users::{Users, UsersError};
 use crate::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX, RESTORE_INDEX_GAP};
@@ -87,30 +83,14 @@ impl StateMachine {
             };
             return Applied { request, outcome: is_new.then(apply) };
         }
-        let (request, low_water_mark, write) =
+        let (request, low_water_mark, proposal) =
             expect_decoded(index, encoding::decode_proposal(command));
         let is_new = self.sessions.admit(request, low_water_mark);
         let outcome = is_new.then(|| {
             if !self.users.allows_write(revision, timestamp_ms) {
                 return UsersError::Revoked.into();
             }
-            match write.into_write() {
-                Ok(write) => self.execute(&mut entry, write),
-                Err(Proposal::Single(statement)) => {
-                    let reply_bytes_max = crate::limits::REPLY_BYTES_MAX;
-                    let budget = Budget::new(usize::MAX, reply_bytes_max, usize::MAX);
-                    let random = Random::new(index ^ timestamp_ms << 20);
-                    let mut context = QueryContext {
-                        applied_index: index,
-                        now_ms: timestamp_ms,
-                        work_left: crate::limits::TRANSACTION_WORK_MAX,
-                        reply_bytes_max,
-                        version: entry.version,
-                    };
-                    self.databases.execute(&mut entry, statement, &mut context, &budget, &random)
-                }
-                Err(_) => Outcome::error("ERR not supported"),
-            }
+            self.execute(&mut entry, proposal)
         });
         Applied { request, outcome }
     }
@@ -310,36 +290,6 @@ impl StateMachine {
         self.databases.advance(&mut entry, timestamp_ms, expired_max);
         self.once.evict_idle(self.store().clock_ms(), entry.version);
         entry
-    }
-
-    pub(super) fn execute(&mut self, entry: &mut EntryContext<'_>, write: Write) -> Outcome {
-        match write {
-            Write::Command(command) => {
-                self.databases.execute_command(entry, Database::FIRST, command)
-            }
-            Write::Transaction { watches, operations } => {
-                self.databases.first_mut().execute_transaction(entry, &watches, operations)
-            }
-            Write::Once { client, sequence, command } => {
-                self.execute_once(entry, client, sequence, command)
-            }
-        }
-    }
-
-    fn execute_once(
-        &mut self,
-        entry: &mut EntryContext<'_>,
-        client: Bytes,
-        sequence: u64,
-        command: Command,
-    ) -> Outcome {
-        let clock_ms = self.store().clock_ms();
-        if let Some(cached) = self.once.lookup(entry.index, clock_ms, &client, sequence) {
-            return cached;
-        }
-        let outcome = self.databases.execute_command(entry, Database::FIRST, command);
-        self.once.record(entry.index, clock_ms, entry.version, (client, sequence), &outcome);
-        outcome
     }
 }
 

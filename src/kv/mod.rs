@@ -15,6 +15,7 @@
 //! | [`snapshot`] | the whole state as bytes, and back (§7) |
 //! | `reads` | reads outside the log, and how slow ones leave the applier |
 //! | `machine` | [`StateMachine`]: start reading here |
+//! | `writes`, `transaction` | executes the proposal in an entry, within its budget |
 //! | `user_entries` | applies the entries that change users |
 //! | [`dedup`] | detection of retried requests (§8) |
 //! | `statement` | runs one command, query or call in its database |
@@ -44,10 +45,12 @@ pub mod roster;
 pub mod snapshot;
 mod statement;
 pub mod store;
+mod transaction;
 pub mod types;
 mod user_entries;
 pub mod users;
 mod validate;
+mod writes;
 
 #[cfg(test)]
 mod tests;

@@ -19,16 +19,27 @@ pub const LISTED_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// thread, against a copy-on-write view of the store.
 pub const QUERY_WORK_MAX: usize = 4096;
 
-/// Maximum number of keys that the queries of one transaction visit in total. A transaction cannot
-/// move to another thread, so it blocks the applier while it runs.
+/// Maximum number of keys, elements and 256-byte blocks of strings that one entry visits. It allows
+/// a union of several sets of a million members, and blocks the applier for seconds, not minutes.
+pub const ENTRY_WORK_MAX: usize = 20_000_000;
+
+/// Maximum number of bytes that one entry stores beyond its own text, counting 48 more for each
+/// element. It allows a copy of a million elements of 256 bytes.
+pub const ENTRY_CREATED_BYTES_MAX: usize = 384 * 1024 * 1024;
+
+/// Maximum size of the reply to one entry. It is not `limits.reply_bytes`, because it decides what
+/// is executed.
+pub const ENTRY_REPLY_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// Below cluster version 5: maximum number of keys that the queries of one transaction visit.
 pub const TRANSACTION_WORK_MAX: usize = 10_000;
 
-/// Maximum number of bytes by which the APPENDs, SETRANGEs and COPYs of one transaction lengthen
-/// values in total.
+/// Below cluster version 5: maximum number of bytes by which the APPENDs, SETRANGEs and COPYs of
+/// one transaction lengthen values in total.
 pub const TRANSACTION_CREATED_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Maximum total size of the values that the APPENDs, SETRANGEs, COPYs and RENAMEs of one
-/// transaction write, and that its GETRANGEs return. Each is copied or hashed as a whole.
+/// Below cluster version 5: maximum total size of the values that the APPENDs, SETRANGEs, COPYs and
+/// RENAMEs of one transaction write, and that its GETRANGEs return.
 pub const TRANSACTION_PROCESSED_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// Maximum number of expired keys that an entry removes before its command runs. Removal delays the
@@ -63,6 +74,13 @@ pub const ONCE_CLIENTS_MAX: usize = 10_000;
 
 /// Maximum total size of the ONCE table.
 pub const ONCE_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// From cluster version 5, a ONCE client above this size counts against `ONCE_LARGE_BYTES_MAX`
+/// instead, so that a few large replies do not evict everyone else.
+pub const ONCE_LARGE_CLIENT_BYTES: usize = 1024 * 1024;
+
+/// Maximum total size of such clients. One is always kept.
+pub const ONCE_LARGE_BYTES_MAX: usize = 160 * 1024 * 1024;
 
 /// Maximum number of replies cached per ONCE client. A client that pipelines at most this many
 /// commands can retry them all.

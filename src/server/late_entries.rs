@@ -12,7 +12,7 @@
 //! - The amount shrinks as the leader's timestamps advance, faster than real clocks drift apart.
 
 use super::Server;
-use crate::kv::command::{Command, Expiry, Operation, Write};
+use crate::kv::command::{Action, Command, Expiry};
 use crate::kv::encoding;
 use crate::raft::log::Log;
 use crate::raft::types::{EntryId, Index, Payload, Timestamp};
@@ -71,13 +71,11 @@ pub(crate) fn may_set_deadline(payload: &Payload) -> bool {
     if encoding::decode_control(&bytes.0).is_some() || encoding::is_user_change(&bytes.0) {
         return false;
     }
-    match encoding::decode_shared(&bytes.0) {
-        Ok((_, _, Write::Command(command) | Write::Once { command, .. })) => has_deadline(&command),
-        Ok((_, _, Write::Transaction { operations, .. })) => operations
-            .iter()
-            .any(|it| matches!(it, Operation::Command(command) if has_deadline(command))),
-        Err(_) => true,
-    }
+    encoding::may_have_action(&bytes.0, |action| match action {
+        Action::Command(command) => has_deadline(command),
+        Action::Query(_) => false,
+        Action::Call(call) => call.name() == "SET",
+    })
 }
 
 fn has_deadline(command: &Command) -> bool {

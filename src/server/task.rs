@@ -6,9 +6,6 @@ use crate::kv::dedup::Sessions;
 use crate::kv::encoding;
 use crate::raft::types::{Entry, Payload, SnapshotId};
 
-/// The size of the largest command for which [`Task::is_short`] can hold.
-const SHORT_ENTRY_BYTES_MAX: usize = 4096;
-
 /// A task for the state machine. Tasks must run in the order in which they were taken.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Task {
@@ -52,19 +49,10 @@ impl Task {
         match self {
             Task::Restore(_) | Task::Freeze(_) => false,
             Task::Apply(Entry { payload: Payload::Command(command), .. }) => {
-                command.len() <= SHORT_ENTRY_BYTES_MAX
-                    && encoding::touches_only_named_keys(&command.0)
+                encoding::is_short(&command.0)
             }
             Task::Apply(_) => true,
-            Task::Query(read) => {
-                matches!(
-                    read.query,
-                    Query::Get { .. }
-                        | Query::GetEach { .. }
-                        | Query::Type { .. }
-                        | Query::AppliedIndex
-                )
-            }
+            Task::Query(read) => read.query.is_short(),
         }
     }
 }

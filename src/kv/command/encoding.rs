@@ -17,10 +17,12 @@
 //! `0x7f` and the `Control`. No gateway can forward such a command, because [`check`] rejects it.
 //!
 //! From cluster version 3, a revision may precede the write, and a change to the users may take its
-//! place: see `encoding/users.rs`.
+//! place: see `encoding/users.rs`. From version 5, so may a proposal: see `encoding/proposal.rs`.
 
+mod bounded;
 mod compat;
 pub(crate) mod growth;
+mod inspect;
 mod proposal;
 mod users;
 
@@ -30,12 +32,15 @@ use thiserror::Error;
 
 #[doc(hidden)]
 pub use compat::*;
+pub(crate) use inspect::{is_short, may_have_action};
+pub use inspect::{needs_space, touches_only_named_keys};
 pub use proposal::{decode_proposal, encode_proposal};
 pub use users::{
     decode_user_change, encode_as, encode_user_change, is_user_change, revision, version_needed,
 };
 
-use super::{Bytes, Command, RequestId, Write};
+use self::inspect::{Head, SET, SET_MANY};
+use super::{Bytes, Command, Proposal, RequestId, Write};
 use crate::kv::cluster::Control;
 
 /// Length of the header.
@@ -43,12 +48,7 @@ pub const HEADER_BYTES: usize = 28;
 
 /// The variant numbers with which postcard starts `Write::Command(Command::Set { .. })`. The fields
 /// follow as in a tuple.
-const SET_VARIANTS: [u8; 2] = [0, 0];
-
-/// The corresponding prefixes of any `Write::Command`, of MSET and of FLUSHALL.
-const COMMAND_VARIANT: [u8; 1] = [0];
-const SET_MANY_VARIANTS: [u8; 2] = [0, 8];
-const FLUSH_VARIANTS: [u8; 2] = [0, 11];
+const SET_VARIANTS: [u8; 2] = [0, SET];
 
 /// Follows the header of a control entry. It is far from the variant numbers of `Write`.
 const CONTROL_TAG: u8 = 0x7f;
@@ -146,18 +146,14 @@ pub fn low_water_mark(command: &[u8]) -> u64 {
 /// Skips a [`revision`], and fails on a change to the users: see [`decode_user_change`].
 pub fn decode(bytes: &[u8]) -> Result<(RequestId, u64, Write), DecodeError> {
     let (request, low_water_mark) = decode_header(bytes)?;
-    match postcard::take_from_bytes(body(bytes)) {
-        Ok((write, [])) => Ok((request, low_water_mark, write)),
-        // Ignoring trailing bytes would silently drop something that the writer meant.
-        Ok(_) | Err(_) => Err(DecodeError::Command),
-    }
+    Ok((request, low_water_mark, bounded::decode_body(bytes)?))
 }
 
 /// Like [`decode`], but avoids copies, for callers that keep the command about as long as the log
 /// does. The keys and values of an MSET share the entry's memory, and so do those of a SET whose
 /// value makes up most of the entry.
 pub fn decode_shared(command: &ByteView) -> Result<(RequestId, u64, Write), DecodeError> {
-    let Some(shared) = decode_set(command).or_else(|| decode_set_many(command)) else {
+    let Some(shared) = decode_sets(command).filter(|_| !proposal::is_proposal(command)) else {
         return decode(command);
     };
     let (request, low_water_mark) = decode_header(command)?;
@@ -170,15 +166,17 @@ pub(in crate::kv) fn key_of_set(command: &[u8]) -> Option<&[u8]> {
     postcard::take_from_bytes(fields).ok().map(|(key, _)| key)
 }
 
-/// Whether an encoded command touches only the keys that it names, which bounds its cost. False for
-/// FLUSHALL, transactions, ONCE and changes to the users.
-pub fn touches_only_named_keys(command: &[u8]) -> bool {
-    let body = body(command);
-    body.starts_with(&COMMAND_VARIANT) && !body.starts_with(&FLUSH_VARIANTS)
+/// Decodes a single SET or MSET, in any database, without copies.
+#[inline]
+fn decode_sets(command: &ByteView) -> Option<Command> {
+    match Head::of(command)? {
+        Head::Command { variant: SET, fields } => decode_set(command, fields),
+        Head::Command { variant: SET_MANY, fields } => decode_set_many(command, fields),
+        _ => None,
+    }
 }
 
-fn decode_set(command: &ByteView) -> Option<Command> {
-    let fields = body(command).strip_prefix(&SET_VARIANTS)?;
+fn decode_set(command: &ByteView, fields: &[u8]) -> Option<Command> {
     let (key, fields) = shared_bytes(command, fields)?;
     let (value, fields) = shared_bytes(command, fields)?;
     let ((condition, expiry, answer), []) = postcard::take_from_bytes(fields).ok()? else {
@@ -192,8 +190,7 @@ fn decode_set(command: &ByteView) -> Option<Command> {
     Some(Command::Set { key, value, condition, expiry, answer })
 }
 
-fn decode_set_many(command: &ByteView) -> Option<Command> {
-    let fields = body(command).strip_prefix(&SET_MANY_VARIANTS)?;
+fn decode_set_many(command: &ByteView, fields: &[u8]) -> Option<Command> {
     let (count, mut fields) = postcard::take_from_bytes::<usize>(fields).ok()?;
     let mut pairs = Vec::with_capacity(count.min(fields.len() / 2)); // a pair has two lengths
     for _ in 0..count {
@@ -230,24 +227,15 @@ pub fn check(bytes: &[u8]) -> Result<RequestId, DecodeError> {
 pub fn describe(bytes: &[u8]) -> Result<String, DecodeError> {
     let text = if is_user_change(bytes) {
         decode_user_change(bytes)?.2.to_string()
+    } else if proposal::is_proposal(bytes) {
+        proposal::decode_tagged(bytes)?.2.to_string()
     } else {
-        decode(bytes)?.2.to_string()
+        Proposal::from(decode(bytes)?.2).to_string()
     };
     Ok(match revision(bytes) {
         0 => text,
         revision => format!("{text} (user revision {revision})"),
     })
-}
-
-/// Whether an encoded command may grow the store; see [`Write::needs_space`]. Every command takes
-/// space in the log regardless. A change to the users does not count: they have a limit of their
-/// own, and a full store must not keep an operator from revoking a right.
-pub fn needs_space(bytes: &[u8]) -> bool {
-    !is_user_change(bytes) && decode_body(bytes).is_none_or(|write| write.needs_space())
-}
-
-fn decode_body(bytes: &[u8]) -> Option<Write> {
-    postcard::from_bytes(body(bytes)).ok()
 }
 
 /// The request id of an encoded command. Reads only the header.
@@ -298,6 +286,7 @@ mod tests {
             prop_assert!(bytes.len() <= HEADER_BYTES + write.bytes());
             prop_assert_eq!(check(&bytes), Err(DecodeError::Header { serial: 0, floor: 0 }));
             tag(&mut bytes, REQUEST, 4);
+            prop_assert_eq!(needs_space(&bytes), write.needs_space());
             prop_assert_eq!(decode(&bytes), Ok((REQUEST, 4, write)));
             prop_assert_eq!(decode_shared(&bytes), decode(&bytes));
             let key = match decode(&bytes) {
@@ -334,12 +323,11 @@ mod tests {
             tag(&mut bytes, REQUEST, 4);
             prop_assert_eq!((revision(&plain), revision(&bytes)), (0, number));
             prop_assert_eq!(decode(&bytes), decode(&plain));
-            prop_assert_eq!(decode_set(&bytes), decode_set(&plain));
-            prop_assert_eq!(decode_set_many(&bytes), decode_set_many(&plain));
+            prop_assert_eq!(decode_sets(&bytes), decode_sets(&plain));
             prop_assert_eq!(key_of_set(&bytes), key_of_set(&plain));
             prop_assert_eq!(touches_only_named_keys(&bytes), touches_only_named_keys(&plain));
             prop_assert_eq!(needs_space(&bytes), needs_space(&plain));
-            prop_assert_eq!(growth::growth_bytes(&bytes), growth::growth_bytes(&plain));
+            prop_assert_eq!(growth::Growth::of(&bytes), growth::Growth::of(&plain));
             prop_assert!((0..bytes.len()).all(|length| check(&bytes[..length]).is_err()));
         }
 

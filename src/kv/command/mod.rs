@@ -12,6 +12,7 @@ mod access;
 mod arity;
 pub mod coalesce;
 mod compat;
+mod cost;
 pub mod encoding;
 mod error;
 mod outcome;
@@ -31,6 +32,7 @@ pub(crate) use access::{AclCategory, KeyAccess};
 pub use arity::Arity;
 #[doc(hidden)]
 pub use compat::*;
+pub(super) use cost::Cost;
 pub(crate) use outcome::TooOld;
 pub(super) use outcome::{Deferral, QueryContext, SlowQuery};
 pub use outcome::{DeferredQuery, Outcome, ReadClock};

@@ -80,10 +80,24 @@ impl Proposal {
         }
     }
 
+    /// Whether a [`Write`] can express it.
+    pub(in crate::kv) fn is_write(&self) -> bool {
+        match self {
+            Proposal::Single(it) | Proposal::Once { statement: it, .. } => {
+                it.database == Database::FIRST && matches!(it.action, Action::Command(_))
+            }
+            Proposal::Transaction { watches, statements } => {
+                watches.iter().all(|(database, _)| *database == Database::FIRST)
+                    && statements.iter().all(Statement::is_operation)
+            }
+        }
+    }
+
     /// The same as a [`Write`], unless it has a call or uses a database other than 0.
     pub fn into_write(self) -> Result<Write, Proposal> {
         use Action::Command as Plain;
         const FIRST: Database = Database::FIRST;
+        let is_write = self.is_write();
         match self {
             Proposal::Single(Statement { database: FIRST, action: Plain(command) }) => {
                 Ok(Write::Command(command))
@@ -93,15 +107,8 @@ impl Proposal {
                 sequence,
                 statement: Statement { database: FIRST, action: Plain(command) },
             } => Ok(Write::Once { client, sequence, command }),
-            Proposal::Transaction { watches, statements }
-                if watches.iter().all(|(database, _)| *database == FIRST)
-                    && statements.iter().all(Statement::is_operation) =>
-            {
-                let operations = statements.into_iter().filter_map(|it| match it.action {
-                    Action::Command(command) => Some(Operation::Command(command)),
-                    Action::Query(query) => Some(Operation::Query(query)),
-                    Action::Call(_) => None,
-                });
+            Proposal::Transaction { watches, statements } if is_write => {
+                let operations = statements.into_iter().filter_map(Statement::into_operation);
                 let watches = watches.into_iter().map(|(_, watch)| watch).collect();
                 Ok(Write::Transaction { watches, operations: operations.collect() })
             }
@@ -140,6 +147,15 @@ impl Statement {
     fn is_operation(&self) -> bool {
         self.database == Database::FIRST && !matches!(self.action, Action::Call(_))
     }
+
+    /// Its action as an [`Operation`], unless it is a call.
+    pub(in crate::kv) fn into_operation(self) -> Option<Operation> {
+        match self.action {
+            Action::Command(command) => Some(Operation::Command(command)),
+            Action::Query(query) => Some(Operation::Query(query)),
+            Action::Call(_) => None,
+        }
+    }
 }
 
 /// Starts the lower bound of a range that carries a statement.
@@ -147,7 +163,7 @@ const STATEMENT_MARK: u8 = 0xff;
 
 /// The gateway queues reads as [`Query`] values, and passes them to the state machine unchanged. A
 /// statement that only reads makes that trip inside a range that no client can send, like
-/// [`Query::time`]. Such a query never enters the log.
+/// [`Query::time`]. If such a query enters the log, it is only an empty range.
 impl Query {
     /// Wraps a statement that only reads.
     pub fn carrying(statement: &Statement) -> Query {
@@ -158,7 +174,12 @@ impl Query {
 
     /// What [`Query::carrying`] has wrapped.
     pub fn carried(&self) -> Option<Statement> {
+        postcard::from_bytes(self.carried_bytes()?).ok()
+    }
+
+    /// The same, still encoded.
+    pub(super) fn carried_bytes(&self) -> Option<&[u8]> {
         let Query::Range { from, to: Some(to), pairs_max: 0 } = self else { return None };
-        postcard::from_bytes(from.strip_prefix(&[STATEMENT_MARK]).filter(|_| to.is_empty())?).ok()
+        from.strip_prefix(&[STATEMENT_MARK]).filter(|_| to.is_empty())
     }
 }

@@ -1,5 +1,6 @@
 //! Formats commands and queries as one short line each, for log dumps and transcripts.
 
+mod proposal;
 mod users;
 
 use std::fmt;
@@ -143,6 +144,7 @@ impl fmt::Display for Query {
             Query::GetEach { keys } => many(formatter, "GET", keys),
             Query::GetMany { keys } => many(formatter, "MGET", keys),
             Query::Range { .. } if self.is_time() => formatter.write_str("TIME"),
+            Query::Range { .. } if let Some(statement) = self.carried() => statement.fmt(formatter),
             Query::Range { from, to, pairs_max } => {
                 write!(formatter, "RANGE {}", Shown(from))?;
                 to.iter().try_for_each(|to| write!(formatter, " {}", Shown(to)))?;

@@ -195,6 +195,17 @@ impl Proposal {
     }
 }
 
+impl Action {
+    /// See [`Write::needs_space`].
+    pub(in crate::kv) fn needs_space(&self) -> bool {
+        match self {
+            Action::Command(command) => command.needs_space(),
+            Action::Query(_) => false,
+            Action::Call(call) => call.spec().may_grow(),
+        }
+    }
+}
+
 impl Statement {
     /// The size charged against byte limits.
     pub fn bytes(&self) -> usize {

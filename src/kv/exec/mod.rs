@@ -14,9 +14,7 @@
 //! | `overdue.rs` | reads that the state is too old for |
 //! | `range.rs`, `scan.rs`, `glob.rs` | queries over many keys, and their patterns |
 //! | `subset.rs` | SCAN and KEYS for a user who cannot read all keys |
-//! | `transaction.rs`, `budget.rs` | MULTI, EXEC and WATCH, and what a transaction may cost |
 
-mod budget;
 mod expiry;
 pub mod glob;
 mod keys;
@@ -26,7 +24,6 @@ mod range;
 mod scan;
 mod strings;
 mod subset;
-mod transaction;
 
 pub(super) use keys::Detached;
 pub(super) use overdue::Read;

@@ -56,7 +56,7 @@ impl Store {
     ///
     /// The work and size that a query uses up decide which later operations execute. So they are
     /// those of version 1, which reads one page whatever the form, even if the reply is an error.
-    pub(super) fn range_at_version_1(
+    pub(in crate::kv) fn range_at_version_1(
         &self,
         from: &Bytes,
         to: Option<&Bytes>,

@@ -126,6 +126,12 @@ impl<'a> EntryContext<'a> {
         self.merged_from.get_or_insert(self.events.len());
     }
 
+    /// Drops the events since `merge_events`, because their writes have been rolled back.
+    pub(in crate::kv) fn discard_merged_events(&mut self) {
+        self.events.truncate(self.merged_from.unwrap_or(self.events.len()));
+        self.positions.clear();
+    }
+
     /// Records a key's new string, or its removal.
     pub(in crate::kv) fn record_change(&mut self, key: Bytes, value: Option<Bytes>) {
         self.record(key, value.map_or(Effect::Deleted, Effect::String));

@@ -3,7 +3,11 @@
 //!
 //! The log holds such a command as a [`Call`](super::command::Call): its name and arguments. Its
 //! syntax and its rules are therefore part of the log format. A new command or option, or a new
-//! result for an old one, needs a new cluster version.
+//! result for an old one, needs a new cluster version: raise `ClusterVersion::LATEST`, let
+//! `encoding::version_needed` return it for entries with the new command, and choose between old
+//! and new results by `entry.version`. Every row here needs version 5.
+//!
+//! A cheap command takes the fast paths once it is listed in `command/cost.rs`.
 //!
 //! Every function follows the same rules:
 //!

@@ -62,11 +62,15 @@ const fn fill(table: &mut [&'static Spec], files: &[&'static [Spec]]) {
     fill(table.split_at_mut(row).1, rest);
 }
 
+fn row_named(name: &[u8]) -> Option<usize> {
+    INDEX.candidates(name).find(|row| TABLE[*row].name.as_bytes() == name)
+}
+
 impl Call {
     /// The call with this name, in upper case, unless there is none or the number of arguments is
     /// wrong. `value_bytes_max` limits the length of a string that the call lengthens.
     pub fn new(name: &[u8], arguments: Vec<Bytes>, value_bytes_max: u64) -> Option<Call> {
-        let row = INDEX.candidates(name).find(|row| TABLE[*row].name.as_bytes() == name)?;
+        let row = row_named(name)?;
         TABLE[row].arity.allows(arguments.len()).then_some(Call { row, arguments, value_bytes_max })
     }
 
@@ -87,6 +91,10 @@ impl Call {
 
     pub(crate) fn spec(&self) -> &'static Spec {
         TABLE[self.row]
+    }
+
+    pub(in crate::kv) fn spec_named(name: &[u8]) -> Option<&'static Spec> {
+        row_named(name).map(|row| TABLE[row])
     }
 
     /// The keys among the arguments, each with the access that the call needs.

@@ -4,7 +4,7 @@
 //! but done is an [`Error`], whose variant says which.
 
 use crate::kv::command::{Bytes, Change, Outcome, Shape};
-use crate::limits::{TRANSACTION_CREATED_BYTES_MAX, TRANSACTION_PROCESSED_BYTES_MAX};
+use crate::limits::TRANSACTION_PROCESSED_BYTES_MAX;
 
 use super::error::{Error, InvalidRequest, Refused, Unknown};
 
@@ -80,8 +80,8 @@ impl Reply {
     /// TOOBIG: the reply would be longer than `bytes_max`.
     pub fn reply_too_big(bytes_max: usize) -> Reply {
         Reply::too_big_because(format!(
-            "the reply would exceed {bytes_max} bytes; ask for fewer keys at once, or page through \
-             PREFIX and RANGE with CURSOR 0 (limits.reply_bytes)"
+            "the reply would exceed {bytes_max} bytes; ask for fewer keys or elements at once, or \
+             page through PREFIX and RANGE with CURSOR 0 (limits.reply_bytes)"
         ))
     }
 
@@ -194,10 +194,6 @@ impl From<Outcome> for Reply {
             Outcome::NotInteger => Reply::not_integer(),
             Outcome::Overflow => InvalidRequest::Overflow.into(),
             Outcome::BadDeadline => InvalidRequest::ExpireTime { command: None }.into(),
-            // Both budgets are above any limit on the length of a value.
-            Outcome::TooBig { bytes_max: TRANSACTION_CREATED_BYTES_MAX, .. } => {
-                Reply::over_budget("create", TRANSACTION_CREATED_BYTES_MAX)
-            }
             Outcome::TooBig { bytes_max: TRANSACTION_PROCESSED_BYTES_MAX, .. } => {
                 Reply::over_budget("process", TRANSACTION_PROCESSED_BYTES_MAX)
             }

@@ -1,57 +1,134 @@
 //! How much a write can grow the store, estimated before it executes.
 
-use super::{SET_MANY_VARIANTS, SET_VARIANTS, body, decode_body};
-use crate::kv::command::{Command, Operation, Write};
-use crate::limits::{TRANSACTION_CREATED_BYTES_MAX, V4_VALUE_BYTES_MAX};
+use std::ops::{Add, AddAssign, SubAssign};
+
+use super::inspect::{DECODED_BYTES_MAX, DELETE, Head, SET, SET_MANY, any_action};
+use super::{body, is_user_change};
+use crate::kv::command::{Action, Call, Command, Cost, parse_integer};
+use crate::limits::ENTRY_CREATED_BYTES_MAX;
 
 /// The approximate per-key overhead in memory: the key's row, its entries in the hash table and in
 /// two ordered indexes, and allocator rounding.
 pub(crate) const MEMORY_KEY_BYTES: u64 = 300;
 
-/// An estimate of the most that an encoded command can add to the memory of the store. SET and MSET
-/// are the hot path, and are not decoded.
-pub(crate) fn growth_bytes(bytes: &[u8]) -> u64 {
-    let body = body(bytes);
-    let extra_bytes = if body.starts_with(&SET_VARIANTS) {
-        MEMORY_KEY_BYTES
-    } else if let Some(fields) = body.strip_prefix(&SET_MANY_VARIANTS) {
-        let keys = postcard::take_from_bytes::<u32>(fields).map_or(0, |(count, _)| count);
-        u64::from(keys) * MEMORY_KEY_BYTES
-    } else {
-        let Some(write) = decode_body(bytes).filter(Write::needs_space) else { return 0 };
-        write.extra_growth_bytes()
-    };
-    body.len() as u64 + extra_bytes
+/// The approximate overhead in memory of each argument that a call adds to a large collection.
+const MEMORY_ARGUMENT_BYTES: u64 = 48;
+
+const CREATED_BYTES_MAX: u64 = ENTRY_CREATED_BYTES_MAX as u64;
+
+/// A copy counts at least this much, because its source may be written through another server.
+const COPY_BYTES_MIN: u64 = 4 * 1024 * 1024;
+
+/// An estimate of the most that some writes can add to the memory of the store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Growth {
+    /// What their text tells.
+    bytes: u64,
+    /// The number of values that they make from stored ones, as COPY and SUNIONSTORE do.
+    copies: u64,
 }
 
-impl Write {
-    /// The memory that the write can add to the store beyond its own keys and values.
-    fn extra_growth_bytes(&self) -> u64 {
-        let (keys, created_bytes) = match self {
-            Write::Command(command) | Write::Once { command, .. } => command.growth(),
-            Write::Transaction { operations, .. } => {
-                operations.iter().fold((0, 0), |(keys, bytes), operation| match operation {
-                    Operation::Command(command) => {
-                        let (more_keys, more_bytes) = command.growth();
-                        (keys + more_keys, more_bytes.saturating_add(bytes))
-                    }
-                    Operation::Query(_) => (keys, bytes),
-                })
+impl Growth {
+    pub(crate) const NONE: Growth = Growth { bytes: 0, copies: 0 };
+
+    /// That of an encoded command. Single statements are the hot path, and few are decoded.
+    pub(crate) fn of(command: &[u8]) -> Growth {
+        let text_bytes = body(command).len() as u64;
+        let extra = match Head::of(command) {
+            Some(Head::Command { variant: SET, .. }) => Growth::keys(1, 0),
+            Some(Head::Command { variant: SET_MANY, fields }) => {
+                let keys = postcard::take_from_bytes::<u32>(fields).map_or(0, |(count, _)| count);
+                Growth::keys(keys.into(), 0)
             }
+            Some(Head::Command { variant: DELETE, .. } | Head::Call { may_grow: false, .. }) => {
+                return Growth::NONE;
+            }
+            Some(Head::Call { cost, arguments, .. }) if cost < Cost::Unbounded => {
+                Growth::keys(1, arguments.min(command.len()) as u64 * MEMORY_ARGUMENT_BYTES)
+            }
+            _ if is_user_change(command) => return Growth::NONE,
+            _ if command.len() > DECODED_BYTES_MAX => Growth::keys(1, CREATED_BYTES_MAX),
+            _ => match Growth::of_actions(command) {
+                Growth::NONE => return Growth::NONE,
+                growth => growth,
+            },
         };
-        keys * MEMORY_KEY_BYTES + created_bytes.min(TRANSACTION_CREATED_BYTES_MAX as u64)
+        Growth { bytes: text_bytes + extra.bytes, ..extra }
+    }
+
+    /// The growth in bytes of a store that takes `store_bytes`. No value in it is larger than that.
+    pub(crate) fn bytes_in(self, store_bytes: u64) -> u64 {
+        let copy_bytes = store_bytes.saturating_add(self.bytes);
+        self.bytes + self.copies * copy_bytes.clamp(COPY_BYTES_MIN, CREATED_BYTES_MAX)
+    }
+
+    fn keys(keys: u64, more_bytes: u64) -> Growth {
+        Growth { bytes: keys * MEMORY_KEY_BYTES + more_bytes.min(CREATED_BYTES_MAX), copies: 0 }
+    }
+
+    fn copy() -> Growth {
+        Growth { bytes: MEMORY_KEY_BYTES, copies: 1 }
+    }
+
+    fn of_actions(command: &[u8]) -> Growth {
+        let mut sum = Growth::NONE;
+        any_action(command, &mut |action| {
+            sum += match action {
+                _ if !action.needs_space() => Growth::NONE,
+                Action::Command(Command::SetMany { pairs, .. }) => {
+                    Growth::keys(pairs.len() as u64, 0)
+                }
+                Action::Command(Command::SetRange { offset, value_bytes_max, .. }) => {
+                    Growth::keys(1, *offset.min(value_bytes_max))
+                }
+                Action::Command(Command::Copy { .. }) => Growth::copy(),
+                Action::Call(call) => Growth::of_call(call),
+                _ => Growth::keys(1, 0),
+            };
+            false
+        });
+        Growth { bytes: sum.bytes.min(CREATED_BYTES_MAX), ..sum }
+    }
+
+    fn of_call(call: &Call) -> Growth {
+        let arguments = call.arguments();
+        let has = |word: &str| arguments.iter().any(|it| it.eq_ignore_ascii_case(word.as_bytes()));
+        match call.name() {
+            // Any number may be an offset: in bits or, after `#`, in fields of up to 8 bytes.
+            "SETBIT" | "BITFIELD" => {
+                let offsets = arguments[1..].iter().map(|it| match it.strip_prefix(b"#") {
+                    Some(fields) => parse_integer(fields).unwrap_or(0).saturating_mul(8),
+                    None => parse_integer(it).unwrap_or(0) / 8,
+                });
+                let bytes = offsets.max().unwrap_or(0).max(0).unsigned_abs();
+                Growth::keys(1, bytes.min(call.value_bytes_max))
+            }
+            "INCRBYFLOAT" | "HINCRBYFLOAT" | "MOVE" => Growth::keys(1, 0),
+            "SORT" if !has("STORE") => Growth::keys(1, 0),
+            // Each GET can repeat one stored value for every element.
+            "SORT" if has("GET") => Growth::keys(1, CREATED_BYTES_MAX),
+            name if Cost::of_call(name, arguments.len()) == Cost::Unbounded => Growth::copy(),
+            _ => Growth::keys(1, arguments.len() as u64 * MEMORY_ARGUMENT_BYTES),
+        }
     }
 }
 
-impl Command {
-    /// The number of keys that the command can add, and the bytes that are not in its text.
-    fn growth(&self) -> (u64, u64) {
-        match self {
-            Command::SetMany { pairs, .. } => (pairs.len() as u64, 0),
-            Command::SetRange { offset, value_bytes_max, .. } => (1, *offset.min(value_bytes_max)),
-            // The value is not known yet. Few are longer than this.
-            Command::Copy { .. } => (1, V4_VALUE_BYTES_MAX as u64),
-            _ => (1, 0),
-        }
+impl Add for Growth {
+    type Output = Growth;
+
+    fn add(self, other: Growth) -> Growth {
+        Growth { bytes: self.bytes + other.bytes, copies: self.copies + other.copies }
+    }
+}
+
+impl AddAssign for Growth {
+    fn add_assign(&mut self, other: Growth) {
+        *self = *self + other;
+    }
+}
+
+impl SubAssign for Growth {
+    fn sub_assign(&mut self, other: Growth) {
+        *self = Growth { bytes: self.bytes - other.bytes, copies: self.copies - other.copies };
     }
 }

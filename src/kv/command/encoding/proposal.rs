@@ -7,10 +7,12 @@
 use byteview::ByteView;
 
 use super::users::REVISION_TAG;
-use super::{DecodeError, body, decode_header, decode_shared, encode_as, encode_body};
-use crate::kv::command::{Proposal, RequestId};
+use super::{
+    DecodeError, body, bounded, decode_header, decode_sets, decode_shared, encode_as, encode_body,
+};
+use crate::kv::command::{Action, Database, Proposal, RequestId, Statement};
 
-const PROPOSAL_TAG: u8 = 0x7c;
+pub(super) const PROPOSAL_TAG: u8 = 0x7c;
 
 /// Like [`encode_as`], which it uses for a proposal that a [`Write`](crate::kv::command::Write) can
 /// express.
@@ -25,7 +27,13 @@ pub fn encode_proposal(proposal: Proposal, revision: u64) -> ByteView {
 /// Like [`decode_shared`], but also for what [`encode_proposal`] wrote.
 pub fn decode_proposal(command: &ByteView) -> Result<(RequestId, u64, Proposal), DecodeError> {
     if is_proposal(command) {
-        return decode_tagged(command);
+        let database = body(command).get(2).and_then(|it| Database::try_from(*it).ok());
+        let Some((database, sets)) = database.zip(decode_sets(command)) else {
+            return decode_tagged(command);
+        };
+        let (request, low_water_mark) = decode_header(command)?;
+        let statement = Statement { database, action: Action::Command(sets) };
+        return Ok((request, low_water_mark, Proposal::Single(statement)));
     }
     let (request, low_water_mark, write) = decode_shared(command)?;
     Ok((request, low_water_mark, write.into()))
@@ -36,10 +44,9 @@ pub(super) fn is_proposal(bytes: &[u8]) -> bool {
     body(bytes).first() == Some(&PROPOSAL_TAG)
 }
 
+/// Decodes a command that [`is_proposal`].
 pub(super) fn decode_tagged(bytes: &[u8]) -> Result<(RequestId, u64, Proposal), DecodeError> {
     let (request, low_water_mark) = decode_header(bytes)?;
-    match postcard::take_from_bytes(body(bytes)) {
-        Ok(((PROPOSAL_TAG, proposal), [])) => Ok((request, low_water_mark, proposal)),
-        Ok(_) | Err(_) => Err(DecodeError::Command),
-    }
+    let (_tag, proposal): (u8, _) = bounded::decode_body(bytes)?;
+    Ok((request, low_water_mark, proposal))
 }

@@ -7,9 +7,13 @@ use super::Failure;
 use crate::kv::bytes::Slice;
 use crate::kv::collections::Member;
 use crate::kv::command::Outcome;
+use crate::kv::store::Value;
 
 /// What each item of a reply counts in addition to its length.
 const ITEM_BYTES: usize = 8;
+
+/// What each element that is created counts in addition to its length, for its memory.
+const ELEMENT_BYTES: usize = 48;
 
 /// The budget of one command, or of all those in a transaction.
 #[derive(Debug)]
@@ -39,6 +43,18 @@ impl Budget {
         Budget { work, reply_bytes, created_bytes }
     }
 
+    /// What a copy of a value counts. No reply that lists the value counts more.
+    pub(in crate::kv) fn size_of(value: Value<'_>) -> usize {
+        match value {
+            Value::String(string) => string.len(),
+            Value::Collection(it) => it.bytes() + it.len() * ELEMENT_BYTES,
+        }
+    }
+
+    pub(in crate::kv) fn work_left(&self) -> usize {
+        self.work.max - self.work.used.get()
+    }
+
     /// Charges for visiting this many stored elements. A read that runs out of work on the applier
     /// starts again on another thread.
     pub(in crate::kv) fn visit(&self, elements: usize) -> Result<(), Failure> {
@@ -58,10 +74,13 @@ impl Budget {
         self.reply_bytes.take(bytes).then_some(()).ok_or_else(failure)
     }
 
-    /// Charges for bytes that a command stores and that are not among its arguments.
+    /// Charges for a value or an element that a command stores and that is not among its arguments.
     pub(in crate::kv) fn create(&self, bytes: usize) -> Result<(), Failure> {
         let failure = || Failure(Outcome::TooBig { bytes, bytes_max: self.created_bytes.max });
-        self.created_bytes.take(bytes).then_some(()).ok_or_else(failure)
+        self.created_bytes
+            .take(bytes.saturating_add(ELEMENT_BYTES))
+            .then_some(())
+            .ok_or_else(failure)
     }
 
     /// A stored string as an item of the reply, charged for.

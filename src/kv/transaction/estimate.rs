@@ -1,0 +1,78 @@
+//! Rules out, without executing anything, that a transaction exceeds its budget.
+//!
+//! No key can become larger than it is now, plus all that the statements so far add to any key. The
+//! sum of these bounds, over all keys whose contents a statement handles, bounds the reply. If it
+//! is within that limit, then it is far within the limits on work and on created bytes.
+
+use crate::kv::command::{Action, Bytes, Command, Cost, Query, Statement};
+use crate::kv::store::Databases;
+use crate::kv::types::Budget;
+use crate::limits::ENTRY_REPLY_BYTES_MAX;
+
+/// Whether the statements might have to be rolled back.
+pub(super) fn may_exceed_budget(databases: &Databases, statements: &[Statement]) -> bool {
+    // A GET whose value does not fit in the reply fails alone.
+    let may_fail = |Statement { action, .. }: &Statement| match action.cost() {
+        Cost::Arguments => false,
+        Cost::Element => matches!(action, Action::Call(_)),
+        Cost::Linear | Cost::Unbounded => true,
+    };
+    if !statements.iter().any(may_fail) {
+        return false;
+    }
+    let (mut total_bytes, mut added_bytes) = (0_usize, 0_usize);
+    for statement in statements {
+        let action = &statement.action;
+        if action.needs_space() {
+            added_bytes += statement.bytes();
+        }
+        match action {
+            Action::Command(Command::SetRange { offset, .. }) => {
+                added_bytes += (*offset).min(ENTRY_REPLY_BYTES_MAX as u64) as usize;
+            }
+            Action::Query(Query::Echo { .. }) => total_bytes += statement.bytes(),
+            _ => {}
+        }
+        let (keys, uses) = match action.cost() {
+            Cost::Arguments => continue,
+            Cost::Element | Cost::Linear => handled_keys(action),
+            Cost::Unbounded => return true,
+        };
+        let store = databases.get(statement.database);
+        // As in RENAME and LMOVE, a write to several keys may move data between them.
+        let may_move = keys.len() > 1 && action.needs_space();
+        for key in keys {
+            let bytes = store.find(key).map_or(0, |found| Budget::size_of(found.value));
+            total_bytes = total_bytes.saturating_add((bytes + added_bytes).saturating_mul(uses));
+            added_bytes += if may_move { bytes } else { 0 };
+            if total_bytes > ENTRY_REPLY_BYTES_MAX {
+                return true;
+            }
+        }
+    }
+    total_bytes > ENTRY_REPLY_BYTES_MAX
+}
+
+/// The keys whose contents an action may return or copy, and how many times.
+fn handled_keys(action: &Action) -> (Vec<&Bytes>, usize) {
+    let keys = match action {
+        Action::Call(call) => {
+            let uses = if call.name() == "HMGET" { call.arguments().len() } else { 1 };
+            return (call.keys().map(|(key, _)| key).collect(), uses);
+        }
+        Action::Command(Command::Rename { key, new_key, .. }) => vec![key, new_key],
+        Action::Command(
+            Command::Set { key, .. }
+            | Command::GetAndDelete { key }
+            | Command::GetAndExpire { key, .. }
+            | Command::Append { key, .. }
+            | Command::SetRange { key, .. },
+        )
+        | Action::Query(
+            Query::Get { key } | Query::GetVersioned { key } | Query::GetRange { key, .. },
+        ) => vec![key],
+        Action::Query(Query::GetMany { keys } | Query::GetEach { keys }) => keys.iter().collect(),
+        _ => Vec::new(),
+    };
+    (keys, 1)
+}

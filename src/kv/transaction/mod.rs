@@ -1,0 +1,73 @@
+//! MULTI … EXEC: several operations in one entry, with optimistic concurrency control.
+//!
+//! An entry is applied as a whole, so isolation is free. That leaves WATCH: the client has read
+//! some keys and wants its operations executed only if they have not changed since. For each
+//! watched key the entry carries the log index at which WATCH ran and whether the key existed.
+//! Every server aborts the transaction if any of these holds:
+//!
+//! - A key was written or deleted after that index, according to its version or tombstone. Deleting
+//!   and recreating a key does not bring back the old version.
+//! - A key's existence differs. Expiry is caused by no entry and leaves the version alone, so this
+//!   is checked separately. Removing a key that had already expired at WATCH is not a change.
+//! - WATCH is older than the tombstone horizon, so a deletion could have been missed.
+//!
+//! A transaction that exceeds its budget does not execute at all. If only its later statements
+//! failed, a DEL could remove what a COPY or an LRANGE was meant to save. So one that may be over
+//! its budget starts by taking a copy-on-write view of the databases, and returns to it if so.
+
+mod estimate;
+mod version_4;
+
+use super::cluster::ClusterVersion;
+use super::command::{Database, Outcome, Statement, Watch};
+use super::store::{Databases, EntryContext};
+use super::writes::Execution;
+
+impl Databases {
+    /// Executes the statements in order, unless a watched key has changed.
+    pub(super) fn execute_transaction(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        watches: &[(Database, Watch)],
+        statements: Vec<Statement>,
+    ) -> Outcome {
+        if watches.iter().any(|(database, watch)| self.has_changed(*database, watch)) {
+            return Outcome::Aborted;
+        }
+        self.run_statements(entry, statements)
+    }
+
+    fn run_statements(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        statements: Vec<Statement>,
+    ) -> Outcome {
+        entry.merge_events();
+        if entry.version < ClusterVersion::V5 {
+            return self.select(entry, Database::FIRST).run_at_version_4(entry, statements);
+        }
+        let mut checkpoint = estimate::may_exceed_budget(self, &statements).then(|| self.clone());
+        let execution = Execution::new(entry, self);
+        let mut outcomes = Vec::with_capacity(statements.len());
+        for statement in statements {
+            match execution.run(self, entry, statement) {
+                Ok(outcome) => outcomes.push(outcome),
+                Err(exceeded) => match checkpoint.take() {
+                    Some(checkpoint) => {
+                        *self = checkpoint;
+                        entry.discard_merged_events();
+                        return exceeded.refusal("transaction");
+                    }
+                    // Only a wrong estimate leads here, and it is wrong on every server alike.
+                    None => outcomes.push(exceeded.refusal("command")),
+                },
+            }
+        }
+        Outcome::List(outcomes)
+    }
+
+    fn has_changed(&self, database: Database, watch: &Watch) -> bool {
+        let exists = self.get(database).find(&watch.key).is_some();
+        self.last_modified(database, &watch.key) > watch.seen_at || exists != watch.existed
+    }
+}
