@@ -11,7 +11,9 @@ use super::command::{
 use super::machine::StateMachine;
 use super::store::{Databases, EntryContext, Store, Value};
 use super::types::{Budget, Random};
-use crate::limits::{ENTRY_CREATED_BYTES_MAX, ENTRY_REPLY_BYTES_MAX, ENTRY_WORK_MAX};
+use crate::limits::{
+    ENTRY_CREATED_BYTES_MAX, ENTRY_CREATED_STRING_BYTES_MAX, ENTRY_REPLY_BYTES_MAX, ENTRY_WORK_MAX,
+};
 
 impl StateMachine {
     pub(super) fn execute(&mut self, entry: &mut EntryContext<'_>, proposal: Proposal) -> Outcome {
@@ -55,8 +57,7 @@ impl Databases {
             }
             _ => {
                 entry.merge_events();
-                let execution = Execution::new(entry, self);
-                let outcome = execution.run(self, entry, statement);
+                let outcome = Execution::new(entry, self).run(self, entry, statement);
                 outcome.unwrap_or_else(|exceeded| exceeded.refusal("command"))
             }
         }
@@ -68,6 +69,7 @@ impl Databases {
 pub(super) enum Exceeded {
     Work,
     CreatedBytes,
+    CreatedStringBytes,
     ReplyBytes,
 }
 
@@ -77,6 +79,9 @@ impl Exceeded {
         let (verb, max, unit) = match self {
             Exceeded::Work => ("visit", ENTRY_WORK_MAX, "keys, elements or blocks of 256 bytes"),
             Exceeded::CreatedBytes => ("create", ENTRY_CREATED_BYTES_MAX, "bytes"),
+            Exceeded::CreatedStringBytes => {
+                ("create", ENTRY_CREATED_STRING_BYTES_MAX, "bytes of strings")
+            }
             Exceeded::ReplyBytes => ("return", ENTRY_REPLY_BYTES_MAX, "bytes"),
         };
         Outcome::error(&format!(
@@ -102,6 +107,7 @@ impl Exceeded {
 pub(super) struct Execution {
     budget: Budget,
     random: Random,
+    string_bytes_left: usize,
 }
 
 impl Execution {
@@ -109,6 +115,7 @@ impl Execution {
         Execution {
             budget: Budget::new(ENTRY_WORK_MAX, ENTRY_REPLY_BYTES_MAX, ENTRY_CREATED_BYTES_MAX),
             random: Random::new(entry.index ^ databases.first().clock_ms() << 20),
+            string_bytes_left: ENTRY_CREATED_STRING_BYTES_MAX,
         }
     }
 
@@ -117,7 +124,7 @@ impl Execution {
     /// If the reply to a command or a query does not fit, that is its outcome and not an error
     /// here: the rest of a transaction goes on, as it does below version 5.
     pub(super) fn run(
-        &self,
+        &mut self,
         databases: &mut Databases,
         entry: &mut EntryContext<'_>,
         statement: Statement,
@@ -144,7 +151,7 @@ impl Execution {
             },
             Action::Call(_) => {}
         }
-        let Execution { budget, random } = self;
+        let Execution { budget, random, .. } = self;
         Exceeded::check(databases.execute(entry, statement, &mut context, budget, random))
     }
 
@@ -167,7 +174,7 @@ impl Execution {
     }
 
     /// Charges for the stored data that a command is about to copy or hash. A call does so itself.
-    fn charge(&self, store: &Store, command: &Command) -> Result<(), Exceeded> {
+    fn charge(&mut self, store: &Store, command: &Command) -> Result<(), Exceeded> {
         let (processed_bytes, created_bytes) = match command {
             Command::Append { key, .. } | Command::Rename { key, .. } => {
                 (store.string_bytes(key), 0)
@@ -186,6 +193,11 @@ impl Execution {
             }
             _ => return Ok(()),
         };
+        // Only strings are processed.
+        if processed_bytes > 0 {
+            let left = self.string_bytes_left.checked_sub(created_bytes);
+            self.string_bytes_left = left.ok_or(Exceeded::CreatedStringBytes)?;
+        }
         self.budget.process(processed_bytes).map_err(|_| Exceeded::Work)?;
         self.budget.create(created_bytes).map_err(|_| Exceeded::CreatedBytes)
     }

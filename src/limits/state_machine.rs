@@ -27,6 +27,10 @@ pub const ENTRY_WORK_MAX: usize = 20_000_000;
 /// element. It allows a copy of a million elements of 256 bytes.
 pub const ENTRY_CREATED_BYTES_MAX: usize = 384 * 1024 * 1024;
 
+/// Maximum number of those bytes that SETRANGE and COPY add to strings. Ordinary use needs far less
+/// than for collections, and a transaction can take the store this far beyond its limit.
+pub const ENTRY_CREATED_STRING_BYTES_MAX: usize = 64 * 1024 * 1024;
+
 /// Maximum size of the reply to one entry. It is not `limits.reply_bytes`, because it decides what
 /// is executed.
 pub const ENTRY_REPLY_BYTES_MAX: usize = 64 * 1024 * 1024;

@@ -26,8 +26,8 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
     loop {
         let (mut machine, mut handoff) = (node.state_machine.lock(), &node.snapshot_handoff);
         let earlier_expirations = machine.expirations();
-        let mut executed =
-            server::execute_bounded_at(&mut machine, &mut tasks, clock, bounds, &mut handoff);
+        let (executed, events) =
+            server::execute_with_events(&mut machine, &mut tasks, clock, bounds, &mut handoff);
         let cluster = machine.cluster().clone();
         let applied_index = machine.applied_index();
         let users = machine.users().clone();
@@ -38,8 +38,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
         node.clients.version().raise(cluster.version());
         users::publish(node, users, Index(applied_index));
         let mut subscribers = executed.restored_at.map_or(Vec::new(), |at| node.changes.reset(at));
-        let changes = std::mem::take(&mut executed.changes);
-        subscribers.extend(node.changes.append(changes, applied_index, compacted_index.0));
+        subscribers.extend(node.changes.append(events, applied_index, compacted_index.0));
 
         let answers;
         let applied = (&cluster, Index(applied_index));

@@ -6,9 +6,10 @@ use std::iter;
 use super::divergence::StateHash;
 use super::{Finished, SnapshotHandoff, StoreStats, Task};
 use crate::gateway::PendingRead;
-use crate::kv::command::Change;
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::command::{Change, Event, Outcome};
 use crate::kv::{ReadClock, StateMachine, encoding};
-use crate::limits::{self, STATE_HASH_EVERY_MS};
+use crate::limits::{self, STATE_HASH_EVERY_MS, TRANSACTION_CREATED_BYTES_MAX};
 use crate::raft::types::{Entry, Index, Payload, Timestamp};
 
 /// The number of tasks whose keys are prefetched into the CPU cache together.
@@ -22,7 +23,8 @@ pub struct Executed {
     /// The log index of the snapshot that replaced the state, if one did. The changes up to that
     /// index are unknown.
     pub restored_at: Option<u64>,
-    /// The changes to the store in order, for FEED. After a restore, only those since the snapshot.
+    /// The changes to the strings of database 0, in order. After a restore, only those since the
+    /// snapshot.
     pub changes: Vec<Change>,
     /// The statistics of the store after the tasks.
     pub store: StoreStats,
@@ -106,14 +108,25 @@ pub fn execute_bounded_at(
     limits: ApplyLimits,
     handoff: &mut impl SnapshotHandoff,
 ) -> Executed {
+    let (mut executed, events) = execute_with_events(machine, tasks, clock, limits, handoff);
+    executed.changes.extend(events.into_iter().filter_map(Event::into_change));
+    executed
+}
+
+/// Like [`execute_bounded_at`], but returns the events of all types and databases, for FEED, in
+/// place of [`Executed::changes`].
+pub fn execute_with_events(
+    machine: &mut StateMachine,
+    tasks: &mut VecDeque<Task>,
+    clock: ReadClock,
+    limits: ApplyLimits,
+    handoff: &mut impl SnapshotHandoff,
+) -> (Executed, Vec<Event>) {
     let outcomes = tasks.len().min(limits.outcomes_max);
     let writes = tasks.iter().take(outcomes).filter(|task| task.command().is_some()).count();
-    let mut executed = Executed {
-        finished: Vec::with_capacity(outcomes),
-        changes: Vec::with_capacity(writes),
-        ..Executed::default()
-    };
-    let (mut answers, mut bytes, mut changes_counted) = (0, 0, 0);
+    let mut executed = Executed { finished: Vec::with_capacity(outcomes), ..Executed::default() };
+    let mut events = Vec::with_capacity(writes);
+    let (mut answers, mut bytes, mut events_counted) = (0, 0, 0);
     let (mut readers, mut last_reader) = (0, None);
     let mut prefetched = 0;
     while answers < limits.outcomes_max
@@ -134,15 +147,15 @@ pub fn execute_bounded_at(
             Task::Restore(snapshot) => {
                 *machine = handoff.restored(snapshot);
                 executed.restored_at = Some(machine.applied_index());
-                executed.changes.clear();
-                changes_counted = 0;
+                events.clear();
+                events_counted = 0;
                 Some(Finished::Restored { sessions: machine.sessions().clone() })
             }
             Task::Freeze(snapshot) => {
                 handoff.freeze(snapshot, machine.clone());
                 None
             }
-            Task::Apply(entry) => apply(machine, entry, &mut executed),
+            Task::Apply(entry) => apply(machine, entry, &mut executed, &mut events),
             Task::Query(PendingRead { client, slot, query }) => {
                 readers += usize::from(last_reader.replace(client) != Some(client));
                 answers += query.requests() - 1;
@@ -155,14 +168,19 @@ pub fn execute_bounded_at(
             bytes += done.bytes();
             executed.finished.push(done);
         }
-        bytes += executed.changes[changes_counted..].iter().map(Change::bytes).sum::<usize>();
-        changes_counted = executed.changes.len();
+        bytes += events[events_counted..].iter().map(Event::bytes).sum::<usize>();
+        events_counted = events.len();
     }
     executed.store = StoreStats::of(machine);
-    executed
+    (executed, events)
 }
 
-fn apply(machine: &mut StateMachine, entry: Entry, executed: &mut Executed) -> Option<Finished> {
+fn apply(
+    machine: &mut StateMachine,
+    entry: Entry,
+    executed: &mut Executed,
+    events: &mut Vec<Event>,
+) -> Option<Finished> {
     // Use the entry's timestamp and never the local clock, so that all servers expire the same
     // keys.
     let Entry { id, stamp, payload } = entry;
@@ -171,16 +189,17 @@ fn apply(machine: &mut StateMachine, entry: Entry, executed: &mut Executed) -> O
         matches!(&payload, Payload::Command(command) if encoding::is_user_change(&command.0));
     let done = match payload {
         Payload::Noop | Payload::Membership(_) => {
-            machine.apply_noop(id.index.0, stamp.0, &mut executed.changes);
+            machine.apply_leader_entry(id.index.0, stamp.0, None, events);
             None
         }
         Payload::Command(command) if let Some(control) = encoding::decode_control(&command.0) => {
-            machine.apply_control(id.index.0, stamp.0, &control, &mut executed.changes);
+            machine.apply_leader_entry(id.index.0, stamp.0, Some(&control), events);
             None
         }
         Payload::Command(command) => {
-            let applied = machine.apply(id.index.0, stamp.0, &command.0, &mut executed.changes);
-            Some(Finished::Applied { request: applied.request, outcome: applied.outcome })
+            let applied = machine.apply_entry(id.index.0, stamp.0, &command.0, events);
+            let outcome = applied.outcome.map(|it| explained(it, machine.cluster().version()));
+            Some(Finished::Applied { request: applied.request, outcome })
         }
     };
     // Periods are in log time, so all servers hash their state at the same indexes. The hash
@@ -190,6 +209,22 @@ fn apply(machine: &mut StateMachine, entry: Entry, executed: &mut Executed) -> O
         executed.hash = Some(StateHash { index, hash });
     }
     done
+}
+
+/// Words the refusal of a transaction below version 5. Its budget equals the default limit on a
+/// value from version 5, so the protocol could not tell the two apart.
+fn explained(outcome: Outcome, version: ClusterVersion) -> Outcome {
+    match outcome {
+        Outcome::TooBig { bytes_max: max @ TRANSACTION_CREATED_BYTES_MAX, .. }
+            if version < ClusterVersion::V5 =>
+        {
+            Outcome::error(&format!(
+                "TOOBIG the transaction would create more than {max} bytes of values; nothing was \
+                 executed, split it or send its commands without MULTI"
+            ))
+        }
+        outcome => outcome,
+    }
 }
 
 #[cfg(test)]

@@ -80,6 +80,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::append_queue::AppendQueue;
 pub use self::apply::{
     ApplyLimits, Executed, execute, execute_at, execute_bounded, execute_bounded_at,
+    execute_with_events,
 };
 use self::clock::LogClock;
 pub(crate) use self::clock_offset::CLOCK_OFFSET_EXCESS_MS_MAX;

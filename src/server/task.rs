@@ -84,12 +84,14 @@ pub enum Finished {
 }
 
 impl Finished {
-    /// The size of the keys and values in the outcome.
+    /// About the memory of the outcome.
     pub(super) fn bytes(&self) -> usize {
         match self {
-            Finished::Applied { outcome, .. } => outcome.as_ref().map_or(0, Outcome::bytes),
-            Finished::Answered { outcome, .. } => outcome.bytes(),
-            Finished::Restored { .. } => 0,
+            Finished::Applied { outcome: Some(outcome), .. }
+            | Finished::Answered { outcome, .. } => {
+                outcome.bytes() + outcome.items() * size_of::<Outcome>()
+            }
+            Finished::Applied { outcome: None, .. } | Finished::Restored { .. } => 0,
         }
     }
 }

@@ -86,7 +86,15 @@ impl Outcome {
         }
     }
 
-    /// Hashes the outcome of a single command, for the ONCE table.
+    /// The number of items in the outcome, at any depth.
+    pub(crate) fn items(&self) -> usize {
+        match self {
+            Outcome::List(list) => list.iter().map(|item| 1 + item.items()).sum(),
+            _ => 0,
+        }
+    }
+
+    /// Hashes an outcome for the ONCE table.
     pub(in crate::kv) fn hash(&self) -> u64 {
         let digest = Digest::of(Kind::Reply);
         let digest = match self {
@@ -102,15 +110,18 @@ impl Outcome {
             }
             Outcome::TooMany { keys_max } => digest.number(8).number(*keys_max as u64),
             Outcome::NoSuchKey => digest.number(9),
-            Outcome::Text(_)
-            | Outcome::List(_)
-            | Outcome::Aborted
-            | Outcome::Watched { .. }
+            Outcome::List(list) => {
+                list.iter().fold(digest.number(10), |digest, item| digest.number(item.hash()))
+            }
+            Outcome::Text(text) => digest.number(11).bytes(text.as_bytes()),
+            Outcome::Aborted => digest.number(12),
+            Outcome::ReplyTooBig { bytes_max } => digest.number(13).number(*bytes_max as u64),
+            // The table holds none of these.
+            Outcome::Watched { .. }
             | Outcome::Frozen(_)
-            | Outcome::ReplyTooBig { .. }
             | Outcome::OnceUnknownClient
             | Outcome::OnceGap { .. }
-            | Outcome::OnceForgotten { .. } => unreachable!("no single command returns {self:?}"),
+            | Outcome::OnceForgotten { .. } => digest.number(14),
         };
         digest.value()
     }

@@ -12,23 +12,31 @@
 //! so a retry is still not executed. A client of which nothing remains is unknown. Its sequence
 //! number 1 must execute, or there could be no new clients, and any other gets an error.
 //!
+//! From version 5 a reply can be as large as the whole table. Clients with a large reply therefore
+//! have a limit of their own, and evict only each other.
+//!
 //! The table depends only on the entries and their timestamps, and is part of the replicated state.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use imbl::OrdMap;
 
 use super::evicted::EvictedClients;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, Outcome};
+use crate::kv::command::{Bytes, Outcome, Shape};
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
 use crate::limits::{
-    ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, ONCE_REPLIES_BYTES_MAX, ONCE_REPLIES_MAX,
+    ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, ONCE_LARGE_BYTES_MAX,
+    ONCE_LARGE_CLIENT_BYTES, ONCE_REPLIES_BYTES_MAX, ONCE_REPLIES_MAX,
 };
 
 /// Estimated fixed size of a client or of a cached reply.
 const OVERHEAD_BYTES: usize = 64;
+
+/// Estimated size of each item in a cached list, beyond its bytes.
+const ITEM_BYTES: usize = 32;
 
 /// The clients that use ONCE.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -38,6 +46,8 @@ pub(in crate::kv) struct OnceTable {
     by_last_use: OrdMap<u64, Bytes>,
     /// Estimated size of all clients.
     bytes: usize,
+    /// That of the large ones among them.
+    large_bytes: usize,
     /// Sum of the hashes of all clients.
     sum: Sum,
     pub(in crate::kv) evicted: EvictedClients,
@@ -48,8 +58,9 @@ pub(in crate::kv) struct OnceTable {
 pub(in crate::kv) struct Client {
     /// The last sequence number executed.
     pub(in crate::kv) last: u64,
-    /// The replies to the most recent commands, oldest first. The newest belongs to `last`.
-    pub(in crate::kv) replies: VecDeque<Outcome>,
+    /// The replies to the most recent commands, oldest first. The newest belongs to `last`. They
+    /// are shared, so that a write during a snapshot copies no long list.
+    pub(in crate::kv) replies: VecDeque<Arc<Outcome>>,
     /// The index of the client's last entry.
     pub(in crate::kv) used_at: u64,
     /// The log time of that entry.
@@ -73,10 +84,33 @@ impl Client {
         self.replies.len() > 1 && (self.replies.len() > ONCE_REPLIES_MAX || self.bytes > bytes_max)
     }
 
+    /// Its size if it is large, or else 0.
+    fn large_bytes(&self) -> usize {
+        if self.bytes > ONCE_LARGE_CLIENT_BYTES { self.bytes } else { 0 }
+    }
+
     fn hash(&self, name: &[u8]) -> u64 {
         let digest = Digest::of(Kind::Client).bytes(name).number(self.last);
         let digest = digest.number(self.used_at).number(self.used_ms).number(self.sum.value());
         digest.number(self.replies.len() as u64).value()
+    }
+}
+
+fn reply_bytes(reply: &Outcome) -> usize {
+    OVERHEAD_BYTES + reply.bytes() + reply.items() * ITEM_BYTES
+}
+
+/// A copy of a reply in a form that a snapshot can hold: with no constant text but the marks of
+/// shapes. Only a read has another, and no server proposes one under ONCE.
+fn storable(reply: &Outcome) -> Outcome {
+    match reply {
+        Outcome::List(list) => Outcome::List(list.iter().map(storable).collect()),
+        Outcome::Text(text) if Shape::with_mark(text).is_none() => match text.strip_prefix('-') {
+            Some(error) => Outcome::error(error),
+            None => Outcome::Value(Bytes::from(*text)),
+        },
+        Outcome::Watched { .. } => Outcome::Done,
+        reply => reply.clone(),
     }
 }
 
@@ -112,7 +146,7 @@ impl OnceTable {
             return None;
         }
         let age = usize::try_from(client.last - sequence).unwrap_or(usize::MAX);
-        let cached = client.replies.iter().rev().nth(age).cloned();
+        let cached = client.replies.iter().rev().nth(age).map(|it| Outcome::clone(it));
         Some(cached.unwrap_or(Outcome::OnceForgotten { last: client.last }))
     }
 
@@ -139,22 +173,30 @@ impl OnceTable {
         let known = self.remove(&name);
         let mut client = known.unwrap_or_else(|| Client::new(&name, sequence - 1, index, clock_ms));
         client.last += 1;
-        client.sum.add(reply_hash(client.last, reply));
-        client.bytes += OVERHEAD_BYTES + reply.bytes();
-        client.replies.push_back(reply.clone());
+        let reply = storable(reply);
+        client.sum.add(reply_hash(client.last, &reply));
+        client.bytes += reply_bytes(&reply);
+        client.replies.push_back(Arc::new(reply));
         while client.is_over_limit(&name)
             && let Some(oldest) = client.replies.pop_front()
         {
-            client.bytes -= OVERHEAD_BYTES + oldest.bytes();
+            client.bytes -= reply_bytes(&oldest);
             let sequence = client.last - client.replies.len() as u64;
             client.sum.subtract(reply_hash(sequence, &oldest));
         }
         self.bytes += client.bytes;
+        self.large_bytes += client.large_bytes();
         self.sum.add(client.hash(&name));
         self.by_last_use.insert(client.used_at, name.clone());
         self.clients.insert(name, client);
-        while self.is_over_limit() {
+        while self.is_over_limit(version) {
             self.evict_least_recent(version);
+        }
+        while self.large_bytes > ONCE_LARGE_BYTES_MAX
+            && let Some((_, name)) =
+                self.least_recent_large().filter(|(used_at, _)| *used_at < index)
+        {
+            self.evict(&name, version);
         }
     }
 
@@ -199,6 +241,7 @@ impl OnceTable {
         let name = Bytes::from(name);
         let client = Client::new(&name, last, used_at, used_ms);
         self.bytes += client.bytes;
+        self.large_bytes += client.large_bytes();
         self.by_last_use.insert(used_at, name.clone());
         self.clients.insert(name, client);
         Ok(())
@@ -210,10 +253,12 @@ impl OnceTable {
         let name = self.clients.get_max().map(|(name, _)| name.clone());
         let name = name.ok_or("a reply belongs to no client")?;
         let client = self.clients.get_mut(&name).expect("the client was just found");
-        let bytes = OVERHEAD_BYTES + reply.bytes();
+        let bytes = reply_bytes(&reply);
+        self.large_bytes -= client.large_bytes();
         client.bytes += bytes;
         self.bytes += bytes;
-        client.replies.push_back(reply);
+        self.large_bytes += client.large_bytes();
+        client.replies.push_back(Arc::new(reply));
         let is_possible = client.replies.len() as u64 <= client.last;
         ensure(is_possible && !client.is_over_limit(&name), "a client has too many replies")
     }
@@ -222,15 +267,25 @@ impl OnceTable {
     pub(in crate::kv) fn check_loaded(&self) -> Validation {
         let has_replies = self.clients.values().all(|client| !client.replies.is_empty());
         ensure(has_replies, "a client has no reply")?;
-        ensure(!self.is_over_limit(), "the ONCE table exceeds its size limit")?;
+        ensure(
+            !self.is_over_limit(ClusterVersion::LATEST),
+            "the ONCE table exceeds its size limit",
+        )?;
         let names = self.by_last_use.values();
         let uses = names.filter_map(|name| self.clients.get(name).map(|client| client.used_ms));
         ensure(uses.is_sorted(), "log time decreases between two clients")
     }
 
-    fn is_over_limit(&self) -> bool {
+    fn is_over_limit(&self, version: ClusterVersion) -> bool {
+        let exempt_bytes = if version >= ClusterVersion::V5 { self.large_bytes } else { 0 };
         self.clients.len() > ONCE_CLIENTS_MAX
-            || self.bytes > ONCE_BYTES_MAX && self.clients.len() > 1
+            || self.bytes - exempt_bytes > ONCE_BYTES_MAX && self.clients.len() > 1
+    }
+
+    /// The index of its last use, and its name.
+    fn least_recent_large(&self) -> Option<(u64, Bytes)> {
+        let large = self.clients.iter().filter(|(_, client)| client.large_bytes() > 0);
+        large.map(|(name, client)| (client.used_at, name.clone())).min()
     }
 
     /// Recomputes the hash sums from every reply of every client.
@@ -247,9 +302,13 @@ impl OnceTable {
 
     fn evict_least_recent(&mut self, version: ClusterVersion) {
         let Some((_, name)) = self.by_last_use.get_min().cloned() else { return };
-        let client = self.remove(&name).expect("every name belongs to a client");
+        self.evict(&name, version);
+    }
+
+    fn evict(&mut self, name: &Bytes, version: ClusterVersion) {
+        let client = self.remove(name).expect("every name belongs to a client");
         if version >= ClusterVersion::V2 {
-            self.evicted.insert(&name, client.last);
+            self.evicted.insert(name, client.last);
         }
     }
 
@@ -257,6 +316,7 @@ impl OnceTable {
         let client = self.clients.remove(name)?;
         self.by_last_use.remove(&client.used_at);
         self.bytes -= client.bytes;
+        self.large_bytes -= client.large_bytes();
         self.sum.subtract(client.hash(name));
         Some(client)
     }

@@ -74,7 +74,7 @@ fn records(machine: &StateMachine) -> impl Iterator<Item = Record<'_>> {
     });
     let clients = machine.once.clients().flat_map(|(name, client)| {
         let (last, used_at, used_ms) = (client.last, client.used_at, client.used_ms);
-        let replies = client.replies.iter().map(|reply| Record::Reply(reply.into()));
+        let replies = client.replies.iter().map(|reply| Record::Reply((&**reply).into()));
         iter::once(Record::Client { name: ByteSlice(name), last, used_at, used_ms }).chain(replies)
     });
     let evicted = machine.once.evicted.iter();

@@ -2,7 +2,7 @@
 //!
 //! No key can become larger than it is now, plus all that the statements so far add to any key. The
 //! sum of these bounds, over all keys whose contents a statement handles, bounds the reply. If it
-//! is within that limit, then it is far within the limits on work and on created bytes.
+//! is within that limit, then it is within the limits on work and on created bytes too.
 
 use crate::kv::command::{Action, Bytes, Command, Cost, Query, Statement};
 use crate::kv::store::Databases;

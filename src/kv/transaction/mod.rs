@@ -47,7 +47,7 @@ impl Databases {
             return self.select(entry, Database::FIRST).run_at_version_4(entry, statements);
         }
         let mut checkpoint = estimate::may_exceed_budget(self, &statements).then(|| self.clone());
-        let execution = Execution::new(entry, self);
+        let mut execution = Execution::new(entry, self);
         let mut outcomes = Vec::with_capacity(statements.len());
         for statement in statements {
             match execution.run(self, entry, statement) {

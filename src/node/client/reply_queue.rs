@@ -16,6 +16,7 @@ use super::read_window::ReadWindow;
 use super::request_stats::RequestOutcome;
 use crate::config::Limits;
 use crate::gateway::Slot;
+use crate::kv::command::Bytes;
 use crate::protocol::acl::KeyFilter;
 use crate::protocol::commands::CommandId;
 use crate::protocol::wire::Sink;
@@ -256,6 +257,11 @@ impl ReplyQueue {
     /// Encodes a feed's progress message, like [`push_unsolicited`](Self::push_unsolicited).
     pub fn push_progress(&mut self, protocol: Protocol, resume_from: u64) {
         protocol.encode_progress(resume_from, self.output.buffer());
+    }
+
+    /// Encodes a feed's message for a collection, like [`push_progress`](Self::push_progress).
+    pub fn push_modified(&mut self, protocol: Protocol, index: u64, key: &Bytes, kind: &str) {
+        protocol.encode_modified(index, key, kind, self.output.buffer());
     }
 
     /// Whether every request has been answered and its reply encoded.

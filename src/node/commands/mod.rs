@@ -19,6 +19,7 @@ pub mod why;
 pub use self::status::{status, status_lines};
 use super::client::{Client, Command};
 use super::context::Node;
+use crate::kv::command::Database;
 use crate::limits::{FEED_AHEAD_ENTRIES_MAX, TICK_MS};
 use crate::protocol::acl::AclCommand;
 use crate::protocol::{AdminCommand, Introspection, InvalidRequest, Reply, SlowLogSettings};
@@ -62,8 +63,8 @@ pub fn execute(node: &Node, client: &Client, command: &Command) -> Reply {
         Command::Admin(command) => admin::execute(node, client, command),
         Command::LearnVersion => version::learn(node),
         Command::Acl(command) => acl::execute(node, client, command),
-        Command::Subscribe { database: _, prefix, from, progress_ms } => {
-            subscribe(node, client, prefix, *from, *progress_ms)
+        Command::Subscribe { database, prefix, from, progress_ms } => {
+            subscribe(node, client, (*database, prefix), *from, *progress_ms)
         }
     }
 }
@@ -93,7 +94,7 @@ fn check_administrator(client: &Client, command: &Command) -> Result<(), Reply> 
 fn subscribe(
     node: &Node,
     client: &Client,
-    prefix: &[u8],
+    keys: (Database, &[u8]),
     from: Option<u64>,
     progress_ms: Option<u64>,
 ) -> Reply {
@@ -107,7 +108,7 @@ fn subscribe(
         return Reply::busy("this server does not know yet what is committed; try again");
     };
     let progress_ticks = progress_ms.map(|ms| ms.div_ceil(TICK_MS));
-    match node.changes.subscribe(client.id, prefix, from, progress_ticks) {
+    match node.changes.subscribe(client.id, keys, from, progress_ticks) {
         Ok(()) => Reply::Integer(i64::try_from(from).unwrap_or(i64::MAX)),
         Err(gone) => Reply::err(gone.to_string()),
     }

@@ -2,8 +2,9 @@
 //!
 //! The applier appends changes, and each subscriber reads at its own pace. Nothing is queued per
 //! subscriber: a slow one only falls behind, and gets an error once a change that it wants has been
-//! dropped. Subscribers are grouped by prefix, so that a write costs nothing for those that it does
-//! not concern.
+//! dropped. Subscribers are grouped by database and prefix, so that a write costs nothing for those
+//! that it does not concern. A flush or a swap of too many keys to list is a *gap*, which ends
+//! every feed of its database that reaches it.
 //!
 //! A change is kept about as long as its entry stays in the in-memory log, whose memory the value
 //! shares. There is also a limit in bytes.
@@ -20,7 +21,8 @@ use thiserror::Error;
 
 use self::prefix_map::{PrefixMap, for_each_match};
 use crate::gateway::ClientId;
-use crate::kv::command::{Bytes, Change};
+use crate::kv::command::{Bytes, Database, Effect, Event};
+use crate::limits::DATABASES;
 use crate::server::Unhealthy;
 
 /// Changes scanned in one read. Bounds how long a subscriber can block the applier.
@@ -56,7 +58,7 @@ pub struct Gone {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Page {
     /// Matching changes in log order. May be empty even if the subscriber has not caught up.
-    pub changes: Vec<Change>,
+    pub changes: Vec<Event>,
     /// There is nothing more to read until `append`, `reset` or `tick` returns this subscriber.
     pub is_caught_up: bool,
     /// There are changes, but the subscriber has no memory for them. They remain to be read.
@@ -77,7 +79,7 @@ pub struct ChangeBuffer {
 
 #[derive(Default)]
 struct State {
-    changes: VecDeque<Change>,
+    changes: VecDeque<Event>,
     /// The position of `changes[0]`. Positions count all changes, including dropped ones.
     start: u64,
     bytes: usize,
@@ -85,7 +87,7 @@ struct State {
     complete_from: u64,
     applied_index: u64,
     subscribers: HashMap<ClientId, Subscriber>,
-    groups: PrefixMap<Group>,
+    groups: [PrefixMap<Group>; DATABASES],
     /// The server's trouble, as of the last tick.
     unhealthy: Option<Unhealthy>,
     now_ticks: u64,
@@ -94,6 +96,7 @@ struct State {
 }
 
 struct Subscriber {
+    database: Database,
     prefix: Vec<u8>,
     /// The first log index to report. It may not have been applied here yet.
     from: u64,
@@ -130,7 +133,7 @@ impl ChangeBuffer {
     /// have been compacted. Returns the subscribers that had caught up and have something to read.
     pub fn append(
         &self,
-        changes: Vec<Change>,
+        changes: Vec<Event>,
         applied_index: u64,
         compacted_index: u64,
     ) -> Vec<ClientId> {
@@ -138,7 +141,7 @@ impl ChangeBuffer {
         let mut woken = Vec::new();
         let mut state = self.state.lock();
         for change in changes {
-            state.wake_matching(&change.key, &mut woken);
+            state.wake_matching(&change, &mut woken);
             state.bytes += weight(&change);
             state.changes.push_back(change);
         }
@@ -157,7 +160,7 @@ impl ChangeBuffer {
         state.changes.clear();
         state.bytes = 0;
         (state.complete_from, state.applied_index) = (applied_index + 1, applied_index);
-        for group in state.groups.values_mut() {
+        for group in state.groups.iter_mut().flat_map(|groups| groups.values_mut()) {
             group.caught_up.clear();
             group.last_dropped = Some((end, applied_index));
         }
@@ -187,12 +190,12 @@ impl ChangeBuffer {
         self.state.lock().unhealthy.map_or(Ok(()), Err)
     }
 
-    /// Subscribes to the changes of keys that start with `prefix`, from log index `from` on, and
-    /// optionally to a progress report every `progress_ticks`.
+    /// Subscribes to the changes of the database's keys that start with `prefix`, from log index
+    /// `from` on, and optionally to a progress report every `progress_ticks`.
     pub fn subscribe(
         &self,
         client: ClientId,
-        prefix: &[u8],
+        (database, prefix): (Database, &[u8]),
         from: u64,
         progress_ticks: Option<u64>,
     ) -> Result<(), Gone> {
@@ -202,14 +205,14 @@ impl ChangeBuffer {
         }
         let skipped = state.changes.partition_point(|change| change.index < from) as u64;
         let (position, matches_end) = (Some(state.start + skipped), state.end());
-        let group = state.groups.entry(prefix.to_vec());
+        let group = state.groups[position_of(database)].entry(prefix.to_vec());
         group.or_insert_with(|| Group { matches_end, ..Group::default() }).subscribers += 1;
         let progress = progress_ticks.map(|interval_ticks| Progress {
             interval_ticks,
             due_at: state.now_ticks + interval_ticks,
         });
         state.progress_timers.extend(progress.iter().map(|progress| (progress.due_at, client)));
-        let subscriber = Subscriber { prefix: prefix.to_vec(), from, position, progress };
+        let subscriber = Subscriber { database, prefix: prefix.to_vec(), from, position, progress };
         state.subscribers.insert(client, subscriber);
         Ok(())
     }
@@ -217,17 +220,19 @@ impl ChangeBuffer {
     /// Ends the client's subscription, if it has one.
     pub fn unsubscribe(&self, client: ClientId) {
         let mut state = self.state.lock();
-        let Some(Subscriber { prefix, progress, .. }) = state.subscribers.remove(&client) else {
+        let Some(Subscriber { database, prefix, progress, .. }) = state.subscribers.remove(&client)
+        else {
             return;
         };
         if let Some(progress) = progress {
             state.progress_timers.remove(&(progress.due_at, client));
         }
-        let group = state.groups.get_mut(&prefix).expect("a subscriber has its group");
+        let groups = &mut state.groups[position_of(database)];
+        let group = groups.get_mut(&prefix).expect("a subscriber has its group");
         group.caught_up.remove(&client);
         group.subscribers -= 1;
         if group.subscribers == 0 {
-            state.groups.remove(&prefix);
+            groups.remove(&prefix);
         }
     }
 
@@ -246,9 +251,11 @@ impl ChangeBuffer {
     ) -> Result<Page, Gone> {
         let mut page = self.state.lock().read(client, has_memory)?;
         // Copy, or a slow client would keep whole log entries alive after their compaction.
-        for Change { key, value, .. } in &mut page.changes {
+        for Event { key, effect, .. } in &mut page.changes {
             *key = Bytes::from(&key[..]);
-            *value = value.as_deref().map(Bytes::from);
+            if let Effect::String(value) = effect {
+                *value = Bytes::from(&value[..]);
+            }
         }
         Ok(page)
     }
@@ -259,10 +266,10 @@ impl State {
         self.start + self.changes.len() as u64
     }
 
-    /// Points the caught-up subscribers of `key` at the change that is about to be appended.
-    fn wake_matching(&mut self, key: &[u8], woken: &mut Vec<ClientId>) {
+    /// Points the caught-up subscribers of a change at it. It is about to be appended.
+    fn wake_matching(&mut self, change: &Event, woken: &mut Vec<ClientId>) {
         let position = self.end();
-        for_each_match(&mut self.groups, key, |group| {
+        for_each_concerned(&mut self.groups, change, |group| {
             group.matches_end = position + 1;
             for client in std::mem::take(&mut group.caught_up) {
                 let subscriber = self.subscribers.get_mut(&client).expect("it is subscribed");
@@ -279,10 +286,13 @@ impl State {
         {
             if dropped % PREFETCHED_CHANGES == 0 {
                 let next = self.changes.iter().take(PREFETCHED_CHANGES);
-                Bytes::prefetch_ref_counts(next.filter_map(|change| change.value.as_ref()));
+                Bytes::prefetch_ref_counts(next.filter_map(|change| match &change.effect {
+                    Effect::String(value) => Some(value),
+                    _ => None,
+                }));
             }
             let last_dropped = Some((self.start, oldest.index));
-            for_each_match(&mut self.groups, &oldest.key, |it| it.last_dropped = last_dropped);
+            for_each_concerned(&mut self.groups, oldest, |it| it.last_dropped = last_dropped);
             self.bytes -= weight(oldest);
             self.complete_from = oldest.index + 1;
             self.changes.pop_front();
@@ -318,10 +328,11 @@ impl State {
     ) -> Result<Page, Gone> {
         let mut page = Page { is_caught_up: true, ..Page::default() };
         let Some(subscriber) = self.subscribers.get_mut(&client) else { return Ok(page) };
-        let Subscriber { ref prefix, from, .. } = *subscriber;
+        let Subscriber { database, ref prefix, from, .. } = *subscriber;
         page.resume_from = from.max(self.applied_index + 1);
         let Some(position) = subscriber.position else { return Ok(page) };
-        let group = self.groups.get_mut(prefix).expect("a subscriber has its group");
+        let group =
+            self.groups[position_of(database)].get_mut(prefix).expect("a subscriber has its group");
         if group.last_dropped.is_some_and(|(at, index)| at >= position && index >= from) {
             return Err(Gone { complete_from: self.complete_from });
         }
@@ -331,9 +342,15 @@ impl State {
         let unread = (first..group.matches_end).zip(self.changes.range(skipped..));
         let (mut bytes, mut next_position) = (0, None);
         for (scanned, (position, change)) in unread.enumerate() {
-            let is_wanted = change.index >= from && change.key.starts_with(prefix);
+            let is_covered = change.index >= from && change.database == database;
+            let is_gap = is_covered && change.effect == Effect::Gap;
+            if is_gap && bytes == 0 {
+                return Err(Gone { complete_from: change.index + 1 });
+            }
+            let is_wanted = is_covered && change.key.starts_with(prefix);
             let more_bytes = if is_wanted { weight(change) } else { 0 };
-            if scanned == SCANNED_MAX || bytes > 0 && bytes + more_bytes > READ_BYTES_MAX {
+            if is_gap || scanned == SCANNED_MAX || bytes > 0 && bytes + more_bytes > READ_BYTES_MAX
+            {
                 (page.is_caught_up, page.resume_from) = (false, from.max(change.index));
                 next_position = Some(position);
                 break;
@@ -343,7 +360,7 @@ impl State {
                 bytes += more_bytes;
             }
         }
-        if let Some(Change { index, .. }) = page.changes.first()
+        if let Some(Event { index, .. }) = page.changes.first()
             && !has_memory(bytes)
         {
             return Ok(Page { is_postponed: true, resume_from: *index, ..Page::default() });
@@ -356,8 +373,24 @@ impl State {
     }
 }
 
-fn weight(change: &Change) -> usize {
-    OVERHEAD_BYTES + change.key.len() + change.value.as_ref().map_or(0, |value| value.len())
+fn position_of(database: Database) -> usize {
+    database.number().into()
+}
+
+fn for_each_concerned(
+    groups: &mut [PrefixMap<Group>],
+    change: &Event,
+    visit: impl FnMut(&mut Group),
+) {
+    let groups = &mut groups[position_of(change.database)];
+    match change.effect {
+        Effect::Gap => groups.values_mut().for_each(visit),
+        _ => for_each_match(groups, &change.key, visit),
+    }
+}
+
+fn weight(change: &Event) -> usize {
+    OVERHEAD_BYTES + change.bytes()
 }
 
 #[cfg(test)]

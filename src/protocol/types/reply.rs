@@ -80,8 +80,8 @@ impl Reply {
     /// TOOBIG: the reply would be longer than `bytes_max`.
     pub fn reply_too_big(bytes_max: usize) -> Reply {
         Reply::too_big_because(format!(
-            "the reply would exceed {bytes_max} bytes; ask for fewer keys or elements at once, or \
-             page through PREFIX and RANGE with CURSOR 0 (limits.reply_bytes)"
+            "the reply would exceed {bytes_max} bytes; ask for fewer keys at once, or page through \
+             a collection, or PREFIX and RANGE with CURSOR 0 (limits.reply_bytes)"
         ))
     }
 

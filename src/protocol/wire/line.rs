@@ -77,9 +77,17 @@ pub fn encode_error_text(text: &str, out: &mut Vec<u8>) {
 /// `>15 SET color "dark blue"`: the text after the index could be typed as a command.
 fn encode_change(change: &Change, out: &mut Vec<u8>) {
     let Change { index, key, value } = change;
-    encode_number(b'>', *index, out);
-    out.extend_from_slice(if value.is_some() { b" SET" } else { b" DEL" });
-    for argument in [Some(key), value.as_ref()].into_iter().flatten() {
+    match value {
+        Some(value) => encode_feed_line(*index, "SET", &[key, value], out),
+        None => encode_feed_line(*index, "DEL", &[key], out),
+    }
+}
+
+pub(super) fn encode_feed_line(index: u64, word: &str, arguments: &[&[u8]], out: &mut Vec<u8>) {
+    encode_number(b'>', index, out);
+    out.push(b' ');
+    out.extend_from_slice(word.as_bytes());
+    for argument in arguments {
         out.push(b' ');
         let needs_quotes = |byte: &u8| matches!(byte, b' ' | b'\'');
         if is_plain(argument) && !argument.iter().any(needs_quotes) && !text::needs_quotes(argument)

@@ -3,6 +3,7 @@
 //! The protocol belongs to the request, not to the connection: a line gets a line back and an array
 //! gets RESP, on the same port and even on the same connection.
 
+use crate::kv::command::Bytes;
 use crate::protocol::types::Reply;
 
 use super::line::{self, LineEnd};
@@ -59,6 +60,19 @@ impl Protocol {
             }
             Protocol::Silence => {}
         }
+    }
+
+    /// Appends a feed's message for a write to a collection: `>17 MODIFIED jobs list`, or in RESP
+    /// `modified`, the index, the key and the type.
+    pub(crate) fn encode_modified(self, index: u64, key: &Bytes, kind: &str, out: &mut Vec<u8>) {
+        if let Protocol::Line(end) = self {
+            line::encode_feed_line(index, "MODIFIED", &[key, kind.as_bytes()], out);
+            return out.extend_from_slice(end.bytes());
+        }
+        let index = Reply::Integer(i64::try_from(index).unwrap_or(i64::MAX));
+        let text = |text: &str| Reply::Value(Bytes::from(text));
+        let items = vec![text("modified"), index, Reply::Value(key.clone()), text(kind)];
+        self.encode_push(&Reply::List(items), out);
     }
 
     /// The protocol's version number in HELLO.

@@ -2,7 +2,7 @@
 
 use std::ops::{Add, AddAssign, SubAssign};
 
-use super::inspect::{DECODED_BYTES_MAX, DELETE, Head, SET, SET_MANY, any_action};
+use super::inspect::{DELETE, Head, SET, SET_MANY, any_action};
 use super::{body, is_user_change};
 use crate::kv::command::{Action, Call, Command, Cost, parse_integer};
 use crate::limits::ENTRY_CREATED_BYTES_MAX;
@@ -13,6 +13,9 @@ pub(crate) const MEMORY_KEY_BYTES: u64 = 300;
 
 /// The approximate overhead in memory of each argument that a call adds to a large collection.
 const MEMORY_ARGUMENT_BYTES: u64 = 48;
+
+/// The number that postcard gives to `Condition::IfEqual`.
+const IF_EQUAL: u8 = 3;
 
 const CREATED_BYTES_MAX: u64 = ENTRY_CREATED_BYTES_MAX as u64;
 
@@ -31,11 +34,14 @@ pub(crate) struct Growth {
 impl Growth {
     pub(crate) const NONE: Growth = Growth { bytes: 0, copies: 0 };
 
-    /// That of an encoded command. Single statements are the hot path, and few are decoded.
+    /// That of an encoded command: `NONE` unless it [needs space](super::needs_space). Single
+    /// statements are the hot path, and few are decoded.
     pub(crate) fn of(command: &[u8]) -> Growth {
         let text_bytes = body(command).len() as u64;
         let extra = match Head::of(command) {
-            Some(Head::Command { variant: SET, .. }) => Growth::keys(1, 0),
+            Some(Head::Command { variant: SET, fields }) if !may_renew_lock(fields) => {
+                Growth::keys(1, 0)
+            }
             Some(Head::Command { variant: SET_MANY, fields }) => {
                 let keys = postcard::take_from_bytes::<u32>(fields).map_or(0, |(count, _)| count);
                 Growth::keys(keys.into(), 0)
@@ -47,7 +53,6 @@ impl Growth {
                 Growth::keys(1, arguments.min(command.len()) as u64 * MEMORY_ARGUMENT_BYTES)
             }
             _ if is_user_change(command) => return Growth::NONE,
-            _ if command.len() > DECODED_BYTES_MAX => Growth::keys(1, CREATED_BYTES_MAX),
             _ => match Growth::of_actions(command) {
                 Growth::NONE => return Growth::NONE,
                 growth => growth,
@@ -111,6 +116,11 @@ impl Growth {
             _ => Growth::keys(1, arguments.len() as u64 * MEMORY_ARGUMENT_BYTES),
         }
     }
+}
+
+/// Whether the fields of a SET have the condition IFEQ.
+fn may_renew_lock(fields: &[u8]) -> bool {
+    postcard::from_bytes(fields).is_ok_and(|(_, _, it): (&[u8], &[u8], u8)| it == IF_EQUAL)
 }
 
 impl Add for Growth {

@@ -1,6 +1,6 @@
 //! What a server learns from an encoded command before it is applied.
 //!
-//! These functions run for every write, mostly under the server's mutex. So they read only the
+//! These functions run for every write, some under the server's mutex. So they read only the
 //! first bytes of a single statement, and decode a transaction one statement at a time.
 
 use serde::de::DeserializeOwned;
@@ -10,7 +10,7 @@ use super::{body, is_user_change};
 use crate::kv::command::{Action, Call, Cost, Database, Query, Statement, Watch};
 
 /// A longer command is not decoded for an estimate.
-pub(super) const DECODED_BYTES_MAX: usize = 256 * 1024;
+const DECODED_BYTES_MAX: usize = 256 * 1024;
 
 /// The size of the largest command or query that can be short.
 const SHORT_BYTES_MAX: usize = 4096;
@@ -117,16 +117,7 @@ impl Query {
 /// log regardless. A change to the users does not count: they have a limit of their own, and a full
 /// store must not keep an operator from revoking a right.
 pub fn needs_space(command: &[u8]) -> bool {
-    match Head::of(command) {
-        Some(Head::Call { may_grow, .. }) => may_grow,
-        Some(Head::Command { variant: DELETE, .. }) => false,
-        Some(Head::Command { variant: SET | SET_MANY, .. })
-            if command.len() > DECODED_BYTES_MAX =>
-        {
-            true
-        }
-        _ => !is_user_change(command) && any_action(command, &mut Action::needs_space),
-    }
+    !is_user_change(command) && any_action(command, &mut Action::needs_space)
 }
 
 /// Whether any action in an encoded command may be one that `is_wanted`. A long command is not

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use super::{Connection, Phase};
 use crate::gateway::Slot;
-use crate::kv::command::Bytes;
+use crate::kv::command::{Bytes, Change, Effect, Event};
 use crate::node::client::reply_queue::{Place, Response};
 use crate::node::shared::change_buffer::{Gone, Page};
 use crate::protocol::{InvalidRequest, Protocol, Reply};
@@ -87,8 +87,18 @@ impl Connection {
                 Err(gone) => return self.end_feed(format!("has fallen too far behind: {gone}")),
             };
         (feed.has_changes, feed.is_postponed) = (!is_caught_up && !is_postponed, is_postponed);
-        for change in changes {
-            self.replies.push_unsolicited(feed.protocol, &Reply::Change(change));
+        for Event { index, key, effect, .. } in changes {
+            let value = match effect {
+                Effect::String(value) => Some(value),
+                Effect::Deleted => None,
+                Effect::Collection(type_name) => {
+                    self.replies.push_modified(feed.protocol, index, &key, type_name);
+                    continue;
+                }
+                Effect::Gap => unreachable!("a page ends before a gap"),
+            };
+            let change = Reply::Change(Change { index, key, value });
+            self.replies.push_unsolicited(feed.protocol, &change);
         }
         if is_progress_due {
             self.replies.push_progress(feed.protocol, resume_from);

@@ -176,7 +176,7 @@ fn a_feed_pulls_changes_only_as_fast_as_they_are_sent() {
     let mut driver = subscribed();
     assert!(driver.connection.wants_changes());
     let change =
-        Change { index: 7, key: Bytes::from("a"), value: Some(vec![b'x'; 1 << 20].into()) };
+        Change { index: 7, key: Bytes::from("a"), value: Some(vec![b'x'; 1 << 20].into()) }.into();
     driver.connection.push_changes(Ok(Page { changes: vec![change], ..Page::default() }));
     assert!(!driver.connection.wants_changes());
     assert!(driver.connection.is_idle(), "a stopping server does not wait for a feed");

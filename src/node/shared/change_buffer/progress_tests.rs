@@ -3,12 +3,13 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::kv::command::Change;
 
 const A: ClientId = ClientId(1);
 const B: ClientId = ClientId(2);
 
-fn change(index: u64, key: &'static str, value_bytes: usize) -> Change {
-    Change { index, key: Bytes::from(key), value: Some(Bytes::from(vec![0; value_bytes])) }
+fn change(index: u64, key: &'static str, value_bytes: usize) -> Event {
+    Change { index, key: Bytes::from(key), value: Some(Bytes::from(vec![0; value_bytes])) }.into()
 }
 
 fn page(buffer: &ChangeBuffer, client: ClientId) -> Page {
@@ -18,7 +19,7 @@ fn page(buffer: &ChangeBuffer, client: ClientId) -> Page {
 #[test]
 fn entries_that_change_other_keys_or_none_are_progress() {
     let buffer = ChangeBuffer::new(4, 10_000);
-    buffer.subscribe(A, b"a", 5, None).expect("nothing was dropped");
+    buffer.subscribe(A, (Database::FIRST, b"a"), 5, None).expect("nothing was dropped");
     assert_eq!(page(&buffer, A).resume_from, 5);
     buffer.append(vec![change(5, "b", 1)], 9, 0);
     assert_eq!(page(&buffer, A).resume_from, 10);
@@ -27,8 +28,8 @@ fn entries_that_change_other_keys_or_none_are_progress() {
 #[test]
 fn progress_is_reported_only_on_request_and_once_for_a_slow_reader() {
     let buffer = ChangeBuffer::new(0, 10_000);
-    buffer.subscribe(A, b"a", 1, Some(2)).expect("nothing was dropped");
-    buffer.subscribe(B, b"a", 1, None).expect("nothing was dropped");
+    buffer.subscribe(A, (Database::FIRST, b"a"), 1, Some(2)).expect("nothing was dropped");
+    buffer.subscribe(B, (Database::FIRST, b"a"), 1, None).expect("nothing was dropped");
     assert!(!page(&buffer, A).is_progress_due);
     assert_eq!([(); 5].map(|()| buffer.tick(Ok(())).len()), [0, 1, 0, 0, 0]);
     assert_eq!([A, A, B].map(|it| page(&buffer, it).is_progress_due), [true, false, false]);
@@ -42,7 +43,7 @@ fn progress_is_reported_only_on_request_and_once_for_a_slow_reader() {
 #[test]
 fn an_unhealthy_server_ends_a_subscription_after_its_last_change() {
     let buffer = ChangeBuffer::new(0, usize::MAX);
-    buffer.subscribe(A, b"a", 1, None).expect("nothing was dropped");
+    buffer.subscribe(A, (Database::FIRST, b"a"), 1, None).expect("nothing was dropped");
     buffer.append(vec![change(1, "a", READ_BYTES_MAX), change(2, "a", 1)], 2, 0);
     assert_eq!(buffer.tick(Err(Unhealthy::CutOff)), [A]);
     assert_eq!(buffer.tick(Err(Unhealthy::CutOff)), [], "it is woken once");
@@ -55,8 +56,8 @@ fn an_unhealthy_server_ends_a_subscription_after_its_last_change() {
 #[test]
 fn a_snapshot_does_not_disturb_a_subscription_that_starts_after_it() {
     let buffer = ChangeBuffer::new(0, 10_000);
-    buffer.subscribe(A, b"a", 21, None).expect("nothing was dropped");
-    buffer.subscribe(B, b"a", 20, None).expect("nothing was dropped");
+    buffer.subscribe(A, (Database::FIRST, b"a"), 21, None).expect("nothing was dropped");
+    buffer.subscribe(B, (Database::FIRST, b"a"), 20, None).expect("nothing was dropped");
     buffer.reset(20);
     buffer.append(vec![change(21, "a", 1)], 21, 0);
     assert_eq!(page(&buffer, A).changes.len(), 1);
@@ -73,7 +74,7 @@ proptest! {
         from in 1..5_u64,
     ) {
         let buffer = ChangeBuffer::new(0, 3 * READ_BYTES_MAX);
-        buffer.subscribe(A, b"a", from, None).expect("nothing was dropped");
+        buffer.subscribe(A, (Database::FIRST, b"a"), from, None).expect("nothing was dropped");
         let (mut unread, mut applied) = (VecDeque::new(), 0);
         for step in steps {
             if let Some(keys) = step {
@@ -82,7 +83,7 @@ proptest! {
                     let value_bytes = usize::from(is_large) * READ_BYTES_MAX / 2;
                     change(applied, if is_watched { "a" } else { "b" }, value_bytes)
                 };
-                let changes: Vec<Change> = keys.iter().map(new).collect();
+                let changes: Vec<Event> = keys.iter().map(new).collect();
                 let wanted = changes.iter().filter(|it| &it.key[..] == b"a" && it.index >= from);
                 unread.extend(wanted.map(|it| it.index));
                 buffer.append(changes, applied, 0);

@@ -1,13 +1,14 @@
 use super::*;
+use crate::kv::command::Change;
 
 const A: ClientId = ClientId(1);
 const B: ClientId = ClientId(2);
 
-fn change(index: u64, key: &'static str) -> Change {
-    Change { index, key: Bytes::from(key), value: Some(Bytes::from(&[b'x'; 100])) }
+fn change(index: u64, key: &'static str) -> Event {
+    Change { index, key: Bytes::from(key), value: Some(Bytes::from(&[b'x'; 100])) }.into()
 }
 
-fn append(buffer: &ChangeBuffer, changes: Vec<Change>, compacted_index: u64) -> Vec<ClientId> {
+fn append(buffer: &ChangeBuffer, changes: Vec<Event>, compacted_index: u64) -> Vec<ClientId> {
     let applied_index = changes.last().map_or(buffer.state.lock().applied_index, |it| it.index);
     buffer.append(changes, applied_index, compacted_index)
 }
@@ -21,7 +22,7 @@ fn read(buffer: &ChangeBuffer, client: ClientId) -> Vec<u64> {
 /// The first page of a new subscriber to all keys.
 fn read_from(buffer: &ChangeBuffer, from: u64) -> Result<Vec<u64>, Gone> {
     let client = ClientId(99);
-    buffer.subscribe(client, b"", from, None)?;
+    buffer.subscribe(client, (Database::FIRST, b""), from, None)?;
     let indexes = read(buffer, client);
     buffer.unsubscribe(client);
     Ok(indexes)
@@ -31,7 +32,7 @@ fn read_from(buffer: &ChangeBuffer, from: u64) -> Result<Vec<u64>, Gone> {
 fn a_subscriber_continues_where_it_stopped() {
     let buffer = ChangeBuffer::new(0, 10_000);
     append(&buffer, vec![change(1, "a1"), change(2, "b1"), change(2, "a2")], 0);
-    buffer.subscribe(A, b"a", 1, None).expect("nothing was dropped");
+    buffer.subscribe(A, (Database::FIRST, b"a"), 1, None).expect("nothing was dropped");
     assert_eq!(read(&buffer, A), [1, 2]);
     assert_eq!(read(&buffer, A), [0; 0]);
     append(&buffer, vec![change(5, "a1")], 0);
@@ -42,7 +43,7 @@ fn a_subscriber_continues_where_it_stopped() {
 #[test]
 fn a_subscription_can_start_at_a_future_index() {
     let buffer = ChangeBuffer::new(0, 10_000);
-    buffer.subscribe(A, b"", 8, None).expect("future changes are never dropped");
+    buffer.subscribe(A, (Database::FIRST, b""), 8, None).expect("future changes are never dropped");
     append(&buffer, vec![change(7, "a"), change(8, "a")], 0);
     assert_eq!(read(&buffer, A), [8]);
 }
@@ -51,7 +52,9 @@ fn a_subscription_can_start_at_a_future_index() {
 fn only_subscribers_with_a_matching_prefix_are_woken() {
     let buffer = ChangeBuffer::new(0, 10_000);
     for (client, prefix) in [(A, "a"), (B, "ab")] {
-        buffer.subscribe(client, prefix.as_bytes(), 1, None).expect("nothing was dropped");
+        buffer
+            .subscribe(client, (Database::FIRST, prefix.as_bytes()), 1, None)
+            .expect("nothing was dropped");
         assert!(buffer.read(client).expect("nothing was dropped").is_caught_up);
     }
     assert_eq!(append(&buffer, vec![change(1, "b"), change(2, "")], 0), []);
@@ -65,9 +68,9 @@ fn only_subscribers_with_a_matching_prefix_are_woken() {
 #[test]
 fn a_subscriber_does_not_fall_behind_on_other_keys() {
     let buffer = ChangeBuffer::new(0, 2 * weight(&change(1, "a")));
-    buffer.subscribe(A, b"a", 1, None).expect("nothing was dropped");
+    buffer.subscribe(A, (Database::FIRST, b"a"), 1, None).expect("nothing was dropped");
     read(&buffer, A);
-    buffer.subscribe(B, b"a", 1, None).expect("nothing was dropped");
+    buffer.subscribe(B, (Database::FIRST, b"a"), 1, None).expect("nothing was dropped");
     append(&buffer, (1..100).map(|index| change(index, "b")).collect(), 0);
     append(&buffer, vec![change(100, "a")], 0);
     assert_eq!(read(&buffer, A), [100]);
@@ -78,9 +81,9 @@ fn a_subscriber_does_not_fall_behind_on_other_keys() {
 fn a_page_is_bounded_but_holds_at_least_one_change() {
     let buffer = ChangeBuffer::new(0, usize::MAX);
     let value = Some(Bytes::from(vec![0; READ_BYTES_MAX]));
-    let large = |index| Change { value: value.clone(), ..change(index, "a") };
+    let large = |index| Event::from(Change { index, key: Bytes::from("a"), value: value.clone() });
     append(&buffer, vec![large(1), large(2), change(3, "a")], 0);
-    buffer.subscribe(A, b"", 1, None).expect("nothing was dropped");
+    buffer.subscribe(A, (Database::FIRST, b""), 1, None).expect("nothing was dropped");
     assert_eq!([(); 3].map(|()| read(&buffer, A)), [[1], [2], [3]]);
 }
 
@@ -101,11 +104,14 @@ fn a_page_shares_no_memory_with_the_log() {
     let buffer = ChangeBuffer::new(0, usize::MAX);
     let kept = change(1, "a key that is too long to be stored inline");
     append(&buffer, vec![kept.clone()], 0);
-    buffer.subscribe(A, b"", 1, None).expect("nothing was dropped");
+    buffer.subscribe(A, (Database::FIRST, b""), 1, None).expect("nothing was dropped");
     let page = buffer.read(A).expect("nothing was dropped");
     assert_eq!(page.changes[0], kept);
     assert_ne!(page.changes[0].key.as_ptr(), kept.key.as_ptr());
-    let value = |change: &Change| change.value.as_ref().map(|value| value.as_ptr());
+    let value = |change: &Event| match &change.effect {
+        Effect::String(value) => value.as_ptr(),
+        other => panic!("{other:?}"),
+    };
     assert_ne!(value(&page.changes[0]), value(&kept));
 }
 
@@ -113,7 +119,7 @@ fn a_page_shares_no_memory_with_the_log() {
 fn dropped_changes_are_reported_and_never_skipped() {
     // Dropped for the limit in bytes.
     let buffer = ChangeBuffer::new(0, 2 * weight(&change(1, "a")));
-    buffer.subscribe(A, b"", 1, None).expect("nothing was dropped");
+    buffer.subscribe(A, (Database::FIRST, b""), 1, None).expect("nothing was dropped");
     append(&buffer, vec![change(1, "a"), change(3, "a"), change(4, "a")], 0);
     assert_eq!(buffer.read(A), Err(Gone { complete_from: 2 }));
     assert_eq!(read_from(&buffer, 1), Err(Gone { complete_from: 2 }));
@@ -126,7 +132,7 @@ fn dropped_changes_are_reported_and_never_skipped() {
     assert_eq!(read_from(&buffer, 4), Ok(vec![4, 5]));
 
     // Replaced by a snapshot, while a subscriber had caught up.
-    buffer.subscribe(A, b"", 6, None).expect("nothing was dropped");
+    buffer.subscribe(A, (Database::FIRST, b""), 6, None).expect("nothing was dropped");
     read(&buffer, A);
     assert_eq!(buffer.reset(20), [A]);
     assert_eq!(buffer.read(A), Err(Gone { complete_from: 21 }));
