@@ -31,4 +31,5 @@ chapters! {
     testing = "testing.md",
     tour = "tour.md",
     troubleshooting = "troubleshooting.md",
+    types = "types.md",
 }

@@ -1,0 +1,63 @@
+//! The commands of sets.
+
+use std::collections::BTreeSet;
+
+use super::{Client, check};
+
+#[test]
+fn members_are_added_moved_and_removed() {
+    check(
+        "SADD s 3 1 2 1 => :3
+        SMEMBERS s => Set[1 2 3]
+        SMISMEMBER s 1 01 => [:1 :0]
+        SET text 1
+        SMOVE s text 1 => -WRONGTYPE
+        SMOVE s s 1 => :1
+        SMOVE s t 1 => :1
+        SMOVE s t 1 => :0
+        SSCAN s 0 => [0 [2 3]]
+        SRANDMEMBER t -2 => [1 1]
+        SRANDMEMBER t 2 => [1]
+        SREM s 2 3 4 => :2
+        SPOP t 5 => Set[1]
+        SPOP t => _
+        TYPE s => +none",
+    );
+}
+
+#[test]
+fn sets_are_combined_and_stored() {
+    check(
+        "SADD a 1 2 3 4
+        SADD b 3 4 5
+        SADD one 1
+        SINTER a b => Set[3 4]
+        SINTER a absent => Set[]
+        SINTERCARD 2 a b LIMIT 1 => :1
+        SUNION a b a => Set[1 2 3 4 5]
+        SDIFF a absent b => Set[1 2]
+        SDIFF a one one one one => Set[2 3 4]
+        SET text 1 PX 1000
+        SINTER absent text => -WRONGTYPE
+        SDIFFSTORE a a b => :2
+        SUNIONSTORE text a => :2
+        SMEMBERS text => Set[1 2]
+        SINTERSTORE a a b => :0
+        TYPE a => +none",
+    );
+}
+
+#[test]
+fn spop_is_random_but_equal_on_equal_servers() {
+    let mut client = Client::new();
+    let mut seen = BTreeSet::new();
+    for _ in 0..100 {
+        client.run("SADD s a b c d");
+        let mut other = client.clone();
+        let popped = client.run("SPOP s 2");
+        assert_eq!(other.run("SPOP s 2"), popped);
+        assert_eq!(client.run("SCARD s"), ":2");
+        seen.insert(popped);
+    }
+    assert_eq!(seen.len(), 12, "every ordered pair of distinct members");
+}
