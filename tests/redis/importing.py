@@ -2,6 +2,7 @@
 """Tests `raft-server import` against a real Redis."""
 
 import json
+import socket
 import subprocess
 import threading
 import unittest
@@ -34,6 +35,25 @@ def fill(client):
         ("ZADD", "scores", *(word for it in many for word in (it / 3, it))),
     ]
     assert all(kind != "-" for kind, _ in client.pipeline(commands))
+
+
+def start_proxy(port, before_scan):
+    """Forwards one connection, and calls `before_scan` whenever a pass starts. Returns its port."""
+    listener = socket.create_server(("127.0.0.1", 0))
+
+    def forward(source, sink):
+        while data := source.recv(65536):
+            if b"\r\nSCAN\r\n$1\r\n0\r\n" in data:
+                before_scan()
+            sink.sendall(data)
+
+    def serve():
+        client, server = listener.accept()[0], socket.create_connection(("127.0.0.1", port))
+        threading.Thread(target=forward, args=(server, client), daemon=True).start()
+        forward(client, server)
+
+    threading.Thread(target=serve, daemon=True).start()
+    return listener.getsockname()[1]
 
 
 class Import(unittest.TestCase):
@@ -72,7 +92,24 @@ class Import(unittest.TestCase):
             values = [value for _, value in ours.call("MGET", "fine", "both", "only", "long")[1]]
             self.assertEqual(values, [b"1", b"ours", b"ours", None])
             run_import(url, cluster, "--replace")
-            self.assertEqual(ours.call("MGET", "both", "only")[1], [("$", b"theirs"), ("$", b"ours")])
+            self.assertEqual(
+                ours.call("MGET", "both", "only")[1], [("$", b"theirs"), ("$", b"ours")]
+            )
+
+    def test_changes_during_the_import_are_copied_and_a_busy_key_is_listed(self):
+        with servers.redis() as port, servers.Cluster(1) as cluster:
+            source = servers.Client(port)
+            source.pipeline([("MSET", "gone", 1, "retyped", 1, "timed", 1), ("RPUSH", "list", 1)])
+
+            def change():
+                if source.call("INCR", "busy") == (":", 2):
+                    source.pipeline([("DEL", "gone", "retyped"), ("SADD", "retyped", 1)])
+                    source.pipeline([("LSET", "list", 0, 2), ("PEXPIREAT", "timed", DEADLINE_MS)])
+
+            code, report, _ = run_import(f"redis://127.0.0.1:{start_proxy(port, change)}", cluster)
+            self.assertEqual((code, [it["key"] for it in report["not_copied"]]), (12, ["busy"]))
+            source.call("DECR", "busy")
+            self.assertEqual(servers.contents(port), servers.contents(cluster.ports[0]))
 
     def test_a_password_is_used_and_never_shown_and_one_database_can_be_chosen(self):
         with servers.redis() as port, servers.Cluster(1) as cluster:

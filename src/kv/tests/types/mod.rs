@@ -11,7 +11,10 @@
 //! | an error | `-ERR syntax error`, or `-NotInteger` for a variant; `-WRONGTYPE` stands alone |
 
 mod bits;
+mod hash;
 mod hostile;
+mod list;
+mod set;
 mod sorted_set;
 mod string;
 
