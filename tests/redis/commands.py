@@ -49,7 +49,8 @@ ZRANGE zset index index [REV] [WITHSCORES]; ZREVRANGE zset index index [WITHSCOR
 ZRANGE zset bound bound BYSCORE [REV] [LIMIT index index] [WITHSCORES]
 ZRANGEBYSCORE zset bound bound [WITHSCORES] [LIMIT index index]
 ZREVRANGEBYSCORE zset bound bound [WITHSCORES] [LIMIT index index]
-ZRANGESTORE zset zset index index [REV]; ZRANGESTORE zset zset bound bound BYSCORE [LIMIT count count]
+ZRANGESTORE zset zset index index [REV]
+ZRANGESTORE zset zset bound bound BYSCORE [LIMIT count count]
 ZREMRANGEBYRANK zset index index; ZREMRANGEBYSCORE zset bound bound; ZSCAN zset 0 COUNT 99999
 ZUNION|ZINTER 2 zset zset|set [WEIGHTS small small] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]
 ZUNIONSTORE|ZINTERSTORE zset 2 zset|set zset [WEIGHTS score score] [AGGREGATE SUM|MIN|MAX]
