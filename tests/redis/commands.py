@@ -73,6 +73,25 @@ class Commands:
     def __init__(self, random):
         self.random = random
         self.templates = [it.strip() for it in re.split(r"[;\n]", TEMPLATES) if it.strip()]
+        choice, between = random.choice, random.randint
+        self.generators = {
+            "text": lambda: f"text:{between(0, 1)}",
+            "member": lambda: choice(MEMBERS),
+            "value": lambda: choice(MEMBERS + INTEGERS + [1.5, "3e2"]),
+            "integer": lambda: choice(INTEGERS),
+            "float": lambda: choice([1, -1, 0.1, 0.2, 2.5, "1e10", "5.0e3", "1e-7", "inf"]),
+            "score": lambda: choice(SCORES),
+            "bound": lambda: choice(["", "("]) + str(choice(SCORES)),
+            "edge": lambda: choice(["-", "+", "[a", "(a", "[b", "(c", "[", "(0", "[z"]),
+            "index": lambda: choice([between(-4, 4), between(-300, 300), -1]),
+            "count": lambda: choice([0, 1, 2, 3, 150]),
+            "small": lambda: between(0, 5),
+            "offset": lambda: between(0, 100),
+            "width": lambda: choice(["u1", "u8", "i5", "i16", "u63", "i64"]),
+            "database": lambda: choice([0, 1, 15]),
+            "deadline": lambda: DEADLINE_MS + between(0, 9),
+            "glob": lambda: choice(["*", "*1", "[ah]*", "?", "m1?"]),
+        }
 
     def next(self):
         """One command."""
@@ -112,25 +131,14 @@ class Commands:
                 return members
             pairs = [(between(0, 50), it) if name == "scored" else (it, 1) for it in members]
             return [word for pair in pairs for word in pair]
-        generators = {
-            "text": lambda: f"text:{between(0, 1)}",
-            "member": lambda: choice(MEMBERS),
-            "value": lambda: choice(MEMBERS + INTEGERS + [1.5, "3e2"]),
-            "integer": lambda: choice(INTEGERS),
-            "float": lambda: choice([1, -1, 0.1, 0.2, 2.5, "1e10", "5.0e3", "1e-7", "inf"]),
-            "score": lambda: choice(SCORES),
-            "bound": lambda: choice(["", "("]) + str(choice(SCORES)),
-            "edge": lambda: choice(["-", "+", "[a", "(a", "[b", "(c", "[", "(0", "[z"]),
-            "index": lambda: choice([between(-4, 4), between(-300, 300), -1]),
-            "count": lambda: choice([0, 1, 2, 3, 150]),
-            "small": lambda: between(0, 5),
-            "offset": lambda: between(0, 100),
-            "width": lambda: choice(["u1", "u8", "i5", "i16", "u63", "i64"]),
-            "database": lambda: choice([0, 1, 15]),
-            "deadline": lambda: DEADLINE_MS + between(0, 9),
-            "glob": lambda: choice(["*", "*1", "[ah]*", "?", "m1?"]),
-        }
-        return [generators[name]() if name in generators else name]
+        return [self.generators[name]() if name in self.generators else name]
+
+    def next_queued(self):
+        """Invalid arguments of these abort a transaction here: see src/docs/redis.md."""
+        while True:
+            words = self.expand(self.random.choice(self.templates))
+            if words[0] not in ("DECRBY", "COPY"):
+                return words
 
     def sequence(self, length):
         """About `length` commands, with transactions, changes of database, and flushes."""
@@ -139,7 +147,7 @@ class Commands:
             draw = self.random.random()
             if draw < 0.02:
                 commands += [self.expand("WATCH {any}"), self.next(), ["MULTI"]]
-                commands += [self.next() for _ in range(self.random.randint(0, 5))]
+                commands += [self.next_queued() for _ in range(self.random.randint(0, 5))]
                 commands.append(["EXEC" if self.random.random() < 0.9 else "DISCARD"])
             elif draw < 0.025:
                 commands.append(self.expand("SELECT database"))
