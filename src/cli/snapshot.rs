@@ -1,19 +1,22 @@
 //! `raft-server snapshot`: prints and verifies the snapshots of a data directory, or one file. It
 //! only reads, and takes no lock.
 
+mod keys;
+
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use raft_server::config::is_standard_stream;
 use raft_server::kv::roster::{Addresses, Record};
-use raft_server::kv::snapshot::{Pair, RestoreError, UserCount, pairs, roster_in};
+use raft_server::kv::snapshot::{RestoreError, UserCount, contents, roster_in};
 use raft_server::state_file::{self, StateFileError};
 use raft_server::storage::directory;
 use raft_server::storage::disk::DiskReader;
 use raft_server::storage::snapshot::{self, Reader, SnapshotError, Summary, file_name};
 use serde::Serialize;
 
+use self::keys::KeyPrinter;
 use super::exit::{DAMAGED, DIRECTORY, Failure, OK, failure};
 use super::output::{self, write_json};
 use super::spool::Spool;
@@ -30,7 +33,7 @@ pub enum SnapshotCommand {
     Dump {
         #[command(flatten)]
         of: SnapshotArguments,
-        /// Print the keys instead, each with its value, version and deadline in log time
+        /// Print the keys instead, each with its value or elements, version and deadline in log time
         #[arg(long)]
         state: bool,
     },
@@ -83,21 +86,6 @@ struct Item {
     file: String,
     item: u64,
     bytes: usize,
-}
-
-/// The JSON line for one key. Bytes that are not UTF-8 are printed in hex.
-#[derive(Serialize)]
-struct Key<'a> {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key_hex: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value_hex: Option<String>,
-    version: u64,
-    deadline_ms: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -270,30 +258,15 @@ fn print_keys(
     json: bool,
     output: &mut impl Write,
 ) -> Result<(), PrintError> {
-    let mut number = 0;
-    while let Ok(Some(item)) = reader.next_item() {
+    let (mut number, mut printer, mut printed) = (0, KeyPrinter::new(json), Ok(()));
+    while printed.is_ok()
+        && let Ok(Some(item)) = reader.next_item()
+    {
         number += 1;
-        pairs(number, item, &mut |pair| Ok::<(), PrintError>(print_key(&pair, json, output)?))?;
+        printed = contents(number, item, &mut |content| Ok(printer.print(content, output)?));
     }
-    Ok(())
-}
-
-fn print_key(pair: &Pair<'_>, json: bool, output: &mut impl Write) -> io::Result<()> {
-    let Pair { key, value, version, deadline_ms } = *pair;
-    if json {
-        let text = |bytes| std::str::from_utf8(bytes).ok();
-        let digits = |byte: &u8| format!("{byte:02x}");
-        let hex = |bytes| match text(bytes) {
-            Some(_) => None,
-            None => Some(bytes.iter().map(digits).collect::<String>()),
-        };
-        let (key_hex, value_hex) = (hex(key), hex(value));
-        let (key, value) = (text(key), text(value));
-        return write_json(&Key { key, key_hex, value, value_hex, version, deadline_ms }, output);
-    }
-    let deadline = deadline_ms.map_or(String::new(), |ms| format!(" deadline_ms={ms}"));
-    let (key, value) = (key.escape_ascii(), value.escape_ascii());
-    writeln!(output, "\"{key}\" = \"{value}\" version={version}{deadline}")
+    printer.end_collection(output)?;
+    printed
 }
 
 fn print_summary(

@@ -6,6 +6,8 @@
 
 use super::record::{ByteSlice, Record, is_supported};
 use super::restore::RestoreError;
+use crate::kv::collections::Element;
+use crate::kv::database::Database;
 use crate::kv::roster;
 use crate::kv::store::without_mark;
 
@@ -22,12 +24,55 @@ pub struct Pair<'a> {
     pub deadline_ms: Option<u64>,
 }
 
-/// Calls `each` on every pair in `item`, stopping at the first error. `number` is the position of
-/// the item in the snapshot, for error messages.
+/// A key that holds a collection, borrowed from its item.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CollectionKey<'a> {
+    /// The key.
+    pub key: &'a [u8],
+    /// What TYPE returns for it.
+    pub type_name: &'static str,
+    /// The number of its elements.
+    pub len: u64,
+    /// See [`Pair::version`].
+    pub version: u64,
+    /// See [`Pair::deadline_ms`].
+    pub deadline_ms: Option<u64>,
+}
+
+/// A part of the contents of a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Content<'a> {
+    /// The keys that follow are in this database. Those before the first are in database 0.
+    Database(Database),
+    /// A key that holds a string.
+    Pair(Pair<'a>),
+    /// A key that holds a collection. Its elements follow, and may continue in later items.
+    Collection(CollectionKey<'a>),
+    /// An element of the last collection.
+    Element(Element<'a>),
+}
+
+/// Calls `each` on every key in `item` that holds a string, whatever its database. See
+/// [`contents`], which also reports the databases and the other types.
 pub fn pairs<E: From<RestoreError>>(
     number: u64,
     item: &[u8],
     each: &mut impl FnMut(Pair<'_>) -> Result<(), E>,
+) -> Result<(), E> {
+    contents(number, item, &mut |content| match content {
+        Content::Pair(pair) => each(pair),
+        _ => Ok(()),
+    })
+}
+
+/// Calls `each` on the contents of `item`, stopping at the first error. `number` is the position of
+/// the item in the snapshot, for error messages.
+pub fn contents<E: From<RestoreError>>(
+    number: u64,
+    item: &[u8],
+    each: &mut dyn FnMut(Content<'_>) -> Result<(), E>,
 ) -> Result<(), E> {
     let mut rest = item;
     while !rest.is_empty() {
@@ -36,17 +81,31 @@ pub fn pairs<E: From<RestoreError>>(
             RestoreError::Damaged { item: number, what }
         })?;
         rest = after;
-        match record {
-            Record::Encoding(found) if !is_supported(found) => {
-                return Err(RestoreError::Encoding { found }.into());
-            }
-            Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline_ms } => {
-                each(Pair { key, value, version, deadline_ms: deadline_ms.map(without_mark) })?;
-            }
-            _ => {}
+        if let Record::Encoding(found) = record
+            && !is_supported(found)
+        {
+            return Err(RestoreError::Encoding { found }.into());
         }
+        content_of(record).map_or(Ok(()), &mut *each)?;
     }
     Ok(())
+}
+
+fn content_of(record: Record<'_>) -> Option<Content<'_>> {
+    Some(match record {
+        Record::Database { database, .. } => Content::Database(database),
+        Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline_ms } => {
+            Content::Pair(Pair { key, value, version, deadline_ms: deadline_ms.map(without_mark) })
+        }
+        Record::Collection(head) => Content::Collection(CollectionKey {
+            key: head.key.0,
+            type_name: head.form.type_name(),
+            len: head.len,
+            version: head.version,
+            deadline_ms: head.deadline_ms.map(without_mark),
+        }),
+        other => Content::Element(other.as_element()?),
+    })
 }
 
 /// The records of the roster, if they are in this item. They precede the users and the keys.

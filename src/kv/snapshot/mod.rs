@@ -16,7 +16,10 @@
 //!    `UsersHistory` unless it is empty.
 //! 3. A `Pair` per key, in key order: value, version and deadline. Expired keys that are not yet
 //!    removed are included, because they are part of the state.
-//! 4. A `Tombstone` per tombstone, in key order.
+//!    From version 5 on, a key can instead be a `Collection`, followed by an `Element`, `Field` or
+//!    `Scored` for each of its elements, in order. A large collection therefore spans many items.
+//! 4. A `Tombstone` per tombstone, in key order, and `Swapped` if SWAPDB has involved the database.
+//!    For each further database that has been used, `Database` follows, and 3 and 4 again.
 //! 5. A `Server` per session, in server order, each followed by its `Range`s, ascending.
 //! 6. A `Client` per ONCE client, in name order, each followed by its cached `Reply`s, oldest
 //!    first. From cluster version 2 on, an `EvictedClient` follows for each that is remembered,
@@ -32,11 +35,15 @@
 //! an item never allocates more than the item holds. Finally, the restored state must match the
 //! recorded hash.
 
+mod byte_slice;
 mod inspect;
+mod keys;
 pub(super) mod record;
+pub(super) mod reply;
 mod restore;
 mod writer;
 
-pub use inspect::{Pair, UserCount, pairs, roster_in};
+pub use super::collections::Element;
+pub use inspect::{CollectionKey, Content, Pair, UserCount, contents, pairs, roster_in};
 pub use restore::{Restore, RestoreError};
 pub use writer::write;

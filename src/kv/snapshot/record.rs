@@ -1,9 +1,12 @@
 //! The records of a snapshot. These types define its format.
 
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
+pub(in crate::kv) use super::byte_slice::ByteSlice;
+use super::reply::Reply;
 use crate::kv::cluster::{ClusterState, ClusterVersion};
-use crate::kv::command::{Bytes, Outcome};
+use crate::kv::collections::{Element, Form};
+use crate::kv::database::Database;
 use crate::kv::roster;
 use crate::kv::users::{History, User};
 
@@ -73,76 +76,67 @@ pub(in crate::kv) enum Record<'a> {
         revision: u64,
         records: Vec<roster::Record>,
     },
+    Collection(CollectionHead<'a>),
+    Element(ByteSlice<'a>),
+    Field {
+        name: ByteSlice<'a>,
+        value: ByteSlice<'a>,
+    },
+    Scored {
+        member: ByteSlice<'a>,
+        /// The bits of the number, little-endian.
+        score: [u8; 8],
+    },
+    Database {
+        database: Database,
+        horizon: u64,
+    },
+    Swapped {
+        index: u64,
+    },
 }
 
-/// The outcomes that a single command can have, and that ONCE can therefore cache.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::kv) enum Reply<'a> {
-    Done,
-    Nothing,
-    Integer(i64),
-    Value(#[serde(borrow)] ByteSlice<'a>),
-    NotInteger,
-    Overflow,
-    BadDeadline,
-    TooBig { bytes: usize, bytes_max: usize },
-    TooMany { keys_max: usize },
-    NoSuchKey,
+/// A key that holds a collection. A record for each of its elements follows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::kv) struct CollectionHead<'a> {
+    #[serde(borrow)]
+    pub(in crate::kv) key: ByteSlice<'a>,
+    pub(in crate::kv) form: Form,
+    pub(in crate::kv) len: u64,
+    pub(in crate::kv) version: u64,
+    pub(in crate::kv) deadline_ms: Option<u64>,
 }
 
-/// A byte string that is serialized in one piece and borrowed from its item when deserialized.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-pub(in crate::kv) struct ByteSlice<'a>(pub(in crate::kv) &'a [u8]);
-
-impl Serialize for ByteSlice<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(self.0)
-    }
-}
-
-impl<'a> From<&'a Outcome> for Reply<'a> {
-    fn from(outcome: &'a Outcome) -> Reply<'a> {
-        match outcome {
-            Outcome::Done => Reply::Done,
-            Outcome::Nothing => Reply::Nothing,
-            Outcome::Integer(number) => Reply::Integer(*number),
-            Outcome::Value(value) => Reply::Value(ByteSlice(value)),
-            Outcome::NotInteger => Reply::NotInteger,
-            Outcome::Overflow => Reply::Overflow,
-            Outcome::BadDeadline => Reply::BadDeadline,
-            Outcome::TooBig { bytes, bytes_max } => {
-                Reply::TooBig { bytes: *bytes, bytes_max: *bytes_max }
+impl<'a> Record<'a> {
+    pub(in crate::kv) fn of_element(element: Element<'a>) -> Record<'a> {
+        match element {
+            Element::Plain(element) => Record::Element(ByteSlice(element)),
+            Element::Field(name, value) => {
+                Record::Field { name: ByteSlice(name), value: ByteSlice(value) }
             }
-            Outcome::TooMany { keys_max } => Reply::TooMany { keys_max: *keys_max },
-            Outcome::NoSuchKey => Reply::NoSuchKey,
-            Outcome::Text(_)
-            | Outcome::List(_)
-            | Outcome::Aborted
-            | Outcome::Watched { .. }
-            | Outcome::Frozen(_)
-            | Outcome::ReplyTooBig { .. }
-            | Outcome::OnceUnknownClient
-            | Outcome::OnceGap { .. }
-            | Outcome::OnceForgotten { .. } => {
-                unreachable!("no single command returns {outcome:?}")
+            Element::Scored(member, score) => {
+                Record::Scored { member: ByteSlice(member), score: score.to_le_bytes() }
             }
         }
     }
-}
 
-impl From<Reply<'_>> for Outcome {
-    fn from(reply: Reply<'_>) -> Outcome {
-        match reply {
-            Reply::Done => Outcome::Done,
-            Reply::Nothing => Outcome::Nothing,
-            Reply::Integer(number) => Outcome::Integer(number),
-            Reply::Value(ByteSlice(value)) => Outcome::Value(Bytes::from(value)),
-            Reply::NotInteger => Outcome::NotInteger,
-            Reply::Overflow => Outcome::Overflow,
-            Reply::BadDeadline => Outcome::BadDeadline,
-            Reply::TooBig { bytes, bytes_max } => Outcome::TooBig { bytes, bytes_max },
-            Reply::TooMany { keys_max } => Outcome::TooMany { keys_max },
-            Reply::NoSuchKey => Outcome::NoSuchKey,
+    pub(super) fn as_element(&self) -> Option<Element<'a>> {
+        match *self {
+            Record::Element(element) => Some(Element::Plain(element.0)),
+            Record::Field { name, value } => Some(Element::Field(name.0, value.0)),
+            Record::Scored { member, score } => {
+                Some(Element::Scored(member.0, f64::from_le_bytes(score)))
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether encodings before 5 lack it. An element is left to the check of its collection.
+    pub(super) fn needs_encoding_5(&self) -> bool {
+        match self {
+            Record::Collection(_) | Record::Database { .. } | Record::Swapped { .. } => true,
+            Record::Reply(reply) => reply.needs_encoding_5(),
+            _ => false,
         }
     }
 }

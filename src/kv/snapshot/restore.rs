@@ -2,7 +2,9 @@
 
 use thiserror::Error;
 
+use super::keys::Keys;
 use super::record::{ByteSlice, ENCODING, Record, is_supported};
+use super::reply::ReplyBuilder;
 use crate::kv::cluster::{ClusterState, ClusterVersion};
 use crate::kv::dedup::{OnceTable, Sessions};
 use crate::kv::machine::StateMachine;
@@ -53,16 +55,17 @@ pub struct Restore {
     /// From the header, as is `clock_ms`.
     applied_index: u64,
     clock_ms: u64,
-    store: Loader,
+    keys: Keys,
     sessions: Sessions,
     once: OnceTable,
+    reply: ReplyBuilder,
     cluster: ClusterState,
     users: Option<Users>,
     /// The expected state hash, from the last record.
     hash: u64,
 }
 
-/// The section of the snapshot being read. It only moves forward.
+/// The section of the snapshot being read. It only moves forward, but for each database's `Pairs`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     #[default]
@@ -74,6 +77,7 @@ enum Stage {
     Users,
     Pairs,
     Tombstones,
+    Swapped,
     Sessions,
     Clients,
     EvictedClients,
@@ -116,7 +120,7 @@ impl Restore {
         users.check_loaded().map_err(damaged)?;
         self.once.check_loaded().map_err(damaged)?;
         self.once.recompute_sums();
-        let databases = self.store.finish().map_err(damaged)?.into();
+        let databases = self.keys.finish().map_err(damaged)?;
         let Restore { sessions, once, cluster, applied_index, hash: expected, .. } = self;
         let machine = StateMachine { databases, sessions, once, cluster, users, applied_index };
         let found = machine.state_hash();
@@ -128,6 +132,50 @@ impl Restore {
     }
 
     fn record(&mut self, record: Record<'_>) -> Validation {
+        if let Some(element) = record.as_element() {
+            return self.keys.element(element);
+        }
+        ensure(!self.keys.is_within_collection(), "a collection lacks elements")?;
+        let is_reply = matches!(record, Record::Reply(_));
+        ensure(is_reply || !self.reply.is_within_list(), "a reply lacks items")?;
+        ensure(self.encoding >= 5 || !record.needs_encoding_5(), "a record is too new")?;
+        self.key_record(record)
+    }
+
+    /// Handles the records of the databases, and passes the others on.
+    fn key_record(&mut self, record: Record<'_>) -> Validation {
+        match record {
+            Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline_ms } => {
+                self.advance(Stage::Pairs)?;
+                self.keys.store.pair(key, value, version, deadline_ms)
+            }
+            Record::Tombstone { key: ByteSlice(key), index } => {
+                self.advance(Stage::Tombstones)?;
+                self.keys.store.tombstone(key, index)
+            }
+            Record::Collection(head) => {
+                self.advance(Stage::Pairs)?;
+                self.keys.start_collection(head)
+            }
+            Record::Swapped { index } => {
+                ensure(self.stage < Stage::Swapped, "a record is out of order")?;
+                self.advance(Stage::Swapped)?;
+                self.keys.swapped_at = index;
+                ensure((1..=self.applied_index).contains(&index), "a swap's index is out of range")
+            }
+            Record::Database { database, horizon } => {
+                self.advance(Stage::Swapped)?;
+                self.stage = Stage::Pairs;
+                self.keys.start_database(database, self.empty_store(horizon)?)?;
+                self.keys.set_time_offset(&self.cluster);
+                Ok(())
+            }
+            other => self.cluster_record(other),
+        }
+    }
+
+    /// Handles the records that precede the databases, and passes the others on.
+    fn cluster_record(&mut self, record: Record<'_>) -> Validation {
         match record {
             Record::Encoding(encoding) => {
                 self.encoding = encoding;
@@ -136,17 +184,13 @@ impl Restore {
             Record::Header { applied_index, clock_ms, horizon } => {
                 self.begin(Stage::Encoding, Stage::Header)?;
                 ensure(i64::try_from(applied_index).is_ok(), "the applied index is out of range")?;
-                ensure(
-                    horizon <= applied_index,
-                    "the tombstone horizon is beyond the applied index",
-                )?;
                 (self.applied_index, self.clock_ms) = (applied_index, clock_ms);
-                self.store = Loader::new(applied_index, clock_ms, horizon);
+                self.keys.store = self.empty_store(horizon)?;
                 Ok(())
             }
             Record::Cluster(cluster) => {
                 self.begin(Stage::Header, Stage::Cluster)?;
-                self.store.time_offset(cluster.time_offset_ms(), cluster.time_offset_since());
+                self.keys.set_time_offset(&cluster);
                 self.cluster = cluster;
                 self.cluster.validate()
             }
@@ -169,14 +213,13 @@ impl Restore {
                 self.begin(Stage::Users, Stage::Pairs)?;
                 self.users.as_mut().ok_or("a record is out of order")?.load_history(history)
             }
-            Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline_ms } => {
-                self.advance(Stage::Pairs)?;
-                self.store.pair(key, value, version, deadline_ms)
-            }
-            Record::Tombstone { key: ByteSlice(key), index } => {
-                self.advance(Stage::Tombstones)?;
-                self.store.tombstone(key, index)
-            }
+            other => self.client_record(other),
+        }
+    }
+
+    /// Handles the records that follow the databases.
+    fn client_record(&mut self, record: Record<'_>) -> Validation {
+        match record {
             Record::Server { server, incarnation, low_water_mark } => {
                 self.advance(Stage::Sessions)?;
                 self.sessions.load_server(server, incarnation, low_water_mark)
@@ -193,7 +236,7 @@ impl Restore {
             }
             Record::Reply(reply) => {
                 self.advance(Stage::Clients)?;
-                self.once.load_reply(reply.into())
+                self.reply.push(reply)?.map_or(Ok(()), |reply| self.once.load_reply(reply))
             }
             Record::EvictedClient { fingerprint, last } => {
                 self.advance(Stage::EvictedClients)?;
@@ -207,7 +250,14 @@ impl Restore {
                 self.hash = hash;
                 Ok(())
             }
+            _ => Err("a record is out of order"),
         }
+    }
+
+    fn empty_store(&self, horizon: u64) -> Result<Loader, &'static str> {
+        let is_past = horizon <= self.applied_index;
+        ensure(is_past, "the tombstone horizon is beyond the applied index")?;
+        Ok(Loader::new(self.applied_index, self.clock_ms, horizon))
     }
 
     fn has_roster(&self) -> bool {

@@ -2,11 +2,13 @@
 
 use std::iter;
 
-use super::record::{ByteSlice, Record};
+use super::record::{ByteSlice, CollectionHead, Record};
+use super::reply::flatten;
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::database::Database;
 use crate::kv::digest::Sum;
 use crate::kv::machine::StateMachine;
-use crate::kv::store::pair_hash;
+use crate::kv::store::{Store, Value};
 use crate::kv::users::{User, Users};
 use crate::limits::SNAPSHOT_ITEM_BYTES;
 
@@ -33,55 +35,32 @@ pub fn write<E>(
         }
         Ok(())
     };
-    // Hash each value right after writing it, while it is still cached.
-    let mut pairs = Sum::default();
-    for record in records(machine) {
-        put(&record)?;
-        if let Record::Pair { key: ByteSlice(key), value: ByteSlice(value), version, deadline_ms } =
-            record
-        {
-            pairs.add(pair_hash(key, value, version, deadline_ms));
+    cluster_records(machine).try_for_each(|record| put(&record))?;
+    let mut sums = Vec::new();
+    for (database, store) in machine.databases() {
+        if database != Database::FIRST {
+            put(&Record::Database { database, horizon: store.tombstones().horizon() })?;
+        }
+        sums.push(put_keys(store, &mut put)?);
+        let index = machine.databases.swapped_at(database);
+        if index > 0 {
+            put(&Record::Swapped { index })?;
         }
     }
-    let (kept, found) = (machine.state_hash(), machine.hash_with(&[pairs]));
+    put_clients(machine, &mut put)?;
+    let (kept, found) = (machine.state_hash(), machine.hash_with(&sums));
     assert_eq!(found, kept, "State Machine Safety: the state in memory does not match its hash");
     put(&Record::End { hash: kept })?;
     item(&buffer)
 }
 
-/// Every record except `End`, in snapshot order.
-fn records(machine: &StateMachine) -> impl Iterator<Item = Record<'_>> {
-    let store = machine.store();
+/// The records that precede the databases.
+fn cluster_records(machine: &StateMachine) -> impl Iterator<Item = Record<'_>> {
     let header = Record::Header {
         applied_index: machine.applied_index,
-        clock_ms: store.clock_ms(),
-        horizon: store.tombstones().horizon(),
+        clock_ms: machine.store().clock_ms(),
+        horizon: machine.store().tombstones().horizon(),
     };
-    let pairs = store.pairs().map(|(key, found)| Record::Pair {
-        key: ByteSlice(key),
-        value: ByteSlice(&found.value),
-        version: found.version,
-        deadline_ms: found.deadline_ms,
-    });
-    let tombstones = store
-        .tombstones()
-        .iter()
-        .map(|(key, index)| Record::Tombstone { key: ByteSlice(key), index });
-    let sessions = machine.sessions.iter().flat_map(|(server, session)| {
-        let (incarnation, low_water_mark) = (session.incarnation, session.low_water_mark);
-        let ranges = session.ranges.iter().map(|(&first, &last)| Record::Range { first, last });
-        iter::once(Record::Server { server, incarnation, low_water_mark }).chain(ranges)
-    });
-    let clients = machine.once.clients().flat_map(|(name, client)| {
-        let (last, used_at, used_ms) = (client.last, client.used_at, client.used_ms);
-        let replies = client.replies.iter().map(|reply| Record::Reply((&**reply).into()));
-        iter::once(Record::Client { name: ByteSlice(name), last, used_at, used_ms }).chain(replies)
-    });
-    let evicted = machine.once.evicted.iter();
-    let evicted = evicted.map(|(fingerprint, last)| Record::EvictedClient {
-        fingerprint: fingerprint.to_le_bytes(),
-        last,
-    });
     let version = machine.cluster.version();
     let cluster = (version > ClusterVersion::V1).then(|| Record::Cluster(machine.cluster.clone()));
     let roster = (version >= ClusterVersion::V4).then(|| {
@@ -94,11 +73,59 @@ fn records(machine: &StateMachine) -> impl Iterator<Item = Record<'_>> {
         .chain(cluster)
         .chain(roster)
         .chain(users.into_iter().flatten())
-        .chain(pairs)
-        .chain(tombstones)
-        .chain(sessions)
-        .chain(clients)
-        .chain(evicted)
+}
+
+/// Writes the keys and tombstones of a database. Returns the recomputed sum of the keys' hashes.
+fn put_keys<E>(
+    store: &Store,
+    put: &mut impl FnMut(&Record<'_>) -> Result<(), E>,
+) -> Result<Sum, E> {
+    let mut sum = Sum::default();
+    for (name, found) in store.contents() {
+        let (key, version, deadline_ms) = (ByteSlice(name), found.version, found.deadline_ms);
+        match found.value {
+            Value::String(value) => {
+                put(&Record::Pair { key, value: ByteSlice(&value), version, deadline_ms })?;
+            }
+            Value::Collection(collection) => {
+                let (form, len) = (collection.form(), collection.len() as u64);
+                put(&Record::Collection(CollectionHead { key, form, len, version, deadline_ms }))?;
+                collection.each_element(&mut |element| put(&Record::of_element(element)))?;
+            }
+        }
+        // Hash each value right after writing it, while it is still cached.
+        sum.add(found.recomputed_hash(name));
+    }
+    for (key, index) in store.tombstones().iter() {
+        put(&Record::Tombstone { key: ByteSlice(key), index })?;
+    }
+    Ok(sum)
+}
+
+/// Writes the tables that detect retries.
+fn put_clients<E>(
+    machine: &StateMachine,
+    put: &mut impl FnMut(&Record<'_>) -> Result<(), E>,
+) -> Result<(), E> {
+    for (server, session) in machine.sessions.iter() {
+        let (incarnation, low_water_mark) = (session.incarnation, session.low_water_mark);
+        put(&Record::Server { server, incarnation, low_water_mark })?;
+        session
+            .ranges
+            .iter()
+            .try_for_each(|(&first, &last)| put(&Record::Range { first, last }))?;
+    }
+    for (name, client) in machine.once.clients() {
+        let (last, used_at, used_ms) = (client.last, client.used_at, client.used_ms);
+        put(&Record::Client { name: ByteSlice(name), last, used_at, used_ms })?;
+        for reply in &client.replies {
+            flatten(reply, &mut |reply| put(&Record::Reply(reply)))?;
+        }
+    }
+    for (fingerprint, last) in machine.once.evicted.iter() {
+        put(&Record::EvictedClient { fingerprint: fingerprint.to_le_bytes(), last })?;
+    }
+    Ok(())
 }
 
 fn user_records(users: &Users) -> impl Iterator<Item = Record<'_>> {

@@ -1,0 +1,74 @@
+//! Restores the databases from the records of their keys.
+
+use std::mem;
+
+use super::record::CollectionHead;
+use crate::kv::bytes::Bytes;
+use crate::kv::cluster::ClusterState;
+use crate::kv::collections::{Builder, Element};
+use crate::kv::database::Database;
+use crate::kv::store::{Databases, Loader};
+use crate::kv::validate::{Validation, ensure};
+
+/// The databases so far.
+#[derive(Debug, Default)]
+pub(super) struct Keys {
+    finished: Databases,
+    /// The database being read, with its store and the index of its last SWAPDB.
+    database: Database,
+    pub(super) store: Loader,
+    pub(super) swapped_at: u64,
+    /// The collection whose elements are being read.
+    open: Option<OpenCollection>,
+}
+
+#[derive(Debug)]
+struct OpenCollection {
+    key: Bytes,
+    version: u64,
+    deadline_ms: Option<u64>,
+    elements: Builder,
+    elements_left: u64,
+}
+
+impl Keys {
+    /// Gives the store being read the cluster's time of day.
+    pub(super) fn set_time_offset(&mut self, cluster: &ClusterState) {
+        self.store.time_offset(cluster.time_offset_ms(), cluster.time_offset_since());
+    }
+
+    /// Finishes the database being read, and starts the next with this empty store.
+    pub(super) fn start_database(&mut self, database: Database, store: Loader) -> Validation {
+        ensure(database > self.database, "databases are not in order")?;
+        let finished = mem::replace(&mut self.store, store).finish()?;
+        let number = mem::replace(&mut self.database, database);
+        self.finished.load(number, finished, mem::take(&mut self.swapped_at))
+    }
+
+    pub(super) fn is_within_collection(&self) -> bool {
+        self.open.is_some()
+    }
+
+    pub(super) fn start_collection(&mut self, head: CollectionHead<'_>) -> Validation {
+        let CollectionHead { key, form, len: elements_left, version, deadline_ms } = head;
+        ensure(elements_left > 0, "a collection is empty")?;
+        let (key, elements) = (Bytes::from(key.0), Builder::new(form));
+        self.open = Some(OpenCollection { key, version, deadline_ms, elements, elements_left });
+        Ok(())
+    }
+
+    pub(super) fn element(&mut self, element: Element<'_>) -> Validation {
+        let open = self.open.as_mut().ok_or("an element belongs to no collection")?;
+        open.elements.push(element)?;
+        open.elements_left -= 1;
+        let Some(full) = self.open.take_if(|open| open.elements_left == 0) else { return Ok(()) };
+        self.store.collection(&full.key, full.elements.finish()?, full.version, full.deadline_ms)
+    }
+
+    pub(super) fn finish(mut self) -> Result<Databases, &'static str> {
+        let is_alone = self.database == Database::FIRST;
+        ensure(!is_alone || self.swapped_at == 0, "a database was swapped with no other")?;
+        self.finished.load(self.database, self.store.finish()?, self.swapped_at)?;
+        Ok(self.finished)
+    }
+}
