@@ -10,7 +10,7 @@ TEMPLATES = """
 SET string value [NX|XX] [GET] [KEEPTTL]; SET string value PXAT deadline; GET string; GETDEL string
 MSET {string value}; MSETNX {string value}; MGET {any}; SETNX any value; GETSET string value
 APPEND string value; STRLEN string; SETRANGE string small value; GETRANGE string small index
-INCR string; DECRBY string integer; INCRBY string integer; INCRBYFLOAT string float
+INCR string; DECRBY string index; INCRBY string integer; INCRBYFLOAT string float
 GETEX string PERSIST; GETEX string PXAT deadline; LCS text text [LEN]; SET text value
 SETBIT string offset 0|1; GETBIT string offset; BITCOUNT string [index index] [BIT]
 BITPOS string 0|1 [index] [index] [BIT]; BITOP AND|OR|XOR any {string}; BITOP NOT any string
@@ -31,8 +31,9 @@ LMOVE list list LEFT|RIGHT LEFT|RIGHT; RPOPLPUSH list list; LLEN list; LINDEX li
 LRANGE list index index; LPOS list member [RANK index] [COUNT count] [MAXLEN count]
 LSET list index member; LINSERT list BEFORE|AFTER member member; LREM list index member
 LTRIM list small index; SORT list|set|zset ALPHA [LIMIT index index] [DESC] [STORE list]
-SORT_RO list|zset BY nosort [DESC] [LIMIT index index] [GET # GET hash:*->a GET string:*]
-SORT list|set|zset BY string:* [DESC] [STORE list]
+SORT_RO queue|names BY nosort [DESC] [LIMIT index index] [GET # GET hash:*->a GET string:*]
+RPUSH queue {member}
+SORT list|set|zset BY weight:* [DESC] [STORE list]; MSET {weight:a|weight:0 score}
 
 SADD set {member}; SADD set {integer}; SADD set members; SREM set {member}; SREM set members
 SMOVE set set member; SCARD set; SISMEMBER set member; SMISMEMBER set {member}; SMEMBERS set
@@ -65,6 +66,10 @@ INTEGERS = [0, 1, -1, 5, 100, 2**31, 2**63 - 1, -(2**63)]
 SCORES = [0, 1, 2, 3, -1, 1.5, -2.25, 0.1, "1e3", "inf", "-inf", "+inf", 2**53]
 NONSENSE = ["nonsense", "", "1.5", "-1", "nan", "99999999999999999999"]
 
+# Not damaged: the reply would be random, or that of a later Redis, or the error for another of two
+# invalid arguments.
+FRAGILE = "SPOP|RAND|SCAN|SORT|RANK$|EXPIREAT|GETEX"
+
 # Far in the future, in Unix milliseconds: no key expires during a run.
 DEADLINE_MS = 4_000_000_000_000
 
@@ -96,8 +101,7 @@ class Commands:
     def next(self):
         """One command."""
         words = self.expand(self.random.choice(self.templates))
-        # Damage to these would make the reply random, or break the rules of a special key.
-        is_fragile = words[0] in ("SPOP", "EXPIREAT") or re.search("RAND|SCAN|SORT", words[0])
+        is_fragile = re.search(FRAGILE, words[0]) or "weight" in repr(words)
         if self.random.random() > 0.05 or len(words) < 2 or is_fragile or "names" in words:
             return words
         position = self.random.randrange(1, len(words))
@@ -134,10 +138,10 @@ class Commands:
         return [self.generators[name]() if name in self.generators else name]
 
     def next_queued(self):
-        """Invalid arguments of these abort a transaction here: see src/docs/redis.md."""
+        """An invalid argument of COPY aborts a transaction here: see src/docs/redis.md."""
         while True:
             words = self.expand(self.random.choice(self.templates))
-            if words[0] not in ("DECRBY", "COPY"):
+            if words[0] != "COPY":
                 return words
 
     def sequence(self, length):
