@@ -482,7 +482,7 @@ enum Use {
     Count,
 }
 
-/// Reads `numkeys key [key ...]` and the options. Returns the result, and whether WITHSCORES is set.
+/// Reads `numkeys key [key ...]` and the options. Returns the result and the flag WITHSCORES.
 fn combination<'a>(
     reader: Reader<'a>,
     mut arguments: Arguments<'_>,

@@ -143,3 +143,18 @@ fn bitfield_needs_write_access_only_if_it_sets_or_increments() {
         );
     }
 }
+
+#[test]
+fn long_strings_are_charged_to_the_budget() {
+    let mut client = Client::new();
+    client.check("SETBIT s 99999 1");
+    for (budget, error, lines) in [
+        ([9, 99, 99_999], "-TooMany", "BITCOUNT s,BITPOS s 1,BITOP NOT d s"),
+        ([999, 99, 99], "-TooBig", "BITOP NOT d s,SETBIT d 999 1"),
+    ] {
+        for line in lines.split(',') {
+            let outcome = client.run_within(budget, line);
+            assert!(outcome.starts_with(error), "{line}: {outcome}");
+        }
+    }
+}

@@ -21,6 +21,7 @@ mod string;
 use super::Server;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::command::*;
+use crate::kv::types::{Budget, Random};
 
 /// A state machine at the latest cluster version that takes command lines.
 #[derive(Clone)]
@@ -59,6 +60,17 @@ impl Client {
     /// Runs one command line, and renders its outcome.
     pub(super) fn run(&mut self, line: &str) -> String {
         render(&self.execute(line.split_whitespace().map(unescape).collect()))
+    }
+
+    /// Runs a call with a budget of work, of reply bytes and of created bytes.
+    pub(super) fn run_within(&mut self, [work, reply, created]: [usize; 3], line: &str) -> String {
+        let words: Vec<_> = line.split_whitespace().map(unescape).collect();
+        let Action::Call(call) = self.action(&words) else { panic!("not a call: {line}") };
+        let (budget, random) = (Budget::new(work, reply, created), Random::new(0));
+        let Server { machine, now_ms, .. } = &mut self.server;
+        let mut entry =
+            machine.advance_to(machine.applied_index() + 1, *now_ms, 0, &mut self.events);
+        render(&call.execute(&mut machine.databases, self.database, &mut entry, &budget, &random))
     }
 
     /// Whether a command line counts as a write to any key, for WATCH and FEED.
