@@ -43,4 +43,5 @@ mod startup;
 mod store_limit;
 mod support;
 mod time;
+mod types;
 mod upgrade;

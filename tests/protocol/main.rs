@@ -1,6 +1,7 @@
 //! Byte-level tests of the client protocol: parser, command table, state machine and encoder,
 //! without a network or a cluster. `peer` tests the protocol between servers.
 
+mod calls;
 mod compat;
 mod errors;
 mod faults;

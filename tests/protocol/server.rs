@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use raft_server::kv::command::{Outcome, Query, RequestId};
+use raft_server::kv::cluster::{ClusterVersion, Control};
+use raft_server::kv::command::{Action, Outcome, Proposal, Query, RequestId, Statement};
 use raft_server::kv::{StateMachine, encoding};
 use raft_server::limits::REPLY_BYTES_MAX;
 use raft_server::node::Scripts;
@@ -36,6 +37,39 @@ impl Server {
             output: Vec::new(),
             closed: None,
         }
+    }
+
+    /// Raises the cluster version to 5. That takes one entry.
+    pub fn upgrade(&mut self) {
+        let (index, raise) =
+            (self.machine.applied_index() + 1, Control::RaiseVersion(ClusterVersion::V5));
+        self.machine.apply_control(index, 0, &raise, &mut Vec::new());
+        self.session.set_cluster_version(ClusterVersion::V5);
+    }
+
+    pub fn upgraded() -> Server {
+        let mut server = Server::default();
+        server.upgrade();
+        server
+    }
+
+    /// The output that this input adds.
+    pub fn call(&mut self, input: impl AsRef<[u8]>) -> String {
+        self.receive(input.as_ref());
+        String::from_utf8_lossy(&std::mem::take(&mut self.output)).into_owned()
+    }
+
+    pub fn read(&mut self, statement: &Statement) -> Outcome {
+        self.machine.query(&Query::carrying(statement), 0, REPLY_BYTES_MAX)
+    }
+
+    fn propose(&mut self, proposal: Proposal) -> Reply {
+        let index = self.machine.applied_index() + 1;
+        let mut bytes = encoding::encode_proposal(proposal, 0);
+        let id = RequestId { server: 1, incarnation: 1, serial: index };
+        encoding::tag(&mut bytes, id, index);
+        let outcome = self.machine.apply(index, 0, &bytes, &mut Vec::new()).outcome;
+        outcome.expect("every sequence number is new").into()
     }
 
     pub fn receive(&mut self, bytes: &[u8]) {
@@ -80,8 +114,9 @@ impl Server {
             ClientRequest::Introspect(_) | ClientRequest::Admin(_) => {
                 Reply::Lines(vec!["fine".into()])
             }
-            ClientRequest::Watch { keys, .. } => {
-                let outcome = self.machine.query(&Query::Watch { keys }, 0, REPLY_BYTES_MAX);
+            ClientRequest::Watch { database, keys } => {
+                let outcome = self
+                    .read(&Statement { database, action: Action::Query(Query::Watch { keys }) });
                 self.session.complete_watch(match &outcome {
                     Outcome::Watched { seen_at, existed } => Some((*seen_at, existed.clone())),
                     _ => None,
@@ -92,14 +127,9 @@ impl Server {
                 self.machine.query(&Query::AppliedIndex, 0, REPLY_BYTES_MAX).into()
             }
             ClientRequest::Feed { .. } => Reply::Ok,
-            ClientRequest::Write(command) => {
-                let index = self.machine.applied_index() + 1;
-                let mut bytes = encoding::encode(&command);
-                let id = RequestId { server: 1, incarnation: 1, serial: index };
-                encoding::tag(&mut bytes, id, index);
-                let outcome = self.machine.apply(index, 0, &bytes, &mut Vec::new()).outcome;
-                outcome.expect("every sequence number is new").into()
-            }
+            ClientRequest::Write(write) => self.propose(write.into()),
+            ClientRequest::Propose(proposal) => self.propose(proposal),
+            ClientRequest::Evaluate { statement, .. } => self.read(&statement).into(),
             other => panic!("this server cannot execute {other:?}"),
         }
     }

@@ -1,5 +1,6 @@
 //! The state of a connection: protocol, name, transaction, watched keys and feed.
 
+use raft_server::kv::cluster::ClusterVersion;
 use raft_server::kv::command::{Bytes, Command, Database, Operation, Query, Watch, Write};
 use raft_server::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_COMMANDS_MAX};
 use raft_server::protocol::{
@@ -388,7 +389,8 @@ fn help_covers_every_command_and_error_kind() {
     assert!(help.lines().all(|line| line.len() <= 132), "{help}");
     assert!(!help.contains("+\""), "nothing needs quotes");
     for spec in commands::COMMANDS {
-        assert!(help.contains(&format!("\n+  {} ", spec.name)), "{}", spec.name);
+        let mut listed = help.lines().filter_map(|line| line.strip_prefix("+  "));
+        assert!(listed.any(|line| line.split(' ').any(|it| it == spec.name)), "{}", spec.name);
         let more = replies(format!("HELP {}\n", spec.name));
         assert!(more.contains(spec.summary), "{more}");
     }
@@ -407,6 +409,7 @@ fn the_examples_in_help_are_valid_commands() {
         let more = replies(format!("HELP {}\n", spec.name));
         for example in more.lines().filter_map(|line| line.strip_prefix("+Example: ")) {
             let mut client = session();
+            client.set_cluster_version(ClusterVersion::V5);
             for typed in example.split(", then ").flat_map(|part| part.split(", ")) {
                 let input = next(&mut client, &format!("{typed}\n"));
                 client.complete_watch(Some((1, vec![true])));

@@ -201,6 +201,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::kv::command::Shape;
     use crate::protocol::wire::LineEnd;
     use crate::protocol::{Protocol, Reply};
 
@@ -210,6 +211,20 @@ mod tests {
         let value = (piece, prop_oneof![0..200_usize, 1000..5000_usize])
             .prop_map(|(piece, times)| Reply::Value(piece.repeat(times).into()));
         prop_oneof![Just(Reply::Ok), value.clone(), vec(value, 0..4).prop_map(Reply::List)]
+    }
+
+    #[test]
+    fn a_large_value_is_not_copied_whatever_contains_it() {
+        let value = || Reply::Value(vec![b'x'; 1 << 20].into());
+        let marked = |shape: Shape| Reply::List(vec![Reply::Text(shape.mark()), value(), value()]);
+        let map = Reply::Map(vec![(value(), value())]);
+        for reply in [map, marked(Shape::Map), marked(Shape::Set), marked(Shape::Pairs)] {
+            for protocol in [Protocol::Line(LineEnd::Lf), Protocol::Resp2, Protocol::Resp3] {
+                let mut output = Output::new(&MemoryBudget::unlimited());
+                protocol.encode_into(&reply, &mut output);
+                assert_eq!(output.shared_bytes(), 2 << 20);
+            }
+        }
     }
 
     proptest! {

@@ -55,9 +55,9 @@ fn info_of(spec: &CommandSpec) -> Reply {
         Reply::Integer(last),
         Reply::Integer(step),
     ];
-    fields.push(Reply::List(spec.acl_categories.iter().map(|it| Reply::Text(it.tag())).collect()));
+    fields.push(tags(spec.acl_categories));
     fields.extend((0..2).map(|_| Reply::List(Vec::new())));
-    fields.push(Reply::List((spec.name == "MEMORY").then(memory_usage_info).into_iter().collect()));
+    fields.push(subcommands_with_key(spec));
     Reply::List(fields)
 }
 
@@ -73,14 +73,24 @@ fn flags(spec: &CommandSpec, has_keys: bool) -> Reply {
     Reply::List(flags.iter().filter(|(_, holds)| *holds).map(|(it, _)| Reply::Text(it)).collect())
 }
 
-/// MEMORY USAGE is the only subcommand with a key. A cluster client cannot send it without this.
-fn memory_usage_info() -> Reply {
-    let flags = Reply::List(vec![Reply::Text("readonly")]);
-    let mut fields = vec![text("memory|usage"), Reply::Integer(-3), flags];
-    fields.extend([2, 2, 1].map(Reply::Integer));
-    fields.push(Reply::List(vec![Reply::Text("@read"), Reply::Text("@slow")]));
-    fields.extend((0..3).map(|_| Reply::List(Vec::new())));
-    Reply::List(fields)
+/// The subcommands that take a key. A cluster client cannot send them without this.
+fn subcommands_with_key(spec: &CommandSpec) -> Reply {
+    let with_key = spec.subcommands.iter().filter(|subcommand| subcommand.keys.is_some());
+    let info = with_key.map(|subcommand| {
+        let name = format!("{}|{}", spec.name, subcommand.name).to_ascii_lowercase();
+        let arity = if spec.name == "MEMORY" { -3 } else { 3 };
+        let flags = Reply::List(vec![Reply::Text("readonly")]);
+        let mut fields = vec![text(&name), Reply::Integer(arity), flags];
+        fields.extend([2, 2, 1].map(Reply::Integer));
+        fields.push(tags(subcommand.acl_categories));
+        fields.extend((0..3).map(|_| Reply::List(Vec::new())));
+        Reply::List(fields)
+    });
+    Reply::List(info.collect())
+}
+
+fn tags(categories: &[AclCategory]) -> Reply {
+    Reply::List(categories.iter().map(|it| Reply::Text(it.tag())).collect())
 }
 
 fn docs_of(spec: &CommandSpec) -> Reply {

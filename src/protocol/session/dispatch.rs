@@ -43,9 +43,9 @@ impl Session {
             DecodedKind::Wrong { wrong: error, word } => self.reject(is_watch(&word), error),
             DecodedKind::Arguments(arguments) if let Some(refusal) = refusal => {
                 self.select_failed |= is_select(&arguments[0]);
-                self.transaction.poison();
+                self.transaction.refuse();
                 if arguments[0].eq_ignore_ascii_case(b"EXEC") {
-                    self.transaction = Transaction::default();
+                    let _discarded = self.transaction.take();
                 }
                 Step::Reply(refusal)
             }

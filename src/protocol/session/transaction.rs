@@ -66,6 +66,8 @@ struct Queue {
     bytes: usize,
     /// A command failed to queue. EXEC will abort, so nothing is kept.
     poisoned: bool,
+    /// That was a refusal, after which a client may send the transaction again.
+    is_refused: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -92,8 +94,14 @@ impl Transaction {
     /// Records a failed command. If a transaction is open, its EXEC will abort.
     pub fn poison(&mut self) {
         if let Some(queue) = &mut self.queue {
-            *queue = Queue { poisoned: true, ..Queue::default() };
+            *queue = Queue { poisoned: true, is_refused: queue.is_refused, ..Queue::default() };
         }
+    }
+
+    /// Like `poison`, for an error that invites a retry. The watches then guard the next EXEC too.
+    pub fn refuse(&mut self) {
+        self.queue.iter_mut().for_each(|queue| queue.is_refused = true);
+        self.poison();
     }
 
     /// Queues a statement. Requires an open transaction.
@@ -187,6 +195,10 @@ impl Transaction {
                 return Err(error.into());
             }
         };
+        if queue.is_refused {
+            self.restore_watches(watches(transaction.watched, transaction.restored));
+            return Err(InvalidRequest::Discarded);
+        }
         if queue.poisoned {
             return Err(InvalidRequest::Discarded);
         }
@@ -198,11 +210,8 @@ impl Transaction {
         if queue.statements.is_empty() && transaction.watched.is_empty() {
             return Ok(None);
         }
-        let watches = transaction.watched.into_iter().map(|((database, key), seen)| {
-            (database, Watch { key, seen_at: seen.at, existed: seen.existed })
-        });
         let (watches, statements) =
-            (watches.chain(transaction.restored).collect(), queue.statements);
+            (watches(transaction.watched, transaction.restored), queue.statements);
         Ok(Some((Proposal::Transaction { watches, statements }, queue.local_steps)))
     }
 
@@ -304,6 +313,16 @@ impl Transaction {
             .map_or(0, |queue| queue.bytes + queue.statements.capacity() * SLOT_BYTES);
         queued + self.other_keys_bytes + self.watched_bytes
     }
+}
+
+fn watches(
+    watched: BTreeMap<Key, Seen>,
+    restored: Vec<(Database, Watch)>,
+) -> Vec<(Database, Watch)> {
+    let watches = watched.into_iter().map(|((database, key), Seen { at, existed })| {
+        (database, Watch { key, seen_at: at, existed })
+    });
+    watches.chain(restored).collect()
 }
 
 fn watched_key_bytes((_, key): &Key) -> usize {

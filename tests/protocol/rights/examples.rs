@@ -1,5 +1,8 @@
 //! An example of every command and subcommand, and which users may run it. The verdicts are written
-//! down here, and not derived from the command table that they test.
+//! down here, and not derived from the command table that they test. The examples of the data types'
+//! commands are made from their usage strings, which are independent of their rights.
+
+use raft_server::protocol::commands::{COMMANDS, Category, CommandSpec};
 
 /// The restricted users, and the key prefix that each of them puts in place of `$`.
 pub const USERS: [(&str, &str, &str); 5] = [
@@ -17,7 +20,8 @@ pub const UNAUTHENTICATED: [&str; 4] = ["AUTH", "HELLO", "QUIT", "RESET"];
 const SCRIPT: &str =
     "if redis.call('get',KEYS[1])==ARGV[1] then return redis.call('del',KEYS[1]) else return 0 end";
 
-/// For each of [`USERS`], `y` if it may run the commands. An admin may run all.
+/// For each of [`USERS`], `y` if it may run the commands. An admin may run all. With `?` that
+/// depends on the command.
 #[rustfmt::skip]
 const EXAMPLES: &[(&str, &[&str])] = &[
     (
@@ -52,6 +56,31 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         ],
     ),
     ("-y-yy", &["WATCH own:a $b"]),
+    (
+        "yy-y-",
+        &["LCS $a own:b", "LCS own:a $b", "SORT_RO $b", "SORT_RO $b BY nosort GET #", "HGET $b f"],
+    ),
+    ("y--y-", &["SORT_RO own:b BY own:*", "SORT_RO own:b GET own:*->f"]),
+    ("-----", &["SORT own:b BY own:* STORE own:c", "SWAPDB 0 1"]),
+    ("-y-y-", &["SORT $b"]),
+    ("-y--y", &["HSET $b f v", "ONCE me 1 RPUSH $b 1", "EXPLAIN SADD $b 1", "DELEX $a"]),
+    (
+        "-y---",
+        &[
+            "INCRBYFLOAT $a 1", "MOVE $a 1", "SORT own:b STORE $c", "SORT $b STORE own:c",
+            "SET $a 1 IFNE 2", "DELEX $a IFNE 1", "COPY $a own:b DB 1", "COPY own:a $b DB 1",
+            "ONCE me 1 LPOP $b", "LPOP $b", "ZUNIONSTORE own:b 2 own:c $d",
+        ],
+    ),
+    (
+        "yy-yy",
+        &[
+            "OBJECT ENCODING $a", "OBJECT VERSION $a", "OBJECT REFCOUNT $a", "OBJECT IDLETIME $b",
+            "OBJECT FREQ $b", "HLEN $b",
+        ],
+    ),
+    ("yyyyy", &["RANDOMKEY", "SCAN 0 TYPE hash", "WAIT 0 0", "WAITAOF 0 0 0", "COMMAND GETKEYS GET a"]),
+    ("-yyyy", &["FUNCTION FLUSH", "FUNCTION LIST", "FUNCTION HELP", "OBJECT HELP"]),
     ("-y-y-", &["EXPLAIN GET $a"]),
     ("-y---", &["SUBSCRIBE +switch-master", "PSUBSCRIBE *"]),
     (
@@ -108,15 +137,49 @@ const EXAMPLES: &[(&str, &[&str])] = &[
 
 /// A command in the line protocol.
 pub struct Example {
-    template: &'static str,
+    template: String,
     verdicts: &'static str,
+    /// Its arguments other than keys may be invalid.
+    pub is_derived: bool,
 }
 
 impl Example {
     pub fn all() -> impl Iterator<Item = Example> {
-        EXAMPLES.iter().flat_map(|(verdicts, templates)| {
-            templates.iter().map(|template| Example { template, verdicts })
-        })
+        use Category::{Bitmap, Hash, List, Set, SortedSet};
+        let written = EXAMPLES.iter().flat_map(|(verdicts, templates)| {
+            templates.iter().map(|it| Example {
+                template: (*it).to_owned(),
+                verdicts,
+                is_derived: false,
+            })
+        });
+        let types = [Hash, List, Set, SortedSet, Bitmap];
+        let calls = COMMANDS.iter().filter(move |spec| types.contains(&spec.category));
+        written.chain(calls.flat_map(Example::derived))
+    }
+
+    /// One example for each key in the usage string, which has `$` in that key only.
+    fn derived(spec: &'static CommandSpec) -> Vec<Example> {
+        let usage = spec.arguments.replace("[key ...]", "key");
+        let words: Vec<&str> = usage.split(" [").next().unwrap_or_default().split(' ').collect();
+        let is_key = |at: &usize| ["key", "newkey", "destination"].contains(&words[*at]);
+        let verdicts = match (spec.writes, spec.name) {
+            (false, _) => "yy-y?",
+            (true, "BITFIELD") => "-y-y-", // without options it only reads
+            (true, _) => "-y--?",
+        };
+        let example = |foreign: usize| {
+            let arguments = words.iter().enumerate().map(|(at, word)| match *word {
+                _ if at == foreign => "$k",
+                _ if is_key(&at) => "own:k",
+                "numkeys" => "2",
+                word if word.contains('|') => word.split('|').next().unwrap_or_default(),
+                _ => "1",
+            });
+            let template = format!("{} {}", spec.name, arguments.collect::<Vec<_>>().join(" "));
+            Example { template, verdicts, is_derived: true }
+        };
+        (0..words.len()).filter(is_key).map(example).collect()
     }
 
     pub fn line(&self, prefix: &str) -> String {
@@ -126,8 +189,9 @@ impl Example {
     }
 
     /// `user` is a position in [`USERS`].
-    pub fn is_allowed_for(&self, user: usize) -> bool {
-        self.verdicts.as_bytes()[user] == b'y'
+    pub fn is_allowed_for(&self, user: usize) -> Option<bool> {
+        let verdict = self.verdicts.as_bytes()[user];
+        (verdict != b'?').then_some(verdict == b'y')
     }
 
     pub fn needs_authentication(&self) -> bool {

@@ -23,10 +23,16 @@ fn every_command_and_subcommand_has_an_example() {
 
 fn connect(rules: &str) -> Secured {
     let mut secured = Secured::admin();
+    secured.server.upgrade();
     secured.set_user("reader", "on nopass");
     secured.expect(&[(&load_script(), "+")]);
     secured.become_user("ann", rules);
     secured
+}
+
+/// The entries after the one that has raised the version.
+fn writes(secured: &Secured) -> u64 {
+    secured.server.machine.applied_index() - 1
 }
 
 #[test]
@@ -45,8 +51,8 @@ fn an_admin_may_run_every_command() {
         let (line, mut admin) = (example.line("own:"), connect("+@all ~* &*"));
         admin.call("SET own:a 1");
         let reply = admin.call(&line);
-        let is_valid =
-            ["without MULTI", "needs cluster version"].iter().any(|it| reply.contains(it));
+        let is_valid = ["without MULTI", "time of day"].iter().any(|it| reply.contains(it))
+            || example.is_derived && !reply.starts_with("-NOPERM") && !reply.contains(" takes ");
         assert!(!reply.starts_with('-') || is_valid, "{line}: {reply}");
     }
 }
@@ -58,8 +64,8 @@ fn a_restricted_user_may_run_exactly_its_commands() {
             let (line, mut secured) = (example.line(prefix), connect(rules));
             let reply = secured.call(&line);
             let is_denied = reply.starts_with("-NOPERM ");
-            assert_eq!(!is_denied, example.is_allowed_for(user), "{name}: {line}: {reply}");
-            assert!(!is_denied || secured.server.machine.applied_index() == 0, "{name}: {line}");
+            assert_ne!(Some(is_denied), example.is_allowed_for(user), "{name}: {line}: {reply}");
+            assert!(!is_denied || writes(&secured) == 0, "{name}: {line}");
         }
     }
 }
@@ -88,11 +94,12 @@ fn exec_checks_every_command_under_the_rights_of_that_moment() {
             secured.set_user("ann", &format!("resetkeys -@all {rules} +exec"));
             let reply = secured.call("EXEC");
             let is_denied = reply.starts_with("-NOPERM ACLs rules changed");
-            let lists_all = ["SCAN 0", "KEYS *"].contains(&line.as_str());
+            let lists_all =
+                ["SCAN 0", "KEYS *", "SCAN 0 TYPE hash", "RANDOMKEY"].contains(&line.as_str());
             let reads_all = ["reader", "read-keys"].contains(&name);
-            let is_allowed = example.is_allowed_for(user) && (reads_all || !lists_all);
-            assert_eq!(!is_denied, is_allowed, "{name}: {line}: {reply}");
-            assert_eq!(secured.server.machine.applied_index(), u64::from(!is_denied), "{line}");
+            let is_allowed = example.is_allowed_for(user).map(|it| it && (reads_all || !lists_all));
+            assert_ne!(Some(is_denied), is_allowed, "{name}: {line}: {reply}");
+            assert_eq!(writes(&secured), u64::from(!is_denied), "{line}");
         }
     }
     assert!(queued > 300, "{queued}");
@@ -104,6 +111,6 @@ fn a_user_without_the_write_category_changes_nothing() {
     for example in Example::all() {
         let (line, mut secured) = (example.line("own:"), connect("+@all -@write ~*"));
         secured.call(&line);
-        assert_eq!(secured.server.machine.applied_index(), 0, "{line}");
+        assert_eq!(writes(&secured), 0, "{line}");
     }
 }

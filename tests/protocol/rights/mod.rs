@@ -1,5 +1,6 @@
 //! Access control in a session, with the server's part played by a table of users in memory.
 
+mod calls;
 mod channels;
 mod commands;
 mod examples;
@@ -114,6 +115,13 @@ impl Secured {
             Step::Execute(ClientRequest::Acl(command)) => (self.acl(command), incoming.protocol),
             Step::Execute(ClientRequest::Read(query)) if incoming.filter.is_some() => {
                 let outcome = self.server.machine.query(&query, 0, REPLY_BYTES_MAX);
+                let Outcome::Frozen(view) = outcome else { panic!("{outcome:?}") };
+                (incoming.filter.expect("a filter").run(&view).into(), incoming.protocol)
+            }
+            Step::Execute(ClientRequest::Evaluate { statement, .. })
+                if incoming.filter.is_some() =>
+            {
+                let outcome = self.server.read(&statement);
                 let Outcome::Frozen(view) = outcome else { panic!("{outcome:?}") };
                 (incoming.filter.expect("a filter").run(&view).into(), incoming.protocol)
             }

@@ -1,4 +1,5 @@
 mod access;
+mod databases;
 mod pipeline;
 mod subscriber;
 

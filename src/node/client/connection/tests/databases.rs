@@ -1,0 +1,97 @@
+//! SELECT, the local steps of a transaction, and requests that wait for the cluster version.
+
+use super::*;
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::command::RequestId;
+use crate::kv::encoding;
+
+fn upgraded() -> Driver {
+    let driver = driver();
+    driver.connection.version.raise(ClusterVersion::V5);
+    driver
+}
+
+impl Driver {
+    /// Advances until the connection needs something.
+    fn run(&mut self, mut text: &str) -> Action {
+        loop {
+            match self.receive(std::mem::take(&mut text)) {
+                Action::Continue => {}
+                action => return action,
+            }
+        }
+    }
+
+    /// The database of each statement of the last write.
+    fn databases(&self) -> Vec<u8> {
+        let Some((_, _, gateway::Request::Write(command))) = self.requests.last() else {
+            panic!("the last request is no write: {:?}", self.requests)
+        };
+        let mut command = byteview::ByteView::new(&command.0);
+        encoding::tag(&mut command, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
+        let (_, _, proposal) = encoding::decode_proposal(&command).expect("a valid entry");
+        proposal.statements().iter().map(|it| it.database.number()).collect()
+    }
+}
+
+#[test]
+fn sets_and_gets_are_merged_in_every_database() {
+    let mut driver = upgraded();
+    assert_eq!(driver.run("SELECT 2\nSET a 1\nSET b 2\nGET a\nGET b\n"), READ);
+    assert_eq!(driver.slots(), [1, 3]);
+}
+
+#[test]
+fn the_retry_of_a_refused_pipeline_starts_in_the_same_database() {
+    let mut driver = upgraded();
+    assert_eq!(driver.run("INCR a\nSELECT 2\nINCR b\n"), Action::Wait);
+    driver.refuse(0);
+    driver.run("");
+    assert!(driver.pause());
+    assert_eq!(driver.send_words(), ["-TRYAGAIN"; 3]);
+    driver.run("INCR a\n");
+    assert_eq!(driver.databases(), [0]);
+}
+
+#[test]
+fn a_queued_select_takes_effect_only_if_its_transaction_is_executed() {
+    let executed = Outcome::List(vec![Outcome::Done; 3]);
+    for (answer, database) in
+        [(Answer::Done(executed), 2), (Answer::Done(Outcome::Aborted), 0), (Answer::Unknown, 0)]
+    {
+        let mut driver = upgraded();
+        assert_eq!(driver.run("MULTI\nINCR a\nSELECT 2\nINCR b\nEXEC\nINCR c\n"), Action::Wait);
+        assert_eq!(driver.databases(), [0, 0, 2]);
+        driver.connection.complete(Slot(4), answer);
+        assert_eq!(driver.run(""), READ);
+        assert_eq!(driver.databases(), [database]);
+    }
+}
+
+#[test]
+fn a_call_waits_until_the_cluster_version_is_known() {
+    for (version, requests, output) in
+        [(ClusterVersion::V5, 1, vec![]), (ClusterVersion::V4, 0, vec!["-ERR"])]
+    {
+        let mut driver = driver();
+        assert_eq!(driver.run("HSET h f v\n"), Action::Execute(Box::new(Command::LearnVersion)));
+        driver.connection.version.raise(version);
+        driver.connection.complete_command(Reply::Ok);
+        assert_eq!(driver.run(""), READ);
+        assert_eq!(driver.requests.len(), requests);
+        assert_eq!(driver.send_words(), output);
+    }
+}
+
+#[test]
+fn a_transaction_that_is_refused_for_lack_of_the_version_keeps_its_watches() {
+    let mut driver = driver();
+    driver.watch(0);
+    driver.run("MULTI\nHSET h f v\nEXEC\n");
+    driver.connection.complete_command(Reply::busy("try again"));
+    driver.run("");
+    assert!(driver.pause());
+    assert_eq!(driver.send_words(), ["+OK", "+OK", "-TRYAGAIN", "-EXECABORT"]);
+    driver.run("MULTI\nINCR n\nEXEC\n");
+    assert_eq!(driver.watched_at(), [7]);
+}

@@ -1,0 +1,3 @@
+//! Data types and databases, with real processes.
+
+mod connection;
