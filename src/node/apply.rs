@@ -35,6 +35,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
         node.expired_keys.fetch_add(machine.expirations() - earlier, Relaxed);
         node.key_counts.update(&machine);
         drop(machine);
+        node.clients.settings.store_bytes.store(executed.store.memory_bytes(), Relaxed);
         node.clients.version().raise(cluster.version());
         users::publish(node, users, Index(applied_index));
         let mut subscribers = executed.restored_at.map_or(Vec::new(), |at| node.changes.reset(at));

@@ -45,7 +45,7 @@ pub use types::{
     AdminCommand, Arity, ClientRequest, Error, Fault, Introspection, InvalidRequest, Limits,
     Refused, Reply, Route, TransactionError, Unknown,
 };
-pub use types::{ClientFilter, ClientKind, SlowLogSettings};
+pub use types::{ClientFilter, ClientKind, Settings, SlowLogSettings};
 pub use types::{ClusterQuery, SentinelQuery, TopologyQuery};
 pub use types::{FaultAction, FaultScope};
 pub use types::{MemberRequest, WAITING};

@@ -50,7 +50,7 @@ DIFFERENCES = [
      ("SET ~k 1", "OBJECT ENCODING ~k", "DUMP ~k", "DEL ~k"),
      (OK, "int", ANYTHING, 1),
      (OK, *[Fails("ERR", "unknown command")] * 2, 1)),
-    ("settings stand in cluster.toml", ("CONFIG SET maxmemory 0",), (OK,),
+    ("settings stand in cluster.toml", ("CONFIG SET appendonly no",), (OK,),
      (Fails("ERR", "cluster.toml"),)),
     ("no scripts but those for locks", (["EVAL", "return 1", "0"],), (1,),
      (Fails("NOPERM", "release a lock"),)),

@@ -109,6 +109,15 @@ fn below_version_5_no_call_and_no_other_database_leaves_the_session() {
 }
 
 #[test]
+fn below_version_5_no_write_is_too_large_for_an_older_server() {
+    let mut server = Server::with_limits(Limits::default());
+    for line in ["SETRANGE k 16000000 x\n", "ONCE me 1 SETRANGE k 16000000 x\n"] {
+        let reply = server.call(line);
+        assert!(reply.starts_with("-TOOBIG") && reply.contains("cluster version 5"), "{reply}");
+    }
+}
+
+#[test]
 fn the_limit_on_keys_applies_to_every_key_of_a_call_and_to_nothing_else() {
     let mut server = Server::with_limits(Limits { key_bytes: 4, ..Limits::default() });
     server.upgrade();

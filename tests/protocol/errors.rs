@@ -111,8 +111,8 @@ const INVALID_REQUESTS: &[(&str, &str, &str)] = &[
     ),
     (
         "SET k v YY",
-        "ERR SET: expected NX, XX, IFEQ old, IFVER n, GET, EX s, PX ms, EXAT s, PXAT ms or \
-         KEEPTTL, got YY",
+        "ERR SET: expected NX, XX, IFEQ old, IFNE old, IFVER n, GET, EX s, PX ms, EXAT s, \
+         PXAT ms or KEEPTTL, got YY",
         SYNTAX,
     ),
     ("SET k v IFEQ", "ERR SET: IFEQ takes the old value", SYNTAX),
@@ -144,7 +144,11 @@ const INVALID_REQUESTS: &[(&str, &str, &str)] = &[
         "ERR GT and LT options at the same time are not compatible",
     ),
     ("EXPIRE k 1 ab", "ERR Unsupported option ab", "ERR Unsupported option ab"),
-    ("DELEX k NE v", "ERR DELEX: expected IFEQ old, got NE", SYNTAX),
+    (
+        "DELEX k NE v",
+        "ERR Invalid condition. Use IFEQ or IFNE",
+        "ERR Invalid condition. Use IFEQ or IFNE",
+    ),
     ("INCRBY n 1.5", NOTINT, INTEGER),
     ("INCRBY n 9223372036854775808", NOTINT, INTEGER),
     (
@@ -163,7 +167,7 @@ const INVALID_REQUESTS: &[(&str, &str, &str)] = &[
     ("SCAN x", "ERR SCAN: the cursor must be 0 or a cursor", "ERR invalid cursor"),
     ("SCAN -1", "ERR SCAN: the cursor must be 0 or a cursor", "ERR invalid cursor"),
     ("SCAN 0 COUNT 0", "ERR SCAN: COUNT takes a positive number", SYNTAX),
-    ("SCAN 0 MATCH", "ERR SCAN: expected MATCH glob, COUNT n or TYPE string, got MATCH", SYNTAX),
+    ("SCAN 0 MATCH", "ERR SCAN: expected MATCH glob, COUNT n or TYPE type, got MATCH", SYNTAX),
     ("SELECT 1", "ERR there is only database 0", "ERR DB index is out of range"),
     ("SELECT x", NOTINT, INTEGER),
     ("EXEC", "ERR EXEC without MULTI; start a transaction with MULTI", "ERR EXEC without MULTI"),

@@ -65,8 +65,8 @@ const REQUESTS: &[(&str, &str)] = &[
     ("PREFIX ca CURSOR k6361", "RANGE \"ca\\x00\" cb LIMIT 1000 CURSOR 0"),
     ("SCAN 0", "SCAN 0 COUNT 10"),
     (
-        "SCAN 18446744073709551615 COUNT 99999 MATCH a* TYPE string",
-        "SCAN 18446744073709551615 MATCH a* COUNT 1000",
+        "SCAN 18446744073709551615 COUNT 9999999 MATCH a* TYPE string",
+        "SCAN 18446744073709551615 MATCH a* COUNT 1000000",
     ),
     ("KEYS a*", "KEYS a*"),
     ("DBSIZE", "DBSIZE"),
@@ -216,7 +216,9 @@ fn rows_are_consistent() {
             assert!(count == spec.arity.min || spec.name == "CONFIG", "{}", spec.name);
         }
         let is_fixed = spec.arity.max == Some(spec.arity.min);
-        assert_eq!(is_fixed, !spec.arguments.contains(['[', '|']), "{}", spec.name);
+        // The alternatives of a list command are single words.
+        let has_choice = spec.arguments.contains('|') && spec.category != commands::Category::List;
+        assert_eq!(is_fixed, !spec.arguments.contains('[') && !has_choice, "{}", spec.name);
         let same = commands::COMMANDS.iter().filter(|other| other.name == spec.name);
         assert_eq!(same.count(), 1, "{}", spec.name);
         assert!(spec.summary.len() < 80 && !spec.summary.ends_with('.'), "{}", spec.name);

@@ -18,6 +18,7 @@ pub fn scripts() -> Arc<Scripts> {
 pub struct Server {
     pub session: Session,
     pub machine: StateMachine,
+    pub reply_bytes_max: usize,
     /// What the client has received.
     pub output: Vec<u8>,
     pub closed: Option<CloseReason>,
@@ -34,6 +35,7 @@ impl Server {
         Server {
             session: Session::new(7, "127.0.0.1:5000".to_owned(), limits, scripts()),
             machine: StateMachine::default(),
+            reply_bytes_max: REPLY_BYTES_MAX,
             output: Vec::new(),
             closed: None,
         }
@@ -60,7 +62,7 @@ impl Server {
     }
 
     pub fn read(&mut self, statement: &Statement) -> Outcome {
-        self.machine.query(&Query::carrying(statement), 0, REPLY_BYTES_MAX)
+        self.machine.query(&Query::carrying(statement), 0, self.reply_bytes_max)
     }
 
     fn propose(&mut self, proposal: Proposal) -> Reply {
@@ -107,7 +109,7 @@ impl Server {
     pub fn execute(&mut self, request: ClientRequest) -> Reply {
         match request {
             ClientRequest::Read(query) | ClientRequest::StaleRead(query) => {
-                self.machine.query(&query, 0, REPLY_BYTES_MAX).into()
+                self.machine.query(&query, 0, self.reply_bytes_max).into()
             }
             ClientRequest::Quit => Reply::Ok,
             ClientRequest::MemoryUsage { .. } => Reply::Nothing,
@@ -124,7 +126,7 @@ impl Server {
                 outcome.into()
             }
             ClientRequest::WaitIndex { .. } => {
-                self.machine.query(&Query::AppliedIndex, 0, REPLY_BYTES_MAX).into()
+                self.machine.query(&Query::AppliedIndex, 0, self.reply_bytes_max).into()
             }
             ClientRequest::Feed { .. } => Reply::Ok,
             ClientRequest::Write(write) => self.propose(write.into()),

@@ -368,14 +368,12 @@ fn command_describes_the_table() {
         +delex\n";
     assert!(docs.starts_with(expected), "{docs}");
     assert!(
-        docs.ends_with(
-            "*2\n*4\n+name\n+key\n+type\n+key\n*6\n+name\n+old\n+type\n+string\n+token\n+IFEQ\n"
-        ),
+        docs.ends_with("+token\n+IFEQ\n*6\n+name\n+old\n+type\n+string\n+token\n+IFNE\n"),
         "{docs}"
     );
     let set = replies("COMMAND DOCS set\n");
     assert!(
-        set.contains("+name\n+options\n+type\n+oneof\n+flags\n*1\n+optional\n+arguments\n*4\n"),
+        set.contains("+name\n+options\n+type\n+oneof\n+flags\n*1\n+optional\n+arguments\n*5\n"),
         "{set}"
     );
     assert!(set.contains("*6\n+name\n+nx\n+type\n+pure-token\n+token\n+NX\n"), "{set}");

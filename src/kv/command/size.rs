@@ -197,7 +197,7 @@ impl Proposal {
 
 impl Action {
     /// See [`Write::needs_space`].
-    pub(in crate::kv) fn needs_space(&self) -> bool {
+    pub(crate) fn needs_space(&self) -> bool {
         match self {
             Action::Command(command) => command.needs_space(),
             Action::Query(_) => false,

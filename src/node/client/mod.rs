@@ -30,6 +30,7 @@ mod registry;
 mod reply_queue;
 mod request_stats;
 mod scripts;
+mod settings;
 mod socket;
 
 pub use self::activity::SlowEntry;

@@ -1,18 +1,19 @@
 //! The table of open client connections.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::RwLock;
 
 use super::activity::Activity;
 use super::meter::RequestMeter;
 use super::own_logins::OwnLogins;
 use super::own_requests::OwnRequests;
 use super::request_stats::RequestStats;
+use super::settings::RuntimeSettings;
 use super::{AppliedVersion, Client, ClientSocket, Connection, MemoryBudget, Scripts};
 use crate::config::Limits;
 use crate::gateway::{Answered, ClientId};
@@ -22,8 +23,8 @@ use crate::protocol::{self, Session};
 
 /// All open client connections.
 pub struct Clients {
-    /// What CONFIG SET has given to settings that have no effect.
-    pub ignored_settings: Mutex<BTreeMap<&'static str, String>>,
+    /// What CONFIG SET has changed.
+    pub settings: Arc<RuntimeSettings>,
     table: RwLock<Table>,
     own_requests: OwnRequests,
     own_logins: OwnLogins,
@@ -56,7 +57,7 @@ impl Clients {
     /// An empty table. `connections_max` may be lower than configured, for lack of descriptors.
     pub fn new(limits: Limits, connections_max: usize, memory: Arc<MemoryBudget>) -> Clients {
         Clients {
-            ignored_settings: Mutex::default(),
+            settings: Arc::default(),
             table: RwLock::default(),
             own_requests: OwnRequests::default(),
             own_logins: OwnLogins::default(),
@@ -92,7 +93,7 @@ impl Clients {
         }
         let mut connection = Connection::new(id, session, &self.limits, &self.memory)
             .with_users(auth)
-            .with_version(&self.version);
+            .following(&self.version, &self.settings);
         *connection.meter() = RequestMeter::new(Some(Arc::clone(&self.stats)));
         Arc::new(Client::new(id, address, socket, connection, Arc::clone(&self.activity)))
     }

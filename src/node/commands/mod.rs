@@ -22,7 +22,7 @@ use super::context::Node;
 use crate::kv::command::Database;
 use crate::limits::{FEED_AHEAD_ENTRIES_MAX, TICK_MS};
 use crate::protocol::acl::AclCommand;
-use crate::protocol::{AdminCommand, Introspection, InvalidRequest, Reply, SlowLogSettings};
+use crate::protocol::{AdminCommand, Introspection, InvalidRequest, Reply};
 use crate::server::Unhealthy;
 
 /// Whether the command can take long, and so must not run on a thread that serves other clients.
@@ -73,9 +73,7 @@ pub fn execute(node: &Node, client: &Client, command: &Command) -> Reply {
 /// client must then be on the server's own host.
 fn check_administrator(client: &Client, command: &Command) -> Result<(), Reply> {
     let is_admin = match command {
-        Command::Admin(AdminCommand::Configure { slow_log, .. }) => {
-            *slow_log != SlowLogSettings::default()
-        }
+        Command::Admin(AdminCommand::Configure(settings)) => settings.have_effect(),
         Command::Admin(command) => *command != AdminCommand::Members,
         Command::Acl(command) => command.is_admin(),
         Command::Introspect(_) | Command::Subscribe { .. } | Command::LearnVersion => false,

@@ -1,12 +1,14 @@
 //! CONFIG GET and CONFIG SET.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use super::info::store_bytes_max;
 use super::slow_log;
 use crate::kv::command::Bytes;
 use crate::kv::glob::Pattern;
 use crate::node::context::Node;
 use crate::protocol::commands::{FIXED_SETTINGS, IGNORED_SETTINGS};
-use crate::protocol::{Reply, SlowLogSettings};
+use crate::protocol::{Reply, Settings};
 
 /// The settings whose names match one of the glob patterns.
 pub fn get(node: &Node, patterns: &[Bytes]) -> Reply {
@@ -28,7 +30,7 @@ pub fn get(node: &Node, patterns: &[Bytes]) -> Reply {
 }
 
 fn ignored(node: &Node) -> Vec<(String, String)> {
-    let values = node.clients.ignored_settings.lock();
+    let values = node.clients.settings.ignored.lock();
     let settings = IGNORED_SETTINGS.iter().flat_map(|setting| {
         let value = values.get(setting.names[0]).map_or(setting.default, String::as_str);
         setting.names.iter().map(move |name| ((*name).to_owned(), value.to_owned()))
@@ -37,7 +39,11 @@ fn ignored(node: &Node) -> Vec<(String, String)> {
 }
 
 /// The changes concern this server, and last until it restarts.
-pub fn set(node: &Node, slow_log: SlowLogSettings, ignored: &[(&'static str, String)]) -> Reply {
-    node.clients.ignored_settings.lock().extend(ignored.iter().cloned());
-    slow_log::configure(node, slow_log)
+pub fn set(node: &Node, settings: &Settings) -> Reply {
+    let current = &node.clients.settings;
+    current.ignored.lock().extend(settings.ignored.iter().cloned());
+    if let Some(bytes) = settings.max_memory_bytes {
+        current.max_memory_bytes.store(bytes, Relaxed);
+    }
+    slow_log::configure(node, settings.slow_log)
 }

@@ -37,7 +37,7 @@ const NAMES_CHARS_MAX: usize = 96;
 
 const CONCLUSION: &[&str] = &[
     "There are three kinds of error. The first word of an error says what to do:",
-    "  invalid  ERR TOOBIG NOTINT WRONGTYPE NOPROTO NOAUTH NOPERM NOSCRIPT WRONGPASS EXECABORT:",
+    "  invalid  ERR TOOBIG NOTINT WRONGTYPE NOPROTO NOAUTH NOPERM NOSCRIPT WRONGPASS EXECABORT OOM:",
     "           not executed; correct the request",
     "  refused  NOLEADER NOTLEADER TRYAGAIN NOSPACE LOADING SHUTDOWN,",
     "           ERR max number of clients reached: not executed; retry here or on another server",
@@ -354,6 +354,7 @@ fn details(name: &str) -> &'static [&'static str] {
             "SET changes slowlog-log-slower-than (microseconds; -1 logs nothing) or",
             "slowlog-max-len, on this server and until it restarts. It accepts and ignores the",
             "encoding thresholds of Redis. All other settings are in cluster.toml.",
+            "SET maxmemory n makes this server refuse growing writes at n bytes; 0 ends that.",
             "RESETSTAT starts the counters of INFO at zero again.",
             "Example: CONFIG GET *",
         ],

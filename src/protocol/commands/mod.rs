@@ -139,6 +139,14 @@ pub(super) enum Invocation {
 }
 
 impl Invocation {
+    /// See [`ClientRequest::in_database`].
+    pub(super) fn in_database(self, selected: Database) -> Invocation {
+        match self {
+            Invocation::Request(request) => Invocation::Request(request.in_database(selected)),
+            invocation => invocation,
+        }
+    }
+
     /// Fails for an AUTH or HELLO that cannot succeed in a cluster without users. Where such a
     /// command is not executed, this error takes precedence over the reason for that.
     pub(super) fn check_without_users(&self) -> Result<(), InvalidRequest> {

@@ -1,8 +1,8 @@
-//! CONFIG SET. Only the settings of the slow log have an effect.
+//! CONFIG SET. Only `maxmemory` and the settings of the slow log have an effect.
 //!
-//! Applications and test suites also set how Redis encodes values and frees memory. No reply depends
-//! on that, so those settings are accepted, and kept only for CONFIG GET. A setting that would
-//! change what a client sees, such as `maxmemory`, is refused.
+//! Applications and test suites also set how Redis encodes values and frees memory. No reply
+//! depends on that, so those settings are accepted, and kept only for CONFIG GET. Any other setting
+//! would change what a client sees, and is refused.
 
 use super::arguments::{Arguments, is};
 use super::inspection::check_arity;
@@ -10,7 +10,7 @@ use super::server::admin;
 use super::{Invocation, unknown};
 use crate::kv::command::{Bytes, parse_integer};
 use crate::limits::SLOW_ENTRIES_MAX;
-use crate::protocol::types::{AdminCommand, Arity, InvalidRequest, SlowLogSettings};
+use crate::protocol::types::{AdminCommand, Arity, InvalidRequest, Settings, SlowLogSettings};
 
 /// A setting of Redis that has no effect here.
 pub(crate) struct IgnoredSetting {
@@ -63,8 +63,7 @@ pub(crate) const FIXED_SETTINGS: [(&str, &str); 5] = [
     ("timeout", "0"),
 ];
 
-/// Those that follow from cluster.toml.
-const DERIVED_SETTINGS: [&str; 2] = ["maxclients", "maxmemory"];
+const MAX_MEMORY: &str = "maxmemory";
 
 /// The longest value of a setting that is text.
 const TEXT_BYTES_MAX: usize = 128;
@@ -84,34 +83,32 @@ pub(super) fn set(arguments: &Arguments<'_>) -> Result<Invocation, InvalidReques
     let (pairs, []) = arguments.words().as_chunks::<2>() else {
         return Err(InvalidRequest::Pairs { command: "CONFIG SET", got: arguments.count() });
     };
-    let (mut slow_log, mut ignored) = (SlowLogSettings::default(), Vec::new());
+    let mut settings = Box::default();
     for (name, [_, value]) in names.into_iter().zip(pairs) {
-        if let Err(reason) = set_one(name, value, &mut slow_log, &mut ignored) {
+        if let Err(reason) = set_one(name, value, &mut settings) {
             // As in Redis, this does not abort a transaction.
             let text =
                 format!("CONFIG SET failed (possibly related to argument '{name}') - {reason}");
             return Ok(Invocation::Reply(InvalidRequest::Other(text).into()));
         }
     }
-    admin(AdminCommand::Configure { slow_log, ignored })
+    admin(AdminCommand::Configure(settings))
 }
 
 fn names() -> impl Iterator<Item = &'static str> {
     let ignored = IGNORED_SETTINGS.iter().flat_map(|setting| setting.names).copied();
     let slow_log = [SlowLogSettings::THRESHOLD, SlowLogSettings::ENTRIES_MAX];
-    ignored.chain(slow_log).chain(FIXED_SETTINGS.map(|(name, _)| name)).chain(DERIVED_SETTINGS)
+    ignored.chain(slow_log).chain(FIXED_SETTINGS.map(|(name, _)| name)).chain([MAX_MEMORY])
 }
 
-fn set_one(
-    name: &str,
-    value: &[u8],
-    slow_log: &mut SlowLogSettings,
-    ignored: &mut Vec<(&'static str, String)>,
-) -> Result<(), String> {
+fn set_one(name: &str, value: &[u8], settings: &mut Settings) -> Result<(), String> {
+    let Settings { slow_log, max_memory_bytes, ignored } = settings;
     if name == SlowLogSettings::THRESHOLD {
         slow_log.threshold_us = Some(number(value, -1, i64::MAX)?);
     } else if name == SlowLogSettings::ENTRIES_MAX {
         slow_log.entries_max = usize::try_from(number(value, 0, SLOW_ENTRIES_MAX as i64)?).ok();
+    } else if name == MAX_MEMORY {
+        *max_memory_bytes = Some(size(value)?);
     } else if let Some(setting) = IGNORED_SETTINGS.iter().find(|it| it.names.contains(&name)) {
         ignored.retain(|(earlier, _)| *earlier != setting.names[0]);
         ignored.push((setting.names[0], setting.parse(value)?));
@@ -131,12 +128,10 @@ impl IgnoredSetting {
             "yes" | "no" if text == "yes" || text == "no" => Ok(text),
             "no" if self.names == ["sanitize-dump-payload"] && text == "clients" => Ok(text),
             "yes" | "no" => Err("argument must be 'yes' or 'no'".to_owned()),
-            default => {
-                let digits = text.trim_end_matches(char::is_alphabetic);
-                let min = if default.starts_with('-') { i32::MIN.into() } else { 0 };
-                let unit = unit_bytes(&text[digits.len()..]).ok_or(NOT_INTEGER)?;
-                Ok(number(digits.as_bytes(), min, i64::MAX)?.saturating_mul(unit).to_string())
+            default if default.starts_with('-') => {
+                number(value, i32::MIN.into(), i32::MAX.into()).map(|it| it.to_string())
             }
+            _ => size(value).map(|it| it.to_string()),
         }
     }
 }
@@ -149,6 +144,14 @@ fn number(value: &[u8], min: i64, max: i64) -> Result<i64, String> {
     is_in_range
         .then_some(number)
         .ok_or(format!("argument must be between {min} and {max} inclusive"))
+}
+
+/// A number of 0 or more, with an optional unit such as `kb`.
+fn size(value: &[u8]) -> Result<u64, String> {
+    let text = String::from_utf8_lossy(value).to_ascii_lowercase();
+    let digits = text.trim_end_matches(char::is_alphabetic);
+    let unit = unit_bytes(&text[digits.len()..]).ok_or(NOT_INTEGER)?;
+    Ok(number(digits.as_bytes(), 0, i64::MAX)?.saturating_mul(unit).unsigned_abs())
 }
 
 fn unit_bytes(unit: &str) -> Option<i64> {

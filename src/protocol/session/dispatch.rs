@@ -1,7 +1,7 @@
 //! Decides what each command means in the session's current state.
 
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, Database, Query};
+use crate::kv::command::{Bytes, Database, Query, Statement};
 use crate::protocol::acl;
 use crate::protocol::commands::permission::CommandId;
 use crate::protocol::commands::{Hello, Invocation, SessionCommand, help};
@@ -14,6 +14,8 @@ use super::{Incoming, REDIS_VERSION, Session, Step};
 const HELLO_NEEDS_AUTH: &str = "NOAUTH HELLO must be called with the client already \
     authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to \
     authenticate the client and select the RESP protocol version at the same time";
+
+const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 
 impl Session {
     /// An error reply that says why a partly received line has no ending, such as a file whose
@@ -140,12 +142,10 @@ impl Session {
             return Err(InvalidRequest::Other(text.to_owned()));
         }
         self.check_subscribed_mode(id, &invocation, framing)?;
-        self.check_version(id, &invocation)?;
         let database = self.transaction.database().unwrap_or(self.database);
-        let invocation = match invocation {
-            Invocation::Request(request) => Invocation::Request(request.in_database(database)),
-            invocation => invocation,
-        };
+        let invocation = invocation.in_database(database);
+        self.check_version(id, &invocation)?;
+        self.check_max_memory(&invocation)?;
         match invocation {
             Invocation::Request(ClientRequest::Quit) => {
                 self.parser.stop();
@@ -254,6 +254,23 @@ impl Session {
             SessionCommand::Help { command } => help::help(command.as_ref()),
         };
         Ok(Step::Reply(reply))
+    }
+
+    /// Refuses a write that may grow the store, alone or in an EXEC, while that is at `maxmemory`.
+    fn check_max_memory(&mut self, invocation: &Invocation) -> Result<(), InvalidRequest> {
+        let grows = |statement: &Statement| statement.action.needs_space();
+        let error = || InvalidRequest::Other(OUT_OF_MEMORY.to_owned());
+        match invocation {
+            _ if !self.is_at_max_memory => Ok(()),
+            Invocation::Request(request) if request.statements().iter().any(grows) => Err(error()),
+            Invocation::Session(SessionCommand::Exec)
+                if self.transaction.queued().any(|(_, statement)| grows(statement)) =>
+            {
+                self.transaction.discard()?;
+                Err(InvalidRequest::discarded_because(&error()))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Every server reports the role `master`, so that replica-aware clients send it writes.

@@ -82,6 +82,8 @@ pub struct Session {
     suppressed_replies: u64,
     /// Why the server is not part of the cluster, if it is not.
     exclusion: Option<&'static str>,
+    /// The store has reached the limit from CONFIG SET maxmemory.
+    is_at_max_memory: bool,
     inspection: Inspection,
     /// See [`Session::for_node`].
     is_for_node: bool,
@@ -146,6 +148,7 @@ impl Session {
             select_failed: false,
             suppressed_replies: 0,
             exclusion: None,
+            is_at_max_memory: false,
             inspection: Inspection::default(),
             is_for_node: false,
         }
@@ -226,6 +229,11 @@ impl Session {
     /// checks do.
     pub(crate) fn set_exclusion(&mut self, explanation: Option<&'static str>) {
         self.exclusion = explanation;
+    }
+
+    /// Sets whether the store has reached the limit from CONFIG SET maxmemory.
+    pub(crate) fn set_at_max_memory(&mut self, is_reached: bool) {
+        self.is_at_max_memory = is_reached;
     }
 
     /// The reply to PING and to requests for data while the server is not part of the cluster.

@@ -151,7 +151,7 @@ fn is_local_step(invocation: &Invocation) -> bool {
         Invocation::Request(request) => matches!(
             request,
             ClientRequest::Introspect(_)
-                | ClientRequest::Admin(Configure { .. } | ResetSlowLog | ResetStatistics | Members)
+                | ClientRequest::Admin(Configure(_) | ResetSlowLog | ResetStatistics | Members)
         ),
     }
 }

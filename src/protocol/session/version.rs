@@ -64,7 +64,8 @@ impl Session {
             cluster_version: ClusterVersion::V5,
             ..self.context()
         };
-        commands::parse(arguments.clone(), context).is_ok_and(|(_, it)| self.needs_version_5(&it))
+        let parsed = commands::parse(arguments.clone(), context);
+        parsed.is_ok_and(|(_, it)| self.needs_version_5(&it.in_database(Database::FIRST)))
     }
 
     /// Refuses what a server of the cluster might be unable to execute.
@@ -115,6 +116,7 @@ impl Session {
         bytes > V4_ENTRY_BYTES_MAX
     }
 
+    /// A write or read must have its general form.
     fn needs_version_5(&self, invocation: &Invocation) -> bool {
         if self.is_too_large_for_version_4(invocation) {
             return true;

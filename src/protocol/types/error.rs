@@ -209,7 +209,7 @@ impl Error {
 /// exhaustively, so these codes cannot have variants.
 fn split_code(text: &str) -> (&'static str, &str) {
     let split = |code: &'static str| Some((code, text.strip_prefix(code)?.strip_prefix(' ')?));
-    ["NOAUTH", "NOPERM", "NOQUORUM", "EXECABORT", "WRONGTYPE", "TRYAGAIN"]
+    ["NOAUTH", "NOPERM", "NOQUORUM", "EXECABORT", "WRONGTYPE", "TRYAGAIN", "OOM"]
         .into_iter()
         .find_map(split)
         .unwrap_or(("ERR", text))

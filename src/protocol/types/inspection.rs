@@ -36,6 +36,25 @@ pub enum ClientKind {
     Replication,
 }
 
+/// What a CONFIG SET changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Settings {
+    /// The slow log.
+    pub slow_log: SlowLogSettings,
+    /// The size of the store at which this server refuses writes that may grow it. 0 is no limit.
+    pub max_memory_bytes: Option<u64>,
+    /// The names and values of the settings that only CONFIG GET shows.
+    pub ignored: Vec<(&'static str, String)>,
+}
+
+impl Settings {
+    /// Whether the server behaves differently afterwards.
+    pub(crate) fn have_effect(&self) -> bool {
+        self.slow_log != SlowLogSettings::default() || self.max_memory_bytes.is_some()
+    }
+}
+
 /// New settings of the slow log. `None` keeps the current value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]

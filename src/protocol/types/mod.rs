@@ -14,7 +14,7 @@ pub use crate::kv::command::Arity;
 pub use acl::{AclCommand, Credential, ParsedRule, Secret};
 pub use error::{Error, InvalidRequest, Refused, TransactionError, Unknown, excerpt};
 pub use fault::{Fault, FaultAction, FaultScope};
-pub use inspection::{ClientFilter, ClientKind, SlowLogSettings};
+pub use inspection::{ClientFilter, ClientKind, Settings, SlowLogSettings};
 pub use limits::Limits;
 pub(crate) use member::MemberOutcome;
 pub use member::{MemberRequest, WAITING};

@@ -4,7 +4,7 @@ use crate::kv::command::{Action, Bytes, Database, Proposal, Query, Statement, Wr
 
 use super::acl::{AclCommand, Secret};
 use super::fault::{Fault, FaultAction, FaultScope};
-use super::inspection::{ClientFilter, SlowLogSettings};
+use super::inspection::{ClientFilter, Settings};
 use super::member::MemberRequest;
 use super::topology::TopologyQuery;
 
@@ -221,12 +221,7 @@ pub enum AdminCommand {
     /// SLOWLOG RESET: empties the slow log.
     ResetSlowLog,
     /// CONFIG SET: changes settings of this server until it restarts.
-    Configure {
-        /// Those of the slow log.
-        slow_log: SlowLogSettings,
-        /// The names and values of those that only CONFIG GET shows.
-        ignored: Vec<(&'static str, String)>,
-    },
+    Configure(Box<Settings>),
     /// CONFIG RESETSTAT: starts the counters of INFO at zero again.
     ResetStatistics,
     /// RAFT MEMBERS: this server's view of the members. Any host may ask for it.

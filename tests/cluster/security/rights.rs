@@ -42,17 +42,18 @@ fn every_command_is_allowed_to_exactly_its_users() {
     users.push(("admin", "+@all ~* &*"));
     let (cluster, mut admin) = start(&users);
     admin.call(&load_script());
-    for example in Example::all() {
+    // The tests of the protocol cover the derived examples, which all take the same path.
+    for example in Example::all().filter(|example| !example.is_derived) {
         let line = example.line("own:");
         let reply = cluster.connect_unauthenticated(1).request(&line).remove(0);
         assert_eq!(reply.starts_with("-NOAUTH"), example.needs_authentication(), "{line}: {reply}");
         let restricted = USERS.iter().enumerate().map(|(user, (name, _, prefix))| {
             (*name, example.line(prefix), example.is_allowed_for(user))
         });
-        for (name, line, is_allowed) in restricted.chain([("admin", line, true)]) {
+        for (name, line, is_allowed) in restricted.chain([("admin", line, Some(true))]) {
             let reply = cluster.connect_as(1, name, "any").request(&line).remove(0);
             assert!(!reply.starts_with("-NOAUTH"), "{name}: {line}: {reply}");
-            assert_eq!(!reply.starts_with("-NOPERM"), is_allowed, "{name}: {line}: {reply}");
+            assert_eq!(Some(!reply.starts_with("-NOPERM")), is_allowed, "{name}: {line}: {reply}");
         }
     }
 }

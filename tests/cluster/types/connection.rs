@@ -84,6 +84,15 @@ fn commands_without_a_key_run_in_a_transaction_only_if_it_is_executed() {
             ("CONFIG SET notify-keyspace-events KEA", "-ERR Unknown option"),
         ],
     );
+    expect(
+        &mut client,
+        &[
+            ("CONFIG SET maxmemory 2\nRPUSH l a", "-OOM "),
+            ("MULTI\nSET k v\nEXEC", "-EXECABORT"),
+            ("MULTI\nSREM s b\nSCARD s\nEXEC", "*2 :0 :1"),
+            ("CONFIG SET maxmemory 1mb\nRPUSH l a", ":1"),
+        ],
+    );
     assert!(last_reply(&mut client, "CLIENT INFO").contains(" db=5 "));
 
     let script = "if redis.call('get',KEYS[1])==ARGV[1] then return redis.call('del',KEYS[1]) \

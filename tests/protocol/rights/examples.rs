@@ -161,7 +161,9 @@ impl Example {
     /// One example for each key in the usage string, which has `$` in that key only.
     fn derived(spec: &'static CommandSpec) -> Vec<Example> {
         let usage = spec.arguments.replace("[key ...]", "key");
-        let words: Vec<&str> = usage.split(" [").next().unwrap_or_default().split(' ').collect();
+        // Every second part is inside brackets.
+        let words: Vec<&str> =
+            usage.split(['[', ']']).step_by(2).flat_map(str::split_whitespace).collect();
         let is_key = |at: &usize| ["key", "newkey", "destination"].contains(&words[*at]);
         let verdicts = match (spec.writes, spec.name) {
             (false, _) => "yy-y?",

@@ -15,7 +15,6 @@ use std::sync::Arc;
 
 use raft_server::kv::command::Outcome;
 use raft_server::kv::users::{PasswordHash, Rule, UserChange, Users};
-use raft_server::limits::REPLY_BYTES_MAX;
 use raft_server::protocol::acl::{self, AclCommand, Credential, DenialLog, ParsedRule, Rights};
 use raft_server::protocol::{ClientRequest, Incoming, Reply, Step};
 
@@ -114,7 +113,7 @@ impl Secured {
             }
             Step::Execute(ClientRequest::Acl(command)) => (self.acl(command), incoming.protocol),
             Step::Execute(ClientRequest::Read(query)) if incoming.filter.is_some() => {
-                let outcome = self.server.machine.query(&query, 0, REPLY_BYTES_MAX);
+                let outcome = self.server.machine.query(&query, 0, self.server.reply_bytes_max);
                 let Outcome::Frozen(view) = outcome else { panic!("{outcome:?}") };
                 (incoming.filter.expect("a filter").run(&view).into(), incoming.protocol)
             }

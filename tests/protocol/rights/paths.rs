@@ -117,6 +117,7 @@ fn scan_and_keys_list_only_readable_keys() {
 #[test]
 fn the_keys_of_others_do_not_make_keys_fail() {
     let mut secured = Secured::admin();
+    secured.server.reply_bytes_max = 1000;
     (0..1001).for_each(|number| secured.expect(&[(&format!("SET b:{number} x"), "+OK")]));
     secured.expect(&[("MSET a[1]x x a[1]y x a1x x", "+OK"), ("KEYS *", "-TOOBIG")]);
     secured.become_user("ann", r"+@all ~a\[1\]x* ~a\[1\]y*");

@@ -44,6 +44,7 @@ use super::memory::MemoryBudget;
 use super::memory_usage::PendingUsages;
 use super::meter::RequestMeter;
 use super::reply_queue::{Place, ReplyQueue, Response};
+use super::settings::RuntimeSettings;
 use crate::config::Limits;
 use crate::gateway::{self, Answer, ClientId, Slot};
 use crate::kv::DeferredQuery;
@@ -117,6 +118,7 @@ pub struct Connection {
     feed: Option<Feed>,
     usages: PendingUsages,
     version: AppliedVersion,
+    settings: Arc<RuntimeSettings>,
     /// The current command is [`Command::LearnVersion`].
     is_learning_version: bool,
     reply_bytes_max: usize,
@@ -193,6 +195,7 @@ impl Connection {
             feed: None,
             usages: PendingUsages::default(),
             version: AppliedVersion::default(),
+            settings: Arc::default(),
             is_learning_version: false,
             reply_bytes_max: limits.reply_bytes,
             message_backlog_bytes: 0,
@@ -219,6 +222,7 @@ impl Connection {
         self.meter().set_time(now);
         self.follow_users();
         self.session.set_cluster_version(self.version.get());
+        self.session.set_at_max_memory(self.settings.is_at_max_memory());
         let is_in_use = self.has_work_in_progress();
         self.memory.count_transfer(received.len());
         let action = match &mut self.phase {

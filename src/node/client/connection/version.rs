@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use super::{Command, Connection};
 use crate::kv::cluster::ClusterVersion;
 use crate::node::client::reply_queue::Place;
+use crate::node::client::settings::RuntimeSettings;
 use crate::protocol::{ClientRequest, Protocol};
 
 /// The cluster version that this server has applied, shared by all connections.
@@ -25,9 +26,13 @@ impl AppliedVersion {
 }
 
 impl Connection {
-    /// Makes a new connection follow the server's version.
-    pub fn with_version(self, version: &AppliedVersion) -> Connection {
-        Connection { version: version.clone(), ..self }
+    /// Makes a new connection follow the server's version and settings.
+    pub fn following(
+        self,
+        version: &AppliedVersion,
+        settings: &Arc<RuntimeSettings>,
+    ) -> Connection {
+        Connection { version: version.clone(), settings: Arc::clone(settings), ..self }
     }
 
     /// Has the driver bring the version up to date. The client has not sent this command, and gets

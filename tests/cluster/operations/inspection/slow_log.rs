@@ -78,7 +78,7 @@ fn bad_settings_change_nothing(client: &mut Connection) {
             ("CONFIG SET slowlog-max-len 2", "+OK"),
             ("SLOWLOG LEN", ":2"),
             ("CONFIG SET slowlog-max-len 9 slowlog-log-slower-than -2", "-ERR CONFIG SET failed"),
-            ("CONFIG SET slowlog-max-len 9 maxmemory 0", "-ERR CONFIG SET failed"),
+            ("CONFIG SET slowlog-max-len 9 appendonly no", "-ERR CONFIG SET failed"),
             ("CONFIG SET slowlog-max-len 10001", "-ERR CONFIG SET failed"),
             ("CONFIG SET slowlog-max-len", "-ERR CONFIG SET takes pairs"),
             ("SLOWLOG GET -2", "-ERR count should be"),

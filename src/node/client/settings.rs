@@ -1,0 +1,25 @@
+//! What CONFIG SET has changed on this server, other than the slow log.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use parking_lot::Mutex;
+
+/// Shared by all connections. The settings last until the server restarts.
+#[derive(Default)]
+pub struct RuntimeSettings {
+    /// The values of the settings that have no effect.
+    pub ignored: Mutex<BTreeMap<&'static str, String>>,
+    /// `maxmemory`, or 0. It applies in addition to `limits.store_bytes`.
+    pub max_memory_bytes: AtomicU64,
+    /// The memory of the store after the last batch of entries.
+    pub store_bytes: AtomicU64,
+}
+
+impl RuntimeSettings {
+    /// Whether the store cannot grow by another byte and stay below `maxmemory`.
+    pub fn is_at_max_memory(&self) -> bool {
+        let max_bytes = self.max_memory_bytes.load(Relaxed);
+        max_bytes > 0 && self.store_bytes.load(Relaxed) + 1 >= max_bytes
+    }
+}
