@@ -12,7 +12,10 @@ pub const FLUSHED_KEYS_MAX: usize = 100_000;
 /// applier a few milliseconds. Beyond it, the feeds of the database end with an error.
 pub const LISTED_KEYS_MAX: usize = 100_000;
 
-/// Maximum total length of those keys.
+/// The same for the two databases of a SWAPDB together, whose keys take longer to list.
+pub const SWAP_LISTED_KEYS_MAX: usize = 10_000;
+
+/// Maximum total length of the listed keys.
 pub const LISTED_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// Maximum number of keys that a query visits on the applier. A longer query runs on another

@@ -95,8 +95,12 @@ pub(in crate::kv) struct EntryContext<'a> {
     events: &'a mut Vec<Event>,
     /// From this position on, `events` has at most one event per key.
     merged_from: Option<usize>,
-    /// The position of each such event. It stays empty, and unallocated, while there is only one.
+    /// The databases that have such events, one bit each.
+    merged_databases: u32,
+    /// The position of each such event before `indexed_end`. It is filled only when a key may be
+    /// written again, so a single write and a flush do without it.
     positions: BTreeMap<(Database, Bytes), usize>,
+    indexed_end: usize,
     /// What flushes and swaps may still list.
     listed_keys_left: usize,
     listed_bytes_left: usize,
@@ -114,7 +118,9 @@ impl<'a> EntryContext<'a> {
             database: Database::FIRST,
             events,
             merged_from: None,
+            merged_databases: 0,
             positions: BTreeMap::new(),
+            indexed_end: 0,
             listed_keys_left: LISTED_KEYS_MAX,
             listed_bytes_left: LISTED_BYTES_MAX,
         }
@@ -130,6 +136,7 @@ impl<'a> EntryContext<'a> {
     pub(in crate::kv) fn discard_merged_events(&mut self) {
         self.events.truncate(self.merged_from.unwrap_or(self.events.len()));
         self.positions.clear();
+        (self.merged_databases, self.indexed_end) = (0, 0);
     }
 
     /// Records a key's new string, or its removal.
@@ -145,6 +152,11 @@ impl<'a> EntryContext<'a> {
     /// Records a key's new value of any type.
     pub(in crate::kv) fn record_value(&mut self, key: Bytes, value: Value<'_>) {
         self.record(key, effect_of(value));
+    }
+
+    /// Lowers the number of keys that flushes and swaps may still list.
+    pub(in crate::kv) fn limit_listed_keys(&mut self, keys_max: usize) {
+        self.listed_keys_left = self.listed_keys_left.min(keys_max);
     }
 
     /// Records the removal of all `count` keys of the database, or a gap if they are too many.
@@ -170,13 +182,14 @@ impl<'a> EntryContext<'a> {
             return self.record_gap();
         };
         self.listed_keys_left = keys_left;
+        let may_repeat = count > 0 && self.note_database();
         for (key, effect) in effects {
             // Before version 5 a flush lists all its keys, however long.
             if self.version >= ClusterVersion::V5 && key.len() > self.listed_bytes_left {
                 return self.record_gap();
             }
             self.listed_bytes_left = self.listed_bytes_left.saturating_sub(key.len());
-            self.record(key, effect);
+            self.push(key, effect, may_repeat);
         }
     }
 
@@ -186,13 +199,29 @@ impl<'a> EntryContext<'a> {
     }
 
     fn record(&mut self, key: Bytes, effect: Effect) {
-        let end = self.events.len();
-        if let Some(first) = self.merged_from.filter(|first| *first < end) {
-            if self.positions.is_empty() && self.events[first].effect != Effect::Gap {
-                let Event { database, key, .. } = &self.events[first];
-                self.positions.insert((*database, key.clone()), first);
+        let may_repeat = self.note_database();
+        self.push(key, effect, may_repeat);
+    }
+
+    /// Notes that the database gets events. Returns whether they must be merged with earlier ones.
+    fn note_database(&mut self) -> bool {
+        let bit = u32::from(self.merged_from.is_some()) << self.database.number();
+        let had_events = self.merged_databases & bit != 0;
+        self.merged_databases |= bit;
+        had_events
+    }
+
+    fn push(&mut self, key: Bytes, effect: Effect, may_repeat: bool) {
+        if may_repeat {
+            let (start, end) =
+                (self.indexed_end.max(self.merged_from.unwrap_or(0)), self.events.len());
+            for (position, event) in (start..).zip(&self.events[start..]) {
+                if event.effect != Effect::Gap {
+                    self.positions.insert((event.database, event.key.clone()), position);
+                }
             }
             let position = *self.positions.entry((self.database, key.clone())).or_insert(end);
+            self.indexed_end = end.max(position + 1);
             if position < end {
                 self.events[position].effect = effect;
                 return;

@@ -10,7 +10,7 @@ use super::{EntryContext, Store, Tally};
 use crate::kv::database::Database;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
-use crate::limits::DATABASES;
+use crate::limits::{DATABASES, SWAP_LISTED_KEYS_MAX};
 
 /// Every database.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -116,6 +116,7 @@ impl Databases {
     /// Exchanges the keys of two different databases.
     pub(in crate::kv) fn swap(&mut self, entry: &mut EntryContext<'_>, pair: [Database; 2]) {
         entry.merge_events();
+        entry.limit_listed_keys(2 * SWAP_LISTED_KEYS_MAX); // each leaves one and enters the other
         for (database, other) in [(pair[0], pair[1]), (pair[1], pair[0])] {
             let old = self.select(entry, database);
             entry.record_flush(old.len_with_expired(), old.contents().map(|(key, _)| key));

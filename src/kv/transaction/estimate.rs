@@ -10,7 +10,7 @@ use crate::kv::types::Budget;
 use crate::limits::ENTRY_REPLY_BYTES_MAX;
 
 /// Whether the statements might have to be rolled back.
-pub(super) fn may_exceed_budget(databases: &Databases, statements: &[Statement]) -> bool {
+pub(in crate::kv) fn may_exceed_budget(databases: &Databases, statements: &[Statement]) -> bool {
     // A GET whose value does not fit in the reply fails alone.
     let may_fail = |Statement { action, .. }: &Statement| match action.cost() {
         Cost::Arguments => false,

@@ -23,6 +23,8 @@ use super::command::{Database, Outcome, Statement, Watch};
 use super::store::{Databases, EntryContext};
 use super::writes::Execution;
 
+pub(super) use estimate::may_exceed_budget;
+
 impl Databases {
     /// Executes the statements in order, unless a watched key has changed.
     pub(super) fn execute_transaction(
@@ -46,7 +48,7 @@ impl Databases {
         if entry.version < ClusterVersion::V5 {
             return self.select(entry, Database::FIRST).run_at_version_4(entry, statements);
         }
-        let mut checkpoint = estimate::may_exceed_budget(self, &statements).then(|| self.clone());
+        let mut checkpoint = may_exceed_budget(self, &statements).then(|| self.clone());
         let mut execution = Execution::new(entry, self);
         let mut outcomes = Vec::with_capacity(statements.len());
         for statement in statements {

@@ -1,7 +1,7 @@
 //! Commands on keys of any type, and on databases.
 
 use super::support::{
-    Arguments, Budget, Executed, Failure, Reader, Spec, Writer, commands, flag, integer, is, scan,
+    Arguments, Executed, Failure, Reader, Spec, Writer, commands, flag, integer, is, scan,
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::command::{
@@ -54,19 +54,6 @@ pub(super) const FORMS: &[Spec] = commands! {
 
 /// The longest string that Redis reports as `embstr`.
 const EMBEDDED_BYTES_MAX: usize = 44;
-
-/// What an element of a collection takes in memory besides its bytes, roughly.
-const ELEMENT_BYTES: usize = 48;
-
-impl Budget {
-    /// Charges for a COPY of this value. A collection is shared at first, but not after a restart.
-    pub(in crate::kv) fn copy(&self, value: Value<'_>) -> Result<(), Failure> {
-        match value {
-            Value::String(it) => self.create(it.len()).and_then(|()| self.process(it.len())),
-            Value::Collection(it) => self.create(it.bytes() + ELEMENT_BYTES * it.len()),
-        }
-    }
-}
 
 fn random_key(reader: Reader<'_>, _: Arguments<'_>) -> Executed {
     let Reader { store, subset, budget, random } = reader;

@@ -394,6 +394,8 @@ fn weight(change: &Event) -> usize {
 }
 
 #[cfg(test)]
+mod database_tests;
+#[cfg(test)]
 mod progress_tests;
 #[cfg(test)]
 mod tests;

@@ -1,3 +1,4 @@
 //! Data types and databases, with real processes.
 
 mod connection;
+mod feed;

@@ -81,7 +81,7 @@ impl Growth {
             sum += match action {
                 _ if !action.needs_space() => Growth::NONE,
                 Action::Command(Command::SetMany { pairs, .. }) => {
-                    Growth::keys(pairs.len() as u64, 0)
+                    Growth::keys(pairs.len().max(1) as u64, 0)
                 }
                 Action::Command(Command::SetRange { offset, value_bytes_max, .. }) => {
                     Growth::keys(1, *offset.min(value_bytes_max))

@@ -11,12 +11,16 @@
 //! | an error | `-ERR syntax error`, or `-NotInteger` for a variant; `-WRONGTYPE` stands alone |
 
 mod bits;
+mod entries;
+mod events;
 mod hash;
 mod hostile;
 mod list;
+mod once;
 mod set;
 mod sorted_set;
 mod string;
+mod transactions;
 
 use super::Server;
 use crate::kv::cluster::{ClusterVersion, Control};

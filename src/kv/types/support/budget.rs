@@ -13,7 +13,7 @@ use crate::kv::store::Value;
 const ITEM_BYTES: usize = 8;
 
 /// What each element that is created counts in addition to its length, for its memory.
-const ELEMENT_BYTES: usize = 48;
+pub(super) const ELEMENT_BYTES: usize = 48;
 
 /// The budget of one command, or of all those in a transaction.
 #[derive(Debug)]
@@ -81,6 +81,14 @@ impl Budget {
             .take(bytes.saturating_add(ELEMENT_BYTES))
             .then_some(())
             .ok_or_else(failure)
+    }
+
+    /// Charges for a COPY of this value. A collection is shared at first, but not after a restart.
+    pub(in crate::kv) fn copy(&self, value: Value<'_>) -> Result<(), Failure> {
+        if let Value::String(string) = value {
+            self.process(string.len())?;
+        }
+        self.create(Budget::size_of(value))
     }
 
     /// A stored string as an item of the reply, charged for.

@@ -44,6 +44,7 @@ pub(super) fn flag(holds: bool) -> Outcome {
 
 /// About what these elements add to a collection, for [`Budget::create`].
 pub(super) fn stored_bytes(elements: &[impl Deref<Target = [u8]>]) -> usize {
-    const OVERHEAD_BYTES: usize = 8;
-    elements.iter().fold(0, |sum, element| (OVERHEAD_BYTES + element.len()).saturating_add(sum))
+    elements
+        .iter()
+        .fold(0, |sum, element| (budget::ELEMENT_BYTES + element.len()).saturating_add(sum))
 }
