@@ -113,6 +113,15 @@ impl Digest {
     pub(super) fn value(self) -> u64 {
         mix(self.0)
     }
+
+    /// The unfinished state, to be stored and resumed with `from_bits`.
+    pub(super) fn to_bits(self) -> u64 {
+        self.0
+    }
+
+    pub(super) fn from_bits(bits: u64) -> Digest {
+        Digest(bits)
+    }
 }
 
 /// The sum of the hashes of a table's elements.

@@ -14,6 +14,7 @@
 //! |---|---|
 //! | [`snapshot`] | the whole state as bytes, and back (§7) |
 //! | `reads` | reads outside the log, and how slow ones leave the applier |
+//! | `memory` | the memory that the state takes, and its garbage |
 //! | `machine` | [`StateMachine`]: start reading here |
 //! | `writes`, `transaction` | executes the proposal in an entry, within its budget |
 //! | `user_entries` | applies the entries that change users |
@@ -39,6 +40,7 @@ pub mod dedup;
 mod digest;
 mod exec;
 mod machine;
+mod memory;
 mod reads;
 mod restore_index;
 pub mod roster;

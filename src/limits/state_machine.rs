@@ -61,7 +61,7 @@ pub const EXPIRED_PER_CLOCK_ENTRY_MAX: usize = 4096;
 /// hours under light load. A transaction that watches a missing key for longer is aborted.
 pub const TOMBSTONE_SPAN_ENTRIES: u64 = 100_000;
 
-/// Maximum number of tombstones. Together with the maximum key length it bounds their memory.
+/// Maximum number of tombstones in one database.
 pub const TOMBSTONES_MAX: usize = 65_536;
 
 /// Maximum number of old tombstones that one entry prunes, more than most entries create.

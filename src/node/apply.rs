@@ -29,7 +29,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
         let (executed, events) =
             server::execute_with_events(&mut machine, &mut tasks, clock, bounds, &mut handoff);
         let cluster = machine.cluster().clone();
-        let applied_index = machine.applied_index();
+        let (applied_index, memory_bytes) = (machine.applied_index(), machine.memory_bytes());
         let users = machine.users().clone();
         let earlier = if executed.restored_at.is_some() { 0 } else { earlier_expirations };
         node.expired_keys.fetch_add(machine.expirations() - earlier, Relaxed);
@@ -42,7 +42,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
         subscribers.extend(node.changes.append(events, applied_index, compacted_index.0));
 
         let answers;
-        let applied = (&cluster, Index(applied_index));
+        let applied = (&cluster, Index(applied_index), memory_bytes);
         (answers, clock) = node.server.report_executed(executed, applied, tasks.is_empty());
         let mut clients = node.clients.complete(answers);
         clients.extend(node.clients.announce_changes(subscribers));

@@ -36,11 +36,11 @@ use super::threads::segment_worker::SegmentWorker;
 use super::threads::snapshotter::Snapshotter;
 use super::threads::{
     applier, backup_writer, client_memory, client_timer, default_password, discovery,
-    password_hasher, sampler, ticker,
+    password_hasher, reclaimer, sampler, ticker,
 };
 use crate::config::Effective;
 use crate::kv::cluster::ClusterVersion;
-use crate::limits::ATTEMPT_QUEUE_MAX;
+use crate::limits::{ATTEMPT_QUEUE_MAX, GARBAGE_QUEUE_MAX};
 use crate::server::StoreStats;
 use crate::storage::disk::Throttle;
 use crate::tls::TlsCredentials;
@@ -64,10 +64,12 @@ pub fn start_threads(
     let (authenticator, attempts) = bounded(ATTEMPT_QUEUE_MAX);
     let (applier, apply_batches) = bounded(1);
     let (client_timer, due_work) = unbounded();
+    let (reclaimer, garbage) = bounded(GARBAGE_QUEUE_MAX);
     let (discovery, discovery_wakeups) = notifier();
     let (poller, poll_queue) = create_poller(config)?.unzip();
     let links = Arc::default();
-    let channels = Channels { log_writer, links, applier, snapshotter, discovery, shutdown };
+    let channels =
+        Channels { log_writer, links, applier, snapshotter, reclaimer, discovery, shutdown };
 
     // The shared state, and what only one thread owns.
     let memory = MemoryBudget::new(options::client_memory_bytes(config), memory_monitor);
@@ -98,6 +100,7 @@ pub fn start_threads(
         let (wakeups, log_writer) = (snapshotter_wakeups, channels.log_writer);
         Snapshotter { node, snapshots, wakeups, log_writer }.run();
     })?;
+    spawn("reclaimer", move || reclaimer::run(&garbage))?;
     start(&node, "segment-worker", |_| segment_worker.run())?;
     start(&node, "discovery", move |node| discovery::run(&node, &discovery_wakeups))?;
     node.discovery.refresh()?; // starts `peer-send-N`
@@ -170,12 +173,14 @@ fn build_node(
     server.observe_cluster(state_machine.cluster());
     clients.version().raise(state_machine.cluster().version());
     known_peers.ids().chain(identity.membership.clone()).for_each(|id| server.report_used_id(id));
+    server.observe_store_memory(state_machine.memory_bytes());
     server.finished(Vec::new(), StoreStats::of(&state_machine), None);
     if let Some(directory) = identity.directory {
         server.report_directory(identity.server, directory, true);
     }
     let (links, read_again) = (Arc::clone(&channels.links), channels.discovery.clone());
-    let snapshot_handoff = SharedHandoff::new(channels.snapshotter.clone());
+    let snapshot_handoff =
+        SharedHandoff::new(channels.snapshotter.clone(), channels.reclaimer.clone());
     let server = Arc::new(SharedServer::new(server, channels));
     let founding = Founding::new(founding, Arc::clone(&server));
     let peer_tls = peer_tls(config, tls.as_ref());

@@ -1,7 +1,7 @@
 //! Runs tasks on the state machine. Nothing else in a server accesses it.
 
 use std::collections::VecDeque;
-use std::iter;
+use std::{iter, mem};
 
 use super::divergence::StateHash;
 use super::{Finished, SnapshotHandoff, StoreStats, Task};
@@ -145,7 +145,8 @@ pub fn execute_with_events(
         prefetched -= 1;
         let done = match task {
             Task::Restore(snapshot) => {
-                *machine = handoff.restored(snapshot);
+                let replaced = mem::replace(machine, handoff.restored(snapshot));
+                handoff.discard(replaced.into_garbage());
                 executed.restored_at = Some(machine.applied_index());
                 events.clear();
                 events_counted = 0;
@@ -163,6 +164,7 @@ pub fn execute_with_events(
                 Some(Finished::Answered { client, slot, outcome })
             }
         };
+        handoff.discard(machine.take_garbage());
         if let Some(done) = done {
             answers += 1;
             bytes += done.bytes();

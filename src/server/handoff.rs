@@ -1,6 +1,7 @@
 //! Passes whole states between the applier and the worker that writes and loads snapshots.
 
 use crate::kv::StateMachine;
+use crate::kv::store::Garbage;
 use crate::raft::types::SnapshotId;
 
 /// The applier's side of the exchange of states with the snapshot worker.
@@ -9,6 +10,10 @@ pub trait SnapshotHandoff {
     fn freeze(&mut self, snapshot: SnapshotId, state: StateMachine);
     /// Takes the state that was loaded when this snapshot was installed.
     fn restored(&mut self, snapshot: SnapshotId) -> StateMachine;
+    /// Hands off memory that would take long to free. By default it is freed at once.
+    fn discard(&mut self, garbage: Garbage) {
+        drop(garbage);
+    }
 }
 
 /// A [`SnapshotHandoff`] without synchronization.

@@ -162,7 +162,7 @@ impl Server {
         hash: Option<StateHash>,
     ) {
         self.store = store;
-        self.gateway.set_store_bytes(store.memory_bytes());
+        self.gateway.set_store_bytes(self.store_memory_bytes());
         if let Some(state) = hash {
             self.time_of_day.reported_index = state.index;
             self.divergence.record_own(self.raft.id(), state, self.raft.membership());

@@ -135,6 +135,8 @@ pub struct Server {
     health: Health,
     /// The applier's last report on the store.
     store: StoreStats,
+    /// See [`observe_store_memory`](Self::observe_store_memory).
+    store_memory_bytes: Option<u64>,
     /// The applier's last report on the cluster.
     cluster: ClusterState,
     versions: Versions,
@@ -201,6 +203,7 @@ impl Server {
             divergence,
             health: Health::default(),
             store: StoreStats::default(),
+            store_memory_bytes: None,
             cluster: ClusterState::default(),
             versions,
             directories: Directories::default(),

@@ -1,5 +1,6 @@
 //! What the applier reports about the store, so that the server never has to access it.
 
+use super::Server;
 use crate::kv::StateMachine;
 use crate::kv::encoding::growth::MEMORY_KEY_BYTES;
 use crate::raft::types::Timestamp;
@@ -41,9 +42,23 @@ impl StoreStats {
         self.bytes + self.held * SNAPSHOT_KEY_BYTES
     }
 
-    /// The approximate memory use of the store.
+    /// A rough estimate of the memory of the store. [`StateMachine::memory_bytes`] is closer, above
+    /// all for collections.
     pub fn memory_bytes(&self) -> u64 {
         self.bytes + self.held * MEMORY_KEY_BYTES
+    }
+}
+
+impl Server {
+    /// Reports [`StateMachine::memory_bytes`], before each [`finished`](Self::finished). Without
+    /// it, the limit on the store applies to [`StoreStats::memory_bytes`].
+    pub fn observe_store_memory(&mut self, bytes: u64) {
+        self.store_memory_bytes = Some(bytes);
+    }
+
+    /// The memory of the store, as it counts against the limit.
+    pub fn store_memory_bytes(&self) -> u64 {
+        self.store_memory_bytes.unwrap_or_else(|| self.store.memory_bytes())
     }
 }
 

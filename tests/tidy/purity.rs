@@ -30,7 +30,7 @@ const IMPURE: [&str; 17] = [
 ];
 
 /// The one exception: a hash table whose iteration order is never exposed.
-const RANDOMIZED_TABLE: &str = "src/kv/store/table.rs";
+const RANDOMIZED_TABLE: &str = "src/kv/store/table/index.rs";
 
 /// A single clock or hash map would stop the simulator from replaying a seed.
 #[test]

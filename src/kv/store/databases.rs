@@ -78,6 +78,11 @@ impl Databases {
         self.used.iter().map(|(database, store)| (*database, store))
     }
 
+    /// The stores of `iter`, to take their garbage.
+    pub(in crate::kv) fn stores_mut(&mut self) -> impl Iterator<Item = &mut Store> {
+        self.used.iter_mut().map(|(_, store)| store)
+    }
+
     /// Starts an entry: advances the clock, and removes up to `removed_max` expired keys in total.
     /// The databases take turns to go first, so that a backlog in one does not starve the others.
     pub(in crate::kv) fn advance(

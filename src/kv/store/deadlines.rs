@@ -1,9 +1,10 @@
 //! Advances the store's [`Clock`], and finds and removes the keys that expire as a result.
 
-use super::clock::{Clock, FIRST_TIME_OF_DAY, is_time_of_day};
-use super::key::{Key, KeyBytes};
-use super::{EntryContext, Store};
-use crate::kv::bytes::{Bytes, Slice};
+use super::clock::{Clock, FIRST_TIME_OF_DAY};
+use super::key::Key;
+use super::table::RowNumber;
+use super::{EntryContext, Garbage, Store};
+use crate::kv::bytes::Slice;
 
 impl Store {
     /// The log time, in milliseconds.
@@ -22,31 +23,22 @@ impl Store {
 
     /// The earliest deadline of any key in memory, expired keys included, in log time.
     pub fn next_deadline_ms(&self) -> Option<u64> {
-        self.first_deadlines().map(|(deadline, _)| self.clock.to_log_ms(*deadline)).min()
-    }
-
-    /// The keys that exist, but will have expired at the clock reading `later`.
-    pub(in crate::kv) fn keys_due_until(&self, later: Clock) -> impl Iterator<Item = &Bytes> {
-        self.clock.due_until(later).flat_map(|due| {
-            let from = self.deadlines.range((*due.start(), KeyBytes::default())..);
-            from.take_while(move |(deadline, _)| deadline <= due.end()).map(|(_, name)| name)
-        })
-    }
-
-    /// The keys that exist and have an absolute deadline.
-    pub(in crate::kv) fn keys_due_by_time_of_day(&self) -> impl Iterator<Item = &Bytes> {
-        let first = (FIRST_TIME_OF_DAY + self.clock.unix_ms()).saturating_add(1);
-        self.deadlines.range((first, KeyBytes::default())..).map(|(_, name)| name)
+        self.first_deadlines().map(|(deadline, _)| self.clock.to_log_ms(deadline)).min()
     }
 
     /// The keys that exist, but will have expired at the clock reading `later`.
     pub(in crate::kv) fn due_until(&self, later: Clock) -> impl Iterator<Item = Slice<'_>> {
-        self.keys_due_until(later).map(Slice::Shared)
+        let rows = self.clock.due_until(later).flat_map(|due| {
+            let from = self.table.in_deadline_order(*due.start());
+            from.take_while(move |(deadline, _)| deadline <= due.end())
+        });
+        rows.map(|(_, row)| self.table.get(row).key)
     }
 
     /// The keys that exist and have an absolute deadline.
     pub(in crate::kv) fn due_by_time_of_day(&self) -> impl Iterator<Item = Slice<'_>> {
-        self.keys_due_by_time_of_day().map(Slice::Shared)
+        let first = (FIRST_TIME_OF_DAY + self.clock.unix_ms()).saturating_add(1);
+        self.table.in_deadline_order(first).map(|(_, row)| self.table.get(row).key)
     }
 
     /// Starts an entry: advances log time, then removes some expired keys and old tombstones.
@@ -56,13 +48,16 @@ impl Store {
         timestamp_ms: u64,
         removed_max: usize,
     ) {
+        if !self.garbage.is_empty() {
+            self.garbage = Garbage::default();
+        }
         if timestamp_ms > self.clock.log_ms {
             self.set_clock(self.clock.advanced_to(timestamp_ms));
         }
         for _ in 0..self.expired.min(removed_max) {
             let due = self.first_deadlines().find(|(at, _)| self.clock.has_reached(*at));
-            let (_, name) = due.expect("an expired key has a deadline");
-            self.remove_expired(entry, KeyBytes::clone(name));
+            let (_, row) = due.expect("an expired key has a deadline");
+            self.remove_expired(entry, row);
         }
         self.tombstones.prune(entry.index);
     }
@@ -73,37 +68,41 @@ impl Store {
         let offset_since = self.clock.offset_since.or(Some(entry.index));
         let clock = Clock { offset_ms: Some(offset_ms), offset_since, ..self.clock };
         while clock.unix_ms() < self.clock.unix_ms()
-            && let Some((deadline, name)) = self.first_time_of_day()
-            && self.clock.has_reached(*deadline)
+            && let Some((deadline, row)) = self.first_deadline_from(FIRST_TIME_OF_DAY)
+            && self.clock.has_reached(deadline)
         {
-            self.remove_expired(entry, KeyBytes::clone(name));
+            self.remove_expired(entry, row);
         }
         self.set_clock(clock);
     }
 
+    /// Counts the keys that expire without visiting them.
     fn set_clock(&mut self, clock: Clock) {
-        if !self.deadlines.is_empty() {
-            let due = self.keys_due_until(clock).count();
+        if self.expiring() > 0 {
+            let before = |deadline| self.table.deadlines_before(deadline);
+            let up_to = |last: u64| last.checked_add(1).map_or(self.expiring(), before);
+            let ranges = self.clock.due_until(clock);
+            let due: usize = ranges.map(|due| up_to(*due.end()) - before(*due.start())).sum();
             self.expired += due;
             self.expirations.0 += due as u64;
         }
         self.clock = clock;
     }
 
-    /// The earliest deadline of each clock.
-    fn first_deadlines(&self) -> impl Iterator<Item = &(u64, KeyBytes)> {
-        let log_time = self.deadlines.get_min().filter(|(at, _)| !is_time_of_day(*at));
-        log_time.into_iter().chain(self.first_time_of_day())
+    /// The earliest deadline of each clock. That of the time of day may come twice.
+    fn first_deadlines(&self) -> impl Iterator<Item = (u64, RowNumber)> {
+        [0, FIRST_TIME_OF_DAY].into_iter().filter_map(|from| self.first_deadline_from(from))
     }
 
-    fn first_time_of_day(&self) -> Option<&(u64, KeyBytes)> {
-        self.deadlines.get_max().filter(|(deadline, _)| is_time_of_day(*deadline))?;
-        self.deadlines.range((FIRST_TIME_OF_DAY, KeyBytes::default())..).next()
+    fn first_deadline_from(&self, deadline: u64) -> Option<(u64, RowNumber)> {
+        self.table.in_deadline_order(deadline).next()
     }
 
-    fn remove_expired(&mut self, entry: &mut EntryContext<'_>, name: KeyBytes) {
-        let (key, found) = self.unlink(&Key::new(&name)).expect("a deadline belongs to a key");
-        self.tombstones.record(key, found.version);
-        entry.record_change(name, None);
+    fn remove_expired(&mut self, entry: &mut EntryContext<'_>, row: RowNumber) {
+        let old = self.table.get(row);
+        let (key, version) = (old.key.to_bytes(), old.found.version);
+        self.unlink(row);
+        self.tombstones.record(Key::new(key.clone()), version, entry.version);
+        entry.record_change(key, None);
     }
 }

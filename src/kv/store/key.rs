@@ -1,8 +1,8 @@
-//! Keys with an inline prefix for fast comparison.
+//! The keys of tombstones, with an inline prefix for fast comparison.
 //!
 //! A search in an ordered map compares its key with about a dozen others. If each comparison
-//! followed a pointer, cache misses would dominate insertions, deletions and range queries. So a
-//! key carries its first 16 bytes inline, in the map's node, and few comparisons read further.
+//! followed a pointer, cache misses would dominate insertions and deletions. So a key carries its
+//! first 16 bytes inline, in the map's node, and few comparisons read further.
 
 use std::cmp::Ordering;
 use std::ops::Deref;
@@ -11,8 +11,7 @@ use equivalent::Comparable;
 
 use crate::kv::bytes::Bytes;
 
-/// The bytes of a key, in memory not shared with any command or value. All indexes of the store
-/// share this one copy for as long as the key exists.
+/// The bytes of a key, in memory not shared with any command or value.
 pub(super) type KeyBytes = Bytes;
 
 const PREFIX_BYTES: usize = 16;
@@ -93,7 +92,7 @@ mod tests {
     }
 
     proptest! {
-        /// RANGE guarantees bytewise order.
+        /// A snapshot lists tombstones in bytewise order.
         #[test]
         fn keys_compare_like_their_bytes(left in name(), right in name()) {
             let kept = Key::new(KeyBytes::from(&right[..]));

@@ -5,16 +5,19 @@
 //! with the index of the last entry that wrote or deleted it. An existing key needs none, because
 //! its version serves the same purpose.
 //!
-//! Tombstones are limited in age and number. Pruning one raises the *horizon*: an absent key
+//! Tombstones are limited in age, number and size. Pruning one raises the *horizon*: an absent key
 //! without a tombstone may have been modified at or before the horizon, but not after it. A WATCH
 //! older than the horizon may have missed a change, so its transaction aborts.
 
 use imbl::{OrdMap, OrdSet};
 
 use super::key::{Key, KeyBytes};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
-use crate::limits::{TOMBSTONE_SPAN_ENTRIES, TOMBSTONES_MAX, TOMBSTONES_PRUNED_PER_ENTRY_MAX};
+use crate::limits::{
+    TOMBSTONE_BYTES_MAX, TOMBSTONE_SPAN_ENTRIES, TOMBSTONES_MAX, TOMBSTONES_PRUNED_PER_ENTRY_MAX,
+};
 
 /// The tombstones and their horizon.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -27,6 +30,8 @@ pub(in crate::kv) struct Tombstones {
     horizon: u64,
     /// Sum of the hashes of all tombstones.
     sum: Sum,
+    /// Total size of the keys.
+    bytes: usize,
 }
 
 fn hash(key: &[u8], index: u64) -> u64 {
@@ -35,15 +40,18 @@ fn hash(key: &[u8], index: u64) -> u64 {
 
 impl Tombstones {
     /// Records a removed key, which was last written or deleted at `index`.
-    pub(super) fn record(&mut self, key: Key, index: u64) {
+    pub(super) fn record(&mut self, key: Key, index: u64, version: ClusterVersion) {
         self.remove(&Key::new(key.name()));
         if index <= self.horizon {
             return; // the horizon already covers it
         }
         self.sum.add(hash(key.name(), index));
+        self.bytes += key.name().len();
         self.by_index.insert((index, KeyBytes::clone(key.name())));
         self.by_key.insert(key, index);
-        while self.by_key.len() > TOMBSTONES_MAX {
+        let bytes_max =
+            if version >= ClusterVersion::V5 { TOMBSTONE_BYTES_MAX } else { usize::MAX };
+        while self.by_key.len() > TOMBSTONES_MAX || self.bytes > bytes_max {
             self.prune_oldest();
         }
     }
@@ -52,6 +60,7 @@ impl Tombstones {
     pub(super) fn remove(&mut self, key: &Key<&[u8]>) {
         if let Some((key, index)) = self.by_key.remove_with_key(key) {
             self.sum.subtract(hash(key.name(), index));
+            self.bytes -= key.name().len();
             self.by_index.remove(&(index, KeyBytes::clone(key.name())));
         }
     }
@@ -89,7 +98,7 @@ impl Tombstones {
         self.by_key.iter().map(|(key, index)| (&key.name()[..], *index))
     }
 
-    /// An empty table for [`load`](Self::load) to fill.
+    /// An empty table, after a flush or for [`load`](Self::load) to fill.
     pub(super) fn with_horizon(horizon: u64) -> Tombstones {
         Tombstones { horizon, ..Tombstones::default() }
     }
@@ -103,6 +112,7 @@ impl Tombstones {
         ensure(self.by_key.len() < TOMBSTONES_MAX, "too many tombstones")?;
         let name = KeyBytes::from(key);
         self.sum.add(hash(key, index));
+        self.bytes += key.len();
         self.by_index.insert((index, KeyBytes::clone(&name)));
         self.by_key.insert(Key::new(name), index);
         Ok(())
@@ -116,6 +126,7 @@ impl Tombstones {
     fn prune_oldest(&mut self) {
         if let Some((index, name)) = self.by_index.remove_min() {
             self.sum.subtract(hash(&name, index));
+            self.bytes -= name.len();
             self.by_key.remove(&Key::new(&name[..]));
             self.horizon = self.horizon.max(index);
         }
@@ -146,11 +157,11 @@ mod tests {
     fn pruning_raises_the_horizon() {
         let mut tombstones = Tombstones::default();
         for number in 1..=TOMBSTONES_MAX {
-            tombstones.record(key(number), number as u64);
+            tombstones.record(key(number), number as u64, ClusterVersion::V5);
         }
         assert_eq!(last_modified(&tombstones, &key(0)), 0);
         assert_eq!(last_modified(&tombstones, &key(1)), 1);
-        tombstones.record(key(0), TOMBSTONES_MAX as u64 + 1);
+        tombstones.record(key(0), TOMBSTONES_MAX as u64 + 1, ClusterVersion::V5);
         assert_eq!(tombstones.by_key.len(), TOMBSTONES_MAX);
         assert_eq!(last_modified(&tombstones, &key(1)), 1, "now taken from the horizon");
         assert_eq!(tombstones.last_modified(&Key::new(b"never seen")), 1);
@@ -166,7 +177,7 @@ mod tests {
         let mut tombstones = Tombstones::default();
         let many = TOMBSTONES_PRUNED_PER_ENTRY_MAX + 1;
         for number in 0..many {
-            tombstones.record(key(number), 7);
+            tombstones.record(key(number), 7, ClusterVersion::V5);
         }
         tombstones.prune(7 + TOMBSTONE_SPAN_ENTRIES);
         assert_eq!(tombstones.by_key.len(), many);
@@ -175,7 +186,19 @@ mod tests {
         check_sum(&tombstones);
         tombstones.prune(9 + TOMBSTONE_SPAN_ENTRIES);
         assert_eq!((tombstones.by_key.len(), tombstones.by_index.len()), (0, 0));
-        tombstones.record(key(1), 7);
+        tombstones.record(key(1), 7, ClusterVersion::V5);
         assert!(tombstones.by_key.is_empty(), "the horizon covers it");
+    }
+
+    #[test]
+    fn long_keys_are_pruned_by_size_from_version_5_on() {
+        let long = |number: u8| Key::new(KeyBytes::from(vec![number; TOMBSTONE_BYTES_MAX / 2]));
+        let mut tombstones = Tombstones::default();
+        (1..=3).for_each(|at| tombstones.record(long(at), at.into(), ClusterVersion::V4));
+        assert_eq!((tombstones.by_key.len(), tombstones.horizon), (3, 0));
+        tombstones.remove(&Key::new(long(3).name()));
+        tombstones.record(long(4), 4, ClusterVersion::V5);
+        assert_eq!((tombstones.by_key.len(), tombstones.horizon), (2, 1));
+        assert_eq!(tombstones.bytes, TOMBSTONE_BYTES_MAX);
     }
 }

@@ -1,24 +1,20 @@
 //! What the store holds under a key, and its hash.
 
-use super::clock::Clock;
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::Collection;
 use crate::kv::digest::{Digest, Kind};
 
 /// A value with its version and deadline.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub struct Versioned {
-    /// The value.
+    /// The value. It is empty if the key holds a collection.
     pub value: Bytes,
     /// The log index of the last entry that wrote the value or its deadline: the same on every
     /// server.
     pub version: u64,
     /// When the key expires, if ever: a log time or, with the top bit set, a time of day.
     pub deadline_ms: Option<u64>,
-    /// Cached digest of the key and the value. Replacing a value or changing its deadline needs the
-    /// old hash, and recomputing that would read the whole old value.
-    pub(super) digest: Digest,
-    pub(super) collection: Option<Collection>,
 }
 
 /// What the store holds under a key, borrowed from it.
@@ -36,6 +32,13 @@ pub(in crate::kv) struct Found<'a> {
 pub(in crate::kv) enum Value<'a> {
     String(Slice<'a>),
     Collection(&'a Collection),
+}
+
+impl From<Found<'_>> for Versioned {
+    fn from(Found { value, version, deadline_ms }: Found<'_>) -> Versioned {
+        let value = if let Value::String(it) = value { it.to_bytes() } else { Bytes::default() };
+        Versioned { value, version, deadline_ms }
+    }
 }
 
 impl Value<'_> {
@@ -57,53 +60,6 @@ impl Found<'_> {
         };
         finish_hash(digest, self.version, self.deadline_ms)
     }
-}
-
-impl Versioned {
-    /// What the value adds to `Store::bytes`.
-    pub(super) fn bytes(&self) -> usize {
-        self.collection.as_ref().map_or(self.value.len(), Collection::bytes)
-    }
-
-    pub(super) fn new(
-        key: &[u8],
-        value: Bytes,
-        version: u64,
-        deadline_ms: Option<u64>,
-    ) -> Versioned {
-        let digest = pair_digest(key, &value);
-        Versioned { value, version, deadline_ms, digest, collection: None }
-    }
-
-    pub(super) fn as_found(&self) -> Found<'_> {
-        let string = Value::String(Slice::Shared(&self.value));
-        let value = self.collection.as_ref().map_or(string, Value::Collection);
-        Found { value, version: self.version, deadline_ms: self.deadline_ms }
-    }
-
-    pub(in crate::kv) fn is_expired(&self, clock: Clock) -> bool {
-        self.deadline_ms.is_some_and(|deadline_ms| clock.has_reached(deadline_ms))
-    }
-
-    /// The hash of the key, value, version and deadline.
-    pub(super) fn hash(&self) -> u64 {
-        finish_hash(self.digest, self.version, self.deadline_ms)
-    }
-
-    /// Like `hash`, but ignores the cached digest.
-    pub(super) fn recomputed_hash(&self, key: &[u8]) -> u64 {
-        self.as_found().recomputed_hash(key)
-    }
-}
-
-/// The contribution of one key to the state hash.
-pub(in crate::kv) fn pair_hash(
-    key: &[u8],
-    value: &[u8],
-    version: u64,
-    deadline_ms: Option<u64>,
-) -> u64 {
-    finish_hash(pair_digest(key, value), version, deadline_ms)
 }
 
 pub(super) fn pair_digest(key: &[u8], value: &[u8]) -> Digest {

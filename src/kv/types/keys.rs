@@ -61,8 +61,7 @@ fn random_key(reader: Reader<'_>, _: Arguments<'_>) -> Executed {
         return Ok(Outcome::Nothing);
     }
     for _ in 0..RANDOM_KEY_TRIES_MAX {
-        let Some((key, found)) =
-            store.in_key_order(&[]).nth(random.below(store.len_with_expired()))
+        let Some((key, found)) = store.skip_keys(random.below(store.len_with_expired())).next()
         else {
             break;
         };

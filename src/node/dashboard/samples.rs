@@ -96,7 +96,7 @@ impl Gauges {
         Gauges {
             replication_lag: server.raft().is_leader().then(|| lags.max().unwrap_or(0)),
             apply_lag: status.commit_index.0.saturating_sub(status.last_applied.0),
-            store_bytes: server.store().memory_bytes(),
+            store_bytes: server.store_memory_bytes(),
             store_limit_bytes: server.gateway().options().store_bytes_max,
         }
     }

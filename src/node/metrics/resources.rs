@@ -25,7 +25,8 @@ pub fn collect(node: &Node, out: &mut Scrape) {
 
     out.gauge("keys", "The keys in the store.", store.keys);
     out.counter("expired_keys", "Keys that have expired.", node.expired_keys.load(Relaxed));
-    out.gauge("store_memory_bytes", "The memory of keys and values.", store.memory_bytes());
+    let memory_bytes = node.server.read(|server| server.store_memory_bytes());
+    out.gauge("store_memory_bytes", "The memory of keys and values.", memory_bytes);
     out.gauge("store_memory_limit_bytes", "The memory at which writes are refused.", store_max);
 
     let measured = node.server.measurements();

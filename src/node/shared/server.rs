@@ -19,6 +19,7 @@ use super::notifier::Notifier;
 use crate::gateway::Answered;
 use crate::kv::ReadClock;
 use crate::kv::cluster::ClusterState;
+use crate::kv::store::Garbage;
 use crate::limits::APPLY_BYTES_MAX;
 use crate::node::error::{Diverged, ShutdownReason};
 use crate::observe::events::log_event_with;
@@ -49,6 +50,8 @@ pub struct Channels {
     pub applier: Sender<ApplyBatch>,
     /// Wakes the snapshotter.
     pub snapshotter: Notifier,
+    /// Large values to be freed.
+    pub reclaimer: Sender<Garbage>,
     /// Makes the discovery thread read `cluster.toml`.
     pub discovery: Notifier,
     /// Tells the main thread to stop the server.
@@ -188,12 +191,13 @@ impl SharedServer {
     pub fn report_executed(
         &self,
         executed: Executed,
-        (cluster, applied_index): (&ClusterState, Index),
+        (cluster, applied_index, memory_bytes): (&ClusterState, Index, u64),
         is_last: bool,
     ) -> (Vec<Answered>, ReadClock) {
         let mut state = self.lock();
         state.server.observe_cluster(cluster);
         state.server.observe_applied(applied_index);
+        state.server.observe_store_memory(memory_bytes);
         state.server.finished(executed.finished, executed.store, executed.hash);
         // A hash that was just reported may prove these very answers wrong.
         let difference = state.take_difference();
@@ -339,7 +343,7 @@ mod tests {
         harness.server.update(|server| server.submit(read(1)));
         harness.batches.try_recv().expect("the first batch");
         harness.server.update(|server| server.submit(read(2)));
-        let applied = (&ClusterState::default(), Index::ZERO);
+        let applied = (&ClusterState::default(), Index::ZERO, 0);
         harness.server.report_executed(Executed::default(), applied, false);
         assert!(harness.batches.is_empty(), "the first batch is not complete");
         harness.server.report_executed(Executed::default(), applied, true);

@@ -1,12 +1,15 @@
 //! Passes state machines between the applier and the snapshotter.
 //!
 //! The applier leaves a copy-on-write view here to be written to disk. The snapshotter leaves the
-//! state that it has built from a leader's snapshot here to be applied.
+//! state that it has built from a leader's snapshot here to be applied. The state that it replaces,
+//! and other garbage, goes on to the reclaimer.
 
+use crossbeam_channel::Sender;
 use parking_lot::Mutex;
 
 use super::notifier::Notifier;
 use crate::kv::StateMachine;
+use crate::kv::store::Garbage;
 use crate::raft::types::SnapshotId;
 use crate::server::{LocalHandoff, SnapshotHandoff};
 
@@ -15,12 +18,13 @@ use crate::server::{LocalHandoff, SnapshotHandoff};
 pub struct SharedHandoff {
     states: Mutex<LocalHandoff>,
     snapshotter: Notifier,
+    reclaimer: Sender<Garbage>,
 }
 
 impl SharedHandoff {
     /// `snapshotter` is notified when there is a state to write.
-    pub fn new(snapshotter: Notifier) -> SharedHandoff {
-        SharedHandoff { states: Mutex::default(), snapshotter }
+    pub fn new(snapshotter: Notifier, reclaimer: Sender<Garbage>) -> SharedHandoff {
+        SharedHandoff { states: Mutex::default(), snapshotter, reclaimer }
     }
 
     /// Takes the state that waits to be written.
@@ -47,5 +51,12 @@ impl SnapshotHandoff for &SharedHandoff {
 
     fn restored(&mut self, snapshot: SnapshotId) -> StateMachine {
         self.states.lock().restored(snapshot)
+    }
+
+    fn discard(&mut self, garbage: Garbage) {
+        if !garbage.is_empty() {
+            // If the queue is full, the error has the garbage, and dropping it frees that.
+            drop(self.reclaimer.try_send(garbage));
+        }
     }
 }

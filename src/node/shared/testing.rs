@@ -35,6 +35,7 @@ impl Harness {
         let (shutdown, reasons) = bounded(4);
         let snapshotter = notifier().0;
         let channels = Channels {
+            reclaimer: crossbeam_channel::bounded(0).0,
             log_writer,
             links: Arc::clone(&links),
             applier,

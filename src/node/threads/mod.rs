@@ -24,6 +24,7 @@ pub mod password_hasher;
 pub mod peer_acceptor;
 mod peer_receiver;
 pub mod peer_sender;
+pub mod reclaimer;
 pub mod sampler;
 pub mod segment_worker;
 pub mod snapshotter;

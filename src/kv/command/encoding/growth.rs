@@ -7,9 +7,9 @@ use super::{body, is_user_change};
 use crate::kv::command::{Action, Call, Command, Cost, parse_integer};
 use crate::limits::ENTRY_CREATED_BYTES_MAX;
 
-/// The approximate per-key overhead in memory: the key's row, its entries in the hash table and in
-/// two ordered indexes, and allocator rounding.
-pub(crate) const MEMORY_KEY_BYTES: u64 = 300;
+/// The per-key overhead in memory, rounded up: the header of the key's row, its entries in four
+/// indexes, and allocator rounding.
+pub(crate) const MEMORY_KEY_BYTES: u64 = 100;
 
 /// The approximate overhead in memory of each argument that a call adds to a large collection.
 const MEMORY_ARGUMENT_BYTES: u64 = 48;

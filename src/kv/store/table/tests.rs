@@ -3,34 +3,73 @@
 use std::collections::BTreeMap;
 use std::hash::DefaultHasher;
 
-use proptest::prelude::*;
+use fastrand::Rng;
 
 use super::*;
+use crate::kv::store::row::{PACKED_KEY_BYTES_MAX, PACKED_STRING_BYTES_MAX};
 
-/// Odd-numbered keys differ only after the inline prefix.
-fn name(number: u8) -> Vec<u8> {
-    if number.is_multiple_of(2) {
-        vec![number]
-    } else {
-        [&b"longer than a prefix"[..], &[number]].concat()
+/// A table, and a map from each key to its value, version and deadline.
+#[derive(Clone, Default)]
+struct Pair {
+    table: Table,
+    model: BTreeMap<Vec<u8>, (Vec<u8>, u64, Option<u64>)>,
+}
+
+impl Pair {
+    fn put(&mut self, key: &[u8], value: Vec<u8>, version: u64, deadline_ms: Option<u64>) {
+        let new = NewValue::string(&value, || Bytes::from(&value));
+        let header = Header::of(key, &new, version, deadline_ms);
+        self.table.prefetch_sets(&[key]);
+        match self.table.row_to_set(key) {
+            Some(row) => _ = self.table.update(row, header, Some(new)),
+            None => _ = self.table.insert(key, header, new),
+        }
+        self.model.insert(key.to_vec(), (value, version, deadline_ms));
     }
-}
 
-fn found(name: &[u8], version: u64) -> Versioned {
-    Versioned::new(name, Bytes::from(&version.to_be_bytes()), version, None)
-}
+    fn set_deadline(&mut self, key: &[u8], deadline_ms: Option<u64>) {
+        if let Some(row) = self.table.row_of(key) {
+            self.table.update(row, Header { deadline_ms, ..self.table.get(row).header() }, None);
+            self.model.get_mut(key).expect("the table has the key").2 = deadline_ms;
+        }
+    }
 
-/// Asserts that every kind of lookup agrees with the reference map.
-fn compare(table: &Table, tree: &BTreeMap<Vec<u8>, Versioned>) {
-    table.check();
-    let all = || table.iter().map(|(key, found)| (&key.name()[..], found));
-    assert!(all().eq(tree.iter().map(|(name, found)| (&name[..], found))));
-    assert_eq!(table.rows().count(), tree.len());
-    for number in 0..=u8::MAX {
-        let name = name(number);
-        assert_eq!(table.get(&Key::new(&name)), tree.get(&name));
-        let first = table.iter_from(Key::new(&name)).next().map(|(key, _)| &key.name()[..]);
-        assert_eq!(first, tree.range(name..).next().map(|(name, _)| &name[..]));
+    fn remove(&mut self, key: &[u8]) {
+        let removed = self.table.row_of(key).map(|row| self.table.remove(row));
+        assert_eq!(removed.is_some(), self.model.remove(key).is_some());
+    }
+
+    /// The same contents, loaded as from a snapshot.
+    fn reloaded(&self) -> Pair {
+        let mut table = Table::default();
+        for (key, (value, version, deadline_ms)) in &self.model {
+            let new = NewValue::string(value, || Bytes::from(value));
+            table.load(key, Header::of(key, &new, *version, *deadline_ms), new);
+        }
+        table.finish_loading();
+        Pair { table, model: self.model.clone() }
+    }
+
+    /// Asserts that the contents and all three orders agree.
+    fn compare(&self) {
+        let Pair { table, model } = self;
+        table.check();
+        let key = |row| table.get(row).key.get();
+        assert!(table.iter().map(|row| row.key.get()).eq(model.keys().map(Vec::as_slice)));
+        for (row, (name, expected)) in table.in_key_order(&[]).zip(model) {
+            let (unpacked_name, found) = table.unpacked(row);
+            assert_eq!(&unpacked_name[..], name);
+            assert_eq!(&(found.value.to_vec(), found.version, found.deadline_ms), expected);
+        }
+        let sorted = |number_of: &dyn Fn(&[u8]) -> Option<u64>| {
+            let keys = model.keys().map(Vec::as_slice);
+            let mut all = Vec::from_iter(keys.filter_map(|key| Some((number_of(key)?, key))));
+            all.sort();
+            all
+        };
+        let with_key = |(number, row)| (number, key(row));
+        assert!(table.in_scan_order(0).map(with_key).eq(sorted(&|key| Some(scan_position(key)))));
+        assert!(table.in_deadline_order(0).map(with_key).eq(sorted(&|key| model[key].2)));
     }
 }
 
@@ -40,109 +79,76 @@ fn hash(table: &Table) -> u64 {
     hasher.finish()
 }
 
-#[test]
-fn colliding_keys_are_distinguished() {
-    let mut table = Table::default();
-    for (version, name) in [(1, b"a"), (2, b"b")] {
-        table.insert(Key::new(KeyBytes::from(&name[..])), found(name, version));
-    }
-    let hash = table.index.hash(b"a");
-    let shard = &mut table.index.shards[shard_of(hash)];
-    shard.clear();
-    for row in [1, 0] {
-        shard.insert_unique(shard_hash(hash), Slot { hash, row }, |slot| shard_hash(slot.hash));
-    }
-    assert_eq!(table.get(&Key::new(b"a")), Some(&found(b"a", 1)));
+/// Some keys are empty, some are prefixes of others, and some are just too long to be packed.
+fn random_key(rng: &mut Rng) -> Vec<u8> {
+    let prefix = [0, 0, 0, 30, PACKED_KEY_BYTES_MAX - 2][rng.usize(..5)];
+    let end = (0..rng.usize(..5)).map(|_| [0, 1, b'k', 255][rng.usize(..4)]);
+    iter::repeat_n(b'k', prefix).chain(end).collect()
 }
 
-/// Uses enough keys for several branches of rows, and for shards to grow and shrink.
+fn random_value(rng: &mut Rng) -> Vec<u8> {
+    let length = [0, 31, PACKED_STRING_BYTES_MAX - 1][rng.usize(..3)] + rng.usize(..3);
+    vec![rng.u8(..); length]
+}
+
+/// Covers a table with a hash index, clones without one, a loaded table, and unchanged views.
+#[test]
+fn the_table_behaves_like_an_ordered_map() {
+    let seed = fastrand::u64(..);
+    println!("seed {seed}");
+    let (mut rng, mut pair, mut views) = (Rng::with_seed(seed), Pair::default(), Vec::new());
+    for version in 1..6000 {
+        let key = random_key(&mut rng);
+        let deadline_ms = rng.bool().then(|| rng.u64(1..4));
+        // The table grows and shrinks in turn.
+        match rng.u8(..8) + if version % 2000 < 1200 { 0 } else { 4 } {
+            0 => pair.set_deadline(&key, deadline_ms),
+            1..7 => pair.put(&key, random_value(&mut rng), version, deadline_ms),
+            _ => pair.remove(&key),
+        }
+        let first = pair.table.in_key_order(&key).next().map(|row| pair.table.get(row).key.get());
+        assert_eq!(first, pair.model.range(key..).next().map(|(key, _)| &key[..]));
+        if version % 500 == 0 {
+            pair.compare();
+            match version % 2000 {
+                500 => views.push(pair.clone()),
+                1000 => pair = pair.clone(),
+                1500 => pair = pair.reloaded(),
+                _ => {}
+            }
+        }
+    }
+    views.iter().for_each(Pair::compare);
+
+    // Equality and hashing ignore row numbers.
+    let mut other = pair.reloaded();
+    assert!(other.table == pair.table && hash(&other.table) == hash(&pair.table));
+    other.put(b"another key", Vec::new(), 1, None);
+    assert!(other.table != pair.table);
+}
+
+/// Uses enough keys for several branches of rows, three levels in the trees, and shards that grow
+/// and shrink.
 #[test]
 fn growing_and_shrinking_preserves_contents_and_frees_memory() {
-    const KEYS: u64 = 20_000;
-    let name = |number: u64| number.to_be_bytes();
+    const KEYS: u64 = 9000;
     // A permutation of `0..KEYS`.
     let scrambled = || (0..KEYS).map(|at| at * 7919 % KEYS);
-    let insert = |table: &mut Table, number: u64| {
-        table.insert(Key::new(KeyBytes::from(&name(number)[..])), found(&name(number), number));
-    };
-    let mut table = Table::default();
-    scrambled().for_each(|number| insert(&mut table, number));
-    let view = table.clone();
-    for number in scrambled().filter(|number| number.is_multiple_of(2)) {
-        let removed = table.remove(&Key::new(&name(number))).map(|(_, found)| found.version);
-        assert_eq!(removed, Some(number));
-    }
-    table.check();
-    let left = || (0..KEYS).filter(|number| !number.is_multiple_of(2));
-    assert!(table.iter().map(|(_, found)| found.version).eq(left()));
-    (0..KEYS / 2).for_each(|number| insert(&mut table, 2 * number));
-    table.check();
-    view.check();
-    assert!(table == view);
-
+    let mut pair = Pair::default();
     for number in scrambled() {
-        assert!(table.remove(&Key::new(&name(number))).is_some());
-        let capacity: usize = table.index.shards.iter().map(HashTable::capacity).sum();
-        assert!(capacity <= SHRINK_FACTOR * (table.len() + 2 * SHARDS), "{capacity} slots");
+        pair.put(&number.to_be_bytes(), number.to_string().into(), number, Some(number % 3));
     }
-    table.check();
-    view.check();
-    assert_eq!((table.len(), view.len() as u64), (0, KEYS));
-}
-
-proptest! {
-    /// Covers a table with an index, a clone without one, and a clone that stays unchanged.
-    #[test]
-    fn the_table_behaves_like_an_ordered_map(
-        steps in proptest::collection::vec((any::<u8>(), 0..4_u8), 0..300)
-    ) {
-        let (mut tables, mut view) = (Vec::from([Table::default()]), None);
-        let mut tree: BTreeMap<Vec<u8>, Versioned> = BTreeMap::new();
-        for (version, (number, step)) in (1_u64..).zip(&steps) {
-            // Mostly use few keys, so that many steps hit an existing one.
-            let number = if version < 200 { number % 32 } else { *number };
-            let name = name(number);
-            let new = found(&name, version);
-            for table in &mut tables {
-                table.prefetch_gets(&[&name]);
-                table.prefetch_sets(&[&name]);
-                if *step == 0 {
-                    let removed = table.remove(&Key::new(&name));
-                    let removed = removed.map(|(key, found)| (key.name().to_vec(), found));
-                    let expected = tree.get(&name).map(|found| (name.clone(), found.clone()));
-                    prop_assert_eq!(removed, expected);
-                } else if let Some((kept, found)) = table.get_mut(&Key::new(&name)) {
-                    prop_assert_eq!(&kept[..], &name[..]);
-                    *found = new.clone();
-                } else {
-                    table.insert(Key::new(KeyBytes::from(&name[..])), new.clone());
-                }
-            }
-            if *step == 0 {
-                tree.remove(&name);
-            } else {
-                tree.insert(name, new);
-            }
-            if version == 100 {
-                tables.push(tables[0].clone());
-                view = Some((tables[0].clone(), tree.clone()));
-            }
-        }
-        for table in &tables {
-            compare(table, &tree);
-        }
-        if let Some((table, tree)) = view {
-            compare(&table, &tree);
-        }
-        // Equality and hashing ignore row numbers.
-        let mut other = Table::default();
-        for (name, found) in tree.iter().rev() {
-            other.insert(Key::new(KeyBytes::from(&name[..])), found.clone());
-        }
-        prop_assert!(other == tables[0] && hash(&other) == hash(&tables[0]));
-        if let Some((name, _)) = tree.pop_first() {
-            other.remove(&Key::new(&name));
-            prop_assert!(other != tables[0]);
+    let view = pair.clone();
+    for (removed, number) in (0..KEYS).map(|at| at * 4001 % KEYS).enumerate() {
+        pair.remove(&number.to_be_bytes());
+        if [5000, 8000, 8950].contains(&removed) {
+            pair.compare();
+            let (len, capacity) = pair.table.index.len_and_capacity();
+            assert!(capacity <= 4 * len + 8 * 256, "{capacity} slots for {len} keys");
         }
     }
+    pair.compare();
+    view.compare();
+    view.reloaded().compare();
+    assert_eq!((pair.table.len(), view.table.len() as u64), (0, KEYS));
 }

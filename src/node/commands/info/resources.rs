@@ -38,7 +38,7 @@ pub fn clients(node: &Node, status: &StatusReport) -> Vec<String> {
     ]
 }
 
-/// The allocator keeps no statistics, so `used_memory` is the resident memory.
+/// `used_memory` is the resident memory, which the allocator keeps close to what is in use.
 pub fn memory(node: &Node) -> Vec<String> {
     let process = ProcessUsage::read();
     let sizes = [
@@ -54,7 +54,7 @@ pub fn memory(node: &Node) -> Vec<String> {
     }
     lines.extend([
         "maxmemory_policy:noeviction".to_owned(),
-        format!("used_memory_dataset:{}", node.server.read(Server::store).memory_bytes()),
+        format!("used_memory_dataset:{}", node.server.read(Server::store_memory_bytes)),
         format!("mem_clients_normal:{}", node.clients.memory().used_bytes()),
     ]);
     lines
@@ -75,7 +75,7 @@ pub fn memory_stats(node: &Node) -> Reply {
         ("total.allocated", process.resident_bytes),
         ("clients.normal", Some(node.clients.memory().used_bytes() as u64)),
         ("keys.count", Some(store.keys)),
-        ("dataset.bytes", Some(store.memory_bytes())),
+        ("dataset.bytes", Some(node.server.read(Server::store_memory_bytes))),
     ];
     let pairs = figures.into_iter().filter_map(|(name, figure)| {
         Some((Reply::Value(name.into()), Reply::Integer(figure?.try_into().ok()?)))

@@ -1,0 +1,277 @@
+//! A few rows, packed into one buffer.
+//!
+//! An allocation for each key and value would cost more than most of them are long. A row is
+//! therefore a sequence of bytes, directly followed by the next row:
+//!
+//! ```text
+//! key length │ key │ flags │ version │ deadline, if any │ digest, if cached │ value
+//!     1               1         8              8                   8
+//! ```
+//!
+//! A long key, a long string or a collection is *large*. It is kept beside the buffer and is empty
+//! in the row. That bounds the bytes that a write must move or copy, and lets replies share a long
+//! string.
+
+use std::hint::black_box;
+use std::ops::Range;
+use std::sync::OnceLock;
+use std::{array, mem};
+
+use crate::kv::bytes::{Bytes, Slice};
+use crate::kv::digest::Digest;
+use crate::kv::store::memory::allocated_bytes;
+use crate::kv::store::row::{Header, Large, NewValue, PACKED_KEY_BYTES_MAX, Row};
+use crate::kv::store::value::{Found, Value, Versioned};
+
+/// The first write to a leaf after a clone copies all of its rows.
+pub(super) const LEAF_ROWS: usize = 16;
+
+const HAS_DEADLINE: u8 = 1;
+const HAS_DIGEST: u8 = 2;
+
+/// Up to [`LEAF_ROWS`] rows.
+#[derive(Debug, Default)]
+pub(super) struct Leaf {
+    len: u8,
+    /// Row `at` is `bytes[offsets[at]..offsets[at + 1]]`.
+    offsets: [u16; LEAF_ROWS + 1],
+    bytes: Vec<u8>,
+    /// The bits [`key_bit`] and [`value_bit`] are set for what is large.
+    large_bits: u32,
+    /// One item for each bit that is set, in the order of the bits.
+    large: Vec<Large>,
+    /// Copies of the rows for `Store::get`, which returns a reference. A write drops them.
+    unpacked: OnceLock<Box<Unpacked>>,
+}
+
+type Unpacked = [Option<(Bytes, Versioned)>; LEAF_ROWS];
+
+/// A row that has been taken out of its leaf.
+pub(super) struct Detached {
+    bytes: Vec<u8>,
+    key: Option<Large>,
+    pub(super) value: Option<Large>,
+}
+
+fn key_bit(at: usize) -> u32 {
+    1 << (2 * at)
+}
+
+fn value_bit(at: usize) -> u32 {
+    2 << (2 * at)
+}
+
+impl Leaf {
+    #[inline]
+    pub(super) fn key(&self, at: usize) -> Slice<'_> {
+        if let Some(Large::String(key)) = self.large(key_bit(at)) {
+            return Slice::Shared(key);
+        }
+        Slice::Packed(&self.bytes[self.key_range(at)])
+    }
+
+    #[inline]
+    pub(super) fn get(&self, at: usize) -> Row<'_> {
+        let flags_at = self.key_range(at).end;
+        let flags = self.bytes[flags_at];
+        let mut rest = &self.bytes[flags_at + 1..self.range(at).end];
+        let mut number = || {
+            let (bytes, after) = rest.split_first_chunk().expect("the flags match the row");
+            rest = after;
+            u64::from_le_bytes(*bytes)
+        };
+        let version = number();
+        let deadline_ms = (flags & HAS_DEADLINE != 0).then(&mut number);
+        let digest = (flags & HAS_DIGEST != 0).then(number).map(Digest::from_bits);
+        let value = self.large(value_bit(at));
+        let value = value.map_or(Value::String(Slice::Packed(rest)), Large::as_value);
+        Row { key: self.key(at), found: Found { value, version, deadline_ms }, digest }
+    }
+
+    /// The bytes of a row, to prefetch.
+    #[inline]
+    pub(super) fn packed(&self, at: usize) -> &[u8] {
+        &self.bytes[self.range(at)]
+    }
+
+    /// Prefetches the fields that lead to a row, and those that a write checks.
+    #[inline]
+    pub(super) fn prefetch(&self, at: usize) {
+        black_box((self.packed(at).len(), self.large.len(), self.unpacked.get().is_some()));
+    }
+
+    pub(super) fn unpacked(&self, at: usize) -> &(Bytes, Versioned) {
+        let unpack = |at| {
+            let row = (at < usize::from(self.len)).then(|| self.get(at))?;
+            Some((row.key.to_bytes(), Versioned::from(row.found)))
+        };
+        let rows = self.unpacked.get_or_init(|| Box::new(array::from_fn(unpack)));
+        rows[at].as_ref().expect("the row exists")
+    }
+
+    /// Must precede every write.
+    pub(super) fn drop_unpacked(&mut self) {
+        self.unpacked.take();
+    }
+
+    #[inline]
+    pub(super) fn large_value(&self, at: usize) -> Option<&Large> {
+        self.large(value_bit(at))
+    }
+
+    pub(super) fn large_value_mut(&mut self, at: usize) -> Option<&mut Large> {
+        self.large_position(value_bit(at)).ok().map(|position| &mut self.large[position])
+    }
+
+    pub(super) fn push(&mut self, key: &[u8], header: Header, value: NewValue<'_>) {
+        let at = usize::from(self.len);
+        self.offsets[at + 1] = self.offsets[at];
+        self.len += 1;
+        let mut packed_key = key;
+        if key.len() > PACKED_KEY_BYTES_MAX {
+            self.replace_large(key_bit(at), Some(Large::String(Bytes::from(key))));
+            packed_key = &[];
+        }
+        let length = 1 + packed_key.len() + header_bytes(header) + value.packed().len();
+        let row = self.resize(at, self.range(at), length);
+        row[0] = u8::try_from(packed_key.len()).expect("a packed key is short");
+        row[1..=packed_key.len()].copy_from_slice(packed_key);
+        self.set(at, header, value);
+    }
+
+    /// Replaces all of a row but its key. Returns the old value if it was large.
+    pub(super) fn set(&mut self, at: usize, header: Header, value: NewValue<'_>) -> Option<Large> {
+        let (range, packed) = (self.key_range(at).end..self.range(at).end, value.packed());
+        let bytes = self.resize(at, range, header_bytes(header) + packed.len());
+        write_header(bytes, header).copy_from_slice(packed);
+        self.replace_large(value_bit(at), value.into_large())
+    }
+
+    pub(super) fn set_header(&mut self, at: usize, header: Header) {
+        let start = self.key_range(at).end;
+        let range = start..start + header_bytes(self.get(at).header());
+        write_header(self.resize(at, range, header_bytes(header)), header);
+    }
+
+    pub(super) fn pop(&mut self) -> Detached {
+        self.len -= 1;
+        let at = usize::from(self.len);
+        let bytes = self.packed(at).to_vec();
+        self.bytes.truncate(self.range(at).start);
+        let value = self.replace_large(value_bit(at), None);
+        Detached { bytes, key: self.replace_large(key_bit(at), None), value }
+    }
+
+    /// Replaces a whole row. Returns the old value if it was large.
+    pub(super) fn replace(&mut self, at: usize, row: Detached) -> Option<Large> {
+        self.resize(at, self.range(at), row.bytes.len()).copy_from_slice(&row.bytes);
+        self.replace_large(key_bit(at), row.key);
+        self.replace_large(value_bit(at), row.value)
+    }
+
+    #[inline]
+    fn range(&self, at: usize) -> Range<usize> {
+        usize::from(self.offsets[at])..usize::from(self.offsets[at + 1])
+    }
+
+    #[inline]
+    fn key_range(&self, at: usize) -> Range<usize> {
+        let start = usize::from(self.offsets[at]);
+        start + 1..start + 1 + usize::from(self.bytes[start])
+    }
+
+    /// Gives a part of row `at` a new length, and returns it to be filled.
+    #[inline]
+    fn resize(&mut self, at: usize, part: Range<usize>, length: usize) -> &mut [u8] {
+        let end = part.start + length;
+        if end != part.end {
+            self.move_tail(at, part.end, end);
+        }
+        &mut self.bytes[part.start..end]
+    }
+
+    /// Moves the bytes from offset `from` on, which is in row `at` or at its end, to `to`.
+    fn move_tail(&mut self, at: usize, from: usize, to: usize) {
+        let (rows, old_total) = (usize::from(self.len), self.bytes.len());
+        let total = old_total - from + to;
+        if total > self.bytes.capacity() {
+            // The rows still to come probably have a similar size.
+            self.bytes = with_capacity(&self.bytes, allocated_bytes(total * LEAF_ROWS / rows));
+        }
+        self.bytes.resize(total.max(old_total), 0);
+        self.bytes.copy_within(from..old_total, to);
+        self.bytes.truncate(total);
+        for offset in &mut self.offsets[at + 1..=rows] {
+            *offset = u16::try_from(usize::from(*offset) - from + to).expect("a leaf is small");
+        }
+        // The margin keeps a leaf at the limit of a size class from moving back and forth.
+        if rows == LEAF_ROWS && allocated_bytes(total + total / 32) < self.bytes.capacity() {
+            self.bytes = with_capacity(&self.bytes, allocated_bytes(total));
+        }
+    }
+
+    #[inline]
+    fn large(&self, bit: u32) -> Option<&Large> {
+        self.large_position(bit).ok().map(|position| &self.large[position])
+    }
+
+    /// Where the item of a bit is in `large`, or else where it would go.
+    #[inline]
+    fn large_position(&self, bit: u32) -> Result<usize, usize> {
+        let position = (self.large_bits & (bit - 1)).count_ones() as usize;
+        if self.large_bits & bit != 0 { Ok(position) } else { Err(position) }
+    }
+
+    fn replace_large(&mut self, bit: u32, new: Option<Large>) -> Option<Large> {
+        match (self.large_position(bit), new) {
+            (Ok(position), Some(new)) => Some(mem::replace(&mut self.large[position], new)),
+            (Ok(position), None) => {
+                self.large_bits &= !bit;
+                let old = self.large.remove(position);
+                if self.large.is_empty() {
+                    self.large = Vec::new();
+                }
+                Some(old)
+            }
+            (Err(position), Some(new)) => {
+                self.large_bits |= bit;
+                self.large.insert(position, new);
+                None
+            }
+            (Err(_), None) => None,
+        }
+    }
+}
+
+impl Clone for Leaf {
+    fn clone(&self) -> Leaf {
+        let bytes = with_capacity(&self.bytes, self.bytes.capacity());
+        Leaf { bytes, large: self.large.clone(), unpacked: OnceLock::new(), ..*self }
+    }
+}
+
+/// A copy. Shrinking a vector in place would often leave it in its old size class.
+fn with_capacity(bytes: &[u8], capacity: usize) -> Vec<u8> {
+    let mut copy = Vec::with_capacity(capacity);
+    copy.extend_from_slice(bytes);
+    copy
+}
+
+pub(in crate::kv::store) fn header_bytes(header: Header) -> usize {
+    1 + 8 * (1 + usize::from(header.deadline_ms.is_some()) + usize::from(header.digest.is_some()))
+}
+
+/// Returns the bytes after the header.
+fn write_header(bytes: &mut [u8], header: Header) -> &mut [u8] {
+    let Header { version, deadline_ms, digest } = header;
+    bytes[0] = deadline_ms.map_or(0, |_| HAS_DEADLINE) | digest.map_or(0, |_| HAS_DIGEST);
+    let mut end = 1;
+    let mut write = |number: u64| {
+        bytes[end..end + 8].copy_from_slice(&number.to_le_bytes());
+        end += 8;
+    };
+    write(version);
+    deadline_ms.into_iter().for_each(&mut write);
+    digest.map(Digest::to_bits).into_iter().for_each(write);
+    &mut bytes[end..]
+}
