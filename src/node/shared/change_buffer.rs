@@ -13,13 +13,15 @@
 //! of its progress can never overtake a change.
 
 mod prefix_map;
+mod queue;
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeSet, HashMap};
 
 use parking_lot::Mutex;
 use thiserror::Error;
 
 use self::prefix_map::{PrefixMap, for_each_match};
+use self::queue::{EventQueue, Queued};
 use crate::gateway::ClientId;
 use crate::kv::command::{Bytes, Database, Effect, Event};
 use crate::limits::DATABASES;
@@ -79,8 +81,8 @@ pub struct ChangeBuffer {
 
 #[derive(Default)]
 struct State {
-    changes: VecDeque<Event>,
-    /// The position of `changes[0]`. Positions count all changes, including dropped ones.
+    changes: EventQueue,
+    /// The position of the oldest change. Positions count all changes, including dropped ones.
     start: u64,
     bytes: usize,
     /// All changes from this log index to `applied_index` are in `changes`.
@@ -141,9 +143,9 @@ impl ChangeBuffer {
         let mut woken = Vec::new();
         let mut state = self.state.lock();
         for change in changes {
-            state.wake_matching(&change, &mut woken);
-            state.bytes += weight(&change);
-            state.changes.push_back(change);
+            state.wake_matching(Queued::from(&change), &mut woken);
+            state.bytes += weight(change.bytes());
+            state.changes.push(change);
         }
         state.applied_index = applied_index;
         state.drop_old(compacted_index, dropped_max, self.bytes_max);
@@ -157,7 +159,7 @@ impl ChangeBuffer {
         // The unknown changes count as one dropped change that matches every prefix.
         let end = state.end();
         state.start = end + 1;
-        state.changes.clear();
+        state.changes = EventQueue::default();
         state.bytes = 0;
         (state.complete_from, state.applied_index) = (applied_index + 1, applied_index);
         for group in state.groups.iter_mut().flat_map(|groups| groups.values_mut()) {
@@ -203,7 +205,7 @@ impl ChangeBuffer {
         if from < state.complete_from {
             return Err(Gone { complete_from: state.complete_from });
         }
-        let skipped = state.changes.partition_point(|change| change.index < from) as u64;
+        let skipped = state.changes.count_before(from) as u64;
         let (position, matches_end) = (Some(state.start + skipped), state.end());
         let group = state.groups[position_of(database)].entry(prefix.to_vec());
         group.or_insert_with(|| Group { matches_end, ..Group::default() }).subscribers += 1;
@@ -267,7 +269,7 @@ impl State {
     }
 
     /// Points the caught-up subscribers of a change at it. It is about to be appended.
-    fn wake_matching(&mut self, change: &Event, woken: &mut Vec<ClientId>) {
+    fn wake_matching(&mut self, change: Queued<'_>, woken: &mut Vec<ClientId>) {
         let position = self.end();
         for_each_concerned(&mut self.groups, change, |group| {
             group.matches_end = position + 1;
@@ -285,17 +287,15 @@ impl State {
             && (oldest.index <= compacted_index && dropped < dropped_max || self.bytes > bytes_max)
         {
             if dropped % PREFETCHED_CHANGES == 0 {
-                let next = self.changes.iter().take(PREFETCHED_CHANGES);
-                Bytes::prefetch_ref_counts(next.filter_map(|change| match &change.effect {
-                    Effect::String(value) => Some(value),
-                    _ => None,
-                }));
+                Bytes::prefetch_ref_counts(
+                    self.changes.next_shared_values().take(PREFETCHED_CHANGES),
+                );
             }
             let last_dropped = Some((self.start, oldest.index));
             for_each_concerned(&mut self.groups, oldest, |it| it.last_dropped = last_dropped);
-            self.bytes -= weight(oldest);
+            self.bytes -= weight(oldest.bytes());
             self.complete_from = oldest.index + 1;
-            self.changes.pop_front();
+            self.changes.drop_front();
             self.start += 1;
             dropped += 1;
         }
@@ -339,16 +339,16 @@ impl State {
 
         let first = position.max(self.start);
         let skipped = usize::try_from(first - self.start).expect("a position is at most the end");
-        let unread = (first..group.matches_end).zip(self.changes.range(skipped..));
+        let unread = (first..group.matches_end).zip(self.changes.iter_from(skipped));
         let (mut bytes, mut next_position) = (0, None);
         for (scanned, (position, change)) in unread.enumerate() {
             let is_covered = change.index >= from && change.database == database;
-            let is_gap = is_covered && change.effect == Effect::Gap;
+            let is_gap = is_covered && change.is_gap();
             if is_gap && bytes == 0 {
                 return Err(Gone { complete_from: change.index + 1 });
             }
             let is_wanted = is_covered && change.key.starts_with(prefix);
-            let more_bytes = if is_wanted { weight(change) } else { 0 };
+            let more_bytes = if is_wanted { weight(change.bytes()) } else { 0 };
             if is_gap || scanned == SCANNED_MAX || bytes > 0 && bytes + more_bytes > READ_BYTES_MAX
             {
                 (page.is_caught_up, page.resume_from) = (false, from.max(change.index));
@@ -356,7 +356,7 @@ impl State {
                 break;
             }
             if is_wanted {
-                page.changes.push(change.clone());
+                page.changes.push(change.to_event());
                 bytes += more_bytes;
             }
         }
@@ -379,18 +379,19 @@ fn position_of(database: Database) -> usize {
 
 fn for_each_concerned(
     groups: &mut [PrefixMap<Group>],
-    change: &Event,
+    change: Queued<'_>,
     visit: impl FnMut(&mut Group),
 ) {
     let groups = &mut groups[position_of(change.database)];
-    match change.effect {
-        Effect::Gap => groups.values_mut().for_each(visit),
-        _ => for_each_match(groups, &change.key, visit),
+    match change.is_gap() {
+        true => groups.values_mut().for_each(visit),
+        false => for_each_match(groups, change.key, visit),
     }
 }
 
-fn weight(change: &Event) -> usize {
-    OVERHEAD_BYTES + change.bytes()
+/// What a change with a key and value of this size counts against the limits.
+fn weight(bytes: usize) -> usize {
+    OVERHEAD_BYTES + bytes
 }
 
 #[cfg(test)]

@@ -235,6 +235,11 @@ impl Cluster {
     }
 
     #[cfg(target_os = "linux")]
+    pub fn resident_bytes(&self, id: usize) -> usize {
+        self.proc_status(id, "VmRSS:") * 1024
+    }
+
+    #[cfg(target_os = "linux")]
     pub fn threads(&self, id: usize) -> usize {
         self.proc_status(id, "Threads:")
     }

@@ -1,5 +1,7 @@
 //! What a subscriber learns besides its changes: how far it has come, and that it must move on.
 
+use std::collections::VecDeque;
+
 use proptest::prelude::*;
 
 use super::*;

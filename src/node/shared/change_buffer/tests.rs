@@ -67,7 +67,7 @@ fn only_subscribers_with_a_matching_prefix_are_woken() {
 
 #[test]
 fn a_subscriber_does_not_fall_behind_on_other_keys() {
-    let buffer = ChangeBuffer::new(0, 2 * weight(&change(1, "a")));
+    let buffer = ChangeBuffer::new(0, 2 * weight(change(1, "a").bytes()));
     buffer.subscribe(A, (Database::FIRST, b"a"), 1, None).expect("nothing was dropped");
     read(&buffer, A);
     buffer.subscribe(B, (Database::FIRST, b"a"), 1, None).expect("nothing was dropped");
@@ -118,7 +118,7 @@ fn a_page_shares_no_memory_with_the_log() {
 #[test]
 fn dropped_changes_are_reported_and_never_skipped() {
     // Dropped for the limit in bytes.
-    let buffer = ChangeBuffer::new(0, 2 * weight(&change(1, "a")));
+    let buffer = ChangeBuffer::new(0, 2 * weight(change(1, "a").bytes()));
     buffer.subscribe(A, (Database::FIRST, b""), 1, None).expect("nothing was dropped");
     append(&buffer, vec![change(1, "a"), change(3, "a"), change(4, "a")], 0);
     assert_eq!(buffer.read(A), Err(Gone { complete_from: 2 }));

@@ -28,7 +28,8 @@ fn memory_usage_is_what_the_store_counts(client: &mut Connection) {
     expect(client, &[("SETRANGE big 999999 x", ":1000000"), ("SET empty \"\"", "+OK")]);
     let [big, empty] = ["big", "empty SAMPLES 0"].map(|it| format!("MEMORY USAGE {it}"));
     let [big, empty] = [big, empty].map(|request| client.integer(&request));
-    assert_eq!(big - empty, 1_000_000 - 2);
+    // A long string is counted up to the end of its last page.
+    assert!((1_000_000..1_005_000).contains(&(big - empty)), "{big} and {empty} bytes");
     assert_eq!((big + empty).unsigned_abs(), number(client, "used_memory_dataset"));
     expect(client, &[("MEMORY USAGE none", "_"), ("MEMORY USAGE big SAMPLES -1", "-ERR")]);
 

@@ -1,0 +1,59 @@
+//! The resident memory of a server with a million keys, and after they are gone.
+
+use std::time::Duration;
+
+use crate::support::{Cluster, Connection, wait_for};
+
+const KEYS: usize = 1_000_000;
+const KEYS_PER_REQUEST: usize = 1000;
+const TAIL_BYTES: usize = 4 * 1024 * 1024;
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Sends a command for each group of keys. They come in scattered order, each followed by `value`.
+fn for_all_keys(client: &mut Connection, command: &str, value: &str, keys: usize) {
+    for first in (0..keys).step_by(KEYS_PER_REQUEST) {
+        let numbers = (first..first + KEYS_PER_REQUEST).map(|number| number * 7919 % KEYS);
+        let arguments: String = numbers.map(|it| format!(" key:{it:07} {value}")).collect();
+        let reply = client.call(&format!("{command}{arguments}"));
+        assert!(!reply.starts_with('-'), "{reply}");
+    }
+}
+
+fn info(client: &mut Connection, name: &str) -> usize {
+    let (lines, label) = (client.request("INFO memory"), format!("+{name}:"));
+    let figure = lines.iter().find_map(|line| line.strip_prefix(&label)?.parse().ok());
+    figure.unwrap_or_else(|| panic!("no {name} in {lines:?}"))
+}
+
+#[test]
+#[ignore = "writes two million keys"]
+fn a_million_keys_take_little_memory_and_return_it() {
+    for (value_bytes, key_bytes_max) in [(16, 130), (256, 420)] {
+        let cluster = Cluster::prepare(1);
+        cluster.set("storage", &format!("log_tail_bytes = {TAIL_BYTES}"));
+        cluster.start_all();
+        let client = &mut Connection::open(&cluster.address(1));
+        let idle_bytes = cluster.resident_bytes(1);
+        let growth = || cluster.resident_bytes(1).saturating_sub(idle_bytes);
+        let wait_until_below = |what: &str, bytes_max: usize| {
+            wait_for(what, TIMEOUT, || (growth() <= bytes_max).then_some(()));
+            println!("{value_bytes}-byte values, {what}: {} bytes", growth());
+        };
+
+        for_all_keys(client, "MSET", &"v".repeat(value_bytes), KEYS);
+        wait_until_below("the keys take little memory", KEYS * key_bytes_max);
+        let dataset_bytes = info(client, "used_memory_dataset");
+        assert!(dataset_bytes <= growth() * 6 / 5, "{dataset_bytes} bytes are reported");
+        wait_until_below("little is not reported", dataset_bytes * 6 / 5 + 4 * TAIL_BYTES);
+        let used_bytes = info(client, "used_memory");
+        assert!(used_bytes.abs_diff(cluster.resident_bytes(1)) <= used_bytes / 5);
+
+        // What remains is the log's tail with its changes, and tombstones.
+        let remainder_bytes = 10 * TAIL_BYTES;
+        for_all_keys(client, "DEL", "", KEYS / 5 * 4);
+        wait_until_below("DEL returns memory", dataset_bytes / 4 + remainder_bytes);
+        assert_eq!(client.call("FLUSHALL"), "+OK");
+        wait_until_below("FLUSHALL returns memory", remainder_bytes);
+        assert_eq!(info(client, "used_memory_dataset"), 0);
+    }
+}
