@@ -141,10 +141,13 @@ impl<'a> Span<'a> {
     }
 }
 
+/// Merges a source into a result that is at least as long.
+type Merge = fn(&mut [u8], &[u8]);
+
 fn combine(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (operator, destination, keys) = (arguments.word()?, arguments.word()?, arguments.rest());
     // The result starts as `initial`, and each source is merged into it. NOT is XOR with ones.
-    let (initial, merge): (u8, fn(&mut [u8], &[u8])) = match operator {
+    let (initial, merge): (u8, Merge) = match operator {
         it if is(it, "AND") => (0xff, |result, source| {
             result.iter_mut().zip(source).for_each(|(a, b)| *a &= b);
             result[source.len()..].fill(0);

@@ -86,8 +86,8 @@ fn arguments(spec: &Spec, random: &Random) -> Vec<Bytes> {
     words
 }
 
-/// A key's version, and its deadline and contents.
-fn describe(machine: &StateMachine, key: &[u8]) -> Option<(u64, (Option<u64>, Vec<u8>))> {
+/// A key's version, deadline and contents.
+fn describe(machine: &StateMachine, key: &[u8]) -> Option<(u64, Option<u64>, Vec<u8>)> {
     let found = machine.store().find(key)?;
     let contents = match found.value {
         Value::String(string) => string.to_vec(),
@@ -96,7 +96,7 @@ fn describe(machine: &StateMachine, key: &[u8]) -> Option<(u64, (Option<u64>, Ve
             collection.recomputed_hash().to_le_bytes().into()
         }
     };
-    Some((found.version, (found.deadline_ms, contents)))
+    Some((found.version, found.deadline_ms, contents))
 }
 
 /// Executes a call on a copy of `start`. Returns whether it has succeeded and, if a write, written.
@@ -119,7 +119,7 @@ fn check_rules(start: &StateMachine, call: &Call, random: &Random) -> bool {
             let is_written = |access: KeyAccess| !access.is_given_by(true, false);
             let is_named = call.keys().any(|(named, access)| *named == key && is_written(access));
             assert!(is_named, "{key:?} changes without write access");
-            assert!(new.is_none_or(|(version, _)| version == index), "{key:?} keeps its version");
+            assert!(new.is_none_or(|(version, ..)| version == index), "{key:?} keeps its version");
             assert!(!events.is_empty(), "{key:?} changes without an event");
         }
     }
