@@ -39,21 +39,21 @@ fn strings_refuse_other_types(connection: &mut Connection) {
         check(connection, &format!("SELECT {database}\nHSET h f v\nSET s 1"));
         connection.send("GET s\nGET h\nGET s\n");
         let replies = [(); 3].map(|()| connection.line());
-        assert!(replies[0] == "$1" && replies[1].starts_with("-WRONGTYPE") && replies[2] == "$1");
+        assert!(replies[0] == "+1" && replies[1].starts_with("-WRONGTYPE") && replies[2] == "+1");
     }
     let version = connection.integer("OBJECT VERSION h");
     check(
         connection,
         &format!(
-            "MGET h s => *2 _ $1
+            "MGET h s => *2 _ +1
              SETNX h x => :0
              SET h x IFVER {} => _
-             HGET h f => $v
+             HGET h f => +v
              SET h x IFVER {version} => +OK
              TYPE h => +string
              SADD set m
              MSET set x
-             GET set => $x",
+             GET set => +x",
             version - 1
         ),
     );
@@ -63,8 +63,8 @@ fn conditions(connection: &mut Connection) {
     check(
         connection,
         "SET s 2 IFNE 1 => _
-         SET s 2 GET IFNE 1 => $1
-         SET s 2 EX 1000 IFNE 0 GET => $1
+         SET s 2 GET IFNE 1 => +1
+         SET s 2 EX 1000 IFNE 0 GET => +1
          SET s 3 IFNE 0 KEEPTTL => +OK
          PERSIST s => :1
          SET new 1 IFNE 1 => +OK
@@ -87,21 +87,21 @@ fn listings(connection: &mut Connection) {
         connection,
         &format!(
             "SET long {}
-             OBJECT ENCODING long => $raw
+             OBJECT ENCODING long => +raw
              SET long 007
-             OBJECT ENCODING long => $embstr
+             OBJECT ENCODING long => +embstr
              DEL long
-             OBJECT ENCODING s => $int
-             OBJECT ENCODING h => $listpack
+             OBJECT ENCODING s => +int
+             OBJECT ENCODING h => +listpack
              OBJECT ENCODING none => _
              OBJECT ENCODING => -ERR
              MEMORY USAGE none => _
              TYPE h => +hash
-             SCAN 0 TYPE string => *2 $0 *1 $s
-             SCAN 0 MATCH * TYPE HASH => *2 $0 *1 $h
-             SCAN 0 MATCH s TYPE hash => *2 $0 *0
-             RANGE a => *2 $s $1
-             PREFIX h CURSOR 0 => *2 $0 *0",
+             SCAN 0 TYPE string => *2 +0 *1 +s
+             SCAN 0 MATCH * TYPE HASH => *2 +0 *1 +h
+             SCAN 0 MATCH s TYPE hash => *2 +0 *0
+             RANGE a => *2 +s +1
+             PREFIX h CURSOR 0 => *2 +0 *0",
             "x".repeat(45)
         ),
     );
@@ -117,7 +117,7 @@ fn other_databases(connection: &mut Connection) {
          COPY h copy => :1
          HSET copy f changed
          RENAME copy s => +OK
-         HGET s f => $changed
+         HGET s f => +changed
          COPY h h DB 9 => -ERR source and destination objects are the same
          COPY h h DB 16 => -ERR DB index is out of range
          COPY h h DB 0 => :1
@@ -132,9 +132,9 @@ fn other_databases(connection: &mut Connection) {
          SWAPDB 9 3 => +OK
          DBSIZE => :0
          SELECT 15
-         HGET h f => $v
+         HGET h f => +v
          SELECT 0
-         HGET h f => $changed",
+         HGET h f => +changed",
     );
     let info = connection.request("INFO keyspace").join(" ");
     for number in 0..16 {
@@ -152,10 +152,10 @@ fn few_rights(connection: &mut Connection) {
             "MSET {}
              ACL SETUSER ann on >secret ~s %W~h +@all -object|version
              AUTH ann secret
-             RANDOMKEY => $s
-             SCAN 0 TYPE string => *2 $0 *1 $s
-             SCAN 0 TYPE hash => *2 $0 *0
-             OBJECT ENCODING s => $int
+             RANDOMKEY => +s
+             SCAN 0 TYPE string => *2 +0 *1 +s
+             SCAN 0 TYPE hash => *2 +0 *0
+             OBJECT ENCODING s => +int
              OBJECT VERSION s => -NOPERM
              OBJECT ENCODING hidden1 => -NOPERM
              MEMORY USAGE h => -NOPERM
