@@ -26,6 +26,7 @@ impl Store {
         query: &Query,
         context: &QueryContext,
     ) -> Option<Outcome> {
+        let is_complete = |outcome: &Outcome| !matches!(outcome, Outcome::TooMany { .. });
         let outcome = match query {
             Query::Get { key } => get(self.find_prefetched(key)),
             // The reply limit applies to each GET separately.
@@ -37,17 +38,14 @@ impl Store {
             Query::Exists { keys } | Query::GetMany { keys } if keys.len() > QUERY_WORK_MAX => {
                 return None;
             }
-            // These are slow if they run out of work. They apply the reply limit themselves, but
-            // not to the cursor, or a pair that just fits could never be paged past.
-            Query::Range { .. } | Query::Scan { .. } => {
-                match self.evaluate(query, &mut context.clone()) {
-                    Outcome::TooMany { .. } => return None,
-                    outcome => return Some(outcome),
-                }
+            // A RANGE applies the reply limit itself, but not to the cursor, or a pair that just
+            // fits could never be paged past.
+            Query::Range { .. } => {
+                return Some(self.evaluate(query, &mut context.clone())).filter(is_complete);
             }
             _ => self.evaluate(query, &mut context.clone()),
         };
-        Some(context.bounded(outcome))
+        Some(context.bounded(outcome)).filter(is_complete)
     }
 
     /// Evaluates a query. Returns `TooMany` if it exhausts its work budget.

@@ -90,7 +90,7 @@ fn in_transaction(server: &mut Server, query: Query) -> Outcome {
     }
 }
 
-/// The applier visits a bounded number of keys, whatever COUNT requests.
+/// The applier visits a bounded number of keys. A larger page is left to another thread.
 #[test]
 fn a_page_is_bounded() {
     let mut server = Server::default();
@@ -117,7 +117,7 @@ fn a_page_is_bounded() {
 
     // A pattern that is slow to match makes the page shorter.
     let long = format!("*{}", "x".repeat(10_000));
-    let (cursor, keys) = page(&mut server, 0, Some(&long), usize::MAX);
+    let (cursor, keys) = page(&mut server, 0, Some(&long), 3 * SCAN_KEYS_MAX + QUERY_WORK_MAX);
     assert!(cursor != 0 && keys.is_empty());
 }
 

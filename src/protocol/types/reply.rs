@@ -93,7 +93,8 @@ impl Reply {
             _ => "limits.value_bytes",
         };
         Reply::too_big_because(format!(
-            "bytes of the resulting value: {bytes}, the limit is {bytes_max} ({source})"
+            "bytes of the resulting value: {bytes}, the limit is {bytes_max} ({source}); the \
+             string exceeds maximum allowed size"
         ))
     }
 

@@ -110,10 +110,12 @@ fn swapdb_aborts_the_transactions_that_watch_its_databases() {
     let watch = client.server.watch("k");
     client.check("SWAPDB 2 3 \n SWAPDB 0 0");
     assert!(client.server.exec(&watch));
-    client.server.changes.clear();
+    client.events.clear();
     client.check("SWAPDB 1 0 => OK \n GET k => 1 \n SELECT 1 \n GET k => 0");
-    let reported: Vec<_> = client.server.changes.iter().map(|it| it.value.clone()).collect();
-    assert_eq!(reported, [Some(bytes("1"))], "FEED sees the new value");
+    let reported: Vec<_> =
+        client.events.iter().map(|it| (it.database, it.effect.clone())).collect();
+    let expected = [(1, "0"), (0, "1")].map(|(at, new)| (database(at), Effect::String(bytes(new))));
+    assert_eq!(reported, expected, "FEED sees the new values");
     assert!(!client.server.exec(&watch));
     let watch = client.server.watch("k");
     assert!(client.server.exec(&watch));
