@@ -116,7 +116,7 @@ const INVALID_REQUESTS: &[(&str, &str, &str)] = &[
         SYNTAX,
     ),
     ("SET k v IFEQ", "ERR SET: IFEQ takes the old value", SYNTAX),
-    ("SET k v NX XX", "ERR SET takes only one of NX, XX, IFEQ and IFVER", SYNTAX),
+    ("SET k v NX XX", "ERR SET takes only one of NX, XX, IFEQ, IFNE and IFVER", SYNTAX),
     ("SET k v EX", "ERR SET: EX takes an argument", SYNTAX),
     ("SET k v EX 1 KEEPTTL", "ERR SET takes only one of EX, PX, EXAT, PXAT and KEEPTTL", SYNTAX),
     ("SET k v EX 1 PX 1", "ERR SET takes only one of EX, PX, EXAT, PXAT and KEEPTTL", SYNTAX),

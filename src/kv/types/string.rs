@@ -15,7 +15,7 @@ pub(super) const COMMANDS: &[Spec] = commands! {
     "LCS" "key1 key2 [LEN] [IDX] [MINMATCHLEN n] [WITHMATCHLEN]", at_least(2),
         Read(longest_common_subsequence),
         [Read String Slow] [At(0): Read, At(1): Read],
-        "returns the longest common subsequence of two values, its length or its positions";
+        "returns the longest common subsequence of two values, or its length or place";
 };
 
 fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {

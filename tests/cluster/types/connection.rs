@@ -1,7 +1,7 @@
 //! What a connection adds to the data types: the cluster version, SELECT, commands without a key in
 //! MULTI, WAIT and CONFIG SET.
 
-use crate::support::{Cluster, Connection, REPLY_TIMEOUT, wait_for};
+use crate::support::{Answer, Cluster, Connection, REPLY_TIMEOUT, wait_for};
 
 /// Sends the lines in one write. Returns the last reply, with spaces for its line endings.
 fn last_reply(client: &mut Connection, lines: &str) -> String {
@@ -22,8 +22,8 @@ fn calls_wait_for_every_member_and_wait_counts_the_copies() {
     let cluster = Cluster::prepare(3);
     (1..=3).for_each(|id| cluster.init(id));
     (1..=2).for_each(|id| cluster.serve(id));
-    let mut clients = [1, 2].map(|id| Connection::open(&cluster.address(id)));
     cluster.leader();
+    let mut clients = [1, 2].map(|id| Connection::open(&cluster.address(id)));
     for client in &mut clients {
         expect(
             client,
@@ -49,7 +49,7 @@ fn calls_wait_for_every_member_and_wait_counts_the_copies() {
     cluster.restart(3);
     let (mut client, read) = (cluster.client(3), ["SELECT 1", "HGET h f"].map(str::to_owned));
     let answer = wait_for("the server answers", REPLY_TIMEOUT, || match client.pipeline(&read) {
-        crate::support::Answer::Done(reply) => Some(reply),
+        Answer::Done(reply) => Some(reply),
         _ => None,
     });
     assert_eq!(answer, "+v");

@@ -51,7 +51,7 @@ fn an_admin_may_run_every_command() {
         let (line, mut admin) = (example.line("own:"), connect("+@all ~* &*"));
         admin.call("SET own:a 1");
         let reply = admin.call(&line);
-        let is_valid = ["without MULTI", "time of day"].iter().any(|it| reply.contains(it))
+        let is_valid = ["without MULTI", "TIME needs"].iter().any(|it| reply.contains(it))
             || example.is_derived && !reply.starts_with("-NOPERM") && !reply.contains(" takes ");
         assert!(!reply.starts_with('-') || is_valid, "{line}: {reply}");
     }
