@@ -54,7 +54,7 @@ fn short_writes_that_arrive_together_stop_near_the_limit() {
             Write::Transaction { watches: Vec::new(), operations }
         },
         |number| {
-            let pairs = (0..500).map(|it| (key(500 * number + it), Bytes::default())).collect();
+            let pairs = (0..1500).map(|it| (key(1500 * number + it), Bytes::default())).collect();
             Command::SetMany { pairs, if_absent: false }.into()
         },
     ];
