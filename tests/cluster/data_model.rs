@@ -358,7 +358,10 @@ fn introspection_commands_report_the_servers_state() {
         client.request("CONFIG GET append*"),
         ["*4", "+appendfsync", "+always", "+appendonly", "+yes"]
     );
-    assert_eq!(client.request("CONFIG GET limits.key_bytes"), ["*2", "+limits.key_bytes", "+1024"]);
+    assert_eq!(
+        client.request("CONFIG GET limits.key_bytes"),
+        ["*2", "+limits.key_bytes", "+65536"]
+    );
     let clients = client.request("CLIENT LIST");
     assert!(clients.iter().any(|line| line.contains("name=painter")), "{clients:?}");
     client.half_close();

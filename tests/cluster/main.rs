@@ -22,6 +22,7 @@ mod fault_injection;
 mod feeds;
 mod full_disk;
 mod identity;
+mod large_requests;
 mod limits;
 mod many_clients;
 mod membership;

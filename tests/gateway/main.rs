@@ -5,6 +5,7 @@ mod admission;
 mod cluster;
 mod growth;
 mod identity;
+mod large;
 mod log_time;
 mod message_loss;
 mod ordering;

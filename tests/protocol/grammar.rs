@@ -109,7 +109,7 @@ fn limits_and_open_bounds_are_part_of_the_request() {
     else {
         panic!("an APPEND")
     };
-    assert_eq!(*value_bytes_max, 1024 * 1024);
+    assert_eq!(*value_bytes_max, super::server::VALUE_BYTES_MAX as u64);
     let [Step::Execute(ClientRequest::Read(Query::Range { to: None, .. }))] =
         &steps("PREFIX \"\\xff\\xff\"\n")[..]
     else {

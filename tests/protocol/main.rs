@@ -18,12 +18,12 @@ mod subscriptions;
 
 use proptest::prelude::*;
 use raft_server::kv::command::Bytes;
-use raft_server::limits::{
-    ARGUMENTS_MAX, KEY_BYTES_MAX, LINE_BYTES_MAX, RANGE_PAIRS_MAX, VALUE_BYTES_MAX,
-};
+use raft_server::limits::RANGE_PAIRS_MAX;
 use raft_server::protocol::wire::{LineEnd, line, quoting};
 use raft_server::protocol::{CloseReason, Protocol, Reply};
-use server::{Server, replies, transcript};
+use server::{
+    ARGUMENTS_MAX, KEY_BYTES_MAX, LINE_BYTES_MAX, Server, VALUE_BYTES_MAX, replies, transcript,
+};
 
 /// The README's first example must work as shown.
 #[test]
@@ -178,13 +178,13 @@ fn limits_hold_at_the_limit_and_not_above() {
     let keys = " k".repeat(ARGUMENTS_MAX - 1);
     assert_eq!(replies(format!("EXISTS{keys}\n")), ":0\n");
     let reply = replies(format!("EXISTS{keys} k\nPING\n"));
-    assert_eq!(reply, "-TOOBIG the line has more than 1024 arguments\n+PONG\n");
+    assert_eq!(reply, "-TOOBIG the line has more than 1024 arguments (limits.arguments)\n+PONG\n");
 
     let text = "x".repeat(LINE_BYTES_MAX - "ECHO ".len());
     for end in ["\n", "\r\n"] {
         assert_eq!(replies(format!("ECHO {text}{end}")), format!("+{text}{end}"));
         let reply = replies(format!("ECHO {text}x{end}PING\n"));
-        assert_eq!(reply, "-TOOBIG the line is longer than 65536 bytes\r\n");
+        assert_eq!(reply, "-TOOBIG the line is longer than 65536 bytes (limits.line_bytes)\r\n");
     }
 
     assert!(replies(format!("RANGE a b LIMIT {RANGE_PAIRS_MAX}\n")).starts_with("*0"));

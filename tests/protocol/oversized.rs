@@ -1,5 +1,8 @@
 //! S88: an oversized request is refused from its headers, before its body has been sent.
 
+use raft_server::kv::cluster::ClusterVersion;
+use raft_server::protocol::Limits;
+
 use crate::Server;
 
 /// Checks that `headers` alone get TOOBIG, and that the connection works again after `rest`.
@@ -57,4 +60,46 @@ fn a_long_argument_that_is_not_a_key_is_received() {
         server.receive(format!("{start}$5000\r\n{}", body(5000)).as_bytes());
         assert!(server.output.starts_with(reply.as_bytes()), "{start:?}");
     }
+}
+
+#[test]
+fn a_header_just_above_a_default_limit_is_refused_with_the_name_of_the_setting() {
+    for (headers, limit, setting) in [
+        ("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$N\r\n", 16 << 20, "value_bytes"),
+        ("*2\r\n$3\r\nGET\r\n$N\r\n", 64 << 10, "key_bytes"),
+        ("*N\r\n$3\r\nDEL\r\n", 1 << 20, "arguments"),
+    ] {
+        let reply = |number: usize| {
+            let mut server = Server::with_limits(Limits::default());
+            server.receive(headers.replace('N', &number.to_string()).as_bytes());
+            String::from_utf8_lossy(&server.output).into_owned()
+        };
+        assert_eq!(reply(limit), "");
+        assert!(
+            reply(limit + 1).ends_with(&format!("the limit is {limit} (limits.{setting})\r\n"))
+        );
+    }
+}
+
+/// Such a server accepts frames and snapshot items of 16 MiB, and no more.
+#[test]
+fn nothing_too_large_for_a_member_of_version_4_is_proposed() {
+    let mut server = Server::with_limits(Limits::default());
+    server.session.set_cluster_version(ClusterVersion::V4);
+    let mut call = |words: &[&str]| {
+        server.receive(&crate::server::array(words));
+        String::from_utf8_lossy(&std::mem::take(&mut server.output)).into_owned()
+    };
+    let (half, last_offset) = ("x".repeat(8 << 20), ((15 << 20) - 1).to_string());
+    let refusal = "-TOOBIG a write of more than 15728640 bytes needs cluster version 5";
+    assert!(call(&["MSET", "a", &half, "b", &half]).starts_with(refusal));
+    assert!(call(&["SETRANGE", "a", &last_offset, "xx"]).starts_with(refusal));
+    assert_eq!(call(&["MULTI"]), "+OK\r\n");
+    assert_eq!([call(&["SET", "a", &half]), call(&["SET", "b", &half])], ["+QUEUED\r\n"; 2]);
+    assert!(call(&["EXEC"]).starts_with(refusal));
+    assert_eq!(call(&["DBSIZE"]), ":0\r\n");
+
+    assert_eq!(call(&["SETRANGE", "a", &last_offset, "x"]), ":15728640\r\n");
+    let reply = call(&["APPEND", "a", "x"]);
+    assert!(reply.starts_with("-TOOBIG") && reply.contains("cluster version 4"), "{reply}");
 }

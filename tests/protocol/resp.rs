@@ -2,14 +2,14 @@
 
 use proptest::prelude::*;
 use raft_server::kv::command::{Bytes, Change};
-use raft_server::limits::{
-    ARGUMENTS_MAX, KEY_BYTES_MAX, REQUEST_BYTES_MAX, SKIPPED_ARGUMENTS_MAX, SKIPPED_BYTES_MAX,
-    VALUE_BYTES_MAX,
-};
+use raft_server::limits::{SKIPPED_ARGUMENTS_MAX, SKIPPED_BYTES_MAX};
 use raft_server::protocol::wire::LineEnd;
 use raft_server::protocol::{CloseReason, Limits, Malformed, Protocol, Reply, Session};
 
-use super::server::{Server, array, replies, scripts, words};
+use super::server::{
+    ARGUMENTS_MAX, KEY_BYTES_MAX, REQUEST_BYTES_MAX, Server, VALUE_BYTES_MAX, array, replies,
+    scripts, words,
+};
 
 /// On one connection, a line gets a line back and an array gets RESP.
 #[test]
@@ -187,7 +187,7 @@ fn limits_of_arrays_hold_at_the_limit_and_not_above() {
     let keys = |count: usize| vec!["EXISTS"; count];
     assert_eq!(replies(array(&keys(ARGUMENTS_MAX))), ":0\r\n");
     let reply = replies([array(&keys(ARGUMENTS_MAX + 1)), words("PING")].concat());
-    assert_eq!(reply, "-TOOBIG arguments: 1025, the limit is 1024\r\n+PONG\r\n");
+    assert_eq!(reply, "-TOOBIG arguments: 1025, the limit is 1024 (limits.arguments)\r\n+PONG\r\n");
 
     let value = vec![b'x'; VALUE_BYTES_MAX + 1];
     let full = &value[1..];
@@ -195,7 +195,8 @@ fn limits_of_arrays_hold_at_the_limit_and_not_above() {
     for word in [b"SET".as_slice(), b"APPEND"] {
         assert!(!replies(array(&[word, b"k", full])).starts_with('-'));
         let reply = replies([array(&[word, b"k", &value]), words("DBSIZE")].concat());
-        let expected = "-TOOBIG bytes of an argument: 1048577, the limit is 1048576\r\n:0\r\n";
+        let expected = "-TOOBIG bytes of an argument: 1048577, the limit is 1048576 \
+                        (limits.value_bytes)\r\n:0\r\n";
         assert_eq!(reply, expected);
         assert!(!replies(array(&[word, &key[1..], b"v"])).starts_with('-'));
         let reply = replies([array(&[word, key, b"v"]), words("DBSIZE")].concat());
@@ -214,8 +215,10 @@ fn limits_of_arrays_hold_at_the_limit_and_not_above() {
     let above: [&[u8]; 9] = [b"MSET", b"a", full, b"b", full, b"c", full, b"dd", rest];
     let reply = replies([array(&above), words("DBSIZE")].concat());
     let (bytes, max) = (REQUEST_BYTES_MAX + 1, REQUEST_BYTES_MAX);
-    let expected =
-        format!("-TOOBIG bytes of the request: {bytes} or more, the limit is {max}\r\n:0\r\n");
+    let expected = format!(
+        "-TOOBIG bytes of the request: {bytes} or more, the limit is {max} \
+         (limits.request_bytes)\r\n:0\r\n"
+    );
     assert_eq!(reply, expected);
 }
 
@@ -234,7 +237,8 @@ fn an_oversized_request_is_dropped_as_it_arrives() {
     }
     server.receive(b"\r\nPING\n");
     let reply = String::from_utf8_lossy(&server.output).into_owned();
-    assert_eq!(reply, "-TOOBIG bytes of an argument: 20971520, the limit is 1048576\r\n+PONG\n");
+    let error = "-TOOBIG bytes of an argument: 20971520, the limit is 1048576 (limits.value_bytes)";
+    assert_eq!(reply, format!("{error}\r\n+PONG\n"));
 
     for (input, stays_open) in [
         (format!("*{SKIPPED_ARGUMENTS_MAX}\r\n"), true),
@@ -257,9 +261,12 @@ fn configured_limits_are_enforced() {
         ("SET kk vvvv\n", "+OK\n"),
         ("SET kkk v\n", "-TOOBIG bytes of the key: 3, the limit is 2 (limits.key_bytes)\n"),
         ("SET k vvvvv\n", "-TOOBIG bytes of the value: 5, the limit is 4 (limits.value_bytes)\n"),
-        ("MGET a b c\n", "-TOOBIG the line has more than 3 arguments\n"),
+        ("MGET a b c\n", "-TOOBIG the line has more than 3 arguments (limits.arguments)\n"),
         ("ECHO 123456789012345\n", "+123456789012345\n"),
-        ("ECHO 1234567890123456\n", "-TOOBIG the line is longer than 20 bytes\r\n"),
+        (
+            "ECHO 1234567890123456\n",
+            "-TOOBIG the line is longer than 20 bytes (limits.line_bytes)\r\n",
+        ),
     ] {
         let mut server = Server::with_limits(limits.clone());
         server.receive(input.as_bytes());

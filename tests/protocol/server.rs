@@ -10,6 +10,27 @@ use raft_server::limits::REPLY_BYTES_MAX;
 use raft_server::node::Scripts;
 use raft_server::protocol::{ClientRequest, CloseReason, Incoming, Limits, Reply, Session, Step};
 
+// Lower than the defaults, so that requests at the limits are quick to build.
+pub const LINE_BYTES_MAX: usize = 64 * 1024;
+pub const KEY_BYTES_MAX: usize = 1024;
+pub const VALUE_BYTES_MAX: usize = 1024 * 1024;
+pub const ARGUMENTS_MAX: usize = 1024;
+pub const REQUEST_BYTES_MAX: usize = 4 * 1024 * 1024;
+pub const TRANSACTION_COMMANDS_MAX: usize = 1024;
+pub const TRANSACTION_BYTES_MAX: usize = 1024 * 1024;
+
+pub fn low_limits() -> Limits {
+    Limits {
+        line_bytes: LINE_BYTES_MAX,
+        key_bytes: KEY_BYTES_MAX,
+        value_bytes: VALUE_BYTES_MAX,
+        arguments: ARGUMENTS_MAX,
+        request_bytes: REQUEST_BYTES_MAX,
+        transaction_commands: TRANSACTION_COMMANDS_MAX,
+        transaction_bytes: TRANSACTION_BYTES_MAX,
+    }
+}
+
 /// An empty script cache.
 pub fn scripts() -> Arc<Scripts> {
     Arc::default()
@@ -26,7 +47,7 @@ pub struct Server {
 
 impl Default for Server {
     fn default() -> Server {
-        Server::with_limits(Limits::default())
+        Server::with_limits(low_limits())
     }
 }
 
@@ -179,7 +200,7 @@ pub fn words(text: &str) -> Vec<u8> {
 
 /// The steps that a session yields for this input followed by end-of-file.
 pub fn steps(input: impl AsRef<[u8]>) -> Vec<Step> {
-    let mut session = Session::new(7, String::new(), Limits::default(), scripts());
+    let mut session = Session::new(7, String::new(), low_limits(), scripts());
     session.push(input.as_ref());
     let mut found = Vec::new();
     while let Some(incoming) = session.next() {

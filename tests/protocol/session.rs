@@ -2,12 +2,14 @@
 
 use raft_server::kv::cluster::ClusterVersion;
 use raft_server::kv::command::{Bytes, Command, Database, Operation, Query, Watch, Write};
-use raft_server::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_COMMANDS_MAX};
 use raft_server::protocol::{
     ClientRequest, InvalidRequest, Limits, Protocol, Reply, Session, Step, commands,
 };
 
-use super::server::{Server, array, replies, scripts, steps, transcript, words};
+use super::server::{
+    Server, TRANSACTION_BYTES_MAX, TRANSACTION_COMMANDS_MAX, array, low_limits, replies, scripts,
+    steps, transcript, words,
+};
 
 fn bytes(text: &str) -> Bytes {
     Bytes::from(text.as_bytes())
@@ -19,7 +21,7 @@ fn next(session: &mut Session, typed: &str) -> Step {
 }
 
 fn session() -> Session {
-    Session::new(7, "127.0.0.1:5000".to_owned(), Limits::default(), scripts())
+    Session::new(7, "127.0.0.1:5000".to_owned(), low_limits(), scripts())
 }
 
 fn encoded(input: &Step) -> String {

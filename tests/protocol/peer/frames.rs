@@ -4,9 +4,7 @@
 use raft_server::gateway::message::{GatewayMessage, ReadRequestId};
 use raft_server::kv::command::{self, Bytes};
 use raft_server::kv::encoding;
-use raft_server::limits::{
-    APPEND_BYTES_MAX, ARGUMENTS_MAX, FORWARD_BYTES_MAX, FRAME_BYTES_MAX, REQUEST_BYTES_MAX,
-};
+use raft_server::limits::{APPEND_BYTES_MAX, FORWARD_BYTES_MAX, FRAME_BYTES_MAX};
 use raft_server::raft::message::{
     AppendEntries, AppendEntriesReply, HeartbeatSeq, Message, Mismatch, PreVoteReply,
 };
@@ -149,15 +147,9 @@ fn a_malformed_message_is_refused() {
 
 // ---- Sizes. ----
 
-/// The largest command that a request can become: most bytes, most arguments, largest numbers.
+/// The largest command that is sent without fragments, to a server below cluster version 5.
 fn largest_command() -> Command {
-    let pairs = (ARGUMENTS_MAX - 1) / 2;
-    let value = Bytes::from(vec![b'x'; REQUEST_BYTES_MAX / pairs + 1]);
-    let key = Bytes::from(vec![b'k'; 1024]);
-    let command = command::Command::SetMany { pairs: vec![(key, value); pairs], if_absent: false };
-    let bytes = encoding::encode(&command.into());
-    assert!(bytes.len() > REQUEST_BYTES_MAX, "not smaller than what is possible");
-    Command::from(&bytes[..])
+    Command::from(&vec![b'x'; 15 * 1024 * 1024 + 1024][..])
 }
 
 fn entries(command: &Command, count: usize) -> Vec<Entry> {
@@ -203,7 +195,8 @@ fn the_largest_batch_fits_one_frame() {
     let many_entries = APPEND_BYTES_MAX / (Entry::OVERHEAD_BYTES + tiny.len());
     let many_commands = FORWARD_BYTES_MAX / tiny.len();
     let largest = [
-        largest_frame(entries(&huge, 1), vec![huge.clone()]),
+        largest_frame(entries(&huge, 1), Vec::new()),
+        largest_frame(Vec::new(), vec![huge.clone()]),
         largest_frame(entries(&tiny, many_entries), vec![tiny.clone(); many_commands]),
     ];
     for frame in largest {

@@ -87,13 +87,15 @@ fn a_large_array_is_refused_from_its_header_and_never_held() {
     let reply =
         Secured::unauthenticated().receive(array(&[["HELLO"].as_slice(), &[&*medium; 5]].concat()));
     assert!(reply.starts_with("-TOOBIG bytes of the request"), "{reply}");
+    assert!(reply.ends_with("the limit is 4096 before AUTH\r\n"), "{reply}");
 }
 
 #[test]
 fn a_long_line_closes_an_unauthenticated_connection() {
     let mut secured = Secured::unauthenticated();
     assert_eq!(secured.receive("x".repeat(UNAUTHENTICATED_REQUEST_BYTES_MAX)), "");
-    let expected = format!("{NOAUTH}\r\n-TOOBIG the line is longer than 4096 bytes\r\n");
+    let expected =
+        format!("{NOAUTH}\r\n-TOOBIG the line is longer than 4096 bytes (limits.line_bytes)\r\n");
     assert_eq!(secured.receive("x"), expected);
     assert!(secured.server.session.is_closed());
 }

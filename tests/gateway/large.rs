@@ -1,0 +1,108 @@
+//! Requests above 4 MiB: their deadlines, retries and admission, and their turn at the leader.
+
+use raft_server::gateway::message::GatewayMessage;
+use raft_server::gateway::{Answer, ClientId, Gateway, Options, Request, Slot};
+use raft_server::kv::command::{Bytes, Command, Query, RequestId};
+use raft_server::kv::{StateMachine, encoding};
+use raft_server::raft::message::{AppendEntriesReply, HeartbeatSeq, Message};
+use raft_server::raft::types::{self, Index, Term};
+use raft_server::server::{Messages, Server};
+
+use crate::support::*;
+
+/// The deadline of a request of 6 MiB is longer by a second.
+const EXTENSION_TICKS: u64 = 100;
+
+fn large() -> Request {
+    let keys = vec![Bytes::from(vec![b'k'; 6 << 20])];
+    Request::Write(types::Command(encoding::encode(&Command::Delete { keys }.into())))
+}
+
+fn follower_with(options: Options) -> Gateway {
+    let mut gateway = Gateway::new(US, INCARNATION, options);
+    gateway.observe_leader(Some(LEADER), Term(1));
+    gateway
+}
+
+#[test]
+fn a_large_write_and_those_behind_it_get_more_time_and_are_not_resent_early() {
+    let mut gateway = follower();
+    submit(&mut gateway, ALICE, 0, vec![large(), increment()]);
+    assert_eq!([(); 2].map(|()| forwarded_sequences(&mut gateway, LEADER)), [[1], [2]]);
+    ticks(&mut gateway, options().resend_ticks + EXTENSION_TICKS / 2 - 1);
+    assert_eq!(forwarded(&mut gateway, LEADER), None);
+    ticks(&mut gateway, 1);
+    assert_eq!(forwarded_sequences(&mut gateway, LEADER), [1]);
+
+    ticks(&mut gateway, 10);
+    applied(&mut gateway, 1);
+    ticks(&mut gateway, options().deadline_ticks + EXTENSION_TICKS - 71);
+    assert_eq!(answers(&mut gateway), [(0, done(1))]);
+    ticks(&mut gateway, 1);
+    assert_eq!(answers(&mut gateway), [(1, Answer::Unknown)]);
+}
+
+#[test]
+fn large_requests_take_turns_while_small_ones_pass() {
+    let mut gateway = follower_with(Options { store_bytes_max: u64::MAX, ..options() });
+    gateway.submit_pipelined(ALICE, Slot(0), large());
+    gateway.submit_pipelined(BOB, Slot(0), large());
+    gateway.submit_pipelined(BOB, Slot(1), Request::StaleRead(Query::Count));
+    gateway.submit_pipelined(ClientId(3), Slot(0), increment());
+    let mut sent = || forwarded_sequences(&mut gateway, LEADER);
+    assert_eq!([sent(), sent(), sent()], [vec![1], vec![2], vec![]]);
+    assert!(gateway.pending_bytes() <= options().pending_bytes_max);
+    assert!(gateway.take_queries(Index::ZERO).is_empty(), "it stays behind its connection's write");
+    applied(&mut gateway, 1);
+    assert_eq!(forwarded_sequences(&mut gateway, LEADER), [3]);
+}
+
+/// Has the follower `LEADER` forward its write number `part + 1`.
+fn forward(leader: &mut Server, part: u64, request: Request) {
+    let Request::Write(mut command) = request else { panic!("not a write") };
+    let id = RequestId { server: LEADER.0, incarnation: 1, serial: part + 1 };
+    encoding::tag(&mut command.0, id, 1);
+    let commands = vec![command];
+    let gateway = vec![GatewayMessage::Forward { incarnation: 1, attempt: 1, part, commands }];
+    leader.step(LEADER, Messages { raft: Vec::new(), gateway });
+}
+
+/// Commits and applies the log as it is now, and returns the sizes of the entries that follow.
+fn commit(leader: &mut Server, machine: &mut StateMachine) -> Vec<usize> {
+    let (term, match_index) = (leader.raft().current_term(), leader.raft().log().last_index());
+    let reply = AppendEntriesReply { term, round: HeartbeatSeq(0), match_index, mismatch: None };
+    leader
+        .step(LEADER, Messages { raft: vec![Message::AppendEntriesReply(reply)], gateway: vec![] });
+    drain(leader, machine);
+    let log = leader.raft().log();
+    log.slice(match_index.next(), usize::MAX).iter().map(|it| it.payload.len() >> 20).collect()
+}
+
+#[test]
+fn a_large_write_waits_at_the_leader_and_small_ones_do_not_keep_it_out() {
+    let (mut leader, mut machine) = (leader_of_three(), StateMachine::default());
+    commit(&mut leader, &mut machine);
+    leader.submit([(ALICE, Slot(0), increment())]);
+    forward(&mut leader, 0, large());
+    leader.submit([(ALICE, Slot(1), increment())]);
+    forward(&mut leader, 1, increment());
+    assert_eq!(commit(&mut leader, &mut machine), [6]);
+    assert_eq!(commit(&mut leader, &mut machine), [0, 0]);
+
+    leader.submit([(BOB, Slot(0), large())]);
+    forward(&mut leader, 2, increment());
+    assert_eq!(commit(&mut leader, &mut machine), [6]);
+    assert_eq!(commit(&mut leader, &mut machine), [0]);
+    let sent = leader.take_messages(LEADER).gateway;
+    assert!(!sent.iter().any(|it| matches!(it, GatewayMessage::ForwardRefused { .. })));
+}
+
+#[test]
+fn a_leader_below_version_5_appends_no_entry_that_old_members_cannot_receive() {
+    let (mut leader, mut machine) = (leader_of_three(), StateMachine::default());
+    commit(&mut leader, &mut machine);
+    let (last_index, keys) = (leader.raft().log().last_index(), vec![vec![0; 16 << 20].into()]);
+    let command = types::Command(encoding::encode(&Command::Delete { keys }.into()));
+    forward(&mut leader, 0, Request::Write(command));
+    assert_eq!(leader.raft().log().last_index(), last_index);
+}
