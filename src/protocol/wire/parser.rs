@@ -305,6 +305,12 @@ impl Parser {
                 return Attempt::Skipped;
             }
             Progress::Arguments(arguments) => DecodedKind::Arguments(arguments),
+            // The settings are not what limits a client before it has authenticated.
+            Progress::Refused(InvalidRequest::TooBig(text), word) if self.restriction.is_some() => {
+                let limit = text.split_once(" (limits.").map_or(&*text, |(limit, _)| limit);
+                let wrong = InvalidRequest::TooBig(format!("{limit} before AUTH"));
+                DecodedKind::Wrong { wrong, word }
+            }
             Progress::Refused(wrong, word) => DecodedKind::Wrong { wrong, word },
         };
         let bytes = array.kept_bytes();
