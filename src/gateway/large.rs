@@ -2,14 +2,21 @@
 //!
 //! - The deadline grows with the size. Later requests of the same connection wait for the large
 //!   one, so they get the rest of its extension.
+//! - A write with a million short arguments is not large, but slow to execute. Once it is committed
+//!   its outcome is sure to come, so it does not time out as soon.
 //! - While a large write is in flight, the gateway waits longer before it sends all writes again.
 //! - A large request counts as three quarters of `Options::pending_bytes_max` at most. So any size
 //!   is admitted, and small requests of other connections can use the last quarter meanwhile.
 //! - A large write that would not fit on the disk is refused on arrival.
 
 use super::{ClientId, Gateway, Refusal, Request};
+use crate::kv::encoding;
 use crate::kv::encoding::growth::Growth;
-use crate::limits::{TICK_MS, USUAL_REQUEST_BYTES_MAX, deadline_extension_ms};
+use crate::limits::{APPLY_EXTENSION_MS, TICK_MS, USUAL_REQUEST_BYTES_MAX, deadline_extension_ms};
+use crate::raft::types::{Entry, Payload};
+
+/// A shorter command executes in a fraction of any deadline.
+const SLOW_COMMAND_BYTES_MIN: usize = 256 * 1024;
 
 /// Whether a request or command of this size is large.
 pub(crate) fn is_large(bytes: usize) -> bool {
@@ -49,6 +56,20 @@ impl Gateway {
             && !is_large(bytes)
             && small_bytes <= self.options.pending_bytes_max / 4
             && self.connections[&client].waiting.is_empty()
+    }
+
+    /// Extends the deadline of a long write of this gateway that is about to be applied. No request
+    /// behind it times out before it.
+    pub(crate) fn extend_while_applying(&mut self, entry: &Entry) {
+        if let Payload::Command(command) = &entry.payload
+            && command.len() >= SLOW_COMMAND_BYTES_MIN
+            && let Ok(request) = encoding::request_id(&command.0)
+            && let Some((client, slot)) = self.origin_of(request)
+            && let Some(connection) = self.connections.get_mut(&client)
+            && let Some(pending) = connection.pending.get_mut(slot)
+        {
+            pending.extension_ticks += APPLY_EXTENSION_MS / TICK_MS;
+        }
     }
 
     /// Sets how many more bytes the journal can get, on the disk and within the quota.

@@ -302,6 +302,11 @@ impl Gateway {
         self.pending_write(request).is_some()
     }
 
+    /// The client and the slot of a pending write.
+    pub(super) fn origin_of(&self, request: RequestId) -> Option<(ClientId, Slot)> {
+        self.pending_write(request).map(|write| (write.client, write.slot))
+    }
+
     fn pending_write(&self, request: RequestId) -> Option<&PendingWrite> {
         let is_ours = (request.server, request.incarnation) == (self.id.0, self.incarnation);
         if is_ours { self.writes.started.get(request.serial) } else { None }

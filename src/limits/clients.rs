@@ -18,6 +18,9 @@ pub const REQUEST_DEADLINE_MS: u64 = 5000;
 /// forward it and replicate it to four followers over one link of 100 Mbit/s.
 const DEADLINE_BYTES_PER_SECOND: u64 = 2 * 1024 * 1024;
 
+/// The deadline of a long write is extended by this much once it is being applied.
+pub(crate) const APPLY_EXTENSION_MS: u64 = 30_000;
+
 /// The time that a request of this size gets beyond `limits.request_deadline_ms`.
 pub(crate) fn deadline_extension_ms(request_bytes: usize) -> u64 {
     let excess_bytes = request_bytes.saturating_sub(super::USUAL_REQUEST_BYTES_MAX) as u64;

@@ -12,15 +12,13 @@ use crate::gateway::is_large;
 use crate::limits::QUEUED_FORWARDS_MAX;
 use crate::raft::Refused;
 use crate::raft::durability::WRITE_OVERHEAD_BYTES;
-use crate::raft::types::{Command, Entry, Index, ServerId, Term};
+use crate::raft::types::{Command, Entry, ServerId, Term};
 
 /// The writes that wait to be appended in the current term.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct AppendQueue {
     term: Term,
     turns: VecDeque<Turn>,
-    /// The last large entry that this leader has appended.
-    pub(super) last_large: Index,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,7 +82,7 @@ impl Server {
         let term = self.raft.current_term();
         if self.append_queue.term != term || !self.raft.is_leader() {
             // Gateways send their writes again to the next leader.
-            self.append_queue = AppendQueue { term, ..AppendQueue::default() };
+            self.append_queue = AppendQueue { term, turns: VecDeque::new() };
         }
         while let Some(turn) = self.append_queue.turns.pop_front() {
             if !self.take_turn(turn) {
@@ -132,10 +130,6 @@ impl Server {
             }
             _ => false,
         }
-    }
-
-    fn has_large_backlog(&self) -> bool {
-        self.append_queue.last_large > self.raft.last_applied()
     }
 
     fn has_space_in_queue(&self, peer: ServerId) -> bool {

@@ -43,7 +43,8 @@ impl Server {
         let has_rejoined = self.newly_connected.remove(&from) || self.raft.is_silent(from);
         self.observe_sign_of_life(from);
         self.observe_log_time_in(&incoming);
-        for message in incoming.raft {
+        for mut message in incoming.raft {
+            self.delay_ack_of_large_entry(&mut message);
             self.observe_versions_in(&message);
             self.observe_leader_contact(&message);
             self.raft.step(from, message);

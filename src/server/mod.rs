@@ -62,6 +62,7 @@ mod foreign;
 mod handoff;
 mod health;
 mod inputs;
+mod large_entry;
 mod late_entries;
 mod outputs;
 mod relay;
@@ -95,6 +96,7 @@ use self::foreign::ForeignEntries;
 pub use self::handoff::{LocalHandoff, SnapshotHandoff};
 use self::health::Health;
 pub use self::health::Unhealthy;
+use self::large_entry::LargeEntry;
 use self::late_entries::Lateness;
 pub(crate) use self::late_entries::may_set_deadline;
 pub use self::outputs::Work;
@@ -119,6 +121,7 @@ pub struct Server {
     raft: Raft,
     gateway: Gateway,
     append_queue: AppendQueue,
+    large_entry: Option<LargeEntry>,
     clock: LogClock,
     lateness: Lateness,
     time_of_day: TimeOfDay,
@@ -192,6 +195,7 @@ impl Server {
             raft,
             gateway,
             append_queue: AppendQueue::default(),
+            large_entry: None,
             clock,
             lateness,
             time_of_day: TimeOfDay::default(),

@@ -97,6 +97,7 @@ impl Server {
             match apply {
                 Apply::Restore(snapshot) => tasks.push(Task::Restore(snapshot)),
                 Apply::Entry(entry) => {
+                    self.gateway.extend_while_applying(&entry);
                     let reads = match self.note_if_foreign(&entry) || is_restored {
                         true => Vec::new(),
                         false => self.gateway.take_piggybacked_reads(&entry),

@@ -91,7 +91,7 @@ impl Server {
         let entry =
             self.propose_write(command).map_err(|it| Blocked { bytes, refusal: Some(it) })?;
         if is_large(bytes) {
-            self.append_queue.last_large = entry.index;
+            self.note_large_entry(entry, bytes);
         }
         Ok(())
     }

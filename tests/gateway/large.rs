@@ -5,7 +5,7 @@ use raft_server::gateway::{Answer, ClientId, Gateway, Options, Request, Slot};
 use raft_server::kv::command::{Bytes, Command, Query, RequestId};
 use raft_server::kv::{StateMachine, encoding};
 use raft_server::raft::message::{AppendEntriesReply, HeartbeatSeq, Message};
-use raft_server::raft::types::{self, Index, Term};
+use raft_server::raft::types::{self, Index, ServerId, Term};
 use raft_server::server::{Messages, Server};
 
 use crate::support::*;
@@ -69,13 +69,46 @@ fn forward(leader: &mut Server, part: u64, request: Request) {
 
 /// Commits and applies the log as it is now, and returns the sizes of the entries that follow.
 fn commit(leader: &mut Server, machine: &mut StateMachine) -> Vec<usize> {
-    let (term, match_index) = (leader.raft().current_term(), leader.raft().log().last_index());
-    let reply = AppendEntriesReply { term, round: HeartbeatSeq(0), match_index, mismatch: None };
-    leader
-        .step(LEADER, Messages { raft: vec![Message::AppendEntriesReply(reply)], gateway: vec![] });
+    let last_index = leader.raft().log().last_index();
+    drain(leader, machine);
+    acknowledge(leader, LEADER);
     drain(leader, machine);
     let log = leader.raft().log();
-    log.slice(match_index.next(), usize::MAX).iter().map(|it| it.payload.len() >> 20).collect()
+    log.slice(last_index.next(), usize::MAX).iter().map(|it| it.payload.len() >> 20).collect()
+}
+
+fn acknowledge(leader: &mut Server, follower: ServerId) {
+    let (term, match_index) = (leader.raft().current_term(), leader.raft().log().last_index());
+    let reply = AppendEntriesReply { term, round: HeartbeatSeq(0), match_index, mismatch: None };
+    let raft = vec![Message::AppendEntriesReply(reply)];
+    leader.step(follower, Messages { raft, gateway: Vec::new() });
+}
+
+#[test]
+fn a_leader_gets_more_time_to_write_a_large_entry_but_not_forever() {
+    let (mut leader, mut machine) = (leader_of_three(), StateMachine::default());
+    commit(&mut leader, &mut machine);
+    leader.submit([(ALICE, Slot(0), large())]);
+    let ticks = (1..200).take_while(|tick| {
+        [LEADER, NEXT_LEADER].into_iter().for_each(|it| acknowledge(&mut leader, it));
+        leader.tick(10 * tick);
+        leader.raft().is_leader()
+    });
+    // Two election timeouts, and an eighth of the extension.
+    assert!((40 + EXTENSION_TICKS / 8..60).contains(&(ticks.count() as u64)));
+}
+
+#[test]
+fn a_long_write_does_not_time_out_while_it_is_applied() {
+    let (mut leader, _) = single_leader();
+    let keys = vec![Bytes::from(vec![b'k'; 256 << 10])];
+    let command = types::Command(encoding::encode(&Command::Delete { keys }.into()));
+    leader.submit([(ALICE, Slot(0), Request::Write(command))]);
+    let write = leader.take_write(usize::MAX).expect("the entry");
+    leader.persisted(write.ticket);
+    assert_eq!(leader.take_tasks(usize::MAX).len(), 1);
+    (0..2 * options().deadline_ticks).for_each(|_| leader.tick(0));
+    assert_eq!(leader.take_answers(), []);
 }
 
 #[test]
