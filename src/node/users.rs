@@ -9,8 +9,8 @@ use super::context::Node;
 use crate::gateway::{Answer, Request};
 use crate::kv::command::Query;
 use crate::kv::encoding;
-use crate::kv::users::{UserChange, Users};
-use crate::limits::USER_CHANGE_SPREAD_MS_MAX;
+use crate::kv::users::{UserChange, Users, UsersError};
+use crate::limits::{USER_CHANGE_SPREAD_MS_MAX, V4_ENTRY_BYTES_MAX};
 use crate::raft::types::{Command, Index};
 use crate::server::Server;
 
@@ -56,7 +56,12 @@ pub fn gateway_timeout(node: &Node) -> Duration {
 
 /// Submits a change that was authorized under `revision`. The cluster version must allow it.
 pub fn submit(node: &Node, change: &UserChange, revision: u64) -> Answer {
-    let request = Request::Write(Command(encoding::encode_user_change(change, revision)));
+    let command = Command(encoding::encode_user_change(change, revision));
+    // Far more than a user's rules may take, and more than an old member can be sent.
+    if command.len() > V4_ENTRY_BYTES_MAX {
+        return Answer::Done(UsersError::UserTooBig.into());
+    }
+    let request = Request::Write(command);
     node.clients.own_requests().execute(&node.server, request, gateway_timeout(node))
 }
 

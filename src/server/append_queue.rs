@@ -132,11 +132,13 @@ impl Server {
         }
     }
 
+    /// A gateway admits one write of any size, and others up to its limit.
     fn has_space_in_queue(&self, peer: ServerId) -> bool {
         let forwards = || self.append_queue.forwards_of(peer);
-        let bytes: usize = forwards().flat_map(|it| &it.commands).map(Command::len).sum();
+        let sizes = || forwards().flat_map(|it| &it.commands).map(Command::len);
+        let other_bytes = sizes().sum::<usize>() - sizes().max().unwrap_or(0);
         forwards().count() < QUEUED_FORWARDS_MAX
-            && bytes <= 2 * self.gateway.options().pending_bytes_max
+            && other_bytes <= self.gateway.options().pending_bytes_max
     }
 
     fn refuse_attempt(&mut self, forward: &Forward) {

@@ -101,13 +101,11 @@ fn a_leader_gets_more_time_to_write_a_large_entry_but_not_forever() {
 #[test]
 fn a_long_write_does_not_time_out_while_it_is_applied() {
     let (mut leader, _) = single_leader();
-    let keys = vec![Bytes::from(vec![b'k'; 256 << 10])];
-    let command = types::Command(encoding::encode(&Command::Delete { keys }.into()));
-    leader.submit([(ALICE, Slot(0), Request::Write(command))]);
+    leader.submit([(ALICE, Slot(0), large())]);
     let write = leader.take_write(usize::MAX).expect("the entry");
     leader.persisted(write.ticket);
     assert_eq!(leader.take_tasks(usize::MAX).len(), 1);
-    (0..2 * options().deadline_ticks).for_each(|_| leader.tick(0));
+    (0..2 * (options().deadline_ticks + EXTENSION_TICKS)).for_each(|_| leader.tick(0));
     assert_eq!(leader.take_answers(), []);
 }
 

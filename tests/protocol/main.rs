@@ -280,7 +280,7 @@ fn pipelined_requests_are_answered_in_order() {
 #[test]
 fn declared_lengths_and_nesting_allocate_nothing() {
     let nested = "*1\r\n".repeat(100_000);
-    let inputs = ["*1048577\r\n", "*1\r\n$536870913\r\n", nested.as_str(), &"[".repeat(200_000)];
+    let inputs = ["*67108865\r\n", "*1\r\n$536870913\r\n", nested.as_str(), &"[".repeat(200_000)];
     for input in inputs {
         let mut server = Server::default();
         for chunk in input.as_bytes().chunks(1000) {

@@ -3,7 +3,7 @@
 use raft_server::kv::cluster::ClusterVersion;
 use raft_server::kv::command::{Bytes, Command, Database, Operation, Query, Watch, Write};
 use raft_server::protocol::{
-    ClientRequest, InvalidRequest, Limits, Protocol, Reply, Session, Step, commands,
+    ClientRequest, InvalidRequest, Protocol, Reply, Session, Step, commands,
 };
 
 use super::server::{

@@ -2,7 +2,6 @@
 //! rejects invalid input (S56, S57).
 
 use raft_server::gateway::message::{GatewayMessage, ReadRequestId};
-use raft_server::kv::command::{self, Bytes};
 use raft_server::kv::encoding;
 use raft_server::limits::{APPEND_BYTES_MAX, FORWARD_BYTES_MAX, FRAME_BYTES_MAX};
 use raft_server::raft::message::{
