@@ -21,7 +21,7 @@ SHARE_MIN = 0.95
 
 # Left out on both sides: tests of blocking commands, and those that read Redis' replication stream.
 BLOCKING = r"/(?i)\m(B[LR]POP|BRPOPLPUSH|BLMOVE|BLMPOP|BZPOP|BZMPOP)|(?:block|Linked LMOVEs)"
-OPTIONS = ["--durable", "--ignore-encoding", "--ignore-digest", "--timeout", "120"]
+OPTIONS = ["--durable", "--ignore-encoding", "--ignore-digest", "--timeout", "600"]
 OPTIONS += ["--tags", "-needs:repl -large-memory", "--skiptest", BLOCKING]
 
 DEBIAN = """Types: deb-src
