@@ -194,8 +194,8 @@ fn limits_hold_at_the_limit_and_not_above() {
 fn append_to_a_full_value_is_too_big() {
     let append = format!("APPEND k {}\n", "x".repeat(LINE_BYTES_MAX / 2));
     let reply = replies(append.repeat(VALUE_BYTES_MAX / (LINE_BYTES_MAX / 2) + 1));
-    let last = "-TOOBIG bytes of the resulting value: 1081344, the limit is 1048576 (limits.value_bytes); \
-         the string exceeds maximum allowed size";
+    let last = "-TOOBIG bytes of the resulting value: 1081344, the limit is 1048576 \
+        (limits.value_bytes); the string exceeds maximum allowed size";
     assert_eq!(reply.lines().last(), Some(last));
 }
 
