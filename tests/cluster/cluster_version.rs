@@ -28,15 +28,15 @@ fn the_version_waits_for_a_member_that_has_never_run() {
     let mut client = Connection::open(&cluster.address(leader));
     assert_eq!(client.call("SET key value"), "+OK");
     assert!(client.call("TIME").starts_with("-ERR TIME needs cluster version 2"));
-    let waiting = "cluster version 1; 4 waits for n3 (older, or down)";
+    let waiting = "cluster version 1; 5 waits for n3 (older, or down)";
     assert_eq!(last_status_line(&cluster, leader), waiting);
     assert_eq!(directory_format(&cluster, leader), 2, "an older binary may still open it");
 
     cluster.serve(3);
     for id in 1..=3 {
         wait_for("the version rises, and older binaries are kept out", REPLY_TIMEOUT, || {
-            let is_raised = last_status_line(&cluster, id) == "cluster version 4";
-            (is_raised && directory_format(&cluster, id) == 5).then_some(())
+            let is_raised = last_status_line(&cluster, id) == "cluster version 5";
+            (is_raised && directory_format(&cluster, id) == 6).then_some(())
         });
     }
     assert_eq!(client.request("TIME").len(), 3, "a list of seconds and microseconds");
@@ -71,9 +71,9 @@ fn a_directory_of_cluster_version_2_is_served_whole() {
     cluster.serve(1);
     let mut client = Connection::open(&cluster.address(cluster.leader()));
     wait_for("the version rises", REPLY_TIMEOUT, || {
-        (last_status_line(&cluster, 1) == "cluster version 4").then_some(())
+        (last_status_line(&cluster, 1) == "cluster version 5").then_some(())
     });
-    assert_eq!(directory_format(&cluster, 1), 5);
+    assert_eq!(directory_format(&cluster, 1), 6);
     assert_eq!(client.request("MGET before gone after"), ["*3", "+snapshot", "_", "+log"]);
     assert_eq!(client.integer("EXPIRETIME timed"), 4_102_444_800);
     assert_eq!(client.integer("ONCE till 1 INCRBY count 5"), 5);
@@ -146,4 +146,33 @@ fn a_directory_of_cluster_version_4_is_dumped_and_served_with_its_roster() {
     assert_eq!(client.request("MGET before after"), ["*2", "+snapshot", "+log"]);
     let members = client.request("RAFT MEMBERS").concat();
     assert!(members.contains("127.0.0.1:12795"), "{members}");
+}
+
+#[test]
+fn a_directory_of_cluster_version_5_is_served_with_every_type_and_database() {
+    let cluster = with_fixture("cluster-5");
+    cluster.serve(1);
+    let mut client = Connection::open(&cluster.address(cluster.leader()));
+    // Replaying SPOP takes the members that it took then.
+    let popped = client.request("LRANGE popped 0 -1");
+    assert_eq!(client.request("ONCE till 2 SPOP big-set 3")[1..], popped[1..]);
+    for (command, reply) in [
+        ("ONCE till 1 LPOP list 2", "*2 +a +b"),
+        ("LRANGE list 0 -1", "*2 +c +log"),
+        ("HKEYS hash", "*2 +b +a"),
+        ("SMEMBERS integers", "*3 +-1 +5 +70000"),
+        ("SMEMBERS set", "*2 +b +a"),
+        ("ZRANGE zset 0 -1", "*3 +c +a +b"),
+        ("ZSCORE zset b", "+inf"),
+        ("EXPIRETIME hash", ":4102444800"),
+        ("LINDEX big-list -1", "+e600"),
+        ("HGET big-hash f300", "+v300"),
+        ("SCARD big-set", ":597"),
+        ("ZRANK big-zset e600", ":599"),
+        ("SELECT 9", "+OK"),
+        ("MGET before after", "*2 +snapshot +log"),
+        ("DBSIZE", ":2"),
+    ] {
+        assert_eq!(client.request(command).join(" "), reply, "{command}");
+    }
 }

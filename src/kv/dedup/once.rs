@@ -110,6 +110,7 @@ fn storable(reply: &Outcome) -> Outcome {
             None => Outcome::Value(Bytes::from(*text)),
         },
         Outcome::Watched { .. } => Outcome::Done,
+        Outcome::ReplyTooBig { .. } => Outcome::error("TOOBIG the reply would be too large"),
         reply => reply.clone(),
     }
 }

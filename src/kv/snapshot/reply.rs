@@ -34,9 +34,6 @@ pub(in crate::kv) enum Reply<'a> {
     /// The mark of the shape at this position of [`Shape::ALL`].
     Mark(usize),
     Aborted,
-    ReplyTooBig {
-        bytes_max: usize,
-    },
 }
 
 impl<'a> From<&'a Outcome> for Reply<'a> {
@@ -60,8 +57,8 @@ impl<'a> From<&'a Outcome> for Reply<'a> {
                 Reply::Mark(position.expect("ONCE caches no text but the marks of shapes"))
             }
             Outcome::Aborted => Reply::Aborted,
-            Outcome::ReplyTooBig { bytes_max } => Reply::ReplyTooBig { bytes_max: *bytes_max },
-            Outcome::Watched { .. }
+            Outcome::ReplyTooBig { .. }
+            | Outcome::Watched { .. }
             | Outcome::Frozen(_)
             | Outcome::OnceUnknownClient
             | Outcome::OnceGap { .. }
@@ -73,8 +70,7 @@ impl<'a> From<&'a Outcome> for Reply<'a> {
 impl Reply<'_> {
     /// Whether encodings before 5 lack it.
     pub(super) fn needs_encoding_5(&self) -> bool {
-        use Reply::{Aborted, List, Mark, ReplyTooBig};
-        matches!(self, List { .. } | Mark(_) | Aborted | ReplyTooBig { .. })
+        matches!(self, Reply::List { .. } | Reply::Mark(_) | Reply::Aborted)
     }
 }
 
@@ -123,7 +119,6 @@ impl ReplyBuilder {
                 Shape::ALL.get(position).ok_or("a reply has an unknown shape")?.mark(),
             ),
             Reply::Aborted => Outcome::Aborted,
-            Reply::ReplyTooBig { bytes_max } => Outcome::ReplyTooBig { bytes_max },
         };
         while let Some((mut items, len)) = self.open.pop() {
             items.push(outcome);

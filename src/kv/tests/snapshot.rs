@@ -238,7 +238,7 @@ fn the_snapshot_encoding_is_stable() {
     assert_eq!(hex, expected);
 }
 
-fn records(item: &[u8]) -> Vec<Record<'_>> {
+pub(super) fn records(item: &[u8]) -> Vec<Record<'_>> {
     let (mut rest, mut records) = (item, Vec::new());
     while !rest.is_empty() {
         let (record, after) = postcard::take_from_bytes(rest).expect("a record");
@@ -248,12 +248,12 @@ fn records(item: &[u8]) -> Vec<Record<'_>> {
     records
 }
 
-fn encoded(records: &[Record<'_>]) -> Vec<u8> {
+pub(super) fn encoded(records: &[Record<'_>]) -> Vec<u8> {
     records.iter().flat_map(|it| postcard::to_stdvec(it).expect("a record")).collect()
 }
 
 /// Restores a crafted item after fixing up its hash.
-fn restore_crafted(item: &[u8]) -> Result<StateMachine, RestoreError> {
+pub(super) fn restore_crafted(item: &[u8]) -> Result<StateMachine, RestoreError> {
     match restore(&[item]) {
         Err(RestoreError::Hash { found, .. }) => {
             let mut records = records(item);

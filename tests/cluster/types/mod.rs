@@ -3,3 +3,4 @@
 mod connection;
 mod feed;
 mod keys;
+mod snapshots;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::{pins, root};
 
 /// The golden files for the enums under each path. The first match counts.
-const AREAS: [(&str, &[&str]); 8] = [
+const AREAS: [(&str, &[&str]); 9] = [
     (
         "src/kv/snapshot",
         &[
@@ -15,9 +15,11 @@ const AREAS: [(&str, &[&str]); 8] = [
             "snapshot_v2.txt",
             "snapshot_v3.txt",
             "snapshot_v4.txt",
+            "snapshot_v5.txt",
             "snapshot_replies.txt",
         ],
     ),
+    ("src/kv/collections", &["snapshot_v5.txt"]),
     ("src/kv", &["commands.txt"]),
     ("src/raft", &["messages.txt"]),
     ("src/gateway", &["messages.txt"]),

@@ -2,7 +2,9 @@
 //! the final state.
 
 use raft_server::kv::cluster::ClusterVersion;
-use raft_server::kv::command::{Bytes, Command, RequestId, Write};
+use raft_server::kv::command::{
+    Action, Bytes, Call, Command, Database, Proposal, RequestId, Statement, Write,
+};
 use raft_server::kv::snapshot::{self, Restore};
 use raft_server::kv::users::UsersError;
 use raft_server::kv::{StateMachine, encoding};
@@ -41,11 +43,15 @@ fn apply(machine: &mut StateMachine, entry: &str) -> String {
                 panic!("{header} is not four numbers")
             };
             let request = RequestId { server: server as u32, incarnation, serial };
-            let mut command = match json.strip_prefix("users ") {
-                Some(json) => {
+            let mut command = match json.split_once(' ') {
+                Some(("users", json)) => {
                     encoding::encode_user_change(&serde_json::from_str(json).expect(json), revision)
                 }
-                None => encoding::encode_as(&serde_json::from_str(json).expect(json), revision),
+                Some(("proposal", json)) => {
+                    encoding::encode_proposal(serde_json::from_str(json).expect(json), revision)
+                }
+                Some(("call", words)) => encoding::encode_proposal(call(words), revision),
+                _ => encoding::encode_as(&serde_json::from_str(json).expect(json), revision),
             };
             encoding::tag(&mut command, request, low_water_mark);
             command
@@ -58,6 +64,25 @@ fn apply(machine: &mut StateMachine, entry: &str) -> String {
         Some(error) => format!("{error:?}"),
         None => format!("{outcome:?}"),
     })
+}
+
+/// Parses `DATABASE [ONCE CLIENT SEQUENCE] NAME ARGUMENT…`.
+fn call(line: &str) -> Proposal {
+    let words: Vec<&str> = line.split(' ').collect();
+    let database = words[0].parse().ok().and_then(Database::new).expect("a database");
+    let statement = |words: &[&str]| {
+        let arguments = words[1..].iter().map(|word| Bytes::from(*word)).collect();
+        let call = Call::new(words[0].as_bytes(), arguments, 100).expect(line);
+        Statement { database, action: Action::Call(call) }
+    };
+    match &words[1..] {
+        ["ONCE", client, sequence, rest @ ..] => Proposal::Once {
+            client: Bytes::from(*client),
+            sequence: sequence.parse().expect("a sequence number"),
+            statement: statement(rest),
+        },
+        words => Proposal::Single(statement(words)),
+    }
 }
 
 fn items(machine: &StateMachine) -> Vec<Vec<u8>> {

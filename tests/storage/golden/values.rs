@@ -7,8 +7,8 @@ use raft_server::gateway::Level;
 use raft_server::gateway::message::GatewayMessage;
 use raft_server::kv::cluster::{ClusterState, Control};
 use raft_server::kv::command::{
-    Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Operation, Query,
-    RequestId, SetReply, Write,
+    Action, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Operation,
+    Proposal, Query, RequestId, SetReply, Write,
 };
 use raft_server::kv::encoding;
 use raft_server::kv::roster::{RosterChange, State};
@@ -68,6 +68,8 @@ fn values_keep_their_bytes() {
             "Query" => check::<Query>,
             "Operation" => check::<Operation>,
             "Write" => check::<Write>,
+            "Action" => check::<Action>,
+            "Proposal" => check::<Proposal>,
             "Control" => check::<Control>,
             "ClusterState" => check::<ClusterState>,
             "RosterChange" => check::<RosterChange>,
@@ -92,6 +94,7 @@ fn values_keep_their_bytes() {
             "inquiry-request" | "inquiry-reply" => continue,
             // Checked below.
             "request-header" | "control-header" | "revision" | "user-change" => continue,
+            "proposal" => continue,
             other => panic!("no test reads the type {other}"),
         };
         check(&pin, &mut differences);
@@ -146,6 +149,26 @@ fn a_revision_and_a_change_to_the_users_follow_the_header() {
             assert_eq!(entry[..], [&header, &prefix, tag, &pin.bytes].concat(), "{}", name(&pin));
             assert_eq!(encoding::check(&entry), Ok(request));
             assert_eq!(encoding::revision(&entry), revision);
+        }
+    }
+}
+
+#[test]
+fn a_proposal_follows_the_header_the_revision_and_its_tag() {
+    let request = RequestId { server: 0x0403_0201, incarnation: 0x0605, serial: 0x0908 };
+    let [header, revision_300, tag] =
+        ["request-header", "revision", "proposal"].map(|it| pinned("commands.txt", it));
+    for (revision, prefix) in [(0, Vec::new()), (300, revision_300)] {
+        for pin in pins("commands.txt").iter().filter(|pin| pin.label.starts_with("Proposal::")) {
+            let mut entry = encoding::encode_proposal(parse(pin), revision);
+            encoding::tag(&mut entry, request, 0x0807);
+            assert_eq!(
+                entry[..],
+                [&header[..], &prefix, &tag, &pin.bytes].concat(),
+                "{}",
+                name(pin)
+            );
+            assert_eq!(encoding::decode_proposal(&entry), Ok((request, 0x0807, parse(pin))));
         }
     }
 }

@@ -19,6 +19,7 @@ mod hostile;
 mod list;
 mod once;
 mod set;
+mod snapshot;
 mod sorted_set;
 mod string;
 mod transactions;
