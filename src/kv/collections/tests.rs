@@ -271,8 +271,8 @@ fn the_state_hash_tells_orders_and_forms_apart() {
 
 #[test]
 fn a_tree_fills_its_leaves_and_shrinks_with_its_contents() {
-    // With its length, each entry takes a sixteenth of a leaf.
-    let entry = Entry { order: 0, name: Text::Inline(&[0; 127]), value: Text::EMPTY };
+    // Each entry takes a sixteenth of a leaf.
+    let entry = Entry { order: 0, name: Text::Inline(&[0; 128]), value: Text::EMPTY };
     let mut tree = Tree::new(Layout::default());
     (0..1600).for_each(|_| tree.push(entry));
     (0..1600).for_each(|_| tree.splice(0..0, Some(entry)));

@@ -35,10 +35,16 @@ impl Leaf {
         Entries { has_values: layout.has_values, orders, lengths, inline, long }
     }
 
-    /// The size of the columns, which is what a copy of the leaf costs.
+    /// About the size of the columns, which is what a copy of the leaf costs.
     pub(super) fn bytes(&self) -> usize {
         let references = self.long.len() * size_of::<Long>();
-        self.orders.len() * size_of::<u64>() + self.lengths.len() + self.inline.len() + references
+        let others = self.orders.len() * size_of::<u64>() + self.lengths.len() + references;
+        // The leaves of a list are usually full. `inline` then just fits its allocation.
+        if self.layout.has_orders {
+            self.inline.len() + others
+        } else {
+            self.inline.len().max(others)
+        }
     }
 
     /// Replaces the entries at these indexes by `new`.

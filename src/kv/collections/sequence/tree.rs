@@ -61,10 +61,13 @@ impl Tree {
         self.size.bytes
     }
 
-    /// An estimate of the memory of the nodes. Branches and spare capacity add about a quarter.
+    /// An estimate of the memory of the nodes, with branches and spare capacity.
     pub fn memory_bytes(&self) -> usize {
-        let orders = if self.layout.has_orders { self.len() * size_of::<u64>() } else { 0 };
-        size_of::<(Tree, Leaf)>() + (orders + self.size.leaf_bytes) * 5 / 4
+        size_of::<(Tree, Leaf)>()
+            + match self.layout.has_orders {
+                true => (self.len() * size_of::<u64>() + self.size.leaf_bytes) * 5 / 4,
+                false => self.size.leaf_bytes * 9 / 8,
+            }
     }
 
     /// The memory of the long strings, which is 0 if there are none.
