@@ -84,6 +84,11 @@ impl Call {
         &self.arguments
     }
 
+    /// The limit that [`Call::new`] was given.
+    pub(crate) fn value_bytes_max(&self) -> u64 {
+        self.value_bytes_max
+    }
+
     /// Whether the command may modify the store.
     pub fn writes(&self) -> bool {
         self.spec().writes()

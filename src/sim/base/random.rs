@@ -24,6 +24,8 @@ pub(crate) mod stream {
     pub(crate) const BOOTSTRAP: u64 = 33;
     /// With this number, the seeds that are recorded for other mutants draw no users.
     pub(crate) const USERS: u64 = 107_115;
+    /// With this number, the seeds that are recorded for other mutants draw no typed statements.
+    pub(crate) const TYPES: u64 = 12_151_523;
     // One stream per host: add the host's number.
     pub(crate) const DISK: u64 = 100;
     pub(crate) const CORRUPTION: u64 = 200;

@@ -5,6 +5,7 @@
 //!
 //! - After every step, `safety` checks Figure 3 of the paper and durability, `membership` checks
 //!   which voters each server and snapshot has, and `bounds` checks that queues stay bounded.
+//! - `outcomes` checks that all servers make the same random choices.
 //! - `true_time` compares every timestamp with the world's time.
 //! - Many bugs cost availability and not data, so no log reveals them. `server` watches the
 //!   messages of each server and checks its timers, votes, heartbeats and forwarding.
@@ -23,6 +24,7 @@ mod history;
 pub(super) mod identity;
 pub(super) mod liveness;
 mod membership;
+mod outcomes;
 mod read_index;
 mod safety;
 mod server;
@@ -36,10 +38,11 @@ pub(super) use expiry::ExpiryChecker;
 pub use history::ReferenceModel;
 pub(super) use history::{HistoryChecker, Offender};
 pub(super) use membership::MembershipChecker;
+pub(super) use outcomes::OutcomeChecker;
 pub(super) use read_index::ReadIndexChecker;
 pub use safety::SafetyChecker;
 pub(super) use safety::check_no_divergence;
 pub(super) use server::{ServerChecker, check_forwarded, check_well_formed, forwarded_requests};
 pub(super) use true_time::TrueTimeChecker;
-pub(super) use users::{UsersChecker, check_recovered_users};
+pub(super) use users::{UsersChecker, check_recovered_users, needs_types};
 pub(super) use view::{ClusterView, ServerView};

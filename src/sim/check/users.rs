@@ -9,6 +9,8 @@
 
 use std::collections::BTreeMap;
 
+use byteview::ByteView;
+
 use super::SafetyChecker;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::command::{Bytes, Command, Outcome, Write};
@@ -79,7 +81,7 @@ impl UsersChecker {
 }
 
 impl Model {
-    fn check_version(&mut self, index: u64, command: &[u8]) -> CheckResult {
+    fn check_version(&mut self, index: u64, command: &ByteView) -> CheckResult {
         if let Some(Control::RaiseVersion(version)) = encoding::decode_control(command) {
             self.version = self.version.max(version);
         }
@@ -87,6 +89,10 @@ impl Model {
         let is_allowed = !needs_users || self.version >= ClusterVersion::V3;
         ensure(is_allowed, "No entry precedes its cluster version", || {
             format!("entry {index} involves users, at cluster version {}", self.version)
+        })?;
+        let is_allowed = self.version >= ClusterVersion::V5 || !needs_types(command);
+        ensure(is_allowed, "No entry precedes its cluster version", || {
+            format!("entry {index} has a call or a database, at cluster version {}", self.version)
         })
     }
 
@@ -150,6 +156,12 @@ impl Model {
             UserChange::FirstPassword(_) | UserChange::ResetDefault(_) => {}
         }
     }
+}
+
+/// Whether only a binary of cluster version 5 can decode this command. It does not ask
+/// [`encoding::version_needed`], on which the servers rely.
+pub(crate) fn needs_types(command: &ByteView) -> bool {
+    encoding::decode_proposal(command).is_ok_and(|(.., proposal)| proposal.into_write().is_err())
 }
 
 /// Checks that a server starts with the users that applying its whole log would give it.

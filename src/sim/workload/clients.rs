@@ -4,10 +4,11 @@ use std::collections::VecDeque;
 
 use super::pipelines::{CurrentPipeline, Pipelines};
 use super::stateful::ClientState;
-use super::{ClientProfile, ClientRequest, Counts, HistoryEntry, plain};
+use super::{ClientProfile, ClientRequest, Counts, HistoryEntry, TypedProfile, plain};
 use crate::gateway::{Answer, Answered, ClientId, Request, Slot};
+use crate::kv::command::Proposal;
 use crate::sim::base::{
-    CheckResult, HostId, Micros, PerTenThousand, Random, Violation, ensure, stream,
+    CheckResult, HostId, HostSet, Micros, PerTenThousand, Random, Violation, ensure, stream,
 };
 
 /// A reply may arrive this long after its deadline: only the next tick notices the deadline, and
@@ -23,6 +24,9 @@ const BACKOFF: Micros = 100_000;
 /// The probability that more of a pipeline arrives after all its earlier requests were answered.
 const LATE_SEGMENT: PerTenThousand = 3_000;
 
+/// The probability that a typed write is submitted although the cluster version does not allow it.
+const IGNORES_VERSION: PerTenThousand = 200;
+
 /// All clients of a run.
 #[derive(Debug)]
 pub struct Clients {
@@ -32,6 +36,9 @@ pub struct Clients {
     /// Every request sent so far, indexed by operation id.
     pub history: Vec<HistoryEntry>,
     pub(crate) pipelines: Pipelines,
+    pub(crate) typed: Option<TypedProfile>,
+    /// The hosts whose servers accept typed statements, because they have applied version 5.
+    pub(crate) typed_hosts: HostSet,
     /// Clients stop at `SERVED_MAX`. Under unlimited load, a lagging server whose disk is no faster
     /// than the leader's would never catch up.
     limited: bool,
@@ -104,6 +111,8 @@ impl Clients {
             connections: 0,
             history: Vec::new(),
             pipelines: Pipelines::default(),
+            typed: TypedProfile::draw(seed),
+            typed_hosts: 0,
             limited: false,
             quiet: false,
             counts: Counts::default(),
@@ -185,14 +194,21 @@ impl Clients {
         let sent_tick = servers[usize::from(connection.host)].map_or(0, |(_, tick)| tick);
         // Recovery waits for a write and a read of every client, so make both likely.
         let reads = if self.limited { 5_000 } else { profile.reads };
+        let has_version = self.typed_hosts & (1 << connection.host) != 0;
+        let has_plain = self.typed.as_ref().is_none_or(|it| !it.flushes_first);
+        let beyond_plain = if has_plain { profile.beyond_plain } else { 10_000 };
         let count = self.random.position(capacity) + 1;
         let mut requests = Vec::with_capacity(count);
         for _ in 0..count {
             let op_id = self.history.len();
-            let request = if self.random.chance(profile.beyond_plain) {
-                client.state.draw(&mut self.random, op_id)
-            } else {
-                plain::draw(&mut self.random, profile, reads, op_id)
+            let random = &mut self.random;
+            let request = match self.typed.as_ref().filter(|it| random.chance(it.share)) {
+                Some(typed) if has_version => client.state.draw(random, op_id, Some(typed)),
+                Some(typed) if !self.limited && random.chance(IGNORES_VERSION) => {
+                    ClientRequest::proposing(Proposal::Single(typed.write_with_id(random, op_id)))
+                }
+                _ if random.chance(beyond_plain) => client.state.draw(random, op_id, None),
+                _ => plain::draw(random, profile, reads, op_id),
             };
             let position = Slot(connection.next_position);
             connection.next_position += 1;

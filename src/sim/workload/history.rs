@@ -1,12 +1,19 @@
 //! The history: every request that a client sent, and its outcome.
 
+use std::fmt;
+
 use crate::gateway::Request;
-use crate::kv::command::{Bytes, Command, Operation, Outcome, Query, Write};
+use crate::kv::command::{
+    Action, Bytes, Call, Command, Database, Operation, Outcome, Proposal, Query, Statement, Write,
+};
 use crate::kv::encoding;
 use crate::raft::types::{self, Index};
 
+/// A call's limit on the length of a string is this plus its operation id. No run comes near it.
+const CALL_ID_BASE: u64 = 1 << 20;
+
 /// A request of a simulated client.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub enum ClientRequest {
     /// A write.
     Write(Write),
@@ -53,10 +60,31 @@ pub struct Counts {
     pub unknown: u64,
 }
 
+/// This enum cannot get new variants. So a proposal that no [`Write`] can express is kept as the
+/// message of a transaction's only step, and a statement that reads as [`Query::carrying`] wraps it.
 impl ClientRequest {
+    pub(super) fn proposing(proposal: Proposal) -> ClientRequest {
+        ClientRequest::Write(proposal.into_write().unwrap_or_else(|proposal| {
+            let bytes = postcard::to_stdvec(&proposal).expect("writing to memory cannot fail");
+            let step = Operation::Query(Query::Echo { message: Some(bytes.into()) });
+            Write::Transaction { watches: Vec::new(), operations: vec![step] }
+        }))
+    }
+
+    /// What the request proposes, if it is a write.
+    pub(crate) fn proposal(&self) -> Option<Proposal> {
+        let ClientRequest::Write(write) = self else { return None };
+        Some(wrapped_proposal(write).unwrap_or_else(|| write.clone().into()))
+    }
+
     pub(super) fn to_gateway(&self) -> Request {
         match self {
-            ClientRequest::Write(write) => Request::Write(types::Command(encoding::encode(write))),
+            ClientRequest::Write(write) => {
+                Request::Write(types::Command(match wrapped_proposal(write) {
+                    Some(proposal) => encoding::encode_proposal(proposal, 0),
+                    None => encoding::encode(write),
+                }))
+            }
             ClientRequest::Read(query) => Request::Read(query.clone()),
             ClientRequest::Stale(query) => Request::StaleRead(query.clone()),
             ClientRequest::Wait { index, ticks } => {
@@ -66,17 +94,85 @@ impl ClientRequest {
     }
 }
 
+fn wrapped_proposal(write: &Write) -> Option<Proposal> {
+    let Write::Transaction { operations, .. } = write else { return None };
+    let [Operation::Query(Query::Echo { message })] = &operations[..] else { return None };
+    postcard::from_bytes(message.as_ref()?).ok()
+}
+
+/// The request as a client would type it.
+impl fmt::Display for ClientRequest {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ClientRequest::Write(write) => match wrapped_proposal(write) {
+                Some(proposal) => proposal.fmt(out),
+                None => write.fmt(out),
+            },
+            ClientRequest::Read(query) => query.fmt(out),
+            ClientRequest::Stale(query) => write!(out, "STALE {query}"),
+            ClientRequest::Wait { index, .. } => write!(out, "WAITINDEX {index}"),
+        }
+    }
+}
+
+/// Shows what is wrapped as text.
+impl fmt::Debug for ClientRequest {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ClientRequest::Write(it) if wrapped_proposal(it).is_none() => {
+                write!(out, "Write({it:?})")
+            }
+            ClientRequest::Read(it) if it.carried().is_none() => write!(out, "Read({it:?})"),
+            ClientRequest::Stale(it) if it.carried().is_none() => write!(out, "Stale({it:?})"),
+            ClientRequest::Wait { index, ticks } => {
+                write!(out, "Wait {{ index: {index}, ticks: {ticks} }}")
+            }
+            _ => write!(out, "`{self}`"),
+        }
+    }
+}
+
+/// The query with which a server sends this statement to its gateway.
+pub(crate) fn query_of(statement: Statement) -> Query {
+    match statement {
+        Statement { database: Database::FIRST, action: Action::Query(query) } => query,
+        statement => Query::carrying(&statement),
+    }
+}
+
+/// The inverse of [`query_of`].
+pub(crate) fn statement_of(query: &Query) -> Statement {
+    query.carried().unwrap_or_else(|| in_first(Action::Query(query.clone())))
+}
+
+pub(super) fn in_first(action: Action) -> Statement {
+    Statement { database: Database::FIRST, action }
+}
+
+/// The call with the words of `line`, which embeds `op_id`.
+pub(crate) fn call_with_id(line: &str, op_id: usize) -> Call {
+    let mut words = line.split_whitespace();
+    let name = words.next().unwrap_or_default().as_bytes();
+    Call::new(name, words.map(Bytes::from).collect(), CALL_ID_BASE + op_id as u64)
+        .unwrap_or_else(|| panic!("the workload sends only known calls, not {line}"))
+}
+
 /// The operation id embedded in a write. ONCE has none: each retry is a separate operation in the
 /// history, but all retries look the same in the log.
-pub(crate) fn op_id_of(write: &Write) -> Option<usize> {
-    let command = match write {
-        Write::Command(command) => command,
-        Write::Transaction { operations, .. } => match operations.first()? {
-            Operation::Query(Query::Exists { keys }) => return parse_op_id(keys.first()?),
-            _ => return None,
-        },
-        Write::Once { .. } => return None,
-    };
+pub(crate) fn op_id_of(proposal: &Proposal) -> Option<usize> {
+    match (proposal, &proposal.statements().first()?.action) {
+        (Proposal::Single(_), Action::Command(command)) => op_id_of_command(command),
+        (Proposal::Single(_), Action::Call(call)) => {
+            usize::try_from(call.value_bytes_max().checked_sub(CALL_ID_BASE)?).ok()
+        }
+        (Proposal::Transaction { .. }, Action::Query(Query::Exists { keys })) => {
+            parse_op_id(keys.first()?)
+        }
+        _ => None,
+    }
+}
+
+pub(crate) fn op_id_of_command(command: &Command) -> Option<usize> {
     let value = match command {
         Command::Set { value, .. } | Command::Append { value, .. } => value,
         Command::CompareAndSet { new, .. } => new,

@@ -6,13 +6,17 @@
 //! Some take several requests. A client sends the result of WATCH along with EXEC, and retries a
 //! ONCE sequence number, possibly on another server, until it learns the outcome.
 
-use super::ClientRequest;
+use super::history::{in_first, query_of, statement_of};
+use super::{ClientRequest, TypedProfile};
 use crate::gateway::Answer;
 use crate::kv::command::{
-    Bytes, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Operation,
-    Outcome, Query, SetReply, Watch, Write,
+    Action, Bytes, Command, Condition, Database, Deadline, DeadlineFormat, ExpireCondition, Expiry,
+    Outcome, Proposal, Query, SetReply, Statement, Watch,
 };
 use crate::sim::base::Random;
+
+/// If set, the statements of a request are typed ones.
+type Typed<'a> = Option<&'a TypedProfile>;
 
 /// What a client remembers between requests.
 #[derive(Debug)]
@@ -31,7 +35,7 @@ pub(super) struct ClientState {
 struct OnceClient {
     client_id: Bytes,
     /// Commands by sequence number, starting at 1.
-    commands: Vec<Command>,
+    commands: Vec<Statement>,
     /// The outcome of the last command is known.
     completed: bool,
     /// The operation id and sequence number of the request in flight.
@@ -44,7 +48,7 @@ enum WatchState {
     /// The WATCH with this operation id is in flight.
     Pending(usize),
     /// The result of WATCH, to be sent with the next EXEC.
-    Active(Vec<Watch>),
+    Active(Vec<(Database, Watch)>),
 }
 
 impl ClientState {
@@ -61,32 +65,42 @@ impl ClientState {
     }
 
     /// Draws the client's next request.
-    pub(super) fn draw(&mut self, random: &mut Random, op_id: usize) -> ClientRequest {
+    pub(super) fn draw(
+        &mut self,
+        random: &mut Random,
+        op_id: usize,
+        typed: Typed,
+    ) -> ClientRequest {
         if matches!(self.watch, WatchState::Active(_)) && random.chance(3_000) {
             let seen = std::mem::replace(&mut self.watch, WatchState::Idle);
             let WatchState::Active(watches) = seen else { unreachable!("matched above") };
-            return ClientRequest::Write(self.transaction(random, op_id, watches));
+            return ClientRequest::proposing(self.transaction(random, op_id, watches, typed));
         }
         match random.below(20) {
-            0..5 => ClientRequest::Read(self.query(random)),
-            5..7 => ClientRequest::Stale(self.query(random)),
+            0..5 => ClientRequest::Read(query_of(self.read(random, typed))),
+            5..7 => ClientRequest::Stale(query_of(self.read(random, typed))),
             7 => ClientRequest::Wait {
                 index: self.index + random.below(20),
                 ticks: random.between(1, 20),
             },
-            8..12 => ClientRequest::Write(Write::Command(self.command_with_id(random, op_id))),
-            12..14 => ClientRequest::Write(self.transaction(random, op_id, Vec::new())),
+            8..12 => ClientRequest::proposing(Proposal::Single(match typed {
+                Some(typed) => typed.write_with_id(random, op_id),
+                None => in_first(Action::Command(self.command_with_id(random, op_id))),
+            })),
+            12..14 => ClientRequest::proposing(self.transaction(random, op_id, Vec::new(), typed)),
             14..17 if matches!(self.watch, WatchState::Idle) => {
                 self.watch = WatchState::Pending(op_id);
-                let count = random.position(2) + 1;
-                ClientRequest::Read(Query::Watch {
-                    keys: (0..count).map(|_| key(random)).collect(),
+                ClientRequest::Read(match typed {
+                    Some(typed) => query_of(typed.watch(random)),
+                    None => Query::Watch {
+                        keys: (0..=random.position(2)).map(|_| string_key(random)).collect(),
+                    },
                 })
             }
             17..20 if self.once.in_flight.is_none() => {
-                ClientRequest::Write(self.once(random, op_id))
+                ClientRequest::proposing(self.once(random, op_id, typed))
             }
-            _ => ClientRequest::Read(self.query(random)),
+            _ => ClientRequest::Read(query_of(self.read(random, typed))),
         }
     }
 
@@ -104,13 +118,14 @@ impl ClientState {
             self.watch = WatchState::Idle;
         }
         let (ClientRequest::Read(query), Some(outcome)) = (request, outcome) else { return };
+        let Statement { database, action: Action::Query(query) } = statement_of(query) else {
+            return;
+        };
         match (query, outcome) {
             (Query::Watch { keys }, Outcome::Watched { seen_at, existed }) => {
                 let both = keys.iter().zip(existed);
-                let watch = |(key, existed): (&Bytes, &bool)| Watch {
-                    key: key.clone(),
-                    seen_at: *seen_at,
-                    existed: *existed,
+                let watch = |(key, existed): (&Bytes, &bool)| {
+                    (database, Watch { key: key.clone(), seen_at: *seen_at, existed: *existed })
                 };
                 self.watch = WatchState::Active(both.map(watch).collect());
                 self.index = *seen_at;
@@ -134,8 +149,22 @@ impl ClientState {
         self.watch = WatchState::Idle; // WATCH is per connection
     }
 
+    fn read(&self, random: &mut Random, typed: Typed) -> Statement {
+        match typed {
+            Some(typed) => typed.read(random),
+            None => in_first(Action::Query(self.query(random))),
+        }
+    }
+
+    fn write(&self, random: &mut Random, op_id: usize, typed: Typed) -> Statement {
+        match typed {
+            Some(typed) => typed.write(random, op_id),
+            None => in_first(Action::Command(self.command(random, op_id))),
+        }
+    }
+
     fn query(&self, random: &mut Random) -> Query {
-        let key = key(random);
+        let key = string_key(random);
         match random.below(10) {
             0..3 => Query::Get { key },
             3 | 4 => Query::GetVersioned { key },
@@ -152,7 +181,7 @@ impl ClientState {
 
     /// A command that embeds `op_id` in its value, or in a key that never exists.
     fn command_with_id(&self, random: &mut Random, op_id: usize) -> Command {
-        let (key, value) = (key(random), Bytes::from(format!("{op_id}.")));
+        let (key, value) = (string_key(random), Bytes::from(format!("{op_id}.")));
         match random.below(12) {
             0..7 => self.set(random, key, value),
             7 => Command::Append { key, value, value_bytes_max: 1_000 },
@@ -168,7 +197,7 @@ impl ClientState {
 
     /// Any command, for use inside a transaction or ONCE, where it needs no id of its own.
     fn command(&self, random: &mut Random, op_id: usize) -> Command {
-        let key = key(random);
+        let key = string_key(random);
         match random.below(13) {
             0 => Command::GetAndDelete { key },
             1 | 2 => Command::DeleteIfEqual { key, old: self.value.clone() },
@@ -223,29 +252,35 @@ impl ClientState {
     }
 
     /// MULTI … EXEC. The first operation embeds `op_id` in a key that never exists.
-    fn transaction(&self, random: &mut Random, op_id: usize, watches: Vec<Watch>) -> Write {
+    fn transaction(
+        &self,
+        random: &mut Random,
+        op_id: usize,
+        watches: Vec<(Database, Watch)>,
+        typed: Typed,
+    ) -> Proposal {
         let marker = Query::Exists { keys: vec![Bytes::from(format!("{op_id}."))] };
-        let mut operations = vec![Operation::Query(marker)];
+        let mut statements = vec![in_first(Action::Query(marker))];
         for _ in 0..=random.below(4) {
-            operations.push(match random.below(8) {
-                0 => Operation::Query(Query::Count),
-                1 | 2 => Operation::Query(self.query(random)),
-                _ => Operation::Command(self.command(random, op_id)),
+            statements.push(match random.below(8) {
+                0 => in_first(Action::Query(Query::Count)),
+                1 | 2 => self.read(random, typed),
+                _ => self.write(random, op_id, typed),
             });
         }
-        Write::Transaction { watches, operations }
+        Proposal::Transaction { watches, statements }
     }
 
     /// ONCE, with a new sequence number or as a retry.
-    fn once(&mut self, random: &mut Random, op_id: usize) -> Write {
+    fn once(&mut self, random: &mut Random, op_id: usize, typed: Typed) -> Proposal {
         if random.chance(300) {
             // A client unknown to the server starts at sequence number 2.
-            let (client, command) = (format!("nobody{op_id}"), self.command(random, op_id));
-            return Write::once(client.into(), 2, command);
+            let (client, statement) = (format!("nobody{op_id}"), self.write(random, op_id, typed));
+            return Proposal::Once { client: client.into(), sequence: 2, statement };
         }
         if self.once.completed && (self.once.commands.is_empty() || random.chance(7_000)) {
-            let command = self.command(random, op_id);
-            self.once.commands.push(command);
+            let statement = self.write(random, op_id, typed);
+            self.once.commands.push(statement);
             self.once.completed = false;
         } else if self.once.completed && random.chance(2_000) {
             return self.resend(random.between(1, self.once.last() + 2), op_id);
@@ -254,14 +289,14 @@ impl ClientState {
     }
 
     /// ONCE with the command first sent under `sequence`, or a dummy if there was none.
-    fn resend(&mut self, sequence: u64, op_id: usize) -> Write {
+    fn resend(&mut self, sequence: u64, op_id: usize) -> Proposal {
         let at = usize::try_from(sequence - 1).expect("it indexes a Vec");
-        let command = self.once.commands.get(at).cloned();
-        let command = command.unwrap_or(Command::Delete { keys: vec![key_number(0)] });
+        let dummy = || in_first(Action::Command(Command::Delete { keys: vec![key_number(0)] }));
+        let statement = self.once.commands.get(at).cloned().unwrap_or_else(dummy);
         // The next number would execute without being recorded in `commands`, so skip it.
         let sequence = if at == self.once.commands.len() { sequence + 1 } else { sequence };
         self.once.in_flight = Some((op_id, sequence));
-        Write::once(self.once.client_id.clone(), sequence, command)
+        Proposal::Once { client: self.once.client_id.clone(), sequence, statement }
     }
 }
 
@@ -282,6 +317,6 @@ fn key_number(number: u64) -> Bytes {
     Bytes::from(format!("t{number}"))
 }
 
-fn key(random: &mut Random) -> Bytes {
+pub(super) fn string_key(random: &mut Random) -> Bytes {
     key_number(random.below(KEYS))
 }

@@ -16,12 +16,15 @@ impl World {
         self.stats.refused = self.clients.counts.refused;
         self.users.check(&self.safety)?;
         let checker = HistoryChecker::new(&self.safety, &self.clients.history);
+        let running = (0..).zip(&self.hosts).filter(|_| self.clients.typed.is_some());
+        let states = running.filter_map(|(id, host)| Some((id, &host.process.as_ref()?.state)));
+        let states: Vec<_> = states.collect();
         let mut check = || {
             checker.check_outcomes()?;
             checker.check_refused_pipelines(&self.clients.pipelines)?;
             let is_decided = checker.check_linearizable()?;
             self.stats.undecided += u64::from(!is_decided);
-            checker.check_replay(&self.true_time, &self.users)
+            checker.check_replay(&self.true_time, &self.users, &self.outcomes, &states)
         };
         let result = check();
         if let (Err(violation), Some(_)) = (&result, &self.window) {

@@ -3,6 +3,7 @@
 use super::queue::Event;
 use super::{World, describe};
 use crate::gateway::{ClientId, Request, Slot};
+use crate::kv::cluster::ClusterVersion;
 use crate::sim::base::{
     CheckResult, HOSTS_MAX, HostId, HostSet, Micros, PerTenThousand, Violation, id_of,
 };
@@ -79,6 +80,7 @@ impl World {
         for (id, host) in self.hosts.iter().enumerate().filter(|(id, _)| avoided & (1 << id) == 0) {
             servers[id] = host.process.as_ref().map(|process| (host.incarnation, process.ticks));
         }
+        self.clients.typed_hosts = self.hosts_at(ClusterVersion::V5);
         let action = self.clients.act(
             client,
             (self.now, self.stats.steps),

@@ -82,6 +82,9 @@ impl World {
                 if let Some(outcome) = outcome.as_ref().filter(|_| has_users) {
                     self.users.on_outcome(index, outcome);
                 }
+                if let Some(outcome) = outcome.as_ref().filter(|_| self.clients.typed.is_some()) {
+                    self.outcomes.on_outcome(host, index, outcome)?;
+                }
             }
         }
         let applied = process.state.applied_index();

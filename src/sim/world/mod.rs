@@ -50,12 +50,14 @@ pub(super) use replay::{Capture, Window};
 
 use super::base::{CheckResult, HostId, Micros, Random, Stats, Trace, stream};
 use super::check::{
-    MembershipChecker, ReadIndexChecker, SafetyChecker, TrueTimeChecker, UsersChecker,
+    MembershipChecker, OutcomeChecker, ReadIndexChecker, SafetyChecker, TrueTimeChecker,
+    UsersChecker,
 };
 use super::nemesis::{Nemesis, Trigger};
 use super::plan::Plan;
 use super::workload::{Clients, UserRequests};
 use crate::gateway::Answered;
+use crate::kv::cluster::ClusterVersion;
 use crate::raft::types::ServerId;
 use crate::server::Server;
 use bootstrap::BootstrapRun;
@@ -88,6 +90,7 @@ pub struct World {
     read_indexes: ReadIndexChecker,
     true_time: TrueTimeChecker,
     users: UsersChecker,
+    outcomes: OutcomeChecker,
     /// The last reply to the client of `time_trials`.
     trial_reply: Option<Answered>,
     stats: Stats,
@@ -113,9 +116,16 @@ impl World {
         }
         let user_requests = UserRequests::draw(plan.seed);
         let bootstrap = BootstrapRun::new(&plan);
+        let clients = Clients::new(plan.seed, plan.clients.count);
+        let version = match (&clients.typed, &bootstrap, &user_requests) {
+            (Some(_), ..) => ClusterVersion::V5,
+            (_, Some(_), _) => ClusterVersion::V4,
+            (.., Some(_)) => ClusterVersion::V3,
+            _ => ClusterVersion::V2,
+        };
         let rollout = match bootstrap {
-            Some(_) => Rollout::latest(&plan),
-            None => Rollout::new(&plan, user_requests.is_some()),
+            Some(_) => Rollout::completed(&plan, version),
+            None => Rollout::new(&plan, version),
         };
         let mut world = World {
             now: 0,
@@ -123,7 +133,7 @@ impl World {
             random: Random::stream(plan.seed, stream::WORLD),
             hosts: (0..servers as HostId).map(|host| Host::new(&plan, host)).collect(),
             network: Network::new(servers, plan.seed),
-            clients: Clients::new(plan.seed, plan.clients.count),
+            clients,
             nemesis: Nemesis::default(),
             rollout,
             bootstrap,
@@ -135,6 +145,7 @@ impl World {
             read_indexes: ReadIndexChecker::default(),
             true_time: TrueTimeChecker::new(&plan),
             users: UsersChecker::default(),
+            outcomes: OutcomeChecker::default(),
             trial_reply: None,
             stats: Stats::default(),
             trace,

@@ -7,18 +7,22 @@
 //! handshake keeps an old server out here, which leaves the server's own rules as the only
 //! protection.
 //!
-//! In runs with users, the new binary supports cluster version 3, and the old one any earlier
-//! version. Runs that start from empty disks have only the latest binary. The other runs need
-//! nothing of version 3, and go from version 1 to 2.
+//! The new binary supports the lowest version that the run's requests need, and the old one any
+//! earlier version: 5 with typed statements, 3 with users, and otherwise 2. Runs that start from
+//! empty disks need version 4 at least, and have no old binary.
 
 use super::World;
+use super::host::Process;
 use super::queue::Event;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::encoding;
 use crate::raft::message::Message;
 use crate::raft::types::{Entry, Payload};
 use crate::server::Messages;
-use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Random, ensure, host_of, id_of, stream};
+use crate::sim::base::{
+    CheckResult, HOSTS_MAX, HostId, HostSet, Random, ensure, host_of, id_of, stream,
+};
+use crate::sim::check::needs_types;
 use crate::sim::nemesis::CrashKind;
 use crate::sim::plan::Plan;
 
@@ -51,15 +55,15 @@ struct Binary {
 }
 
 impl Rollout {
-    pub(super) fn new(plan: &Plan, has_users: bool) -> Rollout {
+    /// A rollout of the binary that supports `new`.
+    pub(super) fn new(plan: &Plan, new: ClusterVersion) -> Rollout {
         let mut random = Random::stream(plan.seed, stream::ROLLOUT);
         let is_under_way = random.chance(if plan.members.may_change() { 3_500 } else { 2_000 })
             && !plan.faults.is_empty();
         let last_to_upgrade = plan.members.may_change().then(|| random.position(plan.servers));
-        let (old, new) = if has_users {
-            (random.pick(&[ClusterVersion::V1, ClusterVersion::V2]), ClusterVersion::V3)
-        } else {
-            (ClusterVersion::V1, ClusterVersion::V2)
+        let old = match new {
+            ClusterVersion::V2 => ClusterVersion::V1,
+            _ => ClusterVersion(random.ticks(1, new.0 - 1)),
         };
         Rollout {
             random,
@@ -72,9 +76,9 @@ impl Rollout {
         }
     }
 
-    /// Every host has the latest binary.
-    pub(super) fn latest(plan: &Plan) -> Rollout {
-        Rollout { new: ClusterVersion::LATEST, is_under_way: false, ..Rollout::new(plan, false) }
+    /// Every host has the binary that supports `new`.
+    pub(super) fn completed(plan: &Plan, new: ClusterVersion) -> Rollout {
+        Rollout { new, is_under_way: false, ..Rollout::new(plan, ClusterVersion::V2) }
     }
 
     /// Chooses the binary for a process that is starting.
@@ -97,6 +101,13 @@ impl Rollout {
 }
 
 impl World {
+    /// The hosts whose servers have applied the entry that raises the cluster version to `version`.
+    pub(super) fn hosts_at(&self, version: ClusterVersion) -> HostSet {
+        let has_version = |it: &Process| it.server.cluster().version() >= version;
+        let hosts = self.host_ids().filter(|it| self.host(*it).process.iter().any(has_version));
+        hosts.fold(0, |set, host| set | 1 << host)
+    }
+
     /// Each end of a new connection learns what the other supports.
     pub(super) fn exchange_versions(&mut self, one: HostId, other: HostId) {
         for (host, peer) in [(one, other), (other, one)] {
@@ -129,14 +140,29 @@ impl World {
         })
     }
 
+    /// Checks that no log gets an entry that needs the new version before the version has risen,
+    /// for which all members must have been upgraded.
+    pub(super) fn check_appended(&self, host: HostId, entries: &[Entry]) -> CheckResult {
+        if self.rollout.is_raised {
+            return Ok(());
+        }
+        let needed = entries.iter().map(version_needed).max().unwrap_or_default();
+        ensure(needed <= self.rollout.old, "No entry precedes its cluster version", || {
+            format!("{} appends an entry of version {needed} before the upgrade", id_of(host))
+        })
+    }
+
     /// Checks that an old server gets no entry that it cannot execute.
     pub(super) fn check_supported(&self, to: HostId, batch: &Messages) -> CheckResult {
+        let supported = self.rollout.binary(to).version;
+        if supported == self.rollout.new {
+            return Ok(());
+        }
         let entries = batch.raft.iter().flat_map(|message| match message {
             Message::AppendEntries(append) => &append.entries[..],
             _ => &[],
         });
         let needed = entries.map(version_needed).max().unwrap_or_default();
-        let supported = self.rollout.binary(to).version;
         ensure(needed <= supported, "No server is sent too new an entry", || {
             format!("{} supports version {supported}, and is sent an entry of {needed}", id_of(to))
         })
@@ -172,6 +198,7 @@ fn version_needed(entry: &Entry) -> ClusterVersion {
     match encoding::decode_control(&command.0) {
         Some(Control::RaiseVersion(version)) => version,
         Some(_) => ClusterVersion::V2,
+        None if needs_types(&command.0) => ClusterVersion::V5,
         None => encoding::version_needed(&command.0),
     }
 }

@@ -6,13 +6,15 @@ use super::World;
 use crate::gateway::{Answer, ClientId, Request, Slot};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{
-    Bytes, Command, Condition, Deadline, DeadlineFormat, Expiry, Outcome, Query, SetReply,
+    Action, Bytes, Command, Condition, Database, Deadline, DeadlineFormat, ExpireCondition, Expiry,
+    Outcome, Proposal, Query, SetReply, Statement,
 };
 use crate::kv::encoding;
 use crate::limits::OVERDUE_MS;
 use crate::raft::types;
 use crate::sim::base::{CheckResult, HostId, Micros, Random, Violation, ensure, id_of, stream};
 use crate::sim::nemesis::CrashKind;
+use crate::sim::workload::{call_with_id, query_of};
 
 /// The connection of the trials' own client, whose requests are not part of the history.
 pub(super) const TRIAL_CLIENT: ClientId = ClientId(u64::MAX);
@@ -55,19 +57,20 @@ impl World {
             return Ok(());
         }
         self.trace(|| format!("TRIAL: {} reads a lock", id_of(reader)));
-        let (term, key) = (self.view().highest_term(), Bytes::from("lock"));
+        let has_types = self.hosts_at(ClusterVersion::V5) & (1 << reader) != 0;
+        let (term, lock) = (self.view().highest_term(), Lock::new(has_types));
         let pause = if reader == leader { 0 } else { 60_000 };
         let resumes_at = self.host(reader).frozen_until.max(self.now + pause);
         self.host_mut(reader).frozen_until = resumes_at;
-        if self.call(leader, lock(key.clone()))? != Some(Outcome::Done) {
+        let take = Request::Write(types::Command(encoding::encode_proposal(lock.take, 0)));
+        if self.call(leader, take)?.is_none() {
             return Ok(());
         }
         let ends_by = self.now + LOCK_MS * 1000;
         self.run_until(resumes_at)?;
 
         let left_ms_max = ends_by.saturating_sub(self.now) / 1000 + ROUNDING_MS;
-        let ttl = Query::TimeToLive { key: key.clone(), format: DeadlineFormat::Milliseconds };
-        let left = self.call(reader, Request::Read(ttl))?;
+        let left = self.call(reader, Request::Read(lock.time_left))?;
         let overstates = matches!(left, Some(Outcome::Integer(ms)) if ms > left_ms_max as i64);
         // An election may lose the time that the last entry took to arrive.
         ensure(!overstates || self.view().highest_term() != term, "PTTL never overstates", || {
@@ -77,10 +80,8 @@ impl World {
         let overdue_at = ends_by + (OVERDUE_MS + ROUNDING_MS) * 1000;
         self.hosts.iter_mut().for_each(|host| host.disk.hangs_until = overdue_at + 100_000);
         self.run_until(overdue_at)?;
-        let is_read = matches!(
-            self.call(reader, Request::Read(Query::Get { key }))?,
-            Some(Outcome::Value(_))
-        );
+        let is_read =
+            matches!(self.call(reader, Request::Read(lock.holder))?, Some(Outcome::Value(_)));
         ensure(
             !is_read || self.view().highest_term() != term,
             "No read returns an overdue key",
@@ -105,9 +106,32 @@ impl World {
     }
 }
 
-fn lock(key: Bytes) -> Request {
-    let expiry = Expiry::Set(Deadline::In(LOCK_MS.cast_signed()));
-    let (value, condition, answer) = (Bytes::from("held"), Condition::Always, SetReply::Done);
-    let set = Command::Set { key, value, condition, expiry, answer };
-    Request::Write(types::Command(encoding::encode(&set.into())))
+/// The requests for a lock: a string, or at cluster version 5 a hash in another database.
+struct Lock {
+    take: Proposal,
+    time_left: Query,
+    holder: Query,
+}
+
+impl Lock {
+    fn new(has_types: bool) -> Lock {
+        let database = Database::new(i64::from(has_types)).expect("it is below the limit");
+        let statement = |action| Statement { database, action };
+        let (key, deadline) = (Bytes::from("lock"), Deadline::In(LOCK_MS.cast_signed()));
+        let ttl = Query::TimeToLive { key: key.clone(), format: DeadlineFormat::Milliseconds };
+        let (take, holder) = if has_types {
+            let call = |line| Action::Call(call_with_id(line, 0));
+            let expire = Command::Expire { key, deadline, condition: ExpireCondition::Always };
+            let statements =
+                [call("HSET lock by me"), Action::Command(expire)].map(statement).into();
+            (Proposal::Transaction { watches: Vec::new(), statements }, call("HGET lock by"))
+        } else {
+            let get = Action::Query(Query::Get { key: key.clone() });
+            let (value, condition, answer) = ("held".into(), Condition::Always, SetReply::Done);
+            let set = Command::Set { key, value, condition, expiry: Expiry::Set(deadline), answer };
+            (Proposal::Single(statement(Action::Command(set))), get)
+        };
+        let [time_left, holder] = [Action::Query(ttl), holder].map(statement).map(query_of);
+        Lock { take, time_left, holder }
+    }
 }

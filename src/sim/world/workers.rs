@@ -120,6 +120,7 @@ impl World {
         let Some(write) = server.take_write(bytes_max) else { return Ok(false) };
         bounds::check_batch(&write.entries, bytes_max)?;
         bounds::check_write_fits(&write, free_bytes, server.raft().log())?;
+        self.check_appended(host, &write.entries)?;
         self.stats.writes += 1;
         self.record_clock_offset(host);
         let machine = &mut self.hosts[usize::from(host)];

@@ -6,13 +6,13 @@
 
 use super::HistoryChecker;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Outcome, RequestId, Write};
+use crate::kv::command::{Outcome, Proposal, RequestId};
 use crate::kv::snapshot::{self, Restore};
 use crate::kv::{StateMachine, encoding};
 use crate::limits::ONCE_IDLE_MS_MAX;
 use crate::raft::types::Payload;
 use crate::sim::base::{CheckResult, ensure};
-use crate::sim::workload::{ClientRequest, HistoryEntry};
+use crate::sim::workload::HistoryEntry;
 
 impl HistoryChecker<'_> {
     pub(super) fn check_evicted_clients(&self) -> CheckResult {
@@ -25,7 +25,7 @@ impl HistoryChecker<'_> {
             return Ok(());
         }
         for (serial, write) in (1..).zip(executed) {
-            let mut command = encoding::encode(write);
+            let mut command = encoding::encode_proposal(write.clone(), 0);
             let request = RequestId { server: u32::MAX, incarnation: 1, serial };
             encoding::tag(&mut command, request, serial);
             let (index, now_ms) = (machine.applied_index() + 1, machine.clock_ms());
@@ -59,8 +59,8 @@ impl HistoryChecker<'_> {
 }
 
 /// The request, if it is a ONCE whose reply shows that it was executed.
-fn executed_once(entry: &HistoryEntry) -> Option<&Write> {
-    let ClientRequest::Write(write @ Write::Once { .. }) = &entry.asked else { return None };
+fn executed_once(entry: &HistoryEntry) -> Option<Proposal> {
+    let write = entry.asked.proposal().filter(|it| matches!(it, Proposal::Once { .. }))?;
     let is_rejected =
         matches!(entry.outcome.as_ref()?, Outcome::OnceUnknownClient | Outcome::OnceGap { .. });
     (!is_rejected).then_some(write)

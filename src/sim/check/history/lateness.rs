@@ -5,11 +5,11 @@
 
 use super::HistoryChecker;
 use super::replay::Replay;
-use crate::kv::command::{DeadlineFormat, Outcome, Query};
+use crate::kv::command::{Action, DeadlineFormat, Outcome, Query, Statement};
 use crate::limits::OVERDUE_MS;
 use crate::sim::base::{CheckResult, ensure};
 use crate::sim::check::TrueTimeChecker;
-use crate::sim::workload::ClientRequest;
+use crate::sim::workload::{ClientRequest, statement_of};
 
 impl HistoryChecker<'_> {
     pub(super) fn check_lateness(&self, replay: &Replay, time: &TrueTimeChecker) -> CheckResult {
@@ -20,18 +20,21 @@ impl HistoryChecker<'_> {
                 continue;
             };
             let Some(floor_ms) = time.log_time_floor_ms(entry.call, ret) else { continue };
-            let (property, key, left_ms_min) = match (query, reply) {
+            let Statement { database, action } = statement_of(query);
+            let overdue = |key| ("No read returns an overdue key", key, -i128::from(OVERDUE_MS));
+            let (property, key, left_ms_min) = match (&action, reply) {
                 (
-                    Query::TimeToLive { key, format: DeadlineFormat::Milliseconds },
+                    Action::Query(Query::TimeToLive { key, format: DeadlineFormat::Milliseconds }),
                     Outcome::Integer(left_ms @ 1..),
                 ) => ("PTTL never overstates", key, i128::from(*left_ms)),
-                (Query::Get { key } | Query::GetVersioned { key }, _) => {
-                    ("No read returns an overdue key", key, -i128::from(OVERDUE_MS))
+                (Action::Query(Query::Get { key } | Query::GetVersioned { key }), _) => {
+                    overdue(key)
                 }
+                (Action::Call(call), _) => overdue(call.keys().next().expect("it reads a key").0),
                 _ => continue,
             };
             let is_timely = |index| {
-                let deadline_ms = replay.model.deadline_in_log_time(key, index);
+                let deadline_ms = replay.model.view(database, index).deadline_in_log_time(key);
                 deadline_ms.is_none_or(|at_ms| at_ms - i128::from(floor_ms) >= left_ms_min)
             };
             let since = replay.committed_by(entry.call.saturating_sub(1));

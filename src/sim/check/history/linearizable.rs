@@ -4,7 +4,7 @@ use super::HistoryChecker;
 use crate::kv::command::{Command, Query, Write};
 use crate::sim::base::Violation;
 use crate::sim::linearizability::{self, Action, Operation, Verdict};
-use crate::sim::workload::{ClientRequest, HistoryEntry, is_stateful_key, op_id_of};
+use crate::sim::workload::{ClientRequest, HistoryEntry, is_stateful_key, op_id_of_command};
 
 /// The search's bound for one key, small enough to keep a run fast.
 const CONFIGURATIONS_MAX: usize = 50_000;
@@ -69,8 +69,8 @@ impl HistoryChecker<'_> {
         let mut operations = Vec::with_capacity(history.len());
         for entry in history.iter().filter(|entry| !entry.refused) {
             match &entry.asked {
-                ClientRequest::Write(write @ Write::Command(command)) => {
-                    let Some(interval) = self.interval(entry, write, timing) else { continue };
+                ClientRequest::Write(Write::Command(command)) => {
+                    let Some(interval) = self.interval(entry, command, timing) else { continue };
                     // The second key of a DEL only carries the operation id.
                     let command = match command {
                         Command::Delete { keys } => &Command::Delete { keys: keys[..1].to_vec() },
@@ -101,10 +101,10 @@ impl HistoryChecker<'_> {
     fn interval(
         &self,
         entry: &HistoryEntry,
-        write: &Write,
+        command: &Command,
         timing: Timing,
     ) -> Option<(u64, Option<u64>)> {
-        let op_id = op_id_of(write);
+        let op_id = op_id_of_command(command);
         let index = op_id.and_then(|op_id| self.executed.get(&op_id)).copied();
         let committed = index.map(|index| self.log.committed_at(index));
         match timing {

@@ -1,4 +1,4 @@
-//! Checks the clients' history at the end of a run, in five independent ways.
+//! Checks the clients' history at the end of a run, in six independent ways.
 //!
 //! 1. Outcomes (this file): a refused write is not in the log, an acknowledged one is, and the
 //!    writes of one connection are in the order in which they were sent.
@@ -6,6 +6,7 @@
 //! 3. `replay`: a reference model that executes the committed log produces the same replies.
 //! 4. `pipelines`: nothing is executed after a refusal, and replies never go back in time.
 //! 5. `lateness`: no read lags behind the true time.
+//! 6. `states`: in runs with typed statements, every server ends with the model's keys.
 
 mod evicted;
 mod lateness;
@@ -14,6 +15,7 @@ mod model;
 mod offender;
 mod pipelines;
 mod replay;
+mod states;
 mod timeline;
 
 use std::collections::BTreeMap;
@@ -25,7 +27,7 @@ use super::SafetyChecker;
 use crate::kv::encoding;
 use crate::raft::types::{Index, Payload};
 use crate::sim::base::{CheckResult, ensure};
-use crate::sim::workload::{ClientRequest, HistoryEntry, op_id_of};
+use crate::sim::workload::{HistoryEntry, op_id_of};
 
 /// Compares the clients' history with the committed log.
 #[derive(Debug)]
@@ -42,7 +44,7 @@ impl<'a> HistoryChecker<'a> {
         let mut executed = BTreeMap::new();
         for entry in log.committed() {
             let Payload::Command(bytes) = &entry.payload else { continue };
-            let Ok((request, _, write)) = encoding::decode(&bytes.0) else { continue };
+            let Ok((request, _, write)) = encoding::decode_proposal(&bytes.0) else { continue };
             let executed_here = log.executed_at(&request) == Some(entry.id.index.0);
             if executed_here && let Some(op_id) = op_id_of(&write) {
                 executed.insert(op_id, entry.id.index);
@@ -55,8 +57,7 @@ impl<'a> HistoryChecker<'a> {
     pub(crate) fn check_outcomes(&self) -> CheckResult {
         let mut last_index_by_connection: BTreeMap<u64, Index> = BTreeMap::new();
         for (op_id, entry) in self.history.iter().enumerate() {
-            let ClientRequest::Write(write) = &entry.asked else { continue };
-            if op_id_of(write).is_none() {
+            if entry.asked.proposal().as_ref().and_then(op_id_of).is_none() {
                 continue;
             }
             let index = self.executed.get(&op_id);

@@ -41,8 +41,8 @@ impl HistoryChecker<'_> {
             let until = replay.committed_by(ret);
             let lowest = |query, from| (from..=until).find(|at| replay.allows(query, *at, outcome));
             let index = match (&entry.asked, outcome) {
-                (ClientRequest::Write(write), _) => {
-                    replay.find_entry(op_id, write, outcome, (current, until)).ok()
+                (ClientRequest::Write(_), _) => {
+                    replay.find_entry(op_id, &entry.asked, outcome, (current, until)).ok()
                 }
                 (ClientRequest::Read(query), _) => lowest(query, current),
                 (ClientRequest::Stale(query), _) => lowest(query, *seen),

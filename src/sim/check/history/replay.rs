@@ -8,6 +8,7 @@
 //! - A read returns the state at *one* index, for all of its keys, between the commit index at its
 //!   call and the commit index at its return.
 //! - A stale read may return an older state, but not older than its connection's last write.
+//! - Where a command may choose, as SPOP does, the choice is one that the model allows.
 //! - Log time never decreases.
 //!
 //! Unlike the linearizability check, this one trusts the log, which the safety checker has
@@ -15,14 +16,17 @@
 
 use std::collections::BTreeMap;
 
+use byteview::ByteView;
+
+use super::states::check_state;
 use super::{HistoryChecker, ReferenceModel};
 use crate::kv::cluster::Control;
-use crate::kv::command::{Bytes, DeadlineFormat, Outcome, Query, Write};
-use crate::kv::encoding;
+use crate::kv::command::{Action, Bytes, DeadlineFormat, Outcome, Proposal, Query};
+use crate::kv::{StateMachine, encoding};
 use crate::raft::types::{Index, Payload};
-use crate::sim::base::{CheckResult, Violation, ensure};
-use crate::sim::check::{SafetyChecker, TrueTimeChecker, UsersChecker};
-use crate::sim::workload::{ClientRequest, HistoryEntry, op_id_of};
+use crate::sim::base::{CheckResult, HostId, Violation, ensure};
+use crate::sim::check::{OutcomeChecker, SafetyChecker, TrueTimeChecker, UsersChecker};
+use crate::sim::workload::{ClientRequest, HistoryEntry, op_id_of, statement_of};
 
 /// The results of executing the committed log on the model.
 pub(super) struct Replay {
@@ -33,12 +37,30 @@ pub(super) struct Replay {
     writes: BTreeMap<usize, (u64, Outcome)>,
     /// The index and result of every attempt of a ONCE, by client and sequence number.
     once: BTreeMap<(Bytes, u64), Vec<(u64, Outcome)>>,
+    /// Fails for the first entry whose outcome on the servers differs from the model's. A wrong
+    /// reply makes a better report, so this one matters only if no client received the outcome.
+    undelivered: CheckResult,
 }
 
 impl HistoryChecker<'_> {
-    /// Compares every reply with the model.
-    pub(crate) fn check_replay(&self, time: &TrueTimeChecker, users: &UsersChecker) -> CheckResult {
-        let replay = Replay::of(self.log, users)?;
+    /// Compares every reply with the model, and so the given final `states`.
+    pub(crate) fn check_replay(
+        &self,
+        time: &TrueTimeChecker,
+        users: &UsersChecker,
+        outcomes: &OutcomeChecker,
+        states: &[(HostId, &StateMachine)],
+    ) -> CheckResult {
+        let replay = Replay::of(self.log, users, outcomes)?;
+        self.check_replies(&replay)?;
+        self.check_lateness(&replay, time)?;
+        self.check_monotonic(&replay)?;
+        replay.undelivered?;
+        states.iter().try_for_each(|(host, state)| check_state(&replay.model, *host, state))?;
+        self.check_evicted_clients()
+    }
+
+    fn check_replies(&self, replay: &Replay) -> CheckResult {
         // The index of the last acknowledged write on each connection.
         let mut own_write: BTreeMap<u64, u64> = BTreeMap::new();
         for (op_id, entry) in self.history.iter().enumerate() {
@@ -52,10 +74,10 @@ impl HistoryChecker<'_> {
                 ensure(false, property, || format!("{entry:?}\n    {expected}"))
             };
             match asked {
-                ClientRequest::Write(write) => {
-                    match replay.find_entry(op_id, write, outcome, (since, until)) {
+                ClientRequest::Write(_) => {
+                    match replay.find_entry(op_id, asked, outcome, (since, until)) {
                         Ok(index) => *own = index,
-                        Err(expected) => fail(property_of(write), expected)?,
+                        Err(expected) => fail(property_of(asked.proposal().as_ref()), expected)?,
                     }
                 }
                 ClientRequest::Read(query) => {
@@ -85,29 +107,32 @@ impl HistoryChecker<'_> {
                 }
             }
         }
-        self.check_lateness(&replay, time)?;
-        self.check_monotonic(&replay)?;
-        self.check_evicted_clients()
+        Ok(())
     }
 }
 
 /// The property that a wrong reply to this write violates.
-fn property_of(write: &Write) -> &'static str {
+fn property_of(write: Option<&Proposal>) -> &'static str {
     match write {
-        Write::Command(_) => "A write returns the result of its entry",
-        Write::Transaction { .. } => "EXEC is atomic and respects WATCH",
-        Write::Once { .. } => "ONCE is executed once",
+        Some(Proposal::Transaction { .. }) => "EXEC is atomic and respects WATCH",
+        Some(Proposal::Once { .. }) => "ONCE is executed once",
+        _ => "A write returns the result of its entry",
     }
 }
 
 impl Replay {
     /// Executes the committed log.
-    fn of(log: &SafetyChecker, users: &UsersChecker) -> Result<Replay, Violation> {
+    fn of(
+        log: &SafetyChecker,
+        users: &UsersChecker,
+        outcomes: &OutcomeChecker,
+    ) -> Result<Replay, Violation> {
         let mut replay = Replay {
             model: ReferenceModel::default(),
             committed_at: Vec::with_capacity(log.committed_count()),
             writes: BTreeMap::new(),
             once: BTreeMap::new(),
+            undelivered: Ok(()),
         };
         let mut last_ms = 0;
         for entry in log.committed() {
@@ -121,13 +146,13 @@ impl Replay {
             replay.committed_at.push(log.committed_at(Index(index)));
             replay.model.append(timestamp_ms);
             if let Payload::Command(bytes) = &entry.payload {
-                replay.execute(index, &bytes.0, users.is_refused(index));
+                replay.execute(index, &bytes.0, users.is_refused(index), outcomes.at(index));
             }
         }
         Ok(replay)
     }
 
-    fn execute(&mut self, index: u64, bytes: &[u8], is_revoked: bool) {
+    fn execute(&mut self, index: u64, bytes: &ByteView, is_revoked: bool, seen: Option<&Outcome>) {
         if let Some(control) = encoding::decode_control(bytes) {
             if let Control::SetTimeOffset(offset_ms) = control {
                 self.model.set_time_offset(offset_ms);
@@ -139,9 +164,14 @@ impl Replay {
         if !is_new || is_revoked || encoding::is_user_change(bytes) {
             return;
         }
-        let (_, _, write) = encoding::decode(bytes).expect("the servers decoded it");
-        let outcome = self.model.execute(&write);
-        if let Write::Once { client, sequence, .. } = &write {
+        let (_, _, write) = encoding::decode_proposal(bytes).expect("the servers decoded it");
+        let outcome = self.model.execute_like(&write, seen.unwrap_or(&Outcome::Nothing));
+        if let Some(seen) = seen.filter(|_| self.undelivered.is_ok()) {
+            self.undelivered = ensure(*seen == outcome, property_of(Some(&write)), || {
+                format!("entry {index}, {write}, returns {seen:?}\n    expected {outcome:?}")
+            });
+        }
+        if let Proposal::Once { client, sequence, .. } = &write {
             let attempts = self.once.entry((client.clone(), *sequence)).or_default();
             attempts.push((index, outcome));
         } else if let Some(op_id) = op_id_of(&write) {
@@ -159,13 +189,13 @@ impl Replay {
     pub(super) fn find_entry(
         &self,
         op_id: usize,
-        write: &Write,
+        write: &ClientRequest,
         outcome: &Outcome,
         (since, until): (u64, u64),
     ) -> Result<u64, String> {
-        let attempts = match write {
-            Write::Once { client, sequence, .. } => {
-                self.once.get(&(client.clone(), *sequence)).map(Vec::as_slice)
+        let attempts = match write.proposal() {
+            Some(Proposal::Once { client, sequence, .. }) => {
+                self.once.get(&(client, sequence)).map(Vec::as_slice)
             }
             _ => self.writes.get(&op_id).map(std::slice::from_ref),
         };
@@ -183,9 +213,12 @@ impl Replay {
 
     /// Whether a state machine that has applied `index` may return `reply`.
     pub(super) fn allows(&self, query: &Query, index: u64, reply: &Outcome) -> bool {
-        let outcome = self.model.answer(query, index);
-        let counts_down =
-            matches!(query, Query::TimeToLive { format: DeadlineFormat::Milliseconds, .. });
+        let statement = statement_of(query);
+        let outcome = self.model.answer_like(&statement, index, reply);
+        let counts_down = matches!(
+            statement.action,
+            Action::Query(Query::TimeToLive { format: DeadlineFormat::Milliseconds, .. })
+        );
         match (&outcome, reply) {
             // The server may estimate a later log time, but never one past the key's deadline.
             (Outcome::Integer(most), Outcome::Integer(left)) if counts_down && *most >= 0 => {

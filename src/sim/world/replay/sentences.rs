@@ -1,12 +1,12 @@
 //! Faults, entries and replies in the words of a replay. A host is called by its current id.
 
 use crate::gateway::{Answer, Refusal};
-use crate::kv::command::Outcome;
+use crate::kv::command::{Outcome, Shape};
 use crate::kv::encoding;
 use crate::raft::types::ServerId;
 use crate::sim::base::{HostId, HostSet, hosts_in};
 use crate::sim::nemesis::{CrashKind, FaultKind, Outage};
-use crate::sim::workload::{ClientRequest, HistoryEntry};
+use crate::sim::workload::HistoryEntry;
 use crate::sim::world::World;
 
 /// A sentence, and the host that it is about if there is just one.
@@ -105,22 +105,30 @@ pub(super) fn command(bytes: &[u8]) -> String {
 }
 
 pub(super) fn reply(server: ServerId, entry: &HistoryEntry, answer: &Answer) -> String {
-    let request = match &entry.asked {
-        ClientRequest::Write(write) => write.to_string(),
-        ClientRequest::Read(query) => query.to_string(),
-        ClientRequest::Stale(query) => format!("STALE {query}"),
-        ClientRequest::Wait { index, .. } => format!("WAITINDEX {index}"),
-    };
     let result = match answer {
         Answer::Done(result) => outcome(result),
         Answer::Refused(reason) => format!("refused ({})", refusal(reason)),
         Answer::Unknown => "outcome unknown".to_owned(),
     };
-    format!("{server} answers client {}: {request} → {result}", entry.client)
+    format!("{server} answers client {}: {} → {result}", entry.client, entry.asked)
 }
 
 fn outcome(result: &Outcome) -> String {
     const SHOWN_BYTES_MAX: usize = 40;
+    const SHOWN_ITEMS_MAX: usize = 12;
+    let list = |items: &[Outcome]| {
+        let mut shown: Vec<String> = items.iter().take(SHOWN_ITEMS_MAX).map(outcome).collect();
+        let hidden = items.len() - shown.len();
+        shown.extend((hidden > 0).then(|| format!("…(+{hidden})")));
+        format!("[{}]", shown.join(", "))
+    };
+    match result.shape() {
+        Some((Shape::Error | Shape::Double, [Outcome::Value(text)])) => {
+            return text.escape_ascii().to_string();
+        }
+        Some((_, items)) => return list(items),
+        None => {}
+    }
     match result {
         Outcome::Done => "OK".to_owned(),
         Outcome::Nothing => "nil".to_owned(),
@@ -130,9 +138,7 @@ fn outcome(result: &Outcome) -> String {
         }
         Outcome::Value(value) => format!("\"{}\"", value.escape_ascii()),
         Outcome::Text(text) => (*text).to_owned(),
-        Outcome::List(items) => {
-            format!("[{}]", items.iter().map(outcome).collect::<Vec<_>>().join(", "))
-        }
+        Outcome::List(items) => list(items),
         Outcome::Watched { seen_at, .. } => format!("OK, at index {seen_at}"),
         other => format!("{other:?}"),
     }

@@ -1,0 +1,110 @@
+//! The model's queries on strings and keys, at any index.
+
+use super::{Record, ReferenceModel, Value, count, integer, value_of};
+use crate::kv::command::{Bytes, Database, DeadlineFormat, Outcome, Query};
+
+/// One database, as it was after the entry at `index`.
+#[derive(Clone, Copy)]
+pub(in crate::sim::check::history) struct View<'a> {
+    pub(super) model: &'a ReferenceModel,
+    pub(super) database: Database,
+    pub(super) index: u64,
+}
+
+impl<'a> View<'a> {
+    /// Every key that the database has ever had, in order.
+    pub(in crate::sim::check::history) fn all_keys(self) -> impl Iterator<Item = &'a Bytes> {
+        self.model.databases.get(&self.database).into_iter().flat_map(|keys| keys.keys())
+    }
+
+    /// When the key expires. `None` also before the time of day is first set.
+    pub(in crate::sim::check::history) fn deadline_in_log_time(self, key: &Bytes) -> Option<i128> {
+        let (timeline, index) = (&self.model.timeline, self.index);
+        let due = self.get(key)?.due.filter(|_| timeline.has_time_of_day(index))?;
+        Some(timeline.log_ms(index) + timeline.ms_until(due, index))
+    }
+
+    /// Includes those that were written later.
+    pub(super) fn versions(self, key: &Bytes) -> &'a [(u64, Option<Record>)] {
+        let keys = self.model.databases.get(&self.database);
+        keys.and_then(|keys| keys.get(key)).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn get(self, key: &Bytes) -> Option<&'a Record> {
+        let versions = self.versions(key);
+        let touches = versions.partition_point(|(touched, _)| *touched <= self.index);
+        let record = versions[..touches].last()?.1.as_ref()?;
+        let has_come = |due| self.model.timeline.has_come(due, record.version, self.index);
+        (!record.due.is_some_and(has_come)).then_some(record)
+    }
+
+    pub(super) fn has_collection(self, key: &Bytes) -> bool {
+        self.get(key).is_some_and(|record| !record.is_string())
+    }
+
+    pub(super) fn query(self, query: &Query) -> Outcome {
+        let get = |key: &Bytes| self.get(key);
+        let string = |key: &Bytes| get(key).filter(|record| record.is_string());
+        match query {
+            Query::Get { key } | Query::GetVersioned { key } | Query::Length { key }
+                if self.has_collection(key) =>
+            {
+                Outcome::wrong_type()
+            }
+            Query::Get { key } => value_of(get(key)),
+            Query::Type { key } => Outcome::Text(match get(key).map(|record| &record.value) {
+                None => "none",
+                Some(Value::String(_)) => "string",
+                Some(Value::Hash(_)) => "hash",
+                Some(Value::List(_)) => "list",
+                Some(Value::Set(_)) => "set",
+                Some(Value::SortedSet(_)) => "zset",
+            }),
+            Query::GetVersioned { key } => match get(key) {
+                None => Outcome::Nothing,
+                Some(record) => Outcome::List(vec![
+                    Outcome::Value(record.string().clone()),
+                    Outcome::Integer(record.version.cast_signed()),
+                ]),
+            },
+            Query::Exists { keys } => count(keys.iter().filter(|key| get(key).is_some()).count()),
+            Query::Length { key } => count(get(key).map_or(0, |record| record.string().len())),
+            Query::GetMany { keys } => {
+                Outcome::List(keys.iter().map(string).map(value_of).collect())
+            }
+            Query::GetEach { keys } => {
+                let each = |key: &Bytes| self.query(&Query::Get { key: key.clone() });
+                Outcome::List(keys.iter().map(each).collect())
+            }
+            Query::Range { from, to, pairs_max } => {
+                let range = self.all_keys().skip_while(|key| *key < from);
+                let range = range.take_while(|key| to.as_ref().is_none_or(|to| *key < to));
+                let pairs = range.filter_map(|key| Some((key, string(key)?))).take(*pairs_max);
+                let both =
+                    |(key, record): (&Bytes, &Record)| [key.clone(), record.string().clone()];
+                Outcome::List(pairs.flat_map(both).map(Outcome::Value).collect())
+            }
+            Query::Count => count(self.all_keys().filter(|key| get(key).is_some()).count()),
+            Query::TimeToLive { key, format } => self.time_to_live(key, *format),
+            Query::Watch { keys } => Outcome::Watched {
+                seen_at: self.index,
+                existed: keys.iter().map(|key| get(key).is_some()).collect(),
+            },
+            _ => unreachable!("the workload never sends {query}"),
+        }
+    }
+
+    fn time_to_live(self, key: &Bytes, format: DeadlineFormat) -> Outcome {
+        let (timeline, index) = (&self.model.timeline, self.index);
+        let Some(record) = self.get(key) else { return Outcome::Integer(-2) };
+        let Some(due) = record.due else { return Outcome::Integer(-1) };
+        integer(match format {
+            DeadlineFormat::Milliseconds => timeline.ms_until(due, index),
+            DeadlineFormat::UnixMilliseconds => {
+                let has_offset = timeline.has_time_of_day(record.version);
+                timeline.unix_ms_of(due, if has_offset { index } else { 0 })
+            }
+            _ => unreachable!("the workload never requests seconds"),
+        })
+    }
+}

@@ -1,0 +1,134 @@
+//! The model's commands on strings.
+
+use super::{ReferenceModel, Value, count, flag, value_of};
+use crate::kv::command::{Bytes, Command, Condition, Expiry, Outcome, SetReply};
+
+impl ReferenceModel {
+    pub(super) fn command(&mut self, command: &Command) -> Outcome {
+        if string_read_by(command).is_some_and(|key| self.current().has_collection(key)) {
+            return Outcome::wrong_type();
+        }
+        match command {
+            Command::Set { key, value, condition, expiry, answer } => {
+                self.set(key, value, condition, expiry, answer)
+            }
+            Command::SetMany { pairs, if_absent } => {
+                if *if_absent && pairs.iter().any(|(key, _)| self.get(key).is_some()) {
+                    return flag(false);
+                }
+                for (key, value) in pairs {
+                    self.touch(key, Some((Value::String(value.clone()), None)));
+                }
+                if *if_absent { flag(true) } else { Outcome::Done }
+            }
+            Command::Append { key, value, value_bytes_max } => {
+                self.append_value(key, value, *value_bytes_max)
+            }
+            Command::SetRange { .. } => unreachable!("the workload never sends {command}"),
+            Command::Rename { key, new_key, if_absent } => self.rename(key, new_key, *if_absent),
+            Command::Copy { key, new_key, replace } => {
+                flag(self.copy(key, (self.selected, new_key), *replace))
+            }
+            Command::CompareAndSet { key, old, new } => match self.get(key) {
+                None => Outcome::Nothing,
+                Some(record) if record.string() != old => flag(false),
+                Some(_) => {
+                    self.replace(key, Value::String(new.clone()));
+                    flag(true)
+                }
+            },
+            Command::Increment { key, delta } => self.increment(key, *delta),
+            Command::Delete { keys } => {
+                count(keys.iter().filter(|key| self.delete(key).is_some()).count())
+            }
+            Command::GetAndDelete { key } => value_of(self.delete(key).as_ref()),
+            Command::DeleteIfEqual { key, old } => {
+                let is_equal = self.get(key).is_some_and(|record| record.string() == old);
+                flag(is_equal && self.delete(key).is_some())
+            }
+            Command::Flush => self.flush_all(),
+            Command::Expire { key, deadline, condition } => self.expire(key, deadline, condition),
+            Command::Persist { key } => self.persist(key),
+            Command::GetAndExpire { key, expiry } => self.get_and_expire(key, expiry),
+        }
+    }
+
+    fn set(
+        &mut self,
+        key: &Bytes,
+        value: &Bytes,
+        condition: &Condition,
+        expiry: &Expiry,
+        answer: &SetReply,
+    ) -> Outcome {
+        let old = self.get(key);
+        let holds = match condition {
+            Condition::Always => true,
+            Condition::IfAbsent => old.is_none(),
+            Condition::IfPresent => old.is_some(),
+            Condition::IfEqual(value) => old.as_ref().is_some_and(|it| it.string() == value),
+            Condition::IfVersion(version) => old.as_ref().map_or(0, |it| it.version) == *version,
+        };
+        if holds {
+            let due = self.deadline_after(expiry, old.as_ref());
+            self.touch(key, Some((Value::String(value.clone()), due)));
+        }
+        match answer {
+            SetReply::Done if holds => Outcome::Done,
+            SetReply::Done => Outcome::Nothing,
+            SetReply::Old => value_of(old.as_ref()),
+            SetReply::Flag => flag(holds),
+        }
+    }
+
+    fn append_value(&mut self, key: &Bytes, value: &Bytes, value_bytes_max: u64) -> Outcome {
+        let old = self.get(key).map_or(Bytes::default(), |record| record.string().clone());
+        let whole = [&old[..], value].concat();
+        let bytes_max = usize::try_from(value_bytes_max).unwrap_or(usize::MAX);
+        if whole.len() > bytes_max {
+            return Outcome::TooBig { bytes: whole.len(), bytes_max };
+        }
+        let length = count(whole.len());
+        self.replace(key, Value::String(whole.into()));
+        length
+    }
+
+    fn increment(&mut self, key: &Bytes, delta: i64) -> Outcome {
+        let text = self.get(key).map_or(Bytes::from("0"), |record| record.string().clone());
+        let number = str::from_utf8(&text).ok().and_then(|text| text.parse::<i64>().ok());
+        // Only the canonical decimal form is a number.
+        let Some(number) = number.filter(|number| *number.to_string().as_bytes() == *text) else {
+            return Outcome::NotInteger;
+        };
+        let Some(sum) = number.checked_add(delta) else { return Outcome::Overflow };
+        self.replace(key, Value::String(sum.to_string().into()));
+        Outcome::Integer(sum)
+    }
+
+    fn get_and_expire(&mut self, key: &Bytes, expiry: &Expiry) -> Outcome {
+        let record = self.get(key);
+        if let Some(record) = &record {
+            let due = self.deadline_after(expiry, Some(record));
+            // PERSIST is a change only if there was a deadline.
+            if matches!(expiry, Expiry::Set(_)) || due != record.due {
+                self.touch(key, Some((record.value.clone(), due)));
+            }
+        }
+        value_of(record.as_ref())
+    }
+}
+
+/// The key whose string the command reads, if there is one.
+fn string_read_by(command: &Command) -> Option<&Bytes> {
+    match command {
+        Command::Set { key, answer: SetReply::Old, .. }
+        | Command::Set { key, condition: Condition::IfEqual(_), .. }
+        | Command::Append { key, .. }
+        | Command::CompareAndSet { key, .. }
+        | Command::Increment { key, .. }
+        | Command::GetAndDelete { key }
+        | Command::DeleteIfEqual { key, .. }
+        | Command::GetAndExpire { key, .. } => Some(key),
+        _ => None,
+    }
+}

@@ -1,0 +1,53 @@
+//! Checks a server's final state against the model, key by key.
+//!
+//! Equal state hashes show only that the servers agree, and the clients do not read everything that
+//! they write.
+
+use super::ReferenceModel;
+use crate::kv::StateMachine;
+use crate::kv::command::{Action, Bytes, Database, Outcome, Query, Statement};
+use crate::sim::base::{CheckResult, HostId, ensure, id_of};
+use crate::sim::workload::{call_with_id, query_of};
+
+pub(super) fn check_state(
+    model: &ReferenceModel,
+    host: HostId,
+    state: &StateMachine,
+) -> CheckResult {
+    let (id, index, mut state) = (id_of(host), state.applied_index(), state.clone());
+    ensure(state.recomputed_hash() == state.state_hash(), "A state matches its hash", || {
+        format!("{id} has a wrong hash at index {index}")
+    })?;
+    for database in (0..).map_while(Database::new) {
+        let mut compare = |action| {
+            let statement = Statement { database, action };
+            let found = state.query(&query_of(statement.clone()), 0, usize::MAX);
+            let expected = model.answer_like(&statement, index, &found);
+            let property = "Every server has the keys of its log";
+            let detail = || {
+                format!(
+                    "{id} at index {index}: {statement} is {found:?}\n    expected {expected:?}"
+                )
+            };
+            ensure(found == expected, property, detail).map(|()| found)
+        };
+        compare(Action::Query(Query::Count))?;
+        for key in model.view(database, index).all_keys() {
+            let kind = compare(Action::Query(Query::Type { key: key.clone() }))?;
+            compare(read_all(&kind, key))?;
+        }
+    }
+    Ok(())
+}
+
+/// The read that returns the whole value, given the result of TYPE.
+fn read_all(kind: &Outcome, key: &Bytes) -> Action {
+    let (name, options) = match kind {
+        Outcome::Text("hash") => ("HGETALL", ""),
+        Outcome::Text("list") => ("LRANGE", "0 -1"),
+        Outcome::Text("set") => ("SMEMBERS", ""),
+        Outcome::Text("zset") => ("ZRANGE", "0 -1 WITHSCORES"),
+        _ => return Action::Query(Query::GetVersioned { key: key.clone() }),
+    };
+    Action::Call(call_with_id(&format!("{name} {} {options}", key.escape_ascii()), 0))
+}
