@@ -59,4 +59,7 @@ rules! {
     RejoinUsesNewId FoundingNeedsAllPlaces FounderIsInTheRecord
     AdmissionBindsDirectory LateFounderIsNotLost LossNeedsAllAnswers
     CompactedRaiseIsNotInLog
+    CallWaitsForItsVersion RandomIsSeededByEntry SnapshotKeepsOrder SnapshotKeepsForm
+    CollectionIsNeverEmpty OnceCachesLists FlushClearsOneDatabase OverdueCollectionIsNotRead
+    CollectionWriteIsAChange
 }

@@ -27,6 +27,9 @@
 //! With one of the [`plan::BOOTSTRAP_SEEDS`], the servers start from empty disks, found the cluster
 //! themselves, and lose their disks among the other faults.
 //!
+//! One seed in four runs at cluster version 5, and its clients also use hashes, lists, sets, sorted
+//! sets and several databases.
+//!
 //! A failing seed is run again with fewer and fewer faults, and once more to print its last steps.
 //! To test the checkers themselves, the lab runs the simulator against mutants of the server.
 //!

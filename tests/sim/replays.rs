@@ -23,6 +23,17 @@ fn recording_does_not_change_a_run() {
 }
 
 #[test]
+fn a_recording_shows_calls_and_their_replies() {
+    let options = Options { steps: 1_500, servers: Some(3), ..Options::default() };
+    let recording = json!(record(&options, 14, None).recording);
+    let lines: Vec<String> = events(&recording).map(Value::to_string).collect();
+    for words in [["sends", " t:"], ["answers", " t:"], ["answers", "SELECT 9"]] {
+        let has_all = |line: &String| words.iter().all(|word| line.contains(word));
+        assert!(lines.iter().any(has_all), "no line has {words:?}");
+    }
+}
+
+#[test]
 fn a_failing_run_ends_with_its_violation_and_has_the_faults_of_the_report() {
     let options = Options { first_seed: 7, break_at: Some(900), ..Options::default() };
     let failure = run(&options).failure.expect("a failure");

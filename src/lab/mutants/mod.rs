@@ -22,6 +22,7 @@ const FILES: &[(&str, &str)] = &[
     ("upgrade.diff", include_str!("upgrade.diff")),
     ("users.diff", include_str!("users.diff")),
     ("kv.diff", include_str!("kv.diff")),
+    ("types.diff", include_str!("types.diff")),
     ("storage.diff", include_str!("storage.diff")),
 ];
 

@@ -32,6 +32,8 @@ mod replay;
 mod rollout;
 mod snapshotter;
 mod stale_bytes;
+#[cfg(test)]
+mod tests;
 mod time_trials;
 mod users;
 mod wall_clock;
