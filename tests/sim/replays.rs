@@ -27,7 +27,7 @@ fn a_recording_shows_calls_and_their_replies() {
     let options = Options { steps: 1_500, servers: Some(3), ..Options::default() };
     let recording = json!(record(&options, 14, None).recording);
     let lines: Vec<String> = events(&recording).map(Value::to_string).collect();
-    for words in [["sends", " t:"], ["answers", " t:"], ["answers", "SELECT 9"]] {
+    for words in [["sends", " t:"], ["answers", " t:"], ["answers", "[9] "]] {
         let has_all = |line: &String| words.iter().all(|word| line.contains(word));
         assert!(lines.iter().any(has_all), "no line has {words:?}");
     }

@@ -108,7 +108,6 @@ impl TypedProfile {
             3 => Command::Persist { key },
             4 => Command::Rename { key, new_key, if_absent: random.chance(3_000) },
             5 if key != new_key => Command::Copy { key, new_key, replace: random.chance(7_000) },
-            6 if self.flushes_first && random.chance(1_000) => Command::Flush,
             _ => return self.write_with_id(random, op_id),
         };
         self.statement(random, Action::Command(command))
@@ -133,6 +132,7 @@ impl TypedProfile {
             9 if other != database && may_clear(other) && may_clear(database) => {
                 format!("SWAPDB {} {target}", database.number())
             }
+            10 if self.flushes_first && random.chance(5_000) => "FLUSHALL".to_owned(),
             _ => self.writing_call(random),
         };
         Statement { database, action: Action::Call(call_with_id(&line, op_id)) }

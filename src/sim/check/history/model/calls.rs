@@ -96,6 +96,7 @@ impl ReferenceModel {
         let database = |word| Database::new(number(word)).expect("the workload names a database");
         match (call.name(), call.arguments()) {
             ("FLUSHDB", []) => Ok(self.flush()),
+            ("FLUSHALL", []) => Ok(self.flush_all()),
             ("SWAPDB", [one, other]) => Ok(self.swap(database(one), database(other))),
             ("MOVE", [key, to]) => Ok(flag(self.move_key(key, (database(to), key), false))),
             ("COPY", [key, new_key, _db, to, replace @ ..]) => {

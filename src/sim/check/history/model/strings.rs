@@ -46,7 +46,7 @@ impl ReferenceModel {
                 let is_equal = self.get(key).is_some_and(|record| record.string() == old);
                 flag(is_equal && self.delete(key).is_some())
             }
-            Command::Flush => self.flush_all(),
+            Command::Flush => self.flush(),
             Command::Expire { key, deadline, condition } => self.expire(key, deadline, condition),
             Command::Persist { key } => self.persist(key),
             Command::GetAndExpire { key, expiry } => self.get_and_expire(key, expiry),
