@@ -19,6 +19,7 @@ pub(super) fn read(set: &SortedSet, name: &str, arguments: &[Bytes]) -> Outcome 
             let range = number(min)..=number(max);
             count(set.values().filter(|score| range.contains(score)).count())
         }
+        ("ZRANGE", _) if set.is_empty() => Outcome::List(Vec::new()),
         ("ZRANGE", [start, stop, _with_scores]) => {
             scored(&ranked(set)[positions(start, stop, set.len())])
         }
