@@ -306,7 +306,7 @@ fn is_watch(word: &[u8]) -> bool {
     word.eq_ignore_ascii_case(b"WATCH")
 }
 
-fn is_select(word: &[u8]) -> bool {
+pub(super) fn is_select(word: &[u8]) -> bool {
     word.eq_ignore_ascii_case(b"SELECT")
 }
 

@@ -7,6 +7,7 @@
 //! So a request whose meaning depends on a later version is held back, and the caller gets
 //! [`ClientRequest::LearnVersion`] first. Only then is the request parsed, or refused.
 
+use super::dispatch::is_select;
 use super::login::ReadOnlyCache;
 use super::transaction::Transaction;
 use super::{Incoming, Session, Step};
@@ -37,6 +38,13 @@ impl Session {
         if let Some(held) = &mut self.held {
             held.refusal = Some(refusal);
         }
+    }
+
+    /// Whether the request that waits for the version is a SELECT outside a transaction.
+    pub(crate) fn holds_select(&self) -> bool {
+        let held = self.held.as_ref().map(|held| &held.decoded.what);
+        matches!(held, Some(DecodedKind::Arguments(arguments)) if is_select(&arguments[0]))
+            && !self.transaction.is_open()
     }
 
     /// Handles a request, unless it must be held back.

@@ -265,7 +265,7 @@ impl Connection {
         }
     }
 
-    /// Answers the request that has not been received in full. Nothing can be parsed after it.
+    /// Answers the request that has not been handled yet. Nothing is parsed after it.
     fn close_with(&mut self, error: Reply) {
         self.replies.push(Place::new(Protocol::UNKNOWN, 0, Some(Response::Reply(error))));
         self.phase = Phase::Draining { then_linger: true };
@@ -334,7 +334,7 @@ impl Connection {
             return;
         }
         if std::mem::take(&mut self.is_learning_version) && reply != Reply::Ok {
-            self.session.refuse_held_request(reply.clone());
+            return self.fail_to_learn_version(slot, reply);
         }
         // A feed that has started accepts no further commands, so this was its `Subscribe`.
         if matches!(reply, Reply::Error(_)) && self.feed.take().is_some() {

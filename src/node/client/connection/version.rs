@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use super::{Command, Connection};
+use crate::gateway::Slot;
 use crate::kv::cluster::ClusterVersion;
 use crate::node::client::reply_queue::Place;
 use crate::node::client::settings::RuntimeSettings;
-use crate::protocol::{ClientRequest, Protocol};
+use crate::protocol::{ClientRequest, Protocol, Reply};
 
 /// The cluster version that this server has applied, shared by all connections.
 #[derive(Clone, Default)]
@@ -42,5 +43,18 @@ impl Connection {
             self.schedule(Command::LearnVersion, Place::new(Protocol::Silence, 0, None));
             self.is_learning_version = true;
         }
+    }
+
+    /// Refuses the request that has waited for the version.
+    ///
+    /// If that is a SELECT, the connection ends. Some clients ignore its error and would use
+    /// database 0 from then on, but they send SELECT again on a new connection.
+    pub(super) fn fail_to_learn_version(&mut self, slot: Slot, refusal: Reply) {
+        if self.session.holds_select() {
+            self.reply(slot, Reply::Ok); // the slot is silent
+            return self.close_with(refusal);
+        }
+        self.session.refuse_held_request(refusal.clone());
+        self.reply(slot, refusal);
     }
 }

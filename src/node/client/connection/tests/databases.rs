@@ -95,3 +95,14 @@ fn a_transaction_that_is_refused_for_lack_of_the_version_keeps_its_watches() {
     driver.run("MULTI\nINCR n\nEXEC\n");
     assert_eq!(driver.watched_at(), [7]);
 }
+
+#[test]
+fn a_select_that_is_refused_for_lack_of_the_version_ends_the_connection() {
+    let mut driver = driver();
+    driver.run("SELECT 9\nINCR a\n");
+    driver.connection.complete_command(Reply::busy("try again"));
+    driver.run("");
+    assert_eq!(driver.send_words(), ["-TRYAGAIN"]);
+    assert_eq!(driver.run(""), Action::ShutDownOutput);
+    assert!(driver.requests.is_empty());
+}
