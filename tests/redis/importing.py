@@ -96,6 +96,14 @@ class Import(unittest.TestCase):
                 ours.call("MGET", "both", "only")[1], [("$", b"theirs"), ("$", b"ours")]
             )
 
+    def test_a_database_that_cannot_be_selected_is_listed(self):
+        options = ("--rename-command", "SELECT", "CHOOSE")
+        with servers.redis(*options) as port, servers.Cluster(1) as cluster:
+            servers.Client(port).pipeline([("SET", "near", 1), ("CHOOSE", 3), ("SET", "far", 1)])
+            code, report, _ = run_import(f"redis://127.0.0.1:{port}", cluster)
+            listed = [it["database"] for it in report["not_copied"]]
+            self.assertEqual((code, report["keys"], listed), (12, 1, [3]))
+
     def test_changes_during_the_import_are_copied_and_a_busy_key_is_listed(self):
         with servers.redis() as port, servers.Cluster(1) as cluster:
             source = servers.Client(port)

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::link::{Destination, Link};
 use super::read::{self, Found};
 use super::report::{Progress, Report};
+use super::source::is_permanent;
 use super::write;
 use crate::cli::exit::Failure;
 
@@ -62,7 +63,7 @@ impl<'a> Import<'a> {
     /// `keys` is about how many there are.
     pub fn run(mut self, keys: u64) -> Result<(), Failure> {
         let selected = self.source.call(&[b"SELECT", self.database.to_string().as_bytes()])?;
-        if let Some(error) = selected.error().filter(|_| self.database > 0) {
+        if let Some(error) = selected.error().filter(|it| self.database > 0 || !is_permanent(it)) {
             return Err(self.source.refusal("SELECT", error).into());
         }
         for number in 1..=PASSES_MAX {

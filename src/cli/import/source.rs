@@ -153,11 +153,16 @@ pub fn databases(
         let selected = link.call(&[b"SELECT", number.to_string().as_bytes()])?;
         match selected.error() {
             // A server without SELECT has only database 0.
-            Some(_) if number == 0 => {}
-            Some(error) if url.database.is_some() || error.starts_with("NOPERM") => {
+            Some(error) if number == 0 && is_permanent(error) => {}
+            Some(error) if url.database.is_some() || !error.starts_with("ERR") => {
                 return Err(link.refusal("SELECT", error).into());
             }
-            Some(_) => continue,
+            Some(error) => {
+                if info.contains(&format!("\ndb{number}:")) {
+                    report.omit(Some(number), None, &format!("SELECT is refused: {error}"));
+                }
+                continue;
+            }
             None => {}
         }
         match link.require(&[b"DBSIZE"])? {
@@ -172,6 +177,12 @@ pub fn databases(
         }
     }
     Ok(databases)
+}
+
+/// Whether an error from SELECT shows that the connection has never left database 0. One such as
+/// BUSY does not.
+pub fn is_permanent(error: &str) -> bool {
+    error.starts_with("ERR") || error.starts_with("NOPERM")
 }
 
 #[cfg(test)]
