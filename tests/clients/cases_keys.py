@@ -171,4 +171,21 @@ OURS = [
          ("SET ~a 1 PX 50", OK), ("SET ~b 2", OK), ("PREFIX ~", Soon(["~b", "2"]))),
 ]
 
-CASES = KEYS + RENAMING + SCANNING + SETTING_TIMES + EXPIRE_OPTIONS + PAST_TIMES + OURS
+NAMES = tuple(f"~{number:04}" for number in range(1200))
+
+TYPES = [
+    case("KEYS names more than 1,000",
+         (["MSET", *(word for name in NAMES for word in (name, "v"))], OK),
+         ("KEYS ~*", AnyOrder(NAMES))),
+    case("each database has its own keys",
+         ("SELECT 1", OK), ("SET ~k v", OK), ("SELECT 0", OK), ("GET ~k", NIL),
+         ("SELECT 1", OK), ("MOVE ~k 0", 1), ("SELECT 0", OK), ("GET ~k", "v")),
+    case("a key has one type",
+         ("LPUSH ~l a", 1), ("HSET ~h f v", 1), ("SADD ~s a", 1), ("ZADD ~z 1 a", 1),
+         ("TYPE ~z", Text(b"zset")), ("GET ~l", Fails("WRONGTYPE")), ("DEL ~l ~h ~s ~z", 4)),
+    case("INCRBYFLOAT, SETBIT, LCS, RANDOMKEY and OBJECT ENCODING",
+         ("INCRBYFLOAT ~n 1", "1"), ("SETBIT ~b 0 1", 0), ("LCS ~n ~x", b""),
+         ("RANDOMKEY", ANYTHING), ("SET ~k 1", OK), ("OBJECT ENCODING ~k", "int")),
+]
+
+CASES = KEYS + RENAMING + SCANNING + SETTING_TIMES + EXPIRE_OPTIONS + PAST_TIMES + OURS + TYPES

@@ -2,12 +2,8 @@
 
 The README quotes this table."""
 
-from expect import (ANYTHING, NIL, OK, PONG, QUEUED, AnyError, AnyOrder, Error,
-                    Fails, case)
+from expect import ANYTHING, NIL, OK, PONG, QUEUED, AnyError, Fails, case
 
-NAMES = tuple(f"~{number:04}" for number in range(1200))
-MANY = [["MSET", *(word for name in NAMES[at:at + 400] for word in (name, "v"))]
-        for at in (0, 400, 800)]
 FIVE = ("~a", "~b", "~c", "~d", "~e")
 
 # (what, commands that both get, what Redis answers, what we answer)
@@ -27,21 +23,13 @@ DIFFERENCES = [
      (["MSET", *(word for key in FIVE for word in (key, b"v" * (13 << 20)))],
       ["EXISTS", *FIVE], ["DEL", *FIVE]),
      (OK, 5, 5), (Fails("TOOBIG"), 0, 0)),
-    ("KEYS names at most 1,000", (*MANY, "KEYS ~*"), (OK, OK, OK, AnyOrder(NAMES)),
-     (OK, OK, OK, AnyError())),
     ("HELLO 1: back to lines, for whoever types", ("HELLO 1", "PING"), (Fails("NOPROTO"), PONG),
      (ANYTHING, PONG)),
-    ("no database but 0", ("SELECT 1", "SELECT 0"), (OK, OK),
-     (Error(b"ERR DB index is out of range"), OK)),
-    ("no values but strings", ("LPUSH ~k a", "HSET ~h f v", "SADD ~s a", "DEL ~k ~h ~s"),
-     (1, 1, 1, 3), (*[Fails("ERR", "unknown command")] * 3, 0)),
-    ("no INCRBYFLOAT, LCS, RANDOMKEY, SETBIT", ("INCRBYFLOAT ~n 1", "SETBIT ~b 0 1", "RANDOMKEY",
-                                                  "LCS ~n ~x", "DEL ~n ~b"),
-     ("1", 0, ANYTHING, b"", 2), (*[Fails("ERR", "unknown command")] * 4, 0)),
-    ("no OBJECT, DUMP",
-     ("SET ~k 1", "OBJECT ENCODING ~k", "DUMP ~k", "DEL ~k"),
-     (OK, "int", ANYTHING, 1),
-     (OK, *[Fails("ERR", "unknown command")] * 2, 1)),
+    ("no streams, geo or HyperLogLog",
+     ("XADD ~x * f v", "GEOADD ~g 1 1 a", "PFADD ~h a", "DEL ~x ~g ~h"),
+     (ANYTHING, 1, 1, 3), (*[Fails("ERR", "unknown command")] * 3, 0)),
+    ("no DUMP", ("SET ~k 1", "DUMP ~k", "DEL ~k"),
+     (OK, ANYTHING, 1), (OK, Fails("ERR", "unknown command"), 1)),
     ("settings stand in cluster.toml", ("CONFIG SET appendonly no",), (OK,),
      (Fails("ERR", "cluster.toml"),)),
     ("no scripts but those for locks", (["EVAL", "return 1", "0"],), (1,),
@@ -56,8 +44,6 @@ DIFFERENCES = [
     ("READONLY is welcome though this is no Redis cluster", ("READONLY",), (Fails("ERR"),), (OK,)),
     ("SET IFEQ, after Valkey 8.1 and Redis 8.4", ("SET ~k a", "SET ~k b IFEQ a", "GET ~k"),
      (OK, Fails("ERR"), "a"), (OK, OK, "b")),
-    ("GETRANGE to an end before the first byte is nothing",
-     ("SET ~k Hello", "GETRANGE ~k 0 -100", "DEL ~k"), (OK, "H", 1), (OK, b"", 1)),
     ("GET takes STALE", ("GET ~k STALE",), (Fails("ERR"),), (NIL,)),
 ]
 
