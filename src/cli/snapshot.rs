@@ -33,7 +33,7 @@ pub enum SnapshotCommand {
     Dump {
         #[command(flatten)]
         of: SnapshotArguments,
-        /// Print the keys instead, each with its value or elements, version and deadline in log time
+        /// Print the keys instead, each with its contents, version and deadline in log time
         #[arg(long)]
         state: bool,
     },

@@ -64,7 +64,8 @@ mod tests {
 
     fn limits(keys: &str) -> Limits {
         let text = format!(
-            "[cluster]\nid = 'a'\n[limits]\n{keys}\n[[server]]\nid = 1\nclient = 'h:1'\npeer = 'h:2'"
+            "[cluster]\nid = 'a'\n[limits]\n{keys}\n\
+             [[server]]\nid = 1\nclient = 'h:1'\npeer = 'h:2'"
         );
         let file = ClusterFile::parse(&text, Path::new("cluster.toml"));
         file.unwrap_or_else(|error| panic!("{keys}: {error}")).limits

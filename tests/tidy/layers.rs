@@ -11,7 +11,17 @@ const LAYERS: [(&str, &[&str]); 22] = [
     ("raft", &[]),
     ("kv", &[]),
     ("gateway", &["raft::types", "kv::command", "kv::encoding"]),
-    ("protocol", &["kv::command", "kv::glob", "kv::types", "kv::roster::Addresses", "kv::users"]),
+    (
+        "protocol",
+        &[
+            "kv::command",
+            "kv::cluster::ClusterVersion",
+            "kv::glob",
+            "kv::types",
+            "kv::roster::Addresses",
+            "kv::users",
+        ],
+    ),
     ("server", &["raft", "kv", "gateway"]),
     ("storage", &["raft::types", "raft::durability"]),
     ("transport", &["raft::message", "raft::types", "gateway::message", "tls"]),

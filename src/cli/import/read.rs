@@ -20,8 +20,8 @@ pub struct Type {
 }
 
 #[rustfmt::skip]
-pub const STRING: Type =
-    Type { name: "string", write: b"SET", width: 1, length: b"EXISTS", read: &[b"GET"], scan: None };
+pub const STRING: Type = Type { name: "string", write: b"SET", width: 1, length: b"EXISTS",
+    read: &[b"GET"], scan: None };
 
 #[rustfmt::skip]
 const TYPES: [Type; 5] = [

@@ -287,7 +287,8 @@ mod tests {
             prop_assert_eq!(check(&bytes), Err(DecodeError::Header { serial: 0, floor: 0 }));
             tag(&mut bytes, REQUEST, 4);
             prop_assert_eq!(needs_space(&bytes), write.needs_space());
-            prop_assert_eq!(growth::Growth::of(&bytes) != growth::Growth::NONE, write.needs_space());
+            let grows = growth::Growth::of(&bytes) != growth::Growth::NONE;
+            prop_assert_eq!(grows, write.needs_space());
             prop_assert_eq!(decode(&bytes), Ok((REQUEST, 4, write)));
             prop_assert_eq!(decode_shared(&bytes), decode(&bytes));
             let key = match decode(&bytes) {

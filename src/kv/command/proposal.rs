@@ -94,6 +94,7 @@ impl Proposal {
     }
 
     /// The same as a [`Write`], unless it has a call or uses a database other than 0.
+    #[allow(clippy::result_large_err)] // the proposal itself, which is no larger than a write
     pub fn into_write(self) -> Result<Write, Proposal> {
         use Action::Command as Plain;
         const FIRST: Database = Database::FIRST;

@@ -34,8 +34,7 @@ impl Default for Databases {
 /// Database 0 alone.
 impl From<Store> for Databases {
     fn from(first: Store) -> Databases {
-        let mut unused = Store::default();
-        unused.clock = first.clock;
+        let unused = Store { clock: first.clock, ..Store::default() };
         let used = vec![(Database::FIRST, first)];
         Databases { used, unused, swapped_at: [0; DATABASES], reads: Tally::default() }
     }

@@ -216,7 +216,7 @@ impl Store {
         self.totals.subtract(&old);
         if self.has_passed(old.found.deadline_ms) {
             self.expired -= 1;
-            entry.record_change(old.key.to_bytes(), None); // it had expired, and was not yet removed
+            entry.record_change(old.key.to_bytes(), None); // expired, and not yet removed
         }
         old.header()
     }

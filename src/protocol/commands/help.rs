@@ -37,8 +37,8 @@ const NAMES_CHARS_MAX: usize = 96;
 
 const CONCLUSION: &[&str] = &[
     "There are three kinds of error. The first word of an error says what to do:",
-    "  invalid  ERR TOOBIG NOTINT WRONGTYPE NOPROTO NOAUTH NOPERM NOSCRIPT WRONGPASS EXECABORT OOM:",
-    "           not executed; correct the request",
+    "  invalid  ERR TOOBIG NOTINT WRONGTYPE NOPROTO NOAUTH NOPERM NOSCRIPT WRONGPASS EXECABORT",
+    "           OOM: not executed; correct the request",
     "  refused  NOLEADER NOTLEADER TRYAGAIN NOSPACE LOADING SHUTDOWN,",
     "           ERR max number of clients reached: not executed; retry here or on another server",
     "  unknown  UNKNOWN: may have been executed; read the key, or use ONCE and send it again",

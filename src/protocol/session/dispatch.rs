@@ -91,7 +91,7 @@ impl Session {
         }
     }
 
-    /// Parses a command, but refuses FLUSHDB after a SELECT that would have worked in Redis. Laravel
+    /// Parses a command, but refuses FLUSHDB after a failed SELECT that Redis accepts. Laravel
     /// keeps its cache in database 1 and ignores the error from SELECT, so clearing its cache would
     /// delete the keys of database 0.
     fn parse(

@@ -162,8 +162,8 @@ fn not_queueable(invocation: &Invocation) -> InvalidRequest {
             "connection commands are not allowed in a transaction; EXEC will execute nothing"
         }
         _ => {
-            "a transaction can contain only commands on keys, without ONCE or STALE, and those that \
-             describe the server; EXEC will execute nothing"
+            "a transaction can contain only commands on keys, without ONCE or STALE, and those \
+             that describe the server; EXEC will execute nothing"
         }
     };
     InvalidRequest::Other(text.to_owned())

@@ -61,7 +61,7 @@ pub struct Counts {
 }
 
 /// This enum cannot get new variants. So a proposal that no [`Write`] can express is kept as the
-/// message of a transaction's only step, and a statement that reads as [`Query::carrying`] wraps it.
+/// message of a transaction's only step, and a reading statement as [`Query::carrying`] wraps it.
 impl ClientRequest {
     pub(super) fn proposing(proposal: Proposal) -> ClientRequest {
         ClientRequest::Write(proposal.into_write().unwrap_or_else(|proposal| {

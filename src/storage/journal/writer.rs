@@ -161,7 +161,7 @@ impl<D: Disk> Journal<D> {
         let entry_bytes: u64 = write.entries.iter().map(|entry| entry.bytes() as u64).sum();
         self.ensure_space(WRITE_OVERHEAD_BYTES + entry_bytes)?;
         let prior = self.begin_batch();
-        // With space for a head and padding, so that a large batch is not moved when they are added.
+        // With space for a head and padding, so that adding them does not move a large batch.
         self.buffer.reserve(entry_bytes as usize + 2 * limits::BLOCK_BYTES as usize);
         if let Some(hard_state) = write.hard_state {
             self.add_hard_state(hard_state);

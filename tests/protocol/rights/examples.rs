@@ -1,5 +1,5 @@
 //! An example of every command and subcommand, and which users may run it. The verdicts are written
-//! down here, and not derived from the command table that they test. The examples of the data types'
+//! down here, and not derived from the command table that they test. Those of the data types'
 //! commands are made from their usage strings, which are independent of their rights.
 
 use raft_server::protocol::commands::{COMMANDS, Category, CommandSpec};
@@ -79,7 +79,8 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "OBJECT FREQ $b", "HLEN $b",
         ],
     ),
-    ("yyyyy", &["RANDOMKEY", "SCAN 0 TYPE hash", "WAIT 0 0", "WAITAOF 0 0 0", "COMMAND GETKEYS GET a"]),
+    ("yyyyy", &["RANDOMKEY", "SCAN 0 TYPE hash", "COMMAND GETKEYS GET a"]),
+    ("yyyyy", &["WAIT 0 0", "WAITAOF 0 0 0"]),
     ("-yyyy", &["FUNCTION FLUSH", "FUNCTION LIST", "FUNCTION HELP", "OBJECT HELP"]),
     ("-y-y-", &["EXPLAIN GET $a"]),
     ("-y---", &["SUBSCRIBE +switch-master", "PSUBSCRIBE *"]),

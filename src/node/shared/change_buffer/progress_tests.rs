@@ -39,7 +39,7 @@ fn progress_is_reported_only_on_request_and_once_for_a_slow_reader() {
     page(&buffer, A);
     [A, B].into_iter().for_each(|client| buffer.unsubscribe(client));
     let state = buffer.state.lock();
-    assert!(state.progress_timers.is_empty() && state.groups.is_empty());
+    assert!(state.progress_timers.is_empty() && state.groups.iter().all(|it| it.is_empty()));
 }
 
 #[test]
