@@ -4,7 +4,7 @@
 //! to it, and costs nothing until then. It keeps that store when it becomes empty again, because
 //! WATCH needs the tombstones.
 
-use std::iter;
+use std::{iter, mem};
 
 use super::{EntryContext, Store, Tally};
 use crate::kv::database::Database;
@@ -132,6 +132,18 @@ impl Databases {
         if let [Ok(one), Ok(other)] = pair.map(|database| self.position(database)) {
             (self.used[one].0, self.used[other].0) = (pair[1], pair[0]);
             self.used.swap(one, other);
+        }
+    }
+
+    /// Returns to a clone that was taken earlier in the same entry. A clone has no hash index and
+    /// no garbage, so it gets those of the state that it replaces.
+    pub(in crate::kv) fn roll_back(&mut self, checkpoint: Databases) {
+        for (database, mut abandoned) in mem::replace(self, checkpoint).used {
+            if let Ok(at) = self.position(database) {
+                let store = &mut self.used[at].1;
+                store.garbage.append(&mut abandoned.garbage);
+                store.table.take_index(abandoned.table);
+            }
         }
     }
 

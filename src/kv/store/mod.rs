@@ -216,6 +216,12 @@ impl Store {
         self.totals.hashes.add(1);
     }
 
+    /// Whether keys are looked up by their hash, as they are in any store but a clone.
+    #[cfg(test)]
+    pub(super) fn is_indexed(&self) -> bool {
+        self.table.is_indexed()
+    }
+
     /// Asserts that the indexes and counters agree with the rows.
     #[cfg(test)]
     pub(super) fn check(&self) {

@@ -56,7 +56,7 @@ impl Databases {
                 Ok(outcome) => outcomes.push(outcome),
                 Err(exceeded) => match checkpoint.take() {
                     Some(checkpoint) => {
-                        *self = checkpoint;
+                        self.roll_back(checkpoint);
                         entry.discard_merged_events();
                         return exceeded.refusal("transaction");
                     }

@@ -238,6 +238,33 @@ impl Table {
         self.deadlines = build(&|row| rows.get(row).found.deadline_ms);
     }
 
+    /// Takes over the hash index of another table, and corrects it for the rows that differ. That
+    /// is quick if this table is a recent clone of the other.
+    pub(super) fn take_index(&mut self, other: Table) {
+        if !other.is_indexed() {
+            return;
+        }
+        self.index = other.index;
+        for row in self.rows.not_shared_with(&other.rows) {
+            let [old, new] =
+                [&other.rows, &self.rows].map(|it| (row < it.len()).then(|| it.key(row)));
+            if old == new {
+                continue;
+            }
+            if let Some(old) = old {
+                self.index.remove(old, row);
+            }
+            if let Some(new) = new {
+                self.index.insert(new, row);
+            }
+        }
+    }
+
+    /// Whether every row is in the hash index.
+    pub(super) fn is_indexed(&self) -> bool {
+        self.index.is_complete() || self.len() == 0
+    }
+
     /// Frees a few thousand rows, and returns how many. Afterwards the table can only be dropped.
     pub(super) fn free_rows(&mut self) -> usize {
         self.rows.drop_last_branch()

@@ -87,6 +87,14 @@ impl Rows {
         leaf.replace(at, last)
     }
 
+    /// The rows of either vector, in ascending order, but for those in leaves that both share.
+    pub(super) fn not_shared_with(&self, other: &Rows) -> impl Iterator<Item = RowNumber> {
+        let (common, all) = (self.len.min(other.len), self.len.max(other.len));
+        let is_shared = move |row| row < common && Arc::ptr_eq(self.leaf(row).0, other.leaf(row).0);
+        let firsts = (0..all).step_by(LEAF_ROWS).filter(move |first| !is_shared(*first));
+        firsts.flat_map(move |first| (first..all).take(LEAF_ROWS))
+    }
+
     /// Drops the rows of the last branch, and returns how many they were.
     pub(super) fn drop_last_branch(&mut self) -> usize {
         self.branches.pop();

@@ -150,6 +150,23 @@ fn a_transaction_over_its_budget_executes_nothing() {
     }
 }
 
+/// Without it, every lookup would be a search of the key order until the next restart.
+#[test]
+fn a_rollback_keeps_the_hash_index() {
+    let sets = |prefix: &str| (0..50).map(|it| format!("SET {prefix}{it} v;")).collect::<String>();
+    let deletions: String = (0..40).map(|number| format!("DEL old{number};")).collect();
+    let mut client = Client::new();
+    client.each(&format!("{} 1 SET other v; 2 RPUSH list MIB", sets("old")));
+    for lines in [&sets("new"), &deletions, "DEL old0; SET new v;", "FLUSHDB;", "SWAPDB 0 1;"] {
+        let outcome = client.exec(&format!("{lines} 65× 2 LINDEX list 0"));
+        assert!(outcome.shape().is_some(), "it is refused: {lines:.20}");
+        for (_, store) in client.server.machine.databases() {
+            assert!(store.is_indexed(), "{lines:.20}");
+            store.check();
+        }
+    }
+}
+
 #[test]
 fn a_write_whose_reply_does_not_fit_removes_nothing() {
     let mut client = Client::new();
