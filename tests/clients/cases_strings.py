@@ -119,7 +119,7 @@ OLDER_SPELLINGS = [
          ("GETRANGE ~k 0 -1", "0123456789"), ("GETRANGE ~k -3 -1", "789"),
          ("GETRANGE ~k 5 3", b""), ("GETRANGE ~k 8 1000", "89"), ("GETRANGE ~k -1000 1", "01"),
          ("GETRANGE ~k 20 30", b""), ("GETRANGE ~k -5 -10", b""), ("GETRANGE ~k 9 9", "9"),
-         ("GETRANGE ~k 0 9223372036854775807", "0123456789"), ("GETRANGE ~k 0 -100", "0")),
+         ("GETRANGE ~k 0 9223372036854775807", "0123456789")),
     case("GETRANGE of what is not there, and by what is no number",
          ("GETRANGE ~k 0 -1", b""), ("GETRANGE ~k a b", NOT_INTEGER)),
 ]

@@ -44,6 +44,8 @@ DIFFERENCES = [
     ("READONLY is welcome though this is no Redis cluster", ("READONLY",), (Fails("ERR"),), (OK,)),
     ("SET IFEQ, after Valkey 8.1 and Redis 8.4", ("SET ~k a", "SET ~k b IFEQ a", "GET ~k"),
      (OK, Fails("ERR"), "a"), (OK, OK, "b")),
+    ("GETRANGE to an end before the first byte is nothing",
+     ("SET ~k Hello", "GETRANGE ~k 0 -100", "DEL ~k"), (OK, "H", 1), (OK, b"", 1)),
     ("GET takes STALE", ("GET ~k STALE",), (Fails("ERR"),), (NIL,)),
 ]
 

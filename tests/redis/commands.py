@@ -9,7 +9,7 @@ import re
 TEMPLATES = """
 SET string value [NX|XX] [GET] [KEEPTTL]; SET string value PXAT deadline; GET string; GETDEL string
 MSET {string value}; MSETNX {string value}; MGET {any}; SETNX any value; GETSET string value
-APPEND string value; STRLEN string; SETRANGE string small value; GETRANGE string small index
+APPEND string value; STRLEN string; SETRANGE string small value; GETRANGE string small small
 INCR string; DECRBY string index; INCRBY string integer; INCRBYFLOAT string float
 GETEX string PERSIST; GETEX string PXAT deadline; LCS text text [LEN]; SET text value
 SETBIT string offset 0|1; GETBIT string offset; BITCOUNT string [index index] [BIT]

@@ -54,7 +54,7 @@ impl Store {
             Query::Get { key } => get(self.find(key)),
             Query::GetVersioned { key } => self.get_versioned(key).unwrap_or_else(identity),
             Query::GetRange { key, start, end } => {
-                self.get_range(key, (*start, *end), context.version).unwrap_or_else(identity)
+                self.get_range(key, *start, *end).unwrap_or_else(identity)
             }
             Query::Exists { keys } => {
                 integer(keys.iter().filter(|key| self.find(key).is_some()).count())

@@ -6,7 +6,6 @@
 use super::expiry::Lifetime;
 use super::integer;
 use crate::kv::bytes::Slice;
-use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::coalesce::COALESCED_KEYS_MAX;
 use crate::kv::command::{Bytes, Condition, Outcome, QueryContext, SetReply, parse_integer};
 use crate::kv::store::{EntryContext, Found, Store, Value};
@@ -204,21 +203,12 @@ impl Store {
 
     /// GETRANGE copies a substring. If it shared the value's memory, one byte could keep a megabyte
     /// alive without counting against any limit.
-    pub(super) fn get_range(
-        &self,
-        key: &Bytes,
-        (start, end): (i64, i64),
-        version: ClusterVersion,
-    ) -> Typed {
+    pub(super) fn get_range(&self, key: &Bytes, start: i64, end: i64) -> Typed {
         let empty = Ok(Outcome::Value(Bytes::default()));
         let Some(value) = self.string(key)? else { return empty };
         let length = i64::try_from(value.len()).expect("lengths in memory fit into 63 bits");
         let from_left = |at: i64| if at < 0 { at.saturating_add(length) } else { at };
-        // As in Redis, an end before the first byte stands for that byte, unless the range is
-        // negative and reversed.
-        let is_clamped = version >= ClusterVersion::V5 && !(end < start && start < 0);
-        let end = if is_clamped { from_left(end).max(0) } else { from_left(end) };
-        let (start, end) = (from_left(start).max(0), end.min(length - 1));
+        let (start, end) = (from_left(start).max(0), from_left(end).min(length - 1));
         if start > end {
             return empty;
         }

@@ -345,18 +345,6 @@ impl Model {
         if matches!(command, Command::GetAndExpire { .. }) { value_of(found) } else { flag(holds) }
     }
 
-    /// A query outside the log, which follows the rules of the latest cluster version.
-    pub(super) fn read(&self, query: &Query, now_ms: i128) -> Outcome {
-        let mut query = query.clone();
-        if let Query::GetRange { key, start, end } = &mut query {
-            let length = self.find(key).map_or(0, |pair| pair.value.len() as i64);
-            if *end < -length && (*start >= 0 || start <= end) {
-                *end = 0;
-            }
-        }
-        self.query(&query, now_ms)
-    }
-
     pub(super) fn query(&self, query: &Query, now_ms: i128) -> Outcome {
         let value = |key| value_of(self.find(key));
         let mut sorted = self.pairs.clone();

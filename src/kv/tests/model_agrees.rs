@@ -75,7 +75,7 @@ proptest! {
                 if let Outcome::Frozen(deferred) = outcome {
                     outcome = deferred.run();
                 }
-                prop_assert_eq!(outcome, model.read(&query, i128::from(now_ms)), "{}", query);
+                prop_assert_eq!(outcome, model.query(&query, i128::from(now_ms)), "{}", query);
             }
 
             // Replaying the changes yields the same keys, except that expired ones may linger.

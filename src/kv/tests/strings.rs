@@ -219,8 +219,8 @@ fn a_range_over_many_expired_keys_is_deferred() {
     assert_eq!(deferred.run(), Outcome::List(vec![value("z"), value("v")]));
 }
 
-/// As in Redis, both ends are inclusive and negative offsets count from the end. An end before the
-/// first byte stands for that byte, except in a transaction below cluster version 5.
+/// As in Redis, both ends are inclusive and negative offsets count from the end. Unlike there, a
+/// range that ends before the first byte is empty.
 #[test]
 fn getrange_clamps_its_offsets() {
     let mut server = Server::default();
@@ -234,8 +234,8 @@ fn getrange_clamps_its_offsets() {
         (5, 3, ""),
         (16, 20, ""),
         (-1, -5, ""),
-        (0, i64::MIN, "T"),
-        (-30, -20, "T"),
+        (0, i64::MIN, ""),
+        (-30, -20, ""),
         (-20, -30, ""),
     ] {
         let query = Query::GetRange { key: bytes("k"), start, end };
