@@ -9,7 +9,9 @@ fn connect(cluster: &Cluster) -> Connection {
 
 #[test]
 fn a_listing_that_is_too_large_for_one_reply_is_read_with_a_cursor() {
-    let cluster = Cluster::start(1);
+    let cluster = Cluster::prepare(1);
+    cluster.limit("reply_bytes = 4194304");
+    cluster.start_all();
     let mut client = connect(&cluster);
     let keys: Vec<String> = (0..90).map(|number| format!("doc:{number:02}")).collect();
     for key in keys.iter().map(String::as_str).chain(["other"]) {
