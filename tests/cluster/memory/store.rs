@@ -53,6 +53,12 @@ fn a_million_keys_take_little_memory_and_return_it() {
         for_all_keys(client, "DEL", "", KEYS / 5 * 4);
         wait_until_below("DEL returns memory", dataset_bytes / 4 + remainder_bytes);
         assert_eq!(client.call("FLUSHALL"), "+OK");
+        // Longer writes push the many short changes out of the tail.
+        for _ in 0..2 * TAIL_BYTES / 50_000 {
+            assert_eq!(client.call(&format!("SET filler {}", "v".repeat(50_000))), "+OK");
+        }
+        assert_eq!(client.call("DEL filler"), ":1");
+        assert_eq!(client.call("FLUSHALL"), "+OK");
         wait_until_below("FLUSHALL returns memory", remainder_bytes);
         assert_eq!(info(client, "used_memory_dataset"), 0);
     }
