@@ -14,7 +14,7 @@
 //! - It checks its arguments and the types of its keys in the order in which Redis does, and before
 //!   it changes anything. An error leaves the store unchanged.
 //! - It never panics, whatever its arguments: every server would, at every start.
-//! - It charges the [`Budget`] before work or allocation that its arguments do not bound.
+//! - It charges the `Budget` before work or allocation that its arguments do not bound.
 
 mod bits;
 mod hash;
