@@ -14,7 +14,7 @@ INCR string; DECRBY string index; INCRBY string integer; INCRBYFLOAT string floa
 GETEX string PERSIST; GETEX string PXAT deadline; LCS text text [LEN]; SET text value
 SETBIT string offset 0|1; GETBIT string offset; BITCOUNT string [index index] [BIT]
 BITPOS string 0|1 [index] [index] [BIT]; BITOP AND|OR|XOR any {string}; BITOP NOT any string
-BITFIELD string [OVERFLOW WRAP|SAT|FAIL] {SET|INCRBY width offset integer} [GET width offset]
+BITFIELD string [OVERFLOW WRAP|SAT|FAIL] {SET|INCRBY width offset bits} [GET width offset]
 DEL {any}; UNLINK any; EXISTS {any}; TYPE any; RENAME any any; RENAMENX any any; TOUCH {any}
 COPY any any [DB database] [REPLACE]; MOVE any database; DBSIZE; KEYS glob; PERSIST any
 PEXPIREAT any deadline [NX|XX|GT|LT]; PEXPIRETIME any; EXPIREAT any 1
@@ -84,6 +84,8 @@ class Commands:
             "member": lambda: choice(MEMBERS),
             "value": lambda: choice(MEMBERS + INTEGERS + [1.5, "3e2"]),
             "integer": lambda: choice(INTEGERS),
+            # Redis 7.0 saturates the lowest integer to the highest value of a narrow field.
+            "bits": lambda: choice([*INTEGERS[:-1], -(2**62)]),
             "float": lambda: choice([1, -1, 0.1, 0.2, 2.5, "1e10", "5.0e3", "1e-7", "inf"]),
             "score": lambda: choice(SCORES),
             "bound": lambda: choice(["", "("]) + str(choice(SCORES)),

@@ -37,10 +37,12 @@ def normalize(command, reply):
 
 
 def with_short_floats(reply):
-    """Redis 7.0 prints 17 digits, and later versions the fewest that give the same number."""
+    """Redis 7.0 prints 17 digits, and we the fewest that give the same number. We store -0 as 0."""
     kind, contents = reply
     if isinstance(contents, list):
         return kind, [with_short_floats(item) for item in contents]
+    if contents == b"-0":
+        return kind, b"0"
     if kind in "$," and contents and re.fullmatch(rb"-?\d+(\.\d+|(\.\d+)?e.\d+|\d{16,})", contents):
         return kind, repr(float(contents)).encode()
     return reply
