@@ -36,7 +36,7 @@ fn help_lists_the_exit_codes() {
 #[test]
 fn the_manual_names_only_options_that_exist() {
     /// Options of other programs.
-    const OTHERS: [&str; 27] = [
+    const OTHERS: [&str; 28] = [
         "against",
         "always",
         "dirty",
@@ -52,6 +52,7 @@ fn the_manual_names_only_options_that_exist() {
         "no-block",
         "no-create-home",
         "no-deps",
+        "nocapture",
         "now",
         "open",
         "path",
