@@ -65,7 +65,7 @@ fn with_rounding(bytes: usize) -> usize {
     bytes + bytes / 8
 }
 
-/// The size class of an allocation. Like most allocators, mimalloc has four for each doubling.
+/// An upper estimate of what an allocation takes: many allocators have four sizes per doubling.
 pub(super) fn allocated_bytes(bytes: usize) -> usize {
     bytes.next_multiple_of((bytes.next_power_of_two() / 8).max(16))
 }

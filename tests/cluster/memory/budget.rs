@@ -207,6 +207,12 @@ fn unread_replies_with_the_same_value_take_its_memory_once() {
 #[test]
 fn idle_connections_keep_nothing_of_a_large_request() {
     let mut server = Server::start();
+    // glibc keeps a few MiB of freed memory in each arena, and has eight arenas per core.
+    server.cluster.kill(1);
+    server.cluster.serve_after(1, "export MALLOC_ARENA_MAX=1");
+    server.cluster.leader();
+    (server.client, server.baseline_kib) =
+        (open(&server.cluster), server.cluster.peak_memory_kib(1));
     let mut clients: Vec<Connection> = (0..80).map(|_| open(&server.cluster)).collect();
     let request = resp(&format!("ECHO {}", "v".repeat(MIB)));
     for client in &mut clients {

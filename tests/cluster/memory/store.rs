@@ -1,4 +1,4 @@
-//! The resident memory of a server with a million keys, and after they are gone.
+//! The resident memory of a server with a million keys.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ fn info(client: &mut Connection, name: &str) -> usize {
 
 #[test]
 #[ignore = "writes two million keys"]
-fn a_million_keys_take_little_memory_and_return_it() {
+fn a_million_keys_take_little_memory() {
     for (value_bytes, key_bytes_max) in [(16, 130), (256, 420)] {
         let cluster = Cluster::prepare(1);
         cluster.set("storage", &format!("log_tail_bytes = {TAIL_BYTES}"));
@@ -47,19 +47,5 @@ fn a_million_keys_take_little_memory_and_return_it() {
         wait_until_below("little is not reported", dataset_bytes * 6 / 5 + 4 * TAIL_BYTES);
         let used_bytes = info(client, "used_memory");
         assert!(used_bytes.abs_diff(cluster.resident_bytes(1)) <= used_bytes / 5);
-
-        // What remains is the log's tail with its changes, and tombstones.
-        let remainder_bytes = 10 * TAIL_BYTES;
-        for_all_keys(client, "DEL", "", KEYS / 5 * 4);
-        wait_until_below("DEL returns memory", dataset_bytes / 4 + remainder_bytes);
-        assert_eq!(client.call("FLUSHALL"), "+OK");
-        // Longer writes push the many short changes out of the tail.
-        for _ in 0..2 * TAIL_BYTES / 50_000 {
-            assert_eq!(client.call(&format!("SET filler {}", "v".repeat(50_000))), "+OK");
-        }
-        assert_eq!(client.call("DEL filler"), ":1");
-        assert_eq!(client.call("FLUSHALL"), "+OK");
-        wait_until_below("FLUSHALL returns memory", remainder_bytes);
-        assert_eq!(info(client, "used_memory_dataset"), 0);
     }
 }

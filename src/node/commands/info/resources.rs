@@ -38,7 +38,7 @@ pub fn clients(node: &Node, status: &StatusReport) -> Vec<String> {
     ]
 }
 
-/// `used_memory` is the resident memory, which the allocator keeps close to what is in use.
+/// `used_memory` is the resident memory, including what the allocator keeps for reuse.
 pub fn memory(node: &Node) -> Vec<String> {
     let process = ProcessUsage::read();
     let sizes = [
