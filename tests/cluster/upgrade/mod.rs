@@ -91,7 +91,7 @@ fn an_old_member_holds_the_version_down(mixed: &MixedCluster) {
     mixed.wait_for_compaction(1);
     assert_version_1(mixed, 1);
     let table = mixed.status_table();
-    assert!(table.contains("cluster version 1; 4 waits for n3 "), "{table}");
+    assert!(table.contains("cluster version 1; 5 waits for n3 "), "{table}");
 
     mixed.serve(3, Old);
     mixed.wait_until_ready();
