@@ -2,7 +2,8 @@
 //!
 //! Such an error is an [`Outcome::Text`] that reads as it does in RESP: a minus sign, a code and a
 //! message. No other text starts with a minus sign. A protocol can therefore pass on an error that
-//! it has never heard of, and a new data type needs only a constant for each of its errors.
+//! it has never heard of. The errors of calls use [`Outcome::error`] instead, because their
+//! text need not be a constant.
 
 use super::Outcome;
 use crate::kv::users::UsersError;

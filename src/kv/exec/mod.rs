@@ -27,7 +27,7 @@ mod subset;
 
 pub(super) use keys::Detached;
 pub(super) use overdue::Read;
-pub(super) use scan::{Cost, collect_page};
+pub(super) use scan::{PageCharge, collect_page};
 
 use super::command::{Command, Outcome};
 use super::store::{EntryContext, Store};
@@ -71,6 +71,7 @@ impl Store {
     }
 }
 
-fn integer(count: usize) -> Outcome {
-    Outcome::Integer(i64::try_from(count).expect("lengths in memory fit into 63 bits"))
+/// A count or a length as an outcome.
+pub(super) fn integer(count: usize) -> Outcome {
+    Outcome::Integer(i64::try_from(count).unwrap_or(i64::MAX))
 }

@@ -51,11 +51,11 @@ pub(super) fn page<'a>(
     let is_old = version < ClusterVersion::V5;
     let work_max = count.clamp(1, if is_old { SCAN_KEYS_MAX } else { SCAN_COUNT_MAX });
     let (mut work_done, mut bytes) = (0, 0);
-    let mut charge = |cost: Cost| {
+    let mut charge = |cost: PageCharge| {
         match cost {
-            Cost::Work(work) if work > work_left && !is_old => return Err(too_many()),
-            Cost::Work(work) => work_done += work,
-            Cost::Reply(key_bytes) => bytes += key_bytes,
+            PageCharge::Work(work) if work > work_left && !is_old => return Err(too_many()),
+            PageCharge::Work(work) => work_done += work,
+            PageCharge::Reply(key_bytes) => bytes += key_bytes,
         }
         match bytes > reply_bytes_max {
             true => Err(Outcome::ReplyTooBig { bytes_max: reply_bytes_max }),
@@ -72,7 +72,7 @@ pub(super) fn page<'a>(
 }
 
 /// What a page is about to spend on one key.
-pub(in crate::kv) enum Cost {
+pub(in crate::kv) enum PageCharge {
     /// The work of visiting it.
     Work(usize),
     /// Its length, because it is returned.
@@ -86,7 +86,7 @@ pub(in crate::kv) fn collect_page(
     candidates: &mut dyn Iterator<Item = (u64, Slice<'_>, bool)>,
     pattern: Option<&Bytes>,
     work_max: usize,
-    charge: &mut dyn FnMut(Cost) -> Result<(), Outcome>,
+    charge: &mut dyn FnMut(PageCharge) -> Result<(), Outcome>,
 ) -> Result<Outcome, Outcome> {
     let glob = pattern.map(|pattern| glob::Pattern::new(pattern));
     let (mut work_done, mut last, mut next_cursor) = (0, None, 0);
@@ -98,10 +98,10 @@ pub(in crate::kv) fn collect_page(
         }
         last = Some(position);
         let work = work(&key, pattern);
-        charge(Cost::Work(work))?;
+        charge(PageCharge::Work(work))?;
         work_done += work;
         if is_wanted && glob.as_ref().is_none_or(|glob| glob.matches(&key)) {
-            charge(Cost::Reply(key.len()))?;
+            charge(PageCharge::Reply(key.len()))?;
             keys.push(Outcome::Value(key.to_bytes()));
         }
     }

@@ -7,7 +7,7 @@ use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::command::{
     Command, Condition, Database, Deadline, Expiry, Outcome, SetReply, parse_integer,
 };
-use crate::kv::exec::{Cost, Detached, collect_page};
+use crate::kv::exec::{Detached, PageCharge, collect_page};
 use crate::kv::store::Value;
 use crate::limits::{RANDOM_KEY_TRIES_MAX, SCAN_COUNT_MAX};
 
@@ -96,8 +96,8 @@ fn scan_type(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
         (position, key, found.is_some_and(|found| is(wanted, found.value.type_name())))
     });
     let mut charge = |cost| match cost {
-        Cost::Work(work) => Ok(reader.budget.visit(work)?),
-        Cost::Reply(bytes) => Ok(reader.budget.reply(1, bytes)?),
+        PageCharge::Work(work) => Ok(reader.budget.visit(work)?),
+        PageCharge::Reply(bytes) => Ok(reader.budget.reply(1, bytes)?),
     };
     collect_page(&mut candidates, pattern, count, &mut charge).map_err(Failure)
 }

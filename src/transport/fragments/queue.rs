@@ -60,7 +60,7 @@ impl FragmentQueue {
             _ => self.clear(),
         }
         let starts_large = request.entries.first().is_some_and(
-            |entry| matches!(&entry.payload, Payload::Command(command) if is_large(command)),
+            |entry| matches!(&entry.payload, Payload::Command(command) if needs_fragments(command)),
         );
         let oldest = self.waiting.front().and_then(append_entries);
         if oldest.is_some() || starts_large {
@@ -76,7 +76,7 @@ impl FragmentQueue {
         if *part == 0 {
             self.clear();
         }
-        let must_wait = !self.waiting.is_empty() || commands.first().is_some_and(is_large);
+        let must_wait = !self.waiting.is_empty() || commands.first().is_some_and(needs_fragments);
         if must_wait {
             self.waiting.push_back(Frame { raft: Vec::new(), gateway: vec![message.clone()] });
         }
@@ -94,7 +94,7 @@ impl FragmentQueue {
             return Fragment::CANCEL.encode(buffer);
         }
         let Some(frame) = self.waiting.front_mut() else { return };
-        if let Some(command) = sole_command(frame).filter(|command| is_large(command)) {
+        if let Some(command) = sole_command(frame).filter(|command| needs_fragments(command)) {
             let (total_bytes, offset) = (command.len(), self.sent_bytes);
             self.sent_bytes = total_bytes.min(offset + FRAGMENT_BYTES);
             let bytes = &command.0[offset..self.sent_bytes];
@@ -109,7 +109,7 @@ impl FragmentQueue {
     }
 }
 
-fn is_large(command: &Command) -> bool {
+fn needs_fragments(command: &Command) -> bool {
     command.len() > UNFRAGMENTED_BYTES_MAX
 }
 

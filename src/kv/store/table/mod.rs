@@ -16,7 +16,8 @@
 //! not part of the state. Tables are equal if they hold the same keys and values.
 //!
 //! The rows and the three trees are copy-on-write. The hash index is not, so a clone has none and
-//! looks keys up in the order. That is fast enough for what clones do: snapshots and slow queries.
+//! looks keys up in the order. That is fast enough for snapshots and slow queries. A clone that a
+//! transaction rolls back to takes over the index of the table that it replaces.
 
 mod index;
 mod leaf;

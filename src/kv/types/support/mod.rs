@@ -31,11 +31,7 @@ pub(super) use spec::{Run, commands};
 use std::ops::Deref;
 
 use crate::kv::command::Outcome;
-
-/// A count or a length as an outcome.
-pub(super) fn integer(count: usize) -> Outcome {
-    Outcome::Integer(i64::try_from(count).unwrap_or(i64::MAX))
-}
+pub(super) use crate::kv::exec::integer;
 
 /// 1 or 0.
 pub(super) fn flag(holds: bool) -> Outcome {
