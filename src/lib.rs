@@ -124,6 +124,7 @@ pub mod config;
 pub mod docs;
 pub mod lab;
 pub mod limits;
+mod lua;
 pub mod naming;
 pub mod node;
 pub mod protocol;

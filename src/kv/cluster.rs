@@ -32,8 +32,10 @@ impl ClusterVersion {
     pub const V4: ClusterVersion = ClusterVersion(4);
     /// Adds [calls](super::command::Call), and with them collections, and databases.
     pub const V5: ClusterVersion = ClusterVersion(5);
+    /// Adds scripts, streams, channels, and the calls of the blocking commands.
+    pub const V6: ClusterVersion = ClusterVersion(6);
     /// The highest version that this build supports.
-    pub const LATEST: ClusterVersion = ClusterVersion::V5;
+    pub const LATEST: ClusterVersion = ClusterVersion::V6;
 }
 
 impl Default for ClusterVersion {

@@ -20,6 +20,9 @@ impl StateMachine {
         if entry.version < ClusterVersion::V5 && !proposal.is_write() {
             return Outcome::error("ERR this command needs cluster version 5");
         }
+        if proposal.statements().iter().any(|it| it.action.since() > entry.version) {
+            return Outcome::error("ERR this command needs cluster version 6");
+        }
         match proposal {
             Proposal::Single(statement) => self.databases.execute_single(entry, statement),
             Proposal::Transaction { watches, statements } => {

@@ -14,6 +14,8 @@ mod gateway;
 mod kv;
 #[path = "../../src/limits/mod.rs"]
 mod limits;
+#[path = "../../src/lua/mod.rs"]
+mod lua;
 #[path = "../../src/naming.rs"]
 mod naming;
 #[path = "../../src/raft/mod.rs"]

@@ -3,13 +3,14 @@
 use crate::source::{assert_none, module, paths_after, shipped_code};
 
 /// The paths that each top-level module may use, besides itself, `limits` and `naming`. `*` is all.
-const LAYERS: [(&str, &[&str]); 22] = [
+const LAYERS: [(&str, &[&str]); 23] = [
     ("limits", &[]),
     ("naming", &[]),
     ("docs", &[]),
     ("lab", &[]),
     ("raft", &[]),
-    ("kv", &[]),
+    ("lua", &[]),
+    ("kv", &["lua"]),
     ("gateway", &["raft::types", "kv::command", "kv::encoding"]),
     (
         "protocol",

@@ -9,6 +9,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Bytes, Command, Database, Operation, Query, Watch, Write};
+use crate::kv::cluster::ClusterVersion;
 
 /// A command by its name and arguments, as the client sent them.
 ///
@@ -139,6 +140,16 @@ impl From<Operation> for Action {
         match operation {
             Operation::Command(command) => Action::Command(command),
             Operation::Query(query) => Action::Query(query),
+        }
+    }
+}
+
+impl Action {
+    /// The lowest cluster version whose servers know this action.
+    pub fn since(&self) -> ClusterVersion {
+        match self {
+            Action::Command(_) | Action::Query(_) => ClusterVersion::V1,
+            Action::Call(call) => call.spec().since,
         }
     }
 }

@@ -12,6 +12,7 @@ use crate::kv::command::{Outcome, parse_integer};
 use crate::limits::BIT_OFFSET_MAX;
 
 pub(super) const COMMANDS: &[Spec] = commands! {
+    since V5;
     "SETBIT" "key offset bit", exactly(3), Grow(set),
         [Write Bitmap Slow] [At(0): ReadAndWrite],
         "sets one bit of the value and returns its old state";

@@ -3,9 +3,9 @@
 //!
 //! The log holds such a command as a [`Call`](super::command::Call): its name and arguments. Its
 //! syntax and its rules are therefore part of the log format. A new command or option, or a new
-//! result for an old one, needs a new cluster version: raise `ClusterVersion::LATEST`, let
-//! `encoding::version_needed` return it for entries with the new command, and choose between old
-//! and new results by `entry.version`. Every row here needs version 5.
+//! result for an old one, needs a new cluster version: raise `ClusterVersion::LATEST`, put a new
+//! command in a table `since` that version, and choose between old and new results by
+//! `entry.version`.
 //!
 //! A cheap command takes the fast paths once it is listed in `command/cost.rs`.
 //!

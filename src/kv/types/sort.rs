@@ -16,6 +16,7 @@ use crate::kv::command::Outcome;
 use crate::kv::store::Value;
 
 pub(super) const COMMANDS: &[Spec] = commands! {
+    since V5;
     "SORT" "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA] \
         [STORE newkey]", at_least(1), Grow(sort),
         [Write Set SortedSet List Slow Dangerous] [At(0): Read, Found(destination): Write],

@@ -9,6 +9,7 @@ use crate::kv::command::{Outcome, Shape};
 use subsequence::Match;
 
 pub(super) const COMMANDS: &[Spec] = commands! {
+    since V5;
     "INCRBYFLOAT" "key increment", exactly(2), Grow(increment_by_float),
         [Write String Fast] [At(0): ReadAndWrite],
         "adds to the key's floating-point value and returns the result";
@@ -75,4 +76,4 @@ fn longest_common_subsequence(reader: Reader<'_>, mut arguments: Arguments<'_>) 
     Ok(Shape::Map.of([name("matches"), Outcome::List(listed), name("len"), integer(length)]))
 }
 
-pub(super) const FORMS: &[Spec] = commands! {};
+pub(super) const FORMS: &[Spec] = commands! { since V5; };

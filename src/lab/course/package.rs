@@ -28,19 +28,23 @@ unused_variables = \"allow\"
 ";
 
 /// The crates that the three programs use. Their versions and features are the project's.
-const DEPENDENCIES: [&str; 14] = [
+const DEPENDENCIES: [&str; 18] = [
     "byteview",
     "crc32fast",
     "equivalent",
     "getrandom",
     "hashbrown",
     "imbl",
+    "libm",
     "log",
+    "memchr",
+    "mlua",
     "postcard",
     "rustc_apfloat",
     "rustix",
     "serde",
     "serde_json",
+    "sha1_smol",
     "thiserror",
     "triomphe",
 ];

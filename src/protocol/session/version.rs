@@ -60,7 +60,7 @@ impl Session {
     /// Whether the request would be parsed into something that this session's version lacks.
     fn may_be_outdated_for(&self, decoded: &Decoded) -> bool {
         let DecodedKind::Arguments(arguments) = &decoded.what else { return false };
-        if self.cluster_version >= ClusterVersion::V5
+        if self.cluster_version >= ClusterVersion::LATEST
             || !self.is_for_node
             || self.has_feed
             || self.rights().is_none()
@@ -69,11 +69,13 @@ impl Session {
         }
         let context = Context {
             scripts: &ReadOnlyCache(&*self.scripts),
-            cluster_version: ClusterVersion::V5,
+            cluster_version: ClusterVersion::LATEST,
             ..self.context()
         };
         let parsed = commands::parse(arguments.clone(), context);
-        parsed.is_ok_and(|(_, it)| self.needs_version_5(&it.in_database(Database::FIRST)))
+        parsed.is_ok_and(|(_, it)| {
+            self.version_needed(&it.in_database(Database::FIRST)) > self.cluster_version
+        })
     }
 
     /// Refuses what a server of the cluster might be unable to execute.
@@ -83,10 +85,14 @@ impl Session {
         invocation: &Invocation,
     ) -> Result<(), InvalidRequest> {
         let version = self.cluster_version;
-        if version >= ClusterVersion::V5 || !self.needs_version_5(invocation) {
+        if version >= ClusterVersion::LATEST {
             return Ok(());
         }
-        if self.is_too_large_for_version_4(invocation) {
+        let needed = self.version_needed(invocation);
+        if version >= needed {
+            return Ok(());
+        }
+        if needed == ClusterVersion::V5 && self.is_too_large_for_version_4(invocation) {
             if is_exec(invocation) {
                 self.transaction = Transaction::default();
             }
@@ -96,8 +102,8 @@ impl Session {
             )));
         }
         Err(InvalidRequest::Other(format!(
-            "this {} needs cluster version 5, and the cluster is at version {version}: upgrade \
-             every server; STATUS shows which are left",
+            "this {} needs cluster version {needed}, and the cluster is at version {version}: \
+             upgrade every server; STATUS shows which are left",
             id.spec().name
         )))
     }
@@ -124,18 +130,18 @@ impl Session {
         bytes > V4_ENTRY_BYTES_MAX
     }
 
-    /// A write or read must have its general form.
-    fn needs_version_5(&self, invocation: &Invocation) -> bool {
-        if self.is_too_large_for_version_4(invocation) {
-            return true;
-        }
-        match invocation {
-            Invocation::Session(SessionCommand::Select(database)) => *database != Database::FIRST,
+    /// The lowest version that can execute it. A write or read must have its general form.
+    fn version_needed(&self, invocation: &Invocation) -> ClusterVersion {
+        let by_content = match invocation {
+            Invocation::Session(SessionCommand::Select(Database::FIRST)) => None,
+            Invocation::Session(SessionCommand::Select(_)) => Some(ClusterVersion::V5),
             Invocation::Request(request) => {
-                request.statements().iter().any(|it| matches!(it.action, Action::Call(_)))
+                request.statements().iter().map(|it| it.action.since()).max()
             }
-            Invocation::Session(_) | Invocation::Reply(_) => false,
-        }
+            Invocation::Session(_) | Invocation::Reply(_) => None,
+        };
+        let by_size = self.is_too_large_for_version_4(invocation).then_some(ClusterVersion::V5);
+        by_content.max(by_size).unwrap_or(ClusterVersion::V1)
     }
 }
 

@@ -4,7 +4,7 @@
 pub const DIRECTORY_FORMAT: u32 = 2;
 /// The newest format. From 3 on, a format is that of new directories, with a log that may have
 /// entries of the cluster version one below its number.
-pub const DIRECTORY_FORMAT_MAX: u32 = 6;
+pub const DIRECTORY_FORMAT_MAX: u32 = 7;
 /// The earlier format, without `snapshots/`. Startup adds that directory.
 pub const DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS: u32 = 1;
 

@@ -12,7 +12,7 @@ use byteview::ByteView;
 
 use super::{DecodeError, HEADER_BYTES, decode_header, encode_body};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{RequestId, Write};
+use crate::kv::command::{Action, RequestId, Write};
 use crate::kv::users::UserChange;
 
 /// Like the tag of a control entry, these are far from the variant numbers of `Write`.
@@ -61,6 +61,10 @@ pub fn is_user_change(bytes: &[u8]) -> bool {
 
 /// The lowest cluster version at which a gateway's command may be in the log.
 pub fn version_needed(bytes: &[u8]) -> ClusterVersion {
+    let mut is_newer = |action: &Action| action.since() > ClusterVersion::V5;
+    if super::proposal::is_proposal(bytes) && super::inspect::any_action(bytes, &mut is_newer) {
+        return ClusterVersion::V6;
+    }
     // A session measures a write without its header and its revision.
     let is_too_large = bytes.len() > crate::limits::V4_ENTRY_BYTES_MAX + 1024;
     if is_too_large || super::proposal::is_proposal(bytes) {

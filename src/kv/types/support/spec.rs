@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::{Arguments, Executed, Reader, Writer};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{AclCategory, Arity, Bytes, KeyAccess, parse_integer};
 
 /// One command.
@@ -18,6 +19,8 @@ pub(crate) struct Spec {
     /// Every key that the command reads or writes, and the access that a user needs to it.
     pub(crate) keys: &'static [(Positions, KeyAccess)],
     pub(crate) summary: &'static str,
+    /// The cluster version that added the command.
+    pub(crate) since: ClusterVersion,
 }
 
 /// The function of a command, by its effect on the store.
@@ -70,13 +73,14 @@ impl Positions {
     }
 }
 
-/// A table of commands. A row has three lines:
+/// A table of the commands that one cluster version added. A row has three lines:
 ///
 /// 1. name, usage, [`Arity`], and the function with its kind of [`Run`];
 /// 2. the ACL categories, and the [`Positions`] of its keys with their [`KeyAccess`];
 /// 3. a summary.
 macro_rules! commands {
-    ($($name:literal $usage:literal, $arity:ident($($count:literal),+), $kind:ident($run:expr),
+    (since $since:ident;
+     $($name:literal $usage:literal, $arity:ident($($count:literal),+), $kind:ident($run:expr),
        [$($category:ident)+] [$($positions:ident($at:expr): $access:ident),*],
        $summary:literal;)*) => {
         &[$($crate::kv::types::support::Spec {
@@ -90,6 +94,7 @@ macro_rules! commands {
                 $crate::kv::command::KeyAccess::$access,
             )),*],
             summary: $summary,
+            since: $crate::kv::cluster::ClusterVersion::$since,
         }),*]
     };
 }

@@ -1,0 +1,56 @@
+//! What a script exchanges with the server.
+
+/// The reply to a command, or the result of a script: a value of RESP3.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Reply {
+    Null,
+    Integer(i64),
+    Bulk(Vec<u8>),
+    Status(Vec<u8>),
+    /// With its code, without the minus sign.
+    Error(Vec<u8>),
+    Array(Vec<Reply>),
+    Set(Vec<Reply>),
+    Map(Vec<(Reply, Reply)>),
+    Double(f64),
+    Boolean(bool),
+    BigNumber(Vec<u8>),
+    Verbatim {
+        format: [u8; 3],
+        text: Vec<u8>,
+    },
+}
+
+/// The protocol in which a script sees replies, as chosen with `redis.setresp`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Resp {
+    Two,
+    Three,
+}
+
+/// Why a script was stopped. `pcall` cannot catch it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Limit {
+    /// It has done too much work.
+    Steps,
+    /// It has allocated too much memory.
+    Memory,
+    /// Its commands have exceeded the host's budget.
+    Host,
+}
+
+/// The server, as a script sees it.
+pub(crate) trait Host {
+    /// Executes a command, given with its name. With [`Resp::Two`], the reply has only the types
+    /// of RESP2.
+    fn call(&mut self, words: &[&[u8]], resp: Resp) -> Result<Reply, Limit>;
+
+    /// `redis.acl_check_cmd`. The error is for an unknown command or a wrong number of arguments.
+    fn is_permitted(&self, words: &[&[u8]]) -> Result<bool, Vec<u8>>;
+
+    /// `redis.log`, with a level from 0 for debug to 3 for warning.
+    fn log(&mut self, level: u8, message: &[u8]);
+
+    /// Undoes every call and restores the budget, because the script starts again.
+    fn restart(&mut self);
+}
