@@ -16,13 +16,16 @@ from pathlib import Path
 import servers
 
 UNITS = [f"type/{name}" for name in ["string", "incr", "hash", "list", "set", "zset"]]
+UNITS += ["type/stream", "type/stream-cgroups", "pubsub", "scripting"]
 UNITS += ["keyspace", "scan", "expire", "multi", "bitops", "bitfield", "sort"]
 SHARE_MIN = 0.95
 
-# Left out on both sides: tests of blocking commands, and those that read Redis' replication stream.
-BLOCKING = r"/(?i)\m(B[LR]POP|BRPOPLPUSH|BLMOVE|BLMPOP|BZPOP|BZMPOP)|(?:block|Linked LMOVEs)"
-OPTIONS = ["--durable", "--ignore-encoding", "--ignore-digest", "--timeout", "600"]
-OPTIONS += ["--tags", "-needs:repl -large-memory", "--skiptest", BLOCKING]
+# Left out on both sides: the tests that read Redis' replication stream.
+OPTIONS = ["--durable", "--ignore-encoding", "--ignore-digest", "--timeout", "120"]
+OPTIONS += ["--tags", "-needs:repl -large-memory"]
+
+# Many tests of scripts run a second time as Redis Functions. Without FCALL, Redis fails those too.
+WITHOUT_FUNCTIONS = ["--rename-command", "FCALL", "", "--rename-command", "FCALL_RO", ""]
 
 DEBIAN = """Types: deb-src
 URIs: http://deb.debian.org/debian
@@ -73,7 +76,7 @@ def main():
     source, known = source_tree(), known_differences()
     expected_count = missed_count = unknown_count = 0
     for unit in arguments.units:
-        with servers.redis() as port:
+        with servers.redis(*WITHOUT_FUNCTIONS) as port:
             expected, output = run_unit(source, unit, port)
         if not expected:
             sys.exit(f"Redis passes no test of {unit}:\n{output}")
