@@ -12,7 +12,7 @@ use super::command::{
 use super::digest::mix;
 use super::exec::Read;
 use super::machine::StateMachine;
-use super::store::Store;
+use super::store::{Databases, Store};
 use super::types::{Budget, Random};
 use crate::limits::{DEFERRED_WORK_MAX, QUERY_WORK_MAX};
 
@@ -65,16 +65,18 @@ impl StateMachine {
             },
             Read::Call(call) => {
                 let seed = mix(mix(self.applied_index) ^ now_ms) ^ self.databases.next_read();
-                match evaluate(call, self.databases.get(database), None, &context, seed) {
+                match read_call(call, &self.databases, database, &context, seed) {
                     Outcome::TooMany { .. } => (Action::Call(call.clone()), seed),
                     outcome => return outcome,
                 }
             }
         };
         let store = self.databases.get(database).clone();
+        let inspects = matches!(read, Read::Call(call) if call.inspects());
+        let databases = inspects.then(|| self.databases.clone());
         let seed = seed ^ mix(self.databases.next_read() ^ now_ms << 20);
         let context = QueryContext { work_left: DEFERRED_WORK_MAX, ..context };
-        let slow = Box::new(SlowQuery { store, action, context, seed });
+        let slow = Box::new(SlowQuery { store, databases, action, context, seed });
         Outcome::Frozen(Box::new(DeferredQuery(Deferral::Slow(slow))))
     }
 }
@@ -86,6 +88,17 @@ fn unwrap<'a>(query: &'a Query, carried: Option<&'a Statement>) -> (Database, Re
         Some(Statement { database, action: Action::Call(it) }) => (*database, Read::Call(it)),
         _ => (Database::FIRST, Read::Query(query)),
     }
+}
+
+fn read_call(
+    call: &Call,
+    databases: &Databases,
+    database: Database,
+    context: &QueryContext,
+    seed: u64,
+) -> Outcome {
+    let budget = Budget::new(context.work_left, context.reply_bytes_max, 0);
+    call.read(databases, database, &budget, &Random::new(seed))
 }
 
 fn evaluate(
@@ -106,8 +119,11 @@ impl DeferredQuery {
             Ok(SlowQuery { store, action: Action::Query(query), context, .. }) => {
                 context.bounded(store.evaluate(query, &mut context.clone()))
             }
-            Ok(SlowQuery { store, action: Action::Call(call), context, seed }) => {
-                evaluate(call, store, None, context, *seed)
+            Ok(SlowQuery { store, databases, action: Action::Call(call), context, seed }) => {
+                match databases {
+                    Some(databases) => read_call(call, databases, Database::FIRST, context, *seed),
+                    None => evaluate(call, store, None, context, *seed),
+                }
             }
             Ok(_) => unreachable!("only reads are deferred"),
             Err(outcome) => outcome.clone(),

@@ -18,7 +18,7 @@ impl Databases {
     ) -> Outcome {
         match action {
             Action::Command(command) => self.execute_command(entry, database, command),
-            Action::Call(call) if call.writes() => {
+            Action::Call(call) if call.writes() || call.inspects() => {
                 call.execute(self, database, entry, budget, random)
             }
             read => self.get(database).evaluate_action(&read, context, budget, random),

@@ -6,7 +6,7 @@
 use super::{Action, Bytes, Query};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::digest::{Digest, Kind};
-use crate::kv::store::Store;
+use crate::kv::store::{Databases, Store};
 use crate::limits::OVERDUE_MS;
 
 /// The result of a command or a query.
@@ -145,6 +145,8 @@ pub(in crate::kv) enum Deferral {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(in crate::kv) struct SlowQuery {
     pub(in crate::kv) store: Store,
+    /// A view of the whole state, for a call that inspects a shared table.
+    pub(in crate::kv) databases: Option<Databases>,
     pub(in crate::kv) action: Action,
     pub(in crate::kv) context: QueryContext,
     /// The seed of its random choices.

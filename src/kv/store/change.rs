@@ -1,12 +1,15 @@
-//! The changes that applying an entry reports, for FEED.
+//! What applying an entry reports: the changes to keys, for FEED, and the published messages.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::mem;
 
 use super::Value;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::Collection;
 use crate::kv::database::Database;
+use crate::limits::{ENTRY_PUBLISHED_BYTES_MAX, MESSAGE_OVERHEAD_BYTES};
 use crate::limits::{LISTED_BYTES_MAX, LISTED_KEYS_MAX};
 
 /// A change to one string of database 0. Entries are atomic: a transaction that writes a key twice
@@ -32,6 +35,8 @@ impl Change {
 
 /// A change to one key of any type and database, as FEED reports it. A transaction that writes a
 /// key twice produces one event, with the final effect.
+///
+/// A published message is an event too, in the order of publication. FEED does not report it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Event {
@@ -39,7 +44,7 @@ pub struct Event {
     pub index: u64,
     /// The database of the key.
     pub database: Database,
-    /// The key. It is empty for [`Effect::Gap`].
+    /// The key, or the channel of a message. It is empty for a gap.
     pub key: Bytes,
     /// What has become of the key.
     pub effect: Effect,
@@ -57,19 +62,35 @@ pub enum Effect {
     Deleted,
     /// Any key of the database may have changed: there were too many to list.
     Gap,
+    /// This message was published on the channel.
+    Message(Bytes),
+    /// The same on a shard channel, with SPUBLISH.
+    ShardMessage(Bytes),
+    /// The entry published too much to list. Its further messages are omitted.
+    MessageGap,
 }
 
 impl Event {
     /// See [`Change::bytes`].
     pub fn bytes(&self) -> usize {
-        self.key.len() + if let Effect::String(value) = &self.effect { value.len() } else { 0 }
+        use Effect::{Message, ShardMessage, String};
+        match &self.effect {
+            String(value) | Message(value) | ShardMessage(value) => self.key.len() + value.len(),
+            _ => self.key.len(),
+        }
     }
 
-    /// The same as a [`Change`], unless it is a gap or concerns a database other than 0.
+    /// Whether the event is for the subscribers of channels, and concerns no key.
+    pub fn is_message(&self) -> bool {
+        matches!(self.effect, Effect::Message(_) | Effect::ShardMessage(_) | Effect::MessageGap)
+    }
+
+    /// The same as a [`Change`], unless it is a gap or a message, or concerns a database other than 0.
     pub fn into_change(self) -> Option<Change> {
         let value = match self.effect {
             _ if self.database != Database::FIRST => return None,
             Effect::Gap => return None,
+            Effect::Message(_) | Effect::ShardMessage(_) | Effect::MessageGap => return None,
             Effect::String(value) => Some(value),
             Effect::Collection(_) | Effect::Deleted => None,
         };
@@ -104,6 +125,18 @@ pub(in crate::kv) struct EntryContext<'a> {
     /// What flushes and swaps may still list.
     listed_keys_left: usize,
     listed_bytes_left: usize,
+    /// What messages may still take, or `None` after a [`Effect::MessageGap`].
+    published_bytes_left: Option<usize>,
+    mark: Mark,
+}
+
+/// What it takes to return to an earlier point in the entry.
+#[derive(Debug, Default)]
+struct Mark {
+    events: usize,
+    /// The effects that the events before the mark had then, if they have been replaced since.
+    replaced: BTreeMap<usize, Effect>,
+    published_bytes_left: Option<usize>,
 }
 
 impl<'a> EntryContext<'a> {
@@ -123,6 +156,8 @@ impl<'a> EntryContext<'a> {
             indexed_end: 0,
             listed_keys_left: LISTED_KEYS_MAX,
             listed_bytes_left: LISTED_BYTES_MAX,
+            published_bytes_left: Some(ENTRY_PUBLISHED_BYTES_MAX),
+            mark: Mark::default(),
         }
     }
 
@@ -137,6 +172,46 @@ impl<'a> EntryContext<'a> {
         self.events.truncate(self.merged_from.unwrap_or(self.events.len()));
         self.positions.clear();
         (self.merged_databases, self.indexed_end) = (0, 0);
+    }
+
+    /// Sets the point that `roll_back_to_mark` returns to, in place of any earlier one.
+    pub(in crate::kv) fn mark(&mut self) {
+        let (events, published_bytes_left) = (self.events.len(), self.published_bytes_left);
+        self.mark = Mark { events, replaced: BTreeMap::new(), published_bytes_left };
+    }
+
+    /// Undoes the events and messages since `mark`, because their writes have been rolled back.
+    pub(in crate::kv) fn roll_back_to_mark(&mut self) {
+        let Mark { events, replaced, published_bytes_left } = mem::take(&mut self.mark);
+        for (position, effect) in replaced {
+            self.events[position].effect = effect;
+        }
+        for Event { database, key, .. } in self.events.drain(events..) {
+            if let Entry::Occupied(position) = self.positions.entry((database, key))
+                && *position.get() >= events
+            {
+                position.remove();
+            }
+        }
+        self.indexed_end = self.indexed_end.min(events);
+        self.published_bytes_left = published_bytes_left;
+    }
+
+    /// Records a message, which every server delivers to its subscribers of `channel`.
+    pub(in crate::kv) fn publish(&mut self, channel: Bytes, message: Bytes) {
+        self.record_message(channel, Effect::Message(message));
+    }
+
+    /// Like `publish`, for any effect that carries a message.
+    pub(in crate::kv) fn record_message(&mut self, channel: Bytes, effect: Effect) {
+        let Some(bytes_left) = self.published_bytes_left else { return };
+        let mut event =
+            Event { index: self.index, database: Database::FIRST, key: channel, effect };
+        self.published_bytes_left = bytes_left.checked_sub(MESSAGE_OVERHEAD_BYTES + event.bytes());
+        if self.published_bytes_left.is_none() {
+            (event.key, event.effect) = (Bytes::default(), Effect::MessageGap);
+        }
+        self.events.push(event);
     }
 
     /// Records a key's new string, or its removal.
@@ -216,14 +291,17 @@ impl<'a> EntryContext<'a> {
             let (start, end) =
                 (self.indexed_end.max(self.merged_from.unwrap_or(0)), self.events.len());
             for (position, event) in (start..).zip(&self.events[start..]) {
-                if event.effect != Effect::Gap {
+                if event.effect != Effect::Gap && !event.is_message() {
                     self.positions.insert((event.database, event.key.clone()), position);
                 }
             }
             let position = *self.positions.entry((self.database, key.clone())).or_insert(end);
             self.indexed_end = end.max(position + 1);
             if position < end {
-                self.events[position].effect = effect;
+                let replaced = mem::replace(&mut self.events[position].effect, effect);
+                if position < self.mark.events {
+                    self.mark.replaced.entry(position).or_insert(replaced);
+                }
                 return;
             }
         }

@@ -111,7 +111,12 @@ impl Call {
 
     /// Whether the outcome may depend on keys that are not among the arguments.
     pub(in crate::kv) fn reads_unnamed_keys(&self) -> bool {
-        self.spec().keys.is_empty() || self.has_key_pattern()
+        self.spec().keys.is_empty() && !self.inspects() || self.has_key_pattern()
+    }
+
+    /// Whether the call reads a table that all databases share, and no key.
+    pub(in crate::kv) fn inspects(&self) -> bool {
+        matches!(self.spec().run, Run::Inspect(_))
     }
 
     /// Whether the call reads the values of keys that it finds by a pattern.
@@ -129,14 +134,28 @@ impl Call {
         random: &Random,
     ) -> Outcome {
         let (Run::Grow(run) | Run::Shrink(run)) = self.spec().run else {
-            return self.evaluate(databases.get(database), None, budget, random);
+            return self.read(databases, database, budget, random);
         };
         let value_bytes_max = usize::try_from(self.value_bytes_max).unwrap_or(usize::MAX);
         let mut writer = Writer { databases, database, entry, budget, random, value_bytes_max };
         run(&mut writer, Arguments::new(self)).unwrap_or_else(Outcome::from)
     }
 
-    /// Evaluates a call that only reads. A call that lists keys lists only those in `subset`.
+    /// Evaluates a call that does not write.
+    pub(in crate::kv) fn read(
+        &self,
+        databases: &Databases,
+        database: Database,
+        budget: &Budget,
+        random: &Random,
+    ) -> Outcome {
+        let Run::Inspect(run) = self.spec().run else {
+            return self.evaluate(databases.get(database), None, budget, random);
+        };
+        run(databases, budget, Arguments::new(self)).unwrap_or_else(Outcome::from)
+    }
+
+    /// Evaluates a call that only reads keys. A call that lists keys lists only those in `subset`.
     pub(in crate::kv) fn evaluate(
         &self,
         store: &Store,

@@ -2,9 +2,10 @@
 
 use std::ops::Range;
 
-use super::{Arguments, Executed, Reader, Writer};
+use super::{Arguments, Budget, Executed, Reader, Writer};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{AclCategory, Arity, Bytes, KeyAccess, parse_integer};
+use crate::kv::store::Databases;
 
 /// One command.
 pub(crate) struct Spec {
@@ -31,6 +32,8 @@ pub(in crate::kv) enum Run {
     Grow(fn(&mut Writer<'_, '_>, Arguments<'_>) -> Executed),
     /// It only removes data.
     Shrink(fn(&mut Writer<'_, '_>, Arguments<'_>) -> Executed),
+    /// It reads no key, but a table that all databases share.
+    Inspect(fn(&Databases, &Budget, Arguments<'_>) -> Executed),
 }
 
 /// Where keys are among the arguments after the name, counted from 0.
@@ -47,7 +50,7 @@ pub(crate) enum Positions {
 
 impl Spec {
     pub(crate) const fn writes(&self) -> bool {
-        !matches!(self.run, Run::Read(_))
+        !matches!(self.run, Run::Read(_) | Run::Inspect(_))
     }
 
     /// Whether the command is refused while the store is full.
