@@ -137,12 +137,23 @@ class Cluster:
         return [self.binary, name, "--config", self.config, "--id", str(number)]
 
     def start(self):
-        with open(self.config.parent / "log", "a") as log:
-            for number in range(1, self.size + 1):
-                process = subprocess.Popen(self.command("serve", number), stdout=log, stderr=log)
-                self.processes.append(process)
+        for number in range(1, self.size + 1):
+            self.processes.append(self.serve(number))
         for port in self.ports:
             wait_until_writable(port)
+
+    def serve(self, number):
+        with open(self.config.parent / "log", "a") as log:
+            return subprocess.Popen(self.command("serve", number), stdout=log, stderr=log)
+
+    def restart(self, position, down_seconds):
+        """Kills the server with this position in `ports`, and starts it again."""
+        assert self.processes[position].poll() is None, "the server has ended by itself"
+        self.processes[position].kill()
+        self.processes[position].wait()
+        time.sleep(down_seconds)
+        self.processes[position] = self.serve(position + 1)
+        wait_until_writable(self.ports[position])
 
     def kill(self):
         while self.processes:

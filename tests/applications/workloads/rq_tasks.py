@@ -1,0 +1,13 @@
+"""RQ: one transaction for all jobs, BLMOVE, sorted sets, and a result in a stream."""
+
+import redis
+import rq
+import support
+
+if __name__ == "__main__":
+    queue = rq.Queue(connection=redis.from_url(support.URL))
+    with support.worker("rq.cli", "worker", "--url", support.URL, "-w", "rq.SimpleWorker"):
+        queue.enqueue_many([queue.prepare_data(support.record, [n]) for n in range(support.JOBS)])
+        result = queue.enqueue("math.gcd", 12, 18).latest_result(timeout=support.STALL_SECONDS)
+        assert result.return_value == 6
+        support.expect_each_job_once()
