@@ -13,6 +13,7 @@ macro_rules! chapters {
 }
 
 chapters! {
+    applications = "applications.md",
     architecture = "architecture.md",
     commands = "commands.md",
     course = "course.md",

@@ -85,7 +85,7 @@ impl Server {
     /// needs a cluster version that the log lacks: an old member could not decode the entry.
     fn try_propose(&mut self, command: Command) -> Result<(), Blocked> {
         let bytes = command.len();
-        if !self.log_has_version(encoding::version_needed(&command.0)) {
+        if !self.log_allows(&command) {
             return Err(Blocked { bytes, refusal: None });
         }
         let entry =

@@ -125,6 +125,13 @@ impl Server {
             || self.versions.required >= version && self.versions.raised_by.iter().any(is_in_log)
     }
 
+    /// Whether the log has the version that a gateway's command needs. At the latest version the
+    /// command is not decoded.
+    pub(super) fn log_allows(&self, command: &Command) -> bool {
+        self.log_has_version(ClusterVersion::LATEST)
+            || self.log_has_version(encoding::version_needed(&command.0))
+    }
+
     /// Checks that clients may submit changes to the users. The error is the cluster's version.
     ///
     /// It is the applied version that counts. The entry that raised it is then committed, so every

@@ -28,15 +28,15 @@ fn the_version_waits_for_a_member_that_has_never_run() {
     let mut client = Connection::open(&cluster.address(leader));
     assert_eq!(client.call("SET key value"), "+OK");
     assert!(client.call("TIME").starts_with("-ERR TIME needs cluster version 2"));
-    let waiting = "cluster version 1; 5 waits for n3 (older, or down)";
+    let waiting = "cluster version 1; 6 waits for n3 (older, or down)";
     assert_eq!(last_status_line(&cluster, leader), waiting);
     assert_eq!(directory_format(&cluster, leader), 2, "an older binary may still open it");
 
     cluster.serve(3);
     for id in 1..=3 {
         wait_for("the version rises, and older binaries are kept out", REPLY_TIMEOUT, || {
-            let is_raised = last_status_line(&cluster, id) == "cluster version 5";
-            (is_raised && directory_format(&cluster, id) == 6).then_some(())
+            let is_raised = last_status_line(&cluster, id) == "cluster version 6";
+            (is_raised && directory_format(&cluster, id) == 7).then_some(())
         });
     }
     assert_eq!(client.request("TIME").len(), 3, "a list of seconds and microseconds");
@@ -71,9 +71,9 @@ fn a_directory_of_cluster_version_2_is_served_whole() {
     cluster.serve(1);
     let mut client = Connection::open(&cluster.address(cluster.leader()));
     wait_for("the version rises", REPLY_TIMEOUT, || {
-        (last_status_line(&cluster, 1) == "cluster version 5").then_some(())
+        (last_status_line(&cluster, 1) == "cluster version 6").then_some(())
     });
-    assert_eq!(directory_format(&cluster, 1), 6);
+    assert_eq!(directory_format(&cluster, 1), 7);
     assert_eq!(client.request("MGET before gone after"), ["*3", "+snapshot", "_", "+log"]);
     assert_eq!(client.integer("EXPIRETIME timed"), 4_102_444_800);
     assert_eq!(client.integer("ONCE till 1 INCRBY count 5"), 5);

@@ -163,7 +163,7 @@ fn a_raise_that_a_snapshot_has_replaced_is_not_in_the_log() {
 
 #[test]
 fn a_snapshot_keeps_the_version_and_names_it_as_its_encoding() {
-    for version in [V1, V2, ClusterVersion::V3, ClusterVersion::V4, ClusterVersion::V5] {
+    for version in (1..=ClusterVersion::LATEST.0).map(ClusterVersion) {
         let mut machine = StateMachine::default();
         machine.apply_control(1, 1, &Control::RaiseVersion(version), &mut Vec::new());
         let mut restore = snapshot::Restore::default();

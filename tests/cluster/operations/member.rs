@@ -64,8 +64,8 @@ fn start(running: usize, listed: usize, count: usize) -> Cluster {
     (1..=running).for_each(|id| cluster.serve(id));
     cluster.leader();
     cluster.wait_for_first_password();
-    wait_for("cluster version 5", LEADER_TIMEOUT, || {
-        (json(&cluster, "member list --json", 0)["cluster_version"] == 5).then_some(())
+    wait_for("cluster version 6", LEADER_TIMEOUT, || {
+        (json(&cluster, "member list --json", 0)["cluster_version"] == 6).then_some(())
     });
     list(listed);
     cluster
