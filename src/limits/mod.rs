@@ -33,6 +33,7 @@
 mod acl;
 mod authentication;
 mod backups;
+mod blocking;
 mod clients;
 mod collections;
 mod compat;
@@ -64,6 +65,7 @@ mod version_4;
 pub use acl::*;
 pub use authentication::*;
 pub(crate) use backups::*;
+pub(crate) use blocking::*;
 pub use clients::*;
 pub use collections::*;
 #[doc(hidden)]

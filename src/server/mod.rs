@@ -50,6 +50,7 @@
 
 mod append_queue;
 mod apply;
+pub(crate) mod blocking;
 pub(crate) mod bootstrap;
 pub mod clock;
 mod clock_offset;

@@ -31,6 +31,7 @@ impl Cost {
                 Cost::Element
             }
             "HGET" | "HMGET" | "LINDEX" | "LMOVE" | "RPOPLPUSH" | "SET" => Cost::Element,
+            "BLPOP" | "BRPOP" | "BLMOVE" | "BRPOPLPUSH" | "BZPOPMIN" | "BZPOPMAX" => Cost::Element,
             "HGETALL" | "HKEYS" | "HVALS" | "LPOP" | "RPOP" | "LRANGE" | "LREM" | "LTRIM"
             | "LINSERT" | "SPOP" | "SMEMBERS" | "ZPOPMIN" | "ZPOPMAX" | "ZRANGE" | "ZREVRANGE"
             | "ZRANGEBYSCORE" | "ZREVRANGEBYSCORE" | "ZRANGEBYLEX" | "ZREVRANGEBYLEX"

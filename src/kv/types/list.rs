@@ -67,7 +67,7 @@ pub(super) const COMMANDS: &[Spec] = commands! {
 };
 
 #[derive(Clone, Copy)]
-enum End {
+pub(super) enum End {
     Left,
     Right,
 }
@@ -143,7 +143,7 @@ fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, end: End) -> E
     }
 }
 
-fn pop_first(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+pub(super) fn pop_first(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let key_count = arguments.count(1, "numkeys should be greater than 0")?;
     let (keys, end) = (arguments.words(key_count)?, End::parse(&mut arguments)?);
     let count = match arguments.keyword("COUNT") {
@@ -162,7 +162,7 @@ fn pop_first(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execu
 }
 
 /// Pops up to `count` elements, unless they do not fit in the reply. `None` if the key is absent.
-fn take(
+pub(super) fn take(
     writer: &mut Writer<'_, '_>,
     key: &Bytes,
     end: End,
@@ -177,13 +177,16 @@ fn take(
     Ok(Some(popped))
 }
 
-fn move_element(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+pub(super) fn move_element(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (source, destination) = (arguments.word()?, arguments.word()?);
     let (from, to) = (End::parse(&mut arguments)?, End::parse(&mut arguments)?);
     transfer(writer, (source, from), (destination, to))
 }
 
-fn move_right_to_left(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+pub(super) fn move_right_to_left(
+    writer: &mut Writer<'_, '_>,
+    mut arguments: Arguments<'_>,
+) -> Executed {
     transfer(writer, (arguments.word()?, End::Right), (arguments.word()?, End::Left))
 }
 

@@ -17,6 +17,7 @@
 //! - It charges the `Budget` before work or allocation that its arguments do not bound.
 
 mod bits;
+mod blocking;
 mod hash;
 mod keys;
 mod list;
@@ -28,6 +29,7 @@ mod string;
 mod support;
 mod table;
 
+pub(crate) use blocking::{BlockingCall, Demand, Supply};
 pub(crate) use name_index::NameIndex;
 pub(super) use support::{Budget, Random};
 pub(crate) use support::{Positions, Spec};

@@ -431,7 +431,7 @@ fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, is_max: bool) 
 }
 
 /// ZMPOP
-fn pop_first(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+pub(super) fn pop_first(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let keys = arguments.count(1, "numkeys should be greater than 0")?;
     let keys = arguments.words(keys)?;
     let is_max = arguments.keyword("MAX");
@@ -456,7 +456,7 @@ fn pop_first(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execu
 
 /// Removes members from one end, and returns each with its score. The reply is charged first, so
 /// that no member is lost to a reply that is too large.
-fn take(
+pub(super) fn take(
     writer: &mut Writer<'_, '_>,
     key: &Bytes,
     is_max: bool,
@@ -583,7 +583,7 @@ fn pair(budget: &Budget, (member, score): Scored<'_>) -> Result<[Outcome; 2], Fa
     Ok([budget.value(member)?, text(budget, score)?])
 }
 
-fn with_double([member, score]: [Outcome; 2]) -> [Outcome; 2] {
+pub(super) fn with_double([member, score]: [Outcome; 2]) -> [Outcome; 2] {
     [member, Shape::Double.of([score])]
 }
 

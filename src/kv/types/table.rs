@@ -4,7 +4,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::support::{Arguments, Budget, Random, Reader, Run, Spec, Writer};
-use super::{NameIndex, bits, hash, keys, list, set, sort, sorted_set, string};
+use super::{NameIndex, bits, blocking, hash, keys, list, set, sort, sorted_set, string};
 use crate::kv::command::{Bytes, Call, Database, KeyAccess, KeySubset, Outcome};
 use crate::kv::store::{Databases, EntryContext, Store};
 
@@ -18,6 +18,7 @@ const COMMANDS: &[&[Spec]] = &[
     bits::COMMANDS,
     keys::COMMANDS,
     sort::COMMANDS,
+    blocking::COMMANDS,
 ];
 
 /// Commands that the protocol parses, and turns into a call only in the forms that

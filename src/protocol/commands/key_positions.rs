@@ -10,13 +10,14 @@ use crate::kv::types::Positions;
 use crate::protocol::types::{InvalidRequest, Reply};
 
 /// The first and the last key whose position is fixed, and the step between keys. 0 means that
-/// there is none, and -1 the last argument.
+/// there is none, -1 the last argument, and -2 the one before it.
 pub(super) fn fixed(spec: &CommandSpec) -> (i64, i64, i64) {
     if let Some(call) = spec.call {
         let position = |at: usize| at as i64 + 1;
         let ranges = call.keys.iter().filter_map(|(positions, _)| match *positions {
             Positions::At(at) => Some((position(at), position(at), 1)),
             Positions::From(at) => Some((position(at), -1, 1)),
+            Positions::AllButLast(at) => Some((position(at), -2, 1)),
             Positions::Counted(_) | Positions::Found(_) => None,
         });
         return ranges.reduce(|(first, ..), (_, last, _)| (first, last, 1)).unwrap_or_default();
@@ -45,6 +46,7 @@ pub(in crate::protocol) fn is_key(name: &[u8], position: usize, count: usize) ->
     match last {
         0 => false,
         -1 => position >= first && (count - first) % step == 0 && (position - first) % step == 0,
+        -2 => (first..count - 1).contains(&position),
         _ => (first..=last).contains(&position),
     }
 }

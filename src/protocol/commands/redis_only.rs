@@ -7,7 +7,7 @@ use super::arguments::is;
 use super::permission::CommandId;
 
 const COMMANDS: &str = "\
-    bgrewriteaof bgsave blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin debug dump \
+    bgrewriteaof bgsave debug dump \
     eval_ro evalsha_ro failover fcall fcall_ro geoadd geodist geohash geopos georadius \
     georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore hexpire \
     hexpireat hexpiretime hpersist hpexpire hpexpireat hpexpiretime hpttl httl lastsave latency \

@@ -42,6 +42,8 @@ pub(crate) enum Positions {
     At(usize),
     /// From here to the end.
     From(usize),
+    /// From here to the last but one.
+    AllButLast(usize),
     /// The argument here says how many keys follow it.
     Counted(usize),
     /// It depends on the options.
@@ -65,6 +67,7 @@ impl Positions {
         let (start, count) = match self {
             Positions::At(at) => (at, 1),
             Positions::From(at) => (at, arguments.len().saturating_sub(at)),
+            Positions::AllButLast(at) => (at, arguments.len().saturating_sub(at + 1)),
             Positions::Counted(at) => {
                 let count = arguments.get(at).and_then(|count| parse_integer(count));
                 (at + 1, count.and_then(|count| usize::try_from(count).ok()).unwrap_or(0))
