@@ -20,6 +20,8 @@
 //! | `user_entries` | applies the entries that change users |
 //! | [`dedup`] | detection of retried requests (§8) |
 //! | `statement` | runs one command, query or call in its database |
+//! | `rights` | whether a user may run a command |
+//! | `syntax` | turns the words of a data command into an action |
 //! | [`types`] | the commands of each data type: syntax and execution |
 //! | `exec` | what each [`Command`](command::Command) and [`Query`](command::Query) does |
 //! | [`command`] | commands, queries and outcomes, and their encoding in the log |
@@ -43,10 +45,12 @@ mod machine;
 mod memory;
 mod reads;
 mod restore_index;
+pub(crate) mod rights;
 pub mod roster;
 pub mod snapshot;
 mod statement;
 pub mod store;
+pub(crate) mod syntax;
 mod transaction;
 pub mod types;
 mod user_entries;

@@ -17,6 +17,8 @@ const LAYERS: [(&str, &[&str]); 23] = [
         &[
             "kv::command",
             "kv::cluster::ClusterVersion",
+            "kv::rights",
+            "kv::syntax",
             "kv::glob",
             "kv::types",
             "kv::roster::Addresses",

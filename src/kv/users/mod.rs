@@ -1,8 +1,8 @@
 //! The users, their password hashes and their rights, as part of the replicated state.
 //!
 //! A [`UserChange`] is a log entry like a write, so all servers have the same users after the same
-//! entries. This module only stores rules. The server that a client is connected to evaluates them,
-//! before the client's request enters the log.
+//! entries. This module only stores rules, and `kv::rights` evaluates them. The server that a
+//! client is connected to checks the client's request before it enters the log.
 //!
 //! That server may lag, or be cut off, and still allow what a committed entry has forbidden. So
 //! each user has a *revision*, like etcd's auth revision: the index of the last entry that took a

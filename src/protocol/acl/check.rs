@@ -1,35 +1,18 @@
 //! Whether a parsed command is within a user's rights.
 //!
 //! The command table says which access a command needs, and the parsed request says to which keys.
-//! The matches below have no wildcard, so a new kind of request does not compile until its keys are
-//! listed. If the table and the request disagree, the command is denied.
+//! [`kv::rights`](crate::kv::rights) compares them with the user's patterns. The matches below have
+//! no wildcard, so a new kind of request does not compile until its keys are listed.
 
 use std::cell::Cell;
 
 use super::denial::Forbidden;
 use super::rights::Rights;
-use crate::kv::command::{
-    Action, Bytes, Command, Condition, Proposal, Query, SetReply, Statement, Write,
-};
-use crate::kv::glob;
+use crate::kv::command::{Action, Bytes, Command, Proposal, Statement, Write};
+use crate::kv::rights::{Denied, Target, command_target, query_target};
 use crate::protocol::commands::permission::{CommandId, Guard, KeyAccess, Keys};
-use crate::protocol::commands::{Invocation, SessionCommand, after_prefix, writing_commands};
+use crate::protocol::commands::{Invocation, SessionCommand, writing_commands};
 use crate::protocol::types::{ClientRequest, InvalidRequest};
-
-/// The keys that a request refers to.
-enum Target<'a> {
-    Nothing,
-    Keys(&'a [Bytes]),
-    /// A key whose old value or version an option of the command returns or compares.
-    Inspected(&'a Bytes),
-    Pairs(&'a [(Bytes, Bytes)]),
-    FromTo(&'a Bytes, &'a Bytes),
-    Range(&'a Bytes, Option<&'a Bytes>),
-    Prefix(&'a Bytes),
-    /// The names of any keys.
-    Listing,
-    Everything,
-}
 
 /// Checks one request while it is parsed, and remembers what was forbidden.
 pub(in crate::protocol) struct Checker<'a> {
@@ -67,7 +50,7 @@ impl Guard for Checker<'_> {
                 rights.check_write(id, command)
             }
             Invocation::Request(ClientRequest::Read(query)) if self.is_queued => {
-                rights.check_queued_query(id, query)
+                rights.permissions.check_logged_query(id.keys(), query).map_err(forbid(id))
             }
             Invocation::Request(
                 ClientRequest::Propose(Proposal::Single(statement))
@@ -90,18 +73,16 @@ impl Rights {
     /// was queued or a key was watched.
     pub(in crate::protocol) fn check_transaction<'a>(
         &self,
-        watched: impl Iterator<Item = &'a Bytes>,
+        mut watched: impl Iterator<Item = &'a Bytes>,
         queued: impl Iterator<Item = (CommandId, &'a Statement)>,
     ) -> Result<(), Forbidden> {
         for (id, statement) in queued {
             self.check_command(id)?;
             self.check_action(id, &statement.action, true)?;
         }
-        self.check_each(watched, KeyAccess::ReadOrWrite)
-    }
-
-    pub(super) fn check_prefix(&self, prefix: &[u8]) -> Result<(), Forbidden> {
-        self.check_range(prefix, after_prefix(prefix).as_deref())
+        let forbidden =
+            watched.find(|key| !self.permissions.keys.allows(key, KeyAccess::ReadOrWrite));
+        forbidden.map_or(Ok(()), |key| Err(Forbidden::Key(key.clone())))
     }
 
     fn check_action(
@@ -112,21 +93,8 @@ impl Rights {
     ) -> Result<(), Forbidden> {
         match action {
             Action::Command(command) => self.check_write(id, command),
-            Action::Query(query) if is_queued => self.check_queued_query(id, query),
-            Action::Query(query) => self.check_target(id, query_target(query)),
-            Action::Call(call) => self.check_call(id, call, is_queued),
+            _ => self.permissions.check_action(id.keys(), action, is_queued).map_err(forbid(id)),
         }
-    }
-
-    /// Every server executes a transaction without knowing its user, so its SCAN and KEYS cannot
-    /// skip forbidden keys. All keys that they may visit must be readable.
-    fn check_queued_query(&self, id: CommandId, query: &Query) -> Result<(), Forbidden> {
-        let prefix = match query {
-            Query::Keys { pattern } => glob::literal_prefix(pattern),
-            Query::Scan { .. } => Vec::new(),
-            _ => return self.check_target(id, query_target(query)),
-        };
-        self.check_prefix(&prefix).map_err(|_| Forbidden::QueuedListing(id))
     }
 
     fn check_write(&self, id: CommandId, command: &Command) -> Result<(), Forbidden> {
@@ -141,43 +109,20 @@ impl Rights {
         }
     }
 
-    fn check_target(&self, id: CommandId, target: Target<'_>) -> Result<(), Forbidden> {
-        match (id.keys(), target) {
-            (Keys::Keyless, Target::Nothing) | (Keys::Filtered, Target::Listing) => Ok(()),
-            (Keys::Inner, _) => Ok(()),
-            (Keys::Named(access), Target::Keys(keys)) => self.check_each(keys, access),
-            (Keys::Named(access), Target::Inspected(key)) => {
-                self.check_each([key], access.and_read())
-            }
-            (Keys::Named(access), Target::Pairs(pairs)) => {
-                self.check_each(pairs.iter().map(|(key, _)| key), access)
-            }
-            (Keys::FromTo(source, destination), Target::FromTo(from, to)) => {
-                self.check_each([from], source).and_then(|()| self.check_each([to], destination))
-            }
-            (Keys::Script, Target::Keys(keys)) => self.check_each(keys, KeyAccess::ReadAndWrite),
-            (Keys::Script, Target::Inspected(key)) => {
-                self.check_each([key], KeyAccess::ReadAndWrite)
-            }
-            (Keys::Range, Target::Range(from, to)) => self.check_range(from, to.map(|it| &**it)),
-            (Keys::Range, Target::Prefix(prefix)) => self.check_prefix(prefix),
-            (Keys::All(access), _) if self.keys.allows_all(access) => Ok(()),
-            (Keys::All(_), _) => Err(Forbidden::AllKeys(id)),
-            _ => Err(Forbidden::Command(id)),
-        }
+    pub(super) fn check_target(&self, id: CommandId, target: Target<'_>) -> Result<(), Forbidden> {
+        self.permissions.check_target(id.keys(), target).map_err(forbid(id))
     }
+}
 
-    pub(super) fn check_each<'a>(
-        &self,
-        keys: impl IntoIterator<Item = &'a Bytes>,
-        access: KeyAccess,
-    ) -> Result<(), Forbidden> {
-        let forbidden = keys.into_iter().find(|key| !self.keys.allows(key, access));
-        forbidden.map_or(Ok(()), |key| Err(Forbidden::Key(key.clone())))
-    }
-
-    fn check_range(&self, from: &[u8], to: Option<&[u8]>) -> Result<(), Forbidden> {
-        if self.keys.allows_reading(from, to) { Ok(()) } else { Err(Forbidden::Range(from.into())) }
+/// Adds the command to the reason for its denial.
+fn forbid(id: CommandId) -> impl Fn(Denied) -> Forbidden {
+    move |denied| match denied {
+        Denied::Command => Forbidden::Command(id),
+        Denied::Key(key) => Forbidden::Key(key),
+        Denied::Channel(channel) => Forbidden::Channel(channel),
+        Denied::Range(from) => Forbidden::Range(from),
+        Denied::AllKeys => Forbidden::AllKeys(id),
+        Denied::Listing => Forbidden::QueuedListing(id),
     }
 }
 
@@ -201,51 +146,5 @@ fn request_target(request: &ClientRequest) -> Target<'_> {
         | ClientRequest::LearnVersion
         | ClientRequest::Acl(_)
         | ClientRequest::Quit => Target::Nothing,
-    }
-}
-
-fn command_target(command: &Command) -> Target<'_> {
-    match command {
-        Command::Set { key, answer: SetReply::Old, .. }
-        | Command::Set {
-            key, condition: Condition::IfEqual(_) | Condition::IfVersion(_), ..
-        }
-        | Command::DeleteIfEqual { key, .. } => Target::Inspected(key),
-        Command::Set { key, .. }
-        | Command::GetAndDelete { key }
-        | Command::GetAndExpire { key, .. }
-        | Command::Append { key, .. }
-        | Command::CompareAndSet { key, .. }
-        | Command::Increment { key, .. }
-        | Command::Expire { key, .. }
-        | Command::Persist { key }
-        | Command::SetRange { key, .. } => Target::Keys(std::slice::from_ref(key)),
-        Command::Delete { keys } => Target::Keys(keys),
-        Command::SetMany { pairs, .. } => Target::Pairs(pairs),
-        Command::Rename { key, new_key, .. } | Command::Copy { key, new_key, .. } => {
-            Target::FromTo(key, new_key)
-        }
-        Command::Flush => Target::Everything,
-    }
-}
-
-fn query_target(query: &Query) -> Target<'_> {
-    match query {
-        Query::Get { key }
-        | Query::GetVersioned { key }
-        | Query::GetRange { key, .. }
-        | Query::Type { key }
-        | Query::Length { key }
-        | Query::TimeToLive { key, .. } => Target::Keys(std::slice::from_ref(key)),
-        Query::Exists { keys }
-        | Query::GetMany { keys }
-        | Query::Watch { keys }
-        | Query::GetEach { keys } => Target::Keys(keys),
-        Query::Range { .. } if query.is_time() => Target::Nothing,
-        Query::Range { from, to, .. } => Target::Range(from, to.as_ref()),
-        Query::Scan { .. } | Query::Keys { .. } => Target::Listing,
-        Query::Count | Query::AppliedIndex | Query::Echo { .. } | Query::Acknowledge => {
-            Target::Nothing
-        }
     }
 }

@@ -10,9 +10,9 @@
 
 use std::sync::Arc;
 
-use super::calls::lists_keys;
 use super::rights::Rights;
 use crate::kv::command::{Action, Bytes, DeferredQuery, KeySubset, Outcome, Proposal, Query};
+use crate::kv::rights::lists_keys;
 use crate::kv::users::DEFAULT_USER;
 use crate::protocol::commands::permission::KeyAccess;
 use crate::protocol::types::ClientRequest;
@@ -39,7 +39,8 @@ pub(in crate::protocol) fn confine(
             None
         }
         ClientRequest::Evaluate { statement, .. }
-            if is_listing(&statement.action) && !rights.keys.allows_all(KeyAccess::Read) =>
+            if is_listing(&statement.action)
+                && !rights.permissions.keys.allows_all(KeyAccess::Read) =>
         {
             let listing = match &statement.action {
                 Action::Query(query) => query.clone(),
@@ -72,7 +73,7 @@ impl KeyFilter {
     /// Use this in place of [`DeferredQuery::run`]. Returns the outcome that the user's query would
     /// have if the view held only readable keys.
     pub fn run(&self, deferred: &DeferredQuery) -> Outcome {
-        let patterns = &self.rights.keys;
+        let patterns = &self.rights.permissions.keys;
         let readable = KeySubset {
             prefixes: &patterns.readable_prefixes(),
             contains: &|key| patterns.allows(key, KeyAccess::Read),

@@ -7,19 +7,15 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `rights.rs` | the commands and channels of a user |
-//! | `patterns.rs` | the keys of a user |
-//! | `check.rs` | whether a parsed command is within both |
-//! | `calls.rs` | the same for the commands of the data types |
+//! | `rights.rs` | the commands that a user's [permissions](crate::kv::rights) allow |
+//! | `check.rs` | whether a parsed command is within the user's rights |
 //! | `confine.rs` | SCAN, KEYS and ONCE, which are adapted to the user instead of refused |
 //! | `denial.rs` | why a request was denied, and ACL LOG |
 //! | `render.rs` | ACL GETUSER, LIST, USERS and GENPASS |
 
-mod calls;
 mod check;
 mod confine;
 mod denial;
-mod patterns;
 mod render;
 mod rights;
 

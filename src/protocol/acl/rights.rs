@@ -3,11 +3,11 @@
 use std::sync::{Arc, LazyLock};
 
 use super::denial::Forbidden;
-use super::patterns::KeyPatterns;
 use crate::kv::command::Bytes;
-use crate::kv::users::{Commands, DEFAULT_USER, User, Users};
+use crate::kv::rights::{Permissions, Target};
+use crate::kv::users::{DEFAULT_USER, User, Users};
 use crate::protocol::commands::SubscriptionKind;
-use crate::protocol::commands::permission::{AclCategory, CommandId, CommandSet, KeyAccess};
+use crate::protocol::commands::permission::{CommandId, CommandSet, KeyAccess};
 use crate::protocol::types::Reply;
 
 /// What one user may do.
@@ -16,9 +16,9 @@ pub struct Rights {
     name: Bytes,
     id: u64,
     revision: u64,
+    /// What `permissions` says about each command, for a fast lookup.
     commands: CommandSet,
-    pub(super) keys: KeyPatterns,
-    channel_patterns: Vec<Bytes>,
+    pub(super) permissions: Permissions,
     is_unrestricted: bool,
 }
 
@@ -26,18 +26,17 @@ impl Rights {
     /// The rights of this user. A rule that names a command or category of a later version has no
     /// effect, because this server has no such command.
     pub fn of(name: &[u8], user: &User) -> Rights {
-        let mut commands = CommandSet::empty();
-        CommandId::all().for_each(|id| commands.set(id, user.starts_with_all_commands()));
-        for rule in user.command_rules() {
-            members(&rule.commands).into_iter().for_each(|id| commands.set(id, rule.is_allowed));
+        let (permissions, mut commands) = (Permissions::of(user), CommandSet::empty());
+        for id in CommandId::all() {
+            let subcommand = id.subcommand_name().map(str::as_bytes);
+            let is_allowed = permissions.may_run(id.spec().name, subcommand, id.categories());
+            commands.set(id, is_allowed || id.is_always_allowed());
         }
-        CommandId::all().filter(|id| id.is_always_allowed()).for_each(|id| commands.set(id, true));
-        let keys = KeyPatterns::new(user.key_patterns());
-        let is_unrestricted = keys.allows_all(KeyAccess::ReadAndWrite)
+        let is_unrestricted = permissions.keys.allows_all(KeyAccess::ReadAndWrite)
+            && permissions.allows_channel_pattern(b"*")
             && CommandId::all().all(|id| commands.contains(id));
         let (name, id, revision) = (name.into(), user.id(), user.revision());
-        let channel_patterns = user.channel_patterns().to_vec();
-        Rights { name, id, revision, commands, keys, channel_patterns, is_unrestricted }
+        Rights { name, id, revision, commands, permissions, is_unrestricted }
     }
 
     /// The rights of `default` in a new cluster: everything.
@@ -77,17 +76,19 @@ impl Rights {
     /// Whether the user may run LOG, which shows all keys and values.
     pub(crate) fn may_read_log(&self) -> bool {
         CommandId::find(b"LOG").is_some_and(|id| self.commands.contains(id))
-            && self.keys.allows_all(KeyAccess::Read)
+            && self.permissions.keys.allows_all(KeyAccess::Read)
     }
 
     /// Whether a running `FEED prefix` may go on under these rights. The error ends it.
     pub fn check_feed(&self, prefix: &[u8]) -> Result<(), Reply> {
         let feed = CommandId::find(b"FEED").expect("FEED is in the table");
-        let result = self.check_command(feed).and_then(|()| self.check_prefix(prefix));
+        let result = self
+            .check_command(feed)
+            .and_then(|()| self.check_target(feed, Target::Prefix(&prefix.into())));
         result.map_err(|forbidden| forbidden.error(&self.name).into())
     }
 
-    /// Whether the user may run every command on every key, so that only channels need checking.
+    /// Whether the user may run every command on every key and channel.
     pub(in crate::protocol) fn is_unrestricted(&self) -> bool {
         self.is_unrestricted
     }
@@ -99,31 +100,15 @@ impl Rights {
         kind: SubscriptionKind,
         names: impl IntoIterator<Item = &'a Bytes>,
     ) -> Result<(), Forbidden> {
-        let allows = |pattern: &Bytes, name: &Bytes| match kind {
-            SubscriptionKind::Channel => SubscriptionKind::Pattern.covers(pattern, name),
-            SubscriptionKind::Pattern => pattern == name || **pattern == *b"*",
+        let is_forbidden = |name: &&Bytes| match kind {
+            SubscriptionKind::Channel => !self.permissions.allows_channel(name),
+            SubscriptionKind::Pattern => !self.permissions.allows_channel_pattern(name),
         };
-        let is_forbidden = |name: &&Bytes| !self.channel_patterns.iter().any(|it| allows(it, name));
         let forbidden = names.into_iter().find(is_forbidden);
         forbidden.map_or(Ok(()), |name| Err(Forbidden::Channel(name.clone())))
     }
 
     pub(super) fn check_command(&self, id: CommandId) -> Result<(), Forbidden> {
         if self.commands.contains(id) { Ok(()) } else { Err(Forbidden::Command(id)) }
-    }
-}
-
-fn members(commands: &Commands) -> Vec<CommandId> {
-    match commands {
-        Commands::Named(name) => {
-            let id = CommandId::named(name.as_bytes());
-            id.into_iter().flat_map(CommandId::with_subcommands).collect()
-        }
-        Commands::Category(name) => {
-            let category = AclCategory::named(name.as_bytes());
-            let is_member =
-                |id: &CommandId| category.is_some_and(|it| id.categories().contains(&it));
-            CommandId::all().filter(is_member).collect()
-        }
     }
 }

@@ -1,43 +1,58 @@
-//! The commands of the data types, which [`kv::types`](crate::kv::types) defines and parses.
-//!
-//! Their rows are derived from those there. Here only the lengths of their arguments are checked.
+//! The whole command table: the rows of the [data commands](crate::kv::syntax), the protocol's own,
+//! and those of the [data types](crate::kv::types), whose commands are calls.
 
-use super::arguments::{Arguments, check_key};
-use super::permission::{AclCategory, Keys};
+use super::arguments::Arguments;
+use super::permission::AclCategory;
 use super::table::ROWS;
-use super::{Category, CommandSpec, Invocation, compat};
-use crate::kv::command::{Action, Bytes, Call, Database, Proposal, Statement};
+use super::{Build, Category, CommandSpec, Invocation, compat, data, subcommands};
+use crate::kv::command::Bytes;
+use crate::kv::syntax::{self, Row, Section};
 use crate::kv::types::{self, Spec};
-use crate::protocol::types::{ClientRequest, InvalidRequest};
+use crate::protocol::types::InvalidRequest;
 
 /// All commands.
 pub static COMMANDS: &[CommandSpec] = &all_rows();
 
-const fn all_rows() -> [CommandSpec; ROWS.len() + types::LISTED] {
-    let mut rows = [ROWS[0]; ROWS.len() + types::LISTED];
+const FIRST_CALL: usize = syntax::ROWS.len() + ROWS.len();
+
+const fn all_rows() -> [CommandSpec; FIRST_CALL + types::LISTED] {
+    let mut rows = [ROWS[0]; FIRST_CALL + types::LISTED];
     let mut at = 0;
     while at < rows.len() {
-        rows[at] = if at < ROWS.len() { ROWS[at] } else { row(types::TABLE[at - ROWS.len()]) };
+        rows[at] = if at < syntax::ROWS.len() {
+            row(syntax::ROWS[at], None)
+        } else if at < FIRST_CALL {
+            ROWS[at - syntax::ROWS.len()]
+        } else {
+            let spec = types::TABLE[at - FIRST_CALL];
+            row(Row::of(spec), Some(spec))
+        };
         at += 1;
     }
     rows
 }
 
 #[allow(deprecated)]
-const fn row(spec: &'static Spec) -> CommandSpec {
+const fn row(row: Row, call: Option<&'static Spec>) -> CommandSpec {
+    let category = match row.section {
+        Section::Data => category(row.categories),
+        Section::Transactions => Category::Transactions,
+        Section::Expiry => Category::Expiry,
+        Section::Scan => Category::Scan,
+    };
     CommandSpec {
-        name: spec.name,
-        arguments: spec.usage,
-        arity: spec.arity,
-        summary: spec.summary,
-        category: category(spec.categories),
-        group: compat::Group::of(Category::Data),
-        writes: spec.writes(),
-        acl_categories: spec.categories,
-        subcommands: &[],
-        keys: Keys::Call,
-        call: Some(spec),
-        build: call,
+        name: row.name,
+        arguments: row.usage,
+        arity: row.arity,
+        summary: row.summary,
+        category,
+        group: compat::Group::of(category),
+        writes: row.writes,
+        acl_categories: row.categories,
+        subcommands: subcommands::of(row.name),
+        keys: row.keys,
+        call,
+        build: Build::Data(row.parse),
     }
 }
 
@@ -53,25 +68,10 @@ const fn category(acl_categories: &[AclCategory]) -> Category {
     }
 }
 
-/// Passes a command to the state machine as it was sent.
-pub(super) fn call(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let words = (0..arguments.count()).map(|_| arguments.value()).collect::<Result<_, _>>()?;
-    form(&arguments, words)
-}
-
 /// Passes the command that is being parsed to the state machine, with `words` as its arguments.
 pub(super) fn form(
     arguments: &Arguments<'_>,
     words: Vec<Bytes>,
 ) -> Result<Invocation, InvalidRequest> {
-    let value_bytes_max = arguments.limits.value_bytes as u64;
-    let call = Call::new(arguments.command.as_bytes(), words, value_bytes_max)
-        .expect("the name and the arity were checked");
-    call.keys().try_for_each(|(key, _)| check_key(key, arguments.limits))?;
-    let writes = call.writes();
-    let statement = Statement { database: Database::FIRST, action: Action::Call(call) };
-    Ok(Invocation::Request(match writes {
-        true => ClientRequest::Propose(Proposal::Single(statement)),
-        false => ClientRequest::Evaluate { statement, is_stale: false },
-    }))
+    Ok(data::request(arguments.form(words)?))
 }

@@ -2,22 +2,23 @@
 //!
 //! [`COMMANDS`] has one row per command. Parsing, arity errors, HELP and COMMAND are all derived
 //! from it, and so are the rights of users. To add a command, add a row to `table.rs` and a
-//! function that parses its arguments. A command of a data type is added to its file in
-//! [`kv::types`](crate::kv::types) instead.
+//! function that parses its arguments. A command on strings or keys is added to
+//! [`kv::syntax`](crate::kv::syntax) instead, and one of a data type to its file in
+//! [`kv::types`](crate::kv::types).
 //!
 //! | file | content |
 //! |---|---|
 //! | `table`, `subcommands` | the rows |
-//! | `calls` | the rows of the data types' commands |
+//! | `calls`, `data` | the rows and the requests of the data commands |
 //! | `key_positions` | which arguments are keys |
 //! | `permission` | the columns that access control uses |
-//! | `data`, `options`, `scripts`, `connection`, `server`, `fault` | the parsing functions |
+//! | `scripts`, `connection`, `server`, `fault` | the parsing functions |
 //! | `inspection` | those of SLOWLOG, MEMORY, CLIENT LIST and CLIENT KILL |
 //! | `settings` | that of CONFIG SET |
 //! | `acl`, `rules` | those of ACL, and of the rules of ACL SETUSER |
 //! | `topology`, `pubsub` | those of SENTINEL, CLUSTER and ROLE, and of subscriptions |
 //! | `redis_only` | the names of the commands that only Redis has |
-//! | `arguments` | the argument cursor, with the checks that many commands share |
+//! | `arguments` | the argument cursor |
 //! | `help`, `docs`, `unknown`, `suggest` | HELP, COMMAND, unknown commands, and "did you mean" |
 
 mod acl;
@@ -31,11 +32,9 @@ mod fault;
 pub mod help;
 mod inspection;
 mod key_positions;
-mod options;
 pub(super) mod permission;
 mod pubsub;
 mod raft;
-mod range;
 mod redis_only;
 mod rules;
 mod scripts;
@@ -62,7 +61,6 @@ pub(super) use key_positions::is_key;
 pub(crate) use permission::{AclCategory, CommandId};
 use permission::{Guard, Keys, Subcommand};
 pub(super) use pubsub::{SubscriptionKind, check_subscription_count};
-pub(super) use range::after_prefix;
 pub(super) use scripts::writing_commands;
 pub use scripts::{ScriptCache, ScriptKind};
 pub(crate) use settings::{FIXED_SETTINGS, IGNORED_SETTINGS};
@@ -93,10 +91,26 @@ pub struct CommandSpec {
     /// Its row in [`kv::types`](crate::kv::types), if it is always a call.
     call: Option<&'static Spec>,
     /// Parses the arguments, whose number has been checked against `arity`.
-    build: fn(Arguments<'_>) -> Result<Invocation, InvalidRequest>,
+    build: Build,
     #[doc(hidden)]
     #[deprecated(note = "use `category`")]
     pub group: compat::Group,
+}
+
+/// The function that parses a command.
+#[derive(Clone, Copy)]
+enum Build {
+    Data(crate::kv::syntax::Parse),
+    Protocol(fn(Arguments<'_>) -> Result<Invocation, InvalidRequest>),
+}
+
+impl Build {
+    fn run(self, arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+        match self {
+            Build::Data(parse) => data::build(arguments, parse),
+            Build::Protocol(build) => build(arguments),
+        }
+    }
 }
 
 /// A section of HELP.
@@ -255,9 +269,9 @@ fn build(
             .ok_or_else(|| unknown::subcommand(spec, word, arguments.has_users))?;
     }
     arguments.command = spec.name;
-    let Some(guard) = arguments.guard else { return Ok((id, (spec.build)(arguments)?)) };
+    let Some(guard) = arguments.guard else { return Ok((id, spec.build.run(arguments)?)) };
     guard.check_command(id)?;
-    let invocation = (spec.build)(arguments)?;
+    let invocation = spec.build.run(arguments)?;
     guard.check_keys(id, &invocation)?;
     Ok((id, invocation))
 }

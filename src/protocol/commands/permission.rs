@@ -6,35 +6,12 @@
 use super::arguments::is;
 use super::{COMMANDS, CommandSpec, Invocation};
 pub(crate) use crate::kv::command::{AclCategory, KeyAccess};
+pub(crate) use crate::kv::syntax::Keys;
 use crate::kv::types::NameIndex;
 use crate::protocol::types::InvalidRequest;
 
 /// The commands that every connection may send, even before it has authenticated.
 const ALWAYS_ALLOWED: [&str; 4] = ["AUTH", "HELLO", "QUIT", "RESET"];
-
-/// The access that a command needs to keys.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Keys {
-    /// It names no key.
-    Keyless,
-    /// This access to each key that it names. An option that reads the old value adds `Read`.
-    Named(KeyAccess),
-    /// This access to its source, and this to its destination.
-    FromTo(KeyAccess, KeyAccess),
-    /// Read access to every possible key in its range.
-    Range,
-    /// None: it skips the keys that the user cannot read. In a transaction it is like `Range`.
-    Filtered,
-    /// This access to every possible key.
-    All(KeyAccess),
-    /// `ReadAndWrite` to its key. As in Redis, it also needs the right to the command that the
-    /// script writes with, or `-@write` would not make a user read-only.
-    Script,
-    /// What its row in [`kv::types`](crate::kv::types) says about each key.
-    Call,
-    /// Whatever the commands that it wraps need.
-    Inner,
-}
 
 /// A subcommand, which has categories of its own.
 pub struct Subcommand {
@@ -108,6 +85,11 @@ impl CommandId {
         let command = self.spec().name;
         let name = self.part().map_or(command.to_owned(), |it| format!("{command}|{}", it.name));
         name.to_ascii_lowercase()
+    }
+
+    /// The name of the subcommand, if this is one.
+    pub fn subcommand_name(self) -> Option<&'static str> {
+        self.part().map(|it| it.name)
     }
 
     pub fn categories(self) -> &'static [AclCategory] {

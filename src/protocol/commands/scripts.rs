@@ -23,8 +23,8 @@ use crate::kv::command::{Command, Condition, SetReply};
 use crate::protocol::types::{Arity, InvalidRequest, Reply, excerpt};
 
 use super::arguments::{Arguments, is};
-use super::options::positive_expiry;
 use super::{Invocation, SessionCommand, data};
+use crate::kv::syntax::positive_expiry;
 
 /// The scripts that clients have sent to this server, keyed by SHA-1. All connections share one
 /// cache, because a client may send the text on one connection and use the hash on another.

@@ -13,6 +13,14 @@ const fn row(name: &'static str, acl_categories: &'static [AclCategory]) -> Subc
     Subcommand { name, acl_categories, keys: None }
 }
 
+/// The subcommands of a data command.
+pub const fn of(command: &str) -> &'static [Subcommand] {
+    match command.as_bytes() {
+        b"OBJECT" => OBJECT,
+        _ => &[],
+    }
+}
+
 pub const ACL: &[Subcommand] = &[
     row("SETUSER", ADMIN),
     row("DELUSER", ADMIN),
@@ -72,7 +80,7 @@ pub const MEMORY: &[Subcommand] = &[
     row("HELP", &[Slow]),
 ];
 
-pub const OBJECT: &[Subcommand] = &[
+const OBJECT: &[Subcommand] = &[
     object("ENCODING"),
     object("VERSION"),
     object("REFCOUNT"),

@@ -11,6 +11,8 @@
 use std::fmt;
 
 use crate::kv::command::Arity;
+use crate::kv::syntax::SyntaxError;
+pub use crate::kv::syntax::excerpt;
 
 /// An error reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -250,28 +252,24 @@ impl InvalidRequest {
     }
 
     fn resp_message(&self) -> String {
-        let lower = str::to_ascii_lowercase;
         match self {
             InvalidRequest::Other(text) => format!("{} {self}", split_code(text).0),
-            InvalidRequest::Syntax(_) => "ERR syntax error".to_owned(),
+            InvalidRequest::Syntax(text) => SyntaxError::Syntax(text.clone()).text(),
             InvalidRequest::UnknownCommand { word, arguments, .. } => {
                 format!("ERR unknown command '{word}', with args beginning with: {arguments}")
             }
             InvalidRequest::UnknownSubcommand { command, word } => {
                 format!("ERR unknown subcommand '{word}'. Try HELP {command}.")
             }
-            InvalidRequest::Arity { command, .. } | InvalidRequest::Pairs { command, .. } => {
-                let command = lower(command).replace(' ', "|");
-                format!("ERR wrong number of arguments for '{command}' command")
+            &InvalidRequest::Arity { command, arity, got } => {
+                SyntaxError::Arity { command, arity, got }.text()
             }
-            InvalidRequest::ExpireTime { command } => {
-                let command = command.map_or("expire".to_owned(), lower);
-                format!("ERR invalid expire time in '{command}' command")
-            }
-            InvalidRequest::DatabaseIndex => "ERR DB index is out of range".to_owned(),
-            InvalidRequest::Cursor => "ERR invalid cursor".to_owned(),
-            InvalidRequest::NotInteger => "ERR value is not an integer or out of range".to_owned(),
-            InvalidRequest::Overflow => "ERR increment or decrement would overflow".to_owned(),
+            &InvalidRequest::Pairs { command, got } => SyntaxError::Pairs { command, got }.text(),
+            &InvalidRequest::ExpireTime { command } => SyntaxError::ExpireTime { command }.text(),
+            InvalidRequest::DatabaseIndex => SyntaxError::DatabaseIndex.text(),
+            InvalidRequest::Cursor => SyntaxError::Cursor.text(),
+            InvalidRequest::NotInteger => SyntaxError::NotInteger.text(),
+            InvalidRequest::Overflow => SyntaxError::Overflow.text(),
             InvalidRequest::ProtocolVersion => "NOPROTO unsupported protocol version".to_owned(),
             InvalidRequest::Transaction(TransactionError::Nested) => {
                 "ERR MULTI calls can not be nested".to_owned()
@@ -432,9 +430,21 @@ impl From<TransactionError> for InvalidRequest {
     }
 }
 
-/// Escapes and truncates a client's bytes for display in an error or a list.
-pub fn excerpt(bytes: &[u8]) -> String {
-    const EXCERPT_BYTES_MAX: usize = 32;
-    let ellipsis = if bytes.len() > EXCERPT_BYTES_MAX { "..." } else { "" };
-    format!("{}{ellipsis}", bytes[..bytes.len().min(EXCERPT_BYTES_MAX)].escape_ascii())
+impl From<SyntaxError> for InvalidRequest {
+    fn from(error: SyntaxError) -> InvalidRequest {
+        match error {
+            SyntaxError::Other(text) => InvalidRequest::Other(text),
+            SyntaxError::Syntax(text) => InvalidRequest::Syntax(text),
+            SyntaxError::Arity { command, arity, got } => {
+                InvalidRequest::Arity { command, arity, got }
+            }
+            SyntaxError::Pairs { command, got } => InvalidRequest::Pairs { command, got },
+            SyntaxError::ExpireTime { command } => InvalidRequest::ExpireTime { command },
+            SyntaxError::DatabaseIndex => InvalidRequest::DatabaseIndex,
+            SyntaxError::Cursor => InvalidRequest::Cursor,
+            SyntaxError::TooBig(text) => InvalidRequest::TooBig(text),
+            SyntaxError::NotInteger => InvalidRequest::NotInteger,
+            SyntaxError::Overflow => InvalidRequest::Overflow,
+        }
+    }
 }

@@ -1,15 +1,14 @@
 //! RANGE and PREFIX.
 
-use super::Invocation;
 use super::arguments::{Arguments, is};
-use super::data::read;
+use super::error::SyntaxError;
+use super::strings::read;
 use crate::kv::command::range::cursor_start;
-use crate::kv::command::{Bytes, Query, RangeLimit, parse_integer};
+use crate::kv::command::{Action, Bytes, Query, RangeLimit, parse_integer};
 use crate::limits::RANGE_PAIRS_MAX;
-use crate::protocol::types::InvalidRequest;
 
 /// RANGE from [to] [LIMIT n] [CURSOR cursor]
-pub fn range(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+pub(super) fn range(mut arguments: Arguments) -> Result<Action, SyntaxError> {
     let from = arguments.bound()?;
     // Options come in pairs, so the count tells `to` from an option even if a key is named LIMIT.
     let has_end = !arguments.count().is_multiple_of(2);
@@ -18,17 +17,17 @@ pub fn range(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest>
 }
 
 /// PREFIX prefix [LIMIT n] [CURSOR cursor]
-pub fn prefix(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+pub(super) fn prefix(mut arguments: Arguments) -> Result<Action, SyntaxError> {
     let from = arguments.key()?;
     let to = after_prefix(&from);
     with_options(arguments, from, to)
 }
 
 fn with_options(
-    mut arguments: Arguments<'_>,
+    mut arguments: Arguments,
     from: Bytes,
     to: Option<Bytes>,
-) -> Result<Invocation, InvalidRequest> {
+) -> Result<Action, SyntaxError> {
     let command = arguments.command;
     let (mut pairs, mut start) = (None, None);
     while let Some(option) = arguments.next() {
@@ -38,7 +37,7 @@ fn with_options(
             }
             Some(word) if is(&option, "CURSOR") && start.is_none() => {
                 let text = || format!("{command}: the cursor must be 0 or one that it returned");
-                start = Some(cursor_start(&word).ok_or_else(|| InvalidRequest::Other(text()))?);
+                start = Some(cursor_start(&word).ok_or_else(|| SyntaxError::Other(text()))?);
             }
             _ => return Err(arguments.unexpected("LIMIT n or CURSOR cursor", &option)),
         }
@@ -51,17 +50,15 @@ fn with_options(
     read(Query::Range { from, to, pairs_max: limit.pairs_max() })
 }
 
-fn limit(command: &str, word: &[u8]) -> Result<usize, InvalidRequest> {
+fn limit(command: &str, word: &[u8]) -> Result<usize, SyntaxError> {
     let number = parse_integer(word).and_then(|number| usize::try_from(number).ok());
     number.filter(|number| (1..=RANGE_PAIRS_MAX).contains(number)).ok_or_else(|| {
-        InvalidRequest::Other(format!(
-            "{command}: LIMIT takes a number from 1 to {RANGE_PAIRS_MAX}"
-        ))
+        SyntaxError::Other(format!("{command}: LIMIT takes a number from 1 to {RANGE_PAIRS_MAX}"))
     })
 }
 
 /// The exclusive upper bound of a prefix: `ca` → `cb`, `c\xff` → `d`, and none for `\xff`.
-pub fn after_prefix(prefix: &[u8]) -> Option<Bytes> {
+pub(crate) fn after_prefix(prefix: &[u8]) -> Option<Bytes> {
     let last = prefix.iter().rposition(|byte| *byte != 0xff)?;
     let mut next = prefix[..=last].to_vec();
     next[last] += 1;

@@ -4,15 +4,14 @@
 //! pattern form one range in key order. That makes it possible to tell whether *every* key that
 //! PREFIX, RANGE or FEED could return is readable. Other patterns only answer for single keys.
 
-use crate::kv::command::Bytes;
-use crate::kv::glob;
+use crate::kv::command::{Bytes, KeyAccess};
+use crate::kv::exec::glob;
+use crate::kv::syntax::after_prefix;
 use crate::kv::users::KeyPattern;
-use crate::protocol::commands::after_prefix;
-use crate::protocol::commands::permission::KeyAccess;
 
 /// A user's key patterns, compiled.
 #[derive(Clone, Debug)]
-pub(super) struct KeyPatterns {
+pub(crate) struct KeyPatterns {
     patterns: Vec<Pattern>,
     /// The ranges of keys that are known to be readable, sorted by their start. The end is
     /// exclusive, and `None` if there is none.
@@ -38,7 +37,7 @@ enum Rest {
 }
 
 impl KeyPatterns {
-    pub(super) fn new(rules: &[KeyPattern]) -> KeyPatterns {
+    pub(crate) fn new(rules: &[KeyPattern]) -> KeyPatterns {
         let patterns: Vec<Pattern> = rules.iter().map(Pattern::new).collect();
         let readable = patterns.iter().filter(|pattern| pattern.may_read);
         let mut readable_ranges: Vec<_> = readable.filter_map(Pattern::range).collect();
@@ -47,16 +46,16 @@ impl KeyPatterns {
     }
 
     /// As in Redis, a single pattern must give all the access that is needed.
-    pub(super) fn allows(&self, key: &[u8], needed: KeyAccess) -> bool {
+    pub(crate) fn allows(&self, key: &[u8], needed: KeyAccess) -> bool {
         self.giving(needed).any(|pattern| pattern.matches(key))
     }
 
-    pub(super) fn allows_all(&self, needed: KeyAccess) -> bool {
+    pub(crate) fn allows_all(&self, needed: KeyAccess) -> bool {
         self.giving(needed).any(|it| it.prefix.is_empty() && matches!(it.rest, Rest::Anything))
     }
 
     /// Whether every possible key from `from` up to but excluding `to` is known to be readable.
-    pub(super) fn allows_reading(&self, from: &[u8], to: Option<&[u8]>) -> bool {
+    pub(crate) fn allows_reading(&self, from: &[u8], to: Option<&[u8]>) -> bool {
         let mut unchecked = from;
         for (start, end) in &self.readable_ranges {
             match end {
@@ -69,7 +68,7 @@ impl KeyPatterns {
     }
 
     /// Every readable key starts with exactly one of these. They are sorted.
-    pub(super) fn readable_prefixes(&self) -> Vec<&[u8]> {
+    pub(crate) fn readable_prefixes(&self) -> Vec<&[u8]> {
         let mut prefixes: Vec<_> = self.giving(KeyAccess::Read).map(|it| &it.prefix[..]).collect();
         prefixes.sort_unstable();
         prefixes.dedup_by(|later, earlier| later.starts_with(earlier));

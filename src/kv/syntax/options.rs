@@ -4,21 +4,19 @@
 //! converted to milliseconds here. Relative times stay relative: the timestamp of the log entry
 //! determines what `EX 10` means, not this server's clock.
 
-use crate::kv::command::{
-    Bytes, Command, Condition, Deadline, ExpireCondition, Expiry, Query, SetReply,
-};
-use crate::protocol::types::{ClientRequest, InvalidRequest, excerpt};
-
 use super::arguments::{Arguments, is};
-use super::data::write;
-use super::{Invocation, calls};
+use super::error::{SyntaxError, excerpt};
+use super::strings::{read, write};
+use crate::kv::command::{
+    Action, Bytes, Command, Condition, Deadline, ExpireCondition, Expiry, Query, SetReply,
+};
 
 /// A larger relative time could overflow `i64` when added to a timestamp. (2^43 ms after 1970 is
 /// the year 2248.)
 const RELATIVE_MS_MAX: i64 = i64::MAX - (1 << 43);
 
 /// SET key value [options]
-pub fn set(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+pub(super) fn set(mut arguments: Arguments) -> Result<Action, SyntaxError> {
     let (key, value) = (arguments.key()?, arguments.value()?);
     let (mut condition, mut expiry) = (None, None);
     let mut answer = SetReply::Done;
@@ -48,7 +46,7 @@ pub fn set(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
             let mut words = vec![key, value, "IFNE".into(), old];
             words.extend((answer == SetReply::Old).then(|| "GET".into()));
             words.extend(expiry_words(expiry));
-            calls::form(&arguments, words)
+            arguments.form(words)
         }
     }
 }
@@ -70,18 +68,18 @@ fn expiry_words(expiry: Expiry) -> Vec<Bytes> {
 }
 
 /// Refuses the conditions of Redis 8.4 that compare a hash of the value.
-pub fn refuse_digest(option: &[u8]) -> Result<(), InvalidRequest> {
+pub(super) fn refuse_digest(option: &[u8]) -> Result<(), SyntaxError> {
     if is(option, "IFDEQ") || is(option, "IFDNE") {
         let text = "IFDEQ and IFDNE are not supported: compare the value with IFEQ or IFNE";
-        return Err(InvalidRequest::Other(text.to_owned()));
+        return Err(SyntaxError::Other(text.to_owned()));
     }
     Ok(())
 }
 
 fn condition_option(
     option: &[u8],
-    arguments: &mut Arguments<'_>,
-) -> Result<Option<SetIf>, InvalidRequest> {
+    arguments: &mut Arguments,
+) -> Result<Option<SetIf>, SyntaxError> {
     refuse_digest(option)?;
     Ok(if is(option, "NX") {
         Some(SetIf::Holds(Condition::IfAbsent))
@@ -101,10 +99,7 @@ fn condition_option(
     })
 }
 
-fn expiry_option(
-    option: &[u8],
-    arguments: &mut Arguments<'_>,
-) -> Result<Option<Expiry>, InvalidRequest> {
+fn expiry_option(option: &[u8], arguments: &mut Arguments) -> Result<Option<Expiry>, SyntaxError> {
     if arguments.command == "SET" && is(option, "KEEPTTL") {
         return Ok(Some(Expiry::Keep));
     }
@@ -123,14 +118,14 @@ fn expiry_option(
 }
 
 /// An expiry from a time that must be positive, given in units of `unit_ms` milliseconds.
-pub fn positive_expiry(
+pub(crate) fn positive_expiry(
     command: &'static str,
     number: i64,
     unit_ms: i64,
     is_absolute: bool,
-) -> Result<Expiry, InvalidRequest> {
+) -> Result<Expiry, SyntaxError> {
     if number <= 0 {
-        return Err(InvalidRequest::ExpireTime { command: Some(command) });
+        return Err(SyntaxError::ExpireTime { command: Some(command) });
     }
     deadline(command, number, unit_ms, is_absolute).map(Expiry::Set)
 }
@@ -140,8 +135,8 @@ fn deadline(
     number: i64,
     unit_ms: i64,
     is_absolute: bool,
-) -> Result<Deadline, InvalidRequest> {
-    let invalid = InvalidRequest::ExpireTime { command: Some(command) };
+) -> Result<Deadline, SyntaxError> {
+    let invalid = SyntaxError::ExpireTime { command: Some(command) };
     match number.checked_mul(unit_ms) {
         None => Err(invalid),
         Some(ms) if is_absolute => Ok(Deadline::At(ms)),
@@ -157,27 +152,27 @@ fn set_once<T>(
     option: Bytes,
     found: T,
     conflict: &str,
-) -> Result<(), InvalidRequest> {
+) -> Result<(), SyntaxError> {
     if chosen.as_ref().is_some_and(|(before, _)| !before.eq_ignore_ascii_case(&option)) {
-        return Err(InvalidRequest::Syntax(conflict.to_owned()));
+        return Err(SyntaxError::Syntax(conflict.to_owned()));
     }
     *chosen = Some((option, found));
     Ok(())
 }
 
-fn require_argument(arguments: &Arguments<'_>, text: &str) -> Result<(), InvalidRequest> {
-    if arguments.count() == 0 { Err(InvalidRequest::Syntax(text.to_owned())) } else { Ok(()) }
+fn require_argument(arguments: &Arguments, text: &str) -> Result<(), SyntaxError> {
+    if arguments.count() == 0 { Err(SyntaxError::Syntax(text.to_owned())) } else { Ok(()) }
 }
 
 /// SETNX key value
-pub fn set_if_absent(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+pub(super) fn set_if_absent(mut arguments: Arguments) -> Result<Action, SyntaxError> {
     let (key, value) = (arguments.key()?, arguments.value()?);
     let (condition, expiry) = (Condition::IfAbsent, Expiry::Never);
     write(Command::Set { key, value, condition, expiry, answer: SetReply::Flag })
 }
 
 /// SETEX key seconds value, PSETEX key milliseconds value
-pub fn set_for(mut arguments: Arguments<'_>, unit_ms: i64) -> Result<Invocation, InvalidRequest> {
+pub(super) fn set_for(mut arguments: Arguments, unit_ms: i64) -> Result<Action, SyntaxError> {
     let (key, number) = (arguments.key()?, arguments.number()?);
     let expiry = positive_expiry(arguments.command, number, unit_ms, false)?;
     let (condition, answer) = (Condition::Always, SetReply::Done);
@@ -185,14 +180,14 @@ pub fn set_for(mut arguments: Arguments<'_>, unit_ms: i64) -> Result<Invocation,
 }
 
 /// GETSET key value
-pub fn get_and_set(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+pub(super) fn get_and_set(mut arguments: Arguments) -> Result<Action, SyntaxError> {
     let (key, value) = (arguments.key()?, arguments.value()?);
     let (condition, expiry) = (Condition::Always, Expiry::Never);
     write(Command::Set { key, value, condition, expiry, answer: SetReply::Old })
 }
 
 /// GETEX key [PERSIST|EX s|PX ms|EXAT s|PXAT ms]
-pub fn get_and_expire(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+pub(super) fn get_and_expire(mut arguments: Arguments) -> Result<Action, SyntaxError> {
     let key = arguments.key()?;
     let mut expiry = None;
     while let Some(option) = arguments.next() {
@@ -205,17 +200,17 @@ pub fn get_and_expire(mut arguments: Arguments<'_>) -> Result<Invocation, Invali
         }
     }
     match expiry {
-        None => Ok(Invocation::Request(ClientRequest::Read(Query::Get { key }))), // changes nothing
+        None => read(Query::Get { key }), // changes nothing
         Some((_, expiry)) => write(Command::GetAndExpire { key, expiry }),
     }
 }
 
 /// EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT: key number [NX|XX|GT|LT]
-pub fn expire(
-    mut arguments: Arguments<'_>,
+pub(super) fn expire(
+    mut arguments: Arguments,
     unit_ms: i64,
     is_absolute: bool,
-) -> Result<Invocation, InvalidRequest> {
+) -> Result<Action, SyntaxError> {
     let (key, number) = (arguments.key()?, arguments.number()?);
     let command = arguments.command;
     let condition = expire_condition(arguments)?;
@@ -223,26 +218,23 @@ pub fn expire(
     write(Command::Expire { key, deadline, condition })
 }
 
-fn expire_condition(mut arguments: Arguments<'_>) -> Result<ExpireCondition, InvalidRequest> {
+fn expire_condition(mut arguments: Arguments) -> Result<ExpireCondition, SyntaxError> {
     let (mut nx, mut xx, mut gt, mut lt) = (false, false, false, false);
     while let Some(option) = arguments.next() {
         let names = [("NX", &mut nx), ("XX", &mut xx), ("GT", &mut gt), ("LT", &mut lt)];
         match names.into_iter().find(|(name, _)| is(&option, name)) {
             Some((_, flag)) => *flag = true,
             None => {
-                return Err(InvalidRequest::Other(format!(
-                    "Unsupported option {}",
-                    excerpt(&option)
-                )));
+                return Err(SyntaxError::Other(format!("Unsupported option {}", excerpt(&option))));
             }
         }
     }
     match (nx, xx, gt, lt) {
         (true, true, _, _) | (true, _, true, _) | (true, _, _, true) => {
             let text = "NX and XX, GT or LT options at the same time are not compatible";
-            Err(InvalidRequest::Other(text.to_owned()))
+            Err(SyntaxError::Other(text.to_owned()))
         }
-        (_, _, true, true) => Err(InvalidRequest::Other(
+        (_, _, true, true) => Err(SyntaxError::Other(
             "GT and LT options at the same time are not compatible".to_owned(),
         )),
         (_, true, _, true) => Ok(ExpireCondition::IfSomeAndSooner),
@@ -256,13 +248,13 @@ fn expire_condition(mut arguments: Arguments<'_>) -> Result<ExpireCondition, Inv
 }
 
 /// SCAN's cursor: unsigned, unlike every other number.
-pub fn cursor(word: &[u8]) -> Result<u64, InvalidRequest> {
+pub(super) fn cursor(word: &[u8]) -> Result<u64, SyntaxError> {
     let digits = std::str::from_utf8(word).ok();
     let digits = digits.filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()));
-    digits.and_then(|digits| digits.parse().ok()).ok_or(InvalidRequest::Cursor)
+    digits.and_then(|digits| digits.parse().ok()).ok_or(SyntaxError::Cursor)
 }
 
 /// `key value key value …`
-pub fn pairs(arguments: &mut Arguments<'_>) -> Result<Vec<(Bytes, Bytes)>, InvalidRequest> {
+pub(super) fn pairs(arguments: &mut Arguments) -> Result<Vec<(Bytes, Bytes)>, SyntaxError> {
     (0..arguments.count() / 2).map(|_| Ok((arguments.key()?, arguments.value()?))).collect()
 }
