@@ -19,6 +19,7 @@
 //! | `backups.rs` | scheduled backups |
 //! | `state_machine.rs` | the work of one entry or query, tombstones, ONCE |
 //! | `numbers.rs` | floating-point numbers, bit offsets, LCS |
+//! | `lua.rs` | the work, memory and text of a Lua script |
 //! | `tls.rs` | certificates and TLS handshakes |
 //! | `users.rs` | users and their rules |
 //! | `acl.rs` | the ACL commands, requests before authentication |
@@ -46,6 +47,7 @@ mod inquiries;
 mod inspection;
 mod keyspace;
 mod logging;
+mod lua;
 mod numbers;
 mod replays;
 mod replication;
@@ -79,6 +81,7 @@ pub use inquiries::*;
 pub(crate) use inspection::*;
 pub use keyspace::*;
 pub use logging::*;
+pub(crate) use lua::*;
 pub(crate) use numbers::*;
 pub(crate) use replays::*;
 pub use replication::*;

@@ -1,0 +1,78 @@
+//! A model of Lua's hash tables, which predicts how many entries a lookup compares.
+//!
+//! Lua 5.1's hash functions have no seed, and read at most 32 bytes of a string. Thousands of keys
+//! can thus share one chain, by malice or by accident, and make a single instruction slow.
+
+use std::collections::BTreeSet;
+
+/// Up to this many keys, no chain is long enough to matter.
+const KEYS_UNCOUNTED: usize = 16;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Key {
+    /// Lua stores each string once, so equal strings have equal addresses until one is freed. The
+    /// `epoch` tells apart addresses from before and after a collection.
+    String {
+        hash: u32,
+        epoch: u32,
+        address: usize,
+    },
+    Number {
+        bits: u64,
+    },
+}
+
+impl Key {
+    pub(super) fn string(bytes: &[u8], epoch: u32, address: usize) -> Key {
+        let mut hash = bytes.len() as u32;
+        let step = (bytes.len() >> 5) + 1;
+        for &byte in bytes[(step - 1).min(bytes.len())..].iter().rev().step_by(step) {
+            hash ^= (hash << 5).wrapping_add(hash >> 2).wrapping_add(byte.into());
+        }
+        Key::String { hash, epoch, address }
+    }
+
+    fn bucket(self, size: usize) -> usize {
+        match self {
+            Key::String { hash, .. } => hash as usize & (size - 1),
+            Key::Number { bits } => {
+                (bits as u32).wrapping_add((bits >> 32) as u32) as usize % (size - 1)
+            }
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Chains {
+    keys: BTreeSet<Key>,
+    /// The length of each chain. Like Lua's table, it doubles when it is full.
+    lengths: Vec<u32>,
+    pub(super) longest: u32,
+}
+
+impl Chains {
+    pub(super) fn len(&self) -> usize {
+        self.keys.len()
+    }
+
+    /// Adds a key unless it is known, and returns the length of its chain.
+    pub(super) fn insert(&mut self, key: Key) -> u32 {
+        let is_new = self.keys.insert(key);
+        if self.keys.len() <= KEYS_UNCOUNTED {
+            return 0;
+        }
+        let size = self.keys.len().next_power_of_two();
+        if self.lengths.len() < size {
+            self.lengths = vec![0; size];
+            for known in &self.keys {
+                self.lengths[known.bucket(size)] += 1;
+            }
+            self.longest = self.lengths.iter().copied().max().unwrap_or(0);
+        } else if is_new {
+            self.lengths[key.bucket(size)] += 1;
+        }
+        let length = self.lengths[key.bucket(size)];
+        self.longest = self.longest.max(length);
+        length
+    }
+}

@@ -1,0 +1,107 @@
+//! Charges for strings. Every string that a script gets passes through here.
+
+use mlua::{Lua, LuaString, Result};
+
+use super::chains::{Chains, Key};
+use super::{Switch, check_buffer, count_bytes, meter, switch_on};
+
+/// The cost and the size of a string, besides its contents.
+const STRING_STEPS: u64 = 20;
+const STRING_BYTES: usize = 48;
+
+/// Up to these lengths, comparing strings and reading one as a number take a few steps.
+const SHORT_STRING_BYTES: usize = 64;
+const SHORT_NUMERAL_BYTES: usize = 20;
+
+/// The strings of one run.
+#[derive(Default)]
+pub(super) struct Strings {
+    /// Lua looks up each new string in a hash table of all strings.
+    chains: Chains,
+    /// What the script's constants can add to any chain.
+    constants_chain: u32,
+    pub(super) numeral_len_max: usize,
+}
+
+impl Strings {
+    pub(super) fn are_colliding(&self) -> bool {
+        self.chains.longest > 32
+    }
+}
+
+/// What the meter needs to know of the string constants of a compiled script.
+#[derive(Clone, Copy, Default)]
+pub(in crate::lua) struct Constants {
+    len_max: usize,
+    numeral_len_max: usize,
+    longest_chain: u32,
+}
+
+impl Constants {
+    pub(in crate::lua) fn of(mut strings: Vec<&[u8]>) -> Constants {
+        strings.sort_unstable();
+        strings.dedup();
+        let (mut constants, mut chains) = (Constants::default(), Chains::default());
+        for (index, bytes) in strings.into_iter().enumerate() {
+            constants.len_max = constants.len_max.max(bytes.len());
+            constants.numeral_len_max = constants.numeral_len_max.max(numeral_len(bytes));
+            chains.insert(Key::string(bytes, 0, index));
+        }
+        constants.longest_chain = chains.longest;
+        constants
+    }
+}
+
+/// How far C's `strtod` might read.
+fn numeral_len(bytes: &[u8]) -> usize {
+    match bytes {
+        [b'0'..=b'9' | b'+' | b'-' | b'.' | b' ' | b'\t'..=b'\r', ..]
+        | [b'n' | b'N', b'a' | b'A', b'n' | b'N', ..]
+        | [b'i' | b'I', b'n' | b'N', b'f' | b'F', ..] => bytes.len(),
+        _ => 0,
+    }
+}
+
+/// Makes a string for the running script.
+pub(in crate::lua) fn string(lua: &Lua, bytes: &[u8]) -> Result<LuaString> {
+    check_buffer(lua, bytes.len())?;
+    let string = lua.create_string(bytes)?;
+    count(lua, &string, bytes)?;
+    Ok(string)
+}
+
+/// Charges for a string that Lua has made: an error message.
+pub(in crate::lua) fn count_string(lua: &Lua, string: &LuaString) -> Result<()> {
+    let bytes = string.as_bytes();
+    check_buffer(lua, bytes.len())?;
+    count(lua, string, &bytes)
+}
+
+fn count(lua: &Lua, string: &LuaString, bytes: &[u8]) -> Result<()> {
+    let address = string.to_pointer().addr();
+    let mut meter = meter(lua);
+    let key = Key::string(bytes, meter.collections, address);
+    let chain = meter.strings.chains.insert(key) + meter.strings.constants_chain / 4;
+    meter.spend(STRING_STEPS + u64::from(chain) * (1 + bytes.len() as u64 / 256))?;
+    meter.object_bytes += STRING_BYTES;
+    drop(meter);
+    note_lengths(lua, bytes.len(), numeral_len(bytes))?;
+    count_bytes(lua, STRING_BYTES + bytes.len())
+}
+
+pub(in crate::lua) fn count_constants(lua: &Lua, constants: Constants) -> Result<()> {
+    meter(lua).strings.constants_chain += constants.longest_chain;
+    note_lengths(lua, constants.len_max, constants.numeral_len_max)
+}
+
+fn note_lengths(lua: &Lua, len: usize, numeral_len: usize) -> Result<()> {
+    if len > SHORT_STRING_BYTES {
+        switch_on(lua, Switch::Comparison)?;
+    }
+    if numeral_len > SHORT_NUMERAL_BYTES {
+        switch_on(lua, Switch::Arithmetic)?;
+        let strings = &mut meter(lua).strings;
+        strings.numeral_len_max = strings.numeral_len_max.max(numeral_len);
+    }
+    Ok(())
+}
