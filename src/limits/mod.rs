@@ -20,6 +20,7 @@
 //! | `state_machine.rs` | the work of one entry or query, tombstones, ONCE |
 //! | `numbers.rs` | floating-point numbers, bit offsets, LCS |
 //! | `lua.rs` | the work, memory and text of a Lua script |
+//! | `lua_libraries.rs` | arguments, nesting and patterns in the libraries of scripts |
 //! | `tls.rs` | certificates and TLS handshakes |
 //! | `users.rs` | users and their rules |
 //! | `acl.rs` | the ACL commands, requests before authentication |
@@ -48,6 +49,7 @@ mod inspection;
 mod keyspace;
 mod logging;
 mod lua;
+mod lua_libraries;
 mod numbers;
 mod replays;
 mod replication;
@@ -82,6 +84,7 @@ pub(crate) use inspection::*;
 pub use keyspace::*;
 pub use logging::*;
 pub(crate) use lua::*;
+pub(crate) use lua_libraries::*;
 pub(crate) use numbers::*;
 pub(crate) use replays::*;
 pub use replication::*;
