@@ -6,7 +6,8 @@ use super::cluster::{ClusterState, ClusterVersion, Control};
 use super::command::{Change, Database, Event, Outcome, RequestId, encoding};
 use super::dedup::{OnceTable, Sessions};
 use super::digest::{Digest, Kind, Sum};
-use super::store::{Databases, EntryContext, Store};
+use super::scripting::ScriptLog;
+use super::store::{Databases, EntryContext, ScriptTable, Store};
 use super::user_entries::{self, apply_user_change};
 use super::users::{Users, UsersError};
 use crate::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX, RESTORE_INDEX_GAP};
@@ -21,6 +22,7 @@ pub struct StateMachine {
     pub(super) users: Users,
     /// The index of the last entry applied; 0 before the first.
     pub(super) applied_index: u64,
+    pub(super) script_log: ScriptLog,
 }
 
 /// The result of applying the command in one entry.
@@ -90,7 +92,7 @@ impl StateMachine {
             if !self.users.allows_write(revision, timestamp_ms) {
                 return UsersError::Revoked.into();
             }
-            self.execute(&mut entry, proposal)
+            self.execute(&mut entry, revision, proposal)
         });
         Applied { request, outcome }
     }
@@ -181,6 +183,16 @@ impl StateMachine {
         self.databases().map(|(_, store)| store.expirations()).sum()
     }
 
+    /// The stored scripts.
+    pub(crate) fn scripts(&self) -> &ScriptTable {
+        &self.databases.scripts
+    }
+
+    /// Takes the messages of `redis.log`, escaped, each with its level from 0 to 3.
+    pub(crate) fn take_script_log(&mut self) -> Vec<(u8, String)> {
+        self.script_log.take()
+    }
+
     /// The requests seen from each server.
     pub fn sessions(&self) -> &Sessions {
         &self.sessions
@@ -213,6 +225,7 @@ impl StateMachine {
         let digest =
             Digest::of(Kind::State).number(self.applied_index).number(self.databases.hash());
         let digest = digest.number(self.once.hash()).number(self.sessions.hash());
+        let digest = self.scripts().state_hash().map_or(digest, |hash| digest.number(hash));
         match self.cluster.version() {
             ClusterVersion::V1 => digest.value(),
             ClusterVersion::V2 => digest.number(self.cluster.hash()).value(),

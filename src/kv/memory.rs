@@ -4,9 +4,15 @@ use super::machine::StateMachine;
 use super::store::{Garbage, Store};
 
 impl StateMachine {
-    /// The sum of [`Store::memory_bytes`] over all databases.
+    /// The sum of [`Store::memory_bytes`] over all databases, and the memory of the scripts.
     pub fn memory_bytes(&self) -> u64 {
-        self.databases.iter().map(|(_, store)| store.memory_bytes()).sum()
+        let stores = self.databases.iter().map(|(_, store)| store.memory_bytes());
+        stores.sum::<u64>() + self.scripts().memory_bytes()
+    }
+
+    /// A rough measure of the same that is equal on all servers, so that a write may depend on it.
+    pub(crate) fn nominal_bytes(&self) -> u64 {
+        self.databases.nominal_bytes()
     }
 
     /// Takes the large values that the last entry has removed. The next entry would free them.

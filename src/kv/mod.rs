@@ -16,7 +16,9 @@
 //! | `reads` | reads outside the log, and how slow ones leave the applier |
 //! | `memory` | the memory that the state takes, and its garbage |
 //! | `machine` | [`StateMachine`]: start reading here |
-//! | `writes`, `transaction` | executes the proposal in an entry, within its budget |
+//! | `writes`, `transaction` | executes the proposal in an entry |
+//! | `scripting` | EVAL and SCRIPT, and the commands of a running script |
+//! | `execution` | the budget of an entry |
 //! | `user_entries` | applies the entries that change users |
 //! | [`dedup`] | detection of retried requests (§8) |
 //! | `statement` | runs one command, query or call in its database |
@@ -41,12 +43,14 @@ mod database;
 pub mod dedup;
 mod digest;
 mod exec;
+mod execution;
 mod machine;
 mod memory;
 mod reads;
 mod restore_index;
 pub(crate) mod rights;
 pub mod roster;
+mod scripting;
 pub mod snapshot;
 mod statement;
 pub mod store;

@@ -57,7 +57,9 @@ impl Store {
         match action {
             Action::Query(query) => self.evaluate(query, context),
             Action::Call(call) => call.evaluate(self, None, budget, random),
-            Action::Command(_) => Outcome::error("ERR a write must go through the log"),
+            Action::Command(_) | Action::Script(_) => {
+                Outcome::error("ERR a write must go through the log")
+            }
         }
     }
 }

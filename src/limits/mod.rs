@@ -18,6 +18,7 @@
 //! | `restore.rs` | the id of a restored cluster |
 //! | `backups.rs` | scheduled backups |
 //! | `state_machine.rs` | the work of one entry or query, tombstones, ONCE |
+//! | `scripts.rs` | stored scripts, their results and their log messages |
 //! | `numbers.rs` | floating-point numbers, bit offsets, LCS |
 //! | `lua.rs` | the work, memory and text of a Lua script |
 //! | `lua_libraries.rs` | arguments, nesting and patterns in the libraries of scripts |
@@ -57,6 +58,7 @@ mod reports;
 mod requests;
 mod restore;
 mod roster;
+mod scripts;
 mod state_machine;
 mod storage;
 mod store;
@@ -92,6 +94,7 @@ pub(crate) use reports::*;
 pub use requests::*;
 pub use restore::*;
 pub use roster::*;
+pub(crate) use scripts::*;
 pub use state_machine::*;
 pub use storage::*;
 pub(crate) use store::*;

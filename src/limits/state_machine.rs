@@ -96,9 +96,9 @@ pub const ONCE_REPLIES_MAX: usize = 16;
 /// Maximum size of the replies cached per ONCE client. The newest reply is always cached.
 pub const ONCE_REPLIES_BYTES_MAX: usize = 64 * 1024;
 
-/// Maximum nesting of the lists in a cached reply that is loaded from a snapshot. No command
-/// returns more than four levels.
-pub const CACHED_REPLY_DEPTH_MAX: usize = 8;
+/// Maximum nesting of the lists in a cached reply that is loaded from a snapshot. The deepest
+/// is that of a script, whose innermost item may be a marked list.
+pub const CACHED_REPLY_DEPTH_MAX: usize = super::SCRIPT_RESULT_DEPTH_MAX + 1;
 
 /// Number of evicted ONCE clients that are kept together, and dropped together.
 pub const ONCE_GENERATION_CLIENTS: usize = 65_536;

@@ -22,6 +22,11 @@ pub(crate) struct Invocation<'a> {
     pub(crate) seed: u64,
 }
 
+/// What compiling a script costs.
+pub(crate) fn compile_steps(text: &[u8]) -> u64 {
+    20 * text.len() as u64
+}
+
 /// Compiles a script without running it. The error is worded as in Redis, with its code.
 pub(crate) fn check(_digest: &Digest, text: &[u8]) -> Result<(), Vec<u8>> {
     let compiled = mlua::Lua::new().load(text).into_function();

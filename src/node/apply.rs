@@ -34,6 +34,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
         let earlier = if executed.restored_at.is_some() { 0 } else { earlier_expirations };
         node.expired_keys.fetch_add(machine.expirations() - earlier, Relaxed);
         node.key_counts.update(&machine);
+        node.clients.settings.scripts.follow(&mut machine);
         drop(machine);
         node.clients.settings.store_bytes.store(executed.store.memory_bytes(), Relaxed);
         node.clients.version().raise(cluster.version());

@@ -75,6 +75,7 @@ pub(crate) fn may_set_deadline(payload: &Payload) -> bool {
         Action::Command(command) => has_deadline(command),
         Action::Query(_) => false,
         Action::Call(call) => call.name() == "SET",
+        Action::Script(_) => true,
     })
 }
 

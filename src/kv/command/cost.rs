@@ -65,6 +65,7 @@ impl Action {
                 _ => Cost::Arguments,
             },
             Action::Call(call) => Cost::of_call(call.name(), call.arguments.len()),
+            Action::Script(_) => Cost::Unbounded,
         }
     }
 }

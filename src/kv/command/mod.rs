@@ -20,6 +20,7 @@ mod proposal;
 mod query;
 pub(crate) mod range;
 mod render;
+mod script;
 mod shape;
 mod size;
 mod time;
@@ -40,6 +41,8 @@ pub use proposal::{Action, Call, Proposal, Statement};
 pub(crate) use query::KeySubset;
 pub use query::{DeadlineFormat, Query};
 pub use range::RangeLimit;
+pub use script::{ScriptAction, ScriptCall, ScriptDigest};
+pub(crate) use script::{ScriptLimits, ScriptSource, digest_from_hex, digest_to_hex};
 pub use shape::Shape;
 pub use write::{
     Command, Condition, Deadline, ExpireCondition, Expiry, Operation, RequestId, SetReply, Watch,

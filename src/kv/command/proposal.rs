@@ -8,7 +8,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Bytes, Command, Database, Operation, Query, Watch, Write};
+use super::{Bytes, Command, Database, Operation, Query, ScriptAction, ScriptCall, Watch, Write};
 use crate::kv::cluster::ClusterVersion;
 
 /// A command by its name and arguments, as the client sent them.
@@ -35,6 +35,8 @@ pub enum Action {
     Query(Query),
     /// Any other command, whether it reads or writes.
     Call(Call),
+    /// EVAL or SCRIPT, from cluster version 6.
+    Script(ScriptAction),
 }
 
 /// An action in one database.
@@ -79,6 +81,20 @@ impl Proposal {
             }
             Proposal::Transaction { statements, .. } => statements,
         }
+    }
+
+    /// Its calls of scripts, in order.
+    pub(crate) fn script_calls(&mut self) -> impl Iterator<Item = &mut ScriptCall> {
+        let statements = match self {
+            Proposal::Single(statement) | Proposal::Once { statement, .. } => {
+                std::slice::from_mut(statement)
+            }
+            Proposal::Transaction { statements, .. } => statements,
+        };
+        statements.iter_mut().filter_map(|statement| match &mut statement.action {
+            Action::Script(ScriptAction::Run(call)) => Some(&mut **call),
+            _ => None,
+        })
     }
 
     /// Whether a [`Write`] can express it.
@@ -150,6 +166,7 @@ impl Action {
         match self {
             Action::Command(_) | Action::Query(_) => ClusterVersion::V1,
             Action::Call(call) => call.spec().since,
+            Action::Script(_) => ClusterVersion::V6,
         }
     }
 }
@@ -157,15 +174,16 @@ impl Action {
 impl Statement {
     /// Whether an [`Operation`] can express it.
     fn is_operation(&self) -> bool {
-        self.database == Database::FIRST && !matches!(self.action, Action::Call(_))
+        self.database == Database::FIRST
+            && matches!(self.action, Action::Command(_) | Action::Query(_))
     }
 
-    /// Its action as an [`Operation`], unless it is a call.
+    /// Its action as an [`Operation`], unless it is a call or a script.
     pub(in crate::kv) fn into_operation(self) -> Option<Operation> {
         match self.action {
             Action::Command(command) => Some(Operation::Command(command)),
             Action::Query(query) => Some(Operation::Query(query)),
-            Action::Call(_) => None,
+            Action::Call(_) | Action::Script(_) => None,
         }
     }
 }

@@ -9,7 +9,8 @@ use super::{Bytes, Outcome};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Shape {
-    /// One value: an error code such as `WRONGTYPE`, a space and a message. Nothing was executed.
+    /// One value: an error code such as `WRONGTYPE`, a space and a message. Nothing was executed,
+    /// unless it comes from a script.
     Error,
     /// One value: a floating-point number as text.
     Double,
@@ -21,12 +22,30 @@ pub enum Shape {
     Pairs,
     /// Members and scores as text, alternating. In RESP3 a list of pairs of a member and a double.
     Scored,
+    /// One value: a script's status reply, without CR or LF.
+    Status,
+    /// The integer 1 or 0. In RESP3 true or false.
+    Boolean,
+    /// One value: the digits of an integer of any size, without CR or LF.
+    BigNumber,
+    /// Two values: a format of three bytes such as `txt`, and a text.
+    Verbatim,
 }
 
 impl Shape {
     /// Every shape. The positions are part of the snapshot format and of the state hash.
-    pub const ALL: &[Shape] =
-        &[Shape::Error, Shape::Double, Shape::Set, Shape::Map, Shape::Pairs, Shape::Scored];
+    pub const ALL: &[Shape] = &[
+        Shape::Error,
+        Shape::Double,
+        Shape::Set,
+        Shape::Map,
+        Shape::Pairs,
+        Shape::Scored,
+        Shape::Status,
+        Shape::Boolean,
+        Shape::BigNumber,
+        Shape::Verbatim,
+    ];
 
     /// The first item of a list of this shape.
     pub fn mark(self) -> &'static str {
@@ -37,6 +56,10 @@ impl Shape {
             Shape::Map => "<map>",
             Shape::Pairs => "<pairs>",
             Shape::Scored => "<scored>",
+            Shape::Status => "<status>",
+            Shape::Boolean => "<boolean>",
+            Shape::BigNumber => "<big number>",
+            Shape::Verbatim => "<verbatim>",
         }
     }
 

@@ -1,9 +1,13 @@
 //! Size estimates, by which requests are admitted or refused before they execute.
 
 use super::{
-    Action, Bytes, Command, Condition, Operation, Proposal, Query, RangeLimit, Statement, Write,
+    Action, Bytes, Command, Condition, Operation, Proposal, Query, RangeLimit, ScriptAction,
+    ScriptSource, Statement, Write,
 };
-use crate::limits::{SCAN_KEYS_MAX, V4_KEY_BYTES_MAX, V4_REPLY_BYTES_MAX, V4_VALUE_BYTES_MAX};
+use crate::limits::{
+    SCAN_KEYS_MAX, SMALL_SCRIPT_ARGUMENT_BYTES_MAX, V4_KEY_BYTES_MAX, V4_REPLY_BYTES_MAX,
+    V4_VALUE_BYTES_MAX,
+};
 
 /// Estimated fixed size of a command or query, excluding its keys and values.
 const OVERHEAD_BYTES: usize = 64;
@@ -202,6 +206,12 @@ impl Action {
             Action::Command(command) => command.needs_space(),
             Action::Query(_) => false,
             Action::Call(call) => call.spec().may_grow(),
+            // A script is undone if it grows a full store, and the table of scripts is bounded.
+            Action::Script(ScriptAction::Run(call)) => {
+                let words = call.keys.iter().chain(&call.arguments);
+                words.map(|word| word.len()).sum::<usize>() > SMALL_SCRIPT_ARGUMENT_BYTES_MAX
+            }
+            Action::Script(_) => false,
         }
     }
 }
@@ -213,6 +223,22 @@ impl Statement {
             Action::Command(command) => command.bytes(),
             Action::Query(query) => query.bytes(),
             Action::Call(call) => OVERHEAD_BYTES + list_bytes(&call.arguments),
+            Action::Script(action) => action.bytes(),
         }
+    }
+}
+
+impl ScriptAction {
+    fn bytes(&self) -> usize {
+        2 * OVERHEAD_BYTES
+            + match self {
+                ScriptAction::Run(call) => {
+                    let text = if let ScriptSource::Text(it) = &call.source { it.len() } else { 0 };
+                    text + list_bytes(&call.keys) + list_bytes(&call.arguments)
+                }
+                ScriptAction::Load { text, .. } => text.len(),
+                ScriptAction::Exists { names } => list_bytes(names),
+                ScriptAction::Flush => 0,
+            }
     }
 }

@@ -5,7 +5,7 @@
 
 use super::target::{Target, command_target, query_target};
 use super::{Denied, Permissions};
-use crate::kv::command::{Action, Bytes, Call, KeyAccess, Query};
+use crate::kv::command::{Action, Bytes, Call, KeyAccess, Query, ScriptAction};
 use crate::kv::exec::glob;
 use crate::kv::syntax::{Keys, after_prefix};
 
@@ -22,6 +22,14 @@ impl Permissions {
             Action::Query(query) if is_logged => self.check_logged_query(needed, query),
             Action::Query(query) => self.check_target(needed, query_target(query)),
             Action::Call(call) => self.check_call(needed, call, is_logged),
+            // Its commands are checked when it runs.
+            Action::Script(ScriptAction::Run(call)) if call.is_read_only => {
+                self.check_each(&call.keys, KeyAccess::Read)
+            }
+            Action::Script(ScriptAction::Run(call)) => {
+                self.check_each(&call.keys, KeyAccess::ReadAndWrite)
+            }
+            Action::Script(_) => Ok(()),
         }
     }
 

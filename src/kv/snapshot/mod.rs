@@ -20,6 +20,7 @@
 //!    `Scored` for each of its elements, in order. A large collection therefore spans many items.
 //! 4. A `Tombstone` per tombstone, in key order, and `Swapped` if SWAPDB has involved the database.
 //!    For each further database that has been used, `Database` follows, and 3 and 4 again.
+//!    From version 6 on, a `Script` per stored script follows, in the order of the digests.
 //! 5. A `Server` per session, in server order, each followed by its `Range`s, ascending.
 //! 6. A `Client` per ONCE client, in name order, each followed by its cached `Reply`s, oldest
 //!    first. From cluster version 2 on, an `EvictedClient` follows for each that is remembered,

@@ -8,6 +8,7 @@ use crate::kv::cluster::{ClusterState, ClusterVersion};
 use crate::kv::collections::{Element, Form};
 use crate::kv::database::Database;
 use crate::kv::roster;
+use crate::kv::store::ScriptStatus;
 use crate::kv::users::{History, User};
 
 /// The newest encoding, including the hash function. A state is encoded in the encoding with the
@@ -93,6 +94,12 @@ pub(in crate::kv) enum Record<'a> {
     },
     Swapped {
         index: u64,
+    },
+    Script {
+        digest: [u8; 20],
+        text: ByteSlice<'a>,
+        status: ScriptStatus,
+        since_ms: u64,
     },
 }
 

@@ -8,7 +8,7 @@ use super::reply::ReplyBuilder;
 use crate::kv::cluster::{ClusterState, ClusterVersion};
 use crate::kv::dedup::{OnceTable, Sessions};
 use crate::kv::machine::StateMachine;
-use crate::kv::store::Loader;
+use crate::kv::store::{Loader, ScriptTable, StoredScript};
 use crate::kv::users::Users;
 use crate::kv::validate::{Validation, ensure};
 
@@ -56,6 +56,7 @@ pub struct Restore {
     applied_index: u64,
     clock_ms: u64,
     keys: Keys,
+    scripts: ScriptTable,
     sessions: Sessions,
     once: OnceTable,
     reply: ReplyBuilder,
@@ -78,6 +79,7 @@ enum Stage {
     Pairs,
     Tombstones,
     Swapped,
+    Scripts,
     Sessions,
     Clients,
     EvictedClients,
@@ -120,9 +122,12 @@ impl Restore {
         users.check_loaded().map_err(damaged)?;
         self.once.check_loaded().map_err(damaged)?;
         self.once.recompute_sums();
-        let databases = self.keys.finish().map_err(damaged)?;
+        let mut databases = self.keys.finish().map_err(damaged)?;
+        databases.scripts = self.scripts;
         let Restore { sessions, once, cluster, applied_index, hash: expected, .. } = self;
-        let machine = StateMachine { databases, sessions, once, cluster, users, applied_index };
+        let script_log = Default::default();
+        let machine =
+            StateMachine { databases, sessions, once, cluster, users, applied_index, script_log };
         let found = machine.state_hash();
         if found == expected { Ok(machine) } else { Err(RestoreError::Hash { found, expected }) }
     }
@@ -220,6 +225,12 @@ impl Restore {
     /// Handles the records that follow the databases.
     fn client_record(&mut self, record: Record<'_>) -> Validation {
         match record {
+            Record::Script { digest, text: ByteSlice(text), status, since_ms } => {
+                self.advance(Stage::Scripts)?;
+                ensure(self.encoding >= 6, "a record is too new")?;
+                ensure(since_ms <= self.clock_ms, "a script's last use is in the future")?;
+                self.scripts.load(digest, StoredScript { text: text.into(), status, since_ms })
+            }
             Record::Server { server, incarnation, low_water_mark } => {
                 self.advance(Stage::Sessions)?;
                 self.sessions.load_server(server, incarnation, low_water_mark)

@@ -8,7 +8,7 @@ use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::digest::Sum;
 use crate::kv::machine::StateMachine;
-use crate::kv::store::{Store, Value};
+use crate::kv::store::{Store, StoredScript, Value};
 use crate::kv::users::{User, Users};
 use crate::limits::SNAPSHOT_ITEM_BYTES;
 
@@ -46,6 +46,10 @@ pub fn write<E>(
         if index > 0 {
             put(&Record::Swapped { index })?;
         }
+    }
+    for (&digest, StoredScript { text, status, since_ms }) in machine.scripts().iter() {
+        let (text, status, since_ms) = (ByteSlice(text), *status, *since_ms);
+        put(&Record::Script { digest, text, status, since_ms })?;
     }
     put_clients(machine, &mut put)?;
     let (kept, found) = (machine.state_hash(), machine.hash_with(&sums));

@@ -6,7 +6,7 @@
 
 use std::{iter, mem};
 
-use super::{EntryContext, Store, Tally};
+use super::{EntryContext, ScriptTable, Store, Tally};
 use crate::kv::database::Database;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
@@ -23,6 +23,7 @@ pub(in crate::kv) struct Databases {
     swapped_at: [u64; DATABASES],
     /// Counts the reads on this server, to seed their random choices.
     reads: Tally,
+    pub(in crate::kv) scripts: ScriptTable,
 }
 
 impl Default for Databases {
@@ -36,7 +37,13 @@ impl From<Store> for Databases {
     fn from(first: Store) -> Databases {
         let unused = Store { clock: first.clock, ..Store::default() };
         let used = vec![(Database::FIRST, first)];
-        Databases { used, unused, swapped_at: [0; DATABASES], reads: Tally::default() }
+        Databases {
+            used,
+            unused,
+            swapped_at: [0; DATABASES],
+            reads: Tally::default(),
+            scripts: ScriptTable::default(),
+        }
     }
 }
 
@@ -56,6 +63,22 @@ impl Databases {
     /// A store for a query that prefetches. Nothing may be written to it.
     pub(in crate::kv) fn for_query(&mut self, database: Database) -> &mut Store {
         self.position(database).map_or(&mut self.unused, |at| &mut self.used[at].1)
+    }
+
+    /// The store of a database that [is used](Self::is_used).
+    pub(super) fn get_mut(&mut self, database: Database) -> &mut Store {
+        let at = self.position(database).expect("a database keeps its store");
+        &mut self.used[at].1
+    }
+
+    /// Whether a database has a store of its own.
+    pub(super) fn is_used(&self, database: Database) -> bool {
+        self.position(database).is_ok()
+    }
+
+    /// The sum of [`Store::nominal_bytes`].
+    pub(in crate::kv) fn nominal_bytes(&self) -> u64 {
+        self.iter().map(|(_, store)| store.nominal_bytes()).sum()
     }
 
     /// A store to write to. The changes that `entry` records next are in this database.
@@ -100,6 +123,7 @@ impl Databases {
         }
         entry.database = Database::FIRST;
         self.unused.clock = self.first().clock;
+        self.scripts.prune(self.unused.clock.log_ms);
     }
 
     /// See [`Store::set_time_offset`].
@@ -180,6 +204,7 @@ impl Databases {
     /// Calls [`Store::recompute_sums`] with one of `pairs` for each item of `iter`.
     pub(in crate::kv) fn recompute_sums(&mut self, pairs: &[Sum]) {
         iter::zip(&mut self.used, pairs).for_each(|((_, store), sum)| store.recompute_sums(*sum));
+        self.scripts.recompute_sum();
     }
 
     /// Validates and adds the next database of a snapshot.

@@ -22,7 +22,17 @@ const REFERENCE_COUNT_BYTES: usize = 8;
 /// The part of an allocation that is never touched takes no memory, in units of this size.
 const PAGE_BYTES: usize = 4096;
 
+/// What a key and an element count in the nominal size. Both are part of the log format.
+const NOMINAL_KEY_BYTES: u64 = 100;
+const NOMINAL_ELEMENT_BYTES: u64 = 48;
+
 impl Store {
+    /// A rough measure of `memory_bytes` that depends only on the replicated state.
+    pub(super) fn nominal_bytes(&self) -> u64 {
+        let keys = self.len_with_expired() as u64;
+        self.totals.bytes + keys * NOMINAL_KEY_BYTES + self.totals.elements * NOMINAL_ELEMENT_BYTES
+    }
+
     /// The memory that the keys and values take on this server, with their indexes. Tombstones,
     /// which are bounded, do not count. No outcome of a write may depend on it.
     pub fn memory_bytes(&self) -> u64 {

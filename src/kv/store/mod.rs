@@ -14,6 +14,7 @@
 //! stall the server.
 
 mod change;
+mod checkpoint;
 mod clock;
 mod databases;
 mod deadlines;
@@ -23,6 +24,7 @@ mod loader;
 mod memory;
 mod row;
 mod scan_order;
+mod scripts;
 mod table;
 mod tally;
 mod tombstones;
@@ -42,12 +44,15 @@ use tombstones::Tombstones;
 
 pub(super) use change::EntryContext;
 pub use change::{Change, Effect, Event};
+pub(super) use checkpoint::Checkpoint;
 pub(super) use clock::{Clock, is_time_of_day, without_mark};
 pub(super) use databases::Databases;
 pub use garbage::Garbage;
 pub(super) use loader::Loader;
 #[cfg(test)]
 pub(super) use scan_order::scan_position;
+pub(crate) use scripts::ScriptTable;
+pub(super) use scripts::{ScriptStatus, StoredScript};
 pub use value::Versioned;
 pub(super) use value::{Found, Value};
 

@@ -73,6 +73,11 @@ impl Row<'_> {
         };
         (self.key.len() + value_bytes) as u64
     }
+
+    #[inline]
+    fn elements(&self) -> u64 {
+        if let Value::Collection(it) = self.found.value { it.len() as u64 } else { 0 }
+    }
 }
 
 impl Header {
@@ -127,6 +132,8 @@ pub(super) struct Totals {
     pub(super) hashes: Sum,
     /// The size of the keys and values.
     pub(super) bytes: u64,
+    /// The number of elements in collections.
+    pub(super) elements: u64,
     pub(super) memory_bytes: Tally,
 }
 
@@ -135,6 +142,7 @@ impl Totals {
     pub(super) fn add(&mut self, row: &Row<'_>) {
         self.hashes.add(row.hash());
         self.bytes += row.bytes();
+        self.elements += row.elements();
         self.memory_bytes.0 += memory::row_bytes(row);
     }
 
@@ -142,6 +150,7 @@ impl Totals {
     pub(super) fn subtract(&mut self, row: &Row<'_>) {
         self.hashes.subtract(row.hash());
         self.bytes -= row.bytes();
+        self.elements -= row.elements();
         // A copy of a collection may have less spare capacity than the original, or more.
         self.memory_bytes.0 = self.memory_bytes.0.saturating_sub(memory::row_bytes(row));
     }

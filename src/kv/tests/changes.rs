@@ -75,7 +75,7 @@ fn an_expiry_is_reported_although_the_key_is_set_again_before_its_removal() {
     server.write(set_for("lock", "ann", 5));
     let mut changes = Vec::new();
     let mut entry = server.machine.advance_to(2, 10, 0, &mut changes);
-    server.machine.execute(&mut entry, Write::from(set("lock", "bob")).into());
+    server.machine.execute(&mut entry, 0, Write::from(set("lock", "bob")).into());
     let values: Vec<_> =
         changes.into_iter().filter_map(Event::into_change).map(|change| change.value).collect();
     assert_eq!(values, [None, Some(bytes("bob"))]);

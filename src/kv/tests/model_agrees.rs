@@ -58,7 +58,7 @@ proptest! {
             if let Some(mut write) = write.filter(|write| !has_scan(write)) {
                 look_back(&mut write, &past);
                 let expected = model.apply(&write);
-                prop_assert_eq!(machine.execute(&mut entry, write.into()), expected);
+                prop_assert_eq!(machine.execute(&mut entry, 0, write.into()), expected);
             }
             machine.store().check();
             prop_assert_eq!(machine.state_hash(), machine.recomputed_hash());

@@ -208,9 +208,9 @@ fn a_range_over_many_expired_keys_is_deferred() {
     let (mut machine, mut changes) = (StateMachine::default(), Vec::new());
     let mut entry = machine.advance_to(1, 1, 0, &mut changes);
     for number in 0..QUERY_WORK_MAX {
-        machine.execute(&mut entry, Write::from(set_for(&number.to_string(), "v", 1)).into());
+        machine.execute(&mut entry, 0, Write::from(set_for(&number.to_string(), "v", 1)).into());
     }
-    machine.execute(&mut entry, Write::from(set("z", "v")).into());
+    machine.execute(&mut entry, 0, Write::from(set("z", "v")).into());
     machine.advance_to(2, 10, 0, &mut changes);
     let query = Query::Range { from: bytes(""), to: None, pairs_max: 1 };
     let Outcome::Frozen(deferred) = machine.query(&query, 0, V4_REPLY_BYTES_MAX) else {

@@ -93,7 +93,7 @@ fn expiry_between_watch_and_exec_aborts() {
 fn removing_an_already_expired_key_does_not_abort() {
     let (mut machine, mut changes) = (StateMachine::default(), Vec::new());
     let mut entry = machine.advance_to(1, 1, 0, &mut changes);
-    machine.execute(&mut entry, Write::from(set_for("k", "1", 1)).into());
+    machine.execute(&mut entry, 0, Write::from(set_for("k", "1", 1)).into());
     machine.advance_to(2, 5, 0, &mut changes);
     let mut server = Server { machine, now_ms: 5, changes: Vec::new() };
     let watch = server.watch("k");
@@ -102,7 +102,7 @@ fn removing_an_already_expired_key_does_not_abort() {
 
     let mut flushed = server.clone();
     let mut entry = flushed.machine.advance_to(3, 6, 0, &mut changes);
-    flushed.machine.execute(&mut entry, Write::from(Command::Flush).into());
+    flushed.machine.execute(&mut entry, 0, Write::from(Command::Flush).into());
     assert_eq!(flushed.machine.next_deadline_ms(), None);
     assert!(flushed.exec(&watch));
 

@@ -20,8 +20,9 @@ mod version_4;
 
 use super::cluster::ClusterVersion;
 use super::command::{Database, Outcome, Statement, Watch};
+use super::execution::Execution;
+use super::scripting::Scripting;
 use super::store::{Databases, EntryContext};
-use super::writes::Execution;
 
 pub(super) use estimate::may_exceed_budget;
 
@@ -30,18 +31,20 @@ impl Databases {
     pub(super) fn execute_transaction(
         &mut self,
         entry: &mut EntryContext<'_>,
+        scripting: &mut Scripting<'_>,
         watches: &[(Database, Watch)],
         statements: Vec<Statement>,
     ) -> Outcome {
         if watches.iter().any(|(database, watch)| self.has_changed(*database, watch)) {
             return Outcome::Aborted;
         }
-        self.run_statements(entry, statements)
+        self.run_statements(entry, scripting, statements)
     }
 
     fn run_statements(
         &mut self,
         entry: &mut EntryContext<'_>,
+        scripting: &mut Scripting<'_>,
         statements: Vec<Statement>,
     ) -> Outcome {
         entry.merge_events();
@@ -52,7 +55,7 @@ impl Databases {
         let mut execution = Execution::new(entry, self);
         let mut outcomes = Vec::with_capacity(statements.len());
         for statement in statements {
-            match execution.run(self, entry, statement) {
+            match scripting.run(&mut execution, self, entry, statement) {
                 Ok(outcome) => outcomes.push(outcome),
                 Err(exceeded) => match checkpoint.take() {
                     Some(checkpoint) => {

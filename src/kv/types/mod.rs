@@ -31,6 +31,7 @@ mod table;
 
 pub(crate) use blocking::{BlockingCall, Demand, Supply};
 pub(crate) use name_index::NameIndex;
+pub(super) use support::float::{format_double, parse_double};
 pub(super) use support::{Budget, Random};
 pub(crate) use support::{Positions, Spec};
 pub(crate) use table::{LISTED, TABLE};

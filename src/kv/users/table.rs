@@ -1,6 +1,6 @@
 //! All users, by name.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::revocation::keeps_rights;
@@ -28,7 +28,7 @@ struct Table {
     was_ever_protected: bool,
     history: History,
     by_name: BTreeMap<Bytes, Arc<User>>,
-    revisions: BTreeSet<u64>,
+    by_revision: BTreeMap<u64, Arc<User>>,
 }
 
 impl Default for Users {
@@ -72,7 +72,12 @@ impl Users {
 
     /// Whether a request that was authorized under this revision is still authorized.
     pub fn has_revision(&self, revision: u64) -> bool {
-        self.0.revisions.contains(&revision)
+        self.0.by_revision.contains_key(&revision)
+    }
+
+    /// The user who has sent a write that is [allowed](Self::allows_write) under this revision.
+    pub(in crate::kv) fn author_of(&self, revision: u64) -> &User {
+        self.0.by_revision.get(&revision).unwrap_or_else(|| self.default_user())
     }
 
     /// Whether a write in an entry with this timestamp is executed.
@@ -244,15 +249,17 @@ impl Table {
     fn insert(&mut self, name: Bytes, user: User) {
         self.sum.add(hash(&name, &user));
         self.bytes += size(&name, &user);
-        assert!(self.revisions.insert(user.revision), "a revision belongs to one user");
-        self.by_name.insert(name, Arc::new(user));
+        let user = Arc::new(user);
+        let other = self.by_revision.insert(user.revision, Arc::clone(&user));
+        assert!(other.is_none(), "a revision belongs to one user");
+        self.by_name.insert(name, user);
     }
 
     fn remove(&mut self, name: &[u8]) {
         if let Some(user) = self.by_name.remove(name) {
             self.sum.subtract(hash(name, &user));
             self.bytes -= size(name, &user);
-            self.revisions.remove(&user.revision);
+            self.by_revision.remove(&user.revision);
         }
     }
 }

@@ -12,6 +12,7 @@
 
 mod activity;
 mod answer;
+mod applied_scripts;
 mod coalesce;
 mod connection;
 mod estimate;

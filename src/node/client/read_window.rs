@@ -52,7 +52,7 @@ pub fn returns_values(request: &ClientRequest) -> bool {
     request.statements().iter().any(|statement| match &statement.action {
         Action::Command(command) => returns_old_value(command),
         Action::Query(query) => reads_values(query),
-        Action::Call(_) => true,
+        Action::Call(_) | Action::Script(_) => true,
     })
 }
 

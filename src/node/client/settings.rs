@@ -1,9 +1,13 @@
-//! What CONFIG SET has changed on this server, other than the slow log.
+//! What CONFIG SET has changed on this server, other than the slow log, and what connections must
+//! know about the store to enforce its limits.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use parking_lot::Mutex;
+
+use super::applied_scripts::AppliedScripts;
+use crate::kv::command::Proposal;
 
 /// Shared by all connections. The settings last until the server restarts.
 #[derive(Default)]
@@ -14,9 +18,15 @@ pub struct RuntimeSettings {
     pub max_memory_bytes: AtomicU64,
     /// The memory of the store after the last batch of entries.
     pub store_bytes: AtomicU64,
+    pub scripts: AppliedScripts,
 }
 
 impl RuntimeSettings {
+    /// Adapts the calls of scripts in a proposal to this server's state.
+    pub fn prepare_scripts(&self, proposal: &mut Proposal) {
+        proposal.script_calls().for_each(|it| self.scripts.prepare(it, self.is_at_max_memory()));
+    }
+
     /// Whether the store cannot grow by another byte and stay below `maxmemory`.
     pub fn is_at_max_memory(&self) -> bool {
         let max_bytes = self.max_memory_bytes.load(Relaxed);

@@ -32,6 +32,7 @@ pub fn run(node: &Node, client_timer: &Sender<Due>) {
             node.readiness.skip_tick(Instant::now());
         }
         node.clients.sample_rates(now);
+        node.server.read(|server| node.clients.settings.scripts.follow_limits(server.gateway()));
         let subscribers = node.changes.tick(node.server.read(Server::health));
         if !answers.is_empty() || !subscribers.is_empty() {
             client_timer.send(Due { answers, subscribers }).expect("the thread never ends");

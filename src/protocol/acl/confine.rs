@@ -57,7 +57,7 @@ fn is_listing(action: &Action) -> bool {
     match action {
         Action::Query(query) => matches!(query, Query::Keys { .. } | Query::Scan { .. }),
         Action::Call(call) => lists_keys(call),
-        Action::Command(_) => false,
+        Action::Command(_) | Action::Script(_) => false,
     }
 }
 

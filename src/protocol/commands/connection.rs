@@ -224,7 +224,8 @@ pub fn once(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
         InvalidRequest::Other(format!("ONCE takes a single write command, and {name} is not one"))
     };
     // Checked before parsing the inner command, so that nested ONCEs cannot recurse deeply (S89).
-    if !spec.writes || spec.name == "ONCE" {
+    let is_logged = spec.writes || spec.name.starts_with("EVAL") || spec.name == "SCRIPT";
+    if !is_logged || spec.name == "ONCE" {
         return Err(not_a_write());
     }
     match build(id, arguments)?.1 {

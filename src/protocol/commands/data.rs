@@ -43,6 +43,8 @@ pub(super) fn request(action: Action) -> Invocation {
         Action::Call(ref call) if !call.writes() => {
             ClientRequest::Evaluate { statement: statement(action), is_stale: false }
         }
-        Action::Call(_) => ClientRequest::Propose(Proposal::Single(statement(action))),
+        Action::Call(_) | Action::Script(_) => {
+            ClientRequest::Propose(Proposal::Single(statement(action)))
+        }
     })
 }

@@ -172,6 +172,18 @@ fn details(name: &str) -> &'static [&'static str] {
             "Example: GETV color, then SET color green IFVER 12",
         ],
         "CAS" => &["The key keeps its time to live.", "Example: CAS color blue green"],
+        "EVAL" | "EVALSHA" | "EVAL_RO" | "EVALSHA_RO" => &[
+            "The script is Lua 5.1, and runs commands with redis.call. One that fails keeps its",
+            "earlier writes. One that reaches a limit on its work or memory is undone.",
+            "Example: EVAL \"return redis.call('INCRBY', KEYS[1], ARGV[1])\" 1 visits 5",
+        ],
+        "SCRIPT" => &[
+            "SCRIPT LOAD script         stores the script on all servers and returns its SHA-1",
+            "SCRIPT EXISTS digest...    1 for each script that is stored, otherwise 0",
+            "SCRIPT FLUSH [ASYNC|SYNC]  removes all scripts",
+            "SCRIPT KILL                always fails: a script ends at its limit instead",
+            "Example: SCRIPT LOAD \"return 1\"",
+        ],
         "MULTI" | "EXEC" | "DISCARD" => &[
             "After MULTI, each command that reads or writes keys returns QUEUED. EXEC executes",
             "them atomically and returns a list of their replies. A command that fails does not",

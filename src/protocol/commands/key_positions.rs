@@ -31,6 +31,10 @@ pub(super) fn fixed(spec: &CommandSpec) -> (i64, i64, i64) {
     }
 }
 
+fn is_eval(spec: &CommandSpec) -> bool {
+    spec.name.starts_with("EVAL")
+}
+
 /// Whether [`fixed`] may miss keys, so that a client must ask COMMAND GETKEYS.
 pub(super) fn are_movable(spec: &CommandSpec) -> bool {
     let is_counted = |(positions, _): &(Positions, _)| matches!(positions, Positions::Counted(_));
@@ -66,10 +70,10 @@ pub(super) fn keys_of(request: &[Bytes]) -> Result<Reply, InvalidRequest> {
     }
     let mut positions: Vec<usize> = match (spec.call, spec.name) {
         (Some(call), _) => call.keys.iter().flat_map(|(it, _)| it.among(arguments)).collect(),
-        (None, "EVAL" | "EVALSHA") if parse_integer(&arguments[1]) == Some(0) => {
+        (None, _) if is_eval(spec) && parse_integer(&arguments[1]) == Some(0) => {
             return Ok(Reply::List(Vec::new()));
         }
-        (None, "EVAL" | "EVALSHA") => Positions::Counted(1).among(arguments).collect(),
+        (None, _) if is_eval(spec) => Positions::Counted(1).among(arguments).collect(),
         (None, "MEMORY" | "OBJECT") => Positions::At(1).among(arguments).collect(),
         (None, _) => {
             (0..arguments.len()).filter(|at| is_key(&request[0], at + 1, request.len())).collect()

@@ -8,7 +8,7 @@ use super::permission::CommandId;
 
 const COMMANDS: &str = "\
     bgrewriteaof bgsave debug dump \
-    eval_ro evalsha_ro failover fcall fcall_ro geoadd geodist geohash geopos georadius \
+    failover fcall fcall_ro geoadd geodist geohash geopos georadius \
     georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore hexpire \
     hexpireat hexpiretime hpersist hpexpire hpexpireat hpexpiretime hpttl httl lastsave latency \
     lolwut migrate module monitor pfadd pfcount pfdebug pfmerge pfselftest psync publish pubsub \
@@ -31,7 +31,7 @@ const SUBCOMMANDS: &[(&str, &str)] = &[
     ("memory", "doctor malloc-stats purge"),
     ("module", "help list load loadex unload"),
     ("pubsub", "channels help numpat numsub shardchannels shardnumsub"),
-    ("script", "debug flush help kill"),
+    ("script", "debug"),
     ("xgroup", "create createconsumer delconsumer destroy help setid"),
     ("xinfo", "consumers groups help stream"),
 ];

@@ -7,6 +7,7 @@ use super::permission::AclCategory::{
 use super::permission::{KeyAccess, Keys, Subcommand};
 
 const ADMIN: &[AclCategory] = &[Admin, Slow, Dangerous];
+const SCRIPTING: &[AclCategory] = &[Slow, Scripting];
 const CONNECTION: &[AclCategory] = &[Slow, Connection];
 
 const fn row(name: &'static str, acl_categories: &'static [AclCategory]) -> Subcommand {
@@ -107,8 +108,13 @@ pub const RAFT: &[Subcommand] = &[
     row("ADDRESS", ADMIN),
 ];
 
-pub const SCRIPT: &[Subcommand] =
-    &[row("LOAD", &[Slow, Scripting]), row("EXISTS", &[Slow, Scripting])];
+pub const SCRIPT: &[Subcommand] = &[
+    row("LOAD", SCRIPTING),
+    row("EXISTS", SCRIPTING),
+    row("FLUSH", SCRIPTING),
+    row("KILL", SCRIPTING),
+    row("HELP", SCRIPTING),
+];
 
 /// A Redis Sentinel has users of its own, and these are in `@admin` there. Here the users of
 /// applications send them.

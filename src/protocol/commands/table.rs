@@ -45,16 +45,26 @@ macro_rules! table {
 }
 
 table! {
-    "EVAL" "script numkeys [key argument…]", Arity::at_least(2), Transactions, true, scripts::eval,
+    "EVAL" "script numkeys [key ...] [argument ...]", Arity::at_least(2), Transactions, true,
+        scripts::eval,
         [Slow Scripting] Script,
-        "runs a well-known script that handles a lock or adds a key; no others";
-    "EVALSHA" "script numkeys [key argument…]", Arity::at_least(2), Transactions, true,
-        scripts::eval_sha,
+        "runs a Lua script atomically, with the keys in KEYS and the arguments in ARGV";
+    "EVALSHA" "digest numkeys [key ...] [argument ...]", Arity::at_least(2), Transactions, true,
+        scripts::eval,
         [Slow Scripting] Script,
-        "like EVAL, with the hash that SCRIPT LOAD returned";
-    "SCRIPT" "LOAD script|EXISTS script", Arity::at_least(2), Transactions, false, scripts::script,
+        "like EVAL, for the stored script with this SHA-1";
+    "EVAL_RO" "script numkeys [key ...] [argument ...]", Arity::at_least(2), Transactions, false,
+        scripts::eval,
+        [Slow Scripting] Script,
+        "like EVAL, for a script that only reads";
+    "EVALSHA_RO" "digest numkeys [key ...] [argument ...]", Arity::at_least(2), Transactions, false,
+        scripts::eval,
+        [Slow Scripting] Script,
+        "like EVALSHA, for a script that only reads";
+    "SCRIPT" "LOAD script|EXISTS digest [digest ...]|FLUSH [ASYNC|SYNC]|KILL|HELP",
+        Arity::at_least(1), Transactions, false, scripts::script,
         [Slow] Keyless => subcommands::SCRIPT,
-        "caches a script that EVAL supports and returns its hash, or looks one up";
+        "stores a script for EVALSHA, looks scripts up, or removes them all";
     "MULTI" "", Arity::exactly(0), Transactions, false,
         |_| Ok(Invocation::Session(SessionCommand::Multi)),
         [Fast Transaction] Keyless,

@@ -194,6 +194,14 @@ impl Error {
         }
     }
 
+    /// The code and message in the line protocol.
+    pub(crate) fn line_message(&self) -> String {
+        match self {
+            Error::Wrong(InvalidRequest::Other(it)) if it.starts_with(VERBATIM) => self.to_string(),
+            _ => format!("{} {self}", self.code()),
+        }
+    }
+
     /// The code and message for RESP clients. Matches Redis wherever Redis has an equivalent.
     pub fn resp_message(&self) -> String {
         match self {
@@ -207,6 +215,10 @@ impl Error {
     }
 }
 
+/// Starts the text of an [`InvalidRequest::Other`] that has a code of its own choice, as a script's
+/// error may. The rest is sent as it is.
+const VERBATIM: char = '\0';
+
 /// The code and the message in an [`InvalidRequest::Other`]. Released programs match that enum
 /// exhaustively, so these codes cannot have variants.
 fn split_code(text: &str) -> (&'static str, &str) {
@@ -214,19 +226,23 @@ fn split_code(text: &str) -> (&'static str, &str) {
     ["NOAUTH", "NOPERM", "NOQUORUM", "EXECABORT", "WRONGTYPE", "TRYAGAIN", "OOM"]
         .into_iter()
         .find_map(split)
-        .unwrap_or(("ERR", text))
+        .unwrap_or(("ERR", text.strip_prefix(VERBATIM).unwrap_or(text)))
 }
 
 impl InvalidRequest {
     /// An error of the state machine, which is a code and a message as in RESP.
-    pub(super) fn from_text(text: &str) -> InvalidRequest {
-        match text.split_once(' ') {
+    pub(in crate::protocol) fn from_text(text: &str) -> InvalidRequest {
+        let error = match text.split_once(' ') {
             Some(("ERR", message)) => [InvalidRequest::NotInteger, InvalidRequest::Overflow]
                 .into_iter()
                 .find(|error| error.resp_message() == text)
                 .unwrap_or_else(|| InvalidRequest::Other(message.to_owned())),
             Some(("TOOBIG", message)) => InvalidRequest::TooBig(message.to_owned()),
             _ => InvalidRequest::Other(text.to_owned()),
+        };
+        match error.resp_message() == text {
+            true => error,
+            false => InvalidRequest::Other(format!("{VERBATIM}{text}")),
         }
     }
 
@@ -253,6 +269,7 @@ impl InvalidRequest {
 
     fn resp_message(&self) -> String {
         match self {
+            InvalidRequest::Other(text) if text.starts_with(VERBATIM) => self.to_string(),
             InvalidRequest::Other(text) => format!("{} {self}", split_code(text).0),
             InvalidRequest::Syntax(text) => SyntaxError::Syntax(text.clone()).text(),
             InvalidRequest::UnknownCommand { word, arguments, .. } => {
@@ -356,7 +373,8 @@ impl fmt::Display for InvalidRequest {
             InvalidRequest::UnknownScript { command } => write!(
                 formatter,
                 "{command} supports only the scripts that acquire, extend or release a lock, or \
-                 add a missing key; see HELP EVAL"
+                 add a missing key, below cluster version 6: upgrade every server; STATUS shows \
+                 which are left"
             ),
             InvalidRequest::Password => {
                 formatter.write_str("invalid username-password pair or user is disabled.")

@@ -9,6 +9,10 @@
 //! Map        %2 a x b y                *4 a x b y
 //! Pairs      *2 *2 a x *2 b y          *4 a x b y
 //! Scored     *2 *2 a ,1 *2 b ,2        *4 a 1 b 2
+//! Status     +a                        +a
+//! Boolean    #t                        :1
+//! BigNumber  (12                       the value 12
+//! Verbatim   =5 txt:a                  the value a
 //! ```
 
 use super::line;
@@ -44,6 +48,24 @@ impl Protocol {
     fn encode_shape(self, shape: Shape, items: &[Reply], sink: &mut dyn Sink) {
         match (shape, items) {
             (Shape::Double, [number]) => self.encode_double(number, sink),
+            (Shape::Status, [Reply::Value(text)]) if !matches!(self, Protocol::Line(_)) => {
+                self.encode_simple(b'+', text, sink);
+            }
+            (Shape::Boolean, [Reply::Integer(holds)]) if self == Protocol::Resp3 => {
+                self.encode_simple(b'#', if *holds == 0 { b"f" } else { b"t" }, sink);
+            }
+            (Shape::BigNumber, [Reply::Value(digits)]) if self == Protocol::Resp3 => {
+                self.encode_simple(b'(', digits, sink);
+            }
+            (Shape::Verbatim, [Reply::Value(format), Reply::Value(text)])
+                if self == Protocol::Resp3 =>
+            {
+                self.encode_header(b'=', format.len() + 1 + text.len(), sink.buffer());
+                sink.buffer().extend([format, &b":"[..], text, self.line_end()].concat());
+            }
+            (Shape::Status | Shape::Boolean | Shape::BigNumber | Shape::Verbatim, [.., last]) => {
+                self.encode_into(last, sink);
+            }
             _ if self != Protocol::Resp3 => self.encode_items(b'*', items.len(), items, sink),
             (Shape::Set, _) => self.encode_items(b'~', items.len(), items, sink),
             (Shape::Map, _) => self.encode_items(b'%', items.len() / 2, items, sink),
@@ -58,7 +80,7 @@ impl Protocol {
                     }
                 }
             }
-            (Shape::Double | Shape::Error, _) => self.encode_items(b'*', items.len(), items, sink),
+            _ => self.encode_items(b'*', items.len(), items, sink),
         }
     }
 
@@ -66,8 +88,13 @@ impl Protocol {
         let (Protocol::Resp3, Reply::Value(text)) = (self, number) else {
             return self.encode_into(number, sink);
         };
+        self.encode_simple(b',', text, sink);
+    }
+
+    /// Encodes a type of RESP that ends with its line.
+    fn encode_simple(self, sigil: u8, text: &[u8], sink: &mut dyn Sink) {
         let out = sink.buffer();
-        out.push(b',');
+        out.push(sigil);
         out.extend_from_slice(text);
         out.extend_from_slice(self.line_end());
     }

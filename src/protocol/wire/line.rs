@@ -50,8 +50,8 @@ pub fn encode(reply: &Reply, end: LineEnd, out: &mut Vec<u8>) {
         }
         Reply::Change(change) => encode_change(change, out),
         Reply::Error(error) => {
-            out.extend_from_slice(format!("-{} ", error.code()).as_bytes());
-            encode_error_text(&error.to_string(), out);
+            out.push(b'-');
+            encode_error_text(&error.line_message(), out);
         }
     }
     out.extend_from_slice(end.bytes());

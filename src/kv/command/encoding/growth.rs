@@ -5,7 +5,7 @@ use std::ops::{Add, AddAssign, SubAssign};
 use super::inspect::{DELETE, Head, SET, SET_MANY, any_action};
 use super::{body, is_user_change};
 use crate::kv::command::{Action, Call, Command, Cost, parse_integer};
-use crate::limits::ENTRY_CREATED_BYTES_MAX;
+use crate::limits::{ENTRY_CREATED_BYTES_MAX, SMALL_SCRIPT_ARGUMENT_BYTES_MAX};
 
 /// The per-key overhead in memory, rounded up: the header of the key's row, its entries in four
 /// indexes, and allocator rounding.
@@ -47,6 +47,9 @@ impl Growth {
                 Growth::keys(keys.into(), 0)
             }
             Some(Head::Command { variant: DELETE, .. } | Head::Call { may_grow: false, .. }) => {
+                return Growth::NONE;
+            }
+            Some(Head::Script) if command.len() <= SMALL_SCRIPT_ARGUMENT_BYTES_MAX => {
                 return Growth::NONE;
             }
             Some(Head::Call { cost, arguments, .. }) if cost < Cost::Unbounded => {

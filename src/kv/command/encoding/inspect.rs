@@ -24,6 +24,7 @@ const ONCE: u8 = 2;
 const COMMAND: u8 = 0;
 const QUERY: u8 = 1;
 const CALL: u8 = 2;
+const SCRIPT: u8 = 3;
 
 /// Those of `Command`.
 pub(super) const SET: u8 = 0;
@@ -40,6 +41,7 @@ pub(super) enum Head<'a> {
     Command { variant: u8, fields: &'a [u8] },
     Query(&'a [u8]),
     Call { cost: Cost, may_grow: bool, arguments: usize },
+    Script,
 }
 
 impl Head<'_> {
@@ -63,6 +65,7 @@ impl Head<'_> {
                 let cost = Cost::of_call(spec.name, arguments);
                 Some(Head::Call { cost, may_grow: spec.may_grow(), arguments })
             }
+            [_, SCRIPT, ..] => Some(Head::Script),
             _ => None,
         }
     }
@@ -74,7 +77,7 @@ pub fn touches_only_named_keys(command: &[u8]) -> bool {
     match Head::of(command) {
         Some(Head::Command { variant, .. }) => variant != FLUSH,
         Some(Head::Call { cost, .. }) => cost < Cost::Unbounded,
-        Some(Head::Query(_)) | None => false,
+        Some(Head::Query(_) | Head::Script) | None => false,
     }
 }
 
@@ -86,7 +89,7 @@ pub(crate) fn is_short(command: &[u8]) -> bool {
                 !matches!(variant, APPEND | FLUSH | SET_RANGE | RENAME | COPY)
             }
             Some(Head::Call { cost, .. }) => cost <= Cost::Element,
-            Some(Head::Query(_)) | None => false,
+            Some(Head::Query(_) | Head::Script) | None => false,
         }
 }
 
@@ -100,7 +103,7 @@ impl Query {
                 Some(Head::Query(query)) => {
                     postcard::from_bytes(query).is_ok_and(|it: Query| it.is_lookup())
                 }
-                Some(Head::Command { .. }) | None => false,
+                Some(Head::Command { .. } | Head::Script) | None => false,
             }
     }
 

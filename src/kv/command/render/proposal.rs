@@ -3,7 +3,9 @@
 use std::fmt;
 
 use super::{SHOWN_ITEMS_MAX, Shown, show_all};
-use crate::kv::command::{Action, Command, Database, Proposal, Statement};
+use crate::kv::command::{
+    Action, Command, Database, Proposal, ScriptAction, ScriptSource, Statement, digest_to_hex,
+};
 
 /// For example `[9] LPUSH jobs a`, where 9 is the database. A [`Write`](crate::kv::command::Write)
 /// reads the same as the proposal that it converts into.
@@ -48,6 +50,30 @@ impl fmt::Display for Statement {
                 formatter.write_str(call.name())?;
                 show_all(formatter, call.arguments().iter())
             }
+            Action::Script(action) => action.fmt(formatter),
+        }
+    }
+}
+
+/// An EVAL shows the digest in place of a text that is not in the entry.
+impl fmt::Display for ScriptAction {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ScriptAction::Run(call) => {
+                write!(formatter, "{} ", call.name())?;
+                match &call.source {
+                    ScriptSource::Text(text) => Shown(text).fmt(formatter)?,
+                    _ => formatter.write_str(&digest_to_hex(&call.digest))?,
+                }
+                write!(formatter, " {}", call.keys.len())?;
+                show_all(formatter, call.keys.iter().chain(&call.arguments))
+            }
+            ScriptAction::Load { text, .. } => write!(formatter, "SCRIPT LOAD {}", Shown(text)),
+            ScriptAction::Exists { names } => {
+                formatter.write_str("SCRIPT EXISTS")?;
+                show_all(formatter, names.iter())
+            }
+            ScriptAction::Flush => formatter.write_str("SCRIPT FLUSH"),
         }
     }
 }

@@ -16,14 +16,14 @@ const ITEM_BYTES: usize = 8;
 pub(super) const ELEMENT_BYTES: usize = 48;
 
 /// The budget of one command, or of all those in a transaction.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(in crate::kv) struct Budget {
     work: Allowance,
     reply_bytes: Allowance,
     created_bytes: Allowance,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Allowance {
     max: usize,
     used: Cell<usize>,
@@ -47,8 +47,18 @@ impl Budget {
     pub(in crate::kv) fn size_of(value: Value<'_>) -> usize {
         match value {
             Value::String(string) => string.len(),
-            Value::Collection(it) => it.bytes() + it.len() * ELEMENT_BYTES,
+            Value::Collection(it) => Budget::size_of_elements(it.len(), it.bytes()),
         }
+    }
+
+    /// What this many elements count, which have `bytes` in total.
+    pub(in crate::kv) fn size_of_elements(elements: usize, bytes: usize) -> usize {
+        bytes + elements * ELEMENT_BYTES
+    }
+
+    /// Sets how much of the reply has been used, and returns the old amount.
+    pub(in crate::kv) fn replace_reply_bytes(&self, used: usize) -> usize {
+        self.reply_bytes.used.replace(used)
     }
 
     pub(in crate::kv) fn work_left(&self) -> usize {

@@ -12,7 +12,7 @@ use crate::kv::bytes::Bytes;
 use crate::limits::{FLOAT_DIGITS_MAX, FLOAT_TEXT_BYTES_MAX};
 
 /// Parses a score. Infinity is one. NaN is not, nor is a number that overflows or rounds to zero.
-pub(in crate::kv::types) fn parse_double(text: &[u8]) -> Option<f64> {
+pub(in crate::kv) fn parse_double(text: &[u8]) -> Option<f64> {
     let literal = Literal::parse(text)?;
     literal.to_double().filter(|it| literal.is_in_range(*it == 0.0, it.is_infinite()))
 }
@@ -24,7 +24,7 @@ pub(in crate::kv::types) fn parse_bound(text: &[u8]) -> Option<f64> {
 }
 
 /// The shortest text that parses as `number` again, with an exponent where Redis 7.2 uses one.
-pub(in crate::kv::types) fn format_double(number: f64) -> String {
+pub(in crate::kv) fn format_double(number: f64) -> String {
     if number.fract() == 0.0 && number != 0.0 && number.abs() <= (1u64 << 62) as f64 {
         return (number as i64).to_string();
     }

@@ -7,7 +7,7 @@ use super::{Arguments, Budget, Failure};
 use crate::kv::digest::mix;
 
 /// A SplitMix64 generator. Its output is part of the log format. A write seeds it from its entry.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(in crate::kv) struct Random(Cell<u64>);
 
 impl Random {

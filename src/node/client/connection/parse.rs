@@ -219,7 +219,8 @@ impl Connection {
         }
     }
 
-    fn propose(&mut self, proposal: Proposal, place: Place, turn: &mut Turn<'_>) {
+    fn propose(&mut self, mut proposal: Proposal, place: Place, turn: &mut Turn<'_>) {
+        self.settings.prepare_scripts(&mut proposal);
         if self.needs_confirming_read() {
             let silent = Place::new(Protocol::Silence, 0, None);
             self.submit_last(turn);

@@ -17,7 +17,6 @@ use std::time::{Duration, Instant};
 use super::{Action, Command, Connection, Phase};
 use crate::gateway::{Answer, Slot};
 use crate::kv::command::{Database, Proposal, Watch};
-use crate::kv::users::UsersError;
 use crate::limits::{REFUSED_PIPELINE_MS_MAX, REFUSED_PIPELINE_PAUSE_MS};
 use crate::protocol::{ClientRequest, Error, Refused, Reply, Step};
 use crate::server::Exclusion;
@@ -205,7 +204,7 @@ impl Connection {
 fn invites_retry(answer: &Answer) -> bool {
     match answer {
         Answer::Refused(refusal) => refusal.invites_retry(),
-        Answer::Done(outcome) => UsersError::of(outcome) == Some(UsersError::Revoked),
+        Answer::Done(outcome) => matches!(outcome.as_error(), Some(("TRYAGAIN", _))),
         Answer::Unknown => false,
     }
 }

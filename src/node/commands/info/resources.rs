@@ -52,8 +52,11 @@ pub fn memory(node: &Node) -> Vec<String> {
     for (name, bytes) in sizes.into_iter().filter_map(|(name, bytes)| Some((name, bytes?))) {
         lines.extend([format!("{name}:{bytes}"), format!("{name}_human:{}", human(bytes))]);
     }
+    let (scripts, script_bytes) = node.clients.settings.scripts.usage();
     lines.extend([
         "maxmemory_policy:noeviction".to_owned(),
+        format!("number_of_cached_scripts:{scripts}"),
+        format!("used_memory_scripts:{script_bytes}"),
         format!("used_memory_dataset:{}", node.server.read(Server::store_memory_bytes)),
         format!("mem_clients_normal:{}", node.clients.memory().used_bytes()),
     ]);

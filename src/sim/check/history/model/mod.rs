@@ -153,6 +153,7 @@ impl ReferenceModel {
             Action::Query(query) => view.query(query),
             Action::Call(call) => view.call(call, seen).unwrap_or_else(|error| error),
             Action::Command(command) => unreachable!("{command} is not a read"),
+            Action::Script(script) => unreachable!("{script} is not a read"),
         }
     }
 

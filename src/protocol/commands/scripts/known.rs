@@ -1,4 +1,5 @@
-//! EVAL, EVALSHA and SCRIPT, for a fixed set of well-known scripts. There is no Lua interpreter.
+//! EVAL, EVALSHA and SCRIPT below cluster version 6, where some server may have no Lua interpreter.
+//! They keep locks working during a rolling upgrade.
 //!
 //! A client acquires a lock with `SET lock token NX PX 30000`. It may release or extend the lock
 //! only while it still holds it, so it sends a script that compares the token and then deletes the
@@ -7,8 +8,7 @@
 //! options. Each such script is translated into the equivalent command.
 //!
 //! A script is recognized by its text, ignoring whitespace, quote style, comments and local names.
-//! Other scripts are refused, because every server would have to compute the same result from them
-//! for as long as the log is kept.
+//! Other scripts are refused.
 //!
 //! As in Redis, a script's name is the SHA-1 of its text, which many clients compute themselves. A
 //! name that is not in this server's cache gets NOSCRIPT, and the client sends the text.
@@ -22,9 +22,9 @@ use sha1_smol::Sha1;
 use crate::kv::command::{Command, Condition, SetReply};
 use crate::protocol::types::{Arity, InvalidRequest, Reply, excerpt};
 
-use super::arguments::{Arguments, is};
-use super::{Invocation, SessionCommand, data};
 use crate::kv::syntax::positive_expiry;
+use crate::protocol::commands::arguments::{Arguments, is};
+use crate::protocol::commands::{Invocation, SessionCommand, data};
 
 /// The scripts that clients have sent to this server, keyed by SHA-1. All connections share one
 /// cache, because a client may send the text on one connection and use the hash on another.
@@ -206,7 +206,7 @@ fn look_up(name: &[u8], cache: &dyn ScriptCache) -> Option<ScriptKind> {
 }
 
 /// EVAL script 1 key argument…
-pub fn eval(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+pub(super) fn eval(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let script = arguments.word();
     let (kind, name) =
         recognize(&script).ok_or(InvalidRequest::UnknownScript { command: "EVAL" })?;
@@ -215,14 +215,14 @@ pub fn eval(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
 }
 
 /// EVALSHA name 1 key argument…
-pub fn eval_sha(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+pub(super) fn eval_sha(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let name = arguments.word();
     let kind = look_up(&name, arguments.scripts).ok_or(InvalidRequest::NoScript)?;
     translate(kind, arguments)
 }
 
 /// SCRIPT LOAD script | SCRIPT EXISTS name…
-pub fn script(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+pub(super) fn script(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let (word, cache) = (arguments.word(), arguments.scripts);
     let mut words = arguments.into_words();
     if is(&word, "EXISTS") {

@@ -1,0 +1,123 @@
+//! EVAL and SCRIPT, as they are in the log. `kv/scripting` executes them.
+//!
+//! Postcard encodes variants and fields by position. Add new variants at the end.
+
+use serde::{Deserialize, Serialize};
+use sha1_smol::Sha1;
+
+use super::Bytes;
+use crate::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
+
+/// The SHA-1 of a script's text, by which clients name it.
+pub type ScriptDigest = [u8; 20];
+
+/// A command on scripts.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ScriptAction {
+    /// EVAL, EVALSHA, or the read-only form of either
+    Run(Box<ScriptCall>),
+    /// SCRIPT LOAD
+    Load {
+        /// That of `text`.
+        digest: ScriptDigest,
+        /// The script.
+        text: Bytes,
+    },
+    /// SCRIPT EXISTS
+    Exists {
+        /// What the client has sent as digests.
+        names: Vec<Bytes>,
+    },
+    /// SCRIPT FLUSH
+    Flush,
+}
+
+/// One call of a script.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ScriptCall {
+    pub(crate) digest: ScriptDigest,
+    pub(crate) source: ScriptSource,
+    pub(crate) keys: Vec<Bytes>,
+    pub(crate) arguments: Vec<Bytes>,
+    pub(crate) is_read_only: bool,
+    pub(crate) limits: ScriptLimits,
+}
+
+/// Where the text of a called script is.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum ScriptSource {
+    /// EVALSHA: in the table of scripts, or else the call fails with NOSCRIPT.
+    Table,
+    /// EVAL
+    Text(Bytes),
+    /// EVAL of a script that the accepting server has found in the table. It may have been removed
+    /// from there since.
+    Omitted,
+}
+
+/// The settings of the accepting server, so that every server applies the same ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct ScriptLimits {
+    pub(crate) key_bytes_max: u64,
+    pub(crate) value_bytes_max: u64,
+    /// The [nominal size](crate::kv::StateMachine::nominal_bytes) at which the store is full.
+    pub(crate) store_bytes_max: u64,
+    /// How much further a script may take it that starts by removing or moving data.
+    pub(crate) reserve_bytes: u64,
+    /// The store has reached the limit from CONFIG SET maxmemory.
+    pub(crate) is_at_max_memory: bool,
+}
+
+impl ScriptCall {
+    /// EVAL, with the default limits on keys and values and none on the store.
+    pub fn of_text(text: Bytes, keys: Vec<Bytes>, arguments: Vec<Bytes>) -> ScriptCall {
+        let call = ScriptCall::of_digest(Sha1::from(&*text).digest().bytes(), keys, arguments);
+        ScriptCall { source: ScriptSource::Text(text), ..call }
+    }
+
+    /// The same for EVALSHA.
+    pub fn of_digest(digest: ScriptDigest, keys: Vec<Bytes>, arguments: Vec<Bytes>) -> ScriptCall {
+        let limits = ScriptLimits {
+            key_bytes_max: KEY_BYTES_MAX as u64,
+            value_bytes_max: VALUE_BYTES_MAX as u64,
+            store_bytes_max: u64::MAX,
+            reserve_bytes: 0,
+            is_at_max_memory: false,
+        };
+        let source = ScriptSource::Table;
+        ScriptCall { digest, source, keys, arguments, is_read_only: false, limits }
+    }
+
+    /// The name of the command that the client sent.
+    pub(crate) fn name(&self) -> &'static str {
+        match (&self.source, self.is_read_only) {
+            (ScriptSource::Table, false) => "EVALSHA",
+            (ScriptSource::Table, true) => "EVALSHA_RO",
+            (_, false) => "EVAL",
+            (_, true) => "EVAL_RO",
+        }
+    }
+}
+
+impl ScriptAction {
+    /// SCRIPT LOAD
+    pub fn load(text: Bytes) -> ScriptAction {
+        ScriptAction::Load { digest: Sha1::from(&*text).digest().bytes(), text }
+    }
+}
+
+/// A digest as 40 hexadecimal digits in lower case.
+pub(crate) fn digest_to_hex(digest: &ScriptDigest) -> String {
+    digest.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Parses 40 hexadecimal digits in either case.
+pub(crate) fn digest_from_hex(name: &[u8]) -> Option<ScriptDigest> {
+    let name: &[u8; 40] = name.try_into().ok()?;
+    let mut digest = ScriptDigest::default();
+    for (byte, [high, low]) in digest.iter_mut().zip(name.as_chunks().0) {
+        *byte = (char::from(*high).to_digit(16)? << 4 | char::from(*low).to_digit(16)?) as u8;
+    }
+    Some(digest)
+}

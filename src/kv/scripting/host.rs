@@ -1,0 +1,358 @@
+//! Executes the commands of a running script, and undoes them if it reaches a limit.
+//!
+//! What a script will write is unknown when it is proposed, so a full store cannot refuse it then.
+//! It runs, and is undone if it has found the store full and has left it larger. A worker needs
+//! some space to take a job from a queue, for a lock and an event. So a script whose first write
+//! removes or moves data may use a reserve beyond the limit.
+
+use std::mem;
+
+use super::flags::Flags;
+use super::{OUT_OF_MEMORY, ScriptLog, convert};
+use crate::kv::command::{
+    AclCategory, Action, Bytes, Database, Outcome, ScriptLimits, Statement, parse_integer,
+};
+use crate::kv::execution::{Exceeded, Execution};
+use crate::kv::rights::{Denied, Permissions, Target, command_target};
+use crate::kv::store::{Checkpoint, Databases, EntryContext};
+use crate::kv::syntax::{self, ParseError, Parsed, Sizes, SyntaxError, is};
+use crate::kv::users::User;
+use crate::lua::{Host, Limit, Reply, Resp};
+
+/// What a command counts against the entry's work, besides what it visits.
+const COMMAND_WORK: usize = 8;
+
+/// The same for a write that may affect a whole database.
+const DATABASE_WORK: usize = 256;
+
+/// The commands that need space, but only move what is stored.
+const MOVES: &[&str] =
+    &["LMOVE", "BLMOVE", "RPOPLPUSH", "BRPOPLPUSH", "SMOVE", "XREADGROUP", "XCLAIM", "XAUTOCLAIM"];
+
+const WRONG_ARITY: &str = "ERR Wrong number of args calling Redis command from script";
+
+/// Who calls a script, and how.
+pub(super) struct Caller<'a> {
+    pub(super) user: &'a User,
+    /// `None` allows everything.
+    pub(super) permissions: Option<&'a Permissions>,
+    pub(super) database: Database,
+    pub(super) flags: Flags,
+    pub(super) limits: ScriptLimits,
+}
+
+/// The state machine, as one call of a script sees it.
+pub(super) struct ScriptHost<'a, 'entry> {
+    execution: &'a mut Execution,
+    databases: &'a mut Databases,
+    entry: &'a mut EntryContext<'entry>,
+    log: &'a mut ScriptLog,
+    caller: Caller<'a>,
+    start: Start,
+    progress: Progress,
+}
+
+/// What the script has found.
+struct Start {
+    execution: Execution,
+    log_lines: usize,
+    store_bytes: u64,
+}
+
+/// What the script has done.
+#[derive(Default)]
+struct Progress {
+    checkpoint: Checkpoint,
+    /// That of its last SELECT.
+    database: Option<Database>,
+    /// Whether its first write has removed or moved data. `None` before that write.
+    is_consumer: Option<bool>,
+    exceeded: Option<Exceeded>,
+}
+
+/// Why a command has no outcome.
+enum Stop {
+    /// An error for the script, with its code.
+    Error(String),
+    Exceeded(Exceeded),
+}
+
+impl From<Exceeded> for Stop {
+    fn from(exceeded: Exceeded) -> Stop {
+        Stop::Exceeded(exceeded)
+    }
+}
+
+impl<'a, 'entry> ScriptHost<'a, 'entry> {
+    pub(super) fn new(
+        execution: &'a mut Execution,
+        databases: &'a mut Databases,
+        entry: &'a mut EntryContext<'entry>,
+        log: &'a mut ScriptLog,
+        caller: Caller<'a>,
+    ) -> ScriptHost<'a, 'entry> {
+        entry.mark();
+        let (log_lines, store_bytes) = (log.len(), databases.nominal_bytes());
+        let start = Start { execution: execution.clone(), log_lines, store_bytes };
+        ScriptHost {
+            execution,
+            databases,
+            entry,
+            log,
+            caller,
+            start,
+            progress: Progress::default(),
+        }
+    }
+
+    /// The outcome of the script that has ended with `result`. After an error it has been undone.
+    pub(super) fn finish(mut self, result: Result<Reply, Limit>) -> Result<Outcome, Exceeded> {
+        let outcome = match result {
+            Ok(_) if self.has_overfilled_store() => Err(Exceeded::Space),
+            Ok(reply) => self.execution.charge_reply(convert::to_outcome(reply)),
+            Err(Limit::Steps) => Err(Exceeded::ScriptSteps),
+            Err(Limit::Memory) => Err(Exceeded::ScriptMemory),
+            Err(Limit::Host) => Err(self.progress.exceeded.unwrap_or(Exceeded::Work)),
+        };
+        if outcome.is_err() {
+            self.undo();
+        }
+        outcome
+    }
+
+    fn has_overfilled_store(&self) -> bool {
+        let ScriptLimits { store_bytes_max, reserve_bytes, .. } = self.caller.limits;
+        let has_reserve = self.progress.is_consumer == Some(true) || self.caller.flags.allow_oom;
+        let bytes_max = store_bytes_max.saturating_add(if has_reserve { reserve_bytes } else { 0 });
+        self.start.store_bytes >= bytes_max
+            && self.databases.nominal_bytes() > self.start.store_bytes
+    }
+
+    fn undo(&mut self) {
+        mem::take(&mut self.progress).checkpoint.restore(self.databases);
+        self.entry.roll_back_to_mark();
+    }
+
+    fn execute(&mut self, words: &[&[u8]]) -> Result<Outcome, Stop> {
+        let bytes = words.iter().map(|word| word.len()).sum();
+        self.execution.charge_work(COMMAND_WORK + words.len(), bytes)?;
+        if let Some(local) = Local::named(words) {
+            return self.execute_local(local, &words[1..]);
+        }
+        let parsed = self.parse(words).map_err(|error| Stop::Error(parse_error(&error)))?;
+        self.check_rights(&parsed)?;
+        let database = self.progress.database.unwrap_or(self.caller.database);
+        if parsed.writes {
+            self.admit_write(&parsed)?;
+            if parsed.action.needs_space() {
+                self.execution.charge_created(words.len(), bytes)?;
+            }
+            self.save(database, &parsed)?;
+        }
+        let statement = Statement { database, action: parsed.action };
+        Ok(self.execution.run_for_script(self.databases, self.entry, statement)?)
+    }
+
+    fn parse(&self, words: &[&[u8]]) -> Result<Parsed, ParseError> {
+        let ScriptLimits { key_bytes_max, value_bytes_max, .. } = self.caller.limits;
+        let [key_bytes, value_bytes] =
+            [key_bytes_max, value_bytes_max].map(|it| it.min(u32::MAX.into()) as usize);
+        let words = words.iter().map(|word| Bytes::from(*word)).collect();
+        let parsed = syntax::parse(words, Sizes { key_bytes, value_bytes }, self.entry.version)?;
+        // The memory of a key differs between servers.
+        if parsed.name == "MEMORY" { Err(ParseError::NotInScripts) } else { Ok(parsed) }
+    }
+
+    fn check_rights(&self, parsed: &Parsed) -> Result<(), Stop> {
+        let Some(permissions) = self.caller.permissions else { return Ok(()) };
+        self.charge_for_rights(parsed)?;
+        permissions.check(parsed).map_err(|denied| Stop::Error(denial(&denied)))
+    }
+
+    /// Each key and channel may be matched against each of the user's patterns.
+    fn charge_for_rights(&self, parsed: &Parsed) -> Result<(), Exceeded> {
+        let user = self.caller.user;
+        let patterns = user.key_patterns().len() + user.channel_patterns().len();
+        let mut bytes = 0;
+        if !for_each_key(&parsed.action, &mut |key| bytes += 16 + key.len())
+            && let Action::Call(call) = &parsed.action
+        {
+            bytes = call.arguments().first().map_or(0, |channel| channel.len());
+        }
+        self.execution.charge_work((user.command_rules().len() + patterns * bytes) / 32, 0)
+    }
+
+    /// As in Redis, a script that has written is not stopped halfway by `maxmemory`.
+    fn admit_write(&mut self, parsed: &Parsed) -> Result<(), Stop> {
+        let Caller { flags, limits, .. } = self.caller;
+        if flags.no_writes {
+            return Err(Stop::Error(
+                "ERR Write commands are not allowed from read-only scripts.".into(),
+            ));
+        }
+        if self.progress.is_consumer.is_none() && parsed.categories.contains(&AclCategory::Write) {
+            let needs_space = parsed.action.needs_space();
+            if needs_space && limits.is_at_max_memory && !flags.allow_oom {
+                return Err(Stop::Error(OUT_OF_MEMORY.into()));
+            }
+            self.progress.is_consumer = Some(!needs_space || MOVES.contains(&parsed.name));
+        }
+        Ok(())
+    }
+
+    /// Saves what a write may change. A message changes nothing but the entry's events.
+    fn save(&mut self, database: Database, parsed: &Parsed) -> Result<(), Exceeded> {
+        let checkpoint = &mut self.progress.checkpoint;
+        let mut save_key = |key: &Bytes| checkpoint.save_key(self.databases, database, key);
+        let is_message = !parsed.categories.contains(&AclCategory::Write);
+        let may_leave_database = matches!(parsed.name, "MOVE" | "COPY");
+        if !is_message && (may_leave_database || !for_each_key(&parsed.action, &mut save_key)) {
+            self.execution.charge_work(DATABASE_WORK, 0)?;
+            checkpoint.save_all(self.databases);
+        }
+        Ok(())
+    }
+
+    fn execute_local(&mut self, local: Local, arguments: &[&[u8]]) -> Result<Outcome, Stop> {
+        if !local.allows(arguments.len()) {
+            return Err(Stop::Error(WRONG_ARITY.into()));
+        }
+        if !self.may_run(local) {
+            return Err(Stop::Error(denial(&Denied::Command)));
+        }
+        match (local, arguments) {
+            (Local::Select, [number]) => {
+                let Some(number) = parse_integer(number) else { return Ok(Outcome::NotInteger) };
+                let out_of_range = || Stop::Error(SyntaxError::DatabaseIndex.text());
+                self.progress.database = Some(Database::new(number).ok_or_else(out_of_range)?);
+                Ok(Outcome::Done)
+            }
+            (_, [message]) => Ok(Outcome::Value(Bytes::from(*message))),
+            _ => Ok(Outcome::Text("PONG")),
+        }
+    }
+
+    fn may_run(&self, local: Local) -> bool {
+        let categories = [AclCategory::Fast, AclCategory::Connection];
+        self.caller.permissions.is_none_or(|it| it.may_run(local.name(), None, &categories))
+    }
+}
+
+impl Host for ScriptHost<'_, '_> {
+    fn call(&mut self, words: &[&[u8]], resp: Resp) -> Result<Reply, Limit> {
+        match self.execute(words) {
+            Ok(outcome) => Ok(convert::to_reply(&outcome, resp)),
+            Err(Stop::Error(text)) => Ok(Reply::Error(text.into())),
+            Err(Stop::Exceeded(exceeded)) => {
+                self.progress.exceeded = Some(exceeded);
+                Err(Limit::Host)
+            }
+        }
+    }
+
+    fn is_permitted(&self, words: &[&[u8]]) -> Result<bool, Vec<u8>> {
+        let parsed = match Local::named(words) {
+            Some(local) if local.allows(words.len() - 1) => return Ok(self.may_run(local)),
+            Some(_) => Err(ParseError::Arity),
+            None => self.parse(words),
+        };
+        match parsed {
+            Ok(parsed) => match self.check_rights(&parsed) {
+                Err(Stop::Exceeded(_)) => Err("ERR the script has checked too many keys".into()),
+                checked => Ok(checked.is_ok()),
+            },
+            Err(ParseError::Unknown) => {
+                Err("ERR Invalid command passed to redis.acl_check_cmd()".into())
+            }
+            Err(ParseError::Arity) => {
+                Err("ERR Wrong number of args for redis.acl_check_cmd()".into())
+            }
+            Err(ParseError::NotInScripts) => Ok(false),
+            Err(ParseError::Invalid(error)) => Err(error.text().into()),
+        }
+    }
+
+    fn log(&mut self, level: u8, message: &[u8]) {
+        self.log.push(level, message);
+    }
+
+    fn restart(&mut self) {
+        self.undo();
+        self.entry.mark();
+        self.execution.clone_from(&self.start.execution);
+        self.log.truncate(self.start.log_lines);
+    }
+}
+
+/// The commands of a connection that a script may use too.
+#[derive(Clone, Copy)]
+enum Local {
+    Ping,
+    Echo,
+    Select,
+}
+
+impl Local {
+    fn named(words: &[&[u8]]) -> Option<Local> {
+        let word = words.first()?;
+        [Local::Ping, Local::Echo, Local::Select].into_iter().find(|it| is(word, it.name()))
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Local::Ping => "PING",
+            Local::Echo => "ECHO",
+            Local::Select => "SELECT",
+        }
+    }
+
+    fn allows(self, arguments: usize) -> bool {
+        arguments == 1 || arguments == 0 && matches!(self, Local::Ping)
+    }
+}
+
+/// Passes on the keys that an action names. Returns whether there are any.
+fn for_each_key(action: &Action, each: &mut dyn FnMut(&Bytes)) -> bool {
+    let mut has_keys = false;
+    let mut each = |key: &Bytes| {
+        has_keys = true;
+        each(key);
+    };
+    let target = match action {
+        Action::Command(command) => command_target(command),
+        Action::Query(query) => crate::kv::rights::query_target(query),
+        Action::Call(call) => {
+            call.keys().for_each(|(key, _)| each(key));
+            Target::Nothing
+        }
+        Action::Script(_) => Target::Nothing,
+    };
+    match target {
+        Target::Keys(keys) => keys.iter().for_each(each),
+        Target::Inspected(key) => each(key),
+        Target::Pairs(pairs) => pairs.iter().for_each(|(key, _)| each(key)),
+        Target::FromTo(from, to) => [from, to].into_iter().for_each(each),
+        _ => {}
+    }
+    has_keys
+}
+
+fn parse_error(error: &ParseError) -> String {
+    match error {
+        ParseError::Unknown => "ERR Unknown Redis command called from script".into(),
+        ParseError::NotInScripts => "ERR This Redis command is not allowed from script".into(),
+        ParseError::Arity => WRONG_ARITY.into(),
+        ParseError::Invalid(error) => error.text(),
+    }
+}
+
+fn denial(denied: &Denied) -> String {
+    let reason = match denied {
+        Denied::Command => "can't run this command or subcommand",
+        Denied::Channel(_) => "can't publish to the channel mentioned in the command",
+        Denied::Key(_) | Denied::Range(_) | Denied::AllKeys | Denied::Listing => {
+            "can't access at least one of the keys mentioned in the command arguments"
+        }
+    };
+    format!("ERR The user executing the script {reason}")
+}

@@ -1,0 +1,213 @@
+//! Runs scripts as part of an entry. Every server runs every script.
+//!
+//! [`lua`](crate::lua) makes a script a function of its arguments and of the replies to its
+//! commands. This module makes those replies a function of the log: the commands run in the
+//! entry's [`Execution`], with the rights that the entry's user has in the replicated state.
+//!
+//! As in Redis, a script that fails with an error keeps its earlier writes. A script that reaches a
+//! limit is undone, because its author could not foresee where it would stop.
+//!
+//! | file | content |
+//! |---|---|
+//! | `mod.rs` | EVAL and SCRIPT |
+//! | `host.rs` | the commands of a running script |
+//! | `convert.rs` | outcomes as a script sees them, and its result as an outcome |
+//! | `flags.rs` | the line `#!lua flags=…` |
+//! | `log.rs` | the messages of `redis.log` |
+
+mod convert;
+mod flags;
+mod host;
+mod log;
+
+use std::cell::OnceCell;
+
+use super::command::{
+    Action, Bytes, Database, Outcome, Proposal, ScriptAction, ScriptCall, ScriptDigest,
+    ScriptSource, Statement, digest_from_hex, digest_to_hex,
+};
+use super::execution::{Exceeded, Execution};
+use super::rights::Permissions;
+use super::store::{Databases, EntryContext, ScriptTable};
+use super::users::Users;
+use crate::limits::{
+    SCRIPT_STEPS_MAX, SCRIPT_TEXT_BYTES_MAX, STORED_SCRIPT_BYTES_MAX, STORED_SCRIPTS_MAX,
+};
+use crate::lua;
+use flags::Flags;
+use host::ScriptHost;
+pub(super) use log::ScriptLog;
+
+const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
+
+const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
+
+const TEXT_IS_GONE: Outcome = Outcome::Text(
+    "-TRYAGAIN the script was flushed or evicted while the request was on its way; nothing was \
+     executed, try again",
+);
+
+/// What the scripts of one entry share.
+pub(super) struct Scripting<'a> {
+    users: &'a Users,
+    /// Identifies the entry's user.
+    revision: u64,
+    /// Evaluated for the first script. The inner `None` allows everything.
+    permissions: OnceCell<Option<Permissions>>,
+    log: &'a mut ScriptLog,
+    steps_left: u64,
+}
+
+impl<'a> Scripting<'a> {
+    pub(super) fn new(users: &'a Users, revision: u64, log: &'a mut ScriptLog) -> Scripting<'a> {
+        let (permissions, steps_left) = (OnceCell::new(), SCRIPT_STEPS_MAX);
+        Scripting { users, revision, permissions, log, steps_left }
+    }
+
+    /// Like [`Execution::run`], but also for a statement on scripts.
+    pub(super) fn run(
+        &mut self,
+        execution: &mut Execution,
+        databases: &mut Databases,
+        entry: &mut EntryContext<'_>,
+        statement: Statement,
+    ) -> Result<Outcome, Exceeded> {
+        let Action::Script(action) = statement.action else {
+            return execution.run(databases, entry, statement);
+        };
+        let now_ms = databases.first().clock_ms();
+        let scripts = &mut databases.scripts;
+        match action {
+            ScriptAction::Run(call) => match self.find_or_add(scripts, &call, now_ms)? {
+                Ok(text) => {
+                    self.call(execution, databases, entry, statement.database, &call, &text)
+                }
+                Err(error) => Ok(error),
+            },
+            ScriptAction::Load { digest, text } => self.load(scripts, digest, text, now_ms),
+            ScriptAction::Exists { names } => {
+                let exists =
+                    |name: &Bytes| digest_from_hex(name).is_some_and(|it| scripts.contains(&it));
+                Ok(Outcome::List(
+                    names.iter().map(|it| Outcome::Integer(exists(it).into())).collect(),
+                ))
+            }
+            ScriptAction::Flush => {
+                scripts.flush(now_ms);
+                Ok(Outcome::Done)
+            }
+        }
+    }
+
+    fn load(
+        &mut self,
+        scripts: &mut ScriptTable,
+        digest: ScriptDigest,
+        text: Bytes,
+        now_ms: u64,
+    ) -> Result<Outcome, Exceeded> {
+        if !scripts.contains(&digest)
+            && let Some(error) = self.compile(&digest, &text)?
+        {
+            return Ok(error);
+        }
+        Ok(match scripts.add_loaded(digest, text, now_ms) {
+            true => Outcome::Value(digest_to_hex(&digest).into()),
+            false => Outcome::error(&format!(
+                "TOOBIG SCRIPT LOAD keeps at most {STORED_SCRIPTS_MAX} scripts or \
+                 {STORED_SCRIPT_BYTES_MAX} bytes; use SCRIPT FLUSH, and pass values as arguments"
+            )),
+        })
+    }
+
+    /// The text of a called script, or the error that the call gets instead.
+    fn find_or_add(
+        &mut self,
+        scripts: &mut ScriptTable,
+        call: &ScriptCall,
+        now_ms: u64,
+    ) -> Result<Result<Bytes, Outcome>, Exceeded> {
+        if let Some(text) = scripts.use_script(&call.digest, now_ms) {
+            return Ok(Ok(text));
+        }
+        let ScriptSource::Text(text) = &call.source else {
+            return Ok(Err(Outcome::error(NO_SCRIPT)));
+        };
+        if let Some(error) = self.compile(&call.digest, text)? {
+            return Ok(Err(error));
+        }
+        scripts.add_evaluated(call.digest, text.clone(), now_ms);
+        Ok(Ok(text.clone()))
+    }
+
+    /// Checks a new script. Returns the error that keeps it out of the table, if any.
+    fn compile(&mut self, digest: &ScriptDigest, text: &[u8]) -> Result<Option<Outcome>, Exceeded> {
+        if text.len() > SCRIPT_TEXT_BYTES_MAX {
+            let bytes = text.len();
+            let error = format!(
+                "TOOBIG bytes of the script: {bytes}, the limit is {SCRIPT_TEXT_BYTES_MAX}"
+            );
+            return Ok(Some(Outcome::error(&error)));
+        }
+        self.charge(lua::compile_steps(text))?;
+        let checked = Flags::split(text).and_then(|(_, body)| lua::check(digest, body));
+        Ok(checked.err().map(convert::error))
+    }
+
+    fn charge(&mut self, steps: u64) -> Result<(), Exceeded> {
+        self.steps_left = self.steps_left.checked_sub(steps).ok_or(Exceeded::ScriptSteps)?;
+        Ok(())
+    }
+
+    fn call(
+        &mut self,
+        execution: &mut Execution,
+        databases: &mut Databases,
+        entry: &mut EntryContext<'_>,
+        database: Database,
+        call: &ScriptCall,
+        text: &[u8],
+    ) -> Result<Outcome, Exceeded> {
+        let checked = Flags::split(text).and_then(|(flags, body)| Ok((flags.admit(call)?, body)));
+        let (flags, body) = match checked {
+            Ok(checked) => checked,
+            Err(error) => return Ok(convert::error(error)),
+        };
+        self.charge((text.len() - body.len()) as u64)?;
+        let [keys, arguments] = [&call.keys, &call.arguments]
+            .map(|words| words.iter().map(|word| &**word).collect::<Vec<_>>());
+        let (digest, seed) = (&call.digest, execution.next_seed());
+        let invocation =
+            lua::Invocation { digest, text: body, keys: &keys, arguments: &arguments, seed };
+
+        let user = self.users.author_of(self.revision);
+        let permissions = self.permissions.get_or_init(|| Permissions::unless_unrestricted(user));
+        let caller = host::Caller {
+            user,
+            permissions: permissions.as_ref(),
+            database,
+            flags,
+            limits: call.limits,
+        };
+        let mut host = ScriptHost::new(execution, databases, entry, self.log, caller);
+        let result = lua::run(&invocation, &mut self.steps_left, &mut host);
+        host.finish(result)
+    }
+}
+
+/// Puts back the texts that were left out of a proposal's EVALs. If one is no longer kept, nothing
+/// of the proposal may be executed, and this is its outcome.
+pub(super) fn restore_texts(scripts: &ScriptTable, proposal: &mut Proposal) -> Result<(), Outcome> {
+    for call in proposal.script_calls().filter(|call| call.source == ScriptSource::Omitted) {
+        call.source =
+            ScriptSource::Text(scripts.kept_text(&call.digest).ok_or(TEXT_IS_GONE)?.clone());
+    }
+    Ok(())
+}
+
+/// The NOSCRIPT of a statement that names an unknown script.
+pub(super) fn missing_script(scripts: &ScriptTable, statement: &Statement) -> Option<Outcome> {
+    let Action::Script(ScriptAction::Run(call)) = &statement.action else { return None };
+    let is_missing = call.source == ScriptSource::Table && !scripts.contains(&call.digest);
+    is_missing.then(|| Outcome::error(NO_SCRIPT))
+}

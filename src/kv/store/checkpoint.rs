@@ -1,0 +1,87 @@
+//! What it takes to undo the writes of a script.
+//!
+//! A clone of the databases would do, but the first write after a clone copies a branch of the
+//! table, with hundreds of reference counts. That takes longer than a short script. So the first
+//! few keys are saved one by one, and a clone is taken only for the writes after those.
+
+use super::row::{Header, Large, NewValue};
+use super::tombstones::Tombstones;
+use super::{Databases, Store, Value};
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
+
+/// The number of keys that are saved one by one. They are searched linearly.
+const SAVED_KEYS_MAX: usize = 32;
+
+/// The state before some writes. Each write must be announced before it happens.
+#[derive(Default)]
+pub(in crate::kv) struct Checkpoint {
+    /// The database of the saved keys, and its tombstones.
+    database: Option<(Database, Tombstones)>,
+    /// Each with its row, if it had one.
+    keys: Vec<(Bytes, Option<(Header, Large)>)>,
+    /// The state after the writes to `keys`, and before all others.
+    clone: Option<Databases>,
+}
+
+impl Checkpoint {
+    /// Announces a write to this key, its deadline or its tombstone.
+    pub(in crate::kv) fn save_key(&mut self, all: &Databases, database: Database, key: &Bytes) {
+        if self.clone.is_some() {
+            return;
+        }
+        // The first write to a database creates its store.
+        let is_other = self.database.as_ref().is_some_and(|(saved, _)| *saved != database);
+        if is_other || !all.is_used(database) || self.keys.len() == SAVED_KEYS_MAX {
+            return self.save_all(all);
+        }
+        if self.keys.iter().all(|(saved, _)| saved != key) {
+            let store = all.get(database);
+            self.database.get_or_insert_with(|| (database, store.tombstones.clone()));
+            self.keys.push((key.clone(), store.copy_of_row(key)));
+        }
+    }
+
+    /// Announces any write.
+    pub(in crate::kv) fn save_all(&mut self, all: &Databases) {
+        self.clone.get_or_insert_with(|| all.clone());
+    }
+
+    /// Undoes the writes. Their events are the caller's to drop.
+    pub(in crate::kv) fn restore(self, all: &mut Databases) {
+        if let Some(clone) = self.clone {
+            all.roll_back(clone);
+        }
+        if let Some((database, tombstones)) = self.database {
+            let store = all.get_mut(database);
+            store.tombstones = tombstones;
+            self.keys.into_iter().for_each(|(key, row)| store.restore_row(&key, row));
+        }
+    }
+}
+
+impl Store {
+    /// The row of a key, even of an expired one. A collection shares its memory with the original.
+    fn copy_of_row(&self, key: &[u8]) -> Option<(Header, Large)> {
+        let row = self.table.get(self.table.row_of(key)?);
+        let value = match row.found.value {
+            Value::String(string) => Large::String(string.to_bytes()),
+            Value::Collection(collection) => Large::Collection(collection.clone()),
+        };
+        Some((row.header(), value))
+    }
+
+    fn restore_row(&mut self, key: &[u8], saved: Option<(Header, Large)>) {
+        if let Some(row) = self.table.row_of(key) {
+            self.unlink(row);
+        }
+        let Some((header, value)) = saved else { return };
+        let value = match &value {
+            Large::String(string) => NewValue::string(string, || string.clone()),
+            collection => NewValue::Large(collection.clone()),
+        };
+        let row = self.table.insert(key, header, value);
+        self.totals.add(&self.table.get(row));
+        self.expired += usize::from(self.has_passed(header.deadline_ms));
+    }
+}

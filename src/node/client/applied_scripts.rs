@@ -1,0 +1,81 @@
+//! What a server adds to a call of a script before it proposes it, and what it leaves out.
+//!
+//! Only the applier may access the state machine. After each batch it copies here what connections
+//! need: which scripts are stored, and how full the store is.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
+use std::time::Instant;
+
+use log::Level;
+use parking_lot::RwLock;
+
+use crate::gateway::Gateway;
+use crate::kv::StateMachine;
+use crate::kv::command::{ScriptCall, ScriptSource};
+use crate::kv::store::ScriptTable;
+use crate::limits::SCRIPT_RESERVE_DIVISOR;
+use crate::node::shared::log_sampler::LogSampler;
+
+/// The scripts and the size of the store, as of the last batch of entries.
+#[derive(Default)]
+pub struct AppliedScripts {
+    table: RwLock<ScriptTable>,
+    /// The nominal size of the store minus its memory, to convert a limit on one to the other.
+    nominal_excess_bytes: AtomicI64,
+    /// The limit on the memory of the store, or 0 before the first tick.
+    store_bytes_max: AtomicU64,
+    is_disk_full: AtomicBool,
+    messages: LogSampler,
+}
+
+impl AppliedScripts {
+    /// Call after each batch. It also writes the messages of `redis.log` to the server's log.
+    pub fn follow(&self, machine: &mut StateMachine) {
+        if self.table.read().state_hash() != machine.scripts().state_hash() {
+            *self.table.write() = machine.scripts().clone();
+        }
+        let excess_bytes = machine.nominal_bytes().wrapping_sub(machine.memory_bytes());
+        self.nominal_excess_bytes.store(excess_bytes.cast_signed(), Relaxed);
+        for (level, message) in machine.take_script_log() {
+            let level = match level {
+                0 | 1 => Level::Debug,
+                2 => Level::Info,
+                _ => Level::Warn,
+            };
+            if log::log_enabled!(level) && self.messages.count(&message, Instant::now()).is_some() {
+                log::log!(level, "a script logs: {message}");
+            }
+        }
+    }
+
+    /// Call at each tick.
+    pub fn follow_limits(&self, gateway: &Gateway) {
+        self.store_bytes_max.store(gateway.options().store_bytes_max, Relaxed);
+        self.is_disk_full.store(gateway.full_server().is_some(), Relaxed);
+    }
+
+    /// The number of scripts, and their memory.
+    pub fn usage(&self) -> (usize, u64) {
+        let table = self.table.read();
+        (table.len(), table.memory_bytes())
+    }
+
+    /// Leaves out a text that is stored, and fills in the limits on the store.
+    pub(super) fn prepare(&self, call: &mut ScriptCall, is_at_max_memory: bool) {
+        if matches!(call.source, ScriptSource::Text(_)) && self.table.read().contains(&call.digest)
+        {
+            call.source = ScriptSource::Omitted;
+        }
+        let limits = &mut call.limits;
+        limits.is_at_max_memory = is_at_max_memory;
+        (limits.store_bytes_max, limits.reserve_bytes) = match self.store_bytes_max.load(Relaxed) {
+            _ if self.is_disk_full.load(Relaxed) => (0, 0),
+            0 => return,
+            bytes => (
+                bytes.saturating_add_signed(self.nominal_excess_bytes.load(Relaxed)),
+                bytes / SCRIPT_RESERVE_DIVISOR,
+            ),
+        };
+    }
+}
