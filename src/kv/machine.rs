@@ -3,7 +3,7 @@
 use byteview::ByteView;
 
 use super::cluster::{ClusterState, ClusterVersion, Control};
-use super::command::{Change, Database, Event, Outcome, RequestId, encoding};
+use super::command::{Change, Database, Event, Notifications, Outcome, RequestId, encoding};
 use super::dedup::{OnceTable, Sessions};
 use super::digest::{Digest, Kind, Sum};
 use super::scripting::ScriptLog;
@@ -191,6 +191,11 @@ impl StateMachine {
     /// Takes the messages of `redis.log`, escaped, each with its level from 0 to 3.
     pub(crate) fn take_script_log(&mut self) -> Vec<(u8, String)> {
         self.script_log.take()
+    }
+
+    /// Which keyspace notifications are published.
+    pub(crate) fn notifications(&self) -> Notifications {
+        self.databases.notifications
     }
 
     /// The requests seen from each server.

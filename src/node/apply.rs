@@ -35,6 +35,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
         node.expired_keys.fetch_add(machine.expirations() - earlier, Relaxed);
         node.key_counts.update(&machine);
         node.clients.settings.scripts.follow(&mut machine);
+        node.clients.settings.observe_notifications(machine.notifications());
         drop(machine);
         node.clients.settings.store_bytes.store(executed.store.memory_bytes(), Relaxed);
         node.clients.version().raise(cluster.version());

@@ -172,6 +172,7 @@ fn build_node(
     server.support_version(ClusterVersion::LATEST);
     server.observe_cluster(state_machine.cluster());
     clients.version().raise(state_machine.cluster().version());
+    clients.settings.observe_notifications(state_machine.notifications());
     known_peers.ids().chain(identity.membership.clone()).for_each(|id| server.report_used_id(id));
     server.observe_store_memory(state_machine.memory_bytes());
     server.finished(Vec::new(), StoreStats::of(&state_machine), None);

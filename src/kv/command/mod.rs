@@ -28,6 +28,7 @@ mod write;
 
 pub use super::bytes::Bytes;
 pub use super::database::Database;
+pub(crate) use super::store::Notifications;
 pub use super::store::{Change, Effect, Event};
 pub(crate) use access::{AclCategory, KeyAccess};
 pub use arity::Arity;

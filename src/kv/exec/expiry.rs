@@ -7,7 +7,7 @@
 
 use super::strings::Typed;
 use crate::kv::command::{Bytes, Deadline, DeadlineFormat, ExpireCondition, Expiry, Outcome};
-use crate::kv::store::{EntryContext, Store};
+use crate::kv::store::{Class, EntryContext, Store};
 
 /// A deadline resolved against the current log time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,7 +78,7 @@ impl Store {
     pub(super) fn persist(&mut self, entry: &mut EntryContext<'_>, key: &Bytes) -> Outcome {
         let had_one = self.find(key).is_some_and(|found| found.deadline_ms.is_some());
         if had_one {
-            self.set_deadline(entry, key, None);
+            self.set_lifetime(entry, key, Lifetime::Persistent);
         }
         Outcome::Integer(i64::from(had_one))
     }
@@ -131,11 +131,15 @@ impl Store {
 
     fn set_lifetime(&mut self, entry: &mut EntryContext<'_>, key: &Bytes, lifetime: Lifetime) {
         match lifetime {
-            Lifetime::Persistent => self.set_deadline(entry, key, None),
-            Lifetime::Until(deadline_ms) => self.set_deadline(entry, key, Some(deadline_ms)),
-            Lifetime::Expired => {
-                self.remove(entry, key);
+            Lifetime::Persistent => {
+                self.set_deadline(entry, key, None);
+                entry.notify(Class::Generic, "persist", key);
             }
+            Lifetime::Until(deadline_ms) => {
+                self.set_deadline(entry, key, Some(deadline_ms));
+                entry.notify(Class::Generic, "expire", key);
+            }
+            Lifetime::Expired => self.delete_existing(entry, key),
         }
     }
 }

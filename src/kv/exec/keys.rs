@@ -3,7 +3,7 @@
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::Collection;
 use crate::kv::command::{Bytes, Outcome};
-use crate::kv::store::{EntryContext, Found, Store, Value};
+use crate::kv::store::{Class, EntryContext, Found, Store, Value};
 use crate::limits::FLUSHED_KEYS_MAX;
 
 /// A key's value and deadline, detached from the store so that they can be written to another key.
@@ -33,9 +33,15 @@ impl Store {
     pub(super) fn delete(&mut self, entry: &mut EntryContext<'_>, key: &Bytes) -> bool {
         let exists = self.find(key).is_some();
         if exists {
-            self.remove(entry, key);
+            self.delete_existing(entry, key);
         }
         exists
+    }
+
+    /// Deletes a key that exists, with the event `del`.
+    pub(in crate::kv) fn delete_existing(&mut self, entry: &mut EntryContext<'_>, key: &Bytes) {
+        self.remove(entry, key);
+        entry.notify(Class::Generic, "del", key);
     }
 
     pub(super) fn rename(
@@ -53,7 +59,10 @@ impl Store {
         if *key != new_key {
             let moved = Detached::from(found);
             self.remove(entry, key);
-            self.put_moved(entry, new_key, moved);
+            self.notify_replaced(entry, &new_key);
+            self.put_moved(entry, new_key.clone(), moved);
+            entry.notify(Class::Generic, "rename_from", key);
+            entry.notify(Class::Generic, "rename_to", &new_key);
         }
         if if_absent { Outcome::Integer(1) } else { Outcome::Done }
     }
@@ -97,9 +106,18 @@ impl Store {
         key: Bytes,
         copied: Detached,
     ) {
+        self.notify_replaced(entry, &key);
         match copied.value {
-            OwnedValue::String(string) => self.put_copy(entry, key, string, copied.deadline_ms),
-            OwnedValue::Collection(_) => self.put_moved(entry, key, copied),
+            OwnedValue::String(it) => self.put_copy(entry, key.clone(), it, copied.deadline_ms),
+            OwnedValue::Collection(_) => self.put_moved(entry, key.clone(), copied),
+        }
+        entry.notify(Class::Generic, "copy_to", &key);
+    }
+
+    /// As in Redis, a key that RENAME or COPY overwrites counts as new.
+    fn notify_replaced(&self, entry: &mut EntryContext<'_>, key: &[u8]) {
+        if entry.is_notifying() && self.find(key).is_some() {
+            entry.notify(Class::New, "new", key);
         }
     }
 

@@ -37,10 +37,7 @@ impl Store {
     pub(super) fn execute(&mut self, entry: &mut EntryContext<'_>, command: Command) -> Outcome {
         let typed = match command {
             Command::Set { key, value, condition, expiry, answer } => {
-                match self.lifetime_after_set(&key, expiry) {
-                    None => Ok(Outcome::BadDeadline),
-                    Some(lifetime) => self.set(entry, key, value, &condition, lifetime, answer),
-                }
+                self.set(entry, key, value, &condition, expiry, answer)
             }
             Command::Delete { keys } => {
                 Ok(integer(keys.iter().filter(|key| self.delete(entry, key)).count()))

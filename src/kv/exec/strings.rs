@@ -7,8 +7,10 @@ use super::expiry::Lifetime;
 use super::integer;
 use crate::kv::bytes::Slice;
 use crate::kv::command::coalesce::COALESCED_KEYS_MAX;
-use crate::kv::command::{Bytes, Condition, Outcome, QueryContext, SetReply, parse_integer};
-use crate::kv::store::{EntryContext, Found, Store, Value};
+use crate::kv::command::{
+    Bytes, Condition, Expiry, Outcome, QueryContext, SetReply, parse_integer,
+};
+use crate::kv::store::{Class, EntryContext, Found, Store, Value};
 
 /// The outcome of a command or query. The error is WRONGTYPE.
 pub(super) type Typed = Result<Outcome, Outcome>;
@@ -20,9 +22,12 @@ impl Store {
         key: Bytes,
         value: Bytes,
         condition: &Condition,
-        lifetime: Lifetime,
+        expiry: Expiry,
         answer: SetReply,
     ) -> Typed {
+        let Some(lifetime) = self.lifetime_after_set(&key, expiry) else {
+            return Ok(Outcome::BadDeadline);
+        };
         // Most SETs do not depend on the old value, so skip the lookup.
         let is_plain = *condition == Condition::Always && answer != SetReply::Old;
         let found = if is_plain { None } else { self.find(&key) };
@@ -40,19 +45,42 @@ impl Store {
             (SetReply::Old, _) => value_or_nothing(string_of(found)?),
         };
         if holds {
-            match lifetime {
-                Lifetime::Persistent => self.put_copy(entry, key, value, None),
-                Lifetime::Until(deadline_ms) => {
-                    self.put_copy(entry, key, value, Some(deadline_ms));
-                }
-                Lifetime::Expired => {
-                    // Copy the key, so that the reported change does not keep the whole entry
-                    // alive.
-                    self.remove(entry, &Bytes::from(&key[..]));
+            self.replace_string(entry, key, value, lifetime, matches!(expiry, Expiry::Set(_)));
+        }
+        Ok(outcome)
+    }
+
+    /// The write of SET and MSET. `sets_expiry` says that the command has given a deadline.
+    #[inline]
+    fn replace_string(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: Bytes,
+        value: Bytes,
+        lifetime: Lifetime,
+        sets_expiry: bool,
+    ) {
+        let notified = entry.is_notifying().then(|| key.clone());
+        match lifetime {
+            Lifetime::Persistent => self.put_copy(entry, key, value, None),
+            Lifetime::Until(deadline_ms) => self.put_copy(entry, key, value, Some(deadline_ms)),
+            Lifetime::Expired => {
+                let is_new = self.find(&key).is_none();
+                // Copy the key, so that the reported change does not keep the whole entry alive.
+                self.remove(entry, &Bytes::from(&key[..]));
+                if is_new {
+                    entry.notify(Class::New, "new", &key);
                 }
             }
         }
-        Ok(outcome)
+        let Some(key) = notified else { return };
+        entry.notify(Class::String, "set", &key);
+        if sets_expiry {
+            entry.notify(Class::Generic, "expire", &key);
+        }
+        if lifetime == Lifetime::Expired {
+            entry.notify(Class::Expired, "expired", &key);
+        }
     }
 
     pub(super) fn set_many(
@@ -69,7 +97,7 @@ impl Store {
             let next = pairs.as_slice().iter().take(COALESCED_KEYS_MAX);
             self.prefetch_sets(&next.map(|(key, _)| &key[..]).collect::<Vec<_>>());
             for (key, value) in pairs.by_ref().take(COALESCED_KEYS_MAX) {
-                self.put_copy(entry, key, value, None);
+                self.replace_string(entry, key, value, Lifetime::Persistent, false);
             }
         }
         if if_absent { Outcome::Integer(1) } else { Outcome::Done }
@@ -83,7 +111,7 @@ impl Store {
         value_bytes_max: u64,
     ) -> Typed {
         let length = self.length(key)?;
-        Ok(self.write_at(entry, key, length, (length, addition), value_bytes_max))
+        Ok(self.write_at(entry, key, length, (length, addition), value_bytes_max, "append"))
     }
 
     pub(super) fn set_range(
@@ -99,7 +127,7 @@ impl Store {
             return Ok(integer(length));
         }
         let start = usize::try_from(offset).unwrap_or(usize::MAX);
-        Ok(self.write_at(entry, key, length, (start, part), value_bytes_max))
+        Ok(self.write_at(entry, key, length, (start, part), value_bytes_max, "setrange"))
     }
 
     /// Writes `part` at `start` into a string of `length` bytes, and returns its new length.
@@ -110,6 +138,7 @@ impl Store {
         length: usize,
         (start, part): (usize, &[u8]),
         value_bytes_max: u64,
+        event: &str,
     ) -> Outcome {
         let end = start.saturating_add(part.len());
         let bytes = length.max(end);
@@ -119,6 +148,7 @@ impl Store {
             return Outcome::TooBig { bytes, bytes_max };
         }
         self.edit_string(entry, key, bytes, &mut |value| value[start..end].copy_from_slice(part));
+        entry.notify(Class::String, event, key);
         integer(bytes)
     }
 
@@ -133,9 +163,10 @@ impl Store {
         let Some(sum) = number.checked_add(delta) else { return Ok(Outcome::Overflow) };
         let value = Bytes::from(sum.to_string());
         match current {
-            Some(_) => self.modify(entry, key, |_| value),
-            None => self.put(entry, key, value, None),
+            Some(_) => self.modify(entry, key.clone(), |_| value),
+            None => self.put(entry, key.clone(), value, None),
         }
+        entry.notify(Class::String, "incrby", &key);
         Ok(Outcome::Integer(sum))
     }
 
@@ -150,7 +181,8 @@ impl Store {
             None => Outcome::Nothing,
             Some(current) if *current != *old => Outcome::Integer(0),
             Some(_) => {
-                self.modify(entry, key, |_| new);
+                self.modify(entry, key.clone(), |_| new);
+                entry.notify(Class::String, "set", &key);
                 Outcome::Integer(1)
             }
         })
@@ -164,7 +196,7 @@ impl Store {
     ) -> Typed {
         let is_equal = self.string(key)?.is_some_and(|current| *current == *old);
         if is_equal {
-            self.remove(entry, key);
+            self.delete_existing(entry, key);
         }
         Ok(Outcome::Integer(i64::from(is_equal)))
     }
@@ -173,7 +205,7 @@ impl Store {
         let Some(value) = self.string(key)?.map(Slice::to_bytes) else {
             return Ok(Outcome::Nothing);
         };
-        self.remove(entry, key);
+        self.delete_existing(entry, key);
         Ok(Outcome::Value(value))
     }
 

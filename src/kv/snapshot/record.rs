@@ -101,6 +101,9 @@ pub(in crate::kv) enum Record<'a> {
         status: ScriptStatus,
         since_ms: u64,
     },
+    Notifications {
+        flags: u16,
+    },
 }
 
 /// A key that holds a collection. A record for each of its elements follows.

@@ -6,6 +6,7 @@ use super::keys::Keys;
 use super::record::{ByteSlice, ENCODING, Record, is_supported};
 use super::reply::ReplyBuilder;
 use crate::kv::cluster::{ClusterState, ClusterVersion};
+use crate::kv::command::Notifications;
 use crate::kv::dedup::{OnceTable, Sessions};
 use crate::kv::machine::StateMachine;
 use crate::kv::store::{Loader, ScriptTable, StoredScript};
@@ -61,6 +62,7 @@ pub struct Restore {
     once: OnceTable,
     reply: ReplyBuilder,
     cluster: ClusterState,
+    notifications: Notifications,
     users: Option<Users>,
     /// The expected state hash, from the last record.
     hash: u64,
@@ -124,6 +126,7 @@ impl Restore {
         self.once.recompute_sums();
         let mut databases = self.keys.finish().map_err(damaged)?;
         databases.scripts = self.scripts;
+        databases.notifications = self.notifications;
         let Restore { sessions, once, cluster, applied_index, hash: expected, .. } = self;
         let script_log = Default::default();
         let machine =
@@ -217,6 +220,13 @@ impl Restore {
             Record::UsersHistory(history) => {
                 self.begin(Stage::Users, Stage::Pairs)?;
                 self.users.as_mut().ok_or("a record is out of order")?.load_history(history)
+            }
+            Record::Notifications { flags } => {
+                self.advance(Stage::Pairs)?;
+                ensure(self.encoding >= 6, "a record is too new")?;
+                let notifications = Notifications::from_bits(flags);
+                self.notifications = notifications.ok_or("a notification flag is unknown")?;
+                Ok(())
             }
             other => self.client_record(other),
         }

@@ -36,6 +36,9 @@ pub fn write<E>(
         Ok(())
     };
     cluster_records(machine).try_for_each(|record| put(&record))?;
+    if !machine.notifications().is_off() {
+        put(&Record::Notifications { flags: machine.notifications().bits() })?;
+    }
     let mut sums = Vec::new();
     for (database, store) in machine.databases() {
         if database != Database::FIRST {

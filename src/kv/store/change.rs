@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::mem;
 
-use super::Value;
+use super::{Notifications, Value};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::Collection;
@@ -113,6 +113,8 @@ pub(in crate::kv) struct EntryContext<'a> {
     pub(in crate::kv) version: ClusterVersion,
     /// The database that changes are recorded for. Set it before writing to that database.
     pub(in crate::kv) database: Database,
+    /// The setting at the start of the entry.
+    pub(super) notifications: Notifications,
     events: &'a mut Vec<Event>,
     /// From this position on, `events` has at most one event per key.
     merged_from: Option<usize>,
@@ -149,6 +151,7 @@ impl<'a> EntryContext<'a> {
             index,
             version,
             database: Database::FIRST,
+            notifications: Notifications::default(),
             events,
             merged_from: None,
             merged_databases: 0,

@@ -6,7 +6,7 @@
 
 use std::{iter, mem};
 
-use super::{EntryContext, ScriptTable, Store, Tally};
+use super::{EntryContext, Notifications, ScriptTable, Store, Tally};
 use crate::kv::database::Database;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
@@ -21,6 +21,7 @@ pub(in crate::kv) struct Databases {
     unused: Store,
     /// For each database, the index of the last SWAPDB that involved it, or 0.
     swapped_at: [u64; DATABASES],
+    pub(in crate::kv) notifications: Notifications,
     /// Counts the reads on this server, to seed their random choices.
     reads: Tally,
     pub(in crate::kv) scripts: ScriptTable,
@@ -41,6 +42,7 @@ impl From<Store> for Databases {
             used,
             unused,
             swapped_at: [0; DATABASES],
+            notifications: Notifications::default(),
             reads: Tally::default(),
             scripts: ScriptTable::default(),
         }
@@ -113,6 +115,7 @@ impl Databases {
         timestamp_ms: u64,
         mut removed_max: usize,
     ) {
+        entry.notifications = self.notifications;
         let turn = if self.used.len() == 1 { 0 } else { entry.index % self.used.len() as u64 };
         let (later, sooner) = self.used.split_at_mut(turn as usize);
         for (database, store) in sooner.iter_mut().chain(later) {
@@ -187,8 +190,16 @@ impl Databases {
         self.reads.0
     }
 
-    /// The hash of all databases. While only database 0 has been used, it is that of its store.
+    /// The hash of all databases, and of the notification setting unless that is off.
     pub(in crate::kv) fn hash(&self) -> u64 {
+        match self.notifications.bits() {
+            0 => self.stores_hash(),
+            bits => Digest::of(Kind::Table).number(self.stores_hash()).number(bits.into()).value(),
+        }
+    }
+
+    /// While only database 0 has been used, this is the hash of its store.
+    fn stores_hash(&self) -> u64 {
         if let [(_, first)] = &self.used[..] {
             return first.hash();
         }

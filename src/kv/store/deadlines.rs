@@ -3,7 +3,7 @@
 use super::clock::{Clock, FIRST_TIME_OF_DAY};
 use super::key::Key;
 use super::table::RowNumber;
-use super::{EntryContext, Garbage, Store};
+use super::{Class, EntryContext, Garbage, Store};
 use crate::kv::bytes::Slice;
 
 impl Store {
@@ -103,6 +103,7 @@ impl Store {
         let (key, version) = (old.key.to_bytes(), old.found.version);
         self.unlink(row);
         self.tombstones.record(Key::new(key.clone()), version, entry.version);
+        entry.notify(Class::Expired, "expired", &key);
         entry.record_change(key, None);
     }
 }

@@ -22,6 +22,7 @@ mod garbage;
 mod key;
 mod loader;
 mod memory;
+mod notifications;
 mod row;
 mod scan_order;
 mod scripts;
@@ -49,6 +50,8 @@ pub(super) use clock::{Clock, is_time_of_day, without_mark};
 pub(super) use databases::Databases;
 pub use garbage::Garbage;
 pub(super) use loader::Loader;
+pub(super) use notifications::Class;
+pub(crate) use notifications::Notifications;
 #[cfg(test)]
 pub(super) use scan_order::scan_position;
 pub(crate) use scripts::ScriptTable;

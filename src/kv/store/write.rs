@@ -10,7 +10,7 @@ use super::row::{Header, Large, NewValue, PACKED_STRING_BYTES_MAX};
 use super::table::RowNumber;
 use super::tombstones::Tombstones;
 use super::value::pair_digest;
-use super::{EntryContext, Store, Value};
+use super::{Class, EntryContext, Store, Value};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::Collection;
@@ -153,6 +153,9 @@ impl Store {
     /// tombstone and a change.
     pub(in crate::kv) fn remove(&mut self, entry: &mut EntryContext<'_>, key: &Bytes) {
         if let Some(row) = self.table.row_of(key) {
+            if entry.is_notifying() && self.row(row).1.is_none() {
+                entry.notify(Class::Expired, "expired", key);
+            }
             self.unlink(row);
         }
         entry.record_change(key.clone(), None);
@@ -198,6 +201,7 @@ impl Store {
         }
         assert!(!self.has_passed(deadline_ms), "a key never gets a deadline in the past");
         self.tombstones.remove(&Key::new(key));
+        entry.notify(Class::New, "new", key);
         let row = self.table.insert(key, header, value);
         self.totals.add(&self.table.get(row));
         row
@@ -217,6 +221,8 @@ impl Store {
         if self.has_passed(old.found.deadline_ms) {
             self.expired -= 1;
             entry.record_change(old.key.to_bytes(), None); // expired, and not yet removed
+            entry.notify(Class::Expired, "expired", &old.key);
+            entry.notify(Class::New, "new", &old.key);
         }
         old.header()
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::support::{
-    Arguments, Executed, Failure, Reader, Spec, Writer, commands, flag, integer, is,
+    Arguments, Class, Executed, Failure, Reader, Spec, Writer, commands, flag, integer, is,
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::command::{Outcome, parse_integer};
@@ -172,6 +172,7 @@ fn combine(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execute
     sources.into_iter().for_each(|source| merge(&mut result, source));
     if length > 0 {
         writer.replace_string(destination, result.into());
+        writer.notify(Class::String, "set", destination);
     } else {
         writer.delete(destination);
     }
@@ -366,6 +367,7 @@ impl Patch {
         store.edit_string(entry, key, length, &mut |string| {
             self.bytes.iter().for_each(|(index, byte)| string[*index] = *byte);
         });
+        writer.notify(Class::String, "setbit", key);
         Ok(())
     }
 }

@@ -68,7 +68,7 @@ fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
         return Err(Failure::arity(arguments.command));
     };
     let mut added = 0;
-    writer.update(key, |hash: &mut Hash| {
+    writer.update_as("hset", key, |hash: &mut Hash| {
         added = pairs.iter().filter(|[field, value]| hash.insert(field, value)).count();
         true
     })?;
@@ -78,7 +78,7 @@ fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
 fn set_if_absent(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, field, value) = (arguments.word()?, arguments.word()?, arguments.word()?);
     let mut is_new = false;
-    writer.update(key, |hash: &mut Hash| {
+    writer.update_as("hset", key, |hash: &mut Hash| {
         is_new = hash.get(field).is_none() && hash.insert(field, value);
         is_new
     })?;
@@ -113,7 +113,7 @@ fn list(
 fn delete(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, fields) = (arguments.word()?, arguments.rest());
     let mut deleted = 0;
-    writer.update(key, |hash: &mut Hash| {
+    writer.update_as("hdel", key, |hash: &mut Hash| {
         deleted = fields.iter().filter(|field| hash.remove(field)).count();
         deleted > 0
     })?;
@@ -138,7 +138,7 @@ fn increment(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execu
     let current = value_of(writer.reader(), key, field)?.map_or(Some(0), |it| parse_integer(&it));
     let current = current.ok_or_else(|| Failure::new("hash value is not an integer"))?;
     let sum = current.checked_add(delta).ok_or(Failure(Outcome::Overflow))?;
-    set_field(writer, key, field, sum.to_string().as_bytes())?;
+    set_field(writer, arguments.command, key, field, sum.to_string().as_bytes())?;
     Ok(Outcome::Integer(sum))
 }
 
@@ -154,7 +154,7 @@ fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>)
     };
     let current = value_of(writer.reader(), key, field)?.map(parse).transpose()?;
     let sum = delta.add_to(current, writer.budget)?;
-    set_field(writer, key, field, &sum)?;
+    set_field(writer, arguments.command, key, field, &sum)?;
     Ok(Outcome::Value(sum))
 }
 
@@ -190,11 +190,12 @@ fn value_of<'a>(
 
 fn set_field(
     writer: &mut Writer<'_, '_>,
+    event: &str,
     key: &Bytes,
     field: &[u8],
     value: &[u8],
 ) -> Result<(), Failure> {
-    writer.update(key, |hash: &mut Hash| {
+    writer.update_as(event, key, |hash: &mut Hash| {
         hash.insert(field, value);
         true
     })

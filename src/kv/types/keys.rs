@@ -1,7 +1,7 @@
 //! Commands on keys of any type, and on databases.
 
 use super::support::{
-    Arguments, Executed, Failure, Reader, Spec, Writer, commands, flag, integer, is, scan,
+    Arguments, Class, Executed, Failure, Reader, Spec, Writer, commands, flag, integer, is, scan,
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::command::{
@@ -193,9 +193,12 @@ fn move_key(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execut
         writer.budget.process(string.len())?;
     }
     let moved = Detached::from(found);
-    writer.delete(key);
+    let (store, entry) = writer.select(writer.database);
+    store.remove(entry, key);
     let (store, entry) = writer.select(target);
     store.put_moved(entry, key.clone(), moved);
+    writer.notify(Class::Generic, "move_from", key);
+    writer.select(target).1.notify(Class::Generic, "move_to", key);
     Ok(flag(true))
 }
 

@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use super::support::{
-    Arguments, Budget, Executed, Failure, Reader, Spec, Writer, commands, index_range, integer,
+    Arguments, Budget, Class, Executed, Failure, Reader, Spec, Writer, commands, index_range,
+    integer,
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::List;
@@ -105,6 +106,14 @@ impl End {
         })
     }
 
+    fn push_event(self) -> &'static str {
+        if let End::Left = self { "lpush" } else { "rpush" }
+    }
+
+    fn pop_event(self) -> &'static str {
+        if let End::Left = self { "lpop" } else { "rpop" }
+    }
+
     fn push(self, list: &mut List, element: &[u8]) {
         list.insert(if let End::Left = self { 0 } else { list.len() }, element);
     }
@@ -113,7 +122,7 @@ impl End {
 fn push(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, end: End) -> Executed {
     let (key, elements) = (arguments.word()?, arguments.rest());
     let mut len = 0;
-    writer.update(key, |list: &mut List| {
+    writer.update_as(end.push_event(), key, |list: &mut List| {
         elements.iter().for_each(|element| end.push(list, element));
         len = list.len();
         true
@@ -170,7 +179,7 @@ pub(super) fn take(
 ) -> Result<Option<Vec<Outcome>>, Failure> {
     let Some(list) = writer.get::<List>(key)? else { return Ok(None) };
     let popped = writer.budget.values(end.elements(list, count).map(|(_, element)| element))?;
-    writer.update(key, |list: &mut List| {
+    writer.update_as(end.pop_event(), key, |list: &mut List| {
         list.remove_range(end.positions(list, count));
         count > 0
     })?;
@@ -201,11 +210,11 @@ fn transfer(
     writer.budget.process(element.len())?;
     let outcome = writer.budget.value(Slice::Shared(&element))?;
     // The push comes first, so that a list that is rotated never gets empty and loses its deadline.
-    writer.update(destination, |list: &mut List| {
+    writer.update_as(to.push_event(), destination, |list: &mut List| {
         to.push(list, &element);
         true
     })?;
-    writer.update(source, |list: &mut List| {
+    writer.update_as(from.pop_event(), source, |list: &mut List| {
         list.remove_range(from.positions(list, 1));
         true
     })?;
@@ -273,7 +282,7 @@ fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let list = writer.get::<List>(key)?.ok_or(Failure(Outcome::NoSuchKey))?;
     let at = position(list, arguments.integer()?);
     let (at, element) = (at.ok_or_else(|| Failure::new("index out of range"))?, arguments.word()?);
-    writer.update(key, |list: &mut List| {
+    writer.update_as("lset", key, |list: &mut List| {
         list.replace(at, element);
         true
     })?;
@@ -292,7 +301,7 @@ fn insert(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed
     let [at] = occurrences(End::Left.elements(list, len), pivot, 1, writer.budget)?[..] else {
         return Ok(Outcome::Integer(-1));
     };
-    writer.update(key, |list: &mut List| {
+    writer.update_as("linsert", key, |list: &mut List| {
         list.insert(at + usize::from(is_after), element);
         true
     })?;
@@ -305,7 +314,7 @@ fn remove(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed
     let candidates = end.elements(list, list.len());
     let mut found = occurrences(candidates, arguments.word()?, all_if_zero(count), writer.budget)?;
     found.sort_unstable();
-    writer.update(key, |list: &mut List| {
+    writer.update_as("lrem", key, |list: &mut List| {
         // From the right, so that the remaining positions stay valid.
         for run in found.chunk_by(|left, right| left + 1 == *right).rev() {
             list.remove_range(run[0]..run[0] + run.len());
@@ -320,11 +329,14 @@ fn trim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let len = writer.get(key)?.map_or(0, List::len);
     let kept = index_range(start, stop, len);
     if kept.is_empty() {
-        writer.delete(key);
+        if len > 0 {
+            writer.notify(Class::List, "ltrim", key);
+            writer.delete(key);
+        }
         return Ok(Outcome::Done);
     }
     writer.budget.visit(len - kept.len())?;
-    writer.update(key, |list: &mut List| {
+    writer.update_as("ltrim", key, |list: &mut List| {
         list.remove_range(kept.end..len);
         list.remove_range(0..kept.start);
         true

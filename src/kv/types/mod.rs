@@ -13,6 +13,7 @@
 //!
 //! - It checks its arguments and the types of its keys in the order in which Redis does, and before
 //!   it changes anything. An error leaves the store unchanged.
+//! - It publishes the keyspace notification that Redis does, mostly through `Writer::update_as`.
 //! - It never panics, whatever its arguments: every server would, at every start.
 //! - It charges the `Budget` before work or allocation that its arguments do not bound.
 
@@ -23,6 +24,7 @@ mod keys;
 mod list;
 mod name_index;
 mod set;
+mod settings;
 mod sort;
 mod sorted_set;
 mod string;

@@ -79,7 +79,7 @@ fn change_each(
 ) -> Executed {
     let (key, members) = (arguments.word()?, arguments.rest());
     let mut changed = 0;
-    writer.update(key, |set: &mut Set| {
+    writer.update_as(arguments.command, key, |set: &mut Set| {
         changed = members.iter().filter(|member| change(set, member)).count();
         changed > 0
     })?;
@@ -100,7 +100,7 @@ fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
         let positions = writer.random.distinct(count, set.len());
         popped = writer.budget.values(positions.into_iter().map(|position| set.nth(position)))?;
     }
-    writer.update(key, |set: &mut Set| {
+    writer.update_as("spop", key, |set: &mut Set| {
         let is_removed = |it: &&Outcome| matches!(it, Outcome::Value(it) if set.remove(it));
         popped.iter().filter(is_removed).count() > 0
     })?;
@@ -116,8 +116,8 @@ fn move_member(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Exe
     writer.get::<Set>(destination)?;
     let exists = set.contains(member);
     if exists && source != destination {
-        writer.update(source, |set: &mut Set| set.remove(member))?;
-        writer.update(destination, |set: &mut Set| set.insert(member))?;
+        writer.update_as("srem", source, |set: &mut Set| set.remove(member))?;
+        writer.update_as("sadd", destination, |set: &mut Set| set.insert(member))?;
     }
     Ok(flag(exists))
 }
@@ -189,7 +189,7 @@ fn store(
     writer.budget.create(stored_bytes(&members))?;
     let mut set = Set::default();
     let len = members.iter().filter(|member| set.insert(member)).count();
-    writer.replace(destination, set.into());
+    writer.replace_as(arguments.command, destination, set.into());
     Ok(integer(len))
 }
 

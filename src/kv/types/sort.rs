@@ -95,7 +95,7 @@ fn sort(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let mut list = List::default();
     elements.iter().for_each(|element| list.insert(list.len(), element));
     let len = list.len();
-    writer.replace(destination, list.into());
+    writer.replace_as("sortstore", destination, list.into());
     Ok(integer(len))
 }
 

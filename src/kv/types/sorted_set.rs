@@ -8,7 +8,7 @@ use std::ops::Range;
 use super::support::float::{format_double, parse_double};
 use super::support::random::Sample;
 use super::support::{
-    Arguments, Budget, Executed, Failure, Reader, Spec, Writer, commands, integer, is, scan,
+    Arguments, Budget, Class, Executed, Failure, Reader, Spec, Writer, commands, integer, is, scan,
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::SortedSet;
@@ -208,8 +208,9 @@ fn add(
         }
         sum = Some(double(writer.budget, *score)?);
     }
+    let event = if options.increments { "zincr" } else { "zadd" };
     let (mut added, mut changed) = (0, 0);
-    writer.update(key, |set: &mut SortedSet| {
+    writer.update_as(event, key, |set: &mut SortedSet| {
         for &(member, score) in &pairs {
             let old = set.score(member);
             if old != Some(score) && options.allow(old, score) {
@@ -235,7 +236,7 @@ fn insert(set: &mut SortedSet, member: &[u8], score: f64) {
 fn remove(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, members) = (arguments.word()?, arguments.rest());
     let mut removed = 0;
-    writer.update(key, |set: &mut SortedSet| {
+    writer.update_as("zrem", key, |set: &mut SortedSet| {
         removed = members.iter().filter_map(|member| set.remove(member)).count();
         removed > 0
     })?;
@@ -380,7 +381,7 @@ fn store_range(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Exe
         Some(set) => collect(writer.budget, &mut set.range(selection.ranks(set)))?,
         None => SortedSet::default(),
     };
-    Ok(store(writer, destination, result))
+    Ok(store(writer, arguments.command, destination, result))
 }
 
 fn count(reader: Reader<'_>, mut arguments: Arguments<'_>, by: By) -> Executed {
@@ -395,20 +396,22 @@ fn remove_range(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, by: B
     let Some(set) = writer.get::<SortedSet>(key)? else { return Ok(integer(0)) };
     let ranks = interval.ranks(set, false);
     if ranks.len() == set.len() {
+        writer.notify(Class::SortedSet, arguments.command, key);
         writer.delete(key);
     } else {
         writer.budget.visit(ranks.len())?;
-        remove_ranks(writer, key, &ranks)?;
+        remove_ranks(writer, arguments.command, key, &ranks)?;
     }
     Ok(integer(ranks.len()))
 }
 
 fn remove_ranks(
     writer: &mut Writer<'_, '_>,
+    event: &str,
     key: &Bytes,
     ranks: &Range<usize>,
 ) -> Result<(), Failure> {
-    writer.update(key, |set: &mut SortedSet| {
+    writer.update_as(event, key, |set: &mut SortedSet| {
         set.remove_range(ranks.clone());
         !ranks.is_empty()
     })
@@ -469,7 +472,7 @@ pub(super) fn take(
     if is_max {
         pairs.reverse();
     }
-    remove_ranks(writer, key, &ranks)?;
+    remove_ranks(writer, if is_max { "zpopmax" } else { "zpopmin" }, key, &ranks)?;
     Ok(pairs)
 }
 
@@ -537,7 +540,7 @@ fn store_combined(
     let destination = arguments.word()?;
     let (members, _) = combination(writer.reader(), arguments, operator, Use::Store)?;
     let result = collect(writer.budget, &mut members.into_iter())?;
-    Ok(store(writer, destination, result))
+    Ok(store(writer, arguments.command, destination, result))
 }
 
 fn count_common(reader: Reader<'_>, arguments: Arguments<'_>) -> Executed {
@@ -560,9 +563,9 @@ fn collect(
     Ok(set)
 }
 
-fn store(writer: &mut Writer<'_, '_>, destination: &Bytes, set: SortedSet) -> Outcome {
+fn store(writer: &mut Writer<'_, '_>, event: &str, destination: &Bytes, set: SortedSet) -> Outcome {
     let length = integer(set.len());
-    writer.replace(destination, set.into());
+    writer.replace_as(event, destination, set.into());
     length
 }
 

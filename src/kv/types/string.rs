@@ -3,7 +3,9 @@
 mod subsequence;
 
 use super::support::float::Extended;
-use super::support::{Arguments, Executed, Failure, Reader, Spec, Writer, commands, integer, is};
+use super::support::{
+    Arguments, Class, Executed, Failure, Reader, Spec, Writer, commands, integer, is,
+};
 use crate::kv::bytes::Slice;
 use crate::kv::command::{Outcome, Shape};
 use subsequence::Match;
@@ -31,6 +33,7 @@ fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>)
         return Err(Failure(Outcome::TooBig { bytes, bytes_max }));
     }
     writer.update_string(key, sum.clone());
+    writer.notify(Class::String, "incrbyfloat", key);
     Ok(Outcome::Value(sum))
 }
 

@@ -4,7 +4,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::support::{Arguments, Budget, Random, Reader, Run, Spec, Writer};
-use super::{NameIndex, bits, blocking, hash, keys, list, set, sort, sorted_set, string};
+use super::{NameIndex, bits, blocking, hash, keys, list, set, settings, sort, sorted_set, string};
 use crate::kv::command::{Bytes, Call, Database, KeyAccess, KeySubset, Outcome};
 use crate::kv::store::{Databases, EntryContext, Store};
 
@@ -23,7 +23,7 @@ const COMMANDS: &[&[Spec]] = &[
 
 /// Commands that the protocol parses, and turns into a call only in the forms that
 /// [`Command`](crate::kv::command::Command) and [`Query`](crate::kv::command::Query) lack.
-const FORMS: &[&[Spec]] = &[string::FORMS, keys::FORMS];
+const FORMS: &[&[Spec]] = &[string::FORMS, keys::FORMS, settings::FORMS];
 
 /// How many rows at the start of [`TABLE`] the protocol lists as commands.
 pub(crate) const LISTED: usize = count(COMMANDS);

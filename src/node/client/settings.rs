@@ -2,12 +2,12 @@
 //! know about the store to enforce its limits.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering::Relaxed};
 
 use parking_lot::Mutex;
 
 use super::applied_scripts::AppliedScripts;
-use crate::kv::command::Proposal;
+use crate::kv::command::{Notifications, Proposal};
 
 /// Shared by all connections. The settings last until the server restarts.
 #[derive(Default)]
@@ -19,9 +19,19 @@ pub struct RuntimeSettings {
     /// The memory of the store after the last batch of entries.
     pub store_bytes: AtomicU64,
     pub scripts: AppliedScripts,
+    /// A copy of the replicated setting after the last batch of entries.
+    notifications: AtomicU16,
 }
 
 impl RuntimeSettings {
+    pub(crate) fn notifications(&self) -> Notifications {
+        Notifications::from_bits(self.notifications.load(Relaxed)).unwrap_or_default()
+    }
+
+    pub(crate) fn observe_notifications(&self, applied: Notifications) {
+        self.notifications.store(applied.bits(), Relaxed);
+    }
+
     /// Adapts the calls of scripts in a proposal to this server's state.
     pub fn prepare_scripts(&self, proposal: &mut Proposal) {
         proposal.script_calls().for_each(|it| self.scripts.prepare(it, self.is_at_max_memory()));

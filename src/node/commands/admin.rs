@@ -39,7 +39,7 @@ pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
             clients::kill(node, client, filter, returns_count)
         }
         AdminCommand::ResetSlowLog => slow_log::reset(node),
-        AdminCommand::Configure(ref changes) => settings::set(node, changes),
+        AdminCommand::Configure(ref changes) => settings::set(node, client, changes),
         AdminCommand::ResetStatistics => info::reset_statistics(node),
         AdminCommand::Fault { ref fault, local_only } => {
             let is_everywhere = fault.is_cluster_wide() && !local_only;

@@ -1,4 +1,4 @@
-//! Commands that a server answers by itself. Only ACL makes requests to the gateway.
+//! Commands that a server answers by itself. Only ACL and CONFIG make requests to the gateway.
 
 mod acl;
 mod admin;
@@ -7,6 +7,7 @@ pub mod fault;
 mod info;
 mod introspect;
 mod members;
+mod notifications;
 pub mod relay;
 mod replicas;
 mod settings;
@@ -41,6 +42,10 @@ pub fn may_block(command: &Command) -> bool {
             true
         }
         Command::Introspect(Introspection::Replicas { wait_ms, .. }) => *wait_ms > 0,
+        Command::Introspect(Introspection::ConfigGet { patterns }) => {
+            notifications::is_matched_by(patterns)
+        }
+        Command::Admin(AdminCommand::Configure(settings)) => settings.notifications.is_some(),
         _ => false,
     }
 }

@@ -3,9 +3,10 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::info::store_bytes_max;
-use super::slow_log;
-use crate::kv::command::Bytes;
+use super::{notifications, slow_log};
+use crate::kv::command::{Bytes, Notifications};
 use crate::kv::glob::Pattern;
+use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::protocol::commands::{FIXED_SETTINGS, IGNORED_SETTINGS};
 use crate::protocol::{Reply, Settings};
@@ -23,7 +24,10 @@ pub fn get(node: &Node, patterns: &[Bytes]) -> Reply {
     let globs: Vec<Pattern> =
         patterns.iter().map(|pattern| Pattern::new(&pattern.to_ascii_lowercase())).collect();
     let text = |text: String| Reply::Value(Bytes::from(text.into_bytes()));
+    let replicated = notifications::is_matched_by(patterns)
+        .then(|| (Notifications::NAME.to_owned(), notifications::get(node).to_string()));
     let matching = all
+        .chain(replicated)
         .chain(ignored(node))
         .filter(|(name, _)| globs.iter().any(|glob| glob.matches(name.as_bytes())));
     Reply::Map(matching.map(|(name, value)| (text(name), text(value))).collect())
@@ -38,8 +42,13 @@ fn ignored(node: &Node) -> Vec<(String, String)> {
     settings.collect()
 }
 
-/// The changes concern this server, and last until it restarts.
-pub fn set(node: &Node, settings: &Settings) -> Reply {
+/// Only the replicated setting can fail, so it is changed first. The others concern this server,
+/// and last until it restarts.
+pub fn set(node: &Node, client: &Client, settings: &Settings) -> Reply {
+    if let Some(Err(error)) = settings.notifications.map(|it| notifications::set(node, client, it))
+    {
+        return error;
+    }
     let current = &node.clients.settings;
     current.ignored.lock().extend(settings.ignored.iter().cloned());
     if let Some(bytes) = settings.max_memory_bytes {

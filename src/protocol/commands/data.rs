@@ -48,3 +48,21 @@ pub(super) fn request(action: Action) -> Invocation {
         }
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::kv::cluster::ClusterVersion;
+    use crate::kv::syntax::{ParseError, Sizes, parse};
+    use crate::protocol::commands::COMMANDS;
+
+    /// The interpreter's host runs the three that remain.
+    #[test]
+    fn a_script_is_not_told_that_a_command_is_unknown_if_it_exists() {
+        let sizes = Sizes { key_bytes: 0, value_bytes: 0 };
+        let is_unknown = |name: &&str| {
+            parse(vec![(*name).into()], sizes, ClusterVersion::LATEST) == Err(ParseError::Unknown)
+        };
+        let unknown: Vec<_> = COMMANDS.iter().map(|it| it.name).filter(is_unknown).collect();
+        assert_eq!(unknown, ["PING", "ECHO", "SELECT"]);
+    }
+}

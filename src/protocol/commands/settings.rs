@@ -1,4 +1,4 @@
-//! CONFIG SET. Only `maxmemory` and the settings of the slow log have an effect.
+//! CONFIG SET. Only `maxmemory`, the slow log and `notify-keyspace-events` have an effect.
 //!
 //! Applications and test suites also set how Redis encodes values and frees memory. No reply
 //! depends on that, so those settings are accepted, and kept only for CONFIG GET. Any other setting
@@ -8,7 +8,7 @@ use super::arguments::{Arguments, is};
 use super::inspection::check_arity;
 use super::server::admin;
 use super::{Invocation, unknown};
-use crate::kv::command::{Bytes, parse_integer};
+use crate::kv::command::{Bytes, Notifications, parse_integer};
 use crate::limits::SLOW_ENTRIES_MAX;
 use crate::protocol::types::{AdminCommand, Arity, InvalidRequest, Settings, SlowLogSettings};
 
@@ -98,17 +98,23 @@ pub(super) fn set(arguments: &Arguments<'_>) -> Result<Invocation, InvalidReques
 fn names() -> impl Iterator<Item = &'static str> {
     let ignored = IGNORED_SETTINGS.iter().flat_map(|setting| setting.names).copied();
     let slow_log = [SlowLogSettings::THRESHOLD, SlowLogSettings::ENTRIES_MAX];
-    ignored.chain(slow_log).chain(FIXED_SETTINGS.map(|(name, _)| name)).chain([MAX_MEMORY])
+    ignored
+        .chain(slow_log)
+        .chain(FIXED_SETTINGS.map(|(name, _)| name))
+        .chain([MAX_MEMORY, Notifications::NAME])
 }
 
 fn set_one(name: &str, value: &[u8], settings: &mut Settings) -> Result<(), String> {
-    let Settings { slow_log, max_memory_bytes, ignored } = settings;
+    let Settings { slow_log, max_memory_bytes, ignored, notifications } = settings;
     if name == SlowLogSettings::THRESHOLD {
         slow_log.threshold_us = Some(number(value, -1, i64::MAX)?);
     } else if name == SlowLogSettings::ENTRIES_MAX {
         slow_log.entries_max = usize::try_from(number(value, 0, SLOW_ENTRIES_MAX as i64)?).ok();
     } else if name == MAX_MEMORY {
         *max_memory_bytes = Some(size(value)?);
+    } else if name == Notifications::NAME {
+        let invalid = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.";
+        *notifications = Some(Notifications::parse(value).ok_or(invalid)?);
     } else if let Some(setting) = IGNORED_SETTINGS.iter().find(|it| it.names.contains(&name)) {
         ignored.retain(|(earlier, _)| *earlier != setting.names[0]);
         ignored.push((setting.names[0], setting.parse(value)?));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::kv::command::Bytes;
+use crate::kv::command::{Bytes, Notifications};
 
 /// Selects connections. One must meet every condition that is given.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -46,12 +46,16 @@ pub struct Settings {
     pub max_memory_bytes: Option<u64>,
     /// The names and values of the settings that only CONFIG GET shows.
     pub ignored: Vec<(&'static str, String)>,
+    /// The keyspace notifications of the whole cluster.
+    pub(crate) notifications: Option<Notifications>,
 }
 
 impl Settings {
     /// Whether the server behaves differently afterwards.
     pub(crate) fn have_effect(&self) -> bool {
-        self.slow_log != SlowLogSettings::default() || self.max_memory_bytes.is_some()
+        self.slow_log != SlowLogSettings::default()
+            || self.max_memory_bytes.is_some()
+            || self.notifications.is_some()
     }
 }
 

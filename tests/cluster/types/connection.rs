@@ -81,7 +81,7 @@ fn commands_without_a_key_run_in_a_transaction_only_if_it_is_executed() {
                 "-ERR CONFIG SET failed",
             ),
             ("CONFIG GET lazyfree-lazy-expire", "*2 +lazyfree-lazy-expire +no"),
-            ("CONFIG SET notify-keyspace-events KEA", "-ERR Unknown option"),
+            ("CONFIG SET maxmemory-samples 5", "-ERR Unknown option"),
         ],
     );
     expect(

@@ -17,11 +17,13 @@ mod events;
 mod hash;
 mod hostile;
 mod list;
+mod notifications;
 mod once;
 mod set;
 mod snapshot;
 mod sorted_set;
 mod string;
+mod syntax;
 mod transactions;
 
 use super::Server;

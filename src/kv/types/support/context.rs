@@ -4,7 +4,7 @@ use super::{Budget, Failure, Random};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::{Collection, CollectionType};
 use crate::kv::command::{Database, KeySubset};
-use crate::kv::store::{Databases, EntryContext, Store, Value};
+use crate::kv::store::{Class, Databases, EntryContext, Store, Value};
 
 /// What a command that only reads is given.
 #[derive(Clone, Copy)]
@@ -113,6 +113,47 @@ impl<'entry> Writer<'_, 'entry> {
         }
     }
 
+    /// Like `update`. If the key was written, this publishes `event` in the class of its type, and
+    /// then `del` if the key is gone.
+    pub(in crate::kv::types) fn update_as<C: CollectionType>(
+        &mut self,
+        event: &str,
+        key: &Bytes,
+        mut modify: impl FnMut(&mut C) -> bool,
+    ) -> Result<(), Failure> {
+        let mut is_written = false;
+        self.update(key, |collection: &mut C| {
+            is_written = modify(collection);
+            is_written
+        })?;
+        if is_written && self.entry.is_notifying() {
+            self.notify_update(&C::default().into(), event, key);
+        }
+        Ok(())
+    }
+
+    fn notify_update(&mut self, like: &Collection, event: &str, key: &[u8]) {
+        self.notify(Class::of_type(like.type_name()), event, key);
+        if self.reader().value(key).is_none() {
+            self.notify(Class::Generic, "del", key);
+        }
+    }
+
+    /// Like `replace`, and publishes `event` unless the key is deleted.
+    pub(in crate::kv::types) fn replace_as(&mut self, event: &str, key: &Bytes, value: Collection) {
+        let class = (value.len() > 0).then(|| Class::of_type(value.type_name()));
+        self.replace(key, value);
+        if let Some(class) = class {
+            self.notify(class, event, key);
+        }
+    }
+
+    /// Publishes a keyspace notification. Call it after the write, which may publish `new`.
+    pub(in crate::kv::types) fn notify(&mut self, class: Class, event: &str, key: &[u8]) {
+        self.entry.database = self.database;
+        self.entry.notify(class, event, key);
+    }
+
     /// Sets a key of any type to a string, and removes its deadline.
     pub(in crate::kv::types) fn replace_string(&mut self, key: &Bytes, value: Bytes) {
         let (store, entry) = self.select(self.database);
@@ -126,12 +167,12 @@ impl<'entry> Writer<'_, 'entry> {
         store.put(entry, key.clone(), value, deadline_ms);
     }
 
-    /// Deletes a key of any type. Returns whether it existed.
+    /// Deletes a key of any type, with the event `del`. Returns whether it existed.
     pub(in crate::kv::types) fn delete(&mut self, key: &Bytes) -> bool {
         let exists = self.reader().store.find(key).is_some();
         if exists {
             let (store, entry) = self.select(self.database);
-            store.remove(entry, key);
+            store.delete_existing(entry, key);
         }
         exists
     }

@@ -32,6 +32,7 @@ use std::ops::Deref;
 
 use crate::kv::command::Outcome;
 pub(super) use crate::kv::exec::integer;
+pub(super) use crate::kv::store::Class;
 
 /// 1 or 0.
 pub(super) fn flag(holds: bool) -> Outcome {

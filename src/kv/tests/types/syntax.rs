@@ -1,0 +1,93 @@
+//! Commands as a script gives them: parsed from words, and checked against a user's rules.
+
+use super::unescape;
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::rights::{Denied, Permissions};
+use crate::kv::syntax::{ParseError, Parsed, Sizes, parse};
+use crate::kv::users::{Commands, KeyPattern, Rule, User};
+
+const SIZES: Sizes = Sizes { key_bytes: 8, value_bytes: 32 };
+
+pub(super) fn parsed(line: &str) -> Result<Parsed, ParseError> {
+    parse(line.split_whitespace().map(unescape).collect(), SIZES, ClusterVersion::LATEST)
+}
+
+#[test]
+fn only_a_data_command_of_the_version_has_a_name() {
+    for (line, writes) in [("gEt k", false), ("getex k", true), ("memory usage k", false)] {
+        assert_eq!(parsed(line).map(|it| it.writes), Ok(writes), "{line}");
+    }
+    for (line, error) in [
+        ("", ParseError::Unknown),
+        ("gett k", ParseError::Unknown),
+        ("multi", ParseError::NotInScripts),
+        ("CONFIG SET notify-keyspace-events KEA", ParseError::NotInScripts),
+        ("hget h", ParseError::Arity),
+    ] {
+        assert_eq!(parsed(line), Err(error), "{line}");
+    }
+    let words = ["BLPOP", "k", "0"].map(unescape).into();
+    assert_eq!(parse(words, SIZES, ClusterVersion::V5), Err(ParseError::Unknown));
+}
+
+#[test]
+fn invalid_arguments_have_the_text_of_redis() {
+    for (line, text) in [
+        ("SET k v NX XX", "ERR syntax error"),
+        ("SETEX k 0 v", "ERR invalid expire time in 'setex' command"),
+        ("GET k STALE", "ERR wrong number of arguments for 'get' command"),
+        ("OBJECT SIZE k", "ERR unknown subcommand 'SIZE'"),
+        ("LLEN 123456789", "TOOBIG bytes of the key: 9, the limit is 8 (limits.key_bytes)"),
+    ] {
+        assert!(
+            matches!(parsed(line), Err(ParseError::Invalid(it)) if it.text() == text),
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn a_command_is_checked_against_the_commands_and_keys_of_its_user() {
+    let named = |name: &str| Commands::Named(name.to_owned());
+    let user = User::with_rules([
+        Rule::AllCommands,
+        Rule::Deny(Commands::Category("hash".to_owned())),
+        Rule::Allow(named("hget")),
+        Rule::Deny(named("object|encoding")),
+        Rule::Keys(KeyPattern::new("r*".into(), true, false)),
+        Rule::Keys(KeyPattern::new("w*".into(), false, true)),
+    ]);
+    let permissions = Permissions::unless_unrestricted(&user.expect("valid")).expect("restricted");
+    let key = |key: &str| Err(Denied::Key(key.into()));
+    for (line, verdict) in [
+        ("HGET r f", Ok(())),
+        ("HLEN r", Err(Denied::Command)),
+        ("OBJECT REFCOUNT r", Ok(())),
+        ("object Encoding r", Err(Denied::Command)),
+        ("OBJECT REFCOUNT x", key("x")),
+        ("SET w v", Ok(())),
+        ("SET w v GET", key("w")),
+        ("SUNIONSTORE w r x", key("x")),
+        ("KEYS r*", Ok(())),
+        ("KEYS *", Err(Denied::Listing)),
+        ("RANDOMKEY", Err(Denied::Listing)),
+        ("FLUSHDB", Err(Denied::AllKeys)),
+        ("TIME", Ok(())),
+    ] {
+        assert_eq!(permissions.check(&parsed(line).expect(line)), verdict, "{line}");
+    }
+}
+
+#[test]
+fn only_a_user_with_every_right_needs_no_check() {
+    let all = [Rule::AllCommands, Rule::AllKeys, Rule::AllChannels];
+    let needs_check = |last: Rule| {
+        let user = User::with_rules(all.iter().cloned().chain([last])).expect("valid");
+        Permissions::unless_unrestricted(&user).is_some()
+    };
+    assert!(!needs_check(Rule::On));
+    let deny = Rule::Deny(Commands::Named("get".to_owned()));
+    for rule in [Rule::NoCommands, deny, Rule::ResetKeys, Rule::ResetChannels] {
+        assert!(needs_check(rule));
+    }
+}

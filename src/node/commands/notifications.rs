@@ -1,0 +1,57 @@
+//! `notify-keyspace-events`, the one setting that is replicated. Reading or changing it blocks.
+
+use std::time::Duration;
+
+use super::version;
+use crate::gateway::{Answer, Request};
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::command::{Bytes, Notifications, Outcome, encoding};
+use crate::kv::glob::Pattern;
+use crate::limits::AUTHENTICATION_READ_MS_MAX;
+use crate::node::client::{Client, to_reply};
+use crate::node::context::Node;
+use crate::node::users;
+use crate::protocol::Reply;
+use crate::raft::types::Command;
+
+/// Whether a CONFIG GET with these patterns shows the setting.
+pub(super) fn is_matched_by(patterns: &[Bytes]) -> bool {
+    let name = Notifications::NAME.as_bytes();
+    patterns.iter().any(|pattern| Pattern::new(&pattern.to_ascii_lowercase()).matches(name))
+}
+
+/// The setting after a linearizable read. If that fails it is this server's own, because CONFIG GET
+/// must also work without a majority.
+pub(super) fn get(node: &Node) -> Notifications {
+    let timeout = match users::has_leader(node) {
+        true => users::gateway_timeout(node),
+        false => Duration::from_millis(AUTHENTICATION_READ_MS_MAX),
+    };
+    users::catch_up(node, timeout);
+    node.clients.settings.notifications()
+}
+
+/// Changes the setting through the log.
+pub(super) fn set(node: &Node, client: &Client, setting: Notifications) -> Result<(), Reply> {
+    let applied_version = || node.server.read(|server| server.cluster().version());
+    if applied_version() < ClusterVersion::V6 {
+        match version::learn(node) {
+            Reply::Ok => {}
+            refusal => return Err(refusal),
+        }
+    }
+    let version = applied_version();
+    if version < ClusterVersion::V6 {
+        return setting.is_off().then_some(()).ok_or(Reply::err(format!(
+            "{} needs cluster version 6, and the cluster is at version {version}: upgrade every \
+             server; STATUS shows which are left",
+            Notifications::NAME
+        )));
+    }
+    let revision = client.with_connection(|connection| connection.authorized_revision())?;
+    let request = Request::Write(Command(encoding::encode_proposal(setting.proposal(), revision)));
+    match node.clients.own_requests().execute(&node.server, request, users::gateway_timeout(node)) {
+        Answer::Done(Outcome::Done) => Ok(()),
+        answer => Err(to_reply(answer)),
+    }
+}
