@@ -1,12 +1,55 @@
-//! Runs Lua 5.1 scripts so that every server gets the same result.
+//! Runs Lua 5.1 scripts so that every server gets the same result, within a bounded time.
+//!
+//! A script is part of a log entry, and each server executes it when it applies the entry, now or
+//! in a replay years later. State machine replication (§2 of the Raft paper) requires that they all
+//! compute the same, so even a script that is *stopped* must be stopped at the same point. Lua by
+//! itself promises neither:
+//!
+//! | what could differ between servers | remedy | where |
+//! |---|---|---|
+//! | how far a script gets in a second | count steps, not time | `meter` |
+//! | one instruction can take hours | guards charge it by its operands | `compiler`, `guards` |
+//! | so can a function written in C | metered libraries in Rust | `libraries` |
+//! | addresses, in `tostring` | objects are numbered | `base` |
+//! | addresses, in the order of `next` | objects cannot be keys | `meter::tables` |
+//! | when garbage is collected | only at computed points; no weak tables | `meter` |
+//! | what earlier scripts have left | all shared tables are read-only | `globals` |
+//! | the C library's `sin`, `pow`, `rand` and NaN | `libm`, and a seed from the entry | `math` |
+//!
+//! Creating an interpreter takes far longer than a short script, so each thread keeps one, with the
+//! scripts that it has compiled. Two limits in it depend on that history: the memory in use, and
+//! the number of references that `mlua` has left. A script that comes near either is undone and run
+//! again in a new interpreter, whose verdict is the same everywhere. A script that stays clear of
+//! them would have done so there too.
+//!
+//! Every charge, limit and message here decides outcomes, and so do the versions of Lua, `mlua` and
+//! `libm`. Changing one needs a new cluster version.
 //!
 //! This module knows nothing of the store: a script reaches it through a [`Host`].
 
+mod base;
+mod compiler;
+mod errors;
+mod globals;
+mod guards;
 mod host;
+mod interpreter;
 mod libraries;
+mod math;
 mod meter;
+#[cfg(test)]
+mod tests;
+
+use std::cell::Cell;
 
 pub(crate) use host::{Host, Limit, Reply, Resp};
+use interpreter::Interpreter;
+use meter::Halt;
+
+thread_local! {
+    /// A cache: no result depends on whether it is there, or on what it has run.
+    static INTERPRETER: Cell<Option<Interpreter>> = const { Cell::new(None) };
+}
 
 /// The SHA-1 of a script's text.
 pub(crate) type Digest = [u8; 20];
@@ -22,23 +65,36 @@ pub(crate) struct Invocation<'a> {
     pub(crate) seed: u64,
 }
 
-/// What compiling a script costs.
+/// The steps to charge before [`check`]. [`run`] does not charge for compiling, because whether it
+/// compiles depends on the cache.
 pub(crate) fn compile_steps(text: &[u8]) -> u64 {
-    20 * text.len() as u64
+    compiler::compile_steps(text)
 }
 
 /// Compiles a script without running it. The error is worded as in Redis, with its code.
-pub(crate) fn check(_digest: &Digest, text: &[u8]) -> Result<(), Vec<u8>> {
-    let compiled = mlua::Lua::new().load(text).into_function();
-    compiled.map(drop).map_err(|error| format!("ERR Error compiling script: {error}").into())
+pub(crate) fn check(digest: &Digest, text: &[u8]) -> Result<(), Vec<u8>> {
+    let mut interpreter = INTERPRETER.take().unwrap_or_else(Interpreter::new);
+    let result = interpreter.load(digest, text).map(drop);
+    INTERPRETER.set(interpreter.into_reusable());
+    result
 }
 
 /// Runs a script, and subtracts its work from `steps_left`. An error in the script is a
 /// [`Reply::Error`]. After a [`Limit`], the caller must undo what the script has written.
 pub(crate) fn run(
-    _invocation: &Invocation<'_>,
-    _steps_left: &mut u64,
-    _host: &mut dyn Host,
+    invocation: &Invocation<'_>,
+    steps_left: &mut u64,
+    host: &mut dyn Host,
 ) -> Result<Reply, Limit> {
-    Err(Limit::Steps)
+    let mut interpreter = INTERPRETER.take().unwrap_or_else(Interpreter::new);
+    let mut result = interpreter.run(invocation, steps_left, host, false);
+    INTERPRETER.set(interpreter.into_reusable());
+    if result == Err(Halt::Retry) {
+        host.restart();
+        result = Interpreter::new().run(invocation, steps_left, host, true);
+    }
+    result.map_err(|halt| match halt {
+        Halt::Limit(limit) => limit,
+        Halt::Retry => Limit::Memory,
+    })
 }

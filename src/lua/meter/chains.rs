@@ -3,7 +3,7 @@
 //! Lua 5.1's hash functions have no seed, and read at most 32 bytes of a string. Thousands of keys
 //! can thus share one chain, by malice or by accident, and make a single instruction slow.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Up to this many keys, no chain is long enough to matter.
 const KEYS_UNCOUNTED: usize = 16;
@@ -43,16 +43,28 @@ impl Key {
 }
 
 #[derive(Default)]
-pub(super) struct Chains {
+pub(in crate::lua) struct Chains {
     keys: BTreeSet<Key>,
     /// The length of each chain. Like Lua's table, it doubles when it is full.
     lengths: Vec<u32>,
     pub(super) longest: u32,
+    /// Stands in for the addresses of strings that are not in an interpreter.
+    texts: BTreeMap<Vec<u8>, usize>,
 }
 
 impl Chains {
     pub(super) fn len(&self) -> usize {
         self.keys.len()
+    }
+
+    pub(in crate::lua) fn insert_text(&mut self, text: &[u8]) -> u32 {
+        let count = self.texts.len();
+        let address = *self.texts.entry(text.to_vec()).or_insert(count);
+        self.insert(Key::string(text, 0, address))
+    }
+
+    pub(in crate::lua) fn insert_number(&mut self, number: f64) -> u32 {
+        self.insert(Key::Number { bits: number.to_bits() })
     }
 
     /// Adds a key unless it is known, and returns the length of its chain.

@@ -23,11 +23,12 @@ use crate::limits::{
     SCRIPT_BUFFER_BYTES_MAX, SCRIPT_CALL_VALUES_MAX, SCRIPT_COLLECTION_BYTES,
     SCRIPT_MEMORY_BYTES_MAX,
 };
+pub(super) use chains::Chains;
 pub(super) use position::{LINE_OF_TAIL_CALL, fail, position};
 pub(super) use strings::{Constants, count_constants, count_string, string};
 pub(super) use tables::{
-    assign, check_writable, count_length, count_lookup, count_next, count_slots, set_metatable,
-    store, table, traverse,
+    assign, check_writable, count_length, count_lookup, count_next, count_slots, metamethod,
+    set_metatable, store, table, traverse,
 };
 
 /// The hook runs once in this many instructions.
@@ -42,7 +43,7 @@ const COLLECTION_STEPS: u64 = 200_000;
 
 /// How much a coroutine's stack can grow in one tick. The main stack is bounded by Lua's limit on
 /// nested calls, but a script can have any number of coroutines.
-const COROUTINE_BYTES_PER_TICK: usize = 1 << 20;
+pub(super) const COROUTINE_BYTES_PER_TICK: usize = 1 << 20;
 
 /// Why a script cannot continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,6 +102,8 @@ pub(super) struct Meter {
     object_bytes: usize,
     collections: u32,
     kept_len: usize,
+    /// The length of the last long list of arguments or results.
+    pub(super) list_len: usize,
     strings: strings::Strings,
     /// By address. The order of this map is never used.
     tables: BTreeMap<usize, tables::Record>,
@@ -154,7 +157,7 @@ pub(super) fn meter(lua: &Lua) -> AppDataRefMut<'_, Meter> {
     lua.app_data_mut().expect("every interpreter has a meter")
 }
 
-fn shared(lua: &Lua) -> mlua::AppDataRef<'_, Tables> {
+pub(super) fn shared(lua: &Lua) -> mlua::AppDataRef<'_, Tables> {
     lua.app_data_ref().expect("every interpreter has the meter's tables")
 }
 
@@ -313,6 +316,15 @@ fn switch_on(lua: &Lua, switch: Switch) -> Result<()> {
     shared(lua).environment.raw_set(switch.variable(), true)
 }
 
+/// Charges for a list of arguments or results, which takes stack space and may go into a table.
+pub(super) fn count_list(lua: &Lua, len: usize) -> Result<()> {
+    if len <= 4 {
+        return Ok(());
+    }
+    meter(lua).list_len = len;
+    allocate(lua, 32 * len)
+}
+
 type Body = dyn Fn(&Lua, MultiValue) -> Result<MultiValue>;
 
 /// Makes a library function, whose calls are charged.
@@ -334,9 +346,7 @@ fn boxed_function(lua: &Lua, body: Box<Body>) -> Result<Function> {
         if count + results.len() > SCRIPT_CALL_VALUES_MAX {
             return Err(Error::StackError);
         }
-        if results.len() > 4 {
-            allocate(lua, 32 * results.len())?;
-        }
+        count_list(lua, results.len())?;
         Ok(results)
     })
 }

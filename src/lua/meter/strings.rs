@@ -38,14 +38,12 @@ pub(in crate::lua) struct Constants {
 }
 
 impl Constants {
-    pub(in crate::lua) fn of(mut strings: Vec<&[u8]>) -> Constants {
-        strings.sort_unstable();
-        strings.dedup();
+    pub(in crate::lua) fn of(strings: Vec<&[u8]>) -> Constants {
         let (mut constants, mut chains) = (Constants::default(), Chains::default());
-        for (index, bytes) in strings.into_iter().enumerate() {
+        for bytes in strings {
             constants.len_max = constants.len_max.max(bytes.len());
             constants.numeral_len_max = constants.numeral_len_max.max(numeral_len(bytes));
-            chains.insert(Key::string(bytes, 0, index));
+            chains.insert_text(bytes);
         }
         constants.longest_chain = chains.longest;
         constants

@@ -180,7 +180,8 @@ fn is_present(table: &Table, key: &Value) -> Result<bool> {
     Ok(!table.raw_get::<Value>(key)?.is_nil())
 }
 
-fn metamethod(lua: &Lua, table: &Table, name: &str) -> Result<Value> {
+/// A field of a table's metatable.
+pub(in crate::lua) fn metamethod(lua: &Lua, table: &Table, name: &str) -> Result<Value> {
     let Some(metatable) = table.metatable() else { return Ok(Value::Nil) };
     charge(lua, ENTRY_STEPS + 2 * recorded(lua, &metatable, Record::lookup_steps))?;
     metatable.raw_get(name)

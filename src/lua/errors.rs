@@ -1,0 +1,108 @@
+//! Catches errors, for `pcall` and at the end of a script.
+
+use mlua::{Error, Lua, Result, Value};
+
+use super::libraries::arguments::as_number;
+use super::libraries::error_value;
+use super::{Digest, base, meter};
+
+/// The least cost of raising and catching an error.
+const ERROR_STEPS: u64 = 200;
+
+/// To name the functions in a traceback, `mlua` reads their code, for up to 22 frames.
+const TRACEBACK_STEPS_PER_INSTRUCTION: u64 = 8;
+
+/// It also counts the frames, which takes this long for each of these depths that is reached.
+const TRACEBACK_STEPS_BY_DEPTH: [(usize, u64); 2] = [(100, 5_000), (1_000, 100_000)];
+
+/// Returns whether the script may continue, and the error as it may see it. As in Redis, `pcall`
+/// wants the text of a table `{err = text}`.
+pub(super) fn caught(lua: &Lua, (error, wants_text): (Value, bool)) -> Result<(bool, Value)> {
+    let visible = visible(lua, error).and_then(|value| match &value {
+        Value::Table(table) if wants_text => {
+            let text: Value = table.raw_get("err")?;
+            Ok(if text.is_string() { text } else { value })
+        }
+        _ => Ok(value),
+    });
+    // An error from here would get a traceback at each level of nested calls of `pcall`.
+    if meter::meter(lua).halt.is_some() {
+        return Ok((false, Value::Nil));
+    }
+    Ok((true, visible?))
+}
+
+/// Charges for an error, and removes what differs between servers.
+fn visible(lua: &Lua, error: Value) -> Result<Value> {
+    if let Value::Error(error) = &error {
+        note_failure(lua, error);
+    }
+    meter::charge(lua, steps(lua, error.is_error()))?;
+    if let Value::String(text) = &error {
+        meter::count_string(lua, text)?;
+    }
+    let value = error_value(lua, error)?;
+    let Value::String(text) = &value else { return Ok(value) };
+    let text = text.as_bytes();
+    // After an overflow, Lua allows 20,000 nested calls in place of 16,384.
+    if text.ends_with(b"stack overflow") || *text == *b"error in error handling" {
+        meter::meter(lua).is_tainted = true;
+    }
+    // `error` and `assert` print a number with the C library, where NaN can have a sign.
+    match text.strip_suffix(b"-nan") {
+        Some(start @ ([] | [.., b':', b' '])) => {
+            meter::string(lua, &[start, b"nan"].concat()).map(Value::String)
+        }
+        _ => Ok(value),
+    }
+}
+
+/// How many references `mlua` has left depends on earlier scripts. A new interpreter has the most.
+pub(super) fn note_failure(lua: &Lua, error: &Error) {
+    match error {
+        Error::CallbackError { cause, .. } => note_failure(lua, cause),
+        Error::StackError => meter::retry_if_reused(lua),
+        _ => {}
+    }
+}
+
+fn steps(lua: &Lua, has_traceback: bool) -> u64 {
+    let meter = meter::meter(lua);
+    // Lua reads the failing function to name a variable, and may have read a string as a number.
+    let code_len = meter.code_len_max as u64;
+    let mut steps = ERROR_STEPS + code_len + 2 * meter.numeral_len_max() as u64;
+    if has_traceback {
+        steps += code_len * TRACEBACK_STEPS_PER_INSTRUCTION;
+        for (depth, more) in TRACEBACK_STEPS_BY_DEPTH {
+            steps += lua.inspect_stack(depth, |_| more).unwrap_or(0);
+        }
+    }
+    steps
+}
+
+/// The message handler of a script. It runs before the stack is unwound.
+pub(super) fn note_position(lua: &Lua, error: Value) -> Result<Value> {
+    let position = meter::position(lua);
+    meter::meter(lua).error_position = position;
+    Ok(error)
+}
+
+/// The reply to a script that has ended with `error`, worded as in Redis.
+pub(super) fn reply(lua: &Lua, digest: &Digest, error: Value) -> Result<Vec<u8>> {
+    let (code, text) = match visible(lua, error)? {
+        Value::Table(table) => match table.raw_get::<Value>("err")? {
+            text if text.is_string() || as_number(&text).is_some() => ("", text),
+            _ => ("ERR unknown error", Value::String(lua.create_string("")?)),
+        },
+        other => ("ERR ", other),
+    };
+    let mut reply = code.as_bytes().to_vec();
+    if let Value::String(text) = base::text(lua, &text)? {
+        reply.extend_from_slice(&text.as_bytes());
+    }
+    if let Some((name, line)) = meter::meter(lua).error_position.take() {
+        let digest: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+        reply.extend_from_slice(format!(" script: {digest}, on @{name}:{line}.").as_bytes());
+    }
+    Ok(reply)
+}

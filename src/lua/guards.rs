@@ -1,0 +1,119 @@
+//! The guards that instrumented code calls, as far as they are written in Rust.
+
+use mlua::{Lua, MultiValue, Result, Table, Value};
+
+use super::compiler::{EXPONENT_MARKER, Guard};
+use super::libraries::arguments::as_number;
+use super::libraries::numbers;
+use super::meter;
+
+/// The cost of calling a guard.
+const GUARD_STEPS: u64 = 6;
+
+/// The cost of reading a string as a number, besides one step for each byte, and of `^`.
+const CONVERSION_STEPS: u64 = 16;
+const POWER_STEPS: u64 = 8;
+
+/// A guard with at most three arguments and no result.
+type Check = fn(&Lua, Value, Value, Value) -> Result<()>;
+
+const CHECKS: [(Guard, Check); 9] = [
+    (Guard::Allocate, |lua, bytes, _, _| meter::allocate(lua, size(&bytes))),
+    (Guard::Arithmetic, |lua, a, b, c| meter::charge(lua, len(&a) + len(&b) + len(&c))),
+    (Guard::Comparison, |lua, left, right, _| meter::charge(lua, len(&left).min(len(&right)))),
+    (Guard::ReadOnly, |lua, _, _, _| Err(meter::fail(lua, "Attempt to modify a readonly table"))),
+    (Guard::Assign, |lua, target, key, value| match target {
+        Value::Table(table) => meter::assign(lua, table, &key, value.is_nil()),
+        _ => Ok(()),
+    }),
+    (Guard::Constructor, |lua, target, array, hash| match target {
+        Value::Table(table) => meter::count_slots(lua, &table, size(&array), size(&hash)),
+        _ => Ok(()),
+    }),
+    (Guard::List, |lua, target, _, _| {
+        let len = std::mem::take(&mut meter::meter(lua).list_len);
+        target.as_table().map_or(Ok(()), |table| meter::count_slots(lua, table, len, 0))
+    }),
+    (Guard::Length, |lua, target, _, _| match target {
+        Value::Table(table) => meter::count_length(lua, &table),
+        _ => Ok(()),
+    }),
+    (Guard::Lookup, |lua, target, _, _| match target {
+        Value::Table(table) => meter::count_lookup(lua, table, 1),
+        _ => Ok(()),
+    }),
+];
+
+/// A guard that computes the result of an operator, or returns `None` to leave it to Lua.
+type Operator = fn(&Lua, Value, Value) -> Result<Option<Value>>;
+
+pub(super) fn install(lua: &Lua, environment: &Table) -> Result<()> {
+    for (guard, check) in CHECKS {
+        let function = lua.create_function(move |lua, (a, b, c)| {
+            meter::charge(lua, GUARD_STEPS)?;
+            check(lua, a, b, c)
+        })?;
+        environment.raw_set(guard.variable(), function)?;
+    }
+    for (guard, operator) in [(Guard::Modulo, modulo as Operator), (Guard::Power, power)] {
+        let function = lua.create_function(move |lua, (left, right)| {
+            meter::charge(lua, GUARD_STEPS)?;
+            operator(lua, left, right).map(|result| (result.is_some(), result))
+        })?;
+        environment.raw_set(guard.variable(), function)?;
+    }
+    Ok(())
+}
+
+fn size(value: &Value) -> usize {
+    value.as_usize().unwrap_or(0)
+}
+
+fn len(value: &Value) -> u64 {
+    value.as_string().map_or(0, |string| string.as_bytes().len() as u64)
+}
+
+fn number(lua: &Lua, value: Value) -> Result<Option<f64>> {
+    if !value.is_string() {
+        return Ok(as_number(&value));
+    }
+    // The instruction may read the string a second time.
+    meter::charge(lua, CONVERSION_STEPS + 2 * len(&value))?;
+    lua.coerce_number(value)
+}
+
+/// On some processors a C compiler fuses the multiplication and the subtraction, which changes the
+/// rounding.
+fn modulo(lua: &Lua, left: Value, right: Value) -> Result<Option<Value>> {
+    let operands = number(lua, left)?.zip(number(lua, right)?);
+    Ok(operands.map(|(a, b)| Value::Number(a - (a / b).floor() * b)))
+}
+
+fn power(lua: &Lua, base: Value, exponent: Value) -> Result<Option<Value>> {
+    if base.as_string().is_some_and(|string| *string == EXPONENT_MARKER) {
+        return Ok(Some(exponent));
+    }
+    meter::charge(lua, POWER_STEPS)?;
+    let operands = number(lua, base)?.zip(number(lua, exponent)?);
+    Ok(operands.map(|(base, exponent)| Value::Number(libm::pow(base, exponent))))
+}
+
+/// Concatenates strings and numbers. With an operand of another type, there is no result.
+pub(super) fn join(lua: &Lua, operands: MultiValue) -> Result<Value> {
+    meter::charge(lua, GUARD_STEPS + 4 * operands.len() as u64)?;
+    if !operands.iter().all(|it| it.is_string() || as_number(it).is_some()) {
+        return Ok(Value::Nil);
+    }
+    let strings_len = operands.iter().map(len).sum::<u64>() as usize;
+    meter::check_buffer(lua, strings_len)?;
+    let mut text = Vec::with_capacity(strings_len + 24);
+    for operand in &operands {
+        if let Value::String(string) = operand {
+            text.extend_from_slice(&string.as_bytes());
+        } else if let Some(number) = as_number(operand) {
+            meter::charge(lua, numbers::steps(number))?;
+            text.extend_from_slice(numbers::text(number).as_bytes());
+        }
+    }
+    meter::string(lua, &text).map(Value::String)
+}

@@ -1,0 +1,135 @@
+//! One Lua state, with its cache of compiled scripts.
+
+use std::collections::BTreeMap;
+
+use mlua::{Function, Lua, LuaOptions, RegistryKey, StdLib, Value};
+
+use super::compiler::{self, Profile};
+use super::globals::Globals;
+use super::meter::{self, Halt};
+use super::{Digest, Host, Invocation, Limit, Reply, errors, math};
+use crate::limits::SCRIPT_CACHE_BYTES_MAX;
+
+/// Between scripts, garbage is collected when it exceeds the live memory by this much.
+const GARBAGE_BYTES: usize = 256 << 10;
+
+pub(super) struct Interpreter {
+    globals: Globals,
+    scripts: BTreeMap<Digest, Compiled>,
+    text_bytes: usize,
+    /// The memory in use after the last collection.
+    live_bytes: usize,
+    /// A script has left something that the next one could observe.
+    is_tainted: bool,
+    lua: Lua,
+}
+
+struct Compiled {
+    /// Two texts can be made to have the same SHA-1.
+    text: Box<[u8]>,
+    /// A `Function` would take one of the 8,000 references that `mlua` has.
+    function: RegistryKey,
+    profile: Profile,
+}
+
+impl Interpreter {
+    pub(super) fn new() -> Interpreter {
+        Self::try_new().expect("setting up Lua depends on no input")
+    }
+
+    fn try_new() -> mlua::Result<Interpreter> {
+        let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE, LuaOptions::new())?;
+        let globals = Globals::new(&lua)?;
+        meter::collect(&lua)?;
+        let (scripts, live_bytes) = (BTreeMap::new(), lua.used_memory());
+        Ok(Interpreter { globals, scripts, text_bytes: 0, live_bytes, is_tainted: false, lua })
+    }
+
+    /// Finds a script in the cache, or compiles it. The error is the reply.
+    pub(super) fn load(
+        &mut self,
+        digest: &Digest,
+        text: &[u8],
+    ) -> Result<(Function, Profile), Vec<u8>> {
+        if let Some(script) = self.scripts.get(digest).filter(|script| *script.text == *text)
+            && let Ok(function) = self.lua.registry_value(&script.function)
+        {
+            return Ok((function, script.profile));
+        }
+        let (function, profile) =
+            compiler::compile(&self.lua, "@user_script", text, &self.globals.environment)
+                .map_err(|error| format!("ERR Error compiling script (new function): {error}"))?;
+        if let Ok(key) = self.lua.create_registry_value(&function) {
+            self.text_bytes += text.len();
+            self.scripts.insert(*digest, Compiled { text: text.into(), function: key, profile });
+        }
+        Ok((function, profile))
+    }
+
+    /// Runs a script. `is_new` promises that this interpreter has done nothing else.
+    pub(super) fn run(
+        &mut self,
+        invocation: &Invocation<'_>,
+        steps_left: &mut u64,
+        host: &mut dyn Host,
+        is_new: bool,
+    ) -> Result<Reply, Halt> {
+        let (script, profile) = match self.load(invocation.digest, invocation.text) {
+            Ok(loaded) => loaded,
+            Err(error) => return Ok(Reply::Error(error)),
+        };
+        let lua = &self.lua;
+        let result = meter::start(lua, *steps_left, is_new).and_then(|()| {
+            profile.count(lua)?;
+            self.globals.libraries.with_host(lua, host, || self.execute(script, invocation))
+        });
+        if let Err(error) = &result {
+            errors::note_failure(lua, error);
+        }
+        let cleared = ["KEYS", "ARGV"].map(|name| self.globals.set(name, Value::Boolean(false)));
+        let account = meter::finish(lua);
+        self.is_tainted |= account.is_tainted || cleared.iter().any(Result::is_err);
+        if account.has_colliding_strings() {
+            self.live_bytes = 0;
+        }
+        if account.halt != Some(Halt::Retry) {
+            *steps_left = account.steps_left;
+        }
+        match (account.halt, result) {
+            (Some(halt), _) => Err(halt),
+            (None, Ok(reply)) => Ok(reply),
+            // Only a lack of stack space makes `mlua` itself fail.
+            (None, Err(_)) => Err(Halt::Limit(Limit::Memory)),
+        }
+    }
+
+    fn execute(&self, script: Function, invocation: &Invocation<'_>) -> mlua::Result<Reply> {
+        let lua = &self.lua;
+        // The text was compared with the cache.
+        meter::charge(lua, invocation.text.len() as u64 / 128)?;
+        math::seed(lua, invocation.seed);
+        for (name, words) in [("KEYS", invocation.keys), ("ARGV", invocation.arguments)] {
+            let list = meter::table(lua, words.len())?;
+            for (index, word) in words.iter().enumerate() {
+                list.raw_set(index + 1, meter::string(lua, word)?)?;
+            }
+            self.globals.set(name, Value::Table(list))?;
+        }
+        match self.globals.run.call(script)? {
+            (true, result) => self.globals.libraries.to_reply(lua, &result),
+            (false, error) => errors::reply(lua, invocation.digest, error).map(Reply::Error),
+        }
+    }
+
+    /// Collects garbage when it is due, and returns the interpreter if it can serve another script.
+    pub(super) fn into_reusable(mut self) -> Option<Interpreter> {
+        if self.is_tainted {
+            return None;
+        }
+        if self.lua.used_memory() > 2 * self.live_bytes + GARBAGE_BYTES {
+            meter::collect(&self.lua).ok()?;
+            self.live_bytes = self.lua.used_memory();
+        }
+        (self.live_bytes + self.text_bytes <= SCRIPT_CACHE_BYTES_MAX).then_some(self)
+    }
+}
