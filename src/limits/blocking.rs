@@ -4,4 +4,4 @@
 pub(crate) const WAITED_KEYS_MAX: usize = 10_000;
 
 /// What a waiting client is charged for each of its keys, apart from the name.
-pub(crate) const WAITED_KEY_BYTES: usize = 384;
+pub(crate) const WAITED_KEY_BYTES: usize = 512;

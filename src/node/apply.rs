@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::client::Client;
 use super::context::Node;
 use super::shared::ApplyBatch;
-use super::users;
+use super::{blocking, users};
 use crate::raft::types::Index;
 use crate::server::{self, ApplyLimits};
 
@@ -22,7 +22,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
     let reply_bytes_max = node.config.limits.reply_bytes;
     let bounds = ApplyLimits { reply_bytes_max, ..ApplyLimits::default() };
     let mut tasks = VecDeque::from(tasks);
-    wake(&node.clients.complete(answers));
+    wake(&blocking::complete(node, answers));
     loop {
         let (mut machine, mut handoff) = (node.state_machine.lock(), &node.snapshot_handoff);
         let earlier_expirations = machine.expirations();
@@ -36,6 +36,8 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
         node.key_counts.update(&machine);
         node.clients.settings.scripts.follow(&mut machine);
         node.clients.settings.observe_notifications(machine.notifications());
+        let is_restored = executed.restored_at.is_some();
+        node.waiters.update_if_any(|waiters| waiters.observe(&machine, &events, is_restored));
         drop(machine);
         node.clients.settings.store_bytes.store(executed.store.memory_bytes(), Relaxed);
         node.clients.version().raise(cluster.version());
@@ -46,7 +48,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
         let answers;
         let applied = (&cluster, Index(applied_index), memory_bytes);
         (answers, clock) = node.server.report_executed(executed, applied, tasks.is_empty());
-        let mut clients = node.clients.complete(answers);
+        let mut clients = blocking::complete(node, answers);
         clients.extend(node.clients.announce_changes(subscribers));
         wake(&clients);
         if tasks.is_empty() {

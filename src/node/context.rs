@@ -23,6 +23,7 @@ use super::shared::peers::Peers;
 use super::shared::readiness::Readiness;
 use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
+use super::shared::waiters::SharedWaiters;
 use crate::config::Effective;
 use crate::kv::StateMachine;
 use crate::tls::TlsCredentials;
@@ -54,6 +55,8 @@ pub struct Node {
 
     /// The open client connections.
     pub clients: Clients,
+    /// Those that wait for a key.
+    pub waiters: SharedWaiters,
     /// The server that Sentinel and Cluster clients are told to use.
     pub master_watch: Mutex<MasterWatch>,
     /// The channel to the polling thread; `None` without fast paths.

@@ -20,6 +20,7 @@
 //! | `auth/`, `users.rs` | passwords, and the replicated users as this server enforces them |
 //! | `addresses/` | which server is in each place, and where |
 //! | `apply.rs` | what the applier does with a batch |
+//! | `blocking.rs` | the requests and answers of clients that wait for a key |
 //! | `commands/` | STATUS, INFO, RAFT, BACKUP, FAULT, ACL: what is not about keys |
 //! | `http_port.rs`, `http/`, `metrics/` | probes, status and metrics over HTTP |
 //! | `dashboard/` | the servers' reports for the live picture |
@@ -37,6 +38,7 @@
 mod addresses;
 mod apply;
 mod auth;
+mod blocking;
 mod bootstrap;
 mod client;
 mod client_port;

@@ -218,6 +218,7 @@ fn build_node(
         key_counts: KeyCounts::of(&state_machine),
         state_machine: Mutex::new(state_machine),
         clients: clients.with_cluster_mode(config.redis.cluster_mode),
+        waiters: Default::default(),
         master_watch: Mutex::default(),
         poller: poller.map(Arc::new),
         peers,

@@ -130,6 +130,22 @@ pub(crate) fn has_input(stream: &TcpStream) -> bool {
     !matches!(recv(stream, &mut [0_u8; 1], flags), Err(Errno::AGAIN | Errno::INTR))
 }
 
+/// Whether the other side has stopped sending, or the socket has failed. Only Linux can tell while
+/// there is unread input.
+pub(crate) fn is_read_closed(stream: &TcpStream) -> bool {
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::event::{PollFd, PollFlags, Timespec, poll};
+        let mut sockets = [PollFd::new(stream, PollFlags::RDHUP)];
+        matches!(retry_on_intr(|| poll(&mut sockets, Some(&Timespec::default()))), Ok(1))
+    }
+    #[cfg(not(target_os = "linux"))]
+    match peek_nonblocking(stream) {
+        Ok(byte) => byte.is_none(),
+        Err(error) => error.kind() != io::ErrorKind::WouldBlock,
+    }
+}
+
 /// Peeks at the next byte: `None` at the end of the input, `WouldBlock` if none has arrived.
 pub(crate) fn peek_nonblocking(stream: &TcpStream) -> io::Result<Option<u8>> {
     let (mut byte, flags) = ([0], RecvFlags::PEEK | RecvFlags::DONTWAIT);

@@ -44,7 +44,8 @@ impl Estimator {
                 let estimates = request.statements().iter().map(|it| match &it.action {
                     Action::Command(command) => self.command(command),
                     Action::Query(query) => self.query(query),
-                    Action::Call(_) | Action::Script(_) => 0,
+                    Action::Call(call) => call.waiting_bytes(),
+                    Action::Script(_) => 0,
                 });
                 estimates.fold(0, usize::saturating_add)
             }

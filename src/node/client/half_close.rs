@@ -1,8 +1,9 @@
-//! A FEED whose client has stopped sending.
+//! A FEED or a blocking command whose client has stopped sending.
 //!
 //! A client that shuts down its sending side, as `nc -N` does, and one that closes its socket look
 //! the same: the input ends. The feed goes on for both, and only a later error on the socket shows
-//! that nobody is listening.
+//! that nobody is listening. So does the wait of a line client. Any other blocked client counts as
+//! disconnected, because an element that is popped for nobody is lost.
 
 use std::io;
 use std::time::Duration;
@@ -11,7 +12,8 @@ use rustix::net::{SendFlags, send};
 use socket2::{SockRef, TcpKeepalive};
 
 use super::Client;
-use crate::transport::socket::send_nonblocking;
+use super::connection::HalfClose;
+use crate::transport::socket::{is_read_closed, send_nonblocking};
 
 /// The idle time before the first keepalive probe, and between probes.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -23,18 +25,47 @@ impl Client {
         if self.outlives_input() && self.probe().is_err() {
             self.abort();
         }
+        self.abort_if_waiter_is_gone();
     }
 
-    /// Whether only a feed keeps the connection open. The driver must then call `abort_if_gone`.
-    pub fn outlives_input(&self) -> bool {
+    /// Whether a driver that is not reading must call `abort_if_gone` now and then.
+    pub fn may_leave_unnoticed(&self) -> bool {
+        self.with_connection(|it| it.outlives_input() || it.waiting_slot().is_some())
+    }
+
+    /// Whether only a feed keeps the connection open.
+    fn outlives_input(&self) -> bool {
         self.with_connection(|connection| connection.outlives_input())
     }
 
     /// Closes such a connection if its socket has failed.
     pub fn abort_if_gone(&self) {
-        if self.outlives_input() && !matches!(self.socket.tcp().take_error(), Ok(None)) {
+        if self.outlives_input() && self.has_failed() {
             self.abort();
         }
+        self.abort_if_waiter_is_gone();
+    }
+
+    /// Closes the connection of a blocked client that has disconnected, even if the driver has not
+    /// read that far.
+    pub fn abort_if_waiter_is_gone(&self) {
+        if !self.with_connection(|connection| connection.is_blocked_on_keys()) {
+            return;
+        }
+        let is_read_closed = is_read_closed(self.socket.tcp());
+        let is_gone = match self.with_connection(|it| it.half_close(is_read_closed)) {
+            None => false,
+            Some(HalfClose::IsGone) => true,
+            Some(HalfClose::Probe) => self.probe().is_err() || self.has_failed(),
+            Some(HalfClose::IsProbed) => self.has_failed(),
+        };
+        if is_gone {
+            self.abort();
+        }
+    }
+
+    fn has_failed(&self) -> bool {
+        !matches!(self.socket.tcp().take_error(), Ok(None))
     }
 
     /// Makes the socket fail soon if the client has closed it.

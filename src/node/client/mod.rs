@@ -38,7 +38,7 @@ pub use self::activity::SlowEntry;
 pub use self::answer::to_reply;
 pub use self::connection::{
     Action, AppliedVersion, Command, Connection, ConnectionReport, LoginRequest, LoginVerdict,
-    Stall, Submission,
+    Stall, Submission, WaitRequest,
 };
 pub use self::handle::{Client, Flushed, wake_all};
 pub use self::memory::MemoryBudget;

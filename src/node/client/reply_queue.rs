@@ -7,6 +7,7 @@
 use std::collections::VecDeque;
 use std::iter;
 use std::sync::Arc;
+use std::time::Instant;
 
 use super::activity::{RecordBytes, RequestTrace};
 use super::memory::MemoryBudget;
@@ -187,6 +188,14 @@ impl ReplyQueue {
     pub fn set_protocol(&mut self, slot: Slot, protocol: Protocol) {
         let offset = self.offset(slot);
         self.places[offset].protocol = protocol;
+    }
+
+    /// Measures the latency of this unanswered request from `start`, or else from now.
+    pub fn restart_latency(&mut self, slot: Slot, start: Option<Instant>) {
+        let (offset, now) = (self.offset(slot), self.meter.begin(None).at);
+        if let Some(arrival) = &mut self.places[offset].arrival {
+            arrival.at = start.unwrap_or(now);
+        }
     }
 
     /// The filter of this unanswered request.

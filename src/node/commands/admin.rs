@@ -4,6 +4,8 @@
 
 use super::{clients, fault, info, members, relay, settings, slow_log};
 use crate::config::Member;
+use crate::gateway::ClientId;
+use crate::node::blocking;
 use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::protocol::topology::unknown_master;
@@ -37,6 +39,9 @@ pub fn execute(node: &Node, client: &Client, command: &AdminCommand) -> Reply {
         }
         AdminCommand::KillClients { ref filter, returns_count } => {
             clients::kill(node, client, filter, returns_count)
+        }
+        AdminCommand::UnblockClient { id, with_error } => {
+            Reply::Integer(blocking::unblock(node, ClientId(id), with_error).into())
         }
         AdminCommand::ResetSlowLog => slow_log::reset(node),
         AdminCommand::Configure(ref changes) => settings::set(node, client, changes),

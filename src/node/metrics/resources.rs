@@ -71,6 +71,8 @@ fn connections(node: &Node, out: &mut Scrape) {
     out.gauge("connections", "Open client connections.", clients.count() as u64);
     let limit = clients.connections_max() as u64;
     out.gauge("connections_limit", "How many client connections may be open.", limit);
+    let blocked = node.waiters.update_if_any(|waiters| waiters.blocked_count()).unwrap_or(0);
+    out.gauge("blocked_clients", "Clients that wait for a key, as in BLPOP.", blocked as u64);
     out.counter("connections_received", "Client connections received.", clients.totals().0);
     let activity = clients.activity();
     for (name, help, counter) in [

@@ -4,8 +4,9 @@
 //! a lock of its own, which is held briefly.
 //!
 //! Lock order: a peer's link (see [`links`]) or discovery's state may be held while the server
-//! mutex is taken, and a client's connection while the change buffer's lock is taken. No other lock
-//! is held together with the server mutex.
+//! mutex is taken, and a client's connection while the change buffer's lock is taken. The lock of
+//! the [`waiters`] comes before a connection's and the server mutex. No other lock is held together
+//! with the server mutex.
 
 pub mod backups;
 pub mod change_buffer;
@@ -32,6 +33,7 @@ pub mod snapshot_handoff;
 #[cfg(test)]
 pub mod testing;
 pub mod undecided;
+pub mod waiters;
 
 use std::thread;
 

@@ -14,7 +14,7 @@ use crate::node::client::{
     Action, Client, ClientSocket, Command, LoginRequest, LoginVerdict, PollQueue, Submission,
 };
 use crate::node::context::Node;
-use crate::node::{commands, fast_path};
+use crate::node::{blocking, commands, fast_path};
 use crate::protocol::Reply;
 
 /// With more open connections than this, the polling thread serves them. It submits the requests of
@@ -80,6 +80,7 @@ pub fn advance(
         Action::Continue => {}
         Action::Execute(command) => execute(node, client, *command),
         Action::Authenticate(credentials) => authenticate(node, client, *credentials, now),
+        Action::Join(request) => requests.push(blocking::join(node, client.id, *request)),
         Action::EndPipeline => node.server.update(|server| server.end_pipeline(client.id)),
         Action::ShutDownOutput => client.socket.shut_down(Shutdown::Write),
     }
@@ -161,6 +162,7 @@ pub fn abort_failed(node: &Node, client: &Client, error: &io::Error) {
 /// Releases everything that the server holds for a client.
 pub fn close(node: &Arc<Node>, client: &Arc<Client>) {
     client.remove_driver();
+    blocking::leave(node, client.id);
     node.server.update(|server| server.hang_up(client.id));
     node.changes.unsubscribe(client.id);
     node.clients.remove(client.id);

@@ -165,7 +165,7 @@ impl Poller {
         for event in events {
             let id = ClientId(event.token().0 as u64);
             if let Some(entry) = self.entries.get_mut(&id) {
-                if event.is_error() {
+                if event.is_error() || event.is_read_closed() {
                     entry.client.abort_if_gone();
                 }
                 entry.is_read_closed |= event.is_read_closed() || event.is_error();

@@ -25,7 +25,10 @@ const READ_BYTES: usize = 16 * 1024;
 /// While one may arrive, no read blocks for longer than this.
 const REFUSAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How often the socket of a client that only listens to its feed is checked for an error.
+/// The same while the client is blocked on a key. Thousands can be, and they are seldom refused.
+const BLOCKED_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often a socket that is not being read is checked for an error.
 const HALF_CLOSED_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Starts the blocking driver: this thread and the client's writer.
@@ -58,7 +61,7 @@ fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
                 Some(poller) => return client.use_polling_driver(poller),
             },
             Next::Continue => {}
-            Next::Wait if client.outlives_input() => {
+            Next::Wait if client.may_leave_unnoticed() => {
                 wakeups.wait_timeout(HALF_CLOSED_CHECK_INTERVAL);
                 client.abort_if_gone();
             }
@@ -89,9 +92,11 @@ impl Input {
         let until = |deadline: Instant| deadline.saturating_duration_since(Instant::now());
         let timeout = deadline.map(|deadline| until(deadline).max(Duration::from_millis(1)));
         // Kept until a read times out, which saves a busy client a system call per request.
-        self.is_checking |= client.with_connection(|connection| connection.may_be_refused());
-        let timeout =
-            timeout.into_iter().chain(self.is_checking.then_some(REFUSAL_CHECK_INTERVAL)).min();
+        let (may_be_refused, is_blocked) =
+            client.with_connection(|it| (it.may_be_refused(), it.is_blocked_on_keys()));
+        self.is_checking |= may_be_refused;
+        let interval = if is_blocked { BLOCKED_CHECK_INTERVAL } else { REFUSAL_CHECK_INTERVAL };
+        let timeout = timeout.into_iter().chain(self.is_checking.then_some(interval)).min();
         if timeout != self.timeout && client.socket.tcp().set_read_timeout(timeout).is_ok() {
             self.timeout = timeout;
         }

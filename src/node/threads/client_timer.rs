@@ -8,11 +8,12 @@ use std::sync::Arc;
 use crossbeam_channel::Receiver;
 
 use crate::gateway::{Answered, ClientId};
+use crate::node::blocking;
 use crate::node::client::wake_all;
 use crate::node::context::Node;
 
-/// The work of one tick. Each request and each feed is due only once until it is served, which
-/// bounds the channel.
+/// The work of one tick. Each request, feed and wait is due only once until it is served, which
+/// bounds the channel. The waiters keep their own list of what is due.
 pub struct Due {
     /// Timeouts and refusals that would otherwise wait for a busy applier.
     pub answers: Vec<Answered>,
@@ -23,7 +24,7 @@ pub struct Due {
 /// The body of the thread.
 pub fn run(node: &Node, ticks: &Receiver<Due>) {
     for Due { answers, subscribers } in ticks {
-        let mut clients = node.clients.complete(answers);
+        let mut clients = blocking::complete(node, answers);
         clients.extend(node.clients.announce_changes(subscribers));
         wake_all(clients.iter().map(Arc::as_ref));
     }

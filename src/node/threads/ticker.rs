@@ -33,8 +33,9 @@ pub fn run(node: &Node, client_timer: &Sender<Due>) {
         }
         node.clients.sample_rates(now);
         node.server.read(|server| node.clients.settings.scripts.follow_limits(server.gateway()));
-        let subscribers = node.changes.tick(node.server.read(Server::health));
-        if !answers.is_empty() || !subscribers.is_empty() {
+        let health = node.server.read(Server::health);
+        let subscribers = node.changes.tick(health);
+        if node.waiters.tick(health) || !answers.is_empty() || !subscribers.is_empty() {
             client_timer.send(Due { answers, subscribers }).expect("the thread never ends");
         }
     }

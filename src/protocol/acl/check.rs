@@ -85,6 +85,14 @@ impl Rights {
         forbidden.map_or(Ok(()), |key| Err(Forbidden::Key(key.clone())))
     }
 
+    /// Checks a blocking command again: the user's rights may have changed while it waited.
+    pub(crate) fn check_blocking_call(&self, action: &Action) -> Result<(), InvalidRequest> {
+        let Action::Call(call) = action else { return Ok(()) };
+        let Some(id) = CommandId::find(call.name().as_bytes()) else { return Ok(()) };
+        let result = self.check_command(id).and_then(|()| self.check_action(id, action, false));
+        result.map_err(|forbidden| forbidden.error(self.name()))
+    }
+
     fn check_action(
         &self,
         id: CommandId,

@@ -60,9 +60,13 @@ const fn row(row: Row, call: Option<&'static Spec>) -> CommandSpec {
 const fn category(acl_categories: &[AclCategory]) -> Category {
     match acl_categories {
         [_, AclCategory::Hash, _] => Category::Hash,
-        [_, AclCategory::List, _] => Category::List,
+        [_, AclCategory::List, _] | [_, AclCategory::List, _, AclCategory::Blocking] => {
+            Category::List
+        }
         [_, AclCategory::Set, _] => Category::Set,
-        [_, AclCategory::SortedSet, _] => Category::SortedSet,
+        [_, AclCategory::SortedSet, _] | [_, AclCategory::SortedSet, _, AclCategory::Blocking] => {
+            Category::SortedSet
+        }
         [_, AclCategory::Bitmap, _] => Category::Bitmap,
         _ => Category::Data,
     }

@@ -2,12 +2,17 @@
 
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Bytes, Database, Proposal, Write, parse_integer};
+use crate::kv::types::BlockingCall;
 use crate::kv::users::DEFAULT_USER;
 use crate::limits::CONNECTION_NAME_BYTES_MAX;
 use crate::protocol::types::{Arity, ClientRequest, InvalidRequest, Reply, Secret, excerpt};
 
 use super::arguments::{Arguments, is};
 use super::{Invocation, SessionCommand, build, inspection, take_command, unknown};
+
+/// An attempt that finds nothing would use up the sequence number.
+const ONCE_CANNOT_WAIT: &str = "ONCE cannot wait; use the command that does not block, such as LPOP, \
+    LMOVE or XREADGROUP without BLOCK";
 
 /// What HELLO changes. `None` keeps the current version or name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -138,11 +143,14 @@ fn connection_name(name: Bytes) -> Result<Bytes, InvalidRequest> {
     Ok(name)
 }
 
-/// CLIENT ID|INFO|LIST …|KILL …|GETNAME|SETNAME name|SETINFO attribute text|REPLY ON|OFF|SKIP
+/// CLIENT ID|INFO|LIST …|KILL …|UNBLOCK …|GETNAME|SETNAME name|SETINFO attribute text|REPLY ON|OFF|SKIP
 pub fn client(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let word = arguments.word();
     if is(&word, "LIST") {
         return inspection::client_list(arguments);
+    }
+    if is(&word, "UNBLOCK") {
+        return inspection::client_unblock(arguments);
     }
     if is(&word, "KILL") {
         return inspection::client_kill(arguments);
@@ -233,6 +241,9 @@ pub fn once(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
             Ok(Invocation::Request(ClientRequest::Write(Write::once(client, sequence, command))))
         }
         Invocation::Request(ClientRequest::Propose(Proposal::Single(statement))) => {
+            if BlockingCall::of(&statement.action).is_some() {
+                return Err(InvalidRequest::Other(ONCE_CANNOT_WAIT.to_owned()));
+            }
             let once = Proposal::Once { client, sequence, statement };
             Ok(Invocation::Request(ClientRequest::Propose(once)))
         }

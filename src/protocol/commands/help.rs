@@ -359,6 +359,7 @@ fn details(name: &str) -> &'static [&'static str] {
             "KILL closes those that match all of its filters, and returns how many: ID id,",
             "ADDR host:port, LADDR host:port, USER name, TYPE type, MAXAGE seconds. It spares this",
             "connection, unless SKIPME NO is given. KILL host:port closes one.",
+            "UNBLOCK id [TIMEOUT|ERROR] ends the wait of a client in BLPOP or the like.",
             "REPLY OFF suppresses replies until REPLY ON; REPLY SKIP suppresses the next one.",
             "Example: CLIENT SETNAME teacher, then CLIENT LIST",
         ],

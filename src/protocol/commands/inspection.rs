@@ -1,5 +1,4 @@
-//! SLOWLOG, MEMORY, and the filters of CLIENT LIST and CLIENT KILL. The errors have the texts of
-//! Redis.
+//! SLOWLOG, MEMORY, and CLIENT LIST, KILL and UNBLOCK. The errors have the texts of Redis.
 
 use std::collections::BTreeSet;
 
@@ -118,6 +117,22 @@ pub fn client_kill(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRe
         }
     }
     admin(AdminCommand::KillClients { filter: Box::new(filter), returns_count })
+}
+
+/// CLIENT UNBLOCK id [TIMEOUT|ERROR]
+pub fn client_unblock(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+    check_arity(&arguments, "CLIENT UNBLOCK", Arity::between(1, 2))?;
+    let id = parse_integer(&arguments.word());
+    let with_error = match arguments.next() {
+        Some(reason) if is(&reason, "ERROR") => true,
+        Some(reason) if !is(&reason, "TIMEOUT") => {
+            return Err(error("CLIENT UNBLOCK reason should be TIMEOUT or ERROR"));
+        }
+        _ => false,
+    };
+    let id = id.ok_or_else(|| error("value is not an integer or out of range"))?;
+    // No client has the id 0.
+    admin(AdminCommand::UnblockClient { id: u64::try_from(id).unwrap_or(0), with_error })
 }
 
 fn client_kind(word: &[u8]) -> Result<ClientKind, InvalidRequest> {

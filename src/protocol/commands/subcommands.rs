@@ -43,6 +43,7 @@ pub const CLIENT: &[Subcommand] = &[
     row("INFO", CONNECTION),
     row("LIST", &[Admin, Slow, Dangerous, Connection]),
     row("KILL", &[Admin, Slow, Dangerous, Connection]),
+    row("UNBLOCK", &[Admin, Slow, Dangerous, Connection]),
     row("GETNAME", CONNECTION),
     row("SETNAME", CONNECTION),
     row("SETINFO", CONNECTION),

@@ -185,8 +185,8 @@ table! {
     "AUTH" "[username] password", Arity::between(1, 2), Connection, false, connection::auth,
         [Fast Connection] Keyless,
         "authenticates this connection as the user, or as default";
-    "CLIENT" "ID|INFO|LIST|KILL filter|GETNAME|SETNAME name|SETINFO attribute text|\
-        REPLY ON|OFF|SKIP",
+    "CLIENT" "ID|INFO|LIST|KILL filter|UNBLOCK id|GETNAME|SETNAME name|\
+        SETINFO attribute text|REPLY ON|OFF|SKIP",
         Arity::at_least(1), Connection, false, connection::client,
         [Slow] Keyless => subcommands::CLIENT,
         "shows or changes this connection, or lists or closes any";

@@ -218,6 +218,13 @@ pub enum AdminCommand {
         /// The reply is their number. The older form, with only an address, gets OK or an error.
         returns_count: bool,
     },
+    /// CLIENT UNBLOCK: ends the wait of a client of this server that is blocked on a key.
+    UnblockClient {
+        /// Its CLIENT ID.
+        id: u64,
+        /// It gets an error, and not the reply of a timeout.
+        with_error: bool,
+    },
     /// SLOWLOG RESET: empties the slow log.
     ResetSlowLog,
     /// CONFIG SET: changes settings of this server until it restarts.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::queues::{Queues, Source, Ticket};
 use super::{Order, WaiterRequest};
-use crate::gateway::{Answer, ClientId};
+use crate::gateway::{Answer, ClientId, Refusal};
 use crate::kv::command::{Database, Outcome, Shape};
 use crate::kv::types::{BlockingCall, Supply};
 use crate::server::Unhealthy;
@@ -187,7 +187,8 @@ impl Waiter {
     fn ending(&mut self, queues: &Queues) -> Option<Order> {
         let done = |outcome| Some(Order::Finish(Answer::Done(outcome)));
         if let Some(answer) = self.answer.take() {
-            return Some(Order::Finish(answer));
+            let trouble = trouble_behind(&answer).filter(|_| self.is_blocked);
+            return Some(trouble.map_or(Order::Finish(answer), Order::Dismiss));
         }
         let is_gone = |supply: &Supply| matches!(supply, Supply::NoStream | Supply::NoGroup);
         match (self.supplies(queues).find(is_gone), self.interruption) {
@@ -259,5 +260,15 @@ impl Waiter {
 
     fn is_empty(&self, queues: &Queues) -> bool {
         self.supplies(queues).all(|supply| supply.elements() == 0)
+    }
+}
+
+/// A refusal can show that the server is unhealthy before a tick does.
+fn trouble_behind(answer: &Answer) -> Option<Unhealthy> {
+    match answer {
+        Answer::Refused(Refusal::Stopping) => Some(Unhealthy::Stopping),
+        Answer::Refused(Refusal::NoLeader { .. }) => Some(Unhealthy::CutOff),
+        Answer::Refused(Refusal::Behind) => Some(Unhealthy::Behind),
+        _ => None,
     }
 }

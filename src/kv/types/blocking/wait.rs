@@ -5,6 +5,7 @@ use std::ops::Range;
 use super::{Demand, Pop};
 use crate::kv::command::{AclCategory, Action, Bytes, Call, Outcome};
 use crate::kv::types::support::Arguments;
+use crate::limits::WAITED_KEY_BYTES;
 
 /// A valid call that returns null while its keys have nothing for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,12 +18,26 @@ pub(crate) struct BlockingCall {
     timeout_ms: u64,
 }
 
+impl Call {
+    fn may_block(&self) -> bool {
+        self.spec().categories.contains(&AclCategory::Blocking)
+    }
+
+    /// About the memory that its server needs while its client waits, or 0 if it never does.
+    pub(crate) fn waiting_bytes(&self) -> usize {
+        match self.may_block() {
+            true => self.keys().map(|(key, _)| WAITED_KEY_BYTES + key.len()).sum(),
+            false => 0,
+        }
+    }
+}
+
 impl BlockingCall {
     /// `None` if the action never waits. That includes one with a syntax error, which its execution
     /// reports.
     pub(crate) fn of(action: &Action) -> Option<BlockingCall> {
         let Action::Call(call) = action else { return None };
-        if call.spec().categories.last() != Some(&AclCategory::Blocking) {
+        if !call.may_block() {
             return None;
         }
         let Pop { keys, demand, count, timeout_ms } = Pop::parse(Arguments::new(call)).ok()?;

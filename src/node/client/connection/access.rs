@@ -27,7 +27,7 @@ pub(super) struct AccessState {
     /// The revision of the requests in flight; `None` before authentication.
     pub(super) revision: Option<u64>,
     /// That revision does not hold any more.
-    is_revoked: bool,
+    pub(super) is_revoked: bool,
     /// The connection's own change to the users is in flight.
     is_changing_users: bool,
     /// This connection has turned authentication on, and is not asked for the password.

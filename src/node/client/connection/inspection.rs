@@ -17,7 +17,7 @@ pub struct ConnectionReport {
     pub patterns: usize,
     /// The command and the arrival of the last request.
     pub last_request: Option<(Option<CommandId>, Instant)>,
-    /// A WAIT or WAITINDEX is waiting.
+    /// A blocking command, a WAIT or a WAITINDEX is waiting.
     pub is_blocked: bool,
     /// The connection closes once its replies are sent.
     pub is_closing: bool,
@@ -40,7 +40,7 @@ impl Connection {
             channels,
             patterns,
             last_request: self.replies.trace.last(),
-            is_blocked: awaited.is_some_and(CommandId::waits),
+            is_blocked: awaited.is_some_and(CommandId::waits) || self.is_blocked_on_keys(),
             is_closing: self.phase != Phase::Open && !self.outlives_input(),
             is_reading: !self.is_waiting,
             output: self.replies.output_buffer(),

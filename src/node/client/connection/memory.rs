@@ -324,7 +324,8 @@ impl Connection {
     fn has_repaid_overdraft(&self) -> bool {
         let continues_transaction =
             self.session.has_large_transaction(SLACK_BYTES) && !self.memory.is_waiting();
-        self.has_no_replies() && !continues_transaction
+        // A blocked client may wait for ever.
+        (self.has_no_replies() || self.is_blocked_on_keys()) && !continues_transaction
     }
 
     pub(super) fn held_bytes(&self) -> usize {
@@ -341,7 +342,8 @@ impl Connection {
         let own_bytes = self.held_bytes().max(self.memory.account.reserved_bytes());
         let bytes = own_bytes + self.replies.shared_bytes();
         let has_unread_replies = self.unsent_bytes() > 0;
-        let waits_for_input = !self.is_waiting && self.replies.is_answered();
+        let waits_for_input =
+            !self.is_waiting && self.replies.is_answered() || self.is_blocked_on_keys();
         let memory = &mut self.memory;
         if bytes <= ALLOWANCE_BYTES + SCARCE_READ_BYTES || !(has_unread_replies || waits_for_input)
         {

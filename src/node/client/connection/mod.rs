@@ -13,6 +13,7 @@
 //! ```
 
 mod access;
+mod blocking;
 mod confirm;
 mod feed;
 mod inspection;
@@ -31,6 +32,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use self::access::AccessState;
+use self::blocking::Wait;
+pub use self::blocking::{HalfClose, WaitRequest};
 use self::feed::Feed;
 pub use self::inspection::ConnectionReport;
 use self::local_steps::PendingExec;
@@ -73,6 +76,8 @@ pub enum Action {
     Execute(Box<Command>),
     /// Have this password checked, and pass the verdict to `complete_authentication`.
     Authenticate(Box<LoginRequest>),
+    /// Add the client to the waiters, and submit its first request.
+    Join(Box<WaitRequest>),
     /// Tell the gateway that a refused pipeline has ended, then continue.
     EndPipeline,
     /// Shut down the sending side of the socket, then continue.
@@ -173,6 +178,8 @@ enum Blocked {
     BeforeAuthentication(Slot, Box<LoginRequest>),
     /// The password is being checked.
     Authentication(Slot),
+    /// A blocking command has yet to end.
+    Wait(Box<Wait>),
 }
 
 impl Connection {
@@ -275,6 +282,7 @@ impl Connection {
     pub fn abort(&mut self) {
         self.phase = Phase::Closed;
         self.access.registration = None;
+        self.forget_wait(None);
         self.replies.discard();
         self.long_queries = VecDeque::new();
     }
@@ -298,6 +306,7 @@ impl Connection {
         if self.is_closed() {
             return;
         }
+        let Some(answer) = self.end_wait(slot, answer) else { return };
         let mut answer = self.check_answer(slot, answer);
         self.usages.convert(slot, &mut answer);
         self.settle_exec(slot, &answer);

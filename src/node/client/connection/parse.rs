@@ -3,6 +3,7 @@
 
 use std::time::Instant;
 
+use super::blocking::blocking_call;
 use super::feed::Feed;
 use super::memory::Next;
 use super::{Action, Blocked, Command, Connection, LoginRequest, Phase, Submission};
@@ -115,7 +116,7 @@ impl Connection {
             self.blocked = None;
             self.select(slot, database);
             Some(Action::Continue)
-        } else if let Some(action) = self.run_local_step() {
+        } else if let Some(action) = self.run_local_step().or_else(|| self.advance_wait()) {
             Some(action)
         } else if self.blocked.is_some() {
             Some(self.begin_authentication().unwrap_or(Action::Wait))
@@ -177,6 +178,11 @@ impl Connection {
     }
 
     fn route_request(&mut self, request: ClientRequest, place: Place, turn: &mut Turn<'_>) {
+        if let Some(command) = blocking_call(&request) {
+            self.submit_last(turn); // only adjacent requests are merged
+            self.confirm_rights(turn);
+            return self.schedule_wait(command, place);
+        }
         match request {
             ClientRequest::Propose(proposal) => self.propose(proposal, place, turn),
             ClientRequest::Evaluate { statement, is_stale } => {
@@ -219,13 +225,18 @@ impl Connection {
         }
     }
 
-    fn propose(&mut self, mut proposal: Proposal, place: Place, turn: &mut Turn<'_>) {
-        self.settings.prepare_scripts(&mut proposal);
+    /// Puts a linearizable read ahead of a write, if the connection's rights are in doubt.
+    fn confirm_rights(&mut self, turn: &mut Turn<'_>) {
         if self.needs_confirming_read() {
             let silent = Place::new(Protocol::Silence, 0, None);
             self.submit_last(turn);
             self.submit(Unsubmitted::query(Database::FIRST, Query::AppliedIndex), silent, turn);
         }
+    }
+
+    fn propose(&mut self, mut proposal: Proposal, place: Place, turn: &mut Turn<'_>) {
+        self.settings.prepare_scripts(&mut proposal);
+        self.confirm_rights(turn);
         let slot = self.replies.next_slot();
         if let Proposal::Transaction { watches, .. } = &proposal {
             self.pipeline.observe_exec(slot, watches);

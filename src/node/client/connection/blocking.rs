@@ -1,0 +1,225 @@
+//! A blocking command on a [`Connection`]: BLPOP and its kin, or XREAD and XREADGROUP with BLOCK.
+//!
+//! The command begins once the earlier requests are answered, and no later one is parsed until it
+//! has ended. The server's [`Waiters`](crate::server::blocking::Waiters) decide what happens in
+//! between. The connection only checks that its client still has the right to each attempt.
+
+use std::time::Instant;
+
+use super::{Action, Blocked, Connection, Phase};
+use crate::gateway::{Answer, Slot};
+use crate::kv::command::{self, Database, Outcome, Proposal, Shape, Statement};
+use crate::kv::types::BlockingCall;
+use crate::limits::WAITED_KEYS_MAX;
+use crate::node::client::reply_queue::{Place, Response};
+use crate::protocol::{ClientRequest, InvalidRequest, Protocol, Reply};
+use crate::server::Unhealthy;
+
+/// A blocking command that is ready to begin.
+#[derive(Debug, PartialEq, Eq)]
+pub struct WaitRequest {
+    pub slot: Slot,
+    pub database: Database,
+    pub call: BlockingCall,
+    /// That of the user who has authorized it.
+    pub revision: u64,
+}
+
+/// The connection's part of a wait.
+pub(super) struct Wait {
+    slot: Slot,
+    /// The command, until the earlier requests are answered.
+    command: Option<(Database, BlockingCall)>,
+    /// The client is a person or a shell script, and not a library.
+    is_line_client: bool,
+    /// The keys had nothing for the client.
+    is_blocked: bool,
+    /// When the last attempt of a blocked client began.
+    woken_at: Option<Instant>,
+    /// The socket has been probed since the input ended.
+    is_probed: bool,
+}
+
+/// What the end of its input means for a blocked client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HalfClose {
+    /// It has disconnected, as Redis assumes too.
+    IsGone,
+    /// It may still listen, as `nc` does. Probe the socket.
+    Probe,
+    /// The socket has been probed, and fails if nobody listens.
+    IsProbed,
+}
+
+/// The database and the call of a request that may have to wait.
+pub(super) fn blocking_call(request: &ClientRequest) -> Option<(Database, BlockingCall)> {
+    let (ClientRequest::Propose(Proposal::Single(statement))
+    | ClientRequest::Evaluate { statement, .. }) = request
+    else {
+        return None;
+    };
+    Some((statement.database, BlockingCall::of(&statement.action)?))
+}
+
+impl Connection {
+    /// Gives a blocking command its place.
+    pub(super) fn schedule_wait(&mut self, command: (Database, BlockingCall), place: Place) {
+        if command.1.keys().len() > WAITED_KEYS_MAX {
+            let text = format!("a command can wait for at most {WAITED_KEYS_MAX} keys");
+            let response = Some(Response::Reply(InvalidRequest::TooBig(text).into()));
+            self.replies.push(Place { response, ..place });
+            return;
+        }
+        let is_line_client = matches!(place.protocol, Protocol::Line(_));
+        let slot = self.replies.push(Place { is_write: command.1.call().writes(), ..place });
+        self.blocked = Some(Blocked::Wait(Box::new(Wait {
+            slot,
+            command: Some(command),
+            is_line_client,
+            is_blocked: false,
+            woken_at: None,
+            is_probed: false,
+        })));
+    }
+
+    /// What the driver must do, if the connection has a blocking command.
+    pub(super) fn advance_wait(&mut self) -> Option<Action> {
+        let Some(Blocked::Wait(wait)) = &mut self.blocked else { return None };
+        let slot = wait.slot;
+        if !self.replies.has_reached(slot) {
+            return Some(Action::Wait);
+        }
+        let Some((database, call)) = wait.command.take() else {
+            // Reading shows at once that the client has disconnected. But with a request to parse
+            // after this one, the driver must be where it can be woken.
+            let has_next = self.session.has_partial_request();
+            return Some(if has_next { Action::Wait } else { Action::Read { deadline: None } });
+        };
+        let authorized = match self.pipeline_refusal() {
+            Some(refusal) => Err(refusal),
+            None => self.authorize(&command::Action::Call(call.call().clone())),
+        };
+        Some(match authorized {
+            Ok(revision) => Action::Join(Box::new(WaitRequest { slot, database, call, revision })),
+            Err(refusal) => {
+                self.end_wait_with(refusal);
+                Action::Continue
+            }
+        })
+    }
+
+    /// The slot and the revision for a request of the wait. `None` if the wait has ended instead.
+    pub fn admit_for_wait(&mut self, request: &Statement, now: Instant) -> Option<(Slot, u64)> {
+        self.meter().set_time(now);
+        let wait = self.wait_mut()?;
+        wait.woken_at = Some(now);
+        let slot = wait.slot;
+        let authorized = self.authorize(&request.action);
+        authorized.map(|revision| (slot, revision)).map_err(|it| self.end_wait_with(it)).ok()
+    }
+
+    /// A wait can outlast any number of changes to its user. It has nothing in flight here, so it
+    /// moves to the current revision if the user still has the rights for `action`.
+    fn authorize(&mut self, action: &command::Action) -> Result<u64, Reply> {
+        if matches!(action, command::Action::Query(_)) {
+            return Ok(0); // its outcome is never shown
+        }
+        if self.access.is_revoked {
+            let rights = self.session.rights().ok_or_else(InvalidRequest::not_authenticated)?;
+            rights.check_blocking_call(action)?;
+            (self.access.revision, self.access.is_revoked) = (Some(rights.revision()), false);
+        }
+        self.authorized_revision()
+    }
+
+    /// The keys have nothing for the client.
+    pub fn block(&mut self) {
+        if let Some(wait) = self.wait_mut() {
+            wait.is_blocked = true;
+        }
+    }
+
+    /// Ends the wait, if `answer` is for one. Returns the answer unless it has been dealt with.
+    pub(super) fn end_wait(&mut self, slot: Slot, answer: Answer) -> Option<Answer> {
+        if self.waiting_slot() != Some(slot) {
+            return Some(answer);
+        }
+        match answer {
+            // These need no right, and no attempt has led to them.
+            Answer::Done(it) if it == Outcome::NULL_LIST || is_error(&it) => {
+                self.end_wait_with(it.into());
+                None
+            }
+            answer => {
+                let woken_at = self.wait().and_then(|wait| wait.woken_at);
+                self.forget_wait(woken_at);
+                Some(answer)
+            }
+        }
+    }
+
+    /// Ends the wait and the connection. Libraries answer a lost connection by connecting again,
+    /// through Sentinel if they use it, but many workers exit on an error. So only a line client is
+    /// told why.
+    pub fn dismiss(&mut self, unhealthy: Unhealthy) {
+        let Some(&Wait { slot, is_line_client, .. }) = self.wait() else { return };
+        if !is_line_client {
+            self.replies.set_protocol(slot, Protocol::Silence);
+        }
+        self.meter().set_time(Instant::now());
+        let error = format!("UNBLOCKED {unhealthy}; nothing was taken, wait at another server");
+        self.end_wait_with(Outcome::error(&error).into());
+        self.phase = Phase::Draining { then_linger: self.session.has_partial_request() };
+    }
+
+    fn end_wait_with(&mut self, reply: Reply) {
+        if let Some(slot) = self.waiting_slot() {
+            self.forget_wait(None);
+            self.reply(slot, reply);
+        }
+    }
+
+    /// The time that a client was blocked is not latency. That counts from `woken_at`, or from now.
+    pub(super) fn forget_wait(&mut self, woken_at: Option<Instant>) {
+        if let Some(&Wait { slot, is_blocked, .. }) = self.wait() {
+            if is_blocked {
+                self.replies.restart_latency(slot, woken_at);
+            }
+            self.blocked = None;
+        }
+    }
+
+    /// The slot of the blocking command, if the connection has one.
+    pub fn waiting_slot(&self) -> Option<Slot> {
+        self.wait().map(|wait| wait.slot)
+    }
+
+    /// Whether the connection has a blocking command whose keys had nothing for it.
+    pub fn is_blocked_on_keys(&self) -> bool {
+        self.wait().is_some_and(|wait| wait.is_blocked)
+    }
+
+    /// `None` unless the client is blocked and its input has ended. The connection knows that only
+    /// if it has read everything, so the socket is asked too: `is_read_closed`.
+    pub fn half_close(&mut self, is_read_closed: bool) -> Option<HalfClose> {
+        let has_ended = is_read_closed || self.phase != Phase::Open;
+        let wait = self.wait_mut().filter(|wait| wait.is_blocked && has_ended)?;
+        Some(match (wait.is_line_client, std::mem::replace(&mut wait.is_probed, true)) {
+            (false, _) => HalfClose::IsGone,
+            (true, false) => HalfClose::Probe,
+            (true, true) => HalfClose::IsProbed,
+        })
+    }
+
+    fn wait(&self) -> Option<&Wait> {
+        if let Some(Blocked::Wait(wait)) = &self.blocked { Some(wait) } else { None }
+    }
+
+    fn wait_mut(&mut self) -> Option<&mut Wait> {
+        if let Some(Blocked::Wait(wait)) = &mut self.blocked { Some(wait) } else { None }
+    }
+}
+
+fn is_error(outcome: &Outcome) -> bool {
+    matches!(outcome.shape(), Some((Shape::Error, _)))
+}

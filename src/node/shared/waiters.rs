@@ -1,0 +1,60 @@
+//! The clients that wait for a key, behind their lock.
+//!
+//! The lock may be held while a connection or the server mutex is taken. While nobody waits, no
+//! thread takes it.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use crate::server::Unhealthy;
+use crate::server::blocking::Waiters;
+
+/// A tick that cannot get the lock within this time is skipped.
+const TICK_WAIT_MAX: Duration = Duration::from_millis(1);
+
+/// The [`Waiters`] of a running server, and their clock.
+pub struct SharedWaiters {
+    waiters: Mutex<Waiters>,
+    is_empty: AtomicBool,
+    started: Instant,
+}
+
+impl Default for SharedWaiters {
+    fn default() -> SharedWaiters {
+        let (waiters, is_empty) = (Mutex::default(), AtomicBool::new(true));
+        SharedWaiters { waiters, is_empty, started: Instant::now() }
+    }
+}
+
+impl SharedWaiters {
+    /// The time in which timeouts are measured.
+    pub fn now_ms(&self) -> u64 {
+        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// Locks the waiters.
+    pub fn update<R>(&self, access: impl FnOnce(&mut Waiters) -> R) -> R {
+        let mut waiters = self.waiters.lock();
+        let result = access(&mut waiters);
+        self.is_empty.store(waiters.is_empty(), Ordering::Release);
+        result
+    }
+
+    /// Like `update`, unless nobody waits. A client joins before its first request is submitted, so
+    /// the thread that executes that request cannot miss it.
+    pub fn update_if_any<R>(&self, access: impl FnOnce(&mut Waiters) -> R) -> Option<R> {
+        (!self.is_empty.load(Ordering::Acquire)).then(|| self.update(access))
+    }
+
+    /// See [`Waiters::tick`]. Heartbeats must not wait for this lock, so a tick that is skipped
+    /// leaves its work to the next.
+    pub fn tick(&self, health: Result<(), Unhealthy>) -> bool {
+        !self.is_empty.load(Ordering::Acquire)
+            && self
+                .waiters
+                .try_lock_for(TICK_WAIT_MAX)
+                .is_some_and(|mut waiters| waiters.tick(self.now_ms(), health))
+    }
+}
