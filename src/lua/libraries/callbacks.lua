@@ -52,7 +52,7 @@ function string.gmatch(...)
     return ...
   end
   return function()
-    return advance(next_match(subject, pattern, offset, false))
+    return advance(next_match(subject, pattern, offset))
   end
 end
 string.gfind = string.gmatch
@@ -74,7 +74,8 @@ function string.gsub(...)
   local subject, pattern, count_max = check_gsub(...)
   local pieces, copied, offset, count = {}, 0, 0, 0
   while count < count_max do
-    local start, stop, value = look_up(replacement, next_match(subject, pattern, offset, true))
+    local start, stop, value =
+      look_up(replacement, next_match(subject, pattern, offset, replacement))
     if not start then break end
     if value then
       kind = type(value)

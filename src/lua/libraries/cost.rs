@@ -9,7 +9,7 @@ pub(super) const VALUE: u64 = 5;
 /// Creating a table.
 pub(super) const TABLE: u64 = 16;
 /// Converting a fraction to or from text.
-pub(super) const FRACTION: u64 = 40;
+pub(super) const FRACTION: u64 = 60;
 /// Raising an error, for which `mlua` builds a traceback.
 pub(super) const ERROR: u64 = 2_000;
 

@@ -116,6 +116,8 @@ fn is_number(option: u8) -> bool {
 
 fn pack(call: &Arguments<'_>) -> Result<Value> {
     let text = call.string(1)?;
+    // Redis reports a missing value as nil.
+    let call = &Arguments::new(call.lua, [call.all(), &[Value::Nil]].concat());
     let mut format = Format::new(call, &text)?;
     let mut output = Buffer::new(call.lua);
     let mut position = 1;

@@ -7,9 +7,6 @@ use super::cost::{self, Buffer};
 use super::numbers;
 use crate::lua::meter;
 
-/// The steps for moving an element to the next index.
-const SHIFT_STEPS: u64 = 2;
-
 /// `setn` stays: it only raises an error.
 pub(super) fn replace_functions(lua: &Lua, library: &Table) -> Result<()> {
     arguments::define(
@@ -108,7 +105,7 @@ fn maxn(call: &Arguments<'_>) -> Result<Value> {
 /// Charges for moving `count` elements, and for filling or clearing the slot at `last`.
 fn prepare_shift(lua: &Lua, table: &Table, count: i64, last: i64, clears: bool) -> Result<()> {
     meter::check_writable(lua, table)?;
-    meter::charge(lua, count as u64 * SHIFT_STEPS)?;
+    meter::charge(lua, count as u64)?;
     meter::count_lookup(lua, table.clone(), 2 * count as u64)?;
     meter::assign(lua, table.clone(), &Value::Integer(last), clears)
 }

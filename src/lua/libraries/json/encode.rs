@@ -1,7 +1,7 @@
 //! `cjson.encode`.
 //!
 //! The encoder recurses once for each level of nesting. All other work is done in functions of its
-//! own, so that the frames on that path stay small.
+//! own, and errors are boxed, so that the frames on that path stay small.
 
 use mlua::{Error, Result, Table, Value};
 
@@ -15,7 +15,7 @@ use crate::lua::meter;
 pub(super) fn encode(call: &Arguments<'_>, settings: Settings) -> Result<Value> {
     let mut encoder = Encoder { call, settings, output: Buffer::new(call.lua) };
     if let Some(table) = encoder.scalar(call.get(1).cloned().unwrap_or_default())? {
-        encoder.table(&table, 1)?;
+        encoder.table(&table, 1).map_err(|error| *error)?;
     }
     encoder.output.finish()
 }
@@ -25,6 +25,8 @@ struct Encoder<'a> {
     settings: Settings,
     output: Buffer<'a>,
 }
+
+type Boxed<T> = std::result::Result<T, Box<Error>>;
 
 /// How far a table has been written.
 struct Progress<'t> {
@@ -39,7 +41,7 @@ enum Shape<'t> {
 }
 
 impl<'a> Encoder<'a> {
-    fn table(&mut self, table: &Table, depth: usize) -> Result<()> {
+    fn table(&mut self, table: &Table, depth: usize) -> Boxed<()> {
         let mut progress = self.open(table, depth)?;
         while let Some(subtable) = self.advance(&mut progress)? {
             self.table(&subtable, depth + 1)?;
@@ -47,12 +49,13 @@ impl<'a> Encoder<'a> {
         Ok(())
     }
 
-    fn open<'t>(&mut self, table: &'t Table, depth: usize) -> Result<Progress<'t>>
+    fn open<'t>(&mut self, table: &'t Table, depth: usize) -> Boxed<Box<Progress<'t>>>
     where
         'a: 't,
     {
         if depth > LUA_DOCUMENT_DEPTH_MAX || depth as i64 > self.settings.encode_depth_max {
-            return Err(self.call.fail(format!("Cannot serialise, excessive nesting ({depth})")));
+            let text = format!("Cannot serialise, excessive nesting ({depth})");
+            return Err(self.call.fail(text).into());
         }
         meter::charge(self.call.lua, cost::TABLE)?;
         let (bracket, shape) = match self.array_length(table)? {
@@ -60,7 +63,7 @@ impl<'a> Encoder<'a> {
             length => (b"[", Shape::Array { length }),
         };
         self.output.push(bracket)?;
-        Ok(Progress { table, written: 0, shape })
+        Ok(Box::new(Progress { table, written: 0, shape }))
     }
 
     /// Zero if the table is to be written as an object.
@@ -81,16 +84,16 @@ impl<'a> Encoder<'a> {
     }
 
     /// Writes elements until one is a table, which it returns, or until the closing bracket.
-    fn advance(&mut self, progress: &mut Progress<'_>) -> Result<Option<Table>> {
+    fn advance(&mut self, progress: &mut Progress<'_>) -> Boxed<Option<Table>> {
         loop {
             let (key, value) = match &mut progress.shape {
                 Shape::Array { length } if progress.written == *length => {
-                    return self.output.push(b"]").map(|()| None);
+                    return Ok(self.output.push(b"]").map(|()| None)?);
                 }
                 Shape::Array { .. } => (None, progress.table.raw_get(progress.written + 1)?),
                 Shape::Object(entries) => match entries.next().transpose()? {
                     Some((key, value)) => (Some(key), value),
-                    None => return self.output.push(b"}").map(|()| None),
+                    None => return Ok(self.output.push(b"}").map(|()| None)?),
                 },
             };
             self.output.fill(b',', usize::from(progress.written > 0))?;

@@ -125,7 +125,8 @@ impl<'a> Tokens<'a> {
             return Ok(self.invalid("invalid number"));
         }
         self.rest = rest;
-        let steps = if text.len() < 16 { cost::VALUE } else { 4 * text.len() as u64 };
+        // With more digits than fit in 64 bits, rounding can need big integers.
+        let steps = if text.len() < 20 { cost::VALUE } else { 32 * text.len() as u64 };
         meter::charge(self.lua, steps)?;
         let number = match str::from_utf8(text).ok().and_then(|text| text.parse().ok()) {
             Some(decimal) => Some(decimal),

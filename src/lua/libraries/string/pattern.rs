@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use mlua::{Result, Value};
+use mlua::{Error, Result, Value};
 
 use crate::limits::{LUA_CAPTURES_MAX, LUA_PATTERN_DEPTH_MAX};
 use crate::lua::libraries::arguments::Arguments;
@@ -31,8 +31,14 @@ pub(super) struct Matcher<'a> {
     unpaid_steps: usize,
 }
 
+/// The error is boxed to keep the frames of the recursion small.
+type Attempted<T> = std::result::Result<T, Box<Error>>;
+
 /// The offset at which a match ends, if there is a match.
-type End = Result<Option<usize>>;
+type End = Attempted<Option<usize>>;
+
+/// The same for one item of a pattern, with the rest of the pattern.
+type Advance<'p> = Attempted<(Option<usize>, &'p [u8])>;
 
 impl<'a> Matcher<'a> {
     pub(super) fn new(call: &'a Arguments<'a>, subject: &'a [u8]) -> Self {
@@ -48,11 +54,15 @@ impl<'a> Matcher<'a> {
     ) -> Result<Option<Range<usize>>> {
         let last = if is_anchored { from.min(self.subject.len()) } else { self.subject.len() };
         self.captures.clear();
-        let mut attempts = (from..=last)
-            .map(|start| self.attempt(start, pattern).map(|end| Some(start..end?)).transpose());
-        let found = attempts.find_map(|outcome| outcome).transpose();
-        self.pay()?;
-        found
+        let mut found = None;
+        for start in from..=last {
+            if let Some(end) = self.attempt(start, pattern).map_err(|error| *error)? {
+                found = Some(start..end);
+                break;
+            }
+        }
+        meter::charge(self.call.lua, std::mem::take(&mut self.unpaid_steps) as u64)?;
+        Ok(found)
     }
 
     pub(super) fn capture_count(&self) -> usize {
@@ -86,19 +96,22 @@ impl<'a> Matcher<'a> {
         Ok(values)
     }
 
-    fn spend(&mut self, steps: usize) -> Result<()> {
+    fn spend(&mut self, steps: usize) -> Attempted<()> {
         self.unpaid_steps += steps;
-        if self.unpaid_steps > UNPAID_STEPS_MAX { self.pay() } else { Ok(()) }
+        if self.unpaid_steps > UNPAID_STEPS_MAX {
+            meter::charge(self.call.lua, std::mem::take(&mut self.unpaid_steps) as u64)?;
+        }
+        Ok(())
     }
 
-    fn pay(&mut self) -> Result<()> {
-        meter::charge(self.call.lua, std::mem::take(&mut self.unpaid_steps) as u64)
+    fn fail(&self, message: &str) -> Box<Error> {
+        Box::new(self.call.fail(message))
     }
 
     /// Matches the rest of a pattern. If that fails, the captures are as before.
     fn attempt(&mut self, at: usize, pattern: &[u8]) -> End {
         if self.depth == LUA_PATTERN_DEPTH_MAX {
-            return Err(self.call.fail("pattern too complex"));
+            return Err(self.fail("pattern too complex"));
         }
         self.depth += 1;
         let end = self.sequence(at, pattern);
@@ -135,14 +148,14 @@ impl<'a> Matcher<'a> {
     }
 
     /// Splits off the part of a pattern that matches one byte.
-    fn split_class<'p>(&mut self, pattern: &'p [u8]) -> Result<(&'p [u8], &'p [u8])> {
+    fn split_class<'p>(&mut self, pattern: &'p [u8]) -> Attempted<(&'p [u8], &'p [u8])> {
         let length = match pattern {
-            [b'%'] => return Err(self.call.fail("malformed pattern (ends with '%')")),
+            [b'%'] => return Err(self.fail("malformed pattern (ends with '%')")),
             [b'%', ..] => 2,
             [b'[', ..] => {
                 let length = set_length(pattern);
                 self.spend(length.unwrap_or(pattern.len()))?;
-                length.ok_or_else(|| self.call.fail("malformed pattern (missing ']')"))?
+                length.ok_or_else(|| self.fail("malformed pattern (missing ']')"))?
             }
             _ => 1,
         };
@@ -189,7 +202,7 @@ impl<'a> Matcher<'a> {
 
     fn open(&mut self, capture: Capture, at: usize, rest: &[u8]) -> End {
         if self.captures.len() == LUA_CAPTURES_MAX {
-            return Err(self.call.fail("too many captures"));
+            return Err(self.fail("too many captures"));
         }
         self.captures.push(capture);
         let end = self.attempt(at, rest)?;
@@ -210,13 +223,13 @@ impl<'a> Matcher<'a> {
                 return Ok(end);
             }
         }
-        Err(self.call.fail("invalid pattern capture"))
+        Err(self.fail("invalid pattern capture"))
     }
 
     /// `%1` to `%9`.
     fn repeated(&mut self, at: usize, digit: u8) -> End {
         match self.captures.get(usize::from(digit.wrapping_sub(b'1'))) {
-            None | Some(Capture::Open { .. }) => Err(self.call.fail("invalid capture index")),
+            None | Some(Capture::Open { .. }) => Err(self.fail("invalid capture index")),
             Some(Capture::Position(_)) => Ok(None),
             Some(&Capture::Closed { start, end }) => {
                 self.spend(cost::copy(end - start) as usize)?;
@@ -227,9 +240,9 @@ impl<'a> Matcher<'a> {
     }
 
     /// `%b`, with the rest of the pattern.
-    fn balanced<'p>(&mut self, at: usize, pattern: &'p [u8]) -> Result<(Option<usize>, &'p [u8])> {
+    fn balanced<'p>(&mut self, at: usize, pattern: &'p [u8]) -> Advance<'p> {
         let [open, close, rest @ ..] = pattern else {
-            return Err(self.call.fail("unbalanced pattern"));
+            return Err(self.fail("unbalanced pattern"));
         };
         if self.subject.get(at) != Some(open) {
             return Ok((None, rest));
@@ -248,9 +261,9 @@ impl<'a> Matcher<'a> {
     }
 
     /// `%f`, with the rest of the pattern. Beyond both ends of the subject is a zero byte.
-    fn frontier<'p>(&mut self, at: usize, pattern: &'p [u8]) -> Result<(Option<usize>, &'p [u8])> {
+    fn frontier<'p>(&mut self, at: usize, pattern: &'p [u8]) -> Advance<'p> {
         if !pattern.starts_with(b"[") {
-            return Err(self.call.fail("missing '[' after '%f' in pattern"));
+            return Err(self.fail("missing '[' after '%f' in pattern"));
         }
         let (class, rest) = self.split_class(pattern)?;
         let set = &class[1..class.len() - 1];

@@ -93,8 +93,12 @@ fn check_gsub(call: &Arguments<'_>) -> Result<Vec<Value>> {
     Ok(values)
 }
 
-/// Takes a subject, a pattern, an offset, and whether `^` is an anchor, which in `gmatch` it is not.
+/// Takes a subject, a pattern, an offset, and for `gsub` the replacement. In `gmatch`, `^` is not
+/// an anchor.
 fn next_match(call: &Arguments<'_>) -> Result<Vec<Value>> {
+    if let Some(Value::Table(replacements)) = call.get(4) {
+        meter::count_lookup(call.lua, replacements.clone(), 1)?;
+    }
     let (subject, pattern) = (call.string(1)?, call.string(2)?);
     let pattern = until_zero(call.lua, &pattern)?;
     let (pattern, is_anchored) =
