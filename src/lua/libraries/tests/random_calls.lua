@@ -33,11 +33,14 @@ local function try(name, call, ...)
   lines[#lines + 1] = name .. show(...) .. " ->" .. show(pcall(call, ...))
 end
 
-local SUBJECT = { "a", "a", "b", "ab", "(", ")", " ", "1", "]", "^", "%", "-", "\0", "Z", "\v", "\200" }
+local SUBJECT = {
+  "a", "a", "b", "ab", "(", ")", " ", "1", "]", "^", "%", "-", "\0", "Z", "\v", "\200",
+}
 local PATTERN = {
-  "a", "a", "b", ".", ".", "*", "*", "+", "-", "?", "(", ")", "(.)", "(a*)", "()", "^", "$", "%", "[", "]",
-  "%a", "%S", "%s", "%d", "%w", "%p", "%c", "%x", "%u", "%L", "%z", "%1", "%2", "%0", "%b()", "%baa",
-  "%b", "%f[%a]", "%f[%z]", "%f", "[ab]", "[^a]", "[a-z]", "[]]", "[^]]", "[%]]", "[a-]", "[ -%%]", "\0",
+  "a", "a", "b", ".", ".", "*", "*", "+", "-", "?", "(", ")", "(.)", "(a*)", "()", "^", "$", "%",
+  "[", "]", "%a", "%S", "%s", "%d", "%w", "%p", "%c", "%x", "%u", "%L", "%z", "%1", "%2", "%0",
+  "%b()", "%baa", "%b", "%f[%a]", "%f[%z]", "%f", "[ab]", "[^a]", "[a-z]", "[]]", "[^]]", "[%]]",
+  "[a-]", "[ -%%]", "\0",
 }
 local TEMPLATE = { "x", "%0", "%1", "%2", "%%", "%", "-" }
 local FLAGS = { "-", "+", " ", "#", "0" }
@@ -101,7 +104,8 @@ for _ = 1, tonumber(ARGV[2]) do
   local directive = "%" .. text(FLAGS, 3) .. pick(WIDTHS) .. pick(PRECISIONS)
   local number = below(2) == 0 and pick(NUMBERS) or (below(2e6) - 1e6) / 7 * 10 ^ (below(24) - 12)
   try("format", string.format, "<" .. directive .. pick(CONVERSIONS), number)
-  try("format", string.format, directive .. pick({ "o", "u", "x", "X", "c" }), below(3) * below(200))
+  local natural = below(3) * below(200)
+  try("format", string.format, directive .. pick({ "o", "u", "x", "X", "c" }), natural)
   try("format", string.format, directive .. pick({ "s", "q" }), s .. pick({ '"\r\n\\', s:rep(30) }))
 
   try("insert", insert, position(), "new")
