@@ -188,7 +188,7 @@ fn unpack(call: &Arguments<'_>) -> Result<Vec<Value>> {
     meter::count_length(call.lua, table)?;
     let (first, last) = (call.int_or(2, 1)?, call.int_or(3, table.raw_len() as i64)?);
     let len = (last - first + 1).max(0);
-    if len > UNPACK_VALUES_MAX || last == i32::MAX.into() {
+    if len > UNPACK_VALUES_MAX || last == i64::from(i32::MAX) {
         return Err(call.fail("too many results to unpack"));
     }
     meter::count_lookup(call.lua, table.clone(), len as u64)?;
