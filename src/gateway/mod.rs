@@ -163,6 +163,11 @@ impl Gateway {
         }
     }
 
+    /// The incarnation given to `new`.
+    pub(crate) fn incarnation(&self) -> u64 {
+        self.incarnation
+    }
+
     /// The options given to `new`.
     pub fn options(&self) -> &Options {
         &self.options

@@ -7,7 +7,7 @@ use super::command::{Change, Database, Event, Notifications, Outcome, RequestId,
 use super::dedup::{OnceTable, Sessions};
 use super::digest::{Digest, Kind, Sum};
 use super::scripting::ScriptLog;
-use super::store::{Databases, EntryContext, ScriptTable, Store};
+use super::store::{Channels, Databases, EntryContext, ScriptTable, Store};
 use super::user_entries::{self, apply_user_change};
 use super::users::{Users, UsersError};
 use crate::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX, RESTORE_INDEX_GAP};
@@ -208,6 +208,11 @@ impl StateMachine {
         &self.cluster
     }
 
+    /// The subscriptions on all servers.
+    pub(crate) fn channels(&self) -> &Channels {
+        &self.databases.channels
+    }
+
     /// The users and their rights.
     pub fn users(&self) -> &Users {
         &self.users
@@ -227,8 +232,8 @@ impl StateMachine {
     /// A hash of the state, for comparing servers at the same `applied_index`. It is maintained
     /// incrementally and cheap to read. It does not resist deliberate collisions.
     pub fn state_hash(&self) -> u64 {
-        let digest =
-            Digest::of(Kind::State).number(self.applied_index).number(self.databases.hash());
+        let data = self.channels().add_to_hash(self.databases.hash());
+        let digest = Digest::of(Kind::State).number(self.applied_index).number(data);
         let digest = digest.number(self.once.hash()).number(self.sessions.hash());
         let digest = self.scripts().state_hash().map_or(digest, |hash| digest.number(hash));
         match self.cluster.version() {
@@ -268,8 +273,8 @@ impl StateMachine {
     }
 
     /// Turns a backup's state into the initial state of a new cluster. The ONCE table is kept, so
-    /// clients can still retry safely, and so are the users. No server id is retired, the roster is
-    /// emptied, and two more things change.
+    /// clients can still retry safely, and so are the users. No server id is retired, the roster and
+    /// the subscriptions are emptied, and two more things change.
     ///
     /// The sessions are cleared, because new servers count incarnations from 1 again. If the old
     /// server 1 had reached incarnation 5, every write of the new server 1 would look stale and be
@@ -283,6 +288,7 @@ impl StateMachine {
         assert!(index > self.applied_index, "a restored cluster reuses no index");
         self.sessions = Sessions::default();
         self.cluster.forget_servers();
+        self.databases.channels = Channels::default();
         self.applied_index = index;
     }
 

@@ -4,10 +4,10 @@ use super::machine::StateMachine;
 use super::store::{Garbage, Store};
 
 impl StateMachine {
-    /// The sum of [`Store::memory_bytes`] over all databases, and the memory of the scripts.
+    /// The sum of [`Store::memory_bytes`] over all databases, and the shared tables.
     pub fn memory_bytes(&self) -> u64 {
         let stores = self.databases.iter().map(|(_, store)| store.memory_bytes());
-        stores.sum::<u64>() + self.scripts().memory_bytes()
+        stores.sum::<u64>() + self.scripts().memory_bytes() + self.channels().memory_bytes()
     }
 
     /// A rough measure of the same that is equal on all servers, so that a write may depend on it.

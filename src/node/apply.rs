@@ -26,7 +26,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
     loop {
         let (mut machine, mut handoff) = (node.state_machine.lock(), &node.snapshot_handoff);
         let earlier_expirations = machine.expirations();
-        let (executed, events) =
+        let (executed, mut events) =
             server::execute_with_events(&mut machine, &mut tasks, clock, bounds, &mut handoff);
         let cluster = machine.cluster().clone();
         let (applied_index, memory_bytes) = (machine.applied_index(), machine.memory_bytes());
@@ -36,6 +36,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
         node.key_counts.update(&machine);
         node.clients.settings.scripts.follow(&mut machine);
         node.clients.settings.observe_notifications(machine.notifications());
+        node.pubsub.append(&mut events, &machine, executed.restored_at);
         let is_restored = executed.restored_at.is_some();
         node.waiters.update_if_any(|waiters| waiters.observe(&machine, &events, is_restored));
         drop(machine);

@@ -20,6 +20,7 @@ use super::shared::links::Links;
 use super::shared::log_sampler::LogSampler;
 use super::shared::master_watch::MasterWatch;
 use super::shared::peers::Peers;
+use super::shared::pubsub::PubSub;
 use super::shared::readiness::Readiness;
 use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
@@ -48,6 +49,8 @@ pub struct Node {
     pub state_machine: Mutex<StateMachine>,
     /// Recent changes to the store, for FEED.
     pub changes: ChangeBuffer,
+    /// Published messages on their way to the subscribers.
+    pub pubsub: PubSub,
     /// The keys that have expired in the entries applied since the start.
     pub expired_keys: AtomicU64,
     /// The number of keys in each database.

@@ -23,6 +23,7 @@ use super::shared::key_counts::KeyCounts;
 use super::shared::links::Links;
 use super::shared::notifier::{Notifier, notifier};
 use super::shared::peers::{Peers, peer_tls};
+use super::shared::pubsub::PubSub;
 use super::shared::readiness::Readiness;
 use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
@@ -32,14 +33,16 @@ use super::threads::client_poller::Poller;
 use super::threads::log_writer::LogWriter;
 use super::threads::peer_acceptor::PeerAcceptor;
 use super::threads::peer_sender::PeerSender;
+use super::threads::publisher::Publisher;
 use super::threads::segment_worker::SegmentWorker;
 use super::threads::snapshotter::Snapshotter;
 use super::threads::{
     applier, backup_writer, client_memory, client_timer, default_password, discovery,
-    password_hasher, reclaimer, sampler, ticker,
+    password_hasher, reclaimer, sampler, subscription_reporter, ticker,
 };
 use crate::config::Effective;
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::store::Host;
 use crate::limits::{ATTEMPT_QUEUE_MAX, GARBAGE_QUEUE_MAX};
 use crate::server::StoreStats;
 use crate::storage::disk::Throttle;
@@ -113,6 +116,8 @@ pub fn start_threads(
         start(&node, &format!("password-hasher-{number}"), |node| password_hasher::run(&node))?;
     }
     start(&node, "default-password", move |node| default_password::run(&node, &sighups))?;
+    start(&node, "publisher", |node| Publisher::new(&node).run())?;
+    start(&node, "subscription-reporter", |node| subscription_reporter::run(&node))?;
     start(&node, "sampler", |node| sampler::run(&node))?;
     if let Some(directory) = config.backup.directory.clone() {
         start(&node, "backup-writer", move |node| backup_writer::run(&node, &directory))?;
@@ -179,6 +184,8 @@ fn build_node(
     if let Some(directory) = identity.directory {
         server.report_directory(identity.server, directory, true);
     }
+    let host = Host { server: identity.server.0, incarnation: server.gateway().incarnation() };
+    let pubsub = PubSub::new(host, &state_machine);
     let (links, read_again) = (Arc::clone(&channels.links), channels.discovery.clone());
     let snapshot_handoff =
         SharedHandoff::new(channels.snapshotter.clone(), channels.reclaimer.clone());
@@ -217,7 +224,8 @@ fn build_node(
         expired_keys: Default::default(),
         key_counts: KeyCounts::of(&state_machine),
         state_machine: Mutex::new(state_machine),
-        clients: clients.with_cluster_mode(config.redis.cluster_mode),
+        clients: clients.with_cluster_mode(config.redis.cluster_mode).with_pubsub(&pubsub.status),
+        pubsub,
         waiters: Default::default(),
         master_watch: Mutex::default(),
         poller: poller.map(Arc::new),

@@ -38,7 +38,7 @@ pub use commands::{ScriptCache, ScriptKind};
 #[doc(hidden)]
 pub use compat::*;
 pub use session::{Incoming, REDIS_VERSION, Session, Step};
-pub(crate) use session::{LocalSteps, SessionReport, UsageStep};
+pub(crate) use session::{LocalSteps, SessionReport, SubscriptionRequest, UsageStep};
 pub(crate) use types::MemberOutcome;
 pub(crate) use types::excerpt;
 pub use types::{

@@ -148,8 +148,8 @@ pub fn execute_with_events(
                 let replaced = mem::replace(machine, handoff.restored(snapshot));
                 handoff.discard(replaced.into_garbage());
                 executed.restored_at = Some(machine.applied_index());
-                events.clear();
-                events_counted = 0;
+                events.retain(Event::is_message); // a subscriber may wait for its confirmation
+                events_counted = events.len();
                 Some(Finished::Restored { sessions: machine.sessions().clone() })
             }
             Task::Freeze(snapshot) => {

@@ -1,6 +1,7 @@
 //! SUBSCRIBE and its relatives, and the syntax of SENTINEL and CLUSTER.
 
-use raft_server::limits::{CHANNEL_BYTES_MAX, SUBSCRIPTIONS_MAX};
+use raft_server::kv::cluster::ClusterVersion;
+use raft_server::limits::{CHANNEL_BYTES_MAX, SENTINEL_PATTERNS_MAX};
 use raft_server::protocol::{ClientRequest, ClusterQuery, Introspection, Step, TopologyQuery};
 
 use super::server::{Server, replies, steps, words};
@@ -65,26 +66,28 @@ fn in_resp3_messages_are_pushes_and_every_command_works() {
 }
 
 #[test]
-fn a_subscription_that_could_never_get_a_message_is_refused_whole() {
+fn below_version_6_only_sentinel_has_channels() {
     let server = &mut Server::default();
-    for request in ["SUBSCRIBE +sdown news", "SUBSCRIBE *", "PSUBSCRIBE * news.*"] {
-        assert!(call(server, request).starts_with("-ERR cannot subscribe to '"), "{request}");
+    server.session.set_cluster_version(ClusterVersion::V5);
+    for request in ["SUBSCRIBE +sdown news", "SUBSCRIBE *", "PSUBSCRIBE * news.*", "PUBLISH a b"] {
+        assert!(call(server, request).contains("needs cluster version 6"), "{request}");
     }
+    assert_eq!(call(server, "PSUBSCRIBE *"), "*3 $10 psubscribe $1 * :1");
+    call(server, "RESET");
     call(server, "MULTI");
     assert!(call(server, "SUBSCRIBE +sdown").starts_with("-ERR connection commands"));
     assert_eq!(server.session.subscription_counts(), (0, 0));
 }
 
 #[test]
-fn the_number_and_length_of_subscriptions_are_limited() {
+fn the_length_of_a_name_and_the_patterns_for_sentinel_are_limited() {
     let server = &mut Server::default();
     let subscribe = |stars: usize| format!("PSUBSCRIBE {}", "*".repeat(stars));
     assert!(call(server, &subscribe(CHANNEL_BYTES_MAX + 1)).starts_with("-TOOBIG"));
-    for stars in 1..=SUBSCRIPTIONS_MAX {
+    for stars in 1..=SENTINEL_PATTERNS_MAX + 1 {
         assert!(call(server, &subscribe(stars)).ends_with(&format!(":{stars}")));
     }
-    assert!(call(server, "SUBSCRIBE +sdown").starts_with("-TOOBIG"));
-    assert_eq!(server.session.subscription_counts(), (0, SUBSCRIPTIONS_MAX));
+    assert_eq!(publish(server, "+sdown").matches("pmessage").count(), SENTINEL_PATTERNS_MAX);
 }
 
 /// The slots are those of redis-server 7.

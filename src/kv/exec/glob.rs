@@ -9,6 +9,9 @@
 //! the time is bounded by the product of the two lengths. A character class can be long too, so a
 //! pattern is compiled once for all keys.
 
+/// The steps for each byte of a character class, in which three bytes can add 256 members.
+const CLASS_STEPS: usize = 16;
+
 /// A compiled pattern.
 #[derive(Clone, Debug)]
 pub struct Pattern {
@@ -128,6 +131,40 @@ fn class(text: &[u8]) -> (Set, &[u8]) {
     (if is_negated { set.negated() } else { set }, rest)
 }
 
+/// Like [`Pattern::matches`], for a pattern that is used once. Returns the result, or `None` if it
+/// takes more than `steps_max` steps, and the steps taken. A step reads one byte of the pattern.
+pub(crate) fn match_within(pattern: &[u8], text: &[u8], steps_max: usize) -> (Option<bool>, usize) {
+    let (mut pattern, mut text, mut steps) = (pattern, text, 0);
+    let mut last_star: Option<(&[u8], &[u8])> = None;
+    while steps <= steps_max {
+        let (is_match, after) = match (pattern, text) {
+            ([b'*'], _) | ([], []) => return (Some(true), steps),
+            ([b'*', after @ ..], _) => {
+                (last_star, pattern, steps) = (Some((after, text)), after, steps + 1);
+                continue;
+            }
+            (_, []) => return (Some(false), steps),
+            ([], _) => (false, pattern),
+            ([b'?', after @ ..], _) => (true, after),
+            ([b'[', rest @ ..], [byte, ..]) => {
+                let (set, after) = class(rest);
+                steps += CLASS_STEPS * (rest.len() - after.len());
+                (set.contains(*byte), after)
+            }
+            ([b'\\', literal, after @ ..] | [literal, after @ ..], [byte, ..]) => {
+                (literal == byte, after)
+            }
+        };
+        steps += 1;
+        (pattern, text) = match last_star {
+            _ if is_match => (after, &text[1..]),
+            Some((after_star, [_, rest @ ..])) => *last_star.insert((after_star, rest)),
+            _ => return (Some(false), steps),
+        };
+    }
+    (None, steps)
+}
+
 /// The literal prefix that every matching text starts with.
 pub fn literal_prefix(pattern: &[u8]) -> Vec<u8> {
     let mut prefix = Vec::new();
@@ -151,7 +188,9 @@ mod tests {
     use super::*;
 
     fn matches(pattern: &[u8], text: &[u8]) -> bool {
-        Pattern::new(pattern).matches(text)
+        let is_match = Pattern::new(pattern).matches(text);
+        assert_eq!(match_within(pattern, text, usize::MAX).0, Some(is_match));
+        is_match
     }
 
     /// The examples from the Redis manual, and edge cases.

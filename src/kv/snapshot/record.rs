@@ -8,7 +8,7 @@ use crate::kv::cluster::{ClusterState, ClusterVersion};
 use crate::kv::collections::{Element, Form};
 use crate::kv::database::Database;
 use crate::kv::roster;
-use crate::kv::store::ScriptStatus;
+use crate::kv::store::{Host, ScriptStatus, Subscription};
 use crate::kv::users::{History, User};
 
 /// The newest encoding, including the hash function. A state is encoded in the encoding with the
@@ -103,6 +103,11 @@ pub(in crate::kv) enum Record<'a> {
     },
     Notifications {
         flags: u16,
+    },
+    Subscription {
+        host: Host,
+        is_absent: bool,
+        subscription: Subscription,
     },
 }
 

@@ -9,7 +9,7 @@ use crate::kv::cluster::{ClusterState, ClusterVersion};
 use crate::kv::command::Notifications;
 use crate::kv::dedup::{OnceTable, Sessions};
 use crate::kv::machine::StateMachine;
-use crate::kv::store::{Loader, ScriptTable, StoredScript};
+use crate::kv::store::{Channels, Loader, ScriptTable, StoredScript};
 use crate::kv::users::Users;
 use crate::kv::validate::{Validation, ensure};
 
@@ -64,6 +64,7 @@ pub struct Restore {
     cluster: ClusterState,
     notifications: Notifications,
     users: Option<Users>,
+    channels: Channels,
     /// The expected state hash, from the last record.
     hash: u64,
 }
@@ -85,6 +86,7 @@ enum Stage {
     Sessions,
     Clients,
     EvictedClients,
+    Subscriptions,
     Complete,
 }
 
@@ -127,6 +129,7 @@ impl Restore {
         let mut databases = self.keys.finish().map_err(damaged)?;
         databases.scripts = self.scripts;
         databases.notifications = self.notifications;
+        databases.channels = self.channels;
         let Restore { sessions, once, cluster, applied_index, hash: expected, .. } = self;
         let script_log = Default::default();
         let machine =
@@ -265,6 +268,11 @@ impl Restore {
                 let is_possible = (1..=self.applied_index).contains(&last);
                 ensure(is_possible, "a client's sequence number is out of range")?;
                 self.once.evicted.load(u64::from_le_bytes(fingerprint), last)
+            }
+            Record::Subscription { host, is_absent, subscription } => {
+                self.advance(Stage::Subscriptions)?;
+                ensure(self.encoding >= 6, "a record is too new")?;
+                self.channels.load(host, is_absent, &subscription)
             }
             Record::End { hash } => {
                 self.advance(Stage::Complete)?;

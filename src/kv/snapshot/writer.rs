@@ -55,6 +55,7 @@ pub fn write<E>(
         put(&Record::Script { digest, text, status, since_ms })?;
     }
     put_clients(machine, &mut put)?;
+    subscription_records(machine).try_for_each(|record| put(&record))?;
     let (kept, found) = (machine.state_hash(), machine.hash_with(&sums));
     assert_eq!(found, kept, "State Machine Safety: the state in memory does not match its hash");
     put(&Record::End { hash: kept })?;
@@ -133,6 +134,14 @@ fn put_clients<E>(
         put(&Record::EvictedClient { fingerprint: fingerprint.to_le_bytes(), last })?;
     }
     Ok(())
+}
+
+fn subscription_records(machine: &StateMachine) -> impl Iterator<Item = Record<'_>> {
+    machine.channels().iter().flat_map(|(host, subscribers)| {
+        let is_absent = subscribers.is_absent;
+        let record = move |subscription| Record::Subscription { host, is_absent, subscription };
+        subscribers.iter().cloned().map(record)
+    })
 }
 
 fn user_records(users: &Users) -> impl Iterator<Item = Record<'_>> {

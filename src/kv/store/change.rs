@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::mem;
 
-use super::{Notifications, Value};
+use super::{Notifications, SubscriptionChange, Value};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::Collection;
@@ -68,6 +68,8 @@ pub enum Effect {
     ShardMessage(Bytes),
     /// The entry published too much to list. Its further messages are omitted.
     MessageGap,
+    /// The subscriptions of a server have changed. The key is empty.
+    Subscriptions(Box<SubscriptionChange>),
 }
 
 impl Event {
@@ -82,17 +84,17 @@ impl Event {
 
     /// Whether the event is for the subscribers of channels, and concerns no key.
     pub fn is_message(&self) -> bool {
-        matches!(self.effect, Effect::Message(_) | Effect::ShardMessage(_) | Effect::MessageGap)
+        use Effect::{Message, MessageGap, ShardMessage, Subscriptions};
+        matches!(self.effect, Message(_) | ShardMessage(_) | MessageGap | Subscriptions(_))
     }
 
     /// The same as a [`Change`], unless it is a gap or a message, or concerns a database other than 0.
     pub fn into_change(self) -> Option<Change> {
         let value = match self.effect {
             _ if self.database != Database::FIRST => return None,
-            Effect::Gap => return None,
-            Effect::Message(_) | Effect::ShardMessage(_) | Effect::MessageGap => return None,
             Effect::String(value) => Some(value),
             Effect::Collection(_) | Effect::Deleted => None,
+            _ => return None,
         };
         Some(Change { index: self.index, key: self.key, value })
     }
@@ -215,6 +217,12 @@ impl<'a> EntryContext<'a> {
             (event.key, event.effect) = (Bytes::default(), Effect::MessageGap);
         }
         self.events.push(event);
+    }
+
+    /// Records a change to the subscriptions of a server, in its place among the messages.
+    pub(in crate::kv) fn record_subscriptions(&mut self, change: SubscriptionChange) {
+        let (database, effect) = (Database::FIRST, Effect::Subscriptions(Box::new(change)));
+        self.events.push(Event { index: self.index, database, key: Bytes::default(), effect });
     }
 
     /// Records a key's new string, or its removal.

@@ -6,7 +6,7 @@
 
 use std::{iter, mem};
 
-use super::{EntryContext, Notifications, ScriptTable, Store, Tally};
+use super::{Channels, EntryContext, Notifications, ScriptTable, Store, Tally};
 use crate::kv::database::Database;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
@@ -25,6 +25,7 @@ pub(in crate::kv) struct Databases {
     /// Counts the reads on this server, to seed their random choices.
     reads: Tally,
     pub(in crate::kv) scripts: ScriptTable,
+    pub(in crate::kv) channels: Channels,
 }
 
 impl Default for Databases {
@@ -45,6 +46,7 @@ impl From<Store> for Databases {
             notifications: Notifications::default(),
             reads: Tally::default(),
             scripts: ScriptTable::default(),
+            channels: Channels::default(),
         }
     }
 }
@@ -214,6 +216,7 @@ impl Databases {
 
     /// Calls [`Store::recompute_sums`] with one of `pairs` for each item of `iter`.
     pub(in crate::kv) fn recompute_sums(&mut self, pairs: &[Sum]) {
+        self.channels.recompute_sums();
         iter::zip(&mut self.used, pairs).for_each(|((_, store), sum)| store.recompute_sums(*sum));
         self.scripts.recompute_sum();
     }

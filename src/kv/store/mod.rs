@@ -14,6 +14,7 @@
 //! stall the server.
 
 mod change;
+mod channels;
 mod checkpoint;
 mod clock;
 mod databases;
@@ -45,6 +46,9 @@ use tombstones::Tombstones;
 
 pub(super) use change::EntryContext;
 pub use change::{Change, Effect, Event};
+pub(super) use channels::Subscribers;
+pub use channels::SubscriptionChange;
+pub(crate) use channels::{Channels, Host, Subscription, SubscriptionKind};
 pub(super) use checkpoint::Checkpoint;
 pub(super) use clock::{Clock, is_time_of_day, without_mark};
 pub(super) use databases::Databases;

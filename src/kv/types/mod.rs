@@ -19,6 +19,7 @@
 
 mod bits;
 mod blocking;
+mod channels;
 mod hash;
 mod keys;
 mod list;
@@ -32,6 +33,9 @@ mod support;
 mod table;
 
 pub(crate) use blocking::{BlockingCall, Demand, Supply};
+pub(crate) use channels::{
+    SENTINEL_CHANNELS, SubscriptionEdit, SubscriptionUpdate, is_sentinel_channel,
+};
 pub(crate) use name_index::NameIndex;
 pub(super) use support::float::{format_double, parse_double};
 pub(super) use support::{Budget, Random};

@@ -4,7 +4,9 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::support::{Arguments, Budget, Random, Reader, Run, Spec, Writer};
-use super::{NameIndex, bits, blocking, hash, keys, list, set, settings, sort, sorted_set, string};
+use super::{
+    NameIndex, bits, blocking, channels, hash, keys, list, set, settings, sort, sorted_set, string,
+};
 use crate::kv::command::{Bytes, Call, Database, KeyAccess, KeySubset, Outcome};
 use crate::kv::store::{Databases, EntryContext, Store};
 
@@ -18,12 +20,13 @@ const COMMANDS: &[&[Spec]] = &[
     bits::COMMANDS,
     keys::COMMANDS,
     sort::COMMANDS,
+    channels::COMMANDS,
     blocking::COMMANDS,
 ];
 
 /// Commands that the protocol parses, and turns into a call only in the forms that
 /// [`Command`](crate::kv::command::Command) and [`Query`](crate::kv::command::Query) lack.
-const FORMS: &[&[Spec]] = &[string::FORMS, keys::FORMS, settings::FORMS];
+const FORMS: &[&[Spec]] = &[string::FORMS, keys::FORMS, settings::FORMS, channels::FORMS];
 
 /// How many rows at the start of [`TABLE`] the protocol lists as commands.
 pub(crate) const LISTED: usize = count(COMMANDS);

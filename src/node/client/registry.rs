@@ -19,6 +19,7 @@ use crate::config::Limits;
 use crate::gateway::{Answered, ClientId};
 use crate::limits::CONNECTIONS_FOR_OPERATORS;
 use crate::node::auth::Auth;
+use crate::node::shared::pubsub::PubSubStatus;
 use crate::protocol::{self, Session};
 
 /// All open client connections.
@@ -33,6 +34,7 @@ pub struct Clients {
     memory: Arc<MemoryBudget>,
     scripts: Arc<Scripts>,
     version: AppliedVersion,
+    pubsub: Arc<PubSubStatus>,
     is_cluster_mode: bool,
     stats: Arc<RequestStats>,
     activity: Arc<Activity>,
@@ -66,6 +68,7 @@ impl Clients {
             memory,
             scripts: Arc::default(),
             version: AppliedVersion::default(),
+            pubsub: Arc::default(),
             is_cluster_mode: false,
             stats: Arc::default(),
             activity: Arc::default(),
@@ -77,6 +80,11 @@ impl Clients {
     /// Sets whether HELLO reports a Redis Cluster.
     pub fn with_cluster_mode(self, is_cluster_mode: bool) -> Clients {
         Clients { is_cluster_mode, ..self }
+    }
+
+    /// Sets the server through which the connections subscribe.
+    pub fn with_pubsub(self, status: &Arc<PubSubStatus>) -> Clients {
+        Clients { pubsub: Arc::clone(status), ..self }
     }
 
     /// Wraps an accepted socket.
@@ -93,6 +101,7 @@ impl Clients {
         }
         let mut connection = Connection::new(id, session, &self.limits, &self.memory)
             .with_users(auth)
+            .with_pubsub(&self.pubsub)
             .following(&self.version, &self.settings);
         *connection.meter() = RequestMeter::new(Some(Arc::clone(&self.stats)));
         Arc::new(Client::new(id, address, socket, connection, Arc::clone(&self.activity)))

@@ -104,6 +104,11 @@ pub enum Response {
 }
 
 impl Response {
+    /// Nothing is sent.
+    pub fn none() -> Response {
+        Response::Pushes(Vec::new())
+    }
+
     fn outcome(&self) -> RequestOutcome {
         match self {
             Response::Reply(reply) => RequestOutcome::of(reply),
@@ -177,6 +182,37 @@ impl ReplyQueue {
             }
         }
         self.answered(offset);
+    }
+
+    /// Fills the place in `slot`, into which nothing has been merged.
+    pub fn respond(&mut self, slot: Slot, response: Response) {
+        let offset = self.offset(slot);
+        self.places[offset].response = Some(response);
+        self.answered(offset);
+    }
+
+    /// Adds a message that must follow the confirmation in `slot`, but no later reply.
+    pub fn push_after(&mut self, slot: Slot, protocol: Protocol, message: &Reply) {
+        if self.has_reached(Slot(slot.0 + 1)) {
+            return protocol.encode_push_into(message, &mut self.output);
+        }
+        let offset = self.offset(slot);
+        if let Place { response: Some(Response::Pushes(pushes)), bytes, .. } =
+            &mut self.places[offset]
+        {
+            pushes.push(message.clone());
+            *bytes += PLACE_BYTES + message.bytes();
+            self.places_bytes += PLACE_BYTES + message.bytes();
+        }
+    }
+
+    /// The size of the unsent output, and of what waits behind a pending reply.
+    pub fn backlog_bytes(&self) -> usize {
+        self.output.unsent_bytes() + self.places_bytes
+    }
+
+    pub fn budget(&self) -> &MemoryBudget {
+        self.output.budget()
     }
 
     fn offset(&self, slot: Slot) -> usize {
@@ -349,7 +385,7 @@ impl ReplyQueue {
             match response {
                 Response::Reply(reply) => protocol.encode_into(&reply, &mut self.output),
                 Response::Pushes(pushes) => {
-                    pushes.iter().for_each(|it| protocol.encode_push(it, self.output.buffer()));
+                    pushes.iter().for_each(|it| protocol.encode_push_into(it, &mut self.output));
                 }
                 Response::Close(reason) => reason.encode_message(protocol, self.output.buffer()),
                 Response::Encoded(encoded) => {

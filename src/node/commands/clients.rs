@@ -101,7 +101,7 @@ fn fields(client: &Client, report: &ConnectionReport) -> String {
         ("db", &session.database.number()),
         ("sub", &report.channels),
         ("psub", &report.patterns),
-        ("ssub", &0),
+        ("ssub", &report.shard_channels),
         ("multi", &session.queued_commands.map_or(-1, |count| count as i64)),
         ("watch", &session.watched_keys),
         ("qbuf", &session.input.unparsed_bytes),

@@ -2,6 +2,7 @@
 //! master to subscribers. [`master_watch`](crate::node::shared::master_watch) says when.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use crate::config::{Member, TlsMode};
@@ -45,7 +46,9 @@ pub fn tick(node: &Node) {
     let wait_ticks = node.server.read(wait_ticks);
     let (change, queries) = {
         let mut watch = node.master_watch.lock();
-        (watch.tick(leader, wait_ticks), watch.take_settled())
+        let change = watch.tick(leader, wait_ticks);
+        node.pubsub.status.is_unavailable.store(watch.is_settled(None), Ordering::Relaxed);
+        (change, watch.take_settled())
     };
     let mut clients = Vec::new();
     if let Some(change) = change {

@@ -13,6 +13,7 @@ const ALWAYS_LISTED: [&str; 2] = ["get", "set"];
 pub fn collect(node: &Node, out: &mut Scrape) {
     requests(node, out);
     connections(node, out);
+    pubsub(node, out);
     let (store, store_max, pending, pending_bytes, level) = node.server.read(|server| {
         let (gateway, level) = (server.gateway(), server.space().level);
         let store_max = gateway.options().store_bytes_max;
@@ -64,6 +65,17 @@ fn outcome_label(outcome: RequestOutcome) -> &'static str {
         RequestOutcome::Refused => "refused",
         RequestOutcome::Unknown => "unknown",
     }
+}
+
+fn pubsub(node: &Node, out: &mut Scrape) {
+    let pubsub = &node.pubsub;
+    let [channels, patterns, shards] = pubsub.names.each_ref().map(|it| it.load(Relaxed));
+    out.gauge("pubsub_channels", "Channels with subscribers at this server.", channels + shards);
+    out.gauge("pubsub_patterns", "Patterns with subscribers at this server.", patterns);
+    let help = "Messages passed to subscribers, once for each subscription.";
+    out.counter("pubsub_messages", help, pubsub.delivered.load(Relaxed));
+    let help = "Subscribers that were disconnected because they would have missed a message.";
+    out.counter("pubsub_disconnections", help, pubsub.disconnected.load(Relaxed));
 }
 
 fn connections(node: &Node, out: &mut Scrape) {

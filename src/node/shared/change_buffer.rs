@@ -142,7 +142,7 @@ impl ChangeBuffer {
         let dropped_max = DROPPED_MAX.max(2 * changes.len());
         let mut woken = Vec::new();
         let mut state = self.state.lock();
-        for change in changes.into_iter().filter(|event| !event.is_message()) {
+        for change in changes {
             state.wake_matching(Queued::from(&change), &mut woken);
             state.bytes += weight(change.bytes());
             state.changes.push(change);

@@ -54,6 +54,11 @@ impl MasterWatch {
         if leader.is_some() { leader == self.master() && !self.is_down } else { self.is_down }
     }
 
+    /// Whether there was a live leader at the last tick.
+    pub fn has_live_master(&self) -> bool {
+        self.master.is_some() && self.leaderless_ticks == 0
+    }
+
     /// Keeps a query until the master is settled.
     pub fn add_waiting(&mut self, client: ClientId, query: TopologyQuery) {
         self.waiting.push((client, query));

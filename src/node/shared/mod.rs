@@ -26,6 +26,7 @@ pub mod peers;
 pub mod pending_handshakes;
 pub mod presence;
 pub mod process;
+pub mod pubsub;
 pub mod readiness;
 mod server;
 pub mod snapshot_files;

@@ -142,8 +142,12 @@ pub fn submit(node: &Node, requests: &mut Vec<Submission>) {
     }
 }
 
-/// Disconnects a client whose socket has accepted nothing for `limits.request_arrival_ms`.
+/// Disconnects a client whose socket has accepted nothing for `limits.request_arrival_ms`. A
+/// subscriber is limited by the size of its backlog instead.
 pub fn abort_stalled(client: &Client) {
+    if client.with_connection(|connection| connection.is_subscribed()) {
+        return client.wake();
+    }
     log::warn!("client {} does not read its replies: closing its connection", client.address);
     client.abort();
 }
@@ -165,6 +169,9 @@ pub fn close(node: &Arc<Node>, client: &Arc<Client>) {
     blocking::leave(node, client.id);
     node.server.update(|server| server.hang_up(client.id));
     node.changes.unsubscribe(client.id);
+    if client.with_connection(|connection| connection.has_subscribed()) {
+        node.pubsub.report_closed(client.id);
+    }
     node.clients.remove(client.id);
     if node.backups.is_open(client.id) {
         // Closing an unlinked snapshot frees its blocks, which is slow.

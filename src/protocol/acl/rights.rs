@@ -101,8 +101,8 @@ impl Rights {
         names: impl IntoIterator<Item = &'a Bytes>,
     ) -> Result<(), Forbidden> {
         let is_forbidden = |name: &&Bytes| match kind {
-            SubscriptionKind::Channel => !self.permissions.allows_channel(name),
             SubscriptionKind::Pattern => !self.permissions.allows_channel_pattern(name),
+            _ => !self.permissions.allows_channel(name),
         };
         let forbidden = names.into_iter().find(is_forbidden);
         forbidden.map_or(Ok(()), |name| Err(Forbidden::Channel(name.clone())))

@@ -1,64 +1,21 @@
-//! SUBSCRIBE, PSUBSCRIBE, UNSUBSCRIBE and PUNSUBSCRIBE.
-//!
-//! There is no PUBLISH, so only the events of Sentinel are ever sent. A subscription to anything
-//! else is refused, because its client would wait forever.
-
-use crate::kv::command::Bytes;
-use crate::kv::glob::Pattern;
-use crate::limits::{CHANNEL_BYTES_MAX, SUBSCRIPTIONS_MAX};
-use crate::protocol::types::{InvalidRequest, excerpt};
+//! SUBSCRIBE, UNSUBSCRIBE, and their forms for patterns and shard channels.
 
 use super::arguments::Arguments;
 use super::{Invocation, SessionCommand};
+use crate::kv::command::Bytes;
+pub(crate) use crate::kv::store::SubscriptionKind;
+use crate::limits::{CHANNEL_BYTES_MAX, SUBSCRIPTIONS_MAX};
+use crate::protocol::types::InvalidRequest;
 
-/// The channels that Sentinel clients subscribe to. Most of these events never occur here. go-redis
-/// asks for `+replica-reconf-done` and node-redis for `switch-master`, which Redis does not have.
-const SENTINEL_CHANNELS: &str = "\
-    +switch-master switch-master +sdown -sdown +odown -odown +slave +sentinel -dup-sentinel \
-    +reset-master +reboot +role-change -role-change +convert-to-slave +fix-slave-config \
-    +new-epoch +try-failover +vote-for-leader +elected-leader +selected-slave +promoted-slave \
-    +failover-detected +failover-state-select-slave +failover-state-reconf-slaves +failover-end \
-    +failover-end-for-timeout +slave-reconf-sent +slave-reconf-inprog +slave-reconf-done \
-    +replica-reconf-done +config-update-from +monitor -monitor +set +tilt -tilt";
-
-/// What a subscription names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SubscriptionKind {
-    /// One channel.
-    Channel,
-    /// All channels that match a glob.
-    Pattern,
-}
-
-impl SubscriptionKind {
-    /// Whether a subscription to `name` receives the messages of `channel`.
-    pub fn covers(self, name: &[u8], channel: &[u8]) -> bool {
-        match self {
-            SubscriptionKind::Channel => name == channel,
-            SubscriptionKind::Pattern => Pattern::new(name).matches(channel),
-        }
-    }
-}
-
-/// SUBSCRIBE channel… | PSUBSCRIBE pattern…
+/// SUBSCRIBE channel… | PSUBSCRIBE pattern… | SSUBSCRIBE channel…
 pub fn subscribe(
     arguments: Arguments<'_>,
     kind: SubscriptionKind,
 ) -> Result<Invocation, InvalidRequest> {
-    let names = names(arguments)?;
-    let has_events =
-        |name: &Bytes| SENTINEL_CHANNELS.split(' ').any(|it| kind.covers(name, it.as_bytes()));
-    if let Some(name) = names.iter().find(|name| !has_events(name)) {
-        return Err(InvalidRequest::Other(format!(
-            "cannot subscribe to '{}': there is no PUBLISH, and the only channels are Sentinel's, \
-             such as +switch-master. FEED reports changes to keys",
-            excerpt(name)
-        )));
-    }
-    Ok(Invocation::Session(SessionCommand::Subscribe(kind, names)))
+    Ok(Invocation::Session(SessionCommand::Subscribe(kind, names(arguments)?)))
 }
 
-/// UNSUBSCRIBE [channel…] | PUNSUBSCRIBE [pattern…]
+/// UNSUBSCRIBE [channel…] | PUNSUBSCRIBE [pattern…] | SUNSUBSCRIBE [channel…]
 pub fn unsubscribe(
     arguments: Arguments<'_>,
     kind: SubscriptionKind,

@@ -11,9 +11,9 @@ const COMMANDS: &str = "\
     failover fcall fcall_ro geoadd geodist geohash geopos georadius \
     georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore hexpire \
     hexpireat hexpiretime hpersist hpexpire hpexpireat hpexpiretime hpttl httl lastsave latency \
-    lolwut migrate module monitor pfadd pfcount pfdebug pfmerge pfselftest psync publish pubsub \
-    replconf replicaof restore restore-asking save shutdown slaveof spublish ssubscribe \
-    sunsubscribe sync xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread \
+    lolwut migrate module monitor pfadd pfcount pfdebug pfmerge pfselftest psync \
+    replconf replicaof restore restore-asking save shutdown slaveof \
+    sync xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread \
     xreadgroup xrevrange xsetid xtrim";
 
 #[rustfmt::skip]
@@ -29,7 +29,6 @@ const SUBCOMMANDS: &[(&str, &str)] = &[
     ("latency", "doctor graph help histogram history latest reset"),
     ("memory", "doctor malloc-stats purge"),
     ("module", "help list load loadex unload"),
-    ("pubsub", "channels help numpat numsub shardchannels shardnumsub"),
     ("script", "debug"),
     ("xgroup", "create createconsumer delconsumer destroy help setid"),
     ("xinfo", "consumers groups help stream"),

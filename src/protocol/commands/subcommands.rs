@@ -18,6 +18,7 @@ const fn row(name: &'static str, acl_categories: &'static [AclCategory]) -> Subc
 pub const fn of(command: &str) -> &'static [Subcommand] {
     match command.as_bytes() {
         b"OBJECT" => OBJECT,
+        b"PUBSUB" => PUBSUB,
         _ => &[],
     }
 }
@@ -94,6 +95,15 @@ const OBJECT: &[Subcommand] = &[
 const fn object(name: &'static str) -> Subcommand {
     Subcommand { keys: Some(Keys::Call), ..row(name, &[Keyspace, Read, Slow]) }
 }
+
+const PUBSUB: &[Subcommand] = &[
+    row("CHANNELS", &[AclCategory::PubSub, Slow]),
+    row("NUMSUB", &[AclCategory::PubSub, Slow]),
+    row("NUMPAT", &[AclCategory::PubSub, Slow]),
+    row("SHARDCHANNELS", &[AclCategory::PubSub, Slow]),
+    row("SHARDNUMSUB", &[AclCategory::PubSub, Slow]),
+    row("HELP", &[Slow]),
+];
 
 pub const SLOWLOG: &[Subcommand] =
     &[row("GET", ADMIN), row("LEN", ADMIN), row("RESET", ADMIN), row("HELP", &[Slow])];

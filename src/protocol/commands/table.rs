@@ -213,7 +213,7 @@ table! {
     "SUBSCRIBE" "channel [channel ...]", Arity::at_least(1), Connection, false,
         |a| pubsub::subscribe(a, SubscriptionKind::Channel),
         [PubSub Slow] Keyless,
-        "receives the events of Sentinel on these channels, such as +switch-master";
+        "receives the messages that are published on these channels, at any server";
     "PSUBSCRIBE" "glob [glob ...]", Arity::at_least(1), Connection, false,
         |a| pubsub::subscribe(a, SubscriptionKind::Pattern),
         [PubSub Slow] Keyless,
@@ -226,4 +226,12 @@ table! {
         |a| pubsub::unsubscribe(a, SubscriptionKind::Pattern),
         [PubSub Slow] Keyless,
         "ends these subscriptions of PSUBSCRIBE, or all";
+    "SSUBSCRIBE" "channel [channel ...]", Arity::at_least(1), Connection, false,
+        |a| pubsub::subscribe(a, SubscriptionKind::Shard),
+        [PubSub Slow] Keyless,
+        "like SUBSCRIBE, for the messages of SPUBLISH";
+    "SUNSUBSCRIBE" "[channel ...]", Arity::at_least(0), Connection, false,
+        |a| pubsub::unsubscribe(a, SubscriptionKind::Shard),
+        [PubSub Slow] Keyless,
+        "ends these subscriptions of SSUBSCRIBE, or all";
 }

@@ -27,6 +27,7 @@ use inspection::Inspection;
 pub(crate) use inspection::{SessionReport, UsageStep};
 use login::Login;
 pub(crate) use queueing::LocalSteps;
+pub(crate) use subscriptions::SubscriptionRequest;
 use subscriptions::Subscriptions;
 use transaction::Transaction;
 use version::HeldRequest;

@@ -1,76 +1,173 @@
-//! The channels and patterns that a session has subscribed to, and the messages that they select.
+//! The channels and patterns that a session has subscribed to.
 //!
 //! Confirmations and messages are *pushes*. RESP3 has a type for them, so a subscriber may send any
 //! command. In the other protocols a push looks like a reply, so it may send only a few.
+//!
+//! The session keeps the subscriptions as the client has requested them, and computes each
+//! confirmation at once. If the change must go through the log, the caller finds it in
+//! `take_subscription_request`, and holds the confirmation back until then. The channels of
+//! Sentinel are local to each server, and never go through the log.
+
+use std::collections::BTreeSet;
 
 use super::{Session, Step};
 use crate::kv::command::Bytes;
+use crate::kv::glob::Pattern;
+use crate::kv::types::{SENTINEL_CHANNELS, SubscriptionEdit, is_sentinel_channel};
+use crate::limits::{SENTINEL_PATTERN_BYTES_MAX, SENTINEL_PATTERNS_MAX};
 use crate::protocol::commands::{
     CommandId, Invocation, SessionCommand, SubscriptionKind, check_subscription_count,
 };
 use crate::protocol::types::{ClientRequest, InvalidRequest, Reply};
 use crate::protocol::wire::{Framing, Protocol};
 
+/// The memory of a name in a set, apart from its bytes.
+const NAME_OVERHEAD_BYTES: usize = 64;
+
 /// The subscriptions of one session.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Subscriptions {
-    /// Each once, oldest first.
-    list: Vec<(SubscriptionKind, Bytes)>,
-    /// That of the last SUBSCRIBE or PSUBSCRIBE. Messages are encoded like a reply to it.
+    /// The names of each kind.
+    names: [BTreeSet<Bytes>; 3],
+    /// The patterns that receive the events of Sentinel.
+    sentinel_patterns: Vec<Bytes>,
+    bytes: usize,
+    /// That of the last subscription. Messages are encoded like a reply to it.
     framing: Option<Framing>,
+    request: Option<SubscriptionRequest>,
+}
+
+/// A change that the cluster must record before it is confirmed.
+#[derive(Clone, Debug)]
+pub(crate) struct SubscriptionRequest {
+    pub(crate) edit: SubscriptionEdit,
+    /// It concerns only patterns that a client of Sentinel may use, such as `*`.
+    pub(crate) is_for_sentinel: bool,
+}
+
+/// Whether a subscription receives events of Sentinel.
+pub(super) fn is_for_sentinel(kind: SubscriptionKind, name: &[u8]) -> bool {
+    if kind != SubscriptionKind::Pattern || name.len() > SENTINEL_PATTERN_BYTES_MAX {
+        return is_local(kind, name);
+    }
+    let pattern = Pattern::new(name);
+    SENTINEL_CHANNELS.split(' ').any(|channel| pattern.matches(channel.as_bytes()))
+}
+
+/// Whether a subscription receives nothing else.
+fn is_local(kind: SubscriptionKind, name: &[u8]) -> bool {
+    kind == SubscriptionKind::Channel && is_sentinel_channel(name)
 }
 
 impl Subscriptions {
-    fn names(&self, kind: SubscriptionKind) -> impl Iterator<Item = &Bytes> {
-        self.list.iter().filter(move |(it, _)| *it == kind).map(|(_, name)| name)
+    fn of(&self, kind: SubscriptionKind) -> &BTreeSet<Bytes> {
+        &self.names[kind as usize]
     }
 
-    /// The action, the name, and how many subscriptions remain.
+    fn len(&self) -> usize {
+        self.names.iter().map(BTreeSet::len).sum()
+    }
+
+    fn iter(&self) -> impl Iterator<Item = (SubscriptionKind, &Bytes)> {
+        use SubscriptionKind::{Channel, Pattern, Shard};
+        let of = |kind| self.of(kind).iter().map(move |name| (kind, name));
+        [Channel, Pattern, Shard].into_iter().flat_map(of)
+    }
+
+    fn has_replicated(&self) -> bool {
+        self.iter().any(|(kind, name)| !is_local(kind, name))
+    }
+
+    /// Returns whether the subscription is new.
+    fn add(&mut self, kind: SubscriptionKind, name: &[u8]) -> bool {
+        let is_new = self.names[kind as usize].insert(name.into());
+        self.bytes += if is_new { NAME_OVERHEAD_BYTES + name.len() } else { 0 };
+        let has_capacity = self.sentinel_patterns.len() < SENTINEL_PATTERNS_MAX;
+        if is_new
+            && kind == SubscriptionKind::Pattern
+            && has_capacity
+            && is_for_sentinel(kind, name)
+        {
+            self.sentinel_patterns.push(name.into());
+        }
+        is_new
+    }
+
+    /// Returns whether the subscription existed.
+    fn remove(&mut self, kind: SubscriptionKind, name: &Bytes) -> bool {
+        let existed = self.names[kind as usize].remove(name);
+        self.bytes -= if existed { NAME_OVERHEAD_BYTES + name.len() } else { 0 };
+        self.sentinel_patterns.retain(|it| kind != SubscriptionKind::Pattern || it != name);
+        existed
+    }
+
+    /// The action, the name, and how many subscriptions remain. Shard channels count apart.
     fn confirmation(&self, kind: SubscriptionKind, action: &str, name: Option<Bytes>) -> Reply {
-        let prefix = if kind == SubscriptionKind::Pattern { "p" } else { "" };
+        let shards = self.of(SubscriptionKind::Shard).len();
+        let (prefix, count) = match kind {
+            SubscriptionKind::Channel => ("", self.len() - shards),
+            SubscriptionKind::Pattern => ("p", self.len() - shards),
+            SubscriptionKind::Shard => ("s", shards),
+        };
         Reply::List(vec![
             Reply::Value(format!("{prefix}{action}").into()),
             name.map_or(Reply::Nothing, Reply::Value),
-            Reply::Integer(i64::try_from(self.list.len()).unwrap_or(i64::MAX)),
+            Reply::Integer(i64::try_from(count).unwrap_or(i64::MAX)),
         ])
     }
 
     pub(super) fn held_bytes(&self) -> usize {
-        self.list.iter().map(|entry| size_of_val(entry) + entry.1.len()).sum()
+        self.bytes
     }
 }
 
 impl Session {
     /// The numbers of channels and of patterns that the connection has subscribed to.
     pub fn subscription_counts(&self) -> (usize, usize) {
-        let count = |kind| self.subscriptions.names(kind).count();
+        let count = |kind| self.subscriptions.of(kind).len();
         (count(SubscriptionKind::Channel), count(SubscriptionKind::Pattern))
     }
 
-    /// The pushes that a message on `channel` causes here, one for each matching subscription, and
+    pub(crate) fn shard_subscription_count(&self) -> usize {
+        self.subscriptions.of(SubscriptionKind::Shard).len()
+    }
+
+    /// Whether it has subscribed to more than the channels of Sentinel.
+    pub(crate) fn has_replicated_subscriptions(&self) -> bool {
+        self.subscriptions.has_replicated()
+    }
+
+    /// The protocol of messages. `None` before the first subscription, and after RESET.
+    pub(crate) fn message_protocol(&self) -> Option<Protocol> {
+        self.subscriptions.framing.map(|framing| self.protocol(framing))
+    }
+
+    /// The pushes that an event of Sentinel causes here, one for each matching subscription, and
     /// their protocol. `None` if there are none.
     pub fn pushes_for(&self, channel: &[u8], message: &[u8]) -> Option<(Vec<Reply>, Protocol)> {
+        let protocol = self.message_protocol()?;
         let push = |parts: &[&[u8]]| {
             Reply::List(parts.iter().map(|part| Reply::Value(Bytes::from(*part))).collect())
         };
-        let matching = |kind: SubscriptionKind| {
-            self.subscriptions.names(kind).filter(move |name| kind.covers(name, channel))
-        };
-        let direct =
-            matching(SubscriptionKind::Channel).map(|_| push(&[b"message", channel, message]));
-        let by_pattern = matching(SubscriptionKind::Pattern)
+        let is_direct = self.subscriptions.of(SubscriptionKind::Channel).contains(channel);
+        let direct = is_direct.then(|| push(&[b"message", channel, message]));
+        let by_pattern = (self.subscriptions.sentinel_patterns.iter())
+            .filter(|pattern| Pattern::new(pattern).matches(channel))
             .map(|pattern| push(&[b"pmessage", pattern, channel, message]));
-        let pushes: Vec<Reply> = direct.chain(by_pattern).collect();
-        let framing = self.subscriptions.framing.filter(|_| !pushes.is_empty())?;
-        Some((pushes, self.protocol(framing)))
+        let pushes: Vec<Reply> = direct.into_iter().chain(by_pattern).collect();
+        (!pushes.is_empty()).then_some((pushes, protocol))
     }
 
     /// Whether the current user has the right to all subscriptions. If not, close the connection.
     pub fn may_keep_subscriptions(&self) -> bool {
-        let is_allowed = |(kind, name): &(SubscriptionKind, Bytes)| {
-            self.rights().is_some_and(|rights| rights.check_channels(*kind, [name]).is_ok())
-        };
-        self.subscriptions.list.iter().all(is_allowed)
+        self.subscriptions.iter().all(|(kind, name)| {
+            self.rights().is_some_and(|rights| rights.check_channels(kind, [name]).is_ok())
+        })
+    }
+
+    /// What the cluster must record of the request that `next` has just returned.
+    pub(crate) fn take_subscription_request(&mut self) -> Option<SubscriptionRequest> {
+        self.subscriptions.request.take()
     }
 
     /// Subscribes to all of `names`, or to none.
@@ -86,43 +183,59 @@ impl Session {
             self.record_denial(Some(&forbidden), rights.name(), framing);
             return Err(forbidden.error(rights.name()));
         }
-        let mut new = Subscriptions { framing: Some(framing), ..self.subscriptions.clone() };
-        let mut confirmations = Vec::new();
+        let subscriptions = &mut self.subscriptions;
+        let new = names.iter().filter(|name| !subscriptions.of(kind).contains(*name));
+        check_subscription_count(subscriptions.len() + new.count())?;
+        let (mut added, mut confirmations) = (Vec::new(), Vec::new());
         for name in names {
-            if !new.names(kind).any(|it| *it == name) {
-                new.list.push((kind, name.clone()));
+            if subscriptions.add(kind, &name) && !is_local(kind, &name) {
+                added.push(name.clone());
             }
-            confirmations.push(new.confirmation(kind, "subscribe", Some(name)));
+            confirmations.push(subscriptions.confirmation(kind, "subscribe", Some(name)));
         }
-        check_subscription_count(new.list.len())?;
-        self.subscriptions = new;
+        subscriptions.framing = Some(framing);
+        subscriptions.request = (!added.is_empty()).then(|| SubscriptionRequest {
+            is_for_sentinel: added.iter().all(|name| is_for_sentinel(kind, name)),
+            edit: SubscriptionEdit::Add(kind, added),
+        });
         Ok(Step::Push(confirmations))
     }
 
     /// Without `names`, ends all subscriptions of this kind.
     pub(super) fn unsubscribe(&mut self, kind: SubscriptionKind, mut names: Vec<Bytes>) -> Step {
-        let subscriptions = &mut self.subscriptions;
-        if names.is_empty() {
-            names = subscriptions.names(kind).cloned().collect();
+        let (subscriptions, is_all) = (&mut self.subscriptions, names.is_empty());
+        if is_all {
+            names = subscriptions.of(kind).iter().cloned().collect();
         }
-        let mut confirmations = Vec::new();
+        let (mut removed, mut confirmations) = (Vec::new(), Vec::new());
         for name in names {
-            subscriptions.list.retain(|it| (it.0, &it.1) != (kind, &name));
+            if subscriptions.remove(kind, &name) && !is_local(kind, &name) {
+                removed.push(name.clone());
+            }
             confirmations.push(subscriptions.confirmation(kind, "unsubscribe", Some(name)));
         }
         if confirmations.is_empty() {
             confirmations.push(subscriptions.confirmation(kind, "unsubscribe", None));
         }
+        subscriptions.request = (!removed.is_empty()).then(|| SubscriptionRequest {
+            is_for_sentinel: removed.iter().all(|name| is_for_sentinel(kind, name)),
+            edit: SubscriptionEdit::Remove(kind, if is_all { Vec::new() } else { removed }),
+        });
         Step::Push(confirmations)
     }
 
     pub(in crate::protocol) fn clear_subscriptions(&mut self) {
-        self.subscriptions = Subscriptions::default();
+        let old = std::mem::take(&mut self.subscriptions);
+        if old.has_replicated() {
+            let is_for_sentinel = old.iter().all(|(kind, name)| is_for_sentinel(kind, name));
+            self.subscriptions.request =
+                Some(SubscriptionRequest { edit: SubscriptionEdit::Clear, is_for_sentinel });
+        }
     }
 
     /// Whether the client takes every array for a push.
     fn is_in_subscribed_mode(&self, framing: Framing) -> bool {
-        !self.subscriptions.list.is_empty() && self.protocol(framing) != Protocol::Resp3
+        self.subscriptions.len() > 0 && self.protocol(framing) != Protocol::Resp3
     }
 
     /// Refuses a command whose reply a subscriber could take for a message.

@@ -9,12 +9,15 @@
 
 use super::dispatch::is_select;
 use super::login::ReadOnlyCache;
+use super::subscriptions::is_for_sentinel;
 use super::transaction::Transaction;
 use super::{Incoming, Session, Step};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Action, Command, Database, Statement};
 use crate::limits::V4_ENTRY_BYTES_MAX;
-use crate::protocol::commands::{self, CommandId, Context, Invocation, SessionCommand};
+use crate::protocol::commands::{
+    self, CommandId, Context, Invocation, SessionCommand, SubscriptionKind,
+};
 use crate::protocol::types::{ClientRequest, InvalidRequest, Reply};
 use crate::protocol::wire::{Decoded, DecodedKind, Protocol};
 
@@ -35,7 +38,9 @@ impl Session {
     /// Records that the last [`ClientRequest::LearnVersion`] has failed. The request that waits
     /// for it gets this reply.
     pub(crate) fn refuse_held_request(&mut self, refusal: Reply) {
-        if let Some(held) = &mut self.held {
+        if !self.holds_sentinel_patterns()
+            && let Some(held) = &mut self.held
+        {
             held.refusal = Some(refusal);
         }
     }
@@ -45,6 +50,17 @@ impl Session {
         let held = self.held.as_ref().map(|held| &held.decoded.what);
         matches!(held, Some(DecodedKind::Arguments(arguments)) if is_select(&arguments[0]))
             && !self.transaction.is_open()
+    }
+
+    /// Whether the request that waits for the version is a PSUBSCRIBE such as Sentinel clients
+    /// send. It works at every version, but receives published messages only from version 6.
+    pub(crate) fn holds_sentinel_patterns(&self) -> bool {
+        let Some(DecodedKind::Arguments(arguments)) = self.held.as_ref().map(|it| &it.decoded.what)
+        else {
+            return false;
+        };
+        arguments[0].eq_ignore_ascii_case(b"PSUBSCRIBE")
+            && arguments[1..].iter().all(|name| is_for_sentinel(SubscriptionKind::Pattern, name))
     }
 
     /// Handles a request, unless it must be held back.
@@ -73,8 +89,11 @@ impl Session {
             ..self.context()
         };
         let parsed = commands::parse(arguments.clone(), context);
-        parsed.is_ok_and(|(_, it)| {
-            self.version_needed(&it.in_database(Database::FIRST)) > self.cluster_version
+        parsed.is_ok_and(|(_, it)| match it {
+            Invocation::Session(SessionCommand::Subscribe(SubscriptionKind::Pattern, _)) => {
+                ClusterVersion::V6 > self.cluster_version
+            }
+            it => self.version_needed(&it.in_database(Database::FIRST)) > self.cluster_version,
         })
     }
 
@@ -135,6 +154,9 @@ impl Session {
         let by_content = match invocation {
             Invocation::Session(SessionCommand::Select(Database::FIRST)) => None,
             Invocation::Session(SessionCommand::Select(_)) => Some(ClusterVersion::V5),
+            Invocation::Session(SessionCommand::Subscribe(kind, names)) => {
+                names.iter().any(|name| !is_for_sentinel(*kind, name)).then_some(ClusterVersion::V6)
+            }
             Invocation::Request(request) => {
                 request.statements().iter().map(|it| it.action.since()).max()
             }

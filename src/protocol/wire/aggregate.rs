@@ -45,6 +45,15 @@ impl Protocol {
         }
     }
 
+    /// Like [`encode_push`](Self::encode_push), but lets `sink` defer large values.
+    pub(crate) fn encode_push_into(self, list: &Reply, sink: &mut dyn Sink) {
+        let start = sink.buffer().len();
+        self.encode_into(list, sink);
+        if let (Protocol::Resp3, Some(sigil @ b'*')) = (self, sink.buffer().get_mut(start)) {
+            *sigil = b'>';
+        }
+    }
+
     fn encode_shape(self, shape: Shape, items: &[Reply], sink: &mut dyn Sink) {
         match (shape, items) {
             (Shape::Double, [number]) => self.encode_double(number, sink),

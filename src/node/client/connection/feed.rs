@@ -96,7 +96,7 @@ impl Connection {
                     continue;
                 }
                 Effect::Gap => unreachable!("a page ends before a gap"),
-                Effect::Message(_) | Effect::ShardMessage(_) | Effect::MessageGap => continue,
+                _ => unreachable!("the change buffer holds no messages"),
             };
             let change = Reply::Change(Change { index, key, value });
             self.replies.push_unsolicited(feed.protocol, &change);

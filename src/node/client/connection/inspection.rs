@@ -15,6 +15,7 @@ pub struct ConnectionReport {
     pub kind: ClientKind,
     pub channels: usize,
     pub patterns: usize,
+    pub shard_channels: usize,
     /// The command and the arrival of the last request.
     pub last_request: Option<(Option<CommandId>, Instant)>,
     /// A blocking command, a WAIT or a WAITINDEX is waiting.
@@ -33,12 +34,14 @@ impl Connection {
     pub fn report(&self) -> Option<ConnectionReport> {
         let awaited = self.replies.awaited_command();
         let (channels, patterns) = self.session.subscription_counts();
-        let is_subscriber = self.feed.is_some() || channels + patterns > 0;
+        let shard_channels = self.session.shard_subscription_count();
+        let is_subscriber = self.feed.is_some() || channels + patterns + shard_channels > 0;
         (!self.is_closed()).then(|| ConnectionReport {
             session: self.session.report(),
             kind: if is_subscriber { ClientKind::Subscriber } else { ClientKind::Normal },
             channels,
             patterns,
+            shard_channels,
             last_request: self.replies.trace.last(),
             is_blocked: awaited.is_some_and(CommandId::waits) || self.is_blocked_on_keys(),
             is_closing: self.phase != Phase::Open && !self.outlives_input(),

@@ -41,6 +41,7 @@ pub use self::login::LoginVerdict;
 use self::memory::Memory;
 pub use self::memory::Stall;
 use self::pipeline::Pipeline;
+use self::subscriber::Subscriber;
 pub use self::version::AppliedVersion;
 use super::answer::to_reply;
 use super::memory::MemoryBudget;
@@ -127,8 +128,7 @@ pub struct Connection {
     /// The current command is [`Command::LearnVersion`].
     is_learning_version: bool,
     reply_bytes_max: usize,
-    /// The published messages that have been queued since all output was last sent.
-    message_backlog_bytes: usize,
+    subscriber: Subscriber,
     /// Queries too slow for the applier, each with its own view of the store.
     long_queries: VecDeque<(Slot, DeferredQuery)>,
     /// A thread is working through `long_queries`.
@@ -205,7 +205,7 @@ impl Connection {
             settings: Arc::default(),
             is_learning_version: false,
             reply_bytes_max: limits.reply_bytes,
-            message_backlog_bytes: 0,
+            subscriber: Subscriber::default(),
             long_queries: VecDeque::new(),
             is_running_queries: false,
             request_deadline: None,
@@ -306,6 +306,7 @@ impl Connection {
         if self.is_closed() {
             return;
         }
+        let Some(answer) = self.settle_subscription(slot, answer) else { return };
         let Some(answer) = self.end_wait(slot, answer) else { return };
         let mut answer = self.check_answer(slot, answer);
         self.usages.convert(slot, &mut answer);
@@ -424,10 +425,11 @@ impl Connection {
         self.phase == Phase::Closed
     }
 
-    /// Whether the server can stop without losing a reply. Unsent changes of a FEED do not count,
-    /// because its client resumes at another server.
+    /// Whether the server can stop without losing a reply. Unsent changes of a FEED and messages do
+    /// not count, because their client resumes at another server.
     pub fn is_idle(&self) -> bool {
-        self.is_drained() || (self.feed.is_some() && self.replies.is_answered())
+        let listens = self.feed.is_some() || self.has_subscribed();
+        self.is_drained() || (listens && self.replies.is_answered())
     }
 
     /// Measures the requests. Give it the time before each batch of answers.
@@ -445,7 +447,8 @@ impl Connection {
         self.protocol_error.take()
     }
 
-    fn is_drained(&self) -> bool {
+    /// Whether every reply has been sent.
+    pub fn is_drained(&self) -> bool {
         self.replies.is_answered() && self.replies.unsent_bytes() == 0 && !self.outlives_input()
     }
 

@@ -91,6 +91,9 @@ impl Connection {
 
     /// What must happen before the next request is parsed, if anything.
     fn obstacle(&mut self, turn: &Turn<'_>) -> Option<Action> {
+        if self.phase != Phase::Open {
+            return Some(Action::Continue);
+        }
         if self.is_suspended() {
             return Some(Action::Wait);
         }
@@ -163,12 +166,12 @@ impl Connection {
                     self.route_request(request, place, turn);
                 }
             },
-            Step::Reply(reply) => self.respond(Response::Reply(reply), place, turn),
+            Step::Reply(reply) => self.respond_or_subscribe(Response::Reply(reply), place, turn),
             Step::Push(pushes) => {
                 let pushed_bytes: usize = pushes.iter().map(Reply::bytes).sum();
                 turn.reply_bytes += pushed_bytes.max(REPLY_BYTES_MIN);
                 let place = Place { bytes: bytes + pushed_bytes, ..place };
-                self.respond(Response::Pushes(pushes), place, turn);
+                self.respond_or_subscribe(Response::Pushes(pushes), place, turn);
             }
             Step::Close(reason) => {
                 self.protocol_error = Some(reason.to_string());
@@ -244,6 +247,22 @@ impl Connection {
             self.expect_local_steps(slot);
         }
         self.submit(Unsubmitted::Write(proposal), Place { is_write: true, ..place }, turn);
+    }
+
+    /// A request that the session has answered. If it changes subscriptions, the response waits
+    /// until the cluster has recorded that.
+    fn respond_or_subscribe(&mut self, response: Response, place: Place, turn: &mut Turn<'_>) {
+        let request = self.session.take_subscription_request();
+        let is_optional = request.as_ref().is_some_and(|it| it.is_for_sentinel);
+        let Some(proposal) = request.and_then(|it| self.subscription_write(it)) else {
+            return self.respond(response, place, turn);
+        };
+        if let Some(refusal) = self.pipeline_refusal().or_else(|| self.session.exclusion_reply()) {
+            self.respond(Response::Reply(refusal), place, turn);
+            return self.end_subscriptions_silently();
+        }
+        self.propose(proposal, place, turn);
+        self.await_confirmation(response, is_optional);
     }
 
     /// A request whose reply is known at once.

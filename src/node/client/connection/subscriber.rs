@@ -1,37 +1,224 @@
-//! Published messages on a [`Connection`].
+//! Subscriptions and published messages on a [`Connection`].
 //!
-//! A message takes a place in the reply queue, like a reply. It therefore follows the confirmation
-//! of its SUBSCRIBE, and precedes that of a later UNSUBSCRIBE.
+//! A change of subscriptions is a write in the connection's pipeline. It is not the gateway's answer
+//! that confirms it, but the publisher, in its place among the messages. If the write fails, the
+//! session and the cluster may disagree, so the connection is closed.
+//!
+//! A pattern such as `*` must receive the events of Sentinel even if the cluster cannot record it.
+//! It is then confirmed *provisionally*, and the connection is closed once the cluster can.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use super::{Connection, Phase};
+use crate::gateway::{Answer, Slot};
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::command::{Outcome, Proposal};
+use crate::kv::types::{SubscriptionEdit, SubscriptionUpdate};
 use crate::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
+use crate::node::client::answer::to_reply;
 use crate::node::client::reply_queue::{Place, Response};
-use crate::protocol::Reply;
+use crate::node::shared::pubsub::PubSubStatus;
 use crate::protocol::topology::Event;
+use crate::protocol::{Protocol, Reply, SubscriptionRequest};
+
+/// A connection's state as a subscriber.
+#[derive(Default)]
+pub(super) struct Subscriber {
+    status: Arc<PubSubStatus>,
+    /// The changes that lack their confirmation or the gateway's answer, oldest first.
+    pending: VecDeque<Pending>,
+    /// The number of the last change.
+    number: u64,
+    /// The slot of the last confirmation. Messages must follow it.
+    confirmed: Option<Slot>,
+    is_provisional: bool,
+}
+
+struct Pending {
+    slot: Slot,
+    number: u64,
+    /// `None` once the place has been filled.
+    confirmation: Option<Response>,
+    is_answered: bool,
+    /// It may be confirmed provisionally.
+    is_optional: bool,
+}
 
 impl Connection {
-    /// Queues the events that the client has subscribed to. Returns whether there were any, in
-    /// which case the caller must wake the driver.
-    pub fn deliver(&mut self, events: &[Event]) -> bool {
-        if self.phase != Phase::Open {
+    /// Makes a new connection subscribe through this server.
+    pub fn with_pubsub(mut self, status: &Arc<PubSubStatus>) -> Connection {
+        self.subscriber.status = Arc::clone(status);
+        self
+    }
+
+    // ---- Changes of subscriptions. ----
+
+    /// The write for a change that the session has made, or `None` if it is confirmed at once.
+    pub(super) fn subscription_write(&mut self, request: SubscriptionRequest) -> Option<Proposal> {
+        let SubscriptionRequest { edit, is_for_sentinel } = request;
+        let is_recordable = self.version.get() >= ClusterVersion::V6 && !self.is_unavailable();
+        let is_added = matches!(edit, SubscriptionEdit::Add(..));
+        if is_for_sentinel && (self.subscriber.is_provisional || is_added && !is_recordable) {
+            self.subscriber.make_provisional();
+            return None;
+        }
+        self.subscriber.number += 1;
+        let (client, number) = (self.id.0, self.subscriber.number);
+        let update = SubscriptionUpdate::Edit { client, number, edit };
+        Some(update.into_proposal(self.subscriber.status.host))
+    }
+
+    /// The last `subscription_write` has taken the last place in the reply queue.
+    pub(super) fn await_confirmation(&mut self, confirmation: Response, is_optional: bool) {
+        let (slot, number) = (Slot(self.replies.next_slot().0 - 1), self.subscriber.number);
+        let confirmation = Some(confirmation);
+        let pending = Pending { slot, number, confirmation, is_answered: false, is_optional };
+        self.subscriber.pending.push_back(pending);
+    }
+
+    /// Takes the answer if it is that of a change of subscriptions, and otherwise returns it.
+    pub(super) fn settle_subscription(&mut self, slot: Slot, answer: Answer) -> Option<Answer> {
+        let Ok(at) = self.subscriber.pending.binary_search_by_key(&slot, |it| it.slot) else {
+            return Some(answer);
+        };
+        let pending = &mut self.subscriber.pending[at];
+        pending.is_answered = true;
+        let is_done = matches!(answer, Answer::Done(Outcome::Done));
+        if let Some(confirmation) = pending.confirmation.take_if(|_| !is_done) {
+            if pending.is_optional && !matches!(answer, Answer::Done(_)) {
+                self.subscriber.make_provisional();
+                self.replies.respond(slot, confirmation);
+            } else {
+                // Libraries resubscribe after a disconnection, but give up after an error.
+                let is_silent = self.is_subscribed_in_resp() && !matches!(answer, Answer::Done(_));
+                let error = Response::Reply(to_reply(answer));
+                self.replies.respond(slot, if is_silent { Response::none() } else { error });
+                self.end_subscriptions_silently();
+            }
+        }
+        self.subscriber.drop_settled();
+        None
+    }
+
+    /// The change with this number has been applied. Returns `false` if the connection has given up
+    /// on it, in which case the caller must have its subscriptions removed.
+    pub fn confirm(&mut self, number: u64) -> bool {
+        let (is_closed, pending) = (self.is_closed(), &mut self.subscriber.pending);
+        let at = pending.binary_search_by_key(&number, |it| it.number).ok().filter(|_| !is_closed);
+        let Some(pending) = at.map(|at| &mut pending[at]) else { return false };
+        let Some(confirmation) = pending.confirmation.take() else { return false };
+        self.subscriber.confirmed = Some(pending.slot);
+        self.replies.respond(pending.slot, confirmation);
+        self.subscriber.drop_settled();
+        true
+    }
+
+    /// Closes the connection after its pending replies. Returns whether it was open.
+    pub fn end_subscriptions(&mut self, reason: &str) -> bool {
+        let is_open = self.phase == Phase::Open;
+        if is_open && let Some(protocol @ Protocol::Line(_)) = self.session.message_protocol() {
+            let error = Reply::err(format!("this subscription has ended: {reason}; reconnect"));
+            self.replies.push(Place::new(protocol, 0, Some(Response::Reply(error))));
+        }
+        self.end_subscriptions_silently();
+        is_open
+    }
+
+    pub(super) fn end_subscriptions_silently(&mut self) {
+        if self.phase == Phase::Open {
+            self.phase = Phase::Draining { then_linger: false };
+        }
+    }
+
+    // ---- Messages. ----
+
+    /// Queues a published message, ahead of the replies that are pending. Returns whether it did.
+    pub fn push(&mut self, message: &Reply) -> bool {
+        let protocol = self.session.message_protocol().filter(|_| self.phase == Phase::Open);
+        let Some((protocol, confirmed)) = protocol.zip(self.subscriber.confirmed) else {
+            return false;
+        };
+        // Such a connection may have unsubscribed without the cluster's knowledge.
+        if self.subscriber.is_provisional {
             return false;
         }
-        if self.replies.is_answered() && self.replies.unsent_bytes() == 0 {
-            self.message_backlog_bytes = 0;
-        }
+        self.replies.push_after(confirmed, protocol, message);
+        true
+    }
+
+    /// Whether the client has left too much unread. While the memory budget is exceeded, it may
+    /// keep only `share_bytes`.
+    pub fn is_too_slow_for_messages(&self, share_bytes: usize) -> bool {
+        let budget = self.replies.budget();
+        let is_exceeded = budget.used_bytes() > budget.limit_bytes();
+        let bytes_max = if is_exceeded { share_bytes } else { budget.limit_bytes() };
+        self.replies.backlog_bytes() > bytes_max.min(SUBSCRIBER_BACKLOG_BYTES_MAX)
+    }
+
+    /// Queues the events of Sentinel that the client has subscribed to, behind the pending replies.
+    /// Returns whether there were any, in which case the caller must wake the driver.
+    pub fn deliver(&mut self, events: &[Event]) -> bool {
         let mut is_subscribed = false;
         for Event { channel, message } in events {
             let pushes = self.session.pushes_for(channel.as_bytes(), message.as_bytes());
-            let Some((pushes, protocol)) = pushes else { continue };
+            let Some((pushes, protocol)) = pushes.filter(|_| self.phase == Phase::Open) else {
+                continue;
+            };
+            if self.is_too_slow_for_messages(usize::MAX) {
+                self.protocol_error = Some("it does not read the messages of its channels".into());
+                self.abort();
+                return true;
+            }
             let bytes = pushes.iter().map(Reply::bytes).sum();
             self.replies.push(Place::new(protocol, bytes, Some(Response::Pushes(pushes))));
-            self.message_backlog_bytes += bytes;
             is_subscribed = true;
         }
-        if self.message_backlog_bytes > SUBSCRIBER_BACKLOG_BYTES_MAX {
-            self.protocol_error = Some("it does not read the messages of its channels".to_owned());
-            self.abort();
-        }
         is_subscribed
+    }
+
+    // ---- Queries. ----
+
+    /// Whether the connection is open and expects published messages.
+    pub fn is_subscribed(&self) -> bool {
+        self.phase == Phase::Open
+            && self.has_subscribed()
+            && self.session.has_replicated_subscriptions()
+    }
+
+    /// Whether the cluster has ever recorded a change of its subscriptions.
+    pub fn has_subscribed(&self) -> bool {
+        self.subscriber.confirmed.is_some()
+    }
+
+    /// Whether it has a pattern that the cluster has not recorded.
+    pub fn is_provisional(&self) -> bool {
+        self.subscriber.is_provisional
+    }
+
+    pub(super) fn is_unavailable(&self) -> bool {
+        self.subscriber.status.is_unavailable.load(Relaxed)
+    }
+
+    fn is_subscribed_in_resp(&self) -> bool {
+        let protocol = self.session.message_protocol();
+        self.has_subscribed() && matches!(protocol, Some(Protocol::Resp2 | Protocol::Resp3))
+    }
+}
+
+impl Subscriber {
+    fn make_provisional(&mut self) {
+        self.is_provisional = true;
+        self.status.has_provisional.store(true, Relaxed);
+    }
+
+    fn drop_settled(&mut self) {
+        while self.pending.pop_front_if(|it| it.is_answered && it.confirmation.is_none()).is_some()
+        {
+        }
+        if self.pending.is_empty() {
+            self.pending.shrink_to(4);
+        }
     }
 }

@@ -39,6 +39,9 @@ impl Connection {
     /// Has the driver bring the version up to date. The client has not sent this command, and gets
     /// no reply to it.
     pub(super) fn learn_version(&mut self) {
+        if self.is_unavailable() && self.session.holds_sentinel_patterns() {
+            return;
+        }
         if self.refuse_request(&ClientRequest::LearnVersion).is_none() {
             self.schedule(Command::LearnVersion, Place::new(Protocol::Silence, 0, None));
             self.is_learning_version = true;

@@ -14,6 +14,9 @@ type Counter = (String, u64);
 
 pub fn stats(node: &Node) -> Vec<String> {
     let mut lines: Vec<String> = general(node).iter().map(|it| line(node, it)).collect();
+    let names = ["pubsub_channels", "pubsub_patterns", "pubsubshard_channels"];
+    let counts = names.iter().zip(&node.pubsub.names);
+    lines.extend(counts.map(|(name, count)| format!("{name}:{}", count.load(Relaxed))));
     let [requests, input, output] = node.clients.activity().rates.lock().per_second();
     lines.extend([
         format!("instantaneous_ops_per_sec:{requests:.0}"),
@@ -73,6 +76,8 @@ fn general(node: &Node) -> Vec<Counter> {
         ("expired_keys", node.expired_keys.load(Relaxed)),
         ("evicted_keys", 0),
         ("evicted_clients", node.clients.memory().evictions()),
+        ("pubsub_messages_delivered", node.pubsub.delivered.load(Relaxed)),
+        ("pubsub_clients_disconnected", node.pubsub.disconnected.load(Relaxed)),
         ("keyspace_hits", activity.hits.load(Relaxed)),
         ("keyspace_misses", activity.misses.load(Relaxed)),
         ("total_error_replies", errors),

@@ -1,7 +1,11 @@
 //! Published messages.
 
 use super::{Driver, driver};
+use crate::gateway::{Answer, Slot};
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::command::Outcome;
 use crate::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
+use crate::protocol::Reply;
 use crate::protocol::topology::Event;
 
 fn publish(driver: &mut Driver, message: &str) -> bool {
@@ -23,17 +27,62 @@ fn a_message_lies_between_the_confirmations_even_if_an_earlier_reply_is_pending(
     );
 }
 
+fn at_version_6() -> Driver {
+    let driver = driver();
+    driver.connection.version.raise(ClusterVersion::V6);
+    driver
+}
+
+fn push(driver: &mut Driver, message: &str) -> bool {
+    driver.connection.push(&Reply::List(vec![Reply::Value(message.into())]))
+}
+
 #[test]
-fn only_a_subscriber_that_does_not_read_is_disconnected() {
-    let mut driver = driver();
-    driver.receive("SUBSCRIBE +sdown\n");
-    let message = "x".repeat(SUBSCRIBER_BACKLOG_BYTES_MAX / 2);
-    for _ in 0..3 {
-        publish(&mut driver, &message);
-        assert!(driver.send().contains(&message));
+fn confirmations_and_messages_are_sent_in_log_order() {
+    let mut driver = at_version_6();
+    driver.receive("INCR a\nSUBSCRIBE c\nUNSUBSCRIBE\n");
+    assert_eq!(driver.slots(), [0, 1, 2]);
+    driver.connection.complete(Slot(1), Answer::Done(Outcome::Done));
+    assert!(driver.connection.confirm(1) && push(&mut driver, "first"));
+    assert_eq!(driver.send(), "");
+    driver.answer(0, 1);
+    driver.connection.complete(Slot(2), Answer::Done(Outcome::Done));
+    assert!(push(&mut driver, "second") && driver.connection.confirm(2));
+    assert_eq!(
+        driver.send().replace('\n', " "),
+        ":1 *3 +subscribe +c :1 *1 +first *1 +second *3 +unsubscribe +c :0 "
+    );
+}
+
+#[test]
+fn a_subscription_with_an_unknown_outcome_closes_the_connection() {
+    let mut driver = at_version_6();
+    driver.receive("SUBSCRIBE c\n");
+    driver.connection.complete(Slot(0), Answer::Unknown);
+    assert!(!driver.connection.confirm(1), "it must be removed if it is applied after all");
+    assert!(driver.send().starts_with("-UNKNOWN") && driver.connection.is_closed());
+}
+
+#[test]
+fn a_pattern_for_sentinel_is_confirmed_even_if_the_cluster_cannot_record_it() {
+    let mut driver = at_version_6();
+    driver.receive("PSUBSCRIBE *\n");
+    driver.connection.complete(Slot(0), Answer::Unknown);
+    assert!(publish(&mut driver, "m") && driver.connection.is_provisional());
+    let expected = "*3 +psubscribe +* :1 *4 +pmessage +* ++sdown +m ";
+    assert_eq!(driver.send().replace('\n', " "), expected);
+}
+
+#[test]
+fn only_a_subscriber_that_does_not_read_is_too_slow() {
+    let mut driver = at_version_6();
+    driver.receive("SUBSCRIBE c\n");
+    driver.connection.confirm(1);
+    driver.send();
+    let message = Reply::List(vec![Reply::Value(vec![0; 1 << 20].into())]);
+    for _ in 0..SUBSCRIBER_BACKLOG_BYTES_MAX >> 20 {
+        assert!(!driver.connection.is_too_slow_for_messages(0));
+        driver.connection.push(&message);
     }
-    for is_closed in [false, true] {
-        publish(&mut driver, &message);
-        assert_eq!(driver.connection.is_closed(), is_closed);
-    }
+    assert!(driver.connection.is_too_slow_for_messages(0));
 }
