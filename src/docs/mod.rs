@@ -25,6 +25,7 @@ chapters! {
     monitoring = "monitoring.md",
     operations = "operations.md",
     performance = "performance.md",
+    pubsub = "pubsub.md",
     raft_notes = "raft-notes.md",
     redis = "redis.md",
     security = "security.md",

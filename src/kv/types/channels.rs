@@ -22,7 +22,7 @@ pub(super) const COMMANDS: &[Spec] = commands! {
     "SPUBLISH" "channel message", exactly(2), Shrink(publish_to_shard),
         [PubSub Fast] [],
         "like PUBLISH, for the subscribers of SSUBSCRIBE";
-    "PUBSUB" "CHANNELS|SHARDCHANNELS [glob] | NUMSUB|SHARDNUMSUB [channel ...] | NUMPAT | HELP",
+    "PUBSUB" "CHANNELS|NUMSUB|NUMPAT|SHARDCHANNELS|SHARDNUMSUB|HELP [argument ...]",
         at_least(1), Inspect(pubsub),
         [PubSub Slow] [],
         "describes the subscriptions on all servers";
@@ -31,7 +31,8 @@ pub(super) const COMMANDS: &[Spec] = commands! {
 /// No client can send it: the protocol has no command with this name.
 pub(super) const FORMS: &[Spec] = commands! {
     since V6;
-    "SUBSCRIPTIONS" "server incarnation update ...", at_least(3), Shrink(subscriptions::update),
+    "SUBSCRIPTIONS" "server incarnation ADD|REMOVE|CLEAR|CLOSE|ABSENT|PRESENT|FORGET \
+        [client number CHANNEL|PATTERN|SHARD name ...]", at_least(3), Shrink(subscriptions::update),
         [PubSub Slow] [],
         "records a change to the subscriptions of a server";
 };

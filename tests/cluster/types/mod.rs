@@ -3,4 +3,5 @@
 mod connection;
 mod feed;
 mod keys;
+mod pubsub;
 mod snapshots;

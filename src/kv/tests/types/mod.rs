@@ -11,6 +11,7 @@
 //! | an error | `-ERR syntax error`, or `-NotInteger` for a variant; `-WRONGTYPE` stands alone |
 
 mod bits;
+mod channels;
 mod databases;
 mod entries;
 mod events;

@@ -1,0 +1,163 @@
+//! Publish/subscribe across a cluster.
+
+use std::io::{self, Read};
+
+use crate::support::{Cluster, Connection, LEADER_TIMEOUT, Protocol, REPLY_TIMEOUT, wait_for};
+
+fn open(cluster: &Cluster, id: usize) -> Connection {
+    Connection::open(&cluster.address(id))
+}
+
+/// The reply in one line.
+fn call(connection: &mut Connection, request: &str) -> String {
+    connection.request(request).join(" ")
+}
+
+/// A connection that can publish.
+fn publisher(cluster: &Cluster, id: usize) -> Connection {
+    wait_for("cluster version 6", LEADER_TIMEOUT, || {
+        let mut connection = open(cluster, id);
+        (connection.call("PUBSUB NUMPAT").starts_with(':')).then_some(connection)
+    })
+}
+
+fn subscriber(cluster: &Cluster, id: usize, request: &str) -> Connection {
+    let mut connection = publisher(cluster, id);
+    assert!(call(&mut connection, request).ends_with(" :1"), "{request}");
+    connection
+}
+
+fn await_subscribers(connection: &mut Connection, channel: &str, count: usize) {
+    wait_for(&format!("{count} subscribers"), LEADER_TIMEOUT, || {
+        let reply = call(connection, &format!("PUBSUB NUMSUB {channel}"));
+        reply.ends_with(&format!(" :{count}")).then_some(())
+    });
+}
+
+#[test]
+fn every_server_delivers_in_order_and_counts_all_subscribers() {
+    let cluster = Cluster::start(3);
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let mut writer = publisher(&cluster, leader);
+    assert_eq!(writer.call("PUBLISH news early"), ":0");
+    let mut subscribers = [1, 2, 3].map(|id| subscriber(&cluster, id, "SUBSCRIBE news"));
+    let mut pattern = subscriber(&cluster, follower, "PSUBSCRIBE *");
+    let mut shard = subscriber(&cluster, follower, "SSUBSCRIBE news");
+
+    assert!(writer.call("PUBLISH +switch-master forged").starts_with("-ERR this channel"));
+    assert!(writer.call("SUBSCRIPTIONS 1 1 FORGET").starts_with("-ERR unknown command"));
+    writer.send("MULTI\nPUBLISH news 1\nSPUBLISH news s\nPUBLISH news \"2\\n\"\n");
+    (0..4).for_each(|_| drop(writer.line()));
+    assert_eq!(call(&mut writer, "EXEC"), "*3 :4 :1 :4");
+    for request in ["ONCE me 1 PUBLISH news 3", "ONCE me 1 PUBLISH news 3", "PUBLISH news 4"] {
+        assert_eq!(writer.call(request), ":4");
+    }
+    for message in ["+1", "\"2\\n\"", "+3", "+4"] {
+        for subscriber in &mut subscribers {
+            assert_eq!(subscriber.reply(), ["*3", "+message", "+news", message]);
+        }
+        assert_eq!(pattern.reply(), ["*4", "+pmessage", "+*", "+news", message]);
+    }
+    assert_eq!(shard.reply(), ["*3", "+smessage", "+news", "+s"]);
+    assert_eq!(call(&mut pattern, "RESET"), "+RESET");
+    assert_eq!(call(&mut subscribers[leader - 1], "UNSUBSCRIBE"), "*3 +unsubscribe +news :0");
+    assert_eq!(writer.call("PUBLISH news 5"), ":2");
+
+    // A restarted server has no subscribers, and delivers nothing of what it replays.
+    cluster.restart(follower);
+    await_subscribers(&mut writer, "news", 1);
+    let mut late = subscriber(&cluster, follower, "SUBSCRIBE news");
+    assert_eq!(writer.call("PUBLISH news 6"), ":2");
+    assert_eq!(late.reply()[3], "+6");
+    drop((subscribers, late));
+    await_subscribers(&mut writer, "news", 0);
+}
+
+#[test]
+fn in_resp3_a_pipeline_sees_its_own_subscriptions_even_while_the_store_is_full() {
+    let cluster = Cluster::start(1);
+    let mut connection = publisher(&cluster, 1);
+    assert_eq!(connection.call("SET a 1"), "+OK");
+    assert_eq!(connection.call("CONFIG SET maxmemory 1"), "+OK");
+    assert!(connection.call("SET b 1").starts_with("-OOM"));
+    let requests = "HELLO 3,PUBLISH c 0,SUBSCRIBE c,PUBLISH c 1,UNSUBSCRIBE c,PUBLISH c 2,QUIT";
+    connection.send(&requests.split(',').map(|it| Protocol::Resp.encode(it)).collect::<String>());
+    let output = connection.read_to_end().replace("\r\n", " ");
+    let message = ">3 $7 message $1 c $1 1 ";
+    assert_eq!(output.matches("message").count(), 1, "{output}");
+    assert!(output.find(" subscribe") < output.find(message), "{output}");
+    assert!(output.find(message) < output.find("unsubscribe"), "{output}");
+    let rest = ":0 >3 $9 subscribe $1 c :1 :1 >3 $11 unsubscribe $1 c :0 :0 +OK ";
+    assert!(output.replace(message, "").ends_with(rest), "{output}");
+}
+
+#[test]
+#[ignore = "sends 200 MiB"]
+fn only_the_subscriber_that_does_not_read_is_disconnected() {
+    let cluster = Cluster::start(1);
+    let mut writer = publisher(&cluster, 1);
+    let [mut reader, slow] = [(); 2].map(|()| subscriber(&cluster, 1, "SUBSCRIBE c"));
+    let message = "x".repeat(16 * 1024 * 1024);
+    for _ in 0..12 {
+        assert!(writer.call(&format!("PUBLISH c {message}")).starts_with(':'));
+        assert!(reader.reply()[3][1..] == message);
+    }
+    await_subscribers(&mut writer, "c", 1);
+    let received = io::copy(&mut slow.clone_stream().take(u64::MAX), &mut io::sink()).unwrap_or(0);
+    assert!(received < message.len() as u64);
+    assert!(call(&mut writer, "INFO stats").contains("pubsub_clients_disconnected:1"));
+}
+
+#[test]
+#[ignore = "waits for several election timeouts"]
+fn a_server_that_is_cut_off_disconnects_its_subscribers_but_serves_sentinel_clients() {
+    let cluster = Cluster::prepare(3);
+    cluster.set("teaching", "faults = true");
+    cluster.limit("request_deadline_ms = 1500");
+    cluster.start_all();
+    let (mut writer, id) = (publisher(&cluster, cluster.leader()), cluster.follower());
+    let mut cut_off = subscriber(&cluster, id, "SUBSCRIBE c");
+    let mut sentinel = subscriber(&cluster, id, "SUBSCRIBE -sdown");
+    assert!(!call(&mut open(&cluster, id), &format!("FAULT PARTITION {id}")).starts_with('-'));
+    assert!(cut_off.read_to_end().contains("cut off"));
+    await_subscribers(&mut writer, "c", 0);
+    assert!(open(&cluster, id).call("SUBSCRIBE c").starts_with('-'));
+    let mut provisional = open(&cluster, id);
+    assert_eq!(call(&mut provisional, "PSUBSCRIBE *"), "*3 +psubscribe +* :1");
+
+    assert!(!call(&mut open(&cluster, id), "FAULT HEAL").starts_with('-'));
+    assert_eq!(sentinel.reply()[2], "+-sdown");
+    let rest = provisional.read_to_end();
+    assert!(rest.contains("-sdown") && rest.contains("subscription has ended"), "{rest}");
+    let _again = subscriber(&cluster, id, "SUBSCRIBE d");
+    await_subscribers(&mut writer, "c", 0);
+}
+
+#[test]
+#[ignore = "waits for several election timeouts"]
+fn a_paused_server_is_not_counted_and_disconnects_its_subscribers_only_if_it_skips_entries() {
+    let cluster = Cluster::prepare(3);
+    cluster.set("storage", "snapshot_entries = 400\nlog_tail_bytes = 0");
+    cluster.start_all();
+    let (leader, id) = (cluster.leader(), cluster.follower());
+    let mut writer = publisher(&cluster, leader);
+    let mut paused = subscriber(&cluster, id, "SUBSCRIBE c");
+    cluster.pause(id);
+    await_subscribers(&mut writer, "c", 0);
+    assert_eq!(writer.call("PUBLISH c kept"), ":0");
+    cluster.resume(id);
+    assert_eq!(paused.reply()[3], "+kept");
+    await_subscribers(&mut writer, "c", 1);
+
+    cluster.pause(id);
+    await_subscribers(&mut writer, "c", 0);
+    let message = "x".repeat(60_000);
+    for _ in 0..1000 {
+        assert_eq!(writer.call(&format!("PUBLISH other {message}")), ":0");
+    }
+    wait_for("a snapshot", REPLY_TIMEOUT, || cluster.status(leader).filter(|it| it.snapshot > 0));
+    cluster.resume(id);
+    assert!(paused.read_to_end().contains("skipped entries"));
+    let _again = subscriber(&cluster, id, "SUBSCRIBE d");
+    await_subscribers(&mut writer, "c", 0);
+}
