@@ -52,7 +52,7 @@ fn every_server_delivers_in_order_and_counts_all_subscribers() {
     for request in ["ONCE me 1 PUBLISH news 3", "ONCE me 1 PUBLISH news 3", "PUBLISH news 4"] {
         assert_eq!(writer.call(request), ":4");
     }
-    for message in ["+1", "\"2\\n\"", "+3", "+4"] {
+    for message in ["+1", "+\"2\\n\"", "+3", "+4"] {
         for subscriber in &mut subscribers {
             assert_eq!(subscriber.reply(), ["*3", "+message", "+news", message]);
         }
@@ -94,7 +94,9 @@ fn in_resp3_a_pipeline_sees_its_own_subscriptions_even_while_the_store_is_full()
 #[test]
 #[ignore = "sends 200 MiB"]
 fn only_the_subscriber_that_does_not_read_is_disconnected() {
-    let cluster = Cluster::start(1);
+    let cluster = Cluster::prepare(1);
+    cluster.limit("client_memory_bytes = 2000000000");
+    cluster.start_all();
     let mut writer = publisher(&cluster, 1);
     let [mut reader, slow] = [(); 2].map(|()| subscriber(&cluster, 1, "SUBSCRIBE c"));
     let message = "x".repeat(16 * 1024 * 1024);

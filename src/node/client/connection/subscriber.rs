@@ -34,6 +34,8 @@ pub(super) struct Subscriber {
     /// The slot of the last confirmation. Messages must follow it.
     confirmed: Option<Slot>,
     is_provisional: bool,
+    /// It may have missed a message, so it must get no later one.
+    has_ended: bool,
 }
 
 struct Pending {
@@ -127,6 +129,7 @@ impl Connection {
     }
 
     pub(super) fn end_subscriptions_silently(&mut self) {
+        self.subscriber.has_ended = true;
         if self.phase == Phase::Open {
             self.phase = Phase::Draining { then_linger: false };
         }
@@ -136,14 +139,14 @@ impl Connection {
 
     /// Queues a published message, ahead of the replies that are pending. Returns whether it did.
     pub fn push(&mut self, message: &Reply) -> bool {
-        let protocol = self.session.message_protocol().filter(|_| self.phase == Phase::Open);
-        let Some((protocol, confirmed)) = protocol.zip(self.subscriber.confirmed) else {
+        let Subscriber { confirmed, is_provisional, has_ended, .. } = self.subscriber;
+        // After QUIT, messages may still precede the last replies.
+        let is_listening = self.phase == Phase::Open || !self.replies.is_answered();
+        // A provisional subscriber may have unsubscribed without the cluster's knowledge.
+        let confirmed = confirmed.filter(|_| is_listening && !has_ended && !is_provisional);
+        let Some((protocol, confirmed)) = self.session.message_protocol().zip(confirmed) else {
             return false;
         };
-        // Such a connection may have unsubscribed without the cluster's knowledge.
-        if self.subscriber.is_provisional {
-            return false;
-        }
         self.replies.push_after(confirmed, protocol, message);
         true
     }
