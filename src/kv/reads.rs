@@ -97,6 +97,9 @@ fn read_call(
     context: &QueryContext,
     seed: u64,
 ) -> Outcome {
+    if !call.inspects() {
+        return evaluate(call, databases.get(database), None, context, seed);
+    }
     let budget = Budget::new(context.work_left, context.reply_bytes_max, 0);
     call.read(databases, database, &budget, &Random::new(seed))
 }
@@ -109,7 +112,7 @@ fn evaluate(
     seed: u64,
 ) -> Outcome {
     let budget = Budget::new(context.work_left, context.reply_bytes_max, 0);
-    call.evaluate(store, subset, &budget, &Random::new(seed))
+    call.evaluate_at(context.now_ms, store, subset, &budget, &Random::new(seed))
 }
 
 impl DeferredQuery {

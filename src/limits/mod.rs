@@ -22,6 +22,7 @@
 //! | `numbers.rs` | floating-point numbers, bit offsets, LCS |
 //! | `lua.rs` | the work, memory and text of a Lua script |
 //! | `lua_libraries.rs` | arguments, nesting and patterns in the libraries of scripts |
+//! | `streams.rs` | the blocks, entries and names of streams |
 //! | `tls.rs` | certificates and TLS handshakes |
 //! | `users.rs` | users and their rules |
 //! | `acl.rs` | the ACL commands, requests before authentication |
@@ -62,6 +63,7 @@ mod scripts;
 mod state_machine;
 mod storage;
 mod store;
+mod streams;
 mod subscriptions;
 mod tls;
 mod transport;
@@ -98,6 +100,7 @@ pub(crate) use scripts::*;
 pub use state_machine::*;
 pub use storage::*;
 pub(crate) use store::*;
+pub(crate) use streams::*;
 pub use subscriptions::*;
 pub use tls::*;
 pub use transport::*;

@@ -87,6 +87,7 @@ impl Builder {
             sorted_by_name(&tree)?;
         }
         Ok(match form {
+            Form::Stream => return Err("a stream has a builder of its own"),
             Form::List => List::of_tree(tree).into(),
             Form::PackedHash | Form::Hash => Hash(table()).into(),
             Form::IntegerSet | Form::PackedSet | Form::Set => {

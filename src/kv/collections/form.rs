@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Collection;
 use super::list::list_sum;
 use super::sequence::{Entry, Iter, digest};
 use super::sorted_set::{Members, score_of, score_order};
 use super::table::{name_order, pair_hash};
+use super::{Collection, StreamPart};
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::limits::{
     PACKED_HASH_FIELDS_MAX, PACKED_SET_INTEGERS_MAX, PACKED_SET_MEMBERS_MAX,
@@ -26,6 +26,7 @@ pub(in crate::kv) enum Form {
     Set,
     PackedSortedSet,
     SortedSet,
+    Stream,
 }
 
 /// An element of a collection of any type.
@@ -38,6 +39,8 @@ pub enum Element<'a> {
     Field(&'a [u8], &'a [u8]),
     /// A member of a sorted set, and its score.
     Scored(&'a [u8], f64),
+    /// A part of a stream, which may hold several entries or none.
+    Stream(StreamPart<'a>),
 }
 
 impl Form {
@@ -48,6 +51,7 @@ impl Form {
             Form::PackedHash | Form::Hash => "hash",
             Form::IntegerSet | Form::PackedSet | Form::Set => "set",
             Form::PackedSortedSet | Form::SortedSet => "zset",
+            Form::Stream => "stream",
         }
     }
 
@@ -62,7 +66,7 @@ impl Form {
             Form::IntegerSet => Some(PACKED_SET_INTEGERS_MAX),
             Form::PackedSet => Some(PACKED_SET_MEMBERS_MAX),
             Form::PackedSortedSet => Some(PACKED_SORTED_SET_MEMBERS_MAX),
-            Form::List | Form::Hash | Form::Set | Form::SortedSet => None,
+            Form::List | Form::Hash | Form::Set | Form::SortedSet | Form::Stream => None,
         }
     }
 }
@@ -71,6 +75,7 @@ impl Collection {
     pub(in crate::kv) fn form(&self) -> Form {
         match self {
             Collection::List(_) => Form::List,
+            Collection::Stream(_) => Form::Stream,
             Collection::Hash(hash) if hash.0.0.tree().is_some() => Form::Hash,
             Collection::Hash(_) => Form::PackedHash,
             Collection::Set(set) if set.is_binary => Form::IntegerSet,
@@ -91,6 +96,9 @@ impl Collection {
         if let Collection::Set(set) = self {
             return set.iter().try_for_each(|member| each(Element::Plain(&member)));
         }
+        if let Collection::Stream(stream) = self {
+            return stream.parts().try_for_each(|part| each(Element::Stream(part)));
+        }
         self.entries().try_for_each(|entry| {
             each(match self {
                 Collection::Hash(_) => Element::Field(entry.name.get(), entry.value.get()),
@@ -105,6 +113,7 @@ impl Collection {
         self.hash_with(match self {
             Collection::Hash(hash) => hash.0.0.sum(),
             Collection::List(list) => list.0.sum(),
+            Collection::Stream(stream) => stream.sum(),
             Collection::Set(set) => set.table.0.sum(),
             Collection::SortedSet(set) => match &set.0 {
                 Members::Packed(packed) => packed.sum(),
@@ -116,6 +125,9 @@ impl Collection {
     /// Like `state_hash`, but recomputed from every byte. It differs if the entries of a sorted
     /// tree are out of order, because a snapshot of them could not be loaded.
     pub(in crate::kv) fn recomputed_hash(&self) -> u64 {
+        if let Collection::Stream(stream) = self {
+            return self.hash_with(stream.recomputed_sum());
+        }
         let form = self.form();
         if form == Form::List {
             return self.hash_with(list_sum(self.entries().map(|it| digest(it.name.get()))));
@@ -139,12 +151,14 @@ impl Collection {
         digest.number(self.len() as u64).number(sum.value()).value()
     }
 
+    /// Those of its sequence, which a stream does not have.
     fn entries(&self) -> Iter<'_> {
         match self {
             Collection::Hash(hash) => hash.0.0.iter(),
             Collection::List(list) => list.0.iter(),
             Collection::Set(set) => set.table.0.iter(),
             Collection::SortedSet(set) => set.entries(0..set.len()),
+            Collection::Stream(_) => Iter::default(),
         }
     }
 }
@@ -154,6 +168,9 @@ impl PartialEq for Collection {
     fn eq(&self, other: &Collection) -> bool {
         fn strings(entry: Entry<'_>) -> [&[u8]; 2] {
             [entry.name.get(), entry.value.get()]
+        }
+        if let (Collection::Stream(stream), Collection::Stream(other)) = (self, other) {
+            return stream.parts().eq(other.parts());
         }
         self.form() == other.form()
             && self.state_hash() == other.state_hash()

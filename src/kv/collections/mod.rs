@@ -1,10 +1,11 @@
-//! The data structures of hashes, lists, sets and sorted sets. They know nothing of commands.
+//! The data structures of hashes, lists, sets, sorted sets and streams. They know nothing of
+//! commands.
 //!
 //! A clone takes constant time and shares memory with the original. An operation on one element
 //! takes logarithmic time at most. Every order is the same on all servers, and after a restart.
 //!
-//! All four types are built from one structure, the [`sequence`]: a single allocation while it is
-//! small, and a copy-on-write B+ tree when it is large.
+//! All types but the [`stream`] are built from one structure, the [`sequence`]: a single allocation
+//! while it is small, and a copy-on-write B+ tree when it is large.
 //!
 //! | type | order while packed | order as a tree |
 //! |---|---|---|
@@ -20,6 +21,7 @@ mod list;
 mod sequence;
 mod set;
 mod sorted_set;
+mod stream;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -31,6 +33,8 @@ pub(super) use hash::Hash;
 pub(super) use list::List;
 pub(super) use set::{Member, Set};
 pub(super) use sorted_set::SortedSet;
+pub(super) use stream::{Consumer, Cursor, Group, Keep, Stream, StreamBuilder};
+pub use stream::{Delivery, StreamBlock, StreamCounters, StreamEntry, StreamId, StreamPart};
 
 use sorted_set::Members;
 
@@ -44,6 +48,7 @@ pub(super) enum Collection {
     List(List),
     Set(Set),
     SortedSet(SortedSet),
+    Stream(Stream),
 }
 
 /// One of the types in a [`Collection`].
@@ -72,7 +77,7 @@ macro_rules! collection_types {
     )*};
 }
 
-collection_types!(Hash, List, Set, SortedSet);
+collection_types!(Hash, List, Set, SortedSet, Stream);
 
 impl Collection {
     /// What TYPE returns.
@@ -89,17 +94,24 @@ impl Collection {
             Form::IntegerSet => "intset",
             Form::Hash | Form::Set => "hashtable",
             Form::SortedSet => "skiplist",
+            Form::Stream => "stream",
         }
     }
 
-    /// The number of fields, elements or members.
+    /// The number of fields, elements, members or entries.
     pub(super) fn len(&self) -> usize {
         match self {
             Collection::Hash(hash) => hash.len(),
             Collection::List(list) => list.len(),
             Collection::Set(set) => set.len(),
             Collection::SortedSet(set) => set.len(),
+            Collection::Stream(stream) => stream.len(),
         }
+    }
+
+    /// Whether no key may hold it: it is empty, and not a stream.
+    pub(super) fn is_void(&self) -> bool {
+        self.len() == 0 && !matches!(self, Collection::Stream(_))
     }
 
     /// About the size of the contents in a snapshot, in constant time. The same on all servers.
@@ -110,6 +122,7 @@ impl Collection {
             Collection::Set(set) => set.table.0.bytes(),
             Collection::SortedSet(SortedSet(Members::Packed(packed))) => packed.bytes(),
             Collection::SortedSet(SortedSet(Members::Trees(trees))) => trees.by_score.bytes(),
+            Collection::Stream(stream) => stream.bytes(),
         }
     }
 
@@ -123,6 +136,7 @@ impl Collection {
             Collection::SortedSet(SortedSet(Members::Trees(trees))) => {
                 2 * trees.by_score.memory_bytes() + trees.by_score.long_memory_bytes()
             }
+            Collection::Stream(stream) => stream.memory_bytes(),
         }
     }
 }

@@ -27,6 +27,9 @@ impl Cost {
             | "SCARD" | "SISMEMBER" | "SMISMEMBER" | "SMOVE" | "ZADD" | "ZINCRBY" | "ZREM"
             | "ZCARD" | "ZSCORE" | "ZMSCORE" | "ZRANK" | "ZREVRANK" | "ZCOUNT" | "ZLEXCOUNT"
             | "GETBIT" | "DELEX" => Cost::Arguments,
+            // A trim removes no more blocks than earlier calls have paid for.
+            "XADD" | "XLEN" | "XDEL" | "XSETID" | "XACK" | "XLASTIDS" => Cost::Arguments,
+            "XTRIM" | "XGROUP" => Cost::Linear,
             "LPOP" | "RPOP" | "SPOP" | "ZPOPMIN" | "ZPOPMAX" | "SRANDMEMBER" if arguments == 1 => {
                 Cost::Element
             }

@@ -30,6 +30,8 @@ pub enum Shape {
     BigNumber,
     /// Two values: a format of three bytes such as `txt`, and a text.
     Verbatim,
+    /// Keys and values, alternating. In RESP3 a map, and otherwise a list of pairs.
+    Keyed,
 }
 
 impl Shape {
@@ -45,6 +47,7 @@ impl Shape {
         Shape::Boolean,
         Shape::BigNumber,
         Shape::Verbatim,
+        Shape::Keyed,
     ];
 
     /// The first item of a list of this shape.
@@ -60,6 +63,7 @@ impl Shape {
             Shape::Boolean => "<boolean>",
             Shape::BigNumber => "<big number>",
             Shape::Verbatim => "<verbatim>",
+            Shape::Keyed => "<keyed>",
         }
     }
 

@@ -205,7 +205,7 @@ impl Action {
         match self {
             Action::Command(command) => command.needs_space(),
             Action::Query(_) => false,
-            Action::Call(call) => call.spec().may_grow(),
+            Action::Call(call) => call.may_grow(),
             // A script is undone if it grows a full store, and the table of scripts is bounded.
             Action::Script(ScriptAction::Run(call)) => {
                 let words = call.keys.iter().chain(&call.arguments);

@@ -61,8 +61,8 @@ fn shaped(shape: Shape, items: &[Outcome], resp: Resp) -> Reply {
         (Shape::Status, [Outcome::Value(text)], _) => Reply::Status(text.to_vec()),
         (Shape::Double, [number], _) => double(number, resp),
         (Shape::Set, _, Resp::Three) => Reply::Set(to_replies(items, resp)),
-        (Shape::Map, _, Resp::Three) => Reply::Map(pairs(to_reply).collect()),
-        (Shape::Pairs, _, Resp::Three) => nested(to_reply),
+        (Shape::Map | Shape::Keyed, _, Resp::Three) => Reply::Map(pairs(to_reply).collect()),
+        (Shape::Pairs, _, Resp::Three) | (Shape::Keyed, ..) => nested(to_reply),
         (Shape::Scored, _, Resp::Three) => nested(double),
         _ => Reply::Array(to_replies(items, resp)),
     }

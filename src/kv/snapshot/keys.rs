@@ -5,7 +5,7 @@ use std::mem;
 use super::record::CollectionHead;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterState;
-use crate::kv::collections::{Builder, Element};
+use crate::kv::collections::{Builder, Collection, Element, Form, StreamBuilder, StreamPart};
 use crate::kv::database::Database;
 use crate::kv::store::{Databases, Loader};
 use crate::kv::validate::{Validation, ensure};
@@ -27,8 +27,17 @@ struct OpenCollection {
     key: Bytes,
     version: u64,
     deadline_ms: Option<u64>,
-    elements: Builder,
-    elements_left: u64,
+    /// The number of elements or entries that it must have.
+    len: u64,
+    contents: Contents,
+}
+
+#[derive(Debug)]
+enum Contents {
+    /// With the number of elements so far.
+    Elements(Builder, u64),
+    /// A stream ends with a part of its own.
+    Stream(StreamBuilder),
 }
 
 impl Keys {
@@ -50,19 +59,37 @@ impl Keys {
     }
 
     pub(super) fn start_collection(&mut self, head: CollectionHead<'_>) -> Validation {
-        let CollectionHead { key, form, len: elements_left, version, deadline_ms } = head;
-        ensure(elements_left > 0, "a collection is empty")?;
-        let (key, elements) = (Bytes::from(key.0), Builder::new(form));
-        self.open = Some(OpenCollection { key, version, deadline_ms, elements, elements_left });
+        let CollectionHead { key, form, len, version, deadline_ms } = head;
+        ensure(len > 0 || form == Form::Stream, "a collection is empty")?;
+        let contents = match form {
+            Form::Stream => Contents::Stream(StreamBuilder::default()),
+            _ => Contents::Elements(Builder::new(form), 0),
+        };
+        self.open = Some(OpenCollection { key: key.0.into(), version, deadline_ms, len, contents });
         Ok(())
     }
 
     pub(super) fn element(&mut self, element: Element<'_>) -> Validation {
         let open = self.open.as_mut().ok_or("an element belongs to no collection")?;
-        open.elements.push(element)?;
-        open.elements_left -= 1;
-        let Some(full) = self.open.take_if(|open| open.elements_left == 0) else { return Ok(()) };
-        self.store.collection(&full.key, full.elements.finish()?, full.version, full.deadline_ms)
+        let is_complete = match (&mut open.contents, element) {
+            (Contents::Elements(builder, count), _) => {
+                builder.push(element)?;
+                *count += 1;
+                *count == open.len
+            }
+            (Contents::Stream(builder), Element::Stream(part)) => {
+                builder.push(part)?;
+                matches!(part, StreamPart::Counters(_))
+            }
+            _ => return Err("an element does not match the type of its collection"),
+        };
+        let Some(full) = self.open.take_if(|_| is_complete) else { return Ok(()) };
+        let collection: Collection = match full.contents {
+            Contents::Elements(builder, _) => builder.finish()?,
+            Contents::Stream(builder) => builder.finish().into(),
+        };
+        ensure(collection.len() as u64 == full.len, "a stream has a wrong number of entries")?;
+        self.store.collection(&full.key, collection, full.version, full.deadline_ms)
     }
 
     pub(super) fn finish(mut self) -> Result<Databases, &'static str> {

@@ -19,6 +19,7 @@
 //!    removed are included, because they are part of the state.
 //!    From version 5 on, a key can instead be a `Collection`, followed by an `Element`, `Field` or
 //!    `Scored` for each of its elements, in order. A large collection therefore spans many items.
+//!    From version 6 on, the collection can be a stream, with a `Stream` for each [`StreamPart`].
 //! 4. A `Tombstone` per tombstone, in key order, and `Swapped` if SWAPDB has involved the database.
 //!    For each further database that has been used, `Database` follows, and 3 and 4 again.
 //!    From version 6 on, a `Script` per stored script follows, in the order of the digests.
@@ -45,7 +46,9 @@ pub(super) mod reply;
 mod restore;
 mod writer;
 
-pub use super::collections::Element;
+pub use super::collections::{
+    Delivery, Element, StreamBlock, StreamCounters, StreamEntry, StreamId, StreamPart,
+};
 pub use inspect::{CollectionKey, Content, Pair, UserCount, contents, pairs, roster_in};
 pub use restore::{Restore, RestoreError};
 pub use writer::write;

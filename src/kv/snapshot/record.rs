@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 pub(in crate::kv) use super::byte_slice::ByteSlice;
 use super::reply::Reply;
 use crate::kv::cluster::{ClusterState, ClusterVersion};
-use crate::kv::collections::{Element, Form};
+use crate::kv::collections::{Element, Form, StreamPart};
 use crate::kv::database::Database;
 use crate::kv::roster;
 use crate::kv::store::{Host, ScriptStatus, Subscription};
@@ -109,9 +109,10 @@ pub(in crate::kv) enum Record<'a> {
         is_absent: bool,
         subscription: Subscription,
     },
+    Stream(#[serde(borrow)] StreamPart<'a>),
 }
 
-/// A key that holds a collection. A record for each of its elements follows.
+/// A key that holds a collection. A record for each of its elements or parts follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::kv) struct CollectionHead<'a> {
     #[serde(borrow)]
@@ -132,6 +133,7 @@ impl<'a> Record<'a> {
             Element::Scored(member, score) => {
                 Record::Scored { member: ByteSlice(member), score: score.to_le_bytes() }
             }
+            Element::Stream(part) => Record::Stream(part),
         }
     }
 
@@ -142,6 +144,7 @@ impl<'a> Record<'a> {
             Record::Scored { member, score } => {
                 Some(Element::Scored(member.0, f64::from_le_bytes(score)))
             }
+            Record::Stream(part) => Some(Element::Stream(part)),
             _ => None,
         }
     }

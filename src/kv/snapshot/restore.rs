@@ -6,6 +6,7 @@ use super::keys::Keys;
 use super::record::{ByteSlice, ENCODING, Record, is_supported};
 use super::reply::ReplyBuilder;
 use crate::kv::cluster::{ClusterState, ClusterVersion};
+use crate::kv::collections::Form;
 use crate::kv::command::Notifications;
 use crate::kv::dedup::{OnceTable, Sessions};
 use crate::kv::machine::StateMachine;
@@ -166,6 +167,7 @@ impl Restore {
             }
             Record::Collection(head) => {
                 self.advance(Stage::Pairs)?;
+                ensure(self.encoding >= 6 || head.form != Form::Stream, "a record is too new")?;
                 self.keys.start_collection(head)
             }
             Record::Swapped { index } => {

@@ -50,9 +50,14 @@ impl Garbage {
 
     /// Sets a removed value aside, or frees it at once if that is quick.
     pub(super) fn add_value(&mut self, value: Option<Large>) {
-        if let Some(Large::Collection(collection)) = value
-            && collection.memory_bytes() as u64 >= GARBAGE_BYTES_MIN
-        {
+        if let Some(Large::Collection(collection)) = value {
+            self.add_collection(collection);
+        }
+    }
+
+    /// Like `add_value`.
+    pub(in crate::kv) fn add_collection(&mut self, collection: Collection) {
+        if collection.memory_bytes() as u64 >= GARBAGE_BYTES_MIN {
             self.0.push(Item::Collection(collection));
         }
     }

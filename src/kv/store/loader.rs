@@ -56,7 +56,7 @@ impl Loader {
         version: u64,
         deadline_ms: Option<u64>,
     ) -> Validation {
-        ensure(collection.len() > 0, "a collection is empty")?;
+        ensure(!collection.is_void(), "a collection is empty")?;
         self.add(key, NewValue::Large(Large::Collection(collection)), version, deadline_ms)
     }
 

@@ -58,7 +58,7 @@ impl Store {
         entry.record_change(key, Some(value));
     }
 
-    /// Sets a key to a collection that is not empty. The deadline must be in the future.
+    /// Sets a key to a collection that is not void. The deadline must be in the future.
     pub(in crate::kv) fn put_collection(
         &mut self,
         entry: &mut EntryContext<'_>,
@@ -108,7 +108,7 @@ impl Store {
     }
 
     /// Modifies the collection of an existing key in place, and keeps its deadline. `modify`
-    /// returns whether it has changed anything. A collection that becomes empty is deleted.
+    /// returns whether that counts as a write. A collection that becomes void is deleted.
     pub(in crate::kv) fn modify_collection(
         &mut self,
         entry: &mut EntryContext<'_>,
@@ -122,7 +122,7 @@ impl Store {
         let Some(Large::Collection(collection)) = self.table.large_mut(row) else {
             panic!("only a collection is changed")
         };
-        let (is_changed, is_empty) = (modify(collection), collection.len() == 0);
+        let (is_changed, is_empty) = (modify(collection), collection.is_void());
         if is_changed && !is_empty {
             entry.record_collection(key.clone(), collection);
             return self.finish_update(row, header, None);

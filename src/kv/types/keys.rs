@@ -58,7 +58,7 @@ pub(super) const FORMS: &[Spec] = commands! {
 const EMBEDDED_BYTES_MAX: usize = 44;
 
 fn random_key(reader: Reader<'_>, _: Arguments<'_>) -> Executed {
-    let Reader { store, subset, budget, random } = reader;
+    let Reader { store, subset, budget, random, .. } = reader;
     if store.is_empty() {
         return Ok(Outcome::Nothing);
     }

@@ -28,6 +28,7 @@ mod set;
 mod settings;
 mod sort;
 mod sorted_set;
+mod stream;
 mod string;
 mod support;
 mod table;
@@ -37,6 +38,7 @@ pub(crate) use channels::{
     SENTINEL_CHANNELS, SubscriptionEdit, SubscriptionUpdate, is_sentinel_channel,
 };
 pub(crate) use name_index::NameIndex;
+pub(crate) use stream::{StreamRead, subcommand_arity};
 pub(super) use support::float::{format_double, parse_double};
 pub(super) use support::{Budget, Random};
 pub(crate) use support::{Positions, Spec};

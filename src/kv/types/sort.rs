@@ -117,7 +117,7 @@ fn results<'a>(
 ) -> Result<Vec<Option<Member<'a>>>, Failure> {
     let collection = match reader.value(key) {
         None => return Ok(Vec::new()),
-        Some(Value::Collection(Collection::Hash(_)) | Value::String(_)) => {
+        Some(Value::Collection(Collection::Hash(_) | Collection::Stream(_)) | Value::String(_)) => {
             return Err(Failure::wrong_type());
         }
         Some(Value::Collection(collection)) => collection,
@@ -157,7 +157,7 @@ fn elements<'a>(
         Collection::List(list) => list.range(positions).map(Member::from).collect(),
         Collection::SortedSet(set) => set.range(positions).map(|(member, _)| member).collect(),
         Collection::Set(set) => positions.map(|position| set.nth(position)).collect(),
-        Collection::Hash(_) => Vec::new(),
+        Collection::Hash(_) | Collection::Stream(_) => Vec::new(),
     })
 }
 

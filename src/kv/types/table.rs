@@ -5,7 +5,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::support::{Arguments, Budget, Random, Reader, Run, Spec, Writer};
 use super::{
-    NameIndex, bits, blocking, channels, hash, keys, list, set, settings, sort, sorted_set, string,
+    NameIndex, bits, blocking, channels, hash, keys, list, set, settings, sort, sorted_set, stream,
+    string,
 };
 use crate::kv::command::{Bytes, Call, Database, KeyAccess, KeySubset, Outcome};
 use crate::kv::store::{Databases, EntryContext, Store};
@@ -22,11 +23,13 @@ const COMMANDS: &[&[Spec]] = &[
     sort::COMMANDS,
     channels::COMMANDS,
     blocking::COMMANDS,
+    stream::COMMANDS,
 ];
 
 /// Commands that the protocol parses, and turns into a call only in the forms that
 /// [`Command`](crate::kv::command::Command) and [`Query`](crate::kv::command::Query) lack.
-const FORMS: &[&[Spec]] = &[string::FORMS, keys::FORMS, settings::FORMS, channels::FORMS];
+const FORMS: &[&[Spec]] =
+    &[string::FORMS, keys::FORMS, settings::FORMS, channels::FORMS, stream::FORMS];
 
 /// How many rows at the start of [`TABLE`] the protocol lists as commands.
 pub(crate) const LISTED: usize = count(COMMANDS);
@@ -70,6 +73,13 @@ fn row_named(name: &[u8]) -> Option<usize> {
     INDEX.candidates(name).find(|row| TABLE[*row].name.as_bytes() == name)
 }
 
+impl Spec {
+    /// Like `may_grow`, for a call with this first argument, which may name a subcommand.
+    pub(crate) fn may_grow_with(&self, first: &[u8]) -> bool {
+        self.may_grow() && (self.name != "XGROUP" || stream::xgroup_may_grow(first))
+    }
+}
+
 impl Call {
     /// The call with this name, in upper case, unless there is none or the number of arguments is
     /// wrong. `value_bytes_max` limits the length of a string that the call lengthens.
@@ -111,6 +121,11 @@ impl Call {
         self.spec().keys.iter().flat_map(|(positions, access)| {
             self.arguments[positions.among(&self.arguments)].iter().map(|key| (key, *access))
         })
+    }
+
+    /// Whether the call is refused while the store is full.
+    pub(crate) fn may_grow(&self) -> bool {
+        self.spec().may_grow_with(self.arguments.first().map_or(&[], |first| first))
     }
 
     /// Whether the outcome may depend on keys that are not among the arguments.
@@ -167,10 +182,22 @@ impl Call {
         budget: &Budget,
         random: &Random,
     ) -> Outcome {
+        self.evaluate_at(store.clock_ms(), store, subset, budget, random)
+    }
+
+    /// Like `evaluate`, at a log time that may be ahead of the store's.
+    pub(in crate::kv) fn evaluate_at(
+        &self,
+        now_ms: u64,
+        store: &Store,
+        subset: Option<&KeySubset<'_>>,
+        budget: &Budget,
+        random: &Random,
+    ) -> Outcome {
         let Run::Read(run) = self.spec().run else {
             return Outcome::error("ERR a write must go through the log");
         };
-        run(Reader { store, subset, budget, random }, Arguments::new(self))
+        run(Reader { store, subset, budget, random, now_ms }, Arguments::new(self))
             .unwrap_or_else(Outcome::from)
     }
 }

@@ -68,6 +68,7 @@ const fn category(acl_categories: &[AclCategory]) -> Category {
             Category::SortedSet
         }
         [_, AclCategory::Bitmap, _] => Category::Bitmap,
+        [_, AclCategory::Stream, ..] => Category::Stream,
         _ => Category::Data,
     }
 }

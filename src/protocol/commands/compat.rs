@@ -38,6 +38,7 @@ impl Group {
             | Category::List
             | Category::Set
             | Category::SortedSet
+            | Category::Stream
             | Category::Bitmap => Group::Data,
             Category::Transactions => Group::Transactions,
             Category::Expiry => Group::Expiry,

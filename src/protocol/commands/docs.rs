@@ -4,7 +4,8 @@
 //! Everything is derived from a row's usage string, such as `key value [NX|XX|IFEQ old]`, in which
 //! lower-case words are argument names and upper-case words are literal tokens.
 
-use crate::kv::command::Bytes;
+use crate::kv::command::{Arity, Bytes};
+use crate::kv::types::subcommand_arity;
 use crate::protocol::types::Reply;
 
 use super::{AclCategory, COMMANDS, Category, CommandSpec, find, key_positions};
@@ -43,13 +44,10 @@ pub fn docs(names: &[Bytes]) -> Reply {
 /// Name, arity, flags, first key, last key, step, ACL categories, two empty lists, and the
 /// subcommands that take a key.
 fn info_of(spec: &CommandSpec) -> Reply {
-    // Redis counts the command name, and negates the arity if it is a minimum.
-    let min = i64::try_from(spec.arity.min + 1).expect("few arguments");
-    let is_fixed = spec.arity.max == Some(spec.arity.min);
     let (first, last, step) = key_positions::fixed(spec);
     let mut fields = vec![
         text(&spec.name.to_ascii_lowercase()),
-        Reply::Integer(if is_fixed { min } else { -min }),
+        Reply::Integer(arity_of(spec.arity, 1)),
         flags(spec, first > 0),
         Reply::Integer(first),
         Reply::Integer(last),
@@ -59,6 +57,12 @@ fn info_of(spec: &CommandSpec) -> Reply {
     fields.extend((0..2).map(|_| Reply::List(Vec::new())));
     fields.push(subcommands_with_key(spec));
     Reply::List(fields)
+}
+
+/// Redis counts the words of the name, and negates the arity if it is a minimum.
+fn arity_of(arity: Arity, name_words: usize) -> i64 {
+    let min = i64::try_from(arity.min + name_words).expect("few arguments");
+    if arity.max == Some(arity.min) { min } else { -min }
 }
 
 fn flags(spec: &CommandSpec, has_keys: bool) -> Reply {
@@ -78,9 +82,17 @@ fn subcommands_with_key(spec: &CommandSpec) -> Reply {
     let with_key = spec.subcommands.iter().filter(|subcommand| subcommand.keys.is_some());
     let info = with_key.map(|subcommand| {
         let name = format!("{}|{}", spec.name, subcommand.name).to_ascii_lowercase();
-        let arity = if spec.name == "MEMORY" { -3 } else { 3 };
-        let flags = Reply::List(vec![Reply::Text("readonly")]);
-        let mut fields = vec![text(&name), Reply::Integer(arity), flags];
+        let word = subcommand.name.as_bytes();
+        let arity = match subcommand_arity(spec.name, word) {
+            Some(arity) => arity_of(arity, 2),
+            None if spec.name == "MEMORY" => -3,
+            None => 3,
+        };
+        let mut flags = vec![Reply::Text(if spec.writes { "write" } else { "readonly" })];
+        if spec.call.is_some_and(|call| call.may_grow_with(word)) {
+            flags.push(Reply::Text("denyoom"));
+        }
+        let mut fields = vec![text(&name), Reply::Integer(arity), Reply::List(flags)];
         fields.extend([2, 2, 1].map(Reply::Integer));
         fields.push(tags(subcommand.acl_categories));
         fields.extend((0..3).map(|_| Reply::List(Vec::new())));
@@ -102,6 +114,7 @@ fn docs_of(spec: &CommandSpec) -> Reply {
         Category::List => "list",
         Category::Set => "set",
         Category::SortedSet => "sorted-set",
+        Category::Stream => "stream",
         Category::Bitmap => "bitmap",
         Category::Transactions => "transactions",
         Category::Scan => "generic",

@@ -24,11 +24,12 @@ const SECTIONS: [(Category, &str); 6] = [
 ];
 
 /// The sections of the data types, each with its topic. The overview lists only their names.
-const TYPE_SECTIONS: [(Category, &str, &str); 5] = [
+const TYPE_SECTIONS: [(Category, &str, &str); 6] = [
     (Category::Hash, "Hashes", "@hash"),
     (Category::List, "Lists", "@list"),
     (Category::Set, "Sets", "@set"),
     (Category::SortedSet, "Sorted sets", "@sortedset"),
+    (Category::Stream, "Streams", "@stream"),
     (Category::Bitmap, "Bits", "@bitmap"),
 ];
 
@@ -38,7 +39,7 @@ const NAMES_CHARS_MAX: usize = 96;
 const CONCLUSION: &[&str] = &[
     "There are three kinds of error. The first word of an error says what to do:",
     "  invalid  ERR TOOBIG NOTINT WRONGTYPE NOPROTO NOAUTH NOPERM NOSCRIPT WRONGPASS EXECABORT",
-    "           OOM: not executed; correct the request",
+    "           OOM NOGROUP BUSYGROUP: not executed; correct the request",
     "  refused  NOLEADER NOTLEADER TRYAGAIN NOSPACE LOADING SHUTDOWN,",
     "           ERR max number of clients reached: not executed; retry here or on another server",
     "  unknown  UNKNOWN: may have been executed; read the key, or use ONCE and send it again",

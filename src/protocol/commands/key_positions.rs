@@ -12,7 +12,8 @@ use crate::protocol::types::{InvalidRequest, Reply};
 /// The first and the last key whose position is fixed, and the step between keys. 0 means that
 /// there is none, -1 the last argument, and -2 the one before it.
 pub(super) fn fixed(spec: &CommandSpec) -> (i64, i64, i64) {
-    if let Some(call) = spec.call {
+    // The key of a subcommand is described with that.
+    if let Some(call) = spec.call.filter(|_| spec.subcommands.is_empty()) {
         let position = |at: usize| at as i64 + 1;
         let ranges = call.keys.iter().filter_map(|(positions, _)| match *positions {
             Positions::At(at) => Some((position(at), position(at), 1)),
@@ -38,7 +39,8 @@ fn is_eval(spec: &CommandSpec) -> bool {
 /// Whether [`fixed`] may miss keys, so that a client must ask COMMAND GETKEYS.
 pub(super) fn are_movable(spec: &CommandSpec) -> bool {
     let is_counted = |(positions, _): &(Positions, _)| matches!(positions, Positions::Counted(_));
-    spec.call.is_some_and(|call| call.keys.iter().any(is_counted) || call.name.starts_with("SORT"))
+    let has_options = ["SORT", "XREAD"].iter().any(|name| spec.name.starts_with(name));
+    has_options || spec.call.is_some_and(|call| call.keys.iter().any(is_counted))
 }
 
 /// Whether the argument at `position` of a well-formed request with `count` arguments is a key.

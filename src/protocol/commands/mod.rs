@@ -139,6 +139,8 @@ pub enum Category {
     SortedSet,
     /// Strings as arrays of bits.
     Bitmap,
+    /// Streams.
+    Stream,
 }
 
 /// A parsed command, classified by what handles it.

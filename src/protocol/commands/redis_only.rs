@@ -12,9 +12,7 @@ const COMMANDS: &str = "\
     georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore hexpire \
     hexpireat hexpiretime hpersist hpexpire hpexpireat hpexpiretime hpttl httl lastsave latency \
     lolwut migrate module monitor pfadd pfcount pfdebug pfmerge pfselftest psync \
-    replconf replicaof restore restore-asking save shutdown slaveof \
-    sync xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread \
-    xreadgroup xrevrange xsetid xtrim";
+    replconf replicaof restore restore-asking save shutdown slaveof sync";
 
 #[rustfmt::skip]
 const SUBCOMMANDS: &[(&str, &str)] = &[
@@ -30,8 +28,6 @@ const SUBCOMMANDS: &[(&str, &str)] = &[
     ("memory", "doctor malloc-stats purge"),
     ("module", "help list load loadex unload"),
     ("script", "debug"),
-    ("xgroup", "create createconsumer delconsumer destroy help setid"),
-    ("xinfo", "consumers groups help stream"),
 ];
 
 /// Whether only Redis has the command with a name such as `debug` or `config|rewrite`.

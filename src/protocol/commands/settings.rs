@@ -45,6 +45,7 @@ pub(crate) const IGNORED_SETTINGS: &[IgnoredSetting] = &[
     ignored(&["lazyfree-lazy-user-del"], "no"),
     ignored(&["lazyfree-lazy-user-flush"], "no"),
     ignored(&["replica-lazy-flush", "slave-lazy-flush"], "no"),
+    ignored(&["aof-use-rdb-preamble"], "yes"),
     ignored(&["activedefrag"], "no"),
     ignored(&["activerehashing"], "yes"),
     ignored(&["rdbcompression"], "yes"),

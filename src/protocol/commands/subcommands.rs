@@ -2,7 +2,7 @@
 //! refused as unknown, whatever its command's parser accepts.
 
 use super::permission::AclCategory::{
-    self, Admin, Connection, Dangerous, Keyspace, Read, Scripting, Slow,
+    self, Admin, Connection, Dangerous, Keyspace, Read, Scripting, Slow, Stream, Write,
 };
 use super::permission::{KeyAccess, Keys, Subcommand};
 
@@ -19,6 +19,8 @@ pub const fn of(command: &str) -> &'static [Subcommand] {
     match command.as_bytes() {
         b"OBJECT" => OBJECT,
         b"PUBSUB" => PUBSUB,
+        b"XGROUP" => XGROUP,
+        b"XINFO" => XINFO,
         _ => &[],
     }
 }
@@ -72,7 +74,7 @@ pub const COMMAND: &[Subcommand] = &[
 pub const CONFIG: &[Subcommand] = &[row("GET", ADMIN), row("SET", ADMIN), row("RESETSTAT", ADMIN)];
 
 pub const FUNCTION: &[Subcommand] = &[
-    row("FLUSH", &[AclCategory::Write, Slow, Scripting]),
+    row("FLUSH", &[Write, Slow, Scripting]),
     row("LIST", &[Slow, Scripting]),
     row("HELP", &[Slow, Scripting]),
 ];
@@ -93,7 +95,28 @@ const OBJECT: &[Subcommand] = &[
 ];
 
 const fn object(name: &'static str) -> Subcommand {
-    Subcommand { keys: Some(Keys::Call), ..row(name, &[Keyspace, Read, Slow]) }
+    keyed(name, &[Keyspace, Read, Slow])
+}
+
+const XGROUP: &[Subcommand] = &[
+    keyed("CREATE", &[Write, Stream, Slow]),
+    keyed("SETID", &[Write, Stream, Slow]),
+    keyed("DESTROY", &[Write, Stream, Slow]),
+    keyed("CREATECONSUMER", &[Write, Stream, Slow]),
+    keyed("DELCONSUMER", &[Write, Stream, Slow]),
+    row("HELP", &[Stream, Slow]),
+];
+
+const XINFO: &[Subcommand] = &[
+    keyed("STREAM", &[Read, Stream, Slow]),
+    keyed("GROUPS", &[Read, Stream, Slow]),
+    keyed("CONSUMERS", &[Read, Stream, Slow]),
+    row("HELP", &[Stream, Slow]),
+];
+
+/// A subcommand of a call, which its key follows.
+const fn keyed(name: &'static str, acl_categories: &'static [AclCategory]) -> Subcommand {
+    Subcommand { name, acl_categories, keys: Some(Keys::Call) }
 }
 
 const PUBSUB: &[Subcommand] = &[

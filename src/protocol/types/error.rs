@@ -225,6 +225,7 @@ fn split_code(text: &str) -> (&'static str, &str) {
     let split = |code: &'static str| Some((code, text.strip_prefix(code)?.strip_prefix(' ')?));
     ["NOAUTH", "NOPERM", "NOQUORUM", "EXECABORT", "WRONGTYPE", "TRYAGAIN", "OOM"]
         .into_iter()
+        .chain(["BUSYGROUP", "NOGROUP"])
         .find_map(split)
         .unwrap_or(("ERR", text.strip_prefix(VERBATIM).unwrap_or(text)))
 }

@@ -1,6 +1,6 @@
 //! Encodes the replies that contain other replies, in all protocols.
 //!
-//! Only RESP3 has a type for each [`Shape`]. The other protocols get a flat array, or a value.
+//! Only RESP3 has a type for each [`Shape`]. The other protocols get an array, or a value.
 //!
 //! ```text
 //!            RESP3                     RESP2 and lines
@@ -13,6 +13,7 @@
 //! Boolean    #t                        :1
 //! BigNumber  (12                       the value 12
 //! Verbatim   =5 txt:a                  the value a
+//! Keyed      %2 a x b y                *2 *2 a x *2 b y
 //! ```
 
 use super::line;
@@ -75,21 +76,24 @@ impl Protocol {
             (Shape::Status | Shape::Boolean | Shape::BigNumber | Shape::Verbatim, [.., last]) => {
                 self.encode_into(last, sink);
             }
+            (Shape::Keyed, _) if self != Protocol::Resp3 => self.encode_pairs(shape, items, sink),
             _ if self != Protocol::Resp3 => self.encode_items(b'*', items.len(), items, sink),
             (Shape::Set, _) => self.encode_items(b'~', items.len(), items, sink),
-            (Shape::Map, _) => self.encode_items(b'%', items.len() / 2, items, sink),
-            (Shape::Pairs | Shape::Scored, _) => {
-                self.encode_header(b'*', items.len() / 2, sink.buffer());
-                for [name, value] in items.as_chunks().0 {
-                    self.encode_header(b'*', 2, sink.buffer());
-                    self.encode_into(name, sink);
-                    match shape {
-                        Shape::Scored => self.encode_double(value, sink),
-                        _ => self.encode_into(value, sink),
-                    }
-                }
-            }
+            (Shape::Map | Shape::Keyed, _) => self.encode_items(b'%', items.len() / 2, items, sink),
+            (Shape::Pairs | Shape::Scored, _) => self.encode_pairs(shape, items, sink),
             _ => self.encode_items(b'*', items.len(), items, sink),
+        }
+    }
+
+    fn encode_pairs(self, shape: Shape, items: &[Reply], sink: &mut dyn Sink) {
+        self.encode_header(b'*', items.len() / 2, sink.buffer());
+        for [name, value] in items.as_chunks().0 {
+            self.encode_header(b'*', 2, sink.buffer());
+            self.encode_into(name, sink);
+            match shape {
+                Shape::Scored => self.encode_double(value, sink),
+                _ => self.encode_into(value, sink),
+            }
         }
     }
 

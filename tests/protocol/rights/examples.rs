@@ -79,6 +79,30 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "OBJECT FREQ $b", "HLEN $b",
         ],
     ),
+    (
+        "yy-y-",
+        &[
+            "XRANGE $x - +", "XREVRANGE $x + -", "XREAD STREAMS own:x $y 0 0", "XPENDING $x g",
+            "XINFO STREAM $x", "XINFO GROUPS $x", "XINFO CONSUMERS $x g",
+        ],
+    ),
+    (
+        "-y--y",
+        &[
+            "XADD $x * f v", "XDEL $x 1", "XTRIM $x MAXLEN 0", "XSETID $x 1", "XACK $x g 1",
+            "XGROUP CREATE $x g 0", "XGROUP SETID $x g 0", "XGROUP CREATECONSUMER $x g c",
+            "XGROUP DELCONSUMER $x g c", "XGROUP DESTROY $x g",
+        ],
+    ),
+    (
+        "-y---",
+        &[
+            "XREADGROUP GROUP STREAMS own:c STREAMS $x >", "XCLAIM $x g c 0 1",
+            "XAUTOCLAIM $x g c 0 0",
+        ],
+    ),
+    ("yy-yy", &["XLEN $x"]),
+    ("-yyyy", &["XGROUP HELP", "XINFO HELP"]),
     ("yyyyy", &["RANDOMKEY", "SCAN 0 TYPE hash", "COMMAND GETKEYS GET a"]),
     ("yyyyy", &["WAIT 0 0", "WAITAOF 0 0 0"]),
     ("-yyyy", &["FUNCTION FLUSH", "FUNCTION LIST", "FUNCTION HELP", "OBJECT HELP"]),

@@ -1,4 +1,4 @@
-//! A sequence of entries, addressed by position: what every collection is stored in.
+//! A sequence of entries, addressed by position: what hashes, lists and all sets are stored in.
 //!
 //! A short sequence is [`Packed`] into one allocation. A long one is a [`Tree`] of leaves, each of
 //! which stores its entries in the same columns. There is one way to change either: `splice`

@@ -60,10 +60,11 @@ impl Head<'_> {
             [_, COMMAND, variant, fields @ ..] => Some(Head::Command { variant: *variant, fields }),
             [_, QUERY, query @ ..] => Some(Head::Query(query)),
             [_, CALL, call @ ..] => {
-                let ((name, arguments), _) = postcard::take_from_bytes(call).ok()?;
+                let ((name, arguments), rest) = postcard::take_from_bytes(call).ok()?;
                 let spec = Call::spec_named(name)?;
                 let cost = Cost::of_call(spec.name, arguments);
-                Some(Head::Call { cost, may_grow: spec.may_grow(), arguments })
+                let may_grow = spec.may_grow_with(postcard::from_bytes(rest).unwrap_or_default());
+                Some(Head::Call { cost, may_grow, arguments })
             }
             [_, SCRIPT, ..] => Some(Head::Script),
             _ => None,

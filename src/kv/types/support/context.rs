@@ -14,6 +14,8 @@ pub(in crate::kv) struct Reader<'a> {
     pub(in crate::kv::types) subset: Option<&'a KeySubset<'a>>,
     pub(in crate::kv::types) budget: &'a Budget,
     pub(in crate::kv::types) random: &'a Random,
+    /// The log time of the entry or, for a read outside the log, the server's estimate of it.
+    pub(in crate::kv::types) now_ms: u64,
 }
 
 /// What a command that writes is given.
@@ -29,6 +31,11 @@ pub(in crate::kv) struct Writer<'a, 'entry> {
 }
 
 impl<'a> Reader<'a> {
+    /// The time of day, in milliseconds since the Unix epoch.
+    pub(in crate::kv::types) fn unix_ms(self) -> u64 {
+        self.store.clock().advanced_to(self.now_ms).unix_ms()
+    }
+
     /// Whether a listing may reveal this key.
     pub(in crate::kv::types) fn may_list(self, key: &[u8]) -> bool {
         self.subset.is_none_or(|subset| (subset.contains)(key))
@@ -64,7 +71,13 @@ impl<'a> Reader<'a> {
 impl<'entry> Writer<'_, 'entry> {
     pub(in crate::kv::types) fn reader(&self) -> Reader<'_> {
         let store = self.databases.get(self.database);
-        Reader { store, subset: None, budget: self.budget, random: self.random }
+        Reader {
+            store,
+            subset: None,
+            budget: self.budget,
+            random: self.random,
+            now_ms: store.clock_ms(),
+        }
     }
 
     /// The store of a database, and the entry to pass to its methods.
@@ -84,8 +97,8 @@ impl<'entry> Writer<'_, 'entry> {
     }
 
     /// Modifies the collection at a key, which starts empty if the key is absent and is deleted if
-    /// it ends empty. `modify` is called once, and returns whether the key counts as written, for
-    /// its version, WATCH and FEED. It must if it has changed anything.
+    /// it ends [void](Collection::is_void). `modify` is called once, and returns whether the key
+    /// counts as written, for its version, WATCH and FEED. It must if it has changed an element.
     pub(in crate::kv::types) fn update<C: CollectionType>(
         &mut self,
         key: &Bytes,
@@ -103,9 +116,9 @@ impl<'entry> Writer<'_, 'entry> {
         Ok(())
     }
 
-    /// Replaces a key of any type, and removes its deadline. An empty collection deletes the key.
+    /// Replaces a key of any type, and removes its deadline. A void collection deletes the key.
     pub(in crate::kv::types) fn replace(&mut self, key: &Bytes, collection: Collection) {
-        if collection.len() > 0 {
+        if !collection.is_void() {
             let (store, entry) = self.select(self.database);
             store.put_collection(entry, key, collection, None);
         } else {

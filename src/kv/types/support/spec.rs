@@ -30,7 +30,7 @@ pub(in crate::kv) enum Run {
     Read(fn(Reader<'_>, Arguments<'_>) -> Executed),
     /// It may need more memory, and is refused while the store is full.
     Grow(fn(&mut Writer<'_, '_>, Arguments<'_>) -> Executed),
-    /// It only removes data.
+    /// It only removes data, or is needed to work off a backlog.
     Shrink(fn(&mut Writer<'_, '_>, Arguments<'_>) -> Executed),
     /// It reads no key, but a table that all databases share.
     Inspect(fn(&Databases, &Budget, Arguments<'_>) -> Executed),

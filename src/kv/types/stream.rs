@@ -1,0 +1,102 @@
+//! The commands of streams: append-only logs of entries, and the consumer groups that read them.
+//!
+//! | file | content |
+//! |---|---|
+//! | `entries` | adding, listing and removing entries |
+//! | `read` | XREAD and XREADGROUP, and what a server needs to make their clients wait |
+//! | `groups` | XGROUP |
+//! | `pending` | the entries that were delivered and not acknowledged |
+//! | `info` | XINFO |
+//! | `lag` | how many entries a group has read, and has yet to read |
+//! | `words` | ids, names and subcommands in arguments and replies |
+
+mod entries;
+mod groups;
+mod info;
+mod lag;
+mod pending;
+mod read;
+pub(super) mod words;
+
+pub(super) use groups::may_grow as xgroup_may_grow;
+pub(crate) use read::StreamRead;
+
+use super::support::{Spec, commands, is};
+use crate::kv::command::Arity;
+
+pub(super) const COMMANDS: &[Spec] = commands! {
+    since V6;
+    "XADD" "key [NOMKSTREAM] [MAXLEN|MINID] [=|~] [threshold] [LIMIT n] id field value \
+        [field value ...]", at_least(4), Grow(entries::add),
+        [Write Stream Fast] [At(0): Write],
+        "appends an entry and returns its id; the id * is chosen from the time";
+    "XLEN" "key", exactly(1), Read(entries::length),
+        [Read Stream Fast] [At(0): ReadOrWrite],
+        "returns the number of entries";
+    "XRANGE" "key first last [COUNT n]", at_least(3),
+        Read(|reader, arguments| entries::range(reader, arguments, false)),
+        [Read Stream Slow] [At(0): Read],
+        "returns the entries between two ids; - and + are the ends, ( excludes an id";
+    "XREVRANGE" "key last first [COUNT n]", at_least(3),
+        Read(|reader, arguments| entries::range(reader, arguments, true)),
+        [Read Stream Slow] [At(0): Read],
+        "like XRANGE, but newest first";
+    "XDEL" "key id [id ...]", at_least(2), Shrink(entries::delete),
+        [Write Stream Fast] [At(0): Write],
+        "deletes the entries and returns how many existed";
+    "XTRIM" "key MAXLEN|MINID [=|~] threshold [LIMIT n]", at_least(3), Shrink(entries::trim),
+        [Write Stream Slow] [At(0): Write],
+        "deletes the oldest entries and returns how many; with ~ only whole blocks";
+    "XSETID" "key id [ENTRIESADDED n] [MAXDELETEDID id]", at_least(2), Grow(entries::set_id),
+        [Write Stream Fast] [At(0): Write],
+        "sets the id that the next entry must exceed";
+    "XREAD" "[COUNT n] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]", at_least(3),
+        Read(read::read),
+        [Read Stream Slow Blocking] [Found(|words| read::keys(words, false)): Read],
+        "returns the entries after each id, or _ if there are none; $ is the last id";
+    "XREADGROUP" "GROUP group consumer [COUNT n] [BLOCK milliseconds] [NOACK] STREAMS key \
+        [key ...] id [id ...]", at_least(6), Shrink(read::read_group),
+        [Write Stream Slow Blocking] [Found(|words| read::keys(words, true)): ReadAndWrite],
+        "delivers new entries for the id >, otherwise the consumer's pending entries";
+    "XGROUP" "CREATE|SETID|DESTROY|CREATECONSUMER|DELCONSUMER|HELP [key group] [argument ...]",
+        at_least(1), Grow(groups::manage),
+        [Write Stream Slow] [At(1): Write],
+        "manages consumer groups and their consumers";
+    "XACK" "key group id [id ...]", at_least(3), Shrink(pending::acknowledge),
+        [Write Stream Fast] [At(0): Write],
+        "acknowledges the entries and returns how many were pending";
+    "XPENDING" "key group [IDLE milliseconds] [first last count] [consumer]", at_least(2),
+        Read(pending::list),
+        [Read Stream Slow] [At(0): Read],
+        "summarizes or lists the entries that are delivered and not acknowledged";
+    "XCLAIM" "key group consumer min-idle-time id [id ...] [IDLE milliseconds] \
+        [TIME milliseconds] [RETRYCOUNT n] [FORCE] [JUSTID] [LASTID id]", at_least(5),
+        Shrink(pending::claim),
+        [Write Stream Fast] [At(0): ReadAndWrite],
+        "gives those of the pending entries that have been idle long enough to the consumer";
+    "XAUTOCLAIM" "key group consumer min-idle-time first [COUNT n] [JUSTID]", at_least(5),
+        Shrink(pending::claim_from),
+        [Write Stream Fast] [At(0): ReadAndWrite],
+        "like XCLAIM from an id on; returns the next id, the entries, and the deleted ids";
+    "XINFO" "STREAM|GROUPS|CONSUMERS|HELP [key] [argument ...]", at_least(1), Read(info::describe),
+        [Read Stream Slow] [At(1): Read],
+        "describes a stream, its groups, or the consumers of a group";
+};
+
+/// What a server asks on behalf of a client that waits in XREAD or XREADGROUP.
+pub(super) const FORMS: &[Spec] = commands! {
+    since V6;
+    "XLASTIDS" "key [key ...]", at_least(1), Read(read::last_ids),
+        [Read Stream Fast] [From(0): Read],
+        "returns what $ stands for in each key";
+};
+
+/// The number of arguments after the name of a subcommand of XGROUP or XINFO.
+pub(crate) fn subcommand_arity(command: &str, subcommand: &[u8]) -> Option<Arity> {
+    let table = match command {
+        "XGROUP" => groups::SUBCOMMANDS,
+        "XINFO" => info::SUBCOMMANDS,
+        _ => return None,
+    };
+    table.iter().find(|it| is(subcommand, it.name())).map(words::Subcommand::arity)
+}
