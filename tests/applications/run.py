@@ -58,7 +58,7 @@ class Workload:
             "WORKLOAD_PORTS": ",".join(map(str, ports)),
             "WORKLOAD_JOBS": str(jobs),
             "WORKLOAD_DATABASE": str(list(WORKLOADS).index(name)),
-            "PYTHONPATH": str(HERE / "workloads"),
+            "PYTHONPATH": f"{HERE / 'workloads'}:{servers.ROOT / 'src/docs/recipes'}",
             "PYTHONPYCACHEPREFIX": str(LIBRARIES / "compiled"),
             "NODE_PATH": str(LIBRARIES / "node_modules"),
         } | ({"WORKLOAD_HAS_FAULTS": "true"} if has_faults else {})

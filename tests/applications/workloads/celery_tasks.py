@@ -1,6 +1,7 @@
 """Celery through Sentinel, with the manual's settings: lists, BRPOP, transactions, channels."""
 
 import contextlib
+import importlib
 import os
 
 import celery
@@ -8,6 +9,11 @@ import kombu
 import support
 from redis.backoff import NoBackoff
 from redis.retry import Retry
+
+# Without faults, Celery runs unchanged. With them, it needs the manual's recipe to lose no job.
+HAS_FAULTS = "WORKLOAD_HAS_FAULTS" in os.environ
+if HAS_FAULTS and "WORKLOAD_WITHOUT_RECIPE" not in os.environ:
+    importlib.import_module("celery_atomic_pop")
 
 SENTINELS = ";".join(f"sentinel://127.0.0.1:{port}/{support.DATABASE}" for port in support.PORTS)
 OPTIONS = {
@@ -55,7 +61,7 @@ if __name__ == "__main__":
     with support.worker("celery", "-A", "celery_tasks", "worker", "-c", "1", "--without-mingle"):
         for number in range(support.JOBS):
             send(number)
-        if "WORKLOAD_HAS_FAULTS" in os.environ:
+        if HAS_FAULTS:
             assert (lost := support.wait_for_jobs(range(support.JOBS))) == [], f"lost: {lost}"
             print(f"{len(support.completed()) - support.JOBS} repeated runs")
         else:
