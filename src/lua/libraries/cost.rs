@@ -13,6 +13,9 @@ pub(super) const FRACTION: u64 = 60;
 /// Raising an error, for which `mlua` builds a traceback.
 pub(super) const ERROR: u64 = 2_000;
 
+/// The memory of the closures that one call of a function in `callbacks.lua` creates.
+pub(super) const CLOSURES_BYTES: usize = 512;
+
 /// Copying or comparing bytes in bulk.
 pub(super) fn copy(bytes: usize) -> u64 {
     bytes as u64 / 16

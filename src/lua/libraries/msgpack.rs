@@ -108,6 +108,7 @@ impl Packer<'_> {
             _ => self.tagged(long_tag + 1, count, 4),
         }?;
         if is_array {
+            meter::count_lookup(self.lua, table.clone(), count)?;
             return table.sequence_values().try_for_each(|element| self.value(&element?, depth));
         }
         for entry in cost::entries(self.lua, table)? {

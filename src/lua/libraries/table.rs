@@ -50,7 +50,9 @@ fn check_foreach(call: &Arguments<'_>) -> Result<Value> {
     let table = call.table(1)?;
     check_function(call)?;
     meter::traverse(call.lua, table)?;
-    getn(call)
+    let length = length(call.lua, table)?;
+    meter::count_lookup(call.lua, table.clone(), length as u64)?;
+    Ok(Value::Integer(length))
 }
 
 fn check_sort(call: &Arguments<'_>) -> Result<Value> {
@@ -58,6 +60,7 @@ fn check_sort(call: &Arguments<'_>) -> Result<Value> {
     if call.has(2) {
         check_function(call)?;
     }
+    meter::allocate(call.lua, cost::CLOSURES_BYTES)?;
     // Lua's sort reads the elements without the meter, about this often.
     let length = length(call.lua, table)? as u64;
     meter::count_lookup(call.lua, table.clone(), length * u64::from(length.max(1).ilog2()))?;
@@ -73,6 +76,7 @@ fn concat(call: &Arguments<'_>) -> Result<Value> {
     let separator = if call.has(2) { Some(call.string(2)?) } else { None };
     let table = call.table(1)?;
     let (first, last) = (call.int_or(3, 1)?, call.int_or(4, length(call.lua, table)?)?);
+    meter::count_lookup(call.lua, table.clone(), (last - first + 1).max(0) as u64)?;
     let mut output = Buffer::new(call.lua);
     for index in first..=last {
         meter::charge(call.lua, cost::VALUE)?;

@@ -75,6 +75,7 @@ impl<'a> Encoder<'a> {
         }
         let Settings { sparse_ratio, sparse_safe, convert_sparse, .. } = self.settings;
         if sparse_ratio == 0 || greatest <= sparse_safe.max(count * sparse_ratio) {
+            meter::count_lookup(self.call.lua, table.clone(), greatest as u64)?;
             return Ok(greatest);
         }
         match convert_sparse {

@@ -97,6 +97,7 @@ impl Converter<'_> {
         for element in table.sequence_values() {
             elements.push(self.value(&element?, depth)?);
         }
+        meter::count_lookup(self.lua, table.clone(), elements.len() as u64)?;
         Ok(Reply::Array(elements))
     }
 

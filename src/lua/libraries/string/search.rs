@@ -22,6 +22,9 @@ pub(super) const HELPERS: [(&str, Multiple); 5] = [
     ("substitute", substitute),
 ];
 
+/// What one match of `gsub` adds to its list of pieces.
+const PIECES_BYTES: usize = 64;
+
 fn number(offset: usize) -> Value {
     Value::Number(offset as f64)
 }
@@ -73,6 +76,7 @@ pub(super) fn first_match(call: &Arguments<'_>) -> Result<Vec<Value>> {
 
 /// The first two arguments as strings.
 fn subject_and_pattern(call: &Arguments<'_>) -> Result<Vec<Value>> {
+    meter::allocate(call.lua, cost::CLOSURES_BYTES)?;
     let as_string = |position| match call.get(position) {
         Some(string @ Value::String(_)) => Ok(string.clone()),
         _ => cost::string(call.lua, &call.string(position)?),
@@ -96,6 +100,9 @@ fn check_gsub(call: &Arguments<'_>) -> Result<Vec<Value>> {
 /// Takes a subject, a pattern, an offset, and for `gsub` the replacement. In `gmatch`, `^` is not
 /// an anchor.
 fn next_match(call: &Arguments<'_>) -> Result<Vec<Value>> {
+    if call.has(4) {
+        meter::allocate(call.lua, PIECES_BYTES)?;
+    }
     if let Some(Value::Table(replacements)) = call.get(4) {
         meter::count_lookup(call.lua, replacements.clone(), 1)?;
     }

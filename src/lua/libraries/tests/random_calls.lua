@@ -102,7 +102,8 @@ for _ = 1, tonumber(ARGV[2]) do
   try("case", function(s) return s:upper(), s:lower(), s:reverse(), s:len() end, s)
 
   local directive = "%" .. text(FLAGS, 3) .. pick(WIDTHS) .. pick(PRECISIONS)
-  local number = below(2) == 0 and pick(NUMBERS) or (below(2e6) - 1e6) / 7 * 10 ^ (below(24) - 12)
+  local scale = tonumber("1e" .. below(24) - 12)
+  local number = below(2) == 0 and pick(NUMBERS) or (below(2e6) - 1e6) / 7 * scale
   try("format", string.format, "<" .. directive .. pick(CONVERSIONS), number)
   local natural = below(3) * below(200)
   try("format", string.format, directive .. pick({ "o", "u", "x", "X", "c" }), natural)
