@@ -41,6 +41,8 @@
 //! | after any of these | `take_orders` |
 
 mod queues;
+#[cfg(test)]
+mod tests;
 mod waiter;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -168,6 +170,8 @@ impl Waiters {
         let waiter = self.waiters.get_mut(ticket).expect("a ticket belongs to a waiter");
         waiter.answered(answer, &mut self.queues);
         self.runnable.insert(*ticket);
+        // What the waiter had claimed goes to the first in line, who may be an earlier one.
+        waiter.pass_on(&self.queues, &mut self.runnable);
     }
 
     /// Ends the waits whose timeout has passed, and all of them if the server is unhealthy: the

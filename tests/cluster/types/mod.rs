@@ -1,5 +1,6 @@
 //! Data types and databases, with real processes.
 
+mod blocking;
 mod connection;
 mod feed;
 mod keys;

@@ -12,6 +12,7 @@
 
 mod bits;
 mod channels;
+mod blocking;
 mod databases;
 mod entries;
 mod events;

@@ -1,0 +1,245 @@
+use std::collections::VecDeque;
+
+use super::*;
+use crate::gateway::Refusal;
+use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::command::{Outcome, RequestId};
+
+/// One server's waiters and state machine. Submitted requests wait until the test runs them.
+struct Harness {
+    waiters: Waiters,
+    machine: StateMachine,
+    submitted: VecDeque<(ClientId, WaiterRequest)>,
+    events: Vec<Event>,
+    /// For each ended wait, the client and what it got.
+    ended: Vec<String>,
+    attempts: usize,
+}
+
+fn statement(line: &str) -> Statement {
+    let mut words = line.split(' ');
+    let name = words.next().expect("a name").as_bytes();
+    let call = Call::new(name, words.map(Into::into).collect(), 1 << 20).expect("a call");
+    Statement { database: Database::FIRST, action: Action::Call(call) }
+}
+
+fn render(outcome: &Outcome) -> String {
+    match outcome {
+        Outcome::Value(value) => String::from_utf8_lossy(value).into_owned(),
+        Outcome::List(items) => {
+            let items = outcome.shape().map_or(&items[..], |(_, items)| items);
+            items.iter().map(render).collect::<Vec<_>>().join(" ")
+        }
+        Outcome::Aborted => "null".to_owned(),
+        other => format!("{other:?}"),
+    }
+}
+
+impl Harness {
+    /// Clients 1, 2, … are blocked in these commands.
+    fn blocked_in(lines: &[&str]) -> Harness {
+        let mut machine = StateMachine::default();
+        let raise = Control::RaiseVersion(ClusterVersion::LATEST);
+        machine.apply_control(1, 0, &raise, &mut Vec::new());
+        let (waiters, submitted, events, ended) = Default::default();
+        let mut harness = Harness { waiters, machine, submitted, events, ended, attempts: 0 };
+        (1..).zip(lines).for_each(|(client, line)| harness.join(client, line));
+        assert!(harness.settle().is_empty());
+        assert_eq!(harness.waiters.blocked_count(), lines.len());
+        assert_eq!(harness.machine.applied_index(), 1, "waiting adds nothing to the log");
+        harness
+    }
+
+    fn join(&mut self, client: u64, line: &str) {
+        let call = BlockingCall::of(&statement(line).action).expect("a blocking call");
+        let request = self.waiters.join(ClientId(client), Database::FIRST, call, 0);
+        self.submitted.push_back((ClientId(client), request));
+    }
+
+    fn execute(&mut self, request: WaiterRequest) -> Outcome {
+        match request.encode(0) {
+            Request::Write(Command(mut command)) => {
+                let index = self.machine.applied_index() + 1;
+                let id = RequestId { server: 1, incarnation: 1, serial: index };
+                encoding::tag(&mut command, id, index);
+                let applied = self.machine.apply_entry(index, 0, &command, &mut self.events);
+                applied.outcome.expect("a new request")
+            }
+            Request::Read(query) | Request::StaleRead(query) => {
+                self.machine.query(&query, 0, usize::MAX)
+            }
+            Request::Wait { .. } => unreachable!("no waiter sends it"),
+        }
+    }
+
+    /// Executes one batch. `next` is the oldest submitted request, and the rest are other writes.
+    fn batch(&mut self, lines: &[&str]) {
+        let mut answers = Vec::new();
+        for line in lines {
+            if *line == "next" {
+                let (client, request) = self.submitted.pop_front().expect("a request");
+                answers.push((client, Answer::Done(self.execute(request))));
+            } else {
+                self.execute(WaiterRequest { statement: statement(line), is_stale: false });
+            }
+        }
+        self.waiters.observe(&self.machine, &std::mem::take(&mut self.events), false);
+        answers.into_iter().for_each(|(client, answer)| self.waiters.answered(client, answer));
+        self.take_orders();
+    }
+
+    fn take_orders(&mut self) {
+        for (client, order) in self.waiters.take_orders() {
+            let result = match order {
+                Order::Submit(request) => {
+                    self.attempts += usize::from(matches!(request.statement.action, Action::Call(_)));
+                    self.submitted.push_back((client, request));
+                    continue;
+                }
+                Order::Block => continue,
+                Order::Finish(Answer::Done(outcome)) => render(&outcome),
+                Order::Finish(answer) => format!("{answer:?}"),
+                Order::Dismiss(unhealthy) => unhealthy.name().to_owned(),
+            };
+            self.ended.push(format!("{}: {result}", client.0));
+        }
+    }
+
+    /// Runs requests until there are none. Returns the waits that have ended since the last call.
+    fn settle(&mut self) -> Vec<String> {
+        self.take_orders();
+        for _ in 0..100 {
+            if self.submitted.is_empty() {
+                return std::mem::take(&mut self.ended);
+            }
+            self.batch(&["next"]);
+        }
+        panic!("the waiters keep submitting");
+    }
+
+    fn after(&mut self, lines: &[&str]) -> Vec<String> {
+        self.batch(lines);
+        self.settle()
+    }
+}
+
+#[test]
+fn each_element_wakes_one_waiter_in_the_order_of_arrival() {
+    let mut it = Harness::blocked_in(&["BLPOP q 0"; 5]);
+    assert_eq!(it.after(&["RPUSH q a"]), ["1: q a"]);
+    it.batch(&["RPUSH q b c d"]);
+    assert_eq!(it.submitted.len(), 3, "a burst is served in one round");
+    assert_eq!(it.settle(), ["2: q b", "3: q c", "4: q d"]);
+    assert_eq!(it.attempts, 4);
+}
+
+#[test]
+fn a_waiter_claims_only_the_key_and_the_count_that_it_will_pop() {
+    let lines = ["BLMPOP 0 2 a b LEFT COUNT 9", "BLPOP b b 0", "BLPOP a 0", "BZPOPMIN b 0"];
+    let mut it = Harness::blocked_in(&lines);
+    assert_eq!(it.after(&["RPUSH b x", "RPUSH a y z"]), ["1: a y z", "2: b x"]);
+    assert_eq!(it.attempts, 2);
+}
+
+#[test]
+fn a_waiter_that_loses_to_another_server_keeps_its_place() {
+    let mut it = Harness::blocked_in(&["BLPOP q 0"; 3]);
+    it.batch(&["RPUSH q a b"]);
+    it.batch(&["LPOP q 2", "next"]);
+    assert_eq!(it.after(&["next", "RPUSH q c"]), ["1: q c"]);
+    it.join(4, "BLPOP q 0");
+    assert_eq!(it.after(&["next", "RPUSH q d e"]), ["2: q d", "3: q e"]);
+}
+
+#[test]
+fn a_timeout_or_unblock_waits_for_the_attempt_in_flight() {
+    let mut it = Harness::blocked_in(&["BLPOP q 1", "BLPOP q 0", "BLPOP q 1", "BLPOP q 1"]);
+    it.batch(&["RPUSH q a b c"]);
+    assert!(!it.waiters.tick(1000, Ok(())), "a timeout is never early");
+    assert!(it.waiters.tick(1001, Ok(())) && it.waiters.unblock(ClientId(2), true));
+    it.take_orders();
+    assert_eq!(it.after(&["LPOP q"]), ["4: null", "1: q b", "2: q c", "3: null"]);
+    assert!(it.waiters.is_empty() && !it.waiters.unblock(ClientId(2), true));
+}
+
+#[test]
+fn null_is_the_answer_only_once_the_keys_are_known_to_have_been_empty() {
+    let mut it = Harness::blocked_in(&[]);
+    it.join(1, "BLPOP q 0.001");
+    it.waiters.tick(5, Ok(()));
+    it.batch(&["next"]);
+    assert!(!it.submitted[0].1.is_stale, "the server may lag");
+    assert_eq!(it.after(&["RPUSH q a"]), ["1: q a"]);
+
+    // The element that client 2 has claimed stays in the list if its attempt is refused.
+    it.batch(&["RPUSH q b"]);
+    it.join(2, "BLPOP q 0");
+    it.batch(&["next"]);
+    it.submitted.clear();
+    it.join(3, "BLPOP q 0.001");
+    it.waiters.tick(5, Ok(()));
+    assert_eq!(it.settle(), ["3: q b"]);
+}
+
+#[test]
+fn the_element_of_a_failed_attempt_goes_to_the_next_in_line() {
+    let mut it = Harness::blocked_in(&["BLPOP q 0", "BLPOP q 0", "BLPOP q 0", "BLPOP q 0"]);
+    it.batch(&["RPUSH q a"]);
+    for answer in [Some(Answer::Unknown), Some(Answer::Refused(Refusal::Stopping)), None] {
+        let (client, _) = it.submitted.pop_front().expect("an attempt");
+        match answer {
+            Some(answer) => it.waiters.answered(client, answer),
+            None => it.waiters.leave(client),
+        }
+        it.take_orders();
+    }
+    assert_eq!(it.settle(), ["1: Unknown", "2: stopping", "4: q a"]);
+}
+
+#[test]
+fn a_key_of_another_type_fails_a_new_command_and_not_a_blocked_one() {
+    let lines = ["BLPOP a b 0", "BLMPOP 0 2 a b LEFT", "BLMOVE c a LEFT LEFT 0"];
+    let mut it = Harness::blocked_in(&lines);
+    it.batch(&["RPUSH a x"]);
+    assert!(it.after(&["LPOP a", "SADD a x"]).is_empty());
+    assert_eq!(it.after(&["RPUSH b y z"]), ["1: b y", "2: b z"]);
+    it.join(4, "BLPOP a 0");
+    let ended = it.after(&["RPUSH c x"]);
+    assert!(ended[0].starts_with("3: WRONGTYPE") && ended[1].starts_with("4: WRONGTYPE"));
+}
+
+#[test]
+fn a_change_without_an_event_for_the_key_wakes_its_waiters() {
+    for is_restored in [true, false] {
+        let mut it = Harness::blocked_in(&["BLPOP q 0"]);
+        it.execute(WaiterRequest { statement: statement("RPUSH q a"), is_stale: false });
+        let mut gap = it.events.pop().expect("an event");
+        (gap.key, gap.effect) = (Default::default(), crate::kv::command::Effect::Gap);
+        it.waiters.observe(&it.machine, &Vec::from_iter((!is_restored).then_some(gap)), is_restored);
+        assert_eq!(it.settle(), ["1: q a"]);
+    }
+}
+
+#[test]
+fn an_unhealthy_server_dismisses_its_waiters_but_not_their_attempts() {
+    let mut it = Harness::blocked_in(&["BLPOP q 0"; 2]);
+    it.batch(&["RPUSH q a"]);
+    assert!(it.waiters.tick(0, Err(Unhealthy::CutOff)));
+    assert_eq!(it.settle(), ["2: cut-off", "1: q a"]);
+}
+
+#[test]
+fn a_stream_entry_wakes_every_reader_and_one_consumer_of_each_group() {
+    let mut it = Harness::blocked_in(&["XREAD BLOCK 0 STREAMS t s 5 $"; 2]);
+    it.batch(&["XGROUP CREATE s g $ MKSTREAM", "XGROUP CREATE s h $", "SADD t x"]);
+    for (client, group) in [(3, "g"), (4, "g"), (5, "h"), (6, "h")] {
+        it.join(client, &format!("XREADGROUP GROUP {group} c BLOCK 0 STREAMS s >"));
+    }
+    assert!(it.settle().is_empty());
+    it.attempts = 0;
+    let served = [1, 2, 3, 5].map(|client| format!("{client}: s 1-1 f v"));
+    assert_eq!(it.after(&["XADD s 1-1 f v"]), served);
+    assert_eq!(it.attempts, 4);
+    assert!(it.after(&["XGROUP DESTROY s g"])[0].starts_with("4: NOGROUP"));
+    assert_eq!(it.after(&["SWAPDB 0 1"]), ["6: UNBLOCKED the stream key no longer exists"]);
+}

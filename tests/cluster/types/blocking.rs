@@ -1,0 +1,226 @@
+//! Clients that wait for a key, with real sockets: what wakes them, what ends their wait, and what
+//! it costs.
+
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+
+use crate::support::{
+    Access, Cluster, Connection, Driver, Protocol, REPLY_TIMEOUT, fast_paths, wait_for,
+};
+
+fn open(cluster: &Cluster, id: usize, protocol: Protocol) -> Connection {
+    Connection::try_open(&cluster.address(id), protocol, REPLY_TIMEOUT).expect("connect")
+}
+
+/// A connection to a server that accepts blocking commands.
+fn operator(cluster: &Cluster, id: usize) -> Connection {
+    let mut client = open(cluster, id, Protocol::Line);
+    wait_for("cluster version 6", REPLY_TIMEOUT, || {
+        (client.call("BLPOP nothing 0.001") == "_").then_some(())
+    });
+    client
+}
+
+fn wait_for_blocked(operator: &mut Connection, count: usize) {
+    let line = format!("blocked_clients:{count}");
+    wait_for(&line, REPLY_TIMEOUT, || {
+        operator.request("INFO clients").iter().any(|it| it.ends_with(&line)).then_some(())
+    });
+}
+
+fn reply(client: &mut Connection) -> String {
+    client.reply().join(" ")
+}
+
+#[test]
+fn a_blocked_client_gets_what_fills_its_key_and_pops_only_while_it_may() {
+    let cluster = Cluster::prepare(1);
+    cluster.enable_http();
+    cluster.start_all();
+    for driver in [Driver::Blocking, Driver::Polling] {
+        let _idle = driver.select(&cluster);
+        let mut other = operator(&cluster, 1);
+        wake_ups(&cluster, &mut other);
+        pipelines_and_unblock(&cluster, &mut other);
+        disconnects(&cluster, &mut other);
+        revocations(&cluster, &mut other);
+    }
+}
+
+fn wake_ups(cluster: &Cluster, other: &mut Connection) {
+    let mut client = open(cluster, 1, Protocol::Line);
+    for (command, lines, expected) in [
+        ("BRPOP p q 0", "RPUSH r a\nRENAME r q", "*2 +q +a"),
+        ("BZPOPMAX z 405", "MULTI\nZADD z 1 a\nDEL z\nZADD z 2 b\nEXEC", "*3 +z +b +2"),
+        ("BLPOP q 0", "SET q a\nSELECT 9\nRPUSH q b\nSWAPDB 0 9\nSELECT 0", "*2 +q +b"),
+        ("BLMOVE q r LEFT LEFT 0", "EVAL \"redis.call('RPUSH', 'q', 'c')\" 0", "+c"),
+        ("XREAD BLOCK 0 STREAMS s $", "XADD s 1-1 f v", "*1 *2 +s *1 *2 +1-1 *2 +f +v"),
+    ] {
+        client.send(&format!("{command}\n"));
+        wait_for_blocked(other, 1);
+        for line in lines.lines() {
+            assert!(!other.request(line)[0].starts_with('-'), "{line}");
+        }
+        assert_eq!(reply(&mut client), expected, "{command}");
+    }
+    assert_eq!(other.call("FLUSHALL"), "+OK");
+    assert!(client.call("ONCE ann 1 BLPOP q 0").starts_with("-ERR ONCE cannot wait"));
+    client.send("MULTI\nBLPOP q 0\nEXEC\n");
+    assert_eq!([(); 3].map(|()| reply(&mut client)), ["+OK", "+QUEUED", "*1 _"]);
+}
+
+fn pipelines_and_unblock(cluster: &Cluster, other: &mut Connection) {
+    let mut client = open(cluster, 1, Protocol::Line);
+    let id = client.integer("CLIENT ID");
+    assert_eq!(other.integer(&format!("CLIENT UNBLOCK {id}")), 0);
+    let seconds = || cluster.metrics(1).get("request_duration_seconds_sum{command=\"blpop\"}");
+    let (earlier_seconds, start) = (seconds(), Instant::now());
+    client.send("RPUSH q a\nBLPOP q 0\nBLPOP q 0.1\nBRPOP q 0\nBRPOP q 0\nRPUSH q b\nLPOP q\n");
+    assert_eq!([(); 3].map(|()| reply(&mut client)), [":1", "*2 +q +a", "_"]);
+    let latency = Duration::from_secs_f64(seconds() - earlier_seconds);
+    assert!(start.elapsed() >= Duration::from_millis(100) + latency / 2, "{latency:?}");
+
+    let unblocked = "-UNBLOCKED client unblocked via CLIENT UNBLOCK";
+    for (reason, expected) in [("TIMEOUT", "_"), ("ERROR", unblocked)] {
+        wait_for_blocked(other, 1);
+        assert!(other.request(&format!("CLIENT LIST ID {id}")).concat().contains(" flags=b "));
+        assert_eq!(cluster.metrics(1).get("blocked_clients"), 1.0);
+        assert_eq!(other.integer("LLEN q"), 0, "the later requests wait");
+        assert_eq!(other.integer(&format!("CLIENT UNBLOCK {id} {reason}")), 1);
+        assert_eq!(reply(&mut client), expected);
+    }
+    assert_eq!([(); 2].map(|()| reply(&mut client)), [":1", "+b"]);
+}
+
+fn disconnects(cluster: &Cluster, other: &mut Connection) {
+    for protocol in [Protocol::Line, Protocol::Resp] {
+        // The server does not read on behind a request that it cannot begin.
+        for behind in [String::new(), protocol.encode("PING")] {
+            let mut client = open(cluster, 1, protocol);
+            client.send(&(protocol.encode("BLPOP q 0") + &behind));
+            wait_for_blocked(other, 1);
+            drop(client);
+            if behind.is_empty() {
+                wait_for_blocked(other, 0);
+            }
+            assert_eq!(other.integer("RPUSH q a"), 1);
+            assert_eq!(other.call("LPOP q"), "+a", "{protocol:?} {behind:?}");
+        }
+    }
+    let mut netcat = open(cluster, 1, Protocol::Line);
+    netcat.send("BLPOP q 0\n");
+    netcat.half_close();
+    wait_for_blocked(other, 1);
+    assert_eq!(other.integer("RPUSH q a"), 1);
+    assert_eq!(netcat.read_to_end(), "*2\n+q\n+a\n");
+}
+
+fn revocations(cluster: &Cluster, other: &mut Connection) {
+    assert_eq!(other.call("ACL SETUSER ann reset on nopass +@all ~q"), "+OK");
+    let address = cluster.address(1);
+    let mut client = Connection::open_with(&address, &Access::of(&address).as_user("ann", "x"));
+    for (rule, expected, left) in [("-get", "*2 +q +a", "_"), ("resetkeys", "-NOPERM", "+a")] {
+        client.send("BLPOP q 0\n");
+        wait_for_blocked(other, 1);
+        assert_eq!(other.call(&format!("ACL SETUSER ann {rule}")), "+OK");
+        assert_eq!(other.integer("RPUSH q a"), 1);
+        let reply = reply(&mut client);
+        assert!(reply.starts_with(expected), "{rule}: {reply}");
+        assert_eq!(other.call("LPOP q"), left);
+    }
+}
+
+#[test]
+fn waiters_at_every_server_outlast_the_leader_and_share_the_elements() {
+    const EACH: usize = 10;
+    let cluster = Cluster::start_with_stable_leader(3);
+    let leader = cluster.leader();
+    let mut operators = [1, 2, 3].map(|id| operator(&cluster, id));
+    let index = operators[0].integer("LASTINDEX");
+    let mut waiters = [1, 2, 3].map(|id| {
+        let join = |count| {
+            let mut client = open(&cluster, id, Protocol::Resp);
+            client.send(&Protocol::Resp.encode("BLPOP q 0"));
+            wait_for_blocked(&mut operators[id - 1], count);
+            client
+        };
+        (1..=EACH).map(join).collect::<Vec<_>>()
+    });
+    assert_eq!(operators[0].integer("LASTINDEX"), index, "waiting adds nothing to the log");
+
+    // A library connects again when its connection is closed, but may give up after an error.
+    cluster.signal(leader, Signal::TERM);
+    waiters[leader - 1].drain(..).for_each(|mut client| assert_eq!(client.read_to_end(), ""));
+    assert!(cluster.wait_exit(leader, REPLY_TIMEOUT).success());
+
+    let elements: String = (0..2 * EACH).map(|number| format!(" {number}")).collect();
+    cluster.client(leader % 3 + 1).retry(&format!("RPUSH q{elements}"));
+    let mut all = Vec::new();
+    for clients in &mut waiters {
+        let number = |it: &mut Connection| it.reply()[2].parse::<usize>().expect("an element");
+        let popped: Vec<usize> = clients.iter_mut().map(number).collect();
+        assert!(popped.is_sorted(), "first come, first served: {popped:?}");
+        all.extend(popped);
+    }
+    all.sort_unstable();
+    assert_eq!(all, Vec::from_iter(0..2 * EACH));
+}
+
+#[test]
+#[ignore = "waits for a server to notice that it is cut off"]
+fn a_wait_outlasts_the_deadline_and_a_snapshot_but_not_a_partition() {
+    let cluster = Cluster::prepare(3);
+    cluster.set("teaching", "faults = true");
+    cluster.set("storage", "segment_bytes = 4096\nsnapshot_entries = 40\nlog_tail_bytes = 0");
+    cluster.limit("request_deadline_ms = 1500");
+    cluster.start_all();
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let [mut writer, mut observer] = [leader, follower].map(|id| operator(&cluster, id));
+    let mut client = open(&cluster, follower, Protocol::Line);
+    assert_eq!(client.call("BLPOP q 2"), "_");
+
+    client.send("BLPOP q 0\nBLPOP q 0\n");
+    wait_for_blocked(&mut observer, 1);
+    cluster.pause(follower);
+    // More than the sockets hold, so that the push is not among what the follower has been sent.
+    let large = format!("SET large {}", "x".repeat(60_000));
+    (0..400).for_each(|_| assert_eq!(writer.call(&large), "+OK"));
+    assert_eq!(writer.integer("RPUSH q a"), 1);
+    let pushed = writer.integer("LASTINDEX").unsigned_abs();
+    wait_for("compaction", REPLY_TIMEOUT, || {
+        (0..50).for_each(|_| drop(writer.call("INCR n")));
+        cluster.status(leader).filter(|status| status.first_index > pushed)
+    });
+    cluster.resume(follower);
+    assert_eq!(reply(&mut client), "*2 +q +a");
+    assert!(cluster.log_text(follower).contains("installed snapshot="));
+
+    wait_for_blocked(&mut observer, 1);
+    observer.request(&format!("FAULT PARTITION {follower}"));
+    assert!(client.read_to_end().starts_with("-UNBLOCKED this server is cut off"));
+}
+
+#[test]
+#[ignore = "opens hundreds of connections"]
+fn many_waiters_need_no_threads_and_one_push_costs_one_pop() {
+    const WAITERS: usize = 800;
+    let cluster = Cluster::start(1);
+    let mut other = operator(&cluster, 1);
+    let join = |_| {
+        let mut client = open(&cluster, 1, Protocol::Resp);
+        client.send(&Protocol::Resp.encode("BRPOP q 0"));
+        client
+    };
+    let _clients: Vec<Connection> = (0..WAITERS).map(join).collect();
+    wait_for_blocked(&mut other, WAITERS);
+    #[cfg(target_os = "linux")]
+    assert!(!fast_paths() || cluster.threads(1) < 60);
+    let info = other.request("INFO clients");
+    let used = info.iter().find_map(|line| line.strip_prefix("+client_memory_used:")?.parse().ok());
+    assert!(used > Some(WAITERS * 512), "{info:?}");
+    let index = other.integer("LASTINDEX");
+    assert_eq!(other.integer("RPUSH q a b c"), 3);
+    wait_for_blocked(&mut other, WAITERS - 3);
+    assert_eq!(other.integer("LASTINDEX"), index + 4);
+}
