@@ -19,7 +19,8 @@ mod read;
 pub(super) mod words;
 
 pub(super) use groups::may_grow as xgroup_may_grow;
-pub(crate) use read::StreamRead;
+pub(super) use lag::undelivered;
+pub(super) use read::StreamRead;
 
 use super::support::{Spec, commands, is};
 use crate::kv::command::Arity;

@@ -92,7 +92,8 @@ impl Harness {
         for (client, order) in self.waiters.take_orders() {
             let result = match order {
                 Order::Submit(request) => {
-                    self.attempts += usize::from(matches!(request.statement.action, Action::Call(_)));
+                    self.attempts +=
+                        usize::from(matches!(request.statement.action, Action::Call(_)));
                     self.submitted.push_back((client, request));
                     continue;
                 }
@@ -215,7 +216,11 @@ fn a_change_without_an_event_for_the_key_wakes_its_waiters() {
         it.execute(WaiterRequest { statement: statement("RPUSH q a"), is_stale: false });
         let mut gap = it.events.pop().expect("an event");
         (gap.key, gap.effect) = (Default::default(), crate::kv::command::Effect::Gap);
-        it.waiters.observe(&it.machine, &Vec::from_iter((!is_restored).then_some(gap)), is_restored);
+        it.waiters.observe(
+            &it.machine,
+            &Vec::from_iter((!is_restored).then_some(gap)),
+            is_restored,
+        );
         assert_eq!(it.settle(), ["1: q a"]);
     }
 }

@@ -23,7 +23,7 @@ fn a_blocking_pop_takes_from_the_first_key_that_exists_or_returns_null() {
         "
         BLPOP a b c 0 => [b 2]
         BRPOP a c b 0 => [c 1]
-        BLPOP a z b 0 => -WRONGTYPE Operation against a key holding the wrong kind of value
+        BLPOP a z b 0 => -WRONGTYPE
         BLPOP b -1 => -ERR timeout is negative
         BLPOP b soon => -ERR timeout is not a float or out of range
         BZPOPMAX z inf => -ERR timeout is out of range

@@ -11,8 +11,8 @@
 //! | an error | `-ERR syntax error`, or `-NotInteger` for a variant; `-WRONGTYPE` stands alone |
 
 mod bits;
-mod channels;
 mod blocking;
+mod channels;
 mod databases;
 mod entries;
 mod events;

@@ -1,8 +1,9 @@
 //! What a client waits for at a key, and how much of it the key has.
 
-use crate::kv::collections::{CollectionType, List, SortedSet};
+use crate::kv::collections::{CollectionType, List, SortedSet, Stream, StreamId};
 use crate::kv::command::Bytes;
 use crate::kv::store::{Store, Value};
+use crate::kv::types::stream;
 
 /// What a client waits for at a key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -11,6 +12,8 @@ pub(crate) enum Demand {
     List,
     /// A member of a sorted set.
     SortedSet,
+    /// A stream entry after this id.
+    After(StreamId),
     /// A stream entry that the consumer group with this name has not been delivered.
     Group(Bytes),
 }
@@ -18,7 +21,7 @@ pub(crate) enum Demand {
 /// What a key has for a [`Demand`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Supply {
-    /// This many elements. An absent key has none.
+    /// This many elements. An absent key has none. For a stream, only 0 is exact.
     Elements(usize),
     /// The key has another type.
     WrongType,
@@ -40,7 +43,12 @@ impl Demand {
         let elements = match self {
             Demand::List => List::of(collection).map(List::len),
             Demand::SortedSet => SortedSet::of(collection).map(SortedSet::len),
-            Demand::Group(_) => return Supply::NoStream,
+            Demand::After(id) => Stream::of(collection).map(|it| usize::from(it.top_id() > *id)),
+            Demand::Group(name) => {
+                let Some(stream) = Stream::of(collection) else { return Supply::NoStream };
+                let Some(group) = stream.group(name) else { return Supply::NoGroup };
+                Some(stream::undelivered(stream, group.cursor))
+            }
         };
         elements.map_or(Supply::WrongType, Supply::Elements)
     }

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use super::{Demand, Pop};
 use crate::kv::command::{AclCategory, Action, Bytes, Call, Outcome};
+use crate::kv::types::stream::StreamRead;
 use crate::kv::types::support::Arguments;
 use crate::limits::WAITED_KEY_BYTES;
 
@@ -13,7 +14,8 @@ pub(crate) struct BlockingCall {
     call: Call,
     /// The positions of the keys that it waits for.
     keys: Range<usize>,
-    demand: Demand,
+    /// What it waits for at each of them.
+    demands: Vec<Demand>,
     count: usize,
     timeout_ms: u64,
 }
@@ -40,8 +42,19 @@ impl BlockingCall {
         if !call.may_block() {
             return None;
         }
-        let Pop { keys, demand, count, timeout_ms } = Pop::parse(Arguments::new(call)).ok()?;
-        Some(BlockingCall { call: call.clone(), keys, demand, count, timeout_ms })
+        let (keys, demands, count, timeout_ms) = match StreamRead::of(call) {
+            Some(read) => {
+                let (timeout_ms, demands) = (read.block_ms?, read.demands(&call.arguments)?);
+                let count = if read.is_group { read.count_max() } else { 0 };
+                (read.keys, demands, count, timeout_ms)
+            }
+            None if call.spec().categories.contains(&AclCategory::Stream) => return None,
+            None => {
+                let pop = Pop::parse(Arguments::new(call)).ok()?;
+                (pop.keys.clone(), vec![pop.demand; pop.keys.len()], pop.count, pop.timeout_ms)
+            }
+        };
+        Some(BlockingCall { call: call.clone(), keys, demands, count, timeout_ms })
     }
 
     /// The call as the client has sent it.
@@ -56,7 +69,7 @@ impl BlockingCall {
 
     /// What it waits for at each of its [`keys`](Self::keys).
     pub(crate) fn demands(&self) -> impl Iterator<Item = (&Bytes, Demand)> {
-        self.keys().iter().map(|key| (key, self.demand.clone()))
+        self.keys().iter().zip(self.demands.iter().cloned())
     }
 
     /// The most elements that it takes from a key. XREAD takes none.
@@ -74,23 +87,40 @@ impl BlockingCall {
         matches!(self.call.name(), "BLMOVE" | "BRPOPLPUSH")
     }
 
-    /// For an XREAD with the ID `$`, the read whose outcome [`resolve`](Self::resolve) takes.
+    /// For an XREAD with the id `$`, the read whose outcome [`resolve`](Self::resolve) takes.
     pub(crate) fn unresolved(&self) -> Option<Call> {
-        None
+        let is_unresolved = self.call.arguments[self.ids()].iter().any(|id| **id == *b"$");
+        is_unresolved.then(|| Call::new(b"XLASTIDS", self.keys().to_vec(), 0))?
     }
 
-    /// Replaces each `$` with the last ID of its stream.
-    pub(crate) fn resolve(&mut self, _last_ids: &[Outcome]) {}
+    /// Replaces each `$` with the last id of its stream.
+    pub(crate) fn resolve(&mut self, last_ids: &[Outcome]) {
+        let ids = self.ids();
+        for (id, last_id) in self.call.arguments[ids].iter_mut().zip(last_ids) {
+            if let (b"$", Outcome::Value(last_id)) = (&id[..], last_id) {
+                *id = last_id.clone();
+            }
+        }
+        let demands = StreamRead::of(&self.call).and_then(|it| it.demands(&self.call.arguments));
+        self.demands = demands.expect("a last id is valid wherever `$` is");
+    }
 
     /// The call with only some of its keys. `is_kept` has a flag for each, and at least one is set.
     pub(crate) fn narrowed(&self, is_kept: &[bool]) -> Call {
         let mut call = self.call.clone();
-        let kept = self.keys().iter().zip(is_kept).filter(|(_, is_kept)| **is_kept);
-        let kept: Vec<Bytes> = kept.map(|(key, _)| key.clone()).collect();
+        let per_key = self.keys.start..self.ids().end;
+        let words = self.call.arguments[per_key.clone()].iter().zip(is_kept.iter().cycle());
+        let kept: Vec<Bytes> = words.filter(|(_, it)| **it).map(|(word, _)| word.clone()).collect();
         if matches!(call.name(), "BLMPOP" | "BZMPOP") {
             call.arguments[1] = kept.len().to_string().as_str().into();
         }
-        call.arguments.splice(self.keys.clone(), kept);
+        call.arguments.splice(per_key, kept);
         call
+    }
+
+    /// The positions of the ids that follow the keys of an XREAD. Empty for any other call.
+    fn ids(&self) -> Range<usize> {
+        let count = if self.call.name() == "XREAD" { self.keys.len() } else { 0 };
+        self.keys.end..self.keys.end + count
     }
 }

@@ -23,6 +23,20 @@ pub(super) fn lag(stream: &Stream, cursor: Cursor) -> Option<i64> {
     Some(added.wrapping_sub(read).cast_signed())
 }
 
+/// About how many entries a group has yet to read. A small number is exact, and 0 always is.
+pub(in crate::kv::types) fn undelivered(stream: &Stream, cursor: Cursor) -> usize {
+    const COUNTED_MAX: usize = 64;
+    if stream.top_id() <= cursor.last_id {
+        return 0;
+    }
+    let counted = stream.range(cursor.last_id.following()).take(COUNTED_MAX).count();
+    if counted < COUNTED_MAX {
+        return counted;
+    }
+    let lag = lag(stream, cursor).and_then(|lag| usize::try_from(lag).ok());
+    lag.unwrap_or(stream.len()).min(stream.len()).max(counted)
+}
+
 /// Whether an entry was deleted that is neither below this id nor below the first entry.
 fn has_gap_from(stream: &Stream, id: StreamId) -> bool {
     let deleted = stream.counters().max_deleted_id;

@@ -11,6 +11,7 @@ use super::words::{self, SEEK_WORK, at_least_zero, charged_id, entries_reply, en
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::{Delivery, Group, Stream, StreamId};
 use crate::kv::command::{Call, Outcome, Shape, parse_integer};
+use crate::kv::types::Demand;
 use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, Writer, is};
 
 /// The options of an XREAD or XREADGROUP, and where its keys and ids are among the arguments.
@@ -93,7 +94,19 @@ impl StreamRead {
         words[self.keys.clone()].iter().zip(&words[self.ids.clone()])
     }
 
-    fn count_max(&self) -> usize {
+    /// What a client waits for at each key. `None` if the command never waits: an id is invalid, or
+    /// asks for a consumer's pending entries.
+    pub(in crate::kv::types) fn demands(&self, words: &[Bytes]) -> Option<Vec<Demand>> {
+        let demand = |id: &Bytes| match self.group_at {
+            None => id_of_read(id).ok().map(Demand::After),
+            Some(at) => {
+                matches!(id_of_group_read(id), Ok(None)).then(|| Demand::Group(words[at].clone()))
+            }
+        };
+        words[self.ids.clone()].iter().map(demand).collect()
+    }
+
+    pub(in crate::kv::types) fn count_max(&self) -> usize {
         if self.count == 0 { usize::MAX } else { self.count }
     }
 }
