@@ -71,13 +71,13 @@ def running(command):
 
 
 def wait_until_writable(port):
-    deadline = time.monotonic() + 30
+    deadline, reply = time.monotonic() + 30, None
     while time.monotonic() < deadline:
         with contextlib.suppress(OSError):
-            if Client(port).call("HDEL", "ready", "field") == (":", 0):
+            if (reply := Client(port).call("HDEL", "ready", "field")) == (":", 0):
                 return
         time.sleep(0.05)
-    raise TimeoutError(f"the server at port {port} accepts no writes")
+    raise TimeoutError(f"the server at port {port} accepts no writes: {reply}")
 
 
 @contextlib.contextmanager
@@ -125,13 +125,15 @@ class Cluster:
             raise
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, error_type, *_):
         ended = [process for process in self.processes if process.poll() is not None]
         self.kill()
         log = (self.config.parent / "log").read_text(errors="replace")
         self.directory.cleanup()
         if ended:
             raise RuntimeError(f"a server has ended:\n{log[-3000:]}")
+        if error_type is TimeoutError:
+            print(log[-3000:])
 
     def command(self, name, number):
         return [self.binary, name, "--config", self.config, "--id", str(number)]
