@@ -10,7 +10,7 @@ use super::context::Node;
 use super::shared::ApplyBatch;
 use super::{blocking, users};
 use crate::raft::types::Index;
-use crate::server::{self, ApplyLimits};
+use crate::server::{self, ApplyLimits, Server};
 
 /// Executes `batch` outside the server mutex. `wake` is called with the clients that then have
 /// something to send.
@@ -21,6 +21,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
     let ApplyBatch { tasks, answers, mut clock, compacted_index } = batch;
     let reply_bytes_max = node.config.limits.reply_bytes;
     let bounds = ApplyLimits { reply_bytes_max, ..ApplyLimits::default() };
+    let slow_since = node.replay_time.start(&tasks);
     let mut tasks = VecDeque::from(tasks);
     wake(&blocking::complete(node, answers));
     loop {
@@ -53,6 +54,9 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
         clients.extend(node.clients.announce_changes(subscribers));
         wake(&clients);
         if tasks.is_empty() {
+            if slow_since.is_some_and(|it| node.replay_time.add(it.elapsed(), memory_bytes)) {
+                node.server.update(Server::request_snapshot);
+            }
             return;
         }
     }

@@ -22,6 +22,7 @@ use super::shared::master_watch::MasterWatch;
 use super::shared::peers::Peers;
 use super::shared::pubsub::PubSub;
 use super::shared::readiness::Readiness;
+use super::shared::replay_time::ReplayTime;
 use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
 use super::shared::waiters::SharedWaiters;
@@ -76,6 +77,8 @@ pub struct Node {
     pub snapshot_files: Arc<SnapshotFiles>,
     /// Passes state machines between the applier and the snapshotter.
     pub snapshot_handoff: SharedHandoff,
+    /// Causes a snapshot when the log has many slow entries.
+    pub replay_time: ReplayTime,
     /// The snapshots that clients are reading.
     pub backups: Backups,
     /// The results of the scheduled backups.

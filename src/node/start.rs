@@ -236,6 +236,7 @@ fn build_node(
         snapshot_handoff,
         backups: Default::default(),
         backup_stats: Default::default(),
+        replay_time: Default::default(),
         faults,
         client_warnings: Default::default(),
     }

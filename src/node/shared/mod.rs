@@ -28,6 +28,7 @@ pub mod presence;
 pub mod process;
 pub mod pubsub;
 pub mod readiness;
+pub mod replay_time;
 mod server;
 pub mod snapshot_files;
 pub mod snapshot_handoff;
