@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs Redis' own tests, unpatched and in external mode, against Redis and against a cluster.
+"""Runs Redis' own tests in external mode, against Redis and against a cluster.
 
 They come from Debian's source package of Redis, which is downloaded below target/, or from the
 source tree that REDIS_SOURCE names. Of the tests that Redis passes, the cluster must pass 95 %,
@@ -9,8 +9,10 @@ and every other one must be in differences.txt. Needs redis-server 7.0 and tclsh
 import argparse
 import os
 import re
+import shutil
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 import servers
@@ -23,9 +25,6 @@ SHARE_MIN = 0.95
 # Left out on both sides: the tests that read Redis' replication stream.
 OPTIONS = ["--durable", "--ignore-encoding", "--ignore-digest", "--timeout", "120"]
 OPTIONS += ["--tags", "-needs:repl -large-memory"]
-
-# Many tests of scripts run a second time as Redis Functions. Without FCALL, Redis fails those too.
-WITHOUT_FUNCTIONS = ["--rename-command", "FCALL", "", "--rename-command", "FCALL_RO", ""]
 
 DEBIAN = """Types: deb-src
 URIs: http://deb.debian.org/debian
@@ -52,6 +51,14 @@ def source_tree():
     return next(directory.glob("redis-*/tests")).parent
 
 
+def copy_without_functions(source, directory):
+    """The only patch: most tests of scripts run twice, and the pass with FCALL is left out."""
+    shutil.copytree(source / "tests", directory / "tests")
+    unit = directory / "tests/unit/scripting.tcl"
+    unit.write_text(unit.read_text().replace("foreach is_eval {0 1}", "foreach is_eval {1}"))
+    return directory
+
+
 def run_unit(source, unit, port):
     """Returns the names of the tests that have passed, and the whole output."""
     command = ["tclsh", "tests/test_helper.tcl", "--host", "127.0.0.1", "--port", str(port)]
@@ -73,10 +80,11 @@ def main():
     parser.add_argument("--servers", type=int, default=3, help="the size of the cluster")
     parser.add_argument("--verbose", action="store_true", help="show the output of the tests")
     arguments = parser.parse_args()
-    source, known = source_tree(), known_differences()
+    directory, known = tempfile.TemporaryDirectory(), known_differences()
+    source = copy_without_functions(source_tree(), Path(directory.name))
     expected_count = missed_count = unknown_count = 0
     for unit in arguments.units:
-        with servers.redis(*WITHOUT_FUNCTIONS) as port:
+        with servers.redis() as port:
             expected, output = run_unit(source, unit, port)
         if not expected:
             sys.exit(f"Redis passes no test of {unit}:\n{output}")
