@@ -7,7 +7,8 @@ local native, helpers, public, environment, proxies, watched = ...
 local coroutine, error, rawget, select, type =
   native.coroutine, native.error, native.rawget, native.select, native.type
 local caught, count_list, join = helpers.caught, helpers.count_list, helpers.join
-local lookup, metamethod = environment["(lookup)"], helpers.metamethod
+local allocate, lookup = environment["(allocate)"], environment["(lookup)"]
+local metamethod = helpers.metamethod
 
 -- Guards ------------------------------------------------------------------------------------------
 
@@ -20,14 +21,14 @@ end
 environment["(varargs)"] = counted
 
 environment["(bind)"] = function(first)
-  environment["(allocate)"](128)
+  allocate(128)
   return function(...) return counted(first, ...) end
 end
 
 local function concat_with_metamethods(...)
   local operands, has_called = { ... }, false
   local count = select("#", ...)
-  environment["(allocate)"](64 + 16 * count)
+  allocate(64 + 16 * count)
   local right = operands[count]
   for index = count - 1, 1, -1 do
     local left = operands[index]
@@ -135,6 +136,8 @@ local function create(body)
 end
 
 local function resume(...)
+  -- A collection is due if the stacks of coroutines may have grown enough.
+  allocate(0)
   return finish(false, coroutine.resume(counted(...)))
 end
 

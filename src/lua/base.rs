@@ -14,7 +14,7 @@ use crate::limits::SCRIPT_TEXT_BYTES_MAX;
 /// The functions of Lua's own that are deterministic and take constant time, or end in an error.
 const UNCHANGED: [&str; 6] = ["_VERSION", "assert", "error", "getmetatable", "rawequal", "type"];
 
-/// Lua's limit on the results of a C function.
+/// Lua's limit on the arguments plus results of a C function.
 const UNPACK_VALUES_MAX: i64 = 8000;
 
 /// The memory of a new coroutine.
@@ -188,7 +188,7 @@ fn unpack(call: &Arguments<'_>) -> Result<Vec<Value>> {
     meter::count_length(call.lua, table)?;
     let (first, last) = (call.int_or(2, 1)?, call.int_or(3, table.raw_len() as i64)?);
     let len = (last - first + 1).max(0);
-    if len > UNPACK_VALUES_MAX || last == i64::from(i32::MAX) {
+    if len + call.count().min(3) as i64 > UNPACK_VALUES_MAX || last == i64::from(i32::MAX) {
         return Err(call.fail("too many results to unpack"));
     }
     meter::count_lookup(call.lua, table.clone(), len as u64)?;
@@ -212,7 +212,8 @@ fn select(call: &Arguments<'_>) -> Result<Vec<Value>> {
 
 fn refuse_concat(call: &Arguments<'_>) -> Result<Vec<Value>> {
     let culprit = call.all().iter().find(|it| !it.is_string() && as_number(it).is_none());
-    Err(call.fail(format!("attempt to concatenate a {} value", culprit.map_or("nil", type_name))))
+    let kind = culprit.map_or("nil", type_name);
+    Err(meter::fail(call.lua, &format!("attempt to concatenate a {kind} value")))
 }
 
 /// A coroutine has its own countdown to the next tick, so it pays for one in advance.
@@ -241,6 +242,7 @@ fn loadstring(call: &Arguments<'_>) -> Result<Vec<Value>> {
             Ok(vec![Value::Function(function)])
         }
         Err(message) => {
+            errors::note_overflow(lua, message.as_bytes())?;
             Ok(vec![Value::Nil, Value::String(meter::string(lua, message.as_bytes())?)])
         }
     }

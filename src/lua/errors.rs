@@ -9,6 +9,9 @@ use super::{Digest, base, meter};
 /// The least cost of raising and catching an error.
 const ERROR_STEPS: u64 = 200;
 
+/// The cost of a new interpreter, and of compiling scripts again.
+const REPLACEMENT_STEPS: u64 = 2_000_000;
+
 /// To name the functions in a traceback, `mlua` reads their code, for up to 22 frames.
 const TRACEBACK_STEPS_PER_INSTRUCTION: u64 = 8;
 
@@ -38,16 +41,11 @@ fn visible(lua: &Lua, error: Value) -> Result<Value> {
         note_failure(lua, error);
     }
     meter::charge(lua, steps(lua, error.is_error()))?;
-    if let Value::String(text) = &error {
-        meter::count_string(lua, text)?;
-    }
     let value = error_value(lua, error)?;
     let Value::String(text) = &value else { return Ok(value) };
+    meter::count_string(lua, text)?;
     let text = text.as_bytes();
-    // After an overflow, Lua allows 20,000 nested calls in place of 16,384.
-    if text.ends_with(b"stack overflow") || *text == *b"error in error handling" {
-        meter::meter(lua).is_tainted = true;
-    }
+    note_overflow(lua, &text)?;
     // `error` and `assert` print a number with the C library, where NaN can have a sign.
     match text.strip_suffix(b"-nan") {
         Some(start @ ([] | [.., b':', b' '])) => {
@@ -57,10 +55,22 @@ fn visible(lua: &Lua, error: Value) -> Result<Value> {
     }
 }
 
+/// After a stack overflow, Lua allows 20,000 nested calls in place of 16,384. The next script must
+/// not find that, so the interpreter is replaced.
+pub(super) fn note_overflow(lua: &Lua, message: &[u8]) -> Result<()> {
+    let is_overflow = message.ends_with(b"stack overflow") || message == b"error in error handling";
+    if is_overflow && !std::mem::replace(&mut meter::meter(lua).is_tainted, true) {
+        meter::charge(lua, REPLACEMENT_STEPS)?;
+    }
+    Ok(())
+}
+
 /// How many references `mlua` has left depends on earlier scripts. A new interpreter has the most.
 pub(super) fn note_failure(lua: &Lua, error: &Error) {
     match error {
-        Error::CallbackError { cause, .. } => note_failure(lua, cause),
+        Error::CallbackError { cause, .. } | Error::BadArgument { cause, .. } => {
+            note_failure(lua, cause)
+        }
         Error::StackError => meter::retry_if_reused(lua),
         _ => {}
     }

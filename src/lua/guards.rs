@@ -2,10 +2,10 @@
 
 use mlua::{Lua, MultiValue, Result, Table, Value};
 
-use super::compiler::{EXPONENT_MARKER, Guard};
+use super::compiler::{Guard, OPERAND_MARKER};
 use super::libraries::arguments::as_number;
 use super::libraries::numbers;
-use super::meter;
+use super::{math, meter};
 
 /// The cost of calling a guard.
 const GUARD_STEPS: u64 = 6;
@@ -19,7 +19,9 @@ type Check = fn(&Lua, Value, Value, Value) -> Result<()>;
 
 const CHECKS: [(Guard, Check); 9] = [
     (Guard::Allocate, |lua, bytes, _, _| meter::allocate(lua, size(&bytes))),
-    (Guard::Arithmetic, |lua, a, b, c| meter::charge(lua, len(&a) + len(&b) + len(&c))),
+    (Guard::Arithmetic, |lua, a, b, c| {
+        meter::charge(lua, [a, b, c].iter().map(reading_steps).sum())
+    }),
     (Guard::Comparison, |lua, left, right, _| meter::charge(lua, len(&left).min(len(&right)))),
     (Guard::ReadOnly, |lua, _, _, _| Err(meter::fail(lua, "Attempt to modify a readonly table"))),
     (Guard::Assign, |lua, target, key, value| match target {
@@ -73,12 +75,16 @@ fn len(value: &Value) -> u64 {
     value.as_string().map_or(0, |string| string.as_bytes().len() as u64)
 }
 
+fn reading_steps(value: &Value) -> u64 {
+    if value.is_string() { CONVERSION_STEPS + len(value) } else { 0 }
+}
+
 fn number(lua: &Lua, value: Value) -> Result<Option<f64>> {
     if !value.is_string() {
         return Ok(as_number(&value));
     }
     // The instruction may read the string a second time.
-    meter::charge(lua, CONVERSION_STEPS + 2 * len(&value))?;
+    meter::charge(lua, 2 * reading_steps(&value))?;
     lua.coerce_number(value)
 }
 
@@ -90,12 +96,12 @@ fn modulo(lua: &Lua, left: Value, right: Value) -> Result<Option<Value>> {
 }
 
 fn power(lua: &Lua, base: Value, exponent: Value) -> Result<Option<Value>> {
-    if base.as_string().is_some_and(|string| *string == EXPONENT_MARKER) {
+    if base.as_string().is_some_and(|string| *string == OPERAND_MARKER) {
         return Ok(Some(exponent));
     }
     meter::charge(lua, POWER_STEPS)?;
     let operands = number(lua, base)?.zip(number(lua, exponent)?);
-    Ok(operands.map(|(base, exponent)| Value::Number(libm::pow(base, exponent))))
+    Ok(operands.map(|(base, exponent)| Value::Number(math::pow(base, exponent))))
 }
 
 /// Concatenates strings and numbers. With an operand of another type, there is no result.

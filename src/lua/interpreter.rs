@@ -13,6 +13,10 @@ use crate::limits::SCRIPT_CACHE_BYTES_MAX;
 /// Between scripts, garbage is collected when it exceeds the live memory by this much.
 const GARBAGE_BYTES: usize = 256 << 10;
 
+/// How many runs share the cost of compiling a script, unless it may be too large for the cache.
+const RUNS_PER_COMPILATION: u64 = 64;
+const CACHED_SCRIPT_STEPS_MAX: u64 = 8_000_000;
+
 pub(super) struct Interpreter {
     globals: Globals,
     scripts: BTreeMap<Digest, Compiled>,
@@ -29,7 +33,14 @@ struct Compiled {
     text: Box<[u8]>,
     /// A `Function` would take one of the 8,000 references that `mlua` has.
     function: RegistryKey,
+    costs: Costs,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Costs {
     profile: Profile,
+    /// What each run pays towards compiling the script again, whether or not that is needed.
+    steps_per_run: u64,
 }
 
 impl Interpreter {
@@ -50,20 +61,23 @@ impl Interpreter {
         &mut self,
         digest: &Digest,
         text: &[u8],
-    ) -> Result<(Function, Profile), Vec<u8>> {
+    ) -> Result<(Function, Costs), Vec<u8>> {
         if let Some(script) = self.scripts.get(digest).filter(|script| *script.text == *text)
             && let Ok(function) = self.lua.registry_value(&script.function)
         {
-            return Ok((function, script.profile));
+            return Ok((function, script.costs));
         }
         let (function, profile) =
             compiler::compile(&self.lua, "@user_script", text, &self.globals.environment)
                 .map_err(|error| format!("ERR Error compiling script (new function): {error}"))?;
+        let steps = compiler::compile_steps(text);
+        let runs = if steps > CACHED_SCRIPT_STEPS_MAX { 1 } else { RUNS_PER_COMPILATION };
+        let costs = Costs { profile, steps_per_run: steps / runs };
         if let Ok(key) = self.lua.create_registry_value(&function) {
             self.text_bytes += text.len();
-            self.scripts.insert(*digest, Compiled { text: text.into(), function: key, profile });
+            self.scripts.insert(*digest, Compiled { text: text.into(), function: key, costs });
         }
-        Ok((function, profile))
+        Ok((function, costs))
     }
 
     /// Runs a script. `is_new` promises that this interpreter has done nothing else.
@@ -74,13 +88,14 @@ impl Interpreter {
         host: &mut dyn Host,
         is_new: bool,
     ) -> Result<Reply, Halt> {
-        let (script, profile) = match self.load(invocation.digest, invocation.text) {
+        let (script, costs) = match self.load(invocation.digest, invocation.text) {
             Ok(loaded) => loaded,
             Err(error) => return Ok(Reply::Error(error)),
         };
         let lua = &self.lua;
         let result = meter::start(lua, *steps_left, is_new).and_then(|()| {
-            profile.count(lua)?;
+            meter::charge(lua, costs.steps_per_run)?;
+            costs.profile.count(lua)?;
             self.globals.libraries.with_host(lua, host, || self.execute(script, invocation))
         });
         if let Err(error) = &result {
@@ -105,8 +120,6 @@ impl Interpreter {
 
     fn execute(&self, script: Function, invocation: &Invocation<'_>) -> mlua::Result<Reply> {
         let lua = &self.lua;
-        // The text was compared with the cache.
-        meter::charge(lua, invocation.text.len() as u64 / 128)?;
         math::seed(lua, invocation.seed);
         for (name, words) in [("KEYS", invocation.keys), ("ARGV", invocation.arguments)] {
             let list = meter::table(lua, words.len())?;

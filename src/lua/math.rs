@@ -36,7 +36,7 @@ const SINGLE: [(&str, Single); 26] = [
     ("max", |call| extreme(call, |number, best| number > best)),
     ("min", |call| extreme(call, |number, best| number < best)),
     ("mod", |call| binary(call, FMOD_STEPS, libm::fmod)),
-    ("pow", |call| binary(call, FUNCTION_STEPS, libm::pow)),
+    ("pow", |call| binary(call, FUNCTION_STEPS, pow)),
     ("rad", |call| unary(call, |degrees| degrees * RADIANS_PER_DEGREE)),
     ("random", random),
     ("sin", |call| unary(call, libm::sin)),
@@ -75,6 +75,19 @@ pub(super) fn seed(lua: &Lua, seed: u64) {
     let mixed = (seed ^ seed >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     meter::meter(lua).random_state =
         (mixed ^ mixed >> 29).wrapping_mul(0xbf58_476d_1ce4_e5b9) >> 16;
+}
+
+/// `libm::pow` can be off in the last bit, and scripts expect `10 ^ -5` to equal `1e-5`. The
+/// reciprocal of an exact power is correctly rounded.
+pub(super) fn pow(base: f64, exponent: f64) -> f64 {
+    if exponent < 0.0 && exponent.fract() == 0.0 && base.fract() == 0.0 {
+        let power = libm::pow(base, -exponent);
+        let exact_max = if base == 10.0 { 1e22 } else { (1u64 << 53) as f64 };
+        if power.abs() <= exact_max {
+            return 1.0 / power;
+        }
+    }
+    libm::pow(base, exponent)
 }
 
 fn unary(call: &Arguments<'_>, function: fn(f64) -> f64) -> Result<Value> {

@@ -38,7 +38,7 @@ mod libraries;
 mod math;
 mod meter;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::cell::Cell;
 
@@ -65,7 +65,7 @@ pub(crate) struct Invocation<'a> {
     pub(crate) seed: u64,
 }
 
-/// The steps to charge before [`check`]. [`run`] does not charge for compiling, because whether it
+/// The steps to charge before [`check`]. [`run`] charges a fixed share of them, because whether it
 /// compiles depends on the cache.
 pub(crate) fn compile_steps(text: &[u8]) -> u64 {
     compiler::compile_steps(text)

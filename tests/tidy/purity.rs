@@ -3,7 +3,7 @@
 use crate::source::{assert_none, code, contains_word, files, module, paths_after, shipped_code};
 
 /// The modules whose results depend only on their inputs.
-const PURE: [&str; 5] = ["raft", "kv", "gateway", "protocol", "server"];
+const PURE: [&str; 6] = ["raft", "lua", "kv", "gateway", "protocol", "server"];
 
 /// The parts of `std` that pure modules must not use.
 const IMPURE_STD: [&str; 6] = ["time", "net", "fs", "thread", "env", "process"];
@@ -29,8 +29,12 @@ const IMPURE: [&str; 17] = [
     "RandomState",
 ];
 
-/// The one exception: a hash table whose iteration order is never exposed.
-const RANDOMIZED_TABLE: &str = "src/kv/store/table/index.rs";
+/// The exceptions: hash tables whose iteration order is never exposed.
+const RANDOMIZED_TABLES: [(&str, &str); 3] = [
+    ("src/kv/store/table/index.rs", "HashTable"),
+    ("src/kv/store/table/index.rs", "RandomState"),
+    ("src/lua/meter/chains.rs", "HashSet"),
+];
 
 /// A single clock or hash map would stop the simulator from replaying a seed.
 #[test]
@@ -47,7 +51,7 @@ fn pure_modules_use_no_io_clock_or_random_order() {
             }
         }
         let is_allowed = |word: &str| {
-            file.ends_with(RANDOMIZED_TABLE) && ["HashTable", "RandomState"].contains(&word)
+            RANDOMIZED_TABLES.iter().any(|(path, allowed)| file.ends_with(path) && *allowed == word)
         };
         for (number, line) in code.lines().enumerate() {
             for word in IMPURE.iter().filter(|word| contains_word(line, word) && !is_allowed(word))

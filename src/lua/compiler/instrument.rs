@@ -10,6 +10,8 @@
 use std::collections::BTreeMap;
 
 use super::bytecode::{BX_MAX, Constant, FIRST_CONSTANT, Instruction, Prototype, op};
+use super::guard::Guard;
+use super::source::OPERAND_MARKER;
 use crate::lua::meter::{LINE_OF_TAIL_CALL, Switch};
 
 /// Lua's limit on the registers of a function.
@@ -22,60 +24,6 @@ const CONCAT_OPERANDS_MAX: u32 = 32;
 const CLOSURE_BYTES: usize = 64;
 const UPVALUE_BYTES: usize = 64;
 const ARGUMENT_TABLE_BYTES: usize = 16 * REGISTERS_MAX as usize;
-
-/// The functions that instrumented code calls. They are in `guards.rs` and `base.lua`.
-#[derive(Clone, Copy)]
-pub(in crate::lua) enum Guard {
-    /// `(bytes)`, before a closure is made.
-    Allocate,
-    /// `(operands…)`, which may be strings that are read as numbers.
-    Arithmetic,
-    /// `(table, key, value)`.
-    Assign,
-    /// `(value)` returns a function that counts an open list and puts the value before it.
-    Bind,
-    /// `(left, right)`, before `<` or `<=`.
-    Comparison,
-    /// `(operands…)` returns true and the result, or false to let the instruction run.
-    Concat,
-    /// `(table, array slots, hash slots)`, after a table is made.
-    Constructor,
-    /// `(value)`, before `#`.
-    Length,
-    /// `(table)`, after a constructor has stored an open list.
-    List,
-    /// `(value)`, before it is indexed.
-    Lookup,
-    /// `(left, right)`, like `Concat`.
-    Modulo,
-    /// `(left, right)`, like `Concat`.
-    Power,
-    /// `()` refuses an assignment to a global variable.
-    ReadOnly,
-    /// `(values…)`, before `...` is copied.
-    Varargs,
-}
-
-impl Guard {
-    pub(in crate::lua) fn variable(self) -> &'static str {
-        match self {
-            Guard::Allocate => "(allocate)",
-            Guard::Arithmetic => "(arithmetic)",
-            Guard::Assign => "(assign)",
-            Guard::Bind => "(bind)",
-            Guard::Comparison => "(comparison)",
-            Guard::Concat => "(concat)",
-            Guard::Constructor => "(constructor)",
-            Guard::Length => "(length)",
-            Guard::List => "(list)",
-            Guard::Lookup => "(lookup)",
-            Guard::Modulo => "(modulo)",
-            Guard::Power => "(power)",
-            Guard::ReadOnly => "(read-only)",
-            Guard::Varargs => "(varargs)",
-        }
-    }
-}
 
 /// An argument of a guard.
 #[derive(Clone, Copy)]
@@ -163,6 +111,14 @@ impl<'a> Emitter<'a, '_> {
                 self.call_if(Switch::Comparison, Guard::Comparison, &[b, c]);
             }
             op::MOD => return self.replace(it, self.scratch, Guard::Modulo, &[b, c]),
+            op::POW
+                if self.operand(it.b()) == Some(Constant::String(OPERAND_MARKER.as_bytes())) =>
+            {
+                if it.a() != it.c() {
+                    self.load(it.a(), c);
+                }
+                return;
+            }
             op::POW => return self.replace(it, self.scratch, Guard::Power, &[b, c]),
             op::CONCAT => return self.concat(it),
             op::CLOSURE => {
@@ -299,11 +255,13 @@ impl<'a> Emitter<'a, '_> {
         })
     }
 
+    /// `None` for a register.
+    fn operand(&self, operand: u32) -> Option<Constant<'a>> {
+        Some(self.function.constants[operand.checked_sub(FIRST_CONSTANT)? as usize])
+    }
+
     fn is_number(&self, operand: u32) -> bool {
-        let index = operand.checked_sub(FIRST_CONSTANT);
-        index.is_some_and(|it| {
-            matches!(self.function.constants[it as usize], Constant::Number { .. })
-        })
+        matches!(self.operand(operand), Some(Constant::Number { .. }))
     }
 
     fn emit(&mut self, instruction: Instruction) {

@@ -5,6 +5,7 @@
 //! load bytecode themselves.
 
 mod bytecode;
+mod guard;
 mod instrument;
 mod source;
 
@@ -13,8 +14,8 @@ use mlua::{Error, Function, Lua, Table};
 
 use super::meter::{self, Constants};
 use bytecode::Prototype;
-pub(super) use instrument::Guard;
-pub(super) use source::{EXPONENT_MARKER, compile_steps};
+pub(super) use guard::Guard;
+pub(super) use source::{OPERAND_MARKER, compile_steps};
 
 /// What the meter needs to know of a script before each run.
 #[derive(Clone, Copy)]
@@ -41,7 +42,7 @@ pub(super) fn compile(
     text: &[u8],
     environment: &Table,
 ) -> Result<(Function, Profile), String> {
-    let chunk = lua.load(source::without_constant_powers(text)).set_name(name);
+    let chunk = lua.load(source::without_folding(text)).set_name(name);
     let plain = chunk.set_mode(ChunkMode::Text).into_function().map_err(message)?.dump(false);
     let (header, mut main) = bytecode::read(&plain).ok_or("unreadable bytecode")?;
     let mut strings = Vec::new();

@@ -2,8 +2,9 @@
 
 use crate::lua::meter::Chains;
 
-/// `a ^ b` is compiled as `a ^ MARKER ^ b`, and the guard of `^` defines `MARKER ^ b` as `b`.
-pub(in crate::lua) const EXPONENT_MARKER: &str = "(exponent)";
+/// `a ^ b` is compiled as `a ^ MARKER ^ b`, and `a % b` as `a % MARKER ^ b`. In instrumented code,
+/// `MARKER ^ b` is `b`.
+pub(in crate::lua) const OPERAND_MARKER: &str = "(operand)";
 
 /// The cost of compiling and instrumenting one byte, and one more token.
 const BYTE_STEPS: u64 = 2;
@@ -46,18 +47,18 @@ pub(in crate::lua) fn compile_steps(text: &[u8]) -> u64 {
     steps
 }
 
-/// The compiler would compute `2 ^ 0.5` itself, with the `pow` of the system's C library, whose
-/// last bit differs between systems.
-pub(super) fn without_constant_powers(text: &[u8]) -> Vec<u8> {
-    if memchr::memchr(b'^', text).is_none() {
+/// The compiler would compute `2 ^ 0.5` and `5.5 % 0.1` itself, in C, where the last bit of the
+/// result differs between systems. A string among the operands keeps it from that.
+pub(super) fn without_folding(text: &[u8]) -> Vec<u8> {
+    if memchr::memchr2(b'^', b'%', text).is_none() {
         return text.to_vec();
     }
     let (mut result, mut rest, mut copied) = (Vec::new(), text, 0);
     while let Some(token) = next_token(&mut rest) {
-        if token == b"^" {
+        if token == b"^" || token == b"%" {
             let end = text.len() - rest.len();
             result.extend_from_slice(&text[copied..end]);
-            result.extend_from_slice(format!("'{EXPONENT_MARKER}'^").as_bytes());
+            result.extend_from_slice(format!("'{OPERAND_MARKER}'^").as_bytes());
             copied = end;
         }
     }

@@ -3,12 +3,12 @@
 //! Lua 5.1's hash functions have no seed, and read at most 32 bytes of a string. Thousands of keys
 //! can thus share one chain, by malice or by accident, and make a single instruction slow.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, HashSet};
 
 /// Up to this many keys, no chain is long enough to matter.
 const KEYS_UNCOUNTED: usize = 16;
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Key {
     /// Lua stores each string once, so equal strings have equal addresses until one is freed. The
     /// `epoch` tells apart addresses from before and after a collection.
@@ -44,7 +44,8 @@ impl Key {
 
 #[derive(Default)]
 pub(in crate::lua) struct Chains {
-    keys: BTreeSet<Key>,
+    /// Its order is never exposed: the keys are only counted.
+    keys: HashSet<Key>,
     /// The length of each chain. Like Lua's table, it doubles when it is full.
     lengths: Vec<u32>,
     pub(super) longest: u32,

@@ -45,6 +45,12 @@ const COLLECTION_STEPS: u64 = 200_000;
 /// nested calls, but a script can have any number of coroutines.
 pub(super) const COROUTINE_BYTES_PER_TICK: usize = 1 << 20;
 
+/// A longer list of kept values would be slow to clear after each later script.
+const KEPT_LEN_REUSED: usize = 1 << 16;
+
+/// The cost of numbering an object for `tostring`.
+const NAME_STEPS: u64 = 200;
+
 /// Why a script cannot continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Halt {
@@ -94,7 +100,7 @@ pub(super) struct Meter {
     pub(super) halt: Option<Halt>,
     /// No other script has run in this interpreter.
     is_new: bool,
-    /// The run has changed the interpreter in a way that the next script could observe.
+    /// The run may have changed the interpreter in a way that the next script would notice.
     pub(super) is_tainted: bool,
     switches: [bool; 3],
     bytes_since_collection: usize,
@@ -188,7 +194,10 @@ pub(super) fn start(lua: &Lua, steps_left: u64, is_new: bool) -> Result<()> {
     lua.set_global_hook(triggers, move |lua, _| {
         charge(lua, TICK_STEPS.into())?;
         if lua.state() != main_thread {
-            allocate(lua, COROUTINE_BYTES_PER_TICK)?;
+            // The hook may have no stack space for a collection. The next `resume` has.
+            let mut meter = meter(lua);
+            meter.object_bytes += COROUTINE_BYTES_PER_TICK;
+            meter.bytes_since_collection += COROUTINE_BYTES_PER_TICK;
         }
         Ok(mlua::VmState::Continue)
     })?;
@@ -206,7 +215,10 @@ pub(super) fn finish(lua: &Lua) -> Meter {
     if account.kept_len > 0 {
         result = result.and(tables.watched.clear()).and(tables.kept.clear());
     }
-    account.is_tainted |= result.is_err() || account.collections > 0;
+    account.is_tainted |= result.is_err()
+        || account.halt.is_some()
+        || account.collections > 0
+        || account.kept_len > KEPT_LEN_REUSED;
     account
 }
 
@@ -293,7 +305,7 @@ pub(super) fn collect(lua: &Lua) -> Result<()> {
 fn keep(lua: &Lua, value: &Value) -> Result<()> {
     meter(lua).kept_len += 1;
     let index = meter(lua).kept_len;
-    shared(lua).kept.raw_set(index, value)?;
+    shared(lua).kept.raw_set(index, value).map_err(|_| stop(lua, Limit::Memory))?;
     allocate(lua, 32)
 }
 
@@ -303,6 +315,7 @@ pub(super) fn name(lua: &Lua, object: &Value) -> Result<usize> {
     if let Some(&name) = meter(lua).names.get(&address) {
         return Ok(name);
     }
+    charge(lua, NAME_STEPS)?;
     let name = meter(lua).names.len() + 1;
     meter(lua).names.insert(address, name);
     keep(lua, object)?;

@@ -11,7 +11,7 @@ const STRING_BYTES: usize = 48;
 
 /// Up to these lengths, comparing strings and reading one as a number take a few steps.
 const SHORT_STRING_BYTES: usize = 64;
-const SHORT_NUMERAL_BYTES: usize = 20;
+const SHORT_NUMERAL_BYTES: usize = 12;
 
 /// The strings of one run.
 #[derive(Default)]
@@ -50,12 +50,16 @@ impl Constants {
     }
 }
 
-/// How far C's `strtod` might read.
+/// How far C's `strtod` might read. An exponent makes a short number as slow as a long one.
 fn numeral_len(bytes: &[u8]) -> usize {
+    let has_exponent = || bytes.iter().any(|byte| b"eEpP".contains(byte));
     match bytes {
         [b'0'..=b'9' | b'+' | b'-' | b'.' | b' ' | b'\t'..=b'\r', ..]
         | [b'n' | b'N', b'a' | b'A', b'n' | b'N', ..]
-        | [b'i' | b'I', b'n' | b'N', b'f' | b'F', ..] => bytes.len(),
+        | [b'i' | b'I', b'n' | b'N', b'f' | b'F', ..] => {
+            let is_short = bytes.len() <= SHORT_NUMERAL_BYTES;
+            if is_short && has_exponent() { SHORT_NUMERAL_BYTES + 1 } else { bytes.len() }
+        }
         _ => 0,
     }
 }

@@ -10,7 +10,8 @@
 use mlua::{Lua, Result, Table, Value};
 
 use super::chains::{Chains, Key};
-use super::{Switch, allocate, charge, fail, keep, meter, shared, switch_on};
+use super::{Switch, allocate, charge, fail, keep, meter, shared, stop, switch_on};
+use crate::lua::host::Limit;
 
 const TABLE_BYTES: usize = 64;
 const ARRAY_SLOT_BYTES: usize = 16;
@@ -143,7 +144,7 @@ fn count_empty_slots(lua: &Lua, table: &Table, slots: usize) -> Result<()> {
 /// Refuses the global table and the libraries, which all scripts share.
 pub(in crate::lua) fn check_writable(lua: &Lua, table: &Table) -> Result<()> {
     if table.has_metatable() && !shared(lua).proxies.raw_get::<Value>(table)?.is_nil() {
-        return Err(fail(lua, "Attempt to modify a readonly table"));
+        return Err(mlua::Error::runtime("Attempt to modify a readonly table"));
     }
     Ok(())
 }
@@ -158,7 +159,8 @@ pub(in crate::lua) fn store(lua: &Lua, table: &Table, key: Value, value: Value) 
         }
         _ => count_write(lua, table, &key, is_present(table, &key)?, value.is_nil())?,
     }
-    table.raw_set(key, value)
+    // The record must not keep the address of a key that the table does not hold.
+    table.raw_set(key, value).map_err(|_| stop(lua, Limit::Memory))
 }
 
 /// Checks and charges `table[key] = value`, which the virtual machine is about to execute.

@@ -1,1 +1,84 @@
-//! The sandbox of scripts.
+//! The sandbox keeps Lua's meaning, gives one result after any history, and stops in time.
+
+mod determinism;
+mod language;
+mod limits;
+pub(crate) mod random;
+
+use super::{Host, INTERPRETER, Invocation, Limit, Reply, Resp};
+use crate::limits::SCRIPT_STEPS_MAX;
+
+/// Answers `FAIL` with an error, and any other command with the number of commands so far.
+#[derive(Default)]
+struct Counter {
+    calls: i64,
+    restarts: u32,
+}
+
+impl Host for Counter {
+    fn call(&mut self, words: &[&[u8]], _: Resp) -> Result<Reply, Limit> {
+        self.calls += 1;
+        Ok(if words[0] == b"FAIL" {
+            Reply::Error("NO luck".into())
+        } else {
+            Reply::Integer(self.calls)
+        })
+    }
+
+    fn is_permitted(&self, _: &[&[u8]]) -> Result<bool, Vec<u8>> {
+        Ok(true)
+    }
+
+    fn log(&mut self, _: u8, _: &[u8]) {}
+
+    fn restart(&mut self) {
+        (self.calls, self.restarts) = (0, self.restarts + 1);
+    }
+}
+
+impl Counter {
+    /// Returns the result as text, and the steps used. All scripts have the same digest.
+    fn run(&mut self, steps: u64, seed: u64, text: &str) -> (String, u64) {
+        let (digest, text, mut steps_left) = (&[0xab; 20], text.as_bytes(), steps);
+        let invocation = Invocation { digest, text, keys: &[b"key"], arguments: &[b"7"], seed };
+        let result = super::run(&invocation, &mut steps_left, self);
+        (result.map_or_else(|limit| format!("{limit:?}"), |it| render(&it)), steps - steps_left)
+    }
+}
+
+fn render(reply: &Reply) -> String {
+    match reply {
+        Reply::Bulk(text) | Reply::Error(text) => String::from_utf8_lossy(text).into_owned(),
+        Reply::Integer(integer) => integer.to_string(),
+        Reply::Array(items) => items.iter().map(render).collect::<Vec<_>>().join(" "),
+        other => format!("{other:?}"),
+    }
+}
+
+/// The result of a script and its steps.
+pub(crate) fn measure(text: &str) -> (String, u64) {
+    Counter::default().run(SCRIPT_STEPS_MAX, 0, text)
+}
+
+fn run(text: &str) -> String {
+    measure(text).0
+}
+
+/// Makes the next script the first of its interpreter.
+pub(crate) fn forget_history() {
+    INTERPRETER.take();
+}
+
+/// Runs lines of the form `script => part of its result`.
+#[track_caller]
+fn check(lines: &str) {
+    let mut differences = String::new();
+    for line in lines.lines().map(str::trim).filter(|line| !line.is_empty()) {
+        let (script, expected) = line.split_once(" => ").expect("an expected result");
+        let actual = run(script);
+        if !actual.contains(expected) {
+            differences += &format!("\n{line}\n    got {actual}");
+        }
+    }
+    assert!(differences.is_empty(), "{differences}");
+}

@@ -2,6 +2,7 @@
 
 mod blocking;
 mod connection;
+mod endless_scripts;
 mod feed;
 mod keys;
 mod pubsub;

@@ -21,6 +21,7 @@ mod hostile;
 mod list;
 mod notifications;
 mod once;
+mod script_replicas;
 mod set;
 mod snapshot;
 mod sorted_set;
