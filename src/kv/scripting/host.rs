@@ -158,9 +158,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         let [key_bytes, value_bytes] =
             [key_bytes_max, value_bytes_max].map(|it| it.min(u32::MAX.into()) as usize);
         let words = words.iter().map(|word| Bytes::from(*word)).collect();
-        let parsed = syntax::parse(words, Sizes { key_bytes, value_bytes }, self.entry.version)?;
-        // The memory of a key differs between servers.
-        if parsed.name == "MEMORY" { Err(ParseError::NotInScripts) } else { Ok(parsed) }
+        syntax::parse(words, Sizes { key_bytes, value_bytes }, self.entry.version)
     }
 
     fn check_rights(&self, parsed: &Parsed) -> Result<(), Stop> {

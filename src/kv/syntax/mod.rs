@@ -29,19 +29,19 @@ pub use error::excerpt;
 pub(crate) use options::positive_expiry;
 pub(crate) use range::after_prefix;
 pub(crate) use row::{Keys, Parse, Row, Section};
-pub(crate) use strings::measured_key;
 pub(crate) use table::ROWS;
 
 use super::cluster::ClusterVersion;
 use super::command::{AclCategory, Action, Bytes};
 use super::types::{LISTED, NameIndex, TABLE};
 
-/// The commands of version 6 that act on a connection or on one server, or that run other commands.
+/// The commands of version 6 that act on a connection or on one server, whose reply differs
+/// between servers, or that run other commands.
 const NOT_IN_SCRIPTS: &str = "\
     ACL ASKING AUTH BACKUP CLIENT CLUSTER COMMAND CONFIG DISCARD EVAL EVALSHA EVALSHA_RO EVAL_RO \
-    EXEC EXPLAIN FAULT FEED FUNCTION HELLO HELP INFO LASTINDEX LOG MULTI ONCE PSUBSCRIBE \
-    PUNSUBSCRIBE QUIT RAFT READONLY READWRITE RESET ROLE SCRIPT SENTINEL SLOWLOG SSUBSCRIBE STATUS \
-    SUBSCRIBE SUNSUBSCRIBE UNSUBSCRIBE UNWATCH WAIT WAITAOF WAITINDEX WATCH WHY";
+    EXEC EXPLAIN FAULT FEED FUNCTION HELLO HELP INFO LASTINDEX LOG MEMORY MULTI ONCE PSUBSCRIBE \
+    PUNSUBSCRIBE QUIT RAFT READONLY READWRITE RESET ROLE SCRIPT SENTINEL SLOWLOG SSUBSCRIBE \
+    STATUS SUBSCRIBE SUNSUBSCRIBE UNSUBSCRIBE UNWATCH WAIT WAITAOF WAITINDEX WATCH WHY";
 
 /// A data command, ready to be checked against a user's rights and executed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -106,6 +106,5 @@ fn find(name: &[u8], version: ClusterVersion) -> Option<Row> {
         Some(at) => Some(ROWS[at]),
         None => (TABLE[at].since <= version).then(|| Row::of(TABLE[at])),
     };
-    let mut rows = INDEX.candidates(name).filter_map(row).chain(table::SUBCOMMANDS.iter().copied());
-    rows.find(|row| is(name, row.name))
+    INDEX.candidates(name).filter_map(row).find(|row| is(name, row.name))
 }

@@ -251,25 +251,3 @@ pub(super) fn object(arguments: Arguments) -> Result<Action, SyntaxError> {
         None => Err(SyntaxError::Other(format!("unknown subcommand '{}'", excerpt(word)))),
     }
 }
-
-/// MEMORY USAGE key [SAMPLES count]
-pub(super) fn memory_usage(mut arguments: Arguments) -> Result<Action, SyntaxError> {
-    let word = arguments.word();
-    if !is(&word, "USAGE") {
-        return Err(arguments.unexpected("USAGE", &word));
-    }
-    let key = measured_key(&mut arguments)?;
-    arguments.form(vec![word, key])
-}
-
-/// What follows MEMORY USAGE: key [SAMPLES count]
-pub(crate) fn measured_key(arguments: &mut Arguments) -> Result<Bytes, SyntaxError> {
-    let key = arguments.key()?;
-    // The size of a collection is known without sampling, so the count is only checked.
-    while let Some(option) = arguments.next() {
-        if !is(&option, "SAMPLES") || arguments.number_of("SAMPLES")? < 0 {
-            return Err(arguments.unexpected("SAMPLES and a count of 0 or more", &option));
-        }
-    }
-    Ok(key)
-}

@@ -1,13 +1,13 @@
 //! The commands on strings, keys and expiry. A row has three parts, none of them optional:
 //!
 //! 1. name, usage, arity, section of HELP, whether it writes, parser;
-//! 2. its ACL categories, and the access that it needs to [keys](Keys);
+//! 2. its ACL categories, and the access that it needs to [keys](super::Keys);
 //! 3. a summary.
 //!
 //! A command that Redis has is in the same categories as there, and needs the same access.
 
 use super::row::Keys::{All, Filtered, FromTo, Keyless, Named, Range};
-use super::row::{Keys, Row, Section};
+use super::row::{Row, Section};
 use super::{options, range, strings};
 use crate::kv::command::KeyAccess::{Read, ReadAndWrite, ReadOrWrite, Write};
 use crate::kv::command::{AclCategory, Arity, Command, DeadlineFormat, Query};
@@ -201,11 +201,4 @@ pub(crate) const ROWS: &[Row] = rows! {
     "DBSIZE" "", Arity::exactly(0), Scan, false, |_| strings::read(Query::Count),
         [Keyspace Read Fast] Keyless,
         "returns the number of keys in the selected database";
-};
-
-/// The data commands among the subcommands of the protocol's rows.
-pub(super) const SUBCOMMANDS: &[Row] = rows! {
-    "MEMORY" "USAGE key [SAMPLES n]", Arity::at_least(2), Data, false, strings::memory_usage,
-        [Read Slow] Keys::Call,
-        "returns the bytes of memory that a key takes";
 };

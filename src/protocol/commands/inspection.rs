@@ -6,7 +6,6 @@ use super::arguments::{Arguments, is};
 use super::server::{admin, introspect};
 use super::{Invocation, calls, help};
 use crate::kv::command::{Database, parse_integer};
-use crate::kv::syntax::measured_key;
 use crate::protocol::types::{
     AdminCommand, Arity, ClientFilter, ClientKind, ClientRequest, Introspection, InvalidRequest,
     excerpt,
@@ -43,7 +42,13 @@ pub fn memory(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest
     let word = arguments.word();
     if is(&word, "USAGE") {
         check_arity(&arguments, "MEMORY USAGE", Arity::at_least(1))?;
-        let key = measured_key(&mut arguments)?;
+        let key = arguments.key()?;
+        // The size of a collection is known without sampling, so the count is only checked.
+        while let Some(option) = arguments.next() {
+            if !is(&option, "SAMPLES") || arguments.number_of("SAMPLES")? < 0 {
+                return Err(arguments.unexpected("SAMPLES and a count of 0 or more", &option));
+            }
+        }
         if arguments.has_calls() {
             return calls::form(&arguments, vec![word, key]);
         }

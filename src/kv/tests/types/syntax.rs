@@ -14,7 +14,7 @@ pub(super) fn parsed(line: &str) -> Result<Parsed, ParseError> {
 
 #[test]
 fn only_a_data_command_of_the_version_has_a_name() {
-    for (line, writes) in [("gEt k", false), ("getex k", true), ("memory usage k", false)] {
+    for (line, writes) in [("gEt k", false), ("getex k", true), ("object freq k", false)] {
         assert_eq!(parsed(line).map(|it| it.writes), Ok(writes), "{line}");
     }
     for (line, error) in [
@@ -22,6 +22,7 @@ fn only_a_data_command_of_the_version_has_a_name() {
         ("gett k", ParseError::Unknown),
         ("multi", ParseError::NotInScripts),
         ("CONFIG SET notify-keyspace-events KEA", ParseError::NotInScripts),
+        ("MEMORY USAGE k", ParseError::NotInScripts),
         ("hget h", ParseError::Arity),
     ] {
         assert_eq!(parsed(line), Err(error), "{line}");
