@@ -5,5 +5,6 @@ mod connection;
 mod endless_scripts;
 mod feed;
 mod keys;
+mod notifications;
 mod pubsub;
 mod snapshots;
