@@ -48,13 +48,15 @@ fn invalid_arguments_have_the_text_of_redis() {
 }
 
 #[test]
-fn a_command_is_checked_against_the_commands_and_keys_of_its_user() {
+fn a_command_is_checked_against_the_commands_keys_and_channels_of_its_user() {
     let named = |name: &str| Commands::Named(name.to_owned());
     let user = User::with_rules([
         Rule::AllCommands,
         Rule::Deny(Commands::Category("hash".to_owned())),
         Rule::Allow(named("hget")),
         Rule::Deny(named("object|encoding")),
+        Rule::Deny(named("xgroup|destroy")),
+        Rule::Channels("news:*".into()),
         Rule::Keys(KeyPattern::new("r*".into(), true, false)),
         Rule::Keys(KeyPattern::new("w*".into(), false, true)),
     ]);
@@ -74,6 +76,11 @@ fn a_command_is_checked_against_the_commands_and_keys_of_its_user() {
         ("RANDOMKEY", Err(Denied::Listing)),
         ("FLUSHDB", Err(Denied::AllKeys)),
         ("TIME", Ok(())),
+        ("PUBLISH news:1 m", Ok(())),
+        ("PUBLISH r m", Err(Denied::Channel("r".into()))),
+        ("PUBSUB NUMPAT", Ok(())),
+        ("XGROUP DESTROY w g", Err(Denied::Command)),
+        ("XGROUP SETID w g 0", Ok(())),
     ] {
         assert_eq!(permissions.check(&parsed(line).expect(line)), verdict, "{line}");
     }

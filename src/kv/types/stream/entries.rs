@@ -3,7 +3,7 @@
 use super::words::{self, at_least_zero, entries_reply, id_reply};
 use crate::kv::collections::{Keep, Stream, StreamCounters, StreamId};
 use crate::kv::command::Outcome;
-use crate::kv::types::support::{Arguments, Executed, Failure, Reader, Writer, integer, is};
+use crate::kv::types::support::{Arguments, Class, Executed, Failure, Reader, Writer, integer, is};
 use crate::limits::{STREAM_BLOCK_ENTRIES_MAX, STREAM_ENTRY_BYTES_MAX, STREAM_TRIMMED_BLOCKS_MAX};
 
 /// The options of XTRIM, which XADD has too.
@@ -140,11 +140,15 @@ pub(super) fn add(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> 
     let id = id.resolve(last, writer.reader().unix_ms())?;
     let bytes = arguments.rest().iter().fold(0, |sum, it| (it.len() + 4).saturating_add(sum));
     words::check_size("the entry", bytes, STREAM_ENTRY_BYTES_MAX)?;
-    writer.update(key, |stream: &mut Stream| {
+    let mut trimmed = 0;
+    writer.update_as("xadd", key, |stream: &mut Stream| {
         stream.append(id, fields, STREAM_BLOCK_ENTRIES_MAX);
-        trim.apply(stream, STREAM_BLOCK_ENTRIES_MAX);
+        trimmed = trim.apply(stream, STREAM_BLOCK_ENTRIES_MAX);
         true
     })?;
+    if trimmed > 0 {
+        writer.notify(Class::Stream, "xtrim", key);
+    }
     Ok(id_reply(id))
 }
 
@@ -179,7 +183,7 @@ pub(super) fn delete(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) 
     let (key, mut deleted) = (arguments.word()?, 0);
     if writer.get::<Stream>(key)?.is_some() {
         let ids = words::ids(arguments.rest())?;
-        writer.update(key, |stream: &mut Stream| {
+        writer.update_as("xdel", key, |stream: &mut Stream| {
             deleted = ids.iter().filter(|id| stream.remove(**id)).count();
             deleted > 0
         })?;
@@ -194,7 +198,7 @@ pub(super) fn trim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) ->
     arguments.finish()?;
     trim.check(true)?;
     if writer.get::<Stream>(key)?.is_some() {
-        writer.update(key, |stream: &mut Stream| {
+        writer.update_as("xtrim", key, |stream: &mut Stream| {
             removed = trim.apply(stream, STREAM_BLOCK_ENTRIES_MAX);
             removed > 0
         })?;
@@ -234,7 +238,7 @@ pub(super) fn set_id(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) 
     if max_deleted_id == StreamId::MIN {
         max_deleted_id = stream.counters().max_deleted_id;
     }
-    writer.update(key, |stream: &mut Stream| {
+    writer.update_as("xsetid", key, |stream: &mut Stream| {
         stream.set_counters(StreamCounters { last_id, max_deleted_id, entries_added });
         true
     })?;

@@ -4,7 +4,7 @@ use super::words::{self, HELP, SEEK_WORK, Subcommand};
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::{Consumer, Cursor, Group, Stream, StreamId};
 use crate::kv::command::Outcome;
-use crate::kv::types::support::{Arguments, Executed, Failure, Writer, flag, integer, is};
+use crate::kv::types::support::{Arguments, Class, Executed, Failure, Writer, flag, integer, is};
 
 pub(super) const SUBCOMMANDS: &[Subcommand] = &[
     Subcommand {
@@ -100,7 +100,7 @@ fn create(writer: &mut Writer<'_, '_>, [key, name]: [&Bytes; 2], start: Start<'_
     }
     words::check_name(name)?;
     let cursor = Cursor { last_id, entries_read: start.entries_read };
-    writer.update(key, |stream: &mut Stream| {
+    writer.update_as("xgroup-create", key, |stream: &mut Stream| {
         stream.set_group(name, Some(Group::new(cursor)));
         true
     })?;
@@ -115,7 +115,9 @@ fn set_id(writer: &mut Writer<'_, '_>, target: [&Bytes; 2], start: Start<'_>) ->
         word => words::id_or_end(word, 0)?,
     };
     let cursor = Cursor { last_id, entries_read: start.entries_read };
-    modify(writer, target, &mut |group| group.cursor = cursor).map(|()| Outcome::Done)
+    modify(writer, target, &mut |group| group.cursor = cursor)?;
+    writer.notify(Class::Stream, "xgroup-setid", target[0]);
+    Ok(Outcome::Done)
 }
 
 fn destroy(writer: &mut Writer<'_, '_>, [key, name]: [&Bytes; 2]) -> Executed {
@@ -123,7 +125,7 @@ fn destroy(writer: &mut Writer<'_, '_>, [key, name]: [&Bytes; 2]) -> Executed {
     // Its pending entries may be many, and what is freed elsewhere has to be a collection.
     let mut garbage = Stream::default();
     garbage.set_group(name, Some(group.clone()));
-    writer.update(key, |stream: &mut Stream| {
+    writer.update_as("xgroup-destroy", key, |stream: &mut Stream| {
         stream.set_group(name, None);
         true
     })?;
@@ -137,7 +139,9 @@ fn create_consumer(writer: &mut Writer<'_, '_>, target: [&Bytes; 2], name: &[u8]
     }
     words::check_name(name)?;
     let now_ms = writer.reader().unix_ms();
-    modify(writer, target, &mut |group| group.see(name, now_ms)).map(|()| flag(true))
+    modify(writer, target, &mut |group| group.see(name, now_ms))?;
+    writer.notify(Class::Stream, "xgroup-createconsumer", target[0]);
+    Ok(flag(true))
 }
 
 fn delete_consumer(writer: &mut Writer<'_, '_>, target: [&Bytes; 2], name: &[u8]) -> Executed {
@@ -146,7 +150,23 @@ fn delete_consumer(writer: &mut Writer<'_, '_>, target: [&Bytes; 2], name: &[u8]
         return Ok(integer(0));
     };
     writer.budget.visit(pending.saturating_mul(SEEK_WORK / 4))?;
-    modify(writer, target, &mut |group| group.remove_consumer(name)).map(|()| integer(pending))
+    modify(writer, target, &mut |group| group.remove_consumer(name))?;
+    writer.notify(Class::Stream, "xgroup-delconsumer", target[0]);
+    Ok(integer(pending))
+}
+
+/// Call it before the `changed` copy of a group is stored, if that may have gained a consumer.
+pub(super) fn notify_new_consumer(
+    writer: &mut Writer<'_, '_>,
+    [key, name]: [&Bytes; 2],
+    changed: &Group,
+) {
+    let has_fewer = |stored: &Group| stored.consumers_len() < changed.consumers_len();
+    if writer.entry.is_notifying()
+        && existing(writer, key).is_ok_and(|stream| stream.group(name).is_some_and(has_fewer))
+    {
+        writer.notify(Class::Stream, "xgroup-createconsumer", key);
+    }
 }
 
 /// Modifies a group that exists, which counts as a write of its key.

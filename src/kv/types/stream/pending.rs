@@ -3,7 +3,7 @@
 
 use std::ops::RangeInclusive;
 
-use super::groups::modify;
+use super::groups::{modify, notify_new_consumer};
 use super::words::{self, SEEK_WORK, at_least_zero, charged_id, charged_list, find_group};
 use super::words::{entry_reply, id_reply, number_reply};
 use crate::kv::bytes::Bytes;
@@ -180,6 +180,7 @@ pub(super) fn claim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -
         }
     }
     if is_changed || !claimed.is_empty() {
+        notify_new_consumer(writer, target, &group);
         modify(writer, target, &mut |it| it.clone_from(&group))?;
     }
     Ok(Outcome::List(claimed))
@@ -208,6 +209,7 @@ pub(super) fn claim_from(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'
         }
     }
     if !claimed.is_empty() || !deleted.is_empty() {
+        notify_new_consumer(writer, target, &group);
         modify(writer, target, &mut |it| it.clone_from(&group))?;
     }
     Ok(Outcome::List(vec![id_reply(next), Outcome::List(claimed), Outcome::List(deleted)]))

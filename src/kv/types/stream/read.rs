@@ -201,6 +201,7 @@ pub(super) fn read_group(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>) 
         items.extend([key_reply(reader.budget, key)?, Outcome::List(entries)]);
     }
     for (key, (group, has_delivered)) in copies {
+        super::groups::notify_new_consumer(writer, [key, name], &group);
         writer.update(key, |stream: &mut Stream| {
             stream.set_group(name, Some(group.clone()));
             has_delivered

@@ -154,7 +154,7 @@ impl<'entry> Writer<'_, 'entry> {
 
     /// Like `replace`, and publishes `event` unless the key is deleted.
     pub(in crate::kv::types) fn replace_as(&mut self, event: &str, key: &Bytes, value: Collection) {
-        let class = (value.len() > 0).then(|| Class::of_type(value.type_name()));
+        let class = (!value.is_void()).then(|| Class::of_type(value.type_name()));
         self.replace(key, value);
         if let Some(class) = class {
             self.notify(class, event, key);
