@@ -115,7 +115,10 @@ fn next_match(call: &Arguments<'_>) -> Result<Vec<Value>> {
         return Ok(Vec::new());
     };
     let offsets = vec![number(found.start), number(found.end)];
-    matcher.push_captures(matcher.capture_count().max(1), &found, offsets)
+    // A table of replacements needs only the first capture, so the others may be unfinished.
+    let is_table = call.get(4).is_some_and(Value::is_table);
+    let count = if is_table { 1 } else { matcher.capture_count().max(1) };
+    matcher.push_captures(count, &found, offsets)
 }
 
 /// `gsub` with a string as the replacement.
