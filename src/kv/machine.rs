@@ -273,8 +273,8 @@ impl StateMachine {
     }
 
     /// Turns a backup's state into the initial state of a new cluster. The ONCE table is kept, so
-    /// clients can still retry safely, and so are the users. No server id is retired, the roster and
-    /// the subscriptions are emptied, and two more things change.
+    /// clients can still retry safely, and so are the users. No server id is retired, the roster
+    /// and the subscriptions are emptied, and two more things change.
     ///
     /// The sessions are cleared, because new servers count incarnations from 1 again. If the old
     /// server 1 had reached incarnation 5, every write of the new server 1 would look stale and be

@@ -88,7 +88,7 @@ impl Event {
         matches!(self.effect, Message(_) | ShardMessage(_) | MessageGap | Subscriptions(_))
     }
 
-    /// The same as a [`Change`], unless it is a gap or a message, or concerns a database other than 0.
+    /// The same as a [`Change`], if it concerns a key of database 0.
     pub fn into_change(self) -> Option<Change> {
         let value = match self.effect {
             _ if self.database != Database::FIRST => return None,

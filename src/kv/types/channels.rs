@@ -18,7 +18,7 @@ pub(super) const COMMANDS: &[Spec] = commands! {
     since V6;
     "PUBLISH" "channel message", exactly(2), Shrink(publish),
         [PubSub Fast] [],
-        "sends the message to the channel's subscribers on all servers; returns their number";
+        "sends the message to the subscribers on all servers, and returns their number";
     "SPUBLISH" "channel message", exactly(2), Shrink(publish_to_shard),
         [PubSub Fast] [],
         "like PUBLISH, for the subscribers of SSUBSCRIBE";

@@ -33,6 +33,7 @@ mod string;
 mod support;
 mod table;
 
+pub(crate) use super::store::SubscriptionKind;
 pub(crate) use blocking::{BlockingCall, Demand, Supply};
 pub(crate) use channels::{
     SENTINEL_CHANNELS, SubscriptionEdit, SubscriptionUpdate, is_sentinel_channel,

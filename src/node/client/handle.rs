@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::activity::Activity;
+use super::arrival_order::InputTurns;
 use super::{ClientSocket, Connection, PollEvent, PollQueue};
 use crate::gateway::{Answer, ClientId, Slot};
 use crate::node::shared::change_buffer::ChangeBuffer;
@@ -34,6 +35,8 @@ pub struct Client {
     pub socket: ClientSocket,
     /// When it was accepted.
     pub opened: Instant,
+    /// The progress of its own thread, if it has one.
+    pub turns: InputTurns,
     activity: Arc<Activity>,
     state: Mutex<State>,
 }
@@ -82,7 +85,8 @@ impl Client {
             is_writing: false,
             stalled_since: None,
         });
-        Client { id, address, is_local, socket, opened: Instant::now(), activity, state }
+        let (opened, turns) = (Instant::now(), InputTurns::default());
+        Client { id, address, is_local, socket, opened, turns, activity, state }
     }
 
     /// Locks the connection. `access` must not lock the server or do I/O.

@@ -13,6 +13,7 @@
 mod activity;
 mod answer;
 mod applied_scripts;
+mod arrival_order;
 mod coalesce;
 mod connection;
 mod estimate;
@@ -36,6 +37,7 @@ mod socket;
 
 pub use self::activity::SlowEntry;
 pub use self::answer::to_reply;
+pub use self::arrival_order::await_earlier_input;
 pub use self::connection::{
     Action, AppliedVersion, Command, Connection, ConnectionReport, LoginRequest, LoginVerdict,
     Stall, Submission, WaitRequest,

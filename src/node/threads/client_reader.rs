@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use super::client_driver::{self, Next};
 use super::client_writer;
-use crate::node::client::{Client, Connection};
+use crate::node::client::{Client, Connection, await_earlier_input};
 use crate::node::context::Node;
 use crate::node::fast_path;
 use crate::node::shared::notifier::{Wakeups, notifier};
@@ -51,7 +51,11 @@ fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
     loop {
         let now = Instant::now();
         let next = client_driver::advance(node, client, &mut received, now, &mut requests);
+        if client.with_connection(|connection| connection.is_publishing()) {
+            await_earlier_input(&node.clients, client);
+        }
         client_driver::submit(node, &mut requests);
+        client.turns.end();
         if client.with_connection(|connection| connection.has_output()) {
             fast_path::send_replies(node, slice::from_ref(client)); // replies to PING and the like
         }
@@ -103,7 +107,10 @@ impl Input {
         let bytes_max = client_driver::read_bytes_max(node, client).unwrap_or(READ_BYTES);
         match client.socket.receive(&mut self.buffer[..bytes_max]) {
             Ok(0) => client.end_of_input(),
-            Ok(bytes) => received.extend_from_slice(&self.buffer[..bytes]),
+            Ok(bytes) => {
+                client.turns.begin();
+                received.extend_from_slice(&self.buffer[..bytes]);
+            }
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
                 self.is_checking = false;

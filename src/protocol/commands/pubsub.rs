@@ -3,7 +3,7 @@
 use super::arguments::Arguments;
 use super::{Invocation, SessionCommand};
 use crate::kv::command::Bytes;
-pub(crate) use crate::kv::store::SubscriptionKind;
+pub(crate) use crate::kv::types::SubscriptionKind;
 use crate::limits::{CHANNEL_BYTES_MAX, SUBSCRIPTIONS_MAX};
 use crate::protocol::types::InvalidRequest;
 

@@ -91,6 +91,23 @@ fn in_resp3_a_pipeline_sees_its_own_subscriptions_even_while_the_store_is_full()
     assert!(output.replace(message, "").ends_with(rest), "{output}");
 }
 
+/// Without the rule, the two threads race, and the PUBLISH wins now and then.
+#[test]
+#[ignore = "depends on the scheduling of threads"]
+fn a_publish_follows_an_unconfirmed_subscribe_on_another_connection() {
+    let cluster = Cluster::start(1);
+    let (mut writer, mut subscriber) = (publisher(&cluster, 1), open(&cluster, 1));
+    assert_eq!(subscriber.call("PING"), "+PONG");
+    let mut overtaken = 0;
+    for round in 0..300 {
+        subscriber.send(&format!("SUBSCRIBE c{round}\n"));
+        let receivers = writer.integer(&format!("PUBLISH c{round} m"));
+        (0..=receivers).for_each(|_| drop(subscriber.reply()));
+        overtaken += 1 - receivers;
+    }
+    assert!(overtaken <= 6, "{overtaken}");
+}
+
 #[test]
 #[ignore = "sends 200 MiB"]
 fn only_the_subscriber_that_does_not_read_is_disconnected() {

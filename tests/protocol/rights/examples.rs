@@ -107,7 +107,8 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("yyyyy", &["WAIT 0 0", "WAITAOF 0 0 0"]),
     ("-yyyy", &["FUNCTION FLUSH", "FUNCTION LIST", "FUNCTION HELP", "OBJECT HELP"]),
     ("-y-y-", &["EXPLAIN GET $a"]),
-    ("-y---", &["SUBSCRIBE +switch-master", "PSUBSCRIBE *"]),
+    ("-y---", &["SUBSCRIBE +switch-master", "PSUBSCRIBE *", "SSUBSCRIBE c"]),
+    ("-y---", &["PUBLISH c m", "SPUBLISH c m"]),
     (
         "yyyyy",
         &[
@@ -121,7 +122,9 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         "-yyyy",
         &[
             "CLUSTER SLOTS", "CLUSTER SHARDS", "CLUSTER NODES", "CLUSTER INFO", "CLUSTER MYID",
-            "CLUSTER KEYSLOT $a", "CLUSTER HELP", "UNSUBSCRIBE", "PUNSUBSCRIBE",
+            "CLUSTER KEYSLOT $a", "CLUSTER HELP", "UNSUBSCRIBE", "PUNSUBSCRIBE", "SUNSUBSCRIBE",
+            "PUBSUB CHANNELS", "PUBSUB NUMSUB c", "PUBSUB NUMPAT", "PUBSUB SHARDCHANNELS",
+            "PUBSUB SHARDNUMSUB c", "PUBSUB HELP",
         ],
     ),
     ("--yyy", &["ROLE", "SENTINEL FAILOVER other"]),

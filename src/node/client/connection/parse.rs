@@ -43,6 +43,7 @@ impl Connection {
         if !received.is_empty() {
             self.pipeline.observe_input(now);
         }
+        self.subscriber.is_publishing = false;
         self.session.lend_buffer(received);
         let action = loop {
             if let Some(action) = self.obstacle(&turn) {
@@ -181,6 +182,7 @@ impl Connection {
     }
 
     fn route_request(&mut self, request: ClientRequest, place: Place, turn: &mut Turn<'_>) {
+        self.subscriber.observe(request.statements());
         if let Some(command) = blocking_call(&request) {
             self.submit_last(turn); // only adjacent requests are merged
             self.confirm_rights(turn);

@@ -1,8 +1,8 @@
 //! Subscriptions and published messages on a [`Connection`].
 //!
-//! A change of subscriptions is a write in the connection's pipeline. It is not the gateway's answer
-//! that confirms it, but the publisher, in its place among the messages. If the write fails, the
-//! session and the cluster may disagree, so the connection is closed.
+//! A change of subscriptions is a write in the connection's pipeline. The publisher confirms it, in
+//! its place among the messages, and the gateway's answer matters only if it is a failure. The
+//! session and the cluster may then disagree, so the connection is closed.
 //!
 //! A pattern such as `*` must receive the events of Sentinel even if the cluster cannot record it.
 //! It is then confirmed *provisionally*, and the connection is closed once the cluster can.
@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::{Connection, Phase};
 use crate::gateway::{Answer, Slot};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Outcome, Proposal};
+use crate::kv::command::{AclCategory, Action, Outcome, Proposal, Statement};
 use crate::kv::types::{SubscriptionEdit, SubscriptionUpdate};
 use crate::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
 use crate::node::client::answer::to_reply;
@@ -36,6 +36,8 @@ pub(super) struct Subscriber {
     is_provisional: bool,
     /// It may have missed a message, so it must get no later one.
     has_ended: bool,
+    /// The last call to `advance` has parsed a PUBLISH or a PUBSUB.
+    pub(super) is_publishing: bool,
 }
 
 struct Pending {
@@ -200,6 +202,11 @@ impl Connection {
         self.subscriber.is_provisional
     }
 
+    /// Whether the last call to `advance` has parsed a PUBLISH or a PUBSUB.
+    pub fn is_publishing(&self) -> bool {
+        self.subscriber.is_publishing
+    }
+
     pub(super) fn is_unavailable(&self) -> bool {
         self.subscriber.status.is_unavailable.load(Relaxed)
     }
@@ -211,6 +218,13 @@ impl Connection {
 }
 
 impl Subscriber {
+    pub(super) fn observe(&mut self, statements: &[Statement]) {
+        self.is_publishing |= statements.iter().any(|statement| match &statement.action {
+            Action::Call(call) => call.spec().categories.contains(&AclCategory::PubSub),
+            _ => false,
+        });
+    }
+
     fn make_provisional(&mut self) {
         self.is_provisional = true;
         self.status.has_provisional.store(true, Relaxed);

@@ -167,8 +167,8 @@ impl PubSub {
 impl Queue {
     /// Drops a message. Consecutive ones leave one gap.
     fn push_gap(&mut self, mut event: Event) {
-        if !matches!(self.items.last(), Some(Item::Event(last)) if last.effect == Effect::MessageGap)
-        {
+        let last = self.items.last();
+        if !matches!(last, Some(Item::Event(Event { effect: Effect::MessageGap, .. }))) {
             (event.key, event.effect) = (Default::default(), Effect::MessageGap);
             self.items.push(Item::Event(event));
         }
