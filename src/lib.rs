@@ -31,7 +31,8 @@
 //! | Module | Role | Uses |
 //! |---|---|---|
 //! | [`raft`] | the consensus core (pure) | |
-//! | [`kv`] | the state machine (pure) | |
+//! | `lua` | a deterministic sandbox for scripts | |
+//! | [`kv`] | the state machine (pure) | `lua` |
 //! | [`gateway`] | clients' pending requests (pure) | types of `raft`, `kv` |
 //! | [`server`] | one server without I/O (pure) | `raft`, `gateway`, `kv` |
 //! | [`protocol`] | the line protocol and RESP (pure) | types of `kv` |

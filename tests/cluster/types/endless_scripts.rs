@@ -43,3 +43,14 @@ fn endless_scripts_are_undone_and_cost_no_election() {
         assert_eq!(cluster.client(id).retry("GET k"), "_");
     }
 }
+
+#[test]
+#[ignore = "keeps a server busy for ten seconds"]
+fn slow_scripts_cause_a_snapshot() {
+    let cluster = Cluster::start(1);
+    let mut client = Connection::open(&cluster.address(cluster.leader()));
+    wait_for("a snapshot of the short log", Duration::from_secs(60), || {
+        client.call("EVAL \"for i = 1, 5e6 do end\" 0");
+        cluster.status(1).filter(|status| status.snapshot > 0)
+    });
+}
