@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use crate::support::{Cluster, Connection, REPLY_TIMEOUT, wait_for};
 
+/// Far more than an unoptimized server needs for one script.
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(300);
+
 const ENDLESS: [&str; 5] = [
     "while true do end",
     "local function f() pcall(f) end while true do f() end",
@@ -24,24 +27,22 @@ fn endless_scripts_are_undone_and_cost_no_election() {
     let terms = || [1, 2, 3].map(|id| cluster.status(id).map(|status| status.term));
     let terms_before = terms();
 
-    for script in ENDLESS {
-        for client in [&mut one, &mut other] {
-            client.socket().set_read_timeout(Some(Duration::from_secs(120))).expect("a socket");
-            let reply = client.call(&format!("EVAL \"redis.call('SET', 'k', 1) {script}\" 0"));
-            // On a slow machine, the request's deadline can pass first.
-            let is_stopped = reply.starts_with("-TOOBIG") || reply.starts_with("-UNKNOWN");
-            assert!(is_stopped, "{script}: {reply}");
-            let commit = cluster.status(leader).expect("the leader's status").commit;
-            wait_for("every server has applied the script", Duration::from_secs(120), || {
-                let has_applied = |id| cluster.status(id).is_some_and(|it| it.applied >= commit);
-                (1..=3).all(has_applied).then_some(())
+    for (index, script) in ENDLESS.iter().enumerate() {
+        let client = if index % 2 == 0 { &mut one } else { &mut other };
+        client.socket().set_read_timeout(Some(SCRIPT_TIMEOUT)).expect("a socket");
+        let reply = client.call(&format!("EVAL \"redis.call('SET', 'k', 1) {script}\" 0"));
+        // On a slow machine, the request's deadline can pass first.
+        assert!(reply.starts_with("-TOOBIG") || reply.starts_with("-UNKNOWN"), "{script}: {reply}");
+        for id in 1..=3 {
+            let mut reader = Connection::open(&cluster.address(id));
+            reader.socket().set_read_timeout(Some(SCRIPT_TIMEOUT)).expect("a socket");
+            let value = wait_for("the server has applied the script", SCRIPT_TIMEOUT, || {
+                Some(reader.call("GET k")).filter(|reply| !reply.starts_with("-TRYAGAIN"))
             });
+            assert_eq!(value, "_", "{script}");
         }
     }
     assert_eq!(terms(), terms_before);
-    for id in 1..=3 {
-        assert_eq!(cluster.client(id).retry("GET k"), "_");
-    }
 }
 
 #[test]
