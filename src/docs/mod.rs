@@ -28,6 +28,7 @@ chapters! {
     pubsub = "pubsub.md",
     raft_notes = "raft-notes.md",
     redis = "redis.md",
+    scripts = "scripts.md",
     security = "security.md",
     storage = "storage.md",
     testing = "testing.md",

@@ -13,9 +13,10 @@ use crate::kv::command::{
     AclCategory, Action, Bytes, Database, Outcome, ScriptLimits, Statement, parse_integer,
 };
 use crate::kv::execution::{Exceeded, Execution};
-use crate::kv::rights::{Denied, Permissions, Target, command_target};
+use crate::kv::rights::{Denied, Permissions, Target, command_target, query_target};
 use crate::kv::store::{Checkpoint, Databases, EntryContext};
 use crate::kv::syntax::{self, ParseError, Parsed, Sizes, SyntaxError, is};
+use crate::kv::types::StreamRead;
 use crate::kv::users::User;
 use crate::lua::{Host, Limit, Reply, Resp};
 
@@ -139,8 +140,16 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         if let Some(local) = Local::named(words) {
             return self.execute_local(local, &words[1..]);
         }
-        let parsed = self.parse(words).map_err(|error| Stop::Error(parse_error(&error)))?;
+        let mut parsed = self.parse(words).map_err(|error| Stop::Error(parse_error(&error)))?;
         self.check_rights(&parsed)?;
+        if let Action::Call(call) = &parsed.action
+            && StreamRead::of(call).is_some_and(|read| read.block_ms.is_some())
+        {
+            let name = call.name();
+            return Err(Stop::Error(format!(
+                "ERR {name} command is not allowed with BLOCK option from scripts"
+            )));
+        }
         let database = self.progress.database.unwrap_or(self.caller.database);
         if parsed.writes {
             self.admit_write(&parsed)?;
@@ -148,6 +157,9 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
                 self.execution.charge_created(words.len(), bytes)?;
             }
             self.save(database, &parsed)?;
+        }
+        if let Action::Call(call) = &mut parsed.action {
+            call.adapt_sort_to_script(self.databases.get(database));
         }
         let statement = Statement { database, action: parsed.action };
         Ok(self.execution.run_for_script(self.databases, self.entry, statement)?)
@@ -318,7 +330,7 @@ fn for_each_key(action: &Action, each: &mut dyn FnMut(&Bytes)) -> bool {
     };
     let target = match action {
         Action::Command(command) => command_target(command),
-        Action::Query(query) => crate::kv::rights::query_target(query),
+        Action::Query(query) => query_target(query),
         Action::Call(call) => {
             call.keys().for_each(|(key, _)| each(key));
             Target::Nothing

@@ -19,6 +19,8 @@ mod convert;
 mod flags;
 mod host;
 mod log;
+#[cfg(test)]
+mod tests;
 
 use std::cell::OnceCell;
 

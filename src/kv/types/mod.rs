@@ -39,6 +39,7 @@ pub(crate) use channels::{
     SENTINEL_CHANNELS, SubscriptionEdit, SubscriptionUpdate, is_sentinel_channel,
 };
 pub(crate) use name_index::NameIndex;
+pub(super) use stream::StreamRead;
 pub(crate) use stream::subcommand_arity;
 pub(super) use support::float::{format_double, parse_double};
 pub(super) use support::{Budget, Random};

@@ -12,8 +12,8 @@ use super::support::{
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::{Collection, List, Member};
-use crate::kv::command::Outcome;
-use crate::kv::store::Value;
+use crate::kv::command::{Call, Outcome};
+use crate::kv::store::{Store, Value};
 
 pub(super) const COMMANDS: &[Spec] = commands! {
     since V5;
@@ -83,6 +83,26 @@ pub(super) fn has_key_pattern(arguments: &[Bytes]) -> bool {
     option_positions(arguments).any(|at| {
         (is(&arguments[at], "BY") || is(&arguments[at], "GET")) && arguments[at + 1].contains(&b'*')
     })
+}
+
+impl Call {
+    /// As in Redis, a script's SORT of a set `BY nosort` sorts the members as text.
+    pub(in crate::kv) fn adapt_sort_to_script(&mut self, store: &Store) {
+        let is_set = |key| {
+            store
+                .find(key)
+                .is_some_and(|it| matches!(it.value, Value::Collection(Collection::Set(_))))
+        };
+        if !self.name().starts_with("SORT") || !is_set(&self.arguments[0]) {
+            return;
+        }
+        let arguments = &mut self.arguments;
+        let by: Vec<_> =
+            option_positions(arguments).filter(|at| is(&arguments[*at], "BY")).collect();
+        if by.iter().any(|at| !arguments[at + 1].contains(&b'*')) {
+            by.into_iter().for_each(|at| arguments[at..at + 2].fill("ALPHA".into()));
+        }
+    }
 }
 
 fn sort(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {

@@ -20,7 +20,7 @@ pub(super) mod words;
 
 pub(super) use groups::may_grow as xgroup_may_grow;
 pub(super) use lag::undelivered;
-pub(super) use read::StreamRead;
+pub(in crate::kv) use read::StreamRead;
 
 use super::support::{Spec, commands, is};
 use crate::kv::command::Arity;

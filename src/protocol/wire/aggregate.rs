@@ -71,7 +71,9 @@ impl Protocol {
                 if self == Protocol::Resp3 =>
             {
                 self.encode_header(b'=', format.len() + 1 + text.len(), sink.buffer());
-                sink.buffer().extend([format, &b":"[..], text, self.line_end()].concat());
+                for part in [format, &b":"[..], text, self.line_end()] {
+                    sink.buffer().extend_from_slice(part);
+                }
             }
             (Shape::Status | Shape::Boolean | Shape::BigNumber | Shape::Verbatim, [.., last]) => {
                 self.encode_into(last, sink);

@@ -7,4 +7,5 @@ mod feed;
 mod keys;
 mod notifications;
 mod pubsub;
+mod scripts;
 mod snapshots;

@@ -10,6 +10,7 @@
 
 use byteview::ByteView;
 
+use super::inspect::Head;
 use super::{DecodeError, HEADER_BYTES, decode_header, encode_body};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Action, RequestId, Write};
@@ -61,6 +62,9 @@ pub fn is_user_change(bytes: &[u8]) -> bool {
 
 /// The lowest cluster version at which a gateway's command may be in the log.
 pub fn version_needed(bytes: &[u8]) -> ClusterVersion {
+    if let Some(Head::Script) = Head::of(bytes) {
+        return ClusterVersion::V6;
+    }
     let mut is_newer = |action: &Action| action.since() > ClusterVersion::V5;
     if super::proposal::is_proposal(bytes) && super::inspect::any_action(bytes, &mut is_newer) {
         return ClusterVersion::V6;

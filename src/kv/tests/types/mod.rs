@@ -22,6 +22,7 @@ mod list;
 mod notifications;
 mod once;
 mod script_replicas;
+mod scripts;
 mod set;
 mod snapshot;
 mod sorted_set;

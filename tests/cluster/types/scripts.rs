@@ -1,0 +1,88 @@
+//! Scripts on three servers: the shared table, the log, the protocols, rights and a full store.
+
+use std::io::Read;
+
+use crate::support::{Cluster, Connection, REPLY_TIMEOUT, wait_for};
+
+const COUNT: &str = "return redis.call('INCR', KEYS[1])";
+
+/// Sends the lines, and checks the start of the last reply, with spaces for its line endings.
+#[track_caller]
+fn expect(client: &mut Connection, lines: &str, expected: &str) {
+    client.send(&format!("{lines}\n"));
+    let reply = lines.lines().fold(String::new(), |_, _| client.reply().join(" "));
+    assert!(reply.starts_with(expected), "{lines}: expected {expected}, got {reply}");
+}
+
+#[test]
+fn a_script_runs_at_any_server_with_the_rights_of_its_user() {
+    let cluster = Cluster::prepare(3);
+    cluster.limit("store_bytes = 1000000");
+    cluster.start_all();
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let [mut one, mut other] = [leader, follower].map(|id| Connection::open(&cluster.address(id)));
+    wait_for("the version rises", REPLY_TIMEOUT, || {
+        (one.call("EVAL \"return 1\" 0") == ":1").then_some(())
+    });
+    let digest = sha1_smol::Sha1::from(COUNT).digest().to_string();
+    expect(&mut other, &format!("EVALSHA {digest} 1 n"), "-NOSCRIPT No matching script");
+    expect(&mut one, &format!("SCRIPT LOAD \"{COUNT}\""), &format!("+{digest}"));
+    expect(&mut other, &format!("SCRIPT EXISTS {digest} none"), "*2 :1 :0");
+    expect(&mut other, &format!("MULTI\nEVALSHA {digest} 1 n\nGET n\nEXEC"), "*2 :1 +1");
+    let once = format!("ONCE ann 1 EVALSHA {digest} 1 n");
+    expect(&mut other, &format!("{once}\n{once}"), ":2");
+
+    let index = other.integer("LASTINDEX");
+    expect(&mut other, &format!("EVAL \"{COUNT}\" 1 n"), ":3");
+    let log = other.request(&format!("LOG {index} 100")).join("\n");
+    assert!(log.contains(&format!("EVAL {digest} 1 n")), "{log}");
+
+    expect(&mut other, "EVAL \"redis.log(redis.LOG_WARNING, 'a' .. string.char(10))\" 0", "_");
+    wait_for("the message is logged", REPLY_TIMEOUT, || {
+        cluster.log_text(leader).contains("a script logs: a\\n").then_some(())
+    });
+    results_are_encoded(&cluster.address(follower));
+    rights_apply(&mut one, &mut Connection::open(&cluster.address(leader)));
+    a_full_store_is_drained(&mut other);
+    expect(&mut other, &format!("SCRIPT FLUSH\nEVALSHA {digest} 1 n"), "-NOSCRIPT");
+    expect(&mut one, &format!("EVAL \"{COUNT}\" 1 n"), ":4");
+}
+
+fn results_are_encoded(address: &str) {
+    let script = "redis.setresp(3) local line = 'a' .. string.char(13, 10) .. 'b' \
+        return {{ok = line}, {err = 'MINE ' .. line}, {err = 'ERR NOPERM x'}, false, \
+        {big_number = '12'}, {verbatim_string = {format = 'txt', string = 'c'}}}";
+    let start = "*6|+a  b|-MINE a  b|-ERR NOPERM x|";
+    let ends = [":0|+12|+c|", ":0|$2|12|$1|c|", "#f|(12|=5|txt:c|"];
+    for (version, end) in (1..).zip(ends) {
+        let mut client = Connection::open(address);
+        client.send(&format!("HELLO {version}\r\nEVAL \"{script}\" 0\r\nQUIT\r\n"));
+        let mut replies = String::new();
+        client.stream.read_to_string(&mut replies).expect("the replies");
+        let replies = replies.replace("\r\n", "|");
+        assert!(replies.ends_with(&format!("{start}{end}+OK|")), "{replies}");
+    }
+}
+
+fn rights_apply(admin: &mut Connection, user: &mut Connection) {
+    expect(admin, "ACL SETUSER ann on nopass +@scripting +get +set +publish ~a* %R~n &news", "+OK");
+    expect(user, "AUTH ann any", "+OK");
+    let call = |words: &str| format!("EVAL \"return redis.call(unpack(ARGV))\" 0 {words}");
+    let denied = "-ERR The user executing the script can't";
+    expect(user, &call("SET a 1"), "+OK");
+    expect(user, &call("SET n 1"), &format!("{denied} access"));
+    expect(user, &call("DEL a"), &format!("{denied} run"));
+    expect(user, &call("SELECT 1"), &format!("{denied} run"));
+    expect(user, &call("PUBLISH news m"), ":0");
+    expect(user, &call("PUBLISH other m"), &format!("{denied} publish"));
+    expect(user, "EVAL \"return 1\" 1 n", "-NOPERM");
+    expect(user, "EVAL_RO \"return redis.call('GET', KEYS[1])\" 1 n", "+3");
+}
+
+/// The requests are all in flight before the server sees the store fill up.
+fn a_full_store_is_drained(client: &mut Connection) {
+    let push = "EVAL \"return redis.call('RPUSH', 'jobs', string.rep('x', 100000))\" 0\n";
+    expect(client, push.repeat(30).trim_end(), "-NOSPACE");
+    assert!((9..=11).contains(&client.integer("LLEN jobs")));
+    expect(client, "EVAL \"return redis.call('DEL', 'jobs')\" 0", ":1");
+}
