@@ -75,21 +75,26 @@ fn pipelines_and_unblock(cluster: &Cluster, other: &mut Connection) {
     let mut client = open(cluster, 1, Protocol::Line);
     let id = client.integer("CLIENT ID");
     assert_eq!(other.integer(&format!("CLIENT UNBLOCK {id}")), 0);
-    let seconds = || cluster.metrics(1).get("request_duration_seconds_sum{command=\"blpop\"}");
-    let (earlier_seconds, start) = (seconds(), Instant::now());
+    let start = Instant::now();
     client.send("RPUSH q a\nBLPOP q 0\nBLPOP q 0.1\nBRPOP q 0\nBRPOP q 0\nRPUSH q b\nLPOP q\n");
     assert_eq!([(); 3].map(|()| reply(&mut client)), [":1", "*2 +q +a", "_"]);
-    let latency = Duration::from_secs_f64(seconds() - earlier_seconds);
-    assert!(start.elapsed() >= Duration::from_millis(100) + latency / 2, "{latency:?}");
+    assert!(start.elapsed() >= Duration::from_millis(100));
 
+    let seconds = || {
+        let series = "request_duration_seconds_sum{command=\"brpop\"}";
+        cluster.metrics(1).get(series)
+    };
     let unblocked = "-UNBLOCKED client unblocked via CLIENT UNBLOCK";
     for (reason, expected) in [("TIMEOUT", "_"), ("ERROR", unblocked)] {
         wait_for_blocked(other, 1);
+        let (blocked_at, earlier_seconds) = (Instant::now(), seconds());
         assert!(other.request(&format!("CLIENT LIST ID {id}")).concat().contains(" flags=b "));
         assert_eq!(cluster.metrics(1).get("blocked_clients"), 1.0);
         assert_eq!(other.integer("LLEN q"), 0, "the later requests wait");
+        let blocked_seconds = blocked_at.elapsed().as_secs_f64();
         assert_eq!(other.integer(&format!("CLIENT UNBLOCK {id} {reason}")), 1);
         assert_eq!(reply(&mut client), expected);
+        assert!(seconds() - earlier_seconds < blocked_seconds, "being blocked is not latency");
     }
     assert_eq!([(); 2].map(|()| reply(&mut client)), [":1", "+b"]);
 }
