@@ -55,7 +55,7 @@ fn proceed(node: &Node) {
 }
 
 /// Appends the answers of the finished waits to `answers`, and returns the clients whose waits have
-/// ended otherwise. Submits under the lock, so that attempts enter the log in the order of the line.
+/// ended otherwise. Submits under the lock, so that attempts enter the log in their order.
 fn carry_out(node: &Node, waiters: &mut Waiters, answers: &mut Vec<Answered>) -> Vec<Arc<Client>> {
     let (mut requests, mut ended) = (Vec::new(), Vec::new());
     // A waiter that leaves passes its turn on, which creates more orders.

@@ -11,8 +11,8 @@ use super::arguments::{Arguments, is};
 use super::{Invocation, SessionCommand, build, inspection, take_command, unknown};
 
 /// An attempt that finds nothing would use up the sequence number.
-const ONCE_CANNOT_WAIT: &str = "ONCE cannot wait; use the command that does not block, such as LPOP, \
-    LMOVE or XREADGROUP without BLOCK";
+const ONCE_CANNOT_WAIT: &str = "ONCE cannot wait; use the command that does not block, such as \
+    LPOP, LMOVE or XREADGROUP without BLOCK";
 
 /// What HELLO changes. `None` keeps the current version or name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -143,7 +143,7 @@ fn connection_name(name: Bytes) -> Result<Bytes, InvalidRequest> {
     Ok(name)
 }
 
-/// CLIENT ID|INFO|LIST …|KILL …|UNBLOCK …|GETNAME|SETNAME name|SETINFO attribute text|REPLY ON|OFF|SKIP
+/// CLIENT ID|INFO|LIST …|KILL …|UNBLOCK …|GETNAME|SETNAME name|SETINFO …|REPLY ON|OFF|SKIP
 pub fn client(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let word = arguments.word();
     if is(&word, "LIST") {

@@ -14,7 +14,7 @@ pub(super) struct Ticket(pub(super) u64);
 /// Names a queue. Clients that want different things from one key do not compete.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Source {
-    /// The hash of the key. It comes first, so that a write finds its queues without comparing keys.
+    /// The hash of the key. It comes first, so that a write finds its queues by comparing numbers.
     hash: u32,
     database: Database,
     key: Bytes,
@@ -65,8 +65,8 @@ pub(super) struct Queues {
     queues: BTreeMap<Source, Queue>,
     /// Those whose supply must be looked up after the next batch.
     outdated: BTreeSet<Source>,
-    /// Those with claims. They are looked up after every batch, because a key can expire long before
-    /// its event, and its waiters would make attempt after attempt until then.
+    /// Those with claims. They are looked up after every batch, because a key can expire long
+    /// before its event, and its waiters would make attempt after attempt until then.
     contested: BTreeSet<Source>,
 }
 

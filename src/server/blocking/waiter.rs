@@ -138,8 +138,8 @@ impl Waiter {
         self.is_up_to_date = true;
     }
 
-    /// What the client gets for an attempt that has not returned null. `None` if it goes on waiting,
-    /// because a key has changed its type between the wake-up and the attempt.
+    /// What the client gets for an attempt that has not returned null. `None` if it goes on
+    /// waiting, because a key has changed its type between the wake-up and the attempt.
     fn final_outcome(&self, outcome: Outcome, queues: &Queues) -> Option<Outcome> {
         let Some((Shape::Error, [Outcome::Value(error)])) = outcome.shape() else {
             return Some(outcome);
@@ -205,7 +205,7 @@ impl Waiter {
         }
     }
 
-    /// A blocked client ignores the keys that have got another type, so its attempt leaves them out.
+    /// A blocked client ignores the keys that have another type, so its attempt leaves them out.
     fn attempt(&mut self, queues: &mut Queues) -> Order {
         self.in_flight = Some(InFlight::Attempt);
         self.set_in_line(queues, false);

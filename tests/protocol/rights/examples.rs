@@ -153,7 +153,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         "--yyy",
         &[
             "SLOWLOG GET", "SLOWLOG LEN", "SLOWLOG RESET", "CONFIG SET slowlog-max-len 9",
-            "CONFIG RESETSTAT", "CLIENT KILL MAXAGE 99999",
+            "CONFIG RESETSTAT", "CLIENT KILL MAXAGE 99999", "CLIENT UNBLOCK 99999",
             "CONFIG GET port", "CLIENT LIST", "ACL SETUSER spare", "ACL DELUSER nobody",
             "ACL GETUSER reader", "ACL LIST", "ACL USERS", "ACL DRYRUN reader PING", "ACL LOG",
             "FAULT HEAL", "EXPLAIN RAFT SNAPSHOT", "RAFT SNAPSHOT", "RAFT ADD 9", "RAFT REMOVE 9",
