@@ -58,9 +58,29 @@ ZUNIONSTORE|ZINTERSTORE zset 2 zset|set zset [WEIGHTS score score] [AGGREGATE SU
 ZDIFF 2 zset zset|set [WITHSCORES]; ZDIFFSTORE zset 2 zset zset; ZINTERCARD 2 zset set [LIMIT count]
 ZADD names {0 member}; ZLEXCOUNT names edge edge; ZRANGEBYLEX names edge edge [LIMIT index index]
 ZREVRANGEBYLEX names edge edge; ZREMRANGEBYLEX names edge edge; ZRANGE names edge edge BYLEX [REV]
+
+XADD stream [NOMKSTREAM] next {member value}; XADD stream next a value; XADD stream next a 1 b 2
+XADD stream MAXLEN [=] count next a 1; XADD stream MINID id next a 1; XADD stream id|partial a 1
+XTRIM stream MAXLEN [=] count; XTRIM stream MINID id; XDEL stream {id}; XLEN stream
+XRANGE stream first last [COUNT index]; XREVRANGE stream last first [COUNT index]
+XSETID stream next [ENTRIESADDED count] [MAXDELETEDID id]; XINFO STREAM stream [FULL]
+XREAD [COUNT count] STREAMS stream stream id|0|$ id|0; XINFO STREAM stream FULL COUNT index
+XGROUP CREATE stream group id|0|$ MKSTREAM [ENTRIESREAD small]; XGROUP CREATE stream group 0
+XGROUP SETID stream group id|0|$ [ENTRIESREAD small]; XGROUP DESTROY stream group
+XGROUP CREATECONSUMER|DELCONSUMER stream group consumer; XINFO CONSUMERS stream group
+XREADGROUP GROUP group consumer [COUNT count] [NOACK] STREAMS stream >; XINFO GROUPS stream
+XREADGROUP GROUP group consumer [COUNT count] STREAMS stream stream >|0 >|id; XACK stream group {id}
+XPENDING stream group; XPENDING stream group [IDLE idle] first last index [consumer]
+XCLAIM stream group consumer idle {id} [IDLE 90000000] [RETRYCOUNT index] [FORCE] [JUSTID]
+XCLAIM stream group consumer 0 id LASTID id
+XAUTOCLAIM stream group consumer idle first [COUNT count] [JUSTID]
 """
 
-TYPES = ["string", "hash", "list", "set", "zset"]
+# Approximate trims depend on the size of Redis' encoding, so this stream has short entries only.
+BLOCK_TEMPLATES = ["XTRIM blocks MAXLEN ~ count [LIMIT limit]", "XTRIM blocks MINID ~ id"]
+BLOCK_TEMPLATES += ["XTRIM blocks MAXLEN count", "XDEL blocks {id}"]
+
+TYPES = ["string", "hash", "list", "set", "zset", "stream"]
 MEMBERS = ["a", "b", "c", "ab", "", "0", "1", "2", "-7", "007", "x" * 70, "y" * 700, b"\xff\r\n"]
 INTEGERS = [0, 1, -1, 5, 100, 2**31, 2**63 - 1, -(2**63)]
 SCORES = [0, 1, 2, 3, -1, 1.5, -2.25, 0.1, "1e3", "inf", "-inf", "+inf", 2**53]
@@ -70,6 +90,8 @@ NONSENSE = ["nonsense", "", "1.5", "-1", "nan", "99999999999999999999"]
 # invalid arguments.
 FRAGILE = "SPOP|RAND|SCAN|SORT|RANK$|EXPIREAT|GETEX"
 
+UNWATCHED = "XGROUP|XREADGROUP|XACK|XCLAIM|XAUTOCLAIM|XSETID"
+
 # Far in the future, in Unix milliseconds: no key expires during a run.
 DEADLINE_MS = 4_000_000_000_000
 
@@ -78,6 +100,7 @@ class Commands:
     def __init__(self, random):
         self.random = random
         self.templates = [it.strip() for it in re.split(r"[;\n]", TEMPLATES) if it.strip()]
+        self.last_ms = 0
         choice, between = random.choice, random.randint
         self.generators = {
             "text": lambda: f"text:{between(0, 1)}",
@@ -98,7 +121,20 @@ class Commands:
             "database": lambda: choice([0, 1, 15]),
             "deadline": lambda: DEADLINE_MS + between(0, 9),
             "glob": lambda: choice(["*", "*1", "[ah]*", "?", "m1?"]),
+            "next": self.next_id,
+            "id": lambda: max(self.last_ms - between(0, 12), 0),
+            "partial": lambda: f"{self.last_ms}-*",
+            "first": lambda: choice(["-", "-", choice(["", "("]) + str(self.generators["id"]())]),
+            "last": lambda: choice(["+", "+", choice(["", "("]) + str(self.generators["id"]())]),
+            "group": lambda: choice(["g", "g", "g", ""]),
+            "consumer": lambda: choice(["ana", "bob", b"\xff"]),
+            "idle": lambda: choice([0, 0, -1, 80_000_000]),
+            "limit": lambda: choice([0, 99, 100, 200]),
         }
+
+    def next_id(self):
+        self.last_ms += 1
+        return self.last_ms
 
     def next(self):
         """One command."""
@@ -146,19 +182,36 @@ class Commands:
             if words[0] != "COPY":
                 return words
 
+    def stream_burst(self):
+        """Many commands on streams in a row, so that groups have something to read."""
+        templates = [it for it in self.templates if it.startswith("X")]
+        key = self.generate("stream")[0]
+        chosen = [it.replace("stream", key) for it in self.random.choices(templates, k=120)]
+        commands = [["DEL", key], *map(self.expand, chosen)]
+        for template in self.random.choices(BLOCK_TEMPLATES, k=3):
+            count = self.random.randint(0, 150)
+            commands += [self.expand("XADD blocks next a 1") for _ in range(count)]
+            commands.append(self.expand(template))
+        return commands
+
     def sequence(self, length):
         """About `length` commands, with transactions, changes of database, and flushes."""
         commands = []
         while len(commands) < length:
             draw = self.random.random()
             if draw < 0.02:
-                commands += [self.expand("WATCH {any}"), self.next(), ["MULTI"]]
+                # A change of a consumer group counts for WATCH here: see src/docs/types.md.
+                between = self.next()
+                between = ["PING"] if re.match(UNWATCHED, between[0]) else between
+                commands += [self.expand("WATCH {any}"), between, ["MULTI"]]
                 commands += [self.next_queued() for _ in range(self.random.randint(0, 5))]
                 commands.append(["EXEC" if self.random.random() < 0.9 else "DISCARD"])
             elif draw < 0.025:
                 commands.append(self.expand("SELECT database"))
             elif draw < 0.026:
                 commands.append(self.expand("FLUSHDB|FLUSHDB|FLUSHALL [ASYNC]"))
+            elif draw < 0.028:
+                commands += self.stream_burst()
             else:
                 commands.append(self.next())
         return commands

@@ -21,12 +21,18 @@ UNORDERED_PAIRS = {"HGETALL", "HSCAN", "ZSCAN"}
 
 
 def normalize(command, reply):
-    """Removes what Redis leaves open: the order within a set, and the digits of a score."""
+    """Removes what Redis leaves open: the order within a set, the digits of a score, and times."""
     name, (kind, contents) = command[0], reply
     if name.startswith("Z"):
         kind, contents = with_short_floats(reply)
     if not isinstance(contents, list):
         return kind, contents
+    if name == "XINFO" and command[1] == "STREAM":
+        return kind, servers.comparable_stream(contents)
+    if name == "XINFO":
+        return kind, [(it[0], servers.comparable_stream(it[1])) for it in contents]
+    if name == "XPENDING" and len(command) > 3:
+        return kind, [item[:2] + item[3:] for _, item in contents]
     items = contents[1][1] if name.endswith("SCAN") else contents
     has_pairs = "RAND" in name and str(command[-1]).startswith("WITH")
     if name in UNORDERED_PAIRS or has_pairs and items and items[0][0] != "*":

@@ -33,6 +33,21 @@ def fill(client):
         ("SADD", "set", *many),
         ("HSET", "hash", *(word for it in many for word in (it, -it))),
         ("ZADD", "scores", *(word for it in many for word in (it / 3, it))),
+        *(("XADD", "events", f"{it}-1", "n", it, "", b"\xff") for it in range(2500)),
+        ("PEXPIREAT", "events", DEADLINE_MS),
+        ("XGROUP", "CREATE", "events", b"\xff", 0),
+        ("XGROUP", "CREATE", "events", "late", "$", "ENTRIESREAD", 2500),
+        ("XGROUP", "CREATECONSUMER", "events", "late", "idle"),
+        ("XREADGROUP", "GROUP", b"\xff", "ana", "COUNT", 1200, "STREAMS", "events", ">"),
+        ("XCLAIM", "events", b"\xff", "bob", 0, "7-1", "IDLE", 10**9, "RETRYCOUNT", 5),
+        ("XACK", "events", b"\xff", "8-1"),
+        ("XDEL", "events", "9-1", "2499-1"),
+        ("XTRIM", "events", "MINID", 3),
+        ("XGROUP", "CREATE", "empty", "group", "$", "MKSTREAM"),
+        ("XGROUP", "CREATE", "trimmed", "group", "$", "MKSTREAM"),
+        ("XADD", "trimmed", "*", "a", 1),
+        ("XREADGROUP", "GROUP", "group", "ana", "STREAMS", "trimmed", ">"),
+        ("XTRIM", "trimmed", "MAXLEN", 0),
     ]
     assert all(kind != "-" for kind, _ in client.pipeline(commands))
 
@@ -68,23 +83,26 @@ class Import(unittest.TestCase):
             killer.start()
             code, report, progress = run_import(f"redis://127.0.0.1:{port}", cluster)
             killer.join()
-            self.assertEqual((code, report["keys"], report["not_copied"]), (0, 1209, []), progress)
-            self.assertIn("database 15: verifying, 4 keys, done", progress)
+            self.assertEqual((code, report["keys"], report["not_copied"]), (0, 1212, []), progress)
+            self.assertIn("database 15: verifying, 7 keys, done", progress)
             self.assertTrue(servers.contents(port) == servers.contents(cluster.ports[1]))
+            idle = [("SELECT", 15), ("XPENDING", "events", b"\xff", "IDLE", 10**9, "-", "+", 9)]
+            self.assertEqual(len(servers.Client(cluster.ports[1]).pipeline(idle)[1][1]), 1)
 
     def test_what_cannot_be_copied_is_listed_and_nothing_is_overwritten_unasked(self):
         settings = "[limits]\nvalue_bytes = 1000"
         with servers.redis("--databases", "17") as port, servers.Cluster(1, settings) as cluster:
             source, ours = servers.Client(port), servers.Client(cluster.ports[0])
             source.pipeline([("MSET", "fine", 1, "both", "theirs", "long", "x" * 2000)])
-            source.pipeline([("XADD", "events\n", "*", "a", 1), ("PFADD", "visitors", "ana")])
+            source.pipeline([("XGROUP", "CREATE", "events\n", "x" * 2000, 0, "MKSTREAM")])
+            source.pipeline([("PFADD", "visitors", "ana")])
             source.pipeline([("SELECT", 16), ("SET", "far", 1)])
             ours.call("MSET", "both", "ours", "only", "ours")
             url = f"redis://127.0.0.1:{port}"
             code, report, _ = run_import(url, cluster)
             reasons = {it["key"]: it["reason"] for it in report["not_copied"]}
             self.assertEqual(code, 12)
-            expected = {"both": "--replace", "long": "limits.value_bytes", "events\\n": "stream"}
+            expected = {"both": "--replace", "long": "limits.value_bytes", "events\\n": "TOOBIG"}
             expected |= {"visitors": "HyperLogLog", None: "16 databases"}
             self.assertEqual(reasons.keys(), expected.keys())
             for key, text in expected.items():

@@ -164,6 +164,19 @@ class Cluster:
             process.wait()
 
 
+def comparable_stream(fields):
+    """The fields of a reply of XINFO, without times and the size of Redis' radix tree."""
+    found = {}
+    for (_, name), (_, value) in zip(fields[::2], fields[1::2], strict=True):
+        if name == b"pending" and isinstance(value, list):
+            value = [item[:-2] + item[-1:] for _, item in value]
+        elif name in (b"groups", b"consumers") and isinstance(value, list):
+            value = [comparable_stream(item) for _, item in value]
+        if not name.startswith((b"radix-tree", b"seen-time", b"idle")):
+            found[name] = value
+    return found
+
+
 def contents(port):
     """Every key of every database, with its type, value and whether it expires."""
     readers = {
@@ -172,7 +185,7 @@ def contents(port):
         b"set": lambda key: ("SMEMBERS", key),
         b"hash": lambda key: ("HGETALL", key),
         b"zset": lambda key: ("ZRANGE", key, 0, -1, "WITHSCORES"),
-        b"stream": lambda key: ("XLEN", key),
+        b"stream": lambda key: ("XINFO", "STREAM", key, "FULL", "COUNT", 0),
     }
     client, found = Client(port), {}
     for database in range(16):
@@ -190,5 +203,7 @@ def contents(port):
             elif name == b"zset":
                 scores = [float(score) for _, score in value[1::2]]
                 value = list(zip(value[::2], scores, strict=True))
+            elif name == b"stream":
+                value = comparable_stream(value)
             found[database, key] = name, value, deadline
     return found

@@ -8,6 +8,7 @@
 //! | `source` | the URL, and the connection to Redis |
 //! | `passes` | compares both sides and copies the differences, until there are none |
 //! | `read`, `write` | a key from either side, and to the cluster |
+//! | `stream` | a stream from either side |
 //! | `link` | pipelined RESP |
 //! | `report` | progress and the result |
 
@@ -16,6 +17,7 @@ mod passes;
 mod read;
 mod report;
 mod source;
+mod stream;
 mod write;
 
 use clap::Args;

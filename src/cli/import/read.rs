@@ -1,6 +1,7 @@
 //! Reads keys from Redis or from the cluster, in a form that can be compared.
 
 use super::link::{Interruption, Link, Pipeline, Reply};
+use super::stream::{self, Command, Unread};
 
 /// A collection up to this length is read with one command, and a longer one in parts of it.
 const PART_ELEMENTS: i64 = 1000;
@@ -23,9 +24,15 @@ pub struct Type {
 pub const STRING: Type = Type { name: "string", write: b"SET", width: 1, length: b"EXISTS",
     read: &[b"GET"], scan: None };
 
+/// It is read and written as [commands](stream) instead.
 #[rustfmt::skip]
-const TYPES: [Type; 5] = [
+pub const STREAM: Type = Type { name: "stream", write: b"", width: 1, length: b"XLEN",
+    read: &[], scan: None };
+
+#[rustfmt::skip]
+const TYPES: [Type; 6] = [
     STRING,
+    STREAM,
     Type { name: "list", write: b"RPUSH", width: 1, length: b"LLEN",
         read: &[b"LRANGE", b"0", b"-1"], scan: None },
     Type { name: "set", write: b"SADD", width: 1, length: b"SCARD",
@@ -42,6 +49,8 @@ pub struct Contents {
     pub kind: &'static Type,
     /// The arguments of `kind.write` after the key.
     pub strings: Vec<Vec<u8>>,
+    /// What builds a stream, which has no `strings`.
+    pub commands: Vec<Command>,
     /// In Unix milliseconds.
     pub deadline_ms: Option<i64>,
 }
@@ -76,11 +85,14 @@ impl Contents {
             (Some(one), Some(other)) => one.abs_diff(other) <= tolerance_ms,
             (one, other) => one == other,
         };
-        self.kind == other.kind && has_deadline && self.elements() == other.elements()
+        self.kind == other.kind
+            && has_deadline
+            && self.elements() == other.elements()
+            && self.commands == other.commands
     }
 }
 
-/// Reads the keys in three round trips, and more for large collections.
+/// Reads the keys in three round trips, and more for streams and large collections.
 pub fn keys(link: &mut Link, keys: &[Vec<u8>]) -> Result<Vec<Found>, Interruption> {
     let mut found = types_and_deadlines(link, keys)?;
     let present = keys.iter().zip(&mut found);
@@ -90,7 +102,9 @@ pub fn keys(link: &mut Link, keys: &[Vec<u8>]) -> Result<Vec<Found>, Interruptio
     present.iter().for_each(|(key, kind, _)| lengths.push(&[kind.length, key]));
     let (mut reads, mut small) = (Pipeline::default(), Vec::new());
     for ((key, kind, found), length) in present.into_iter().zip(link.exchange(&lengths)?) {
-        if matches!(length, Reply::Integer(length) if length > PART_ELEMENTS) {
+        if *kind == STREAM {
+            found.fill_stream(stream::read(link, key))?;
+        } else if matches!(length, Reply::Integer(length) if length > PART_ELEMENTS) {
             found.fill(in_parts(link, key, kind)?);
         } else {
             reads.push(&[&[kind.read[0], key], &kind.read[1..]].concat());
@@ -123,7 +137,9 @@ fn types_and_deadlines(link: &mut Link, keys: &[Vec<u8>]) -> Result<Vec<Found>, 
         [Reply::Bytes(name), Reply::Integer(ms)] => {
             let deadline_ms = (*ms >= 0).then(|| ms.saturating_add(origin_ms));
             match TYPES.iter().find(|kind| kind.name.as_bytes() == name) {
-                Some(kind) => Found::Key(Contents { kind, strings: Vec::new(), deadline_ms }),
+                Some(kind) => {
+                    Found::Key(Contents { kind, strings: vec![], commands: vec![], deadline_ms })
+                }
                 None => Found::Unreadable(format!("type {} is not supported", name.escape_ascii())),
             }
         }
@@ -186,6 +202,18 @@ impl Found {
         if contents.strings.is_empty() {
             *self = Found::Absent;
         }
+    }
+
+    /// Like `fill`.
+    fn fill_stream(&mut self, read: Result<Vec<Command>, Unread>) -> Result<(), Interruption> {
+        let Found::Key(contents) = self else { return Ok(()) };
+        match read {
+            Ok(commands) => contents.commands = commands,
+            Err(Unread::Refused(error)) if error == "ERR no such key" => *self = Found::Absent,
+            Err(Unread::Refused(error)) => *self = Found::Unreadable(error),
+            Err(Unread::Interrupted(interruption)) => return Err(interruption),
+        }
+        Ok(())
     }
 }
 

@@ -2,7 +2,8 @@
 //! twice does no harm.
 
 use super::link::{Interruption, Link, Pipeline, Reply};
-use super::read::{Contents, STRING};
+use super::read::{Contents, STREAM, STRING};
+use super::stream::Command;
 
 /// About the largest command or transaction, unless one element is larger.
 const PART_BYTES: usize = 256 * 1024;
@@ -38,7 +39,12 @@ pub fn keys<'a>(
 }
 
 fn size(contents: &Contents) -> usize {
-    contents.strings.iter().map(|string| STRING_BYTES + string.len()).sum()
+    let strings = contents.strings.iter().map(|string| STRING_BYTES + string.len());
+    strings.chain(contents.commands.iter().map(command_size)).sum()
+}
+
+fn command_size(command: &Command) -> usize {
+    command.words(b"").iter().map(|word| STRING_BYTES + word.len()).sum()
 }
 
 /// Splits the items into runs of at most `PART_BYTES`. A larger item is alone.
@@ -62,6 +68,7 @@ fn at_once(link: &mut Link, changes: &[Change<'_>]) -> Result<Option<String>, In
         }
         if let Some(contents) = contents {
             push_elements(&mut pipeline, key, contents, &contents.strings);
+            contents.commands.iter().for_each(|command| pipeline.push(&command.words(key)));
             push_deadline(&mut pipeline, key, contents);
         }
     }
@@ -77,10 +84,13 @@ fn in_parts(
     // A new name for each attempt, because a write of an earlier one may still be executed.
     let temporary = format!("raft-server:import:{:032x}", fastrand::u128(..)).into_bytes();
     let elements: Vec<_> = contents.strings.chunks(contents.kind.width).collect();
-    for part in parts(&elements, |it| it.iter().map(|it| STRING_BYTES + it.len()).sum()) {
+    let elements = parts(&elements, |it| it.iter().map(|it| STRING_BYTES + it.len()).sum());
+    let commands = parts(&contents.commands, command_size).map(|commands| (&[][..], commands));
+    for (part, commands) in elements.map(|part| (part, &[][..])).chain(commands) {
         let mut pipeline = Pipeline::default();
         pipeline.push(&[b"MULTI"]);
         push_elements(&mut pipeline, &temporary, contents, part.iter().copied().flatten());
+        commands.iter().for_each(|command| pipeline.push(&command.words(&temporary)));
         pipeline.push(&[b"PEXPIRE", &temporary, TEMPORARY_MS]);
         pipeline.push(&[b"EXEC"]);
         let result = execute(link, &pipeline);
@@ -106,7 +116,9 @@ fn push_elements<'a>(
     strings: impl IntoIterator<Item = &'a Vec<u8>>,
 ) {
     let strings = strings.into_iter().map(Vec::as_slice);
-    pipeline.push(&[contents.kind.write, key].into_iter().chain(strings).collect::<Vec<_>>());
+    if *contents.kind != STREAM {
+        pipeline.push(&[contents.kind.write, key].into_iter().chain(strings).collect::<Vec<_>>());
+    }
 }
 
 fn push_deadline(pipeline: &mut Pipeline, key: &[u8], contents: &Contents) {

@@ -5,7 +5,10 @@
 
 use std::io::{self, Write};
 
-use raft_server::kv::snapshot::{CollectionKey, Content, Element, Pair};
+use raft_server::kv::snapshot::{
+    CollectionKey, Content, Delivery, Element, Pair, StreamEntry, StreamId, StreamPart,
+};
+use serde_json::Value;
 
 pub struct KeyPrinter {
     json: bool,
@@ -20,8 +23,10 @@ impl KeyPrinter {
     }
 
     pub fn print(&mut self, content: Content<'_>, output: &mut dyn Write) -> io::Result<()> {
-        if let Content::Element(element) = content {
-            return self.print_element(element, output);
+        match content {
+            Content::Element(Element::Stream(part)) => return self.print_part(part, output),
+            Content::Element(element) => return self.print_element(element, output),
+            _ => {}
         }
         self.end_collection(output)?;
         match content {
@@ -79,8 +84,6 @@ impl KeyPrinter {
                 _ => Ok(()),
             };
         }
-        // Only in a damaged snapshot does an element belong to no collection.
-        let Some(count) = &mut self.elements else { return Ok(()) };
         let fields = match element {
             Element::Plain(it) => field("value", it),
             Element::Field(name, value) => [field("field", name), field("value", value)].join(","),
@@ -90,6 +93,65 @@ impl KeyPrinter {
             }
             _ => String::new(),
         };
+        self.print_object(&fields, output)
+    }
+
+    fn print_entry(&mut self, entry: StreamEntry<'_>, output: &mut dyn Write) -> io::Result<()> {
+        let pair = |(name, value): (&[u8], &[u8])| match self.json {
+            true => format!("{{{},{}}}", field("field", name), field("value", value)),
+            false => format!("\"{}\" = \"{}\"", name.escape_ascii(), value.escape_ascii()),
+        };
+        let (id, pairs) = (entry.id, entry.fields().map(pair).collect::<Vec<_>>());
+        match self.json {
+            true => {
+                self.print_object(&format!(r#""id":"{id}","fields":[{}]"#, pairs.join(",")), output)
+            }
+            false => writeln!(output, "  {id} {}", pairs.join(", ")),
+        }
+    }
+
+    /// Each entry of a stream is an element, and so is each other part.
+    fn print_part(&mut self, part: StreamPart<'_>, output: &mut dyn Write) -> io::Result<()> {
+        let id = |id: StreamId| Value::from(id.to_string());
+        let (name, facts): (_, Vec<(_, Value)>) = match part {
+            StreamPart::Block(block) => {
+                return block.entries().try_for_each(|entry| self.print_entry(entry, output));
+            }
+            StreamPart::Group { name, last_id, entries_read } => (
+                Some(("group", name)),
+                vec![("last_id", id(last_id)), ("entries_read", entries_read.into())],
+            ),
+            StreamPart::Consumer { name, seen_ms } => {
+                (Some(("consumer", name)), vec![("seen_ms", seen_ms.into())])
+            }
+            StreamPart::Pending(entry, Delivery { at_ms, count, .. }) => {
+                let delivery = [("delivered_ms", at_ms.into()), ("deliveries", count.into())];
+                (None, [("pending", id(entry))].into_iter().chain(delivery).collect())
+            }
+            StreamPart::Counters(it) => {
+                let ids = [("last_id", id(it.last_id)), ("max_deleted_id", id(it.max_deleted_id))];
+                (
+                    None,
+                    ids.into_iter().chain([("entries_added", it.entries_added.into())]).collect(),
+                )
+            }
+            _ => return Ok(()),
+        };
+        if self.json {
+            let facts = facts.iter().map(|(fact, value)| format!(r#""{fact}":{value}"#));
+            let name = name.map(|(what, name)| field(what, name));
+            return self
+                .print_object(&Vec::from_iter(name.into_iter().chain(facts)).join(","), output);
+        }
+        let facts = facts.iter().map(|(fact, value)| format!("{fact}={value}").replace('"', ""));
+        let name = name.map(|(what, name)| format!("{what}=\"{}\"", name.escape_ascii()));
+        writeln!(output, "  {}", Vec::from_iter(name.into_iter().chain(facts)).join(" "))
+    }
+
+    /// Adds an object with these fields to the JSON array of elements.
+    fn print_object(&mut self, fields: &str, output: &mut dyn Write) -> io::Result<()> {
+        // Only in a damaged snapshot does an element belong to no collection.
+        let Some(count) = &mut self.elements else { return Ok(()) };
         *count += 1;
         write!(output, "{}{{{fields}}}", if *count == 1 { "" } else { "," })
     }
@@ -112,7 +174,7 @@ impl KeyPrinter {
 /// A field of a JSON object. Bytes that are not UTF-8 are in hex, and `_hex` ends the name.
 fn field(name: &str, bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
-        Ok(text) => format!(r#""{name}":{}"#, serde_json::Value::from(text)),
+        Ok(text) => format!(r#""{name}":{}"#, Value::from(text)),
         Err(_) => {
             let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
             format!(r#""{name}_hex":"{hex}""#)

@@ -5,6 +5,7 @@ use super::arguments::{Arguments, is};
 use super::{Invocation, help};
 use crate::kv::command::{Action, Command, Database, Proposal, Query, Statement, Write};
 use crate::kv::syntax::Parse;
+use crate::kv::types::subcommand_arity;
 use crate::protocol::types::{Arity, ClientRequest, InvalidRequest};
 
 pub fn write(command: Command) -> Result<Invocation, InvalidRequest> {
@@ -30,6 +31,13 @@ pub(super) fn build(
                 Err(InvalidRequest::Arity { command: "OBJECT HELP", arity: Arity::exactly(0), got })
             }
         },
+        // As in Redis, this aborts a transaction.
+        (command, [word, rest @ ..])
+            if subcommand_arity(command, word).is_some_and(|it| !it.allows(rest.len())) =>
+        {
+            let name = format!("{command}|{}", word.escape_ascii()).to_ascii_lowercase();
+            Err(InvalidRequest::Other(format!("wrong number of arguments for '{name}' command")))
+        }
         _ => Ok(request(parse(arguments.cursor)?)),
     }
 }

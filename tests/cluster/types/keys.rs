@@ -5,7 +5,7 @@ use crate::support::{Cluster, Connection};
 /// Sends each line of a script. After `=>` comes its reply with the lines joined by spaces, or the
 /// start of its error. Without it, the reply must not be an error.
 #[track_caller]
-fn check(connection: &mut Connection, script: &str) {
+pub(super) fn check(connection: &mut Connection, script: &str) {
     for line in script.lines().map(str::trim) {
         let (request, expected) = line.split_once(" => ").unzip();
         let reply = connection.request(request.unwrap_or(line)).join(" ");

@@ -9,3 +9,4 @@ mod notifications;
 mod pubsub;
 mod scripts;
 mod snapshots;
+mod streams;

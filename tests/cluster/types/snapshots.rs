@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 fn connect(cluster: &Cluster) -> Connection {
     let mut client = Connection::open(&cluster.address(cluster.leader()));
-    wait_for("cluster version 5", LEADER_TIMEOUT, || (client.call("LLEN a") == ":0").then_some(()));
+    wait_for("cluster version 6", LEADER_TIMEOUT, || (client.call("XLEN a") == ":0").then_some(()));
     client
 }
 
@@ -42,12 +42,15 @@ fn a_backup_of_every_type_is_dumped_verified_and_restored() {
         "SELECT 9",
         &format!("SADD set{members}"),
         "SET string value",
+        r#"XADD x 1 a "\xff""#,
+        "XGROUP CREATE x g 0",
+        "XREADGROUP GROUP g c STREAMS x >",
     ] {
-        assert!(!client.call(command).starts_with('-'), "{command}");
+        assert!(!client.request(command)[0].starts_with('-'), "{command}");
     }
     let file = cluster.path().join("backup");
     run(&["backup", &cluster.address(1), "--to"], &file);
-    assert!(run(&["snapshot", "verify"], &file).contains(" keys=5 "));
+    assert!(run(&["snapshot", "verify"], &file).contains(" keys=6 "));
 
     let dump = run(&["snapshot", "dump", "--state"], &file);
     for part in [
@@ -55,6 +58,7 @@ fn a_backup_of_every_type_is_dumped_verified_and_restored() {
         "\n  \"a\\\"\\n\" = \"\\xff\"\n\"list\" = list length=2 ",
         "\n  \"a\" score=-inf\n  \"b\" score=10\n",
         " database=9\n  \"member:",
+        "\n  1-0 \"a\" = \"\\xff\"\n  group=\"g\" last_id=1-0 entries_read=1\n  consumer=\"c\" ",
     ] {
         assert!(dump.contains(part), "{part}: {dump}");
     }
@@ -65,6 +69,9 @@ fn a_backup_of_every_type_is_dumped_verified_and_restored() {
     assert_eq!(keys[2]["elements"][0], json!({"value": "a", "score": "-inf"}));
     assert_eq!(keys[3]["elements"].as_array().map(Vec::len), Some(2000));
     assert_eq!([&keys[2]["database"], &keys[4]["database"]], [&Value::Null, &json!(9)]);
+    let stream = &keys[5]["elements"];
+    assert_eq!(stream[0], json!({"id": "1-0", "fields": [{"field": "a", "value_hex": "ff"}]}));
+    assert_eq!([&stream[3]["pending"], &stream[4]["entries_added"]], [&json!("1-0"), &json!(1)]);
 
     let output = restored.command("restore", 1, &restored.data(1)).arg(&file).output();
     assert!(output.expect("start the binary").status.success());
@@ -72,7 +79,7 @@ fn a_backup_of_every_type_is_dumped_verified_and_restored() {
     let mut other = connect(&restored);
     assert_eq!(other.request("LRANGE list 0 -1"), ["*2", "+a", "+b"]);
     assert_eq!(other.call("SELECT 9"), "+OK");
-    for query in ["SMEMBERS set", "GET string", "DBSIZE"] {
+    for query in ["SMEMBERS set", "GET string", "XINFO STREAM x FULL", "DBSIZE"] {
         assert_eq!(other.request(query), client.request(query), "{query}");
     }
 }

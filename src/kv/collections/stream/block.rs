@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::{PartKind, StreamId, digest};
 use crate::kv::bytes::Bytes;
 use crate::kv::validate::ensure;
-use crate::limits::STREAM_BLOCK_BYTES_MAX;
+use crate::limits::{STREAM_BLOCK_BYTES_MAX, STREAM_BLOCK_ENTRIES_MAX};
 
 /// An entry of a stream, borrowed from its block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -126,7 +126,9 @@ impl Block {
             ensure(id > last_id, "the entries of a stream are not in order")?;
             (last_id, len) = (id, len + 1);
         }
-        ensure((1..=block.added).contains(&len), "a block has a wrong number of entries")?;
+        let is_possible =
+            len > 0 && len <= block.added && block.added as usize <= STREAM_BLOCK_ENTRIES_MAX;
+        ensure(is_possible, "a block has a wrong number of entries")?;
         ensure(len == 1 || block.bytes.len() <= STREAM_BLOCK_BYTES_MAX, "a block is too large")?;
         Ok(Block::store(block, len, last_id))
     }
@@ -149,9 +151,11 @@ impl Block {
     }
 
     /// This block with another entry at its end, unless it is full.
-    pub(super) fn with(&self, entry: StreamEntry<'_>, entries_max: usize) -> Option<Block> {
+    pub(super) fn with(&self, entry: StreamEntry<'_>) -> Option<Block> {
         let fits = |bytes: usize| bytes <= STREAM_BLOCK_BYTES_MAX;
-        if self.added as usize >= entries_max || !fits(self.bytes() + entry.values.len()) {
+        if self.added as usize >= STREAM_BLOCK_ENTRIES_MAX
+            || !fits(self.bytes() + entry.values.len())
+        {
             return None;
         }
         let mut bytes = Vec::with_capacity(self.bytes() + entry.values.len() + 32);

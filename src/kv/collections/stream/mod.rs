@@ -116,15 +116,10 @@ impl Stream {
     }
 
     /// Adds an entry with at least one field. Its id must be above the last id.
-    pub(in crate::kv) fn append(
-        &mut self,
-        id: StreamId,
-        fields: &[[Bytes; 2]],
-        block_entries_max: usize,
-    ) {
+    pub(in crate::kv) fn append(&mut self, id: StreamId, fields: &[[Bytes; 2]]) {
         let (contents, mut buffer) = (Arc::make_mut(&mut self.0), Vec::new());
         let entry = StreamEntry::new(id, fields, &mut buffer);
-        let last = contents.blocks.get_max().and_then(|(_, it)| it.with(entry, block_entries_max));
+        let last = contents.blocks.get_max().and_then(|(_, it)| it.with(entry));
         let block = last.unwrap_or_else(|| Block::new(entry));
         contents.set_block(block.base, Some(block));
         contents.counters.last_id = id;

@@ -32,6 +32,13 @@ const SETUP: &str = "
     ZADD zset 0 0 1 1 inf 2
     ZADD zset1 1 1
     ZADD zset2 -inf 0 1 1 1 LONG
+    XADD stream 1 0 1
+    XADD stream 2 1 LONG
+    XADD stream 2-1 0 1
+    XGROUP CREATE stream 1 0
+    XREADGROUP GROUP 1 1 COUNT 2 STREAMS stream >
+    XGROUP CREATE stream1 1 $ MKSTREAM
+    PEXPIRE stream1 9000
     PEXPIRE hash1 9000
     PEXPIRE list1 9000
     PEXPIRE set1 9000
@@ -40,10 +47,14 @@ const SETUP: &str = "
 const KEYS: &str =
     "none string string1 hash hash1 hash2 list list1 list2 set set1 set2 zset zset1 zset2";
 
+/// The commands of streams need a matching group and id too, so they mostly get a stream.
+const STREAM_KEYS: &str = "none string list stream1 stream stream stream stream stream";
+
 const HOSTILE: &str = r#""" \x00 \xff LONG * # ( [ - + 0.5 -0 inf -inf nan 1e308 1e4932 0x1p-1074
     16 64 -100 2147483648 4294967295 4294967296 4611686018427387904 -4611686018427387904
     9223372036854775807 -9223372036854775807 -9223372036854775808 18446744073709551615
-    #9223372036854775807 *->1 BY GET STORE LIMIT COUNT MATCH WITHSCORES NX"#;
+    #9223372036854775807 *->1 BY GET STORE LIMIT COUNT MATCH WITHSCORES NX
+    $ > ~ 1-* (1 18446744073709551615-18446744073709551615 STREAMS"#;
 
 fn pick(random: &Random, words: &str) -> Bytes {
     let words: Vec<_> = words.split_whitespace().collect();
@@ -68,6 +79,8 @@ fn arguments(spec: &Spec, random: &Random) -> Vec<Bytes> {
             b"numkeys" => "1 2",
             b"min" | b"max" => "- + [1 (1 0 1 inf",
             b"type" => "i1 u8 i64 u63 hash",
+            [b'k', b'e', b'y', ..] if spec.name.starts_with('X') => STREAM_KEYS,
+            b"id" => "0 1 1 2 3 > *",
             b"source" | b"destination" | [b'k', b'e', b'y', ..] => KEYS,
             [b'A'..=b'Z', ..] => std::str::from_utf8(&name).expect("a keyword"),
             _ => "0 1 1 2 -1",
@@ -92,7 +105,7 @@ fn describe(machine: &StateMachine, key: &[u8]) -> Option<(u64, Option<u64>, Vec
     let contents = match found.value {
         Value::String(string) => string.to_vec(),
         Value::Collection(collection) => {
-            assert!(collection.len() > 0, "an empty collection stays");
+            assert!(!collection.is_void(), "an empty collection stays");
             collection.recomputed_hash().to_le_bytes().into()
         }
     };
@@ -112,13 +125,18 @@ fn check_rules(start: &StateMachine, call: &Call, random: &Random) -> bool {
     let has_changed = after.state_hash() != before.state_hash() || !events.is_empty();
     assert!(!(has_changed && has_failed), "a failure changes the state: {outcome:?}");
     assert!(!has_changed || call.writes(), "a read changes the state");
-    let keys = KEYS.split(' ').map(Bytes::from).chain(call.arguments().iter().cloned());
-    for key in keys.filter(|_| has_changed) {
+    let keys = KEYS.split(' ').chain(STREAM_KEYS.split(' ')).map(Bytes::from);
+    for key in keys.chain(call.arguments().iter().cloned()).filter(|_| has_changed) {
         let (old, new) = (describe(&before, &key), describe(&after, &key));
         if old != new && !call.spec().keys.is_empty() {
             let is_written = |access: KeyAccess| !access.is_given_by(true, false);
             let is_named = call.keys().any(|(named, access)| *named == key && is_written(access));
             assert!(is_named, "{key:?} changes without write access");
+            // It may note that its consumer was seen, which does not count as a write.
+            let entries = format!("{} [[", key.escape_ascii());
+            if call.name() == "XREADGROUP" && !render(&outcome).contains(&entries) {
+                continue;
+            }
             assert!(new.is_none_or(|(version, ..)| version == index), "{key:?} keeps its version");
             assert!(!events.is_empty(), "{key:?} changes without an event");
         }

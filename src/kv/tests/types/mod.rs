@@ -26,6 +26,7 @@ mod scripts;
 mod set;
 mod snapshot;
 mod sorted_set;
+mod stream;
 mod string;
 mod syntax;
 mod transactions;

@@ -34,6 +34,11 @@ fn populated() -> Client {
         SREM big-set {long}
         ZADD zset 1 a -inf b 0.1 c
         ZADD big-zset 1 a 1 b 2 {long}
+        XGROUP CREATE stream g 0 MKSTREAM
+        XADD stream 1 a 1
+        XADD stream 2-5 b 2
+        XREADGROUP GROUP g c STREAMS stream >
+        XADD empty MAXLEN 0 1 a 1
         PEXPIRE hash 5000
         SELECT 9
         SET string value PX 5000
@@ -180,6 +185,9 @@ fn a_mutated_snapshot_of_collections_is_rejected_or_consistent() {
         // A changed session could make the next requests look like retries.
         client.server.machine = StateMachine { sessions: Default::default(), ..machine };
         for line in ["SPOP big-set 2", "SADD integers a", "ZPOPMAX big-zset 2", "HDEL big-hash a"] {
+            client.run(line);
+        }
+        for line in ["XADD stream * a 1", "XDEL stream 1", "XINFO STREAM stream FULL"] {
             client.run(line);
         }
         assert_eq!(round_trip(&client.server.machine), client.server.machine, "byte {at}");

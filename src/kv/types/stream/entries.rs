@@ -55,10 +55,10 @@ impl Trim {
 
     /// Returns the number of entries removed. This is not charged for: it takes less time than
     /// adding or copying the blocks did, and frees each of them once.
-    fn apply(&self, stream: &mut Stream, block_entries_max: usize) -> usize {
+    fn apply(&self, stream: &mut Stream) -> usize {
         let len = stream.len();
         let removed_max = match self.limit {
-            None => STREAM_TRIMMED_BLOCKS_MAX.saturating_mul(block_entries_max),
+            None => STREAM_TRIMMED_BLOCKS_MAX * STREAM_BLOCK_ENTRIES_MAX,
             Some(0) => usize::MAX,
             Some(limit) => limit,
         };
@@ -142,8 +142,8 @@ pub(super) fn add(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> 
     words::check_size("the entry", bytes, STREAM_ENTRY_BYTES_MAX)?;
     let mut trimmed = 0;
     writer.update_as("xadd", key, |stream: &mut Stream| {
-        stream.append(id, fields, STREAM_BLOCK_ENTRIES_MAX);
-        trimmed = trim.apply(stream, STREAM_BLOCK_ENTRIES_MAX);
+        stream.append(id, fields);
+        trimmed = trim.apply(stream);
         true
     })?;
     if trimmed > 0 {
@@ -199,7 +199,7 @@ pub(super) fn trim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) ->
     trim.check(true)?;
     if writer.get::<Stream>(key)?.is_some() {
         writer.update_as("xtrim", key, |stream: &mut Stream| {
-            removed = trim.apply(stream, STREAM_BLOCK_ENTRIES_MAX);
+            removed = trim.apply(stream);
             removed > 0
         })?;
     }
