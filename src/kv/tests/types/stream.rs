@@ -136,8 +136,8 @@ fn a_backlog_can_be_worked_off_in_a_full_store() {
             let action = client.action(&line.split(' ').map(unescape).collect::<Vec<_>>());
             assert_eq!(action.needs_space(), needs_space, "{line}");
             let single = Proposal::Single(Statement { database: Database::FIRST, action });
-            let growth = encoding::Growth::of(&encoding::encode_proposal(single, 0));
-            assert_eq!(growth != encoding::Growth::NONE, needs_space, "{line}");
+            let growth = encoding::growth::Growth::of(&encoding::encode_proposal(single, 0));
+            assert_eq!(growth != encoding::growth::Growth::NONE, needs_space, "{line}");
         }
     }
 }
