@@ -35,14 +35,15 @@ impl InputTurns {
     }
 }
 
-/// Blocks until each other client thread that has input has finished one turn.
+/// Blocks until each other client thread that has input has submitted it.
 pub fn await_earlier_input(clients: &Clients, caller: &Client) {
     if clients.count() > CONNECTIONS_MAX {
         return;
     }
     let deadline = Instant::now() + WAIT_MAX;
     for other in clients.all().iter().filter(|other| other.id != caller.id) {
-        let end = (other.turns.get() | 1) + 1;
+        // A turn that is in progress may have begun before the input arrived.
+        let end = other.turns.get().next_multiple_of(2) + 2;
         while is_busy(other) && other.turns.get() < end && Instant::now() < deadline {
             thread::sleep(CHECK_INTERVAL);
         }
