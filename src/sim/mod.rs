@@ -28,7 +28,8 @@
 //! themselves, and lose their disks among the other faults.
 //!
 //! One seed in four runs at cluster version 5, and its clients also use hashes, lists, sets, sorted
-//! sets and several databases.
+//! sets and several databases. One in five runs at version 6, and adds scripts, streams with
+//! consumer groups, and blocking pops.
 //!
 //! A failing seed is run again with fewer and fewer faults, and once more to print its last steps.
 //! To test the checkers themselves, the lab runs the simulator against mutants of the server.

@@ -6,6 +6,7 @@
 //! - After every step, `safety` checks Figure 3 of the paper and durability, `membership` checks
 //!   which voters each server and snapshot has, and `bounds` checks that queues stay bounded.
 //! - `outcomes` checks that all servers make the same random choices.
+//! - `waits` checks the order in which a server serves its blocked clients, and their timeouts.
 //! - `true_time` compares every timestamp with the world's time.
 //! - Many bugs cost availability and not data, so no log reveals them. `server` watches the
 //!   messages of each server and checks its timers, votes, heartbeats and forwarding.
@@ -30,7 +31,9 @@ mod safety;
 mod server;
 mod true_time;
 mod users;
+mod version;
 mod view;
+mod waits;
 
 pub(super) use bootstrap::BootstrapChecker;
 pub use durable::DurableState;
@@ -44,5 +47,7 @@ pub use safety::SafetyChecker;
 pub(super) use safety::check_no_divergence;
 pub(super) use server::{ServerChecker, check_forwarded, check_well_formed, forwarded_requests};
 pub(super) use true_time::TrueTimeChecker;
-pub(super) use users::{UsersChecker, check_recovered_users, needs_types};
+pub(super) use users::{UsersChecker, check_recovered_users};
+pub(super) use version::version_of_proposal;
 pub(super) use view::{ClusterView, ServerView};
+pub(super) use waits::WaitChecker;

@@ -2,17 +2,26 @@
 //!
 //! Some commands may choose: SPOP picks members, and HGETALL an order. The reference model cannot
 //! predict a choice, so it follows the one recorded here, even if no client received the reply.
+//!
+//! The messages that an entry publishes are checked in the same way.
 
 use std::collections::BTreeMap;
 
-use crate::kv::command::Outcome;
+use crate::kv::command::{Bytes, Effect, Event, Outcome};
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
+
+/// The channel and the text of each message of an entry, in order.
+pub(super) type Messages = Vec<(Bytes, Bytes)>;
+
+const MESSAGES: &str = "An entry publishes its messages once";
 
 /// The outcomes of the entries that were executed, in runs with typed statements.
 #[derive(Debug, Default)]
 pub(crate) struct OutcomeChecker {
     /// By log index: the first server that applied the entry, and its outcome.
     first: BTreeMap<u64, (HostId, Outcome)>,
+    /// By log index: the messages on that server.
+    messages: BTreeMap<u64, Messages>,
 }
 
 impl OutcomeChecker {
@@ -26,6 +35,28 @@ impl OutcomeChecker {
         ensure(first == outcome, "An entry has the same outcome everywhere", || {
             let (id, other) = (id_of(host), id_of(*other));
             format!("entry {index} returns {outcome:?} on {id}\n    and {first:?} on {other}")
+        })
+    }
+
+    /// `events` are those of the batch in which `host` has applied the entry.
+    pub(crate) fn on_events(&mut self, host: HostId, index: u64, events: &[Event]) -> CheckResult {
+        let message = |event: &Event| match &event.effect {
+            Effect::Message(text) if event.index == index => {
+                Some((event.key.clone(), text.clone()))
+            }
+            _ => None,
+        };
+        let found: Messages = events.iter().filter_map(message).collect();
+        let first = self.messages.entry(index).or_insert_with(|| found.clone());
+        ensure(*first == found, MESSAGES, || {
+            format!("entry {index} publishes {found:?} on {}, and {first:?} elsewhere", id_of(host))
+        })
+    }
+
+    pub(super) fn check_messages(&self, index: u64, expected: &Messages) -> CheckResult {
+        let Some(found) = self.messages.get(&index) else { return Ok(()) };
+        ensure(found == expected, MESSAGES, || {
+            format!("entry {index} publishes {found:?}\n    expected {expected:?}")
         })
     }
 

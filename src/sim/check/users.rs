@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use byteview::ByteView;
 
-use super::SafetyChecker;
+use super::{SafetyChecker, version_of_proposal};
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::command::{Bytes, Command, Outcome, Write};
 use crate::kv::users::{DEFAULT_USER, Rule, UserChange, Users, UsersError};
@@ -90,9 +90,9 @@ impl Model {
         ensure(is_allowed, "No entry precedes its cluster version", || {
             format!("entry {index} involves users, at cluster version {}", self.version)
         })?;
-        let is_allowed = self.version >= ClusterVersion::V5 || !needs_types(command);
-        ensure(is_allowed, "No entry precedes its cluster version", || {
-            format!("entry {index} has a call or a database, at cluster version {}", self.version)
+        let needed = version_of_proposal(command);
+        ensure(self.version >= needed, "No entry precedes its cluster version", || {
+            format!("entry {index} needs version {needed}, at cluster version {}", self.version)
         })
     }
 
@@ -156,12 +156,6 @@ impl Model {
             UserChange::FirstPassword(_) | UserChange::ResetDefault(_) => {}
         }
     }
-}
-
-/// Whether only a binary of cluster version 5 can decode this command. It does not ask
-/// [`encoding::version_needed`], on which the servers rely.
-pub(crate) fn needs_types(command: &ByteView) -> bool {
-    encoding::decode_proposal(command).is_ok_and(|(.., proposal)| proposal.into_write().is_err())
 }
 
 /// Checks that a server starts with the users that applying its whole log would give it.

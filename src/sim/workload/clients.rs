@@ -6,9 +6,10 @@ use super::pipelines::{CurrentPipeline, Pipelines};
 use super::stateful::ClientState;
 use super::{ClientProfile, ClientRequest, Counts, HistoryEntry, TypedProfile, plain};
 use crate::gateway::{Answer, Answered, ClientId, Request, Slot};
-use crate::kv::command::Proposal;
+use crate::kv::command::{Proposal, ScriptDigest};
 use crate::sim::base::{
-    CheckResult, HostId, HostSet, Micros, PerTenThousand, Random, Violation, ensure, stream,
+    CheckResult, HOSTS_MAX, HostId, HostSet, Micros, PerTenThousand, Random, Violation, ensure,
+    stream,
 };
 
 /// A reply may arrive this long after its deadline: only the next tick notices the deadline, and
@@ -39,6 +40,11 @@ pub struct Clients {
     pub(crate) typed: Option<TypedProfile>,
     /// The hosts whose servers accept typed statements, because they have applied version 5.
     pub(crate) typed_hosts: HostSet,
+    /// The typed statements of a run with job queues, and the hosts that have applied version 6.
+    pub(crate) jobs: Option<TypedProfile>,
+    pub(crate) job_hosts: HostSet,
+    /// The scripts in each host's applied state.
+    pub(crate) known_scripts: [Vec<ScriptDigest>; HOSTS_MAX],
     /// Clients stop at `SERVED_MAX`. Under unlimited load, a lagging server whose disk is no faster
     /// than the leader's would never catch up.
     limited: bool,
@@ -113,6 +119,9 @@ impl Clients {
             pipelines: Pipelines::default(),
             typed: TypedProfile::draw(seed),
             typed_hosts: 0,
+            jobs: TypedProfile::draw_jobs(seed),
+            job_hosts: 0,
+            known_scripts: Default::default(),
             limited: false,
             quiet: false,
             counts: Counts::default(),
@@ -195,6 +204,7 @@ impl Clients {
         // Recovery waits for a write and a read of every client, so make both likely.
         let reads = if self.limited { 5_000 } else { profile.reads };
         let has_version = self.typed_hosts & (1 << connection.host) != 0;
+        let has_jobs = self.job_hosts & (1 << connection.host) != 0;
         let has_plain = self.typed.as_ref().is_none_or(|it| !it.flushes_first);
         let beyond_plain = if has_plain { profile.beyond_plain } else { 10_000 };
         let count = self.random.position(capacity) + 1;
@@ -202,7 +212,16 @@ impl Clients {
         for _ in 0..count {
             let op_id = self.history.len();
             let random = &mut self.random;
-            let request = match self.typed.as_ref().filter(|it| random.chance(it.share)) {
+            let typed = self.typed.as_ref().filter(|it| random.chance(it.share));
+            let request = match typed {
+                Some(_) if has_jobs => client.state.draw(random, op_id, self.jobs.as_ref()),
+                Some(_)
+                    if let Some(jobs) = &self.jobs
+                        && !self.limited
+                        && random.chance(IGNORES_VERSION) =>
+                {
+                    ClientRequest::proposing(Proposal::Single(jobs.write_with_id(random, op_id)))
+                }
                 Some(typed) if has_version => client.state.draw(random, op_id, Some(typed)),
                 Some(typed) if !self.limited && random.chance(IGNORES_VERSION) => {
                     ClientRequest::proposing(Proposal::Single(typed.write_with_id(random, op_id)))
@@ -220,7 +239,10 @@ impl Clients {
                 sent_tick,
                 is_write,
             });
-            requests.push((position, request.to_gateway()));
+            requests.push((
+                position,
+                request.to_gateway(&self.known_scripts[usize::from(connection.host)]),
+            ));
             self.pipelines.on_send(&mut connection.pipeline);
             self.history.push(HistoryEntry {
                 client: u64::from(client_index),
@@ -294,6 +316,7 @@ impl Clients {
         client.state.on_reply(op_id, &entry.asked, &reply.answer);
         match reply.answer {
             Answer::Done(outcome) => {
+                self.jobs.iter_mut().for_each(|jobs| jobs.remember_ids(&outcome));
                 entry.ret = Some(step);
                 entry.outcome = Some(outcome);
                 client.served += 1;

@@ -4,13 +4,17 @@ use std::fmt;
 
 use crate::gateway::Request;
 use crate::kv::command::{
-    Action, Bytes, Call, Command, Database, Operation, Outcome, Proposal, Query, Statement, Write,
+    Action, Bytes, Call, Command, Database, Operation, Outcome, Proposal, Query, ScriptAction,
+    ScriptDigest, ScriptSource, Shape, Statement, Write,
 };
 use crate::kv::encoding;
 use crate::raft::types::{self, Index};
 
 /// A call's limit on the length of a string is this plus its operation id. No run comes near it.
-const CALL_ID_BASE: u64 = 1 << 20;
+pub(super) const CALL_ID_BASE: u64 = 1 << 20;
+
+/// The operation id of the first blocking pop. No history is this long.
+pub(crate) const WAIT_IDS: usize = 1 << 24;
 
 /// A request of a simulated client.
 #[derive(Clone)]
@@ -77,11 +81,12 @@ impl ClientRequest {
         Some(wrapped_proposal(write).unwrap_or_else(|| write.clone().into()))
     }
 
-    pub(super) fn to_gateway(&self) -> Request {
+    /// Like a real server, this leaves out the text of an EVAL if the script is `known` there.
+    pub(super) fn to_gateway(&self, known: &[ScriptDigest]) -> Request {
         match self {
             ClientRequest::Write(write) => {
                 Request::Write(types::Command(match wrapped_proposal(write) {
-                    Some(proposal) => encoding::encode_proposal(proposal, 0),
+                    Some(proposal) => encoding::encode_proposal(without_texts(proposal, known), 0),
                     None => encoding::encode(write),
                 }))
             }
@@ -91,6 +96,24 @@ impl ClientRequest {
                 Request::Wait { index: Index(*index), ticks: *ticks }
             }
         }
+    }
+}
+
+fn without_texts(mut proposal: Proposal, known: &[ScriptDigest]) -> Proposal {
+    for call in proposal.script_calls() {
+        if call.source != ScriptSource::Table && known.contains(&call.digest) {
+            call.source = ScriptSource::Omitted;
+        }
+    }
+    proposal
+}
+
+/// Whether this outcome of a ONCE leaves its sequence number unused, because a script is missing.
+pub(crate) fn is_not_executed(outcome: &Outcome) -> bool {
+    match (outcome, outcome.shape()) {
+        (_, Some((Shape::Error, [Outcome::Value(error)]))) => error.starts_with(b"NOSCRIPT"),
+        (Outcome::Text(text), _) => text.starts_with("-TRYAGAIN"),
+        _ => false,
     }
 }
 
@@ -164,6 +187,9 @@ pub(crate) fn op_id_of(proposal: &Proposal) -> Option<usize> {
         (Proposal::Single(_), Action::Command(command)) => op_id_of_command(command),
         (Proposal::Single(_), Action::Call(call)) => {
             usize::try_from(call.value_bytes_max().checked_sub(CALL_ID_BASE)?).ok()
+        }
+        (Proposal::Single(_), Action::Script(ScriptAction::Run(call))) => {
+            usize::try_from(call.limits.value_bytes_max.checked_sub(CALL_ID_BASE)?).ok()
         }
         (Proposal::Transaction { .. }, Action::Query(Query::Exists { keys })) => {
             parse_op_id(keys.first()?)

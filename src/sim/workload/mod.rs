@@ -7,7 +7,8 @@
 //! There are two kinds of request. `plain` ones are single commands that a register can model.
 //! `stateful` ones involve expiry, transactions, ONCE and stale reads. In some runs, many of
 //! those are `typed`: they work on collections. Some runs also have `users`, whose requests are
-//! checked in the log and are not part of the history.
+//! checked in the log and are not part of the history. Neither are blocking pops, which the world
+//! sends on connections of their own.
 //!
 //! Invariant: a request's position in the history is its *operation id*. Every write except ONCE
 //! embeds that id in its command, so that a checker can find the write in the log.
@@ -23,9 +24,11 @@ mod users;
 
 pub use clients::{ClientAction, Clients};
 pub use history::{ClientRequest, Counts, HistoryEntry};
-pub(super) use history::{call_with_id, op_id_of, op_id_of_command, query_of, statement_of};
+pub(super) use history::{
+    WAIT_IDS, call_with_id, is_not_executed, op_id_of, op_id_of_command, query_of, statement_of,
+};
 pub(super) use pipelines::Pipelines;
 pub use profile::ClientProfile;
 pub(super) use stateful::is_stateful_key;
-pub(super) use typed::TypedProfile;
+pub(super) use typed::{BlockingPop, GROUPS, Script, TypedProfile};
 pub(super) use users::{Claim, Rights, UserRequests};

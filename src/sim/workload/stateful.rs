@@ -6,7 +6,7 @@
 //! Some take several requests. A client sends the result of WATCH along with EXEC, and retries a
 //! ONCE sequence number, possibly on another server, until it learns the outcome.
 
-use super::history::{in_first, query_of, statement_of};
+use super::history::{in_first, is_not_executed, query_of, statement_of};
 use super::{ClientRequest, TypedProfile};
 use crate::gateway::Answer;
 use crate::kv::command::{
@@ -112,7 +112,8 @@ impl ClientState {
         if let Some((_, sequence)) =
             self.once.in_flight.take_if(|(in_flight, _)| *in_flight == op_id)
         {
-            self.once.completed |= outcome.is_some() && sequence == self.once.last();
+            let is_executed = outcome.is_some_and(|it| !is_not_executed(it));
+            self.once.completed |= is_executed && sequence == self.once.last();
         }
         if matches!(self.watch, WatchState::Pending(in_flight) if in_flight == op_id) {
             self.watch = WatchState::Idle;

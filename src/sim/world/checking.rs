@@ -24,7 +24,7 @@ impl World {
             checker.check_refused_pipelines(&self.clients.pipelines)?;
             let is_decided = checker.check_linearizable()?;
             self.stats.undecided += u64::from(!is_decided);
-            checker.check_replay(&self.true_time, &self.users, &self.outcomes, &states)
+            checker.check_replay(&self.true_time, &self.users, &self.outcomes, &self.waits, &states)
         };
         let result = check();
         if let (Err(violation), Some(_)) = (&result, &self.window) {

@@ -7,7 +7,7 @@ use crate::kv::cluster::ClusterVersion;
 use crate::sim::base::{
     CheckResult, HOSTS_MAX, HostId, HostSet, Micros, PerTenThousand, Violation, id_of,
 };
-use crate::sim::workload::ClientAction;
+use crate::sim::workload::{ClientAction, Script};
 
 /// The probability that another client of the same server adds its requests to a batch.
 const JOINS_BATCH: PerTenThousand = 2_000;
@@ -81,6 +81,7 @@ impl World {
             servers[id] = host.process.as_ref().map(|process| (host.incarnation, process.ticks));
         }
         self.clients.typed_hosts = self.hosts_at(ClusterVersion::V5);
+        self.clients.job_hosts = self.hosts_at(ClusterVersion::V6);
         let action = self.clients.act(
             client,
             (self.now, self.stats.steps),
@@ -95,6 +96,16 @@ impl World {
             self.server(host).end_pipeline(connection);
         }
         Ok(action)
+    }
+
+    /// Call whenever the state of `host` has changed.
+    pub(super) fn report_scripts(&mut self, host: HostId) {
+        if self.clients.jobs.is_some() {
+            let scripts = self.process(host).state.scripts();
+            let known =
+                Script::ALL.map(Script::digest).into_iter().filter(|it| scripts.contains(it));
+            self.clients.known_scripts[usize::from(host)] = known.collect();
+        }
     }
 
     fn disconnect_client(&mut self, client: u16, host: HostId, connection: ClientId) {

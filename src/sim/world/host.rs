@@ -7,6 +7,7 @@ use super::snapshotter::Snapshotter;
 use super::wall_clock::WallClock;
 use crate::kv::StateMachine;
 use crate::raft::types::ServerId;
+use crate::server::blocking::Waiters;
 use crate::server::{LocalHandoff, RemovalNotice, Server, Task};
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, Micros, TICK, Violation, id_of};
 use crate::sim::check::identity::directory_of;
@@ -39,6 +40,7 @@ pub(super) struct Host {
 pub(super) struct Process {
     pub(super) server: Server,
     pub(super) state: StateMachine,
+    pub(super) waiters: Waiters,
     pub(super) handoff: LocalHandoff,
     pub(super) snapshotter: Snapshotter,
     pub(super) checker: ServerChecker,
@@ -119,6 +121,7 @@ impl World {
             checker: ServerChecker::new(server.raft()),
             server,
             state,
+            waiters: Waiters::default(),
             handoff: LocalHandoff::default(),
             snapshotter,
             tasks: Vec::new(),
@@ -130,6 +133,7 @@ impl World {
             held_notices: [None; HOSTS_MAX],
         });
         self.report_free_space(host);
+        self.report_scripts(host);
         self.trace(|| format!("{} starts, incarnation {incarnation}", id_of(host)));
         if incarnation > 1 {
             self.narrate(host, "fault", "restarts from its disk");
@@ -181,6 +185,7 @@ impl World {
         machine.incarnation += 1;
         machine.frozen_until = 0;
         self.network.on_crash(host);
+        self.waits.on_crash(host);
         let members = process.server.raft().snapshots().membership_being_written();
         machine.disk.crash(kind, || process.snapshotter.interrupt(members));
         for peer in self.host_ids().filter(|&peer| peer != host) {

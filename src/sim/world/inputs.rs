@@ -4,7 +4,7 @@ use super::queue::Event;
 use super::{World, describe};
 use crate::kv::encoding;
 use crate::raft::types::{Entry, Index, Payload};
-use crate::server::{Finished, Task, execute_at};
+use crate::server::{ApplyLimits, Finished, Task, execute_with_events};
 use crate::sim::base::{CheckResult, HostId, TICK, id_of};
 use crate::sim::check::{check_forwarded, check_well_formed, forwarded_requests};
 
@@ -29,6 +29,7 @@ impl World {
         self.run_operator(host);
         self.admit_joiners(host);
         self.run_users(host);
+        self.run_consumers(host, now_ms)?;
         self.finish_step(host)
     }
 
@@ -70,7 +71,12 @@ impl World {
         let mut indexes = tasks.iter().filter_map(command_index).collect::<Vec<_>>().into_iter();
         let applied_before = process.state.applied_index();
         let clock = process.server.read_clock();
-        let executed = execute_at(&mut process.state, tasks, clock, &mut process.handoff);
+        let (state, handoff) = (&mut process.state, &mut process.handoff);
+        let (executed, events) =
+            execute_with_events(state, &mut tasks.into(), clock, whole_batch(), handoff);
+        if !process.waiters.is_empty() {
+            process.waiters.observe(&process.state, &events, executed.restored_at.is_some());
+        }
         let has_users = self.user_requests.is_some();
         if has_users {
             self.users.on_state(host, &process.state);
@@ -85,6 +91,9 @@ impl World {
                 if let Some(outcome) = outcome.as_ref().filter(|_| self.clients.typed.is_some()) {
                     self.outcomes.on_outcome(host, index, outcome)?;
                 }
+                if self.clients.jobs.is_some() {
+                    self.outcomes.on_events(host, index, &events)?;
+                }
             }
         }
         let applied = process.state.applied_index();
@@ -97,7 +106,18 @@ impl World {
         if executed.restored_at.is_some() {
             self.safety.after_restore(host, process.server.gateway(), applied)?;
         }
+        self.report_scripts(host);
+        self.follow_orders(host)?;
         self.finish_step(host)
+    }
+}
+
+fn whole_batch() -> ApplyLimits {
+    ApplyLimits {
+        outcomes_max: usize::MAX,
+        readers_max: usize::MAX,
+        outcome_bytes_max: usize::MAX,
+        ..ApplyLimits::default()
     }
 }
 

@@ -11,6 +11,7 @@
 //! Invariant: the next step depends only on the [`Plan`] and the previous steps, never on real time
 //! or on the order of a hash map.
 
+mod blocking;
 mod bootstrap;
 mod checking;
 mod clients;
@@ -53,7 +54,7 @@ pub(super) use replay::{Capture, Window};
 use super::base::{CheckResult, HostId, Micros, Random, Stats, Trace, stream};
 use super::check::{
     MembershipChecker, OutcomeChecker, ReadIndexChecker, SafetyChecker, TrueTimeChecker,
-    UsersChecker,
+    UsersChecker, WaitChecker,
 };
 use super::nemesis::{Nemesis, Trigger};
 use super::plan::Plan;
@@ -62,6 +63,7 @@ use crate::gateway::Answered;
 use crate::kv::cluster::ClusterVersion;
 use crate::raft::types::ServerId;
 use crate::server::Server;
+use blocking::Consumers;
 use bootstrap::BootstrapRun;
 use host::{Host, Process};
 use rollout::Rollout;
@@ -80,6 +82,7 @@ pub struct World {
     network: Network,
     clients: Clients,
     user_requests: Option<UserRequests>,
+    consumers: Consumers,
     nemesis: Nemesis,
     rollout: Rollout,
     bootstrap: Option<BootstrapRun>,
@@ -93,6 +96,7 @@ pub struct World {
     true_time: TrueTimeChecker,
     users: UsersChecker,
     outcomes: OutcomeChecker,
+    waits: WaitChecker,
     /// The last reply to the client of `time_trials`.
     trial_reply: Option<Answered>,
     stats: Stats,
@@ -120,6 +124,7 @@ impl World {
         let bootstrap = BootstrapRun::new(&plan);
         let clients = Clients::new(plan.seed, plan.clients.count);
         let version = match (&clients.typed, &bootstrap, &user_requests) {
+            _ if clients.jobs.is_some() => ClusterVersion::V6,
             (Some(_), ..) => ClusterVersion::V5,
             (_, Some(_), _) => ClusterVersion::V4,
             (.., Some(_)) => ClusterVersion::V3,
@@ -136,6 +141,7 @@ impl World {
             hosts: (0..servers as HostId).map(|host| Host::new(&plan, host)).collect(),
             network: Network::new(servers, plan.seed),
             clients,
+            consumers: Consumers::new(plan.seed),
             nemesis: Nemesis::default(),
             rollout,
             bootstrap,
@@ -148,6 +154,7 @@ impl World {
             true_time: TrueTimeChecker::new(&plan),
             users: UsersChecker::default(),
             outcomes: OutcomeChecker::default(),
+            waits: WaitChecker::default(),
             trial_reply: None,
             stats: Stats::default(),
             trace,

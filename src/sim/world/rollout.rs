@@ -8,8 +8,8 @@
 //! protection.
 //!
 //! The new binary supports the lowest version that the run's requests need, and the old one any
-//! earlier version: 5 with typed statements, 3 with users, and otherwise 2. Runs that start from
-//! empty disks need version 4 at least, and have no old binary.
+//! earlier version: 6 with job queues, 5 with other typed statements, 3 with users, and otherwise
+//! 2. Runs that start from empty disks need version 4 at least, and have no old binary.
 
 use super::World;
 use super::host::Process;
@@ -22,7 +22,7 @@ use crate::server::Messages;
 use crate::sim::base::{
     CheckResult, HOSTS_MAX, HostId, HostSet, Random, ensure, host_of, id_of, stream,
 };
-use crate::sim::check::needs_types;
+use crate::sim::check::version_of_proposal;
 use crate::sim::nemesis::CrashKind;
 use crate::sim::plan::Plan;
 
@@ -63,6 +63,7 @@ impl Rollout {
         let last_to_upgrade = plan.members.may_change().then(|| random.position(plan.servers));
         let old = match new {
             ClusterVersion::V2 => ClusterVersion::V1,
+            ClusterVersion::V6 if random.chance(6_000) => ClusterVersion::V5,
             _ => ClusterVersion(random.ticks(1, new.0 - 1)),
         };
         Rollout {
@@ -198,7 +199,6 @@ fn version_needed(entry: &Entry) -> ClusterVersion {
     match encoding::decode_control(&command.0) {
         Some(Control::RaiseVersion(version)) => version,
         Some(_) => ClusterVersion::V2,
-        None if needs_types(&command.0) => ClusterVersion::V5,
-        None => encoding::version_needed(&command.0),
+        None => version_of_proposal(&command.0).max(encoding::version_needed(&command.0)),
     }
 }

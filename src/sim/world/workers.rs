@@ -8,6 +8,7 @@
 //! term has changed. A socket may be busy, and the messages that queue behind it leave as a batch.
 
 use super::World;
+use super::blocking::wait_of;
 use super::network::Sent;
 use super::queue::{Event, Worker};
 use super::time_trials::TRIAL_CLIENT;
@@ -75,6 +76,7 @@ impl World {
                 took |= self.notify(host, Worker::Send(to))?;
             }
         }
+        self.follow_orders(host)?;
         Ok(took)
     }
 
@@ -155,6 +157,9 @@ impl World {
             self.record_reply(host, &reply);
             if reply.client == TRIAL_CLIENT {
                 self.trial_reply = Some(reply);
+            } else if let Some(number) = wait_of(reply.client) {
+                self.waits.on_answer(number);
+                self.process(host).waiters.answered(reply.client, reply.answer);
             } else if reply.client != USERS_CLIENT {
                 self.clients.on_reply((self.now, self.stats.steps), host, reply)?;
             }

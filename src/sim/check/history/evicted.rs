@@ -12,7 +12,7 @@ use crate::kv::{StateMachine, encoding};
 use crate::limits::ONCE_IDLE_MS_MAX;
 use crate::raft::types::Payload;
 use crate::sim::base::{CheckResult, ensure};
-use crate::sim::workload::HistoryEntry;
+use crate::sim::workload::{HistoryEntry, is_not_executed};
 
 impl HistoryChecker<'_> {
     pub(super) fn check_evicted_clients(&self) -> CheckResult {
@@ -61,7 +61,7 @@ impl HistoryChecker<'_> {
 /// The request, if it is a ONCE whose reply shows that it was executed.
 fn executed_once(entry: &HistoryEntry) -> Option<Proposal> {
     let write = entry.asked.proposal().filter(|it| matches!(it, Proposal::Once { .. }))?;
-    let is_rejected =
-        matches!(entry.outcome.as_ref()?, Outcome::OnceUnknownClient | Outcome::OnceGap { .. });
-    (!is_rejected).then_some(write)
+    let outcome = entry.outcome.as_ref()?;
+    let is_rejected = matches!(outcome, Outcome::OnceUnknownClient | Outcome::OnceGap { .. });
+    (!is_rejected && !is_not_executed(outcome)).then_some(write)
 }

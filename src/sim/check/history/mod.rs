@@ -1,4 +1,4 @@
-//! Checks the clients' history at the end of a run, in six independent ways.
+//! Checks the clients' history at the end of a run, in seven independent ways.
 //!
 //! 1. Outcomes (this file): a refused write is not in the log, an acknowledged one is, and the
 //!    writes of one connection are in the order in which they were sent.
@@ -7,6 +7,7 @@
 //! 4. `pipelines`: nothing is executed after a refusal, and replies never go back in time.
 //! 5. `lateness`: no read lags behind the true time.
 //! 6. `states`: in runs with typed statements, every server ends with the model's keys.
+//! 7. `waits`: blocking pops lose no element, miss none, and make no needless attempt.
 
 mod evicted;
 mod lateness;
@@ -17,6 +18,7 @@ mod pipelines;
 mod replay;
 mod states;
 mod timeline;
+mod waits;
 
 use std::collections::BTreeMap;
 

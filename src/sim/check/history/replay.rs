@@ -25,8 +25,10 @@ use crate::kv::command::{Action, Bytes, DeadlineFormat, Outcome, Proposal, Query
 use crate::kv::{StateMachine, encoding};
 use crate::raft::types::{Index, Payload};
 use crate::sim::base::{CheckResult, HostId, Violation, ensure};
-use crate::sim::check::{OutcomeChecker, SafetyChecker, TrueTimeChecker, UsersChecker};
-use crate::sim::workload::{ClientRequest, HistoryEntry, op_id_of, statement_of};
+use crate::sim::check::{
+    OutcomeChecker, SafetyChecker, TrueTimeChecker, UsersChecker, WaitChecker,
+};
+use crate::sim::workload::{ClientRequest, HistoryEntry, WAIT_IDS, op_id_of, statement_of};
 
 /// The results of executing the committed log on the model.
 pub(super) struct Replay {
@@ -37,6 +39,8 @@ pub(super) struct Replay {
     writes: BTreeMap<usize, (u64, Outcome)>,
     /// The index and result of every attempt of a ONCE, by client and sequence number.
     once: BTreeMap<(Bytes, u64), Vec<(u64, Outcome)>>,
+    /// The index and result of every attempt of a blocking pop, by the number of its wait.
+    pub(super) attempts: BTreeMap<usize, Vec<(u64, Outcome)>>,
     /// Fails for the first entry whose outcome on the servers differs from the model's. A wrong
     /// reply makes a better report, so this one matters only if no client received the outcome.
     undelivered: CheckResult,
@@ -49,13 +53,15 @@ impl HistoryChecker<'_> {
         time: &TrueTimeChecker,
         users: &UsersChecker,
         outcomes: &OutcomeChecker,
+        waits: &WaitChecker,
         states: &[(HostId, &StateMachine)],
     ) -> CheckResult {
         let replay = Replay::of(self.log, users, outcomes)?;
         self.check_replies(&replay)?;
         self.check_lateness(&replay, time)?;
         self.check_monotonic(&replay)?;
-        replay.undelivered?;
+        replay.undelivered.clone()?;
+        replay.check_waits(waits)?;
         states.iter().try_for_each(|(host, state)| check_state(&replay.model, *host, state))?;
         self.check_evicted_clients()
     }
@@ -132,6 +138,7 @@ impl Replay {
             committed_at: Vec::with_capacity(log.committed_count()),
             writes: BTreeMap::new(),
             once: BTreeMap::new(),
+            attempts: BTreeMap::new(),
             undelivered: Ok(()),
         };
         let mut last_ms = 0;
@@ -147,6 +154,9 @@ impl Replay {
             replay.model.append(timestamp_ms);
             if let Payload::Command(bytes) = &entry.payload {
                 replay.execute(index, &bytes.0, users.is_refused(index), outcomes.at(index));
+                if replay.undelivered.is_ok() {
+                    replay.undelivered = outcomes.check_messages(index, replay.model.published());
+                }
             }
         }
         Ok(replay)
@@ -175,7 +185,10 @@ impl Replay {
             let attempts = self.once.entry((client.clone(), *sequence)).or_default();
             attempts.push((index, outcome));
         } else if let Some(op_id) = op_id_of(&write) {
-            self.writes.insert(op_id, (index, outcome));
+            match op_id.checked_sub(WAIT_IDS) {
+                Some(number) => self.attempts.entry(number).or_default().push((index, outcome)),
+                None => drop(self.writes.insert(op_id, (index, outcome))),
+            }
         }
     }
 

@@ -7,7 +7,7 @@ use super::ReferenceModel;
 use crate::kv::StateMachine;
 use crate::kv::command::{Action, Bytes, Database, Outcome, Query, Statement};
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
-use crate::sim::workload::{call_with_id, query_of};
+use crate::sim::workload::{GROUPS, call_with_id, query_of};
 
 pub(super) fn check_state(
     model: &ReferenceModel,
@@ -35,6 +35,10 @@ pub(super) fn check_state(
         for key in model.view(database, index).all_keys() {
             let kind = compare(Action::Query(Query::Type { key: key.clone() }))?;
             compare(read_all(&kind, key))?;
+            for group in GROUPS.iter().filter(|_| kind == Outcome::Text("stream")) {
+                let line = format!("XPENDING {} {group} - + 1000", key.escape_ascii());
+                compare(Action::Call(call_with_id(&line, 0)))?;
+            }
         }
     }
     Ok(())
@@ -47,6 +51,7 @@ fn read_all(kind: &Outcome, key: &Bytes) -> Action {
         Outcome::Text("list") => ("LRANGE", "0 -1"),
         Outcome::Text("set") => ("SMEMBERS", ""),
         Outcome::Text("zset") => ("ZRANGE", "0 -1 WITHSCORES"),
+        Outcome::Text("stream") => ("XRANGE", "- +"),
         _ => return Action::Query(Query::GetVersioned { key: key.clone() }),
     };
     Action::Call(call_with_id(&format!("{name} {} {options}", key.escape_ascii()), 0))

@@ -39,10 +39,11 @@ impl TypedProfile {
             (Type::SortedSet, 3) => format!("ZCOUNT {key} {start} {stop}"),
             (Type::SortedSet, 4) => format!("ZRANGE {key} {start} {stop} WITHSCORES"),
             (Type::SortedSet, _) => format!("ZRANGE {key} 0 -1 WITHSCORES"),
+            (Type::Stream, _) => self.stream_read(random, &key),
         }
     }
 
-    pub(super) fn writing_call(&self, random: &mut Random) -> String {
+    pub(super) fn writing_call(&self, random: &mut Random, op_id: usize) -> String {
         let kind = random.pick(self.types);
         let keys = [(); 3].map(|()| text(&self.key(random, kind)));
         match kind {
@@ -50,6 +51,7 @@ impl TypedProfile {
             Type::List => self.list_call(random, &keys),
             Type::Set => self.set_call(random, &keys),
             Type::SortedSet => self.sorted_set_call(random, &keys),
+            Type::Stream => self.stream_write(random, &keys[0], op_id),
         }
     }
 

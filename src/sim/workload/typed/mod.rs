@@ -1,13 +1,26 @@
 //! Typed statements: hashes, lists, sets and sorted sets, in several databases.
 //!
-//! One run in four has them, and only those runs reach cluster version 5. They take the place of
-//! some stateful requests, so they too are sent in transactions, with WATCH, under ONCE and as
-//! stale reads.
+//! One run in four has them, at cluster version 5. They take the place of some stateful requests,
+//! so they too are sent in transactions, with WATCH, under ONCE and as stale reads.
+//!
+//! One run in five has *job queues*, at cluster version 6: its typed statements include streams,
+//! scripts and channels. Until a server has applied that version, its clients send only those of
+//! version 5.
 //!
 //! Each type has two keys in each database. Now and then a statement names a key of another type,
 //! or a string of the stateful requests, which leads to WRONGTYPE.
 
+mod blocking;
 mod calls;
+mod channels;
+mod scripts;
+mod streams;
+
+pub(crate) use blocking::BlockingPop;
+pub(crate) use scripts::Script;
+pub(crate) use streams::GROUPS;
+
+use std::collections::VecDeque;
 
 use super::history::call_with_id;
 use super::stateful::string_key;
@@ -18,6 +31,7 @@ use crate::kv::command::{
 use crate::sim::base::{PerTenThousand, Random, stream};
 
 const RUNS_WITH_TYPES: PerTenThousand = 2_500;
+const RUNS_WITH_JOBS: PerTenThousand = 2_000;
 
 /// The probability that a statement names a key that is meant for another type.
 const OTHER_TYPE: PerTenThousand = 500;
@@ -30,9 +44,19 @@ enum Type {
     List,
     Set,
     SortedSet,
+    Stream,
 }
 
+/// The types of version 5.
 const TYPES: [Type; 4] = [Type::Hash, Type::List, Type::Set, Type::SortedSet];
+
+/// What a run with job queues may use.
+const JOB_TYPES: [&[Type]; 4] = [
+    &[Type::List],
+    &[Type::Stream],
+    &[Type::List, Type::SortedSet, Type::Stream],
+    &[Type::Hash, Type::List, Type::Set, Type::SortedSet, Type::Stream, Type::Stream],
+];
 
 /// The parameters of a run's typed statements.
 #[derive(Clone, Debug)]
@@ -49,18 +73,39 @@ pub(crate) struct TypedProfile {
     /// The probability that a command adds or removes many elements, or has a long one. Either
     /// takes a collection out of its packed form.
     large: PerTenThousand,
+    /// The share of scripts among the writes, and that of the calls on channels.
+    scripts: PerTenThousand,
+    channels: PerTenThousand,
+    /// The ids of stream entries in the latest replies, which clients acknowledge or delete.
+    recent_ids: VecDeque<String>,
 }
 
 impl TypedProfile {
     /// `None` if this seed has no typed statements.
     pub(crate) fn draw(seed: u64) -> Option<TypedProfile> {
         let mut random = Random::stream(seed, stream::TYPES);
-        random.chance(RUNS_WITH_TYPES).then(|| TypedProfile {
+        let has_types = random.chance(RUNS_WITH_TYPES) || has_jobs(seed).is_some();
+        has_types.then(|| TypedProfile {
             share: random.pick(&[5_000, 9_000]),
             flushes_first: random.chance(4_000),
             databases: random.pick(&[1, 2, 2, 3]),
             types: TYPES.get(random.position(8)).map_or(&TYPES, std::slice::from_ref),
             large: random.pick(&[0, 300, 1_500]),
+            scripts: 0,
+            channels: 0,
+            recent_ids: VecDeque::new(),
+        })
+    }
+
+    /// The statements at cluster version 6. `None` if this seed has no job queues.
+    pub(crate) fn draw_jobs(seed: u64) -> Option<TypedProfile> {
+        let mut random = has_jobs(seed)?;
+        Some(TypedProfile {
+            types: random.pick(&JOB_TYPES),
+            scripts: random.pick(&[500, 2_000, 5_000]),
+            channels: random.pick(&[0, 2_000]),
+            large: random.pick(&[0, 0, 300]),
+            ..TypedProfile::draw(seed)?
         })
     }
 
@@ -87,6 +132,14 @@ impl TypedProfile {
 
     /// A write that embeds `op_id`.
     pub(super) fn write_with_id(&self, random: &mut Random, op_id: usize) -> Statement {
+        if random.chance(self.scripts) {
+            let action = self.script_call(random, op_id);
+            return self.statement(random, action);
+        }
+        if random.chance(self.channels) {
+            let call = call_with_id(&channels::channel_call(random, op_id), op_id);
+            return self.statement(random, Action::Call(call));
+        }
         let (key, id) = (self.any_key(random), Bytes::from(format!("{op_id}.")));
         let command = match random.below(60) {
             0 => Command::Delete { keys: vec![key, id] },
@@ -98,6 +151,10 @@ impl TypedProfile {
 
     /// Any write, for use inside a transaction or ONCE.
     pub(super) fn write(&self, random: &mut Random, op_id: usize) -> Statement {
+        if random.chance(self.scripts / 5) {
+            let action = scripts::script_command(random);
+            return self.statement(random, action);
+        }
         let kind = random.pick(self.types);
         let (key, new_key) = (self.key(random, kind), self.key(random, kind));
         let command = match random.below(30) {
@@ -133,7 +190,7 @@ impl TypedProfile {
                 format!("SWAPDB {} {target}", database.number())
             }
             10 if self.flushes_first && random.chance(5_000) => "FLUSHALL".to_owned(),
-            _ => self.writing_call(random),
+            _ => self.writing_call(random, op_id),
         };
         Statement { database, action: Action::Call(call_with_id(&line, op_id)) }
     }
@@ -158,9 +215,15 @@ impl TypedProfile {
             true => random.pick(&TYPES),
             false => kind,
         };
-        let name = ["hash", "list", "set", "zset"][kind as usize];
+        let name = ["hash", "list", "set", "zset", "stream"][kind as usize];
         format!("t:{name}{}", random.below(2)).into()
     }
+}
+
+/// The rest of the seed's stream for job queues, if it has them.
+fn has_jobs(seed: u64) -> Option<Random> {
+    let mut random = Random::stream(seed, stream::JOBS);
+    random.chance(RUNS_WITH_JOBS).then_some(random)
 }
 
 fn text(key: &Bytes) -> String {

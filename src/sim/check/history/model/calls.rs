@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 use super::choice::values_in;
 use super::queries::View;
-use super::{ReferenceModel, Value, count, flag, hash, list, set, sorted_set};
+use super::{ReferenceModel, Value, count, flag, hash, list, set, sorted_set, stream};
 use crate::kv::command::{Bytes, Call, Database, Outcome};
 
 /// The error is WRONGTYPE.
-type Typed<T> = Result<T, Outcome>;
+pub(super) type Typed<T> = Result<T, Outcome>;
 
 /// The outcome of a write to one collection, and whether WATCH counts it as a change.
 pub(super) type Written = (Outcome, bool);
@@ -25,17 +25,19 @@ impl Value {
             b'H' => Value::Hash(Arc::default()),
             b'S' => Value::Set(Arc::default()),
             b'Z' => Value::SortedSet(Arc::default()),
+            b'X' => Value::Stream(Arc::default()),
             _ => Value::List(Arc::default()),
         }
     }
 
-    fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         match self {
             Value::String(_) => unreachable!("calls work on collections"),
             Value::Hash(hash) => hash.len(),
             Value::List(list) => list.len(),
             Value::Set(set) => set.len(),
             Value::SortedSet(set) => set.len(),
+            Value::Stream(stream) => stream.len(),
         }
     }
 }
@@ -54,17 +56,20 @@ impl View<'_> {
             return Ok(set::members(&self.combine(name, key, &arguments[0])?, seen));
         }
         Ok(match self.collection(name, key)? {
-            value if matches!(name, "HLEN" | "LLEN" | "SCARD" | "ZCARD") => count(value.len()),
+            value if matches!(name, "HLEN" | "LLEN" | "SCARD" | "ZCARD" | "XLEN") => {
+                count(value.len())
+            }
             Value::Hash(hash) => hash::read(&hash, name, arguments, seen),
             Value::List(list) => list::read(&list, name, arguments),
             Value::Set(set) => set::read(&set, name, arguments, seen),
             Value::SortedSet(set) => sorted_set::read(&set, name, arguments),
+            Value::Stream(it) => stream::read(&it, name, arguments, self.unix_ms(), seen),
             Value::String(_) => unreachable!("the type was checked"),
         })
     }
 
     /// The collection at `key`, if it has the type that the command works on.
-    fn collection(self, command: &str, key: &Bytes) -> Typed<Value> {
+    pub(super) fn collection(self, command: &str, key: &Bytes) -> Typed<Value> {
         let empty = Value::empty_for(command);
         match self.get(key).map(|record| &record.value) {
             None => Ok(empty),
@@ -95,6 +100,8 @@ impl ReferenceModel {
     pub(super) fn call(&mut self, call: &Call, seen: &Outcome) -> Typed<Outcome> {
         let database = |word| Database::new(number(word)).expect("the workload names a database");
         match (call.name(), call.arguments()) {
+            ("PUBLISH", [channel, message]) => Ok(self.channels.publish(channel, message)),
+            ("SUBSCRIPTIONS", words) => Ok(self.channels.update(words, seen)),
             ("FLUSHDB", []) => Ok(self.flush()),
             ("FLUSHALL", []) => Ok(self.flush_all()),
             ("SWAPDB", [one, other]) => Ok(self.swap(database(one), database(other))),
@@ -102,7 +109,7 @@ impl ReferenceModel {
             ("COPY", [key, new_key, _db, to, replace @ ..]) => {
                 Ok(flag(self.copy(key, (database(to), new_key), !replace.is_empty())))
             }
-            ("LMOVE", [source, target, from, to]) => {
+            ("LMOVE" | "BLMOVE", [source, target, from, to, ..]) => {
                 self.move_element((source, from), (target, to))
             }
             ("SMOVE", [source, target, member]) => self.move_member(source, target, member),
@@ -114,13 +121,15 @@ impl ReferenceModel {
                 let (one, other) = (self.current().scored(one)?, self.current().scored(other)?);
                 Ok(self.store(target, Value::SortedSet(sorted_set::union(one, other).into())))
             }
+            (name, arguments) if name.starts_with('B') => self.pop_first(name, arguments),
+            (name, arguments) if name.starts_with('X') => self.stream_call(name, arguments, seen),
             (name, [key, arguments @ ..]) => self.write(name, key, arguments, seen),
             (name, []) => unreachable!("the workload never sends {name}"),
         }
     }
 
     /// A command on one collection. One that it leaves empty is deleted.
-    fn write(
+    pub(super) fn write(
         &mut self,
         name: &str,
         key: &Bytes,
@@ -133,7 +142,7 @@ impl ReferenceModel {
             Value::List(list) => list::write(Arc::make_mut(list), name, arguments),
             Value::Set(set) => set::write(Arc::make_mut(set), name, arguments, seen),
             Value::SortedSet(set) => sorted_set::write(Arc::make_mut(set), name, arguments),
-            Value::String(_) => unreachable!("the type was checked"),
+            Value::String(_) | Value::Stream(_) => unreachable!("the type was checked"),
         };
         if value.len() == 0 {
             self.delete(key);

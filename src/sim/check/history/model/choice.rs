@@ -1,8 +1,8 @@
-//! Outcomes that a server may choose: an order, or a random sample.
+//! Outcomes that a server may choose: an order, a random sample, or the wording of an error.
 
 use std::collections::BTreeSet;
 
-use crate::kv::command::{Bytes, Outcome};
+use crate::kv::command::{Bytes, Outcome, Shape};
 
 /// `count` different ones of the `candidates`, or all if there are fewer. They are those of `seen`
 /// and in its order, as far as that is possible.
@@ -23,4 +23,23 @@ pub(super) fn values_in(outcome: &Outcome) -> impl Iterator<Item = &Bytes> {
     items
         .iter()
         .filter_map(|item| if let Outcome::Value(value) = item { Some(value) } else { None })
+}
+
+/// One item of a list, or `Nothing` if there is none.
+pub(super) fn item(outcome: &Outcome, position: usize) -> &Outcome {
+    let items = if let Outcome::List(items) = outcome { &items[..] } else { &[] };
+    items.get(position).unwrap_or(&Outcome::Nothing)
+}
+
+/// Whether the outcome is an error whose text begins with `start`.
+pub(super) fn is_error(outcome: &Outcome, start: &str) -> bool {
+    match outcome.shape() {
+        Some((Shape::Error, [Outcome::Value(text)])) => text.starts_with(start.as_bytes()),
+        _ => false,
+    }
+}
+
+/// An error whose text begins with `start`, and if possible continues like `seen`.
+pub(super) fn error_like(start: &str, seen: &Outcome) -> Outcome {
+    if is_error(seen, start) { seen.clone() } else { Outcome::error(start) }
 }

@@ -10,7 +10,7 @@
 //!   appeared or expired.
 //! - A ONCE is executed if it has the client's next sequence number, and otherwise answered from
 //!   the stored results.
-//! - A collection is never empty, and a key has one type.
+//! - A collection other than a stream is never empty, and a key has one type.
 //!
 //! Where the specification leaves a choice, such as the members that SPOP removes, the model is
 //! given the outcome that a server has produced. It makes the same choice if that is a possible
@@ -18,16 +18,20 @@
 //!
 //! The model can answer a read at any past index. It omits the limits that no simulated run
 //! reaches: the age of a WATCH, the eviction of ONCE clients (see `evicted.rs`), the size of a
-//! reply, and the budget of a transaction.
+//! reply, and the budget of a transaction, other than that of its scripts.
 
+mod blocking;
 mod calls;
+mod channels;
 mod choice;
 mod hash;
 mod keys;
 mod list;
 mod queries;
+mod scripts;
 mod set;
 mod sorted_set;
+mod stream;
 mod strings;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,7 +42,9 @@ use crate::kv::command::{
     Action, Bytes, Database, Outcome, Proposal, Query, RequestId, Statement, Watch, Write,
 };
 use crate::limits::ONCE_REPLIES_MAX;
-use crate::sim::workload::statement_of;
+use crate::sim::check::outcomes::Messages;
+use crate::sim::workload::{is_not_executed, statement_of};
+use choice::{error_like, is_error, item};
 use queries::View;
 
 /// Each version of a key: the index that wrote it, and the record, or `None` if deleted.
@@ -53,6 +59,8 @@ pub struct ReferenceModel {
     swapped_at: BTreeMap<Database, u64>,
     /// The database of the statement that is being executed.
     selected: Database,
+    scripts: scripts::Table,
+    channels: channels::Channels,
     /// The results of each ONCE client, by sequence number.
     once: BTreeMap<Bytes, Vec<Outcome>>,
     /// The requests that were executed.
@@ -77,6 +85,7 @@ enum Value {
     List(Arc<list::List>),
     Set(Arc<set::Set>),
     SortedSet(Arc<sorted_set::SortedSet>),
+    Stream(Arc<stream::Stream>),
 }
 
 impl Record {
@@ -95,6 +104,12 @@ impl ReferenceModel {
     /// Appends a log entry with this timestamp.
     pub fn append(&mut self, timestamp_ms: u64) {
         self.timeline.append(timestamp_ms);
+        self.channels.published.clear();
+    }
+
+    /// What the last entry has published.
+    pub(super) fn published(&self) -> &Messages {
+        &self.channels.published
     }
 
     /// Makes the last entry one that sets the time of day to log time plus `offset_ms`.
@@ -118,6 +133,9 @@ impl ReferenceModel {
 
     /// Executes the last entry's proposal, if possible with the choices of the outcome `seen`.
     pub(super) fn execute_like(&mut self, proposal: &Proposal, seen: &Outcome) -> Outcome {
+        if let Some(refusal) = self.refusal_for_lost_text(proposal, seen) {
+            return refusal;
+        }
         match proposal {
             Proposal::Single(statement) => self.statement(statement, seen),
             Proposal::Transaction { watches, .. }
@@ -125,16 +143,13 @@ impl ReferenceModel {
             {
                 Outcome::Aborted
             }
-            Proposal::Transaction { statements, .. } => {
-                let seen = if let Outcome::List(seen) = seen { &seen[..] } else { &[] };
-                let steps =
-                    statements.iter().zip(seen.iter().chain([Outcome::Nothing].iter().cycle()));
-                Outcome::List(steps.map(|(step, seen)| self.statement(step, seen)).collect())
-            }
+            Proposal::Transaction { statements, .. } => self.transaction(statements, seen),
             Proposal::Once { client, sequence, statement } => {
                 self.cached_result(client, *sequence).unwrap_or_else(|| {
                     let outcome = self.statement(statement, seen);
-                    self.once.entry(client.clone()).or_default().push(outcome.clone());
+                    if !is_not_executed(&outcome) {
+                        self.once.entry(client.clone()).or_default().push(outcome.clone());
+                    }
                     outcome
                 })
             }
@@ -152,8 +167,7 @@ impl ReferenceModel {
         match &statement.action {
             Action::Query(query) => view.query(query),
             Action::Call(call) => view.call(call, seen).unwrap_or_else(|error| error),
-            Action::Command(command) => unreachable!("{command} is not a read"),
-            Action::Script(script) => unreachable!("{script} is not a read"),
+            Action::Command(_) | Action::Script(_) => unreachable!("{statement} is not a read"),
         }
     }
 
@@ -162,11 +176,30 @@ impl ReferenceModel {
         View { model: self, database, index }
     }
 
+    /// A script that reaches a limit undoes the whole transaction.
+    fn transaction(&mut self, statements: &[Statement], seen: &Outcome) -> Outcome {
+        let before = (self.swapped_at.clone(), self.scripts.clone(), self.channels.clone());
+        let mut outcomes = Vec::new();
+        for (position, statement) in statements.iter().enumerate() {
+            let outcome = self.statement(statement, item(seen, position));
+            if is_error(&outcome, scripts::LIMIT_REACHED) {
+                (self.swapped_at, self.scripts, self.channels) = before;
+                let index = self.index();
+                let keys = self.databases.values_mut().flat_map(BTreeMap::values_mut);
+                keys.for_each(|versions| versions.retain(|(written, _)| *written < index));
+                return error_like(scripts::LIMIT_REACHED, seen);
+            }
+            outcomes.push(outcome);
+        }
+        Outcome::List(outcomes)
+    }
+
     fn statement(&mut self, statement: &Statement, seen: &Outcome) -> Outcome {
         self.selected = statement.database;
         match &statement.action {
             Action::Command(command) => self.command(command),
             Action::Call(call) if call.writes() => self.call(call, seen).unwrap_or_else(|it| it),
+            Action::Script(action) => self.script(action, seen),
             _ => self.answer_like(statement, self.index(), seen),
         }
     }

@@ -1,5 +1,6 @@
 //! The model's queries on strings and keys, at any index.
 
+use super::super::timeline::Due;
 use super::{Record, ReferenceModel, Value, count, integer, value_of};
 use crate::kv::command::{Bytes, Database, DeadlineFormat, Outcome, Query};
 
@@ -38,6 +39,12 @@ impl<'a> View<'a> {
         (!record.due.is_some_and(has_come)).then_some(record)
     }
 
+    /// The time of day.
+    pub(super) fn unix_ms(self) -> i128 {
+        let timeline = &self.model.timeline;
+        timeline.unix_ms_of(Due::LogTime(timeline.log_ms(self.index)), self.index)
+    }
+
     pub(super) fn has_collection(self, key: &Bytes) -> bool {
         self.get(key).is_some_and(|record| !record.is_string())
     }
@@ -59,6 +66,7 @@ impl<'a> View<'a> {
                 Some(Value::List(_)) => "list",
                 Some(Value::Set(_)) => "set",
                 Some(Value::SortedSet(_)) => "zset",
+                Some(Value::Stream(_)) => "stream",
             }),
             Query::GetVersioned { key } => match get(key) {
                 None => Outcome::Nothing,

@@ -1,0 +1,46 @@
+//! The model's blocking pops. In the log they never block.
+
+use super::calls::Typed;
+use super::{ReferenceModel, Value};
+use crate::kv::command::{Bytes, Outcome, Shape};
+use crate::sim::workload::BlockingPop;
+
+impl ReferenceModel {
+    /// How many elements `key` had for this pop at `index`. `None` if the pop would fail on it.
+    pub(in crate::sim::check::history) fn elements(
+        &self,
+        pop: &BlockingPop,
+        key: &Bytes,
+        index: u64,
+    ) -> Option<usize> {
+        let record = self.view(pop.statement.database, index).get(key);
+        match (record.map(|record| &record.value), pop.kind, pop.group) {
+            (Some(Value::Stream(stream)), _, Some(group)) => stream.undelivered(group),
+            (Some(Value::List(list)), "list", _) => Some(list.len()),
+            (Some(Value::SortedSet(set)), "zset", _) => Some(set.len()),
+            (None, _, None) => Some(0),
+            _ => None,
+        }
+    }
+
+    /// Pops from the first of the keys that exists.
+    pub(super) fn pop_first(&mut self, name: &str, arguments: &[Bytes]) -> Typed<Outcome> {
+        let (pop, keys, count) = match (name, arguments) {
+            ("BLPOP" | "BRPOP", [keys @ .., _timeout]) => (&name[1..], keys, None),
+            ("BZPOPMIN", [keys @ .., _timeout]) => ("ZPOPMIN", keys, Some("1".into())),
+            ("BLMPOP", [_timeout, _, keys @ .., _left, _, it]) => ("LPOP", keys, Some(it.clone())),
+            _ => unreachable!("the workload never sends {name} {arguments:?}"),
+        };
+        let Some(key) = keys.iter().find(|key| self.get(key).is_some()) else {
+            return Ok(Outcome::NULL_LIST);
+        };
+        let popped = self.write(pop, key, count.as_slice(), &Outcome::Nothing)?;
+        let key = Outcome::Value(key.clone());
+        Ok(Outcome::List(match popped.shape() {
+            Some((Shape::Scored, [member, score])) => {
+                vec![key, member.clone(), Shape::Double.of([score.clone()])]
+            }
+            _ => vec![key, popped],
+        }))
+    }
+}

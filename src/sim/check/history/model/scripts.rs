@@ -1,0 +1,115 @@
+//! The model's scripts: the table of those that are known, and what each one does. No Lua runs here.
+
+use std::collections::BTreeMap;
+
+use super::super::timeline::Due;
+use super::calls::Typed;
+use super::choice::{error_like, item};
+use super::{ReferenceModel, Value, count, flag};
+use crate::kv::command::{
+    Action, Bytes, Outcome, Proposal, ScriptAction, ScriptCall, ScriptSource, Statement,
+    digest_to_hex,
+};
+use crate::limits::REMOVED_SCRIPT_KEPT_MS;
+use crate::sim::workload::{Script, call_with_id};
+
+/// The code of the error for a script that has been undone.
+pub(super) const LIMIT_REACHED: &str = "TOOBIG";
+
+const LOCK_MS: i128 = 200;
+
+/// Every script that has been known, and the log time at which it was flushed, if it was.
+pub(super) type Table = BTreeMap<Script, Option<i128>>;
+
+impl ReferenceModel {
+    /// Nothing of an entry is executed if it omits the text of a script that was flushed long ago.
+    pub(super) fn refusal_for_lost_text(&self, it: &Proposal, seen: &Outcome) -> Option<Outcome> {
+        let lost_by = self.timeline.log_ms(self.index()) - i128::from(REMOVED_SCRIPT_KEPT_MS);
+        let is_lost = |statement: &Statement| {
+            let Action::Script(ScriptAction::Run(call)) = &statement.action else { return false };
+            let flushed_at = self.scripts.get(&Script::with_digest(&call.digest));
+            call.source == ScriptSource::Omitted
+                && matches!(flushed_at, Some(Some(at)) if *at <= lost_by)
+        };
+        it.statements().iter().any(is_lost).then(|| match seen {
+            Outcome::Text(text) if text.starts_with("-TRYAGAIN") => seen.clone(),
+            _ => Outcome::Text("-TRYAGAIN"),
+        })
+    }
+
+    pub(super) fn script(&mut self, action: &ScriptAction, seen: &Outcome) -> Outcome {
+        let is_known = |script| self.scripts.get(&script) == Some(&None);
+        match action {
+            ScriptAction::Run(call) => {
+                let script = Script::with_digest(&call.digest);
+                if call.source == ScriptSource::Table && !is_known(script) {
+                    return error_like("NOSCRIPT", seen);
+                }
+                self.scripts.insert(script, None);
+                // The error of a command gets the script's name and line appended.
+                self.run(script, call, seen).unwrap_or_else(|_| error_like("WRONGTYPE", seen))
+            }
+            ScriptAction::Load { digest, .. } => {
+                self.scripts.insert(Script::with_digest(digest), None);
+                Outcome::Value(digest_to_hex(digest).into())
+            }
+            ScriptAction::Exists { .. } => {
+                Outcome::List(Script::ALL.map(is_known).map(flag).into())
+            }
+            ScriptAction::Flush => {
+                let now_ms = self.timeline.log_ms(self.index());
+                self.scripts.values_mut().for_each(|at| *at = at.or(Some(now_ms)));
+                Outcome::Done
+            }
+        }
+    }
+
+    fn run(&mut self, script: Script, call: &ScriptCall, seen: &Outcome) -> Typed<Outcome> {
+        let ([string, from, to], [word]) = (&call.keys[..], &call.arguments[..]) else {
+            unreachable!("every script gets the same arguments")
+        };
+        Ok(match script {
+            Script::Lock => self.lock(string, word),
+            Script::Balance => {
+                let length = |key| self.current().collection("LLEN", key).map(|it| it.len());
+                let from_length = length(from)?;
+                if from_length <= length(to)? {
+                    return Ok(count(from_length));
+                }
+                let line =
+                    format!("LMOVE {} {} LEFT RIGHT", from.escape_ascii(), to.escape_ascii());
+                self.call(&call_with_id(&line, 0), seen)?
+            }
+            Script::Fail => {
+                self.write("RPUSH", from, &call.arguments, seen)?;
+                self.channels.publish(&"jobs".into(), word);
+                error_like("ERR user_script:1: on purpose", seen)
+            }
+            Script::Exceed => error_like(LIMIT_REACHED, seen),
+            Script::Stamp => self.stamp(string, seen),
+        })
+    }
+
+    fn lock(&mut self, key: &Bytes, holder: &Bytes) -> Outcome {
+        let holder = Value::String(holder.clone());
+        match self.get(key) {
+            None => {
+                let due = Due::LogTime(self.timeline.log_ms(self.index()) + LOCK_MS);
+                self.touch(key, Some((holder, Some(due))));
+                Outcome::Value("taken".into())
+            }
+            Some(record) if record.value == holder => flag(self.delete(key).is_some()),
+            Some(_) => Outcome::Nothing,
+        }
+    }
+
+    /// The number is the server's choice. The time is that of the entry.
+    fn stamp(&mut self, key: &Bytes, seen: &Outcome) -> Outcome {
+        let number = if let Outcome::Integer(it @ 1..=1000) = item(seen, 0) { *it } else { 1 };
+        let unix_ms = self.current().unix_ms();
+        let (seconds, micros) = (unix_ms / 1_000, unix_ms % 1_000 * 1_000);
+        self.touch(key, Some((Value::String(format!("{number}@{seconds}").into()), None)));
+        let [seconds, micros] = [seconds, micros].map(|it| Outcome::Value(it.to_string().into()));
+        Outcome::List(vec![Outcome::Integer(number), seconds, micros])
+    }
+}

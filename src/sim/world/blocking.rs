@@ -1,0 +1,126 @@
+//! Clients that send blocking pops, in the runs with job queues.
+//!
+//! Each connects, sends one command, and disconnects after its reply or before. Its server's
+//! [`Waiters`](crate::server::blocking::Waiters) are driven as in a real node.
+
+use super::{World, describe};
+use crate::gateway::{ClientId, Slot};
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::types::BlockingCall;
+use crate::server::blocking::{Order, WaiterRequest};
+use crate::sim::base::{CheckResult, HostId, PerTenThousand, Random, id_of, stream};
+
+/// The connection of the first wait. Those of the history are far below.
+const FIRST_CLIENT: u64 = 1 << 32;
+
+/// The most clients that wait at one server.
+const WAITING_MAX: usize = 6;
+
+/// The probability, per tick, that one of a server's waits is cut short.
+const CUT_SHORT: PerTenThousand = 300;
+
+/// Decides when clients start and stop waiting.
+#[derive(Debug)]
+pub(super) struct Consumers {
+    random: Random,
+    /// The probability, per tick, that a server gets a blocking pop.
+    rate: PerTenThousand,
+}
+
+impl Consumers {
+    pub(super) fn new(seed: u64) -> Consumers {
+        let mut random = Random::stream(seed, stream::WAITERS);
+        Consumers { rate: random.pick(&[300, 2_000, 6_000]), random }
+    }
+}
+
+/// The number of the wait that has this connection, if any has.
+pub(super) fn wait_of(client: ClientId) -> Option<usize> {
+    u32::try_from(client.0.checked_sub(FIRST_CLIENT)?).ok().map(|number| number as usize)
+}
+
+fn client_of(number: usize) -> ClientId {
+    ClientId(FIRST_CLIENT + number as u64)
+}
+
+impl World {
+    /// Call at each tick of `host`, so that servers which are cut off get waiters too.
+    pub(super) fn run_consumers(&mut self, host: HostId, now_ms: u64) -> CheckResult {
+        if self.server(host).cluster().version() < ClusterVersion::V6 {
+            return Ok(());
+        }
+        let process = self.process(host);
+        process.waiters.tick(now_ms, process.server.health());
+        if !self.nemesis.stopped {
+            let waiting = self.waits.waiting_at(host).to_vec();
+            let Consumers { random, rate } = &mut self.consumers;
+            if waiting.len() < WAITING_MAX && random.chance(*rate) {
+                self.start_wait(host, now_ms);
+            } else if !waiting.is_empty() && random.chance(CUT_SHORT) {
+                let number = random.pick(&waiting);
+                self.cut_short(host, number);
+            }
+        }
+        self.follow_orders(host)?;
+        self.waits.after_tick(host, now_ms)
+    }
+
+    fn start_wait(&mut self, host: HostId, now_ms: u64) {
+        let (number, jobs) = (self.waits.all().len(), self.clients.jobs.as_ref());
+        let jobs = jobs.expect("only runs with job queues reach version 6");
+        let pop = jobs.blocking_pop(&mut self.consumers.random, number);
+        self.trace(|| format!("waiter {number} sends to {}: {}", id_of(host), pop.statement));
+        let call = BlockingCall::of(&pop.statement.action).expect("the command blocks");
+        let waiters = &mut self.process(host).waiters;
+        let request = waiters.join(client_of(number), pop.statement.database, call, now_ms);
+        self.waits.on_join(host, pop, now_ms, self.stats.steps);
+        self.submit_for_waiter(host, number, request);
+    }
+
+    /// The client disconnects, or is the target of CLIENT UNBLOCK.
+    fn cut_short(&mut self, host: HostId, number: usize) {
+        let client = client_of(number);
+        if self.consumers.random.chance(5_000) {
+            self.trace(|| format!("waiter {number} disconnects"));
+            self.process(host).waiters.leave(client);
+            self.server(host).hang_up(client);
+            self.waits.on_leave(number);
+        } else {
+            self.trace(|| format!("waiter {number} is unblocked"));
+            let with_error = self.consumers.random.chance(5_000);
+            self.process(host).waiters.unblock(client, with_error);
+            self.waits.on_unblock(number);
+        }
+    }
+
+    /// Call after every input to the waiters of `host`.
+    pub(super) fn follow_orders(&mut self, host: HostId) -> CheckResult {
+        if self.process(host).waiters.is_empty() {
+            return Ok(());
+        }
+        let (now_ms, orders) = (self.advance_clock(host), self.process(host).waiters.take_orders());
+        let orders = orders
+            .into_iter()
+            .map(|(client, order)| (wait_of(client).expect("only these clients wait"), order));
+        let orders: Vec<(usize, Order)> = orders.collect();
+        let state = &self.hosts[usize::from(host)].running().state;
+        let checked = self.waits.on_orders(host, &orders, state, (now_ms, self.stats.steps));
+        for (number, order) in orders {
+            match order {
+                Order::Submit(request) => self.submit_for_waiter(host, number, request),
+                Order::Block => self.trace(|| format!("waiter {number} is blocked")),
+                Order::Finish(_) | Order::Dismiss(_) => {
+                    self.trace(|| format!("waiter {number} ends: {order:?}"));
+                    self.server(host).hang_up(client_of(number));
+                }
+            }
+        }
+        checked
+    }
+
+    fn submit_for_waiter(&mut self, host: HostId, number: usize, request: WaiterRequest) {
+        let request = [(Slot(0), request.encode(0))];
+        self.trace(|| format!("for waiter {number}: {}", describe::requests(&request)));
+        self.server(host).submit_pipelined(request.map(|(slot, it)| (client_of(number), slot, it)));
+    }
+}
