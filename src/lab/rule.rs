@@ -62,4 +62,10 @@ rules! {
     CallWaitsForItsVersion RandomIsSeededByEntry SnapshotKeepsOrder SnapshotKeepsForm
     CollectionIsNeverEmpty OnceCachesLists FlushClearsOneDatabase OverdueCollectionIsNotRead
     CollectionWriteIsAChange
+    ScriptWaitsForItsVersion
+    StoppedScriptIsUndone StoppedScriptIsSilent ScriptIsSeededByEntry SnapshotHasScripts
+    FlushedScriptIsKept
+    GroupDeliversOnce EntryStaysPending OnlyIdleEntriesAreClaimed
+    TimeoutWaitsForAttempt UnknownAttemptEndsWait NullIsLinearizable RestoreWakesWaiters
+    OneWakeUpPerElement WaitersKeepTheirOrder
 }

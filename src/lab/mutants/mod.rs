@@ -23,6 +23,9 @@ const FILES: &[(&str, &str)] = &[
     ("users.diff", include_str!("users.diff")),
     ("kv.diff", include_str!("kv.diff")),
     ("types.diff", include_str!("types.diff")),
+    ("jobs/scripts.diff", include_str!("jobs/scripts.diff")),
+    ("jobs/groups.diff", include_str!("jobs/groups.diff")),
+    ("jobs/blocking.diff", include_str!("jobs/blocking.diff")),
     ("storage.diff", include_str!("storage.diff")),
 ];
 
