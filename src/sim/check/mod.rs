@@ -50,4 +50,6 @@ pub(super) use true_time::TrueTimeChecker;
 pub(super) use users::{UsersChecker, check_recovered_users};
 pub(super) use version::version_of_proposal;
 pub(super) use view::{ClusterView, ServerView};
+#[cfg(test)]
+pub(super) use waits::Ending;
 pub(super) use waits::WaitChecker;

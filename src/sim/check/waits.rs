@@ -28,7 +28,7 @@ pub(crate) struct WaitChecker {
 #[derive(Debug)]
 pub(crate) struct Wait {
     pub(super) host: HostId,
-    pub(super) pop: BlockingPop,
+    pub(crate) pop: BlockingPop,
     /// The step at which it was sent.
     pub(super) call: u64,
     /// The step of its reply, and the reply. `None` after a crash or a disconnection.
@@ -172,7 +172,9 @@ impl WaitChecker {
         let wait = &self.waits[number];
         let (has_one_key, mut elements) = (wait.pop.keys.len() == 1, 1);
         if has_one_key && (wait.is_blocked || !may_fail(&wait.pop, state)) {
-            elements += self.competitors(number).filter(|(_, it)| it.is_woken).count();
+            // A server only estimates how many entries of a stream are new to a group.
+            let woken = |(_, it): &(usize, &Wait)| it.is_woken && it.pop.group.is_none();
+            elements += self.competitors(number).filter(woken).count();
             let mut earlier = self.competitors(number).take_while(|(it, _)| *it < number);
             let overtaken = earlier.find(|(_, it)| !it.is_in_flight).map(|(it, _)| it);
             ensure(overtaken.is_none(), "Waiters are served in order", || {

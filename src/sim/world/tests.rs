@@ -1,9 +1,10 @@
-//! The checks prove nothing about collections unless the runs reach these situations.
+//! The checks prove nothing about collections and job queues unless the runs reach these situations.
 
 use std::collections::BTreeSet;
 
 use super::*;
 use crate::kv::command::{Outcome, Proposal, Shape};
+use crate::sim::check::Ending;
 use crate::sim::nemesis::Kinds;
 use crate::sim::workload::TypedProfile;
 
@@ -19,10 +20,14 @@ fn collect_words(outcome: &Outcome, words: &mut BTreeSet<String>) {
     }
 }
 
+fn has_jobs(seed: &u64) -> bool {
+    TypedProfile::draw_jobs(*seed).is_some()
+}
+
 #[test]
 fn the_default_seeds_use_every_type_in_every_way() {
     let mut seen = BTreeSet::new();
-    for seed in (0..100).filter(|seed| TypedProfile::draw(*seed).is_some()) {
+    for seed in (0..100).filter(|seed| TypedProfile::draw(*seed).is_some() && !has_jobs(seed)) {
         let mut world = World::new(Plan::draw(seed, None, Kinds::ALL), Trace::off());
         let mut is_upgrade = false;
         while world.stats.steps < 4_000 {
@@ -50,6 +55,38 @@ fn the_default_seeds_use_every_type_in_every_way() {
     let shapes = [Shape::Map, Shape::Set, Shape::Scored].map(Shape::mark);
     let words = "hash list set zset listpack intset hashtable skiplist WRONGTYPE";
     let wanted = words.split(' ').chain(shapes).chain(["upgrade", "install", "abort", "once"]);
+    let missing: Vec<&str> = wanted.filter(|word| !seen.contains(*word)).collect();
+    assert!(missing.is_empty(), "no run has {missing:?}");
+}
+
+#[test]
+fn the_default_seeds_run_scripts_groups_and_blocking_pops() {
+    let mut seen = BTreeSet::new();
+    for seed in (0..100).filter(has_jobs) {
+        let mut world = World::new(Plan::draw(seed, None, Kinds::ALL), Trace::off());
+        let mut was_at_5 = false;
+        while world.stats.steps < 4_000 {
+            assert_eq!(world.step(), Ok(()), "seed {seed}");
+            was_at_5 |= world.hosts_at(ClusterVersion::V5) != world.hosts_at(ClusterVersion::V6);
+        }
+        let has_version = world.hosts_at(ClusterVersion::V6) != 0;
+        seen.extend((has_version && was_at_5).then(|| "upgrade".to_owned()));
+        seen.extend((has_version && world.stats.installs > 0).then(|| "install".to_owned()));
+        let outcomes = world.clients.history.iter().filter_map(|entry| entry.outcome.as_ref());
+        outcomes.for_each(|outcome| collect_words(outcome, &mut seen));
+        for wait in world.waits.all() {
+            let situation = match wait.ending {
+                Some((_, Ending::Took(_))) if wait.attempts.len() > 1 => "lost-race",
+                Some((_, Ending::Took(_))) => wait.pop.kind,
+                Some((_, Ending::Null)) => "null",
+                _ => continue,
+            };
+            seen.insert(format!("wait-{situation}"));
+        }
+    }
+    let words = "upgrade install taken NOSCRIPT TOOBIG NOGROUP BUSYGROUP \
+        wait-list wait-zset wait-stream wait-null wait-lost-race";
+    let wanted = words.split(' ').chain([Shape::Keyed.mark()]);
     let missing: Vec<&str> = wanted.filter(|word| !seen.contains(*word)).collect();
     assert!(missing.is_empty(), "no run has {missing:?}");
 }
