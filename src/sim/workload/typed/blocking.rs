@@ -44,7 +44,7 @@ impl TypedProfile {
         let names = keys.iter().map(text).collect::<Vec<_>>().join(" ");
         let timeout_ms = random.pick(&[0, 0, 0, 5, 125, 1_000]);
         let seconds = format!("{}.{:03}", timeout_ms / 1_000, timeout_ms % 1_000);
-        let group = (kind == "stream").then(|| random.pick(&GROUPS));
+        let group = (kind == "stream").then(|| self.choose(random, &GROUPS));
         let line = match (group, random.below(5)) {
             (Some(group), _) => {
                 let (consumer, count) = (random.pick(&CONSUMERS), random.between(1, 2));

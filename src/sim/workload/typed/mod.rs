@@ -76,6 +76,9 @@ pub(crate) struct TypedProfile {
     /// The share of scripts among the writes, and that of the calls on channels.
     scripts: PerTenThousand,
     channels: PerTenThousand,
+    /// The probability of the usual choice of a database, a key, a group or a kind of write. Without
+    /// it, a group would rarely last long enough for a claim, and waiters would rarely compete.
+    focus: PerTenThousand,
     /// The ids of stream entries in the latest replies, which clients acknowledge or delete.
     recent_ids: VecDeque<String>,
 }
@@ -93,6 +96,7 @@ impl TypedProfile {
             large: random.pick(&[0, 300, 1_500]),
             scripts: 0,
             channels: 0,
+            focus: 0,
             recent_ids: VecDeque::new(),
         })
     }
@@ -104,6 +108,7 @@ impl TypedProfile {
             types: random.pick(&JOB_TYPES),
             scripts: random.pick(&[500, 2_000, 5_000]),
             channels: random.pick(&[0, 2_000]),
+            focus: random.pick(&[4_000, 8_000, 8_000]),
             large: random.pick(&[0, 0, 300]),
             ..TypedProfile::draw(seed)?
         })
@@ -140,6 +145,10 @@ impl TypedProfile {
             let call = call_with_id(&channels::channel_call(random, op_id), op_id);
             return self.statement(random, Action::Call(call));
         }
+        if random.chance(self.focus) {
+            let call = call_with_id(&self.writing_call(random, op_id), op_id);
+            return self.statement(random, Action::Call(call));
+        }
         let (key, id) = (self.any_key(random), Bytes::from(format!("{op_id}.")));
         let command = match random.below(60) {
             0 => Command::Delete { keys: vec![key, id] },
@@ -154,6 +163,9 @@ impl TypedProfile {
         if random.chance(self.scripts / 5) {
             let action = scripts::script_command(random);
             return self.statement(random, action);
+        }
+        if random.chance(self.focus) {
+            return self.write_with_id(random, op_id);
         }
         let kind = random.pick(self.types);
         let (key, new_key) = (self.key(random, kind), self.key(random, kind));
@@ -200,7 +212,13 @@ impl TypedProfile {
     }
 
     fn database(&self, random: &mut Random) -> Database {
-        Database::new(random.pick(&DATABASES[..self.databases])).expect("it is below the limit")
+        let number = self.choose(random, &DATABASES[..self.databases]);
+        Database::new(number).expect("it is below the limit")
+    }
+
+    /// The first of the `choices` is the usual one.
+    fn choose<T: Copy>(&self, random: &mut Random, choices: &[T]) -> T {
+        if random.chance(self.focus) { choices[0] } else { random.pick(choices) }
     }
 
     fn any_key(&self, random: &mut Random) -> Bytes {
@@ -210,13 +228,13 @@ impl TypedProfile {
 
     /// Like all stateful keys, these start with `t`.
     fn key(&self, random: &mut Random, kind: Type) -> Bytes {
-        let kind = match random.chance(OTHER_TYPE) {
+        let kind = match random.chance(OTHER_TYPE) && !random.chance(self.focus) {
             true if random.chance(5_000) => return string_key(random),
             true => random.pick(&TYPES),
             false => kind,
         };
         let name = ["hash", "list", "set", "zset", "stream"][kind as usize];
-        format!("t:{name}{}", random.below(2)).into()
+        format!("t:{name}{}", self.choose(random, &[0, 1])).into()
     }
 }
 

@@ -13,7 +13,7 @@ const RECENT_IDS_MAX: usize = 8;
 
 impl TypedProfile {
     pub(super) fn stream_read(&self, random: &mut Random, key: &str) -> String {
-        let group = random.pick(&GROUPS);
+        let group = self.choose(random, &GROUPS);
         match random.below(5) {
             0 => format!("XLEN {key}"),
             1 => format!("XRANGE {key} - +"),
@@ -23,7 +23,7 @@ impl TypedProfile {
     }
 
     pub(super) fn stream_write(&self, random: &mut Random, key: &str, op_id: usize) -> String {
-        let (group, consumer) = (random.pick(&GROUPS), random.pick(&CONSUMERS));
+        let (group, consumer) = (self.choose(random, &GROUPS), random.pick(&CONSUMERS));
         let count = random.between(1, 3);
         let read = format!("XREADGROUP GROUP {group} {consumer} COUNT {count} STREAMS {key}");
         match random.below(40) {
