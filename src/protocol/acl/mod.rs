@@ -7,7 +7,7 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `rights.rs` | the commands that a user's [permissions](crate::kv::rights) allow |
+//! | `rights.rs` | the commands that a user's permissions (`kv::rights`) allow |
 //! | `check.rs` | whether a parsed command is within the user's rights |
 //! | `confine.rs` | SCAN, KEYS and ONCE, which are adapted to the user instead of refused |
 //! | `denial.rs` | why a request was denied, and ACL LOG |

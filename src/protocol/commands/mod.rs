@@ -3,7 +3,7 @@
 //! [`COMMANDS`] has one row per command. Parsing, arity errors, HELP and COMMAND are all derived
 //! from it, and so are the rights of users. To add a command, add a row to `table.rs` and a
 //! function that parses its arguments. A command on strings or keys is added to
-//! [`kv::syntax`](crate::kv::syntax) instead, and one of a data type to its file in
+//! `kv::syntax` instead, and one of a data type to its file in
 //! [`kv::types`](crate::kv::types).
 //!
 //! | file | content |
