@@ -62,11 +62,10 @@ pub fn is_user_change(bytes: &[u8]) -> bool {
 
 /// The lowest cluster version at which a gateway's command may be in the log.
 pub fn version_needed(bytes: &[u8]) -> ClusterVersion {
-    if let Some(Head::Script) = Head::of(bytes) {
-        return ClusterVersion::V6;
-    }
     let mut is_newer = |action: &Action| action.since() > ClusterVersion::V5;
-    if super::proposal::is_proposal(bytes) && super::inspect::any_action(bytes, &mut is_newer) {
+    if matches!(Head::of(bytes), Some(Head::Script))
+        || super::proposal::is_proposal(bytes) && super::inspect::any_action(bytes, &mut is_newer)
+    {
         return ClusterVersion::V6;
     }
     // A session measures a write without its header and its revision.
