@@ -5,7 +5,7 @@
 
 use mlua::{Error, Result, Table, Value};
 
-use super::{Settings, Switch};
+use super::{INT_MAX, Settings, Switch};
 use crate::limits::LUA_DOCUMENT_DEPTH_MAX;
 use crate::lua::libraries::arguments::{Arguments, as_number, type_name};
 use crate::lua::libraries::cost::{self, Buffer};
@@ -66,11 +66,11 @@ impl<'a> Encoder<'a> {
         Ok(Box::new(Progress { table, written: 0, shape }))
     }
 
-    /// Zero if the table is to be written as an object.
+    /// Zero if the table is to be written as an object. As in Redis, an index must fit a C `int`.
     fn array_length(&self, table: &Table) -> Result<i64> {
         let (mut count, mut greatest) = (0, 0);
         for entry in cost::entries(self.call.lua, table)? {
-            let Value::Integer(key @ 1..) = entry?.0 else { return Ok(0) };
+            let Value::Integer(key @ 1..=INT_MAX) = entry?.0 else { return Ok(0) };
             (count, greatest) = (count + 1, greatest.max(key));
         }
         let Settings { sparse_ratio, sparse_safe, convert_sparse, .. } = self.settings;
