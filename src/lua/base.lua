@@ -8,7 +8,7 @@ local coroutine, error, rawget, select, type =
   native.coroutine, native.error, native.rawget, native.select, native.type
 local caught, count_list, join = helpers.caught, helpers.count_list, helpers.join
 local allocate, lookup = environment["(allocate)"], environment["(lookup)"]
-local metamethod = helpers.metamethod
+local metamethod, FEW_SLOTS = helpers.metamethod, helpers.FEW_SLOTS
 
 -- Guards ------------------------------------------------------------------------------------------
 
@@ -59,7 +59,13 @@ end
 
 local function next(t, key)
   local found, value = native.next(proxies[t] or t, key)
-  if watched[t] then helpers.count_next(t, key, found) end
+  -- Between indexes that are not consecutive, Lua may have skipped many slots of an array.
+  local from = key or 0
+  if watched[t] or type(from) == "number" and found ~= from + 1
+    and (from > FEW_SLOTS or type(found) == "number" and found > FEW_SLOTS)
+  then
+    helpers.count_next(t, key, found)
+  end
   if found == nil then return nil end
   return found, value
 end
@@ -109,6 +115,12 @@ local function finish(wants_text, succeeded, ...)
   local may_continue, value = caught(..., wants_text)
   if not may_continue then error(nil) end
   return false, value
+end
+
+-- Lua's own would copy a list at each level of a recursion without a charge.
+function public.assert(...)
+  if not ... then helpers.assert(...) end
+  return counted(...)
 end
 
 function public.pcall(...)

@@ -6,13 +6,15 @@
 use mlua::{Function, Lua, Result, Table, Value};
 
 use super::libraries::LIBRARY_CHUNK;
-use super::libraries::arguments::{Arguments, Multiple, Single, as_number, define, type_name};
+use super::libraries::arguments::{
+    Arguments, Multiple, Single, as_number, define, type_name, until_zero,
+};
 use super::libraries::numbers;
 use super::{compiler, errors, guards, meter};
 use crate::limits::SCRIPT_TEXT_BYTES_MAX;
 
 /// The functions of Lua's own that are deterministic and take constant time, or end in an error.
-const UNCHANGED: [&str; 6] = ["_VERSION", "assert", "error", "getmetatable", "rawequal", "type"];
+const UNCHANGED: [&str; 5] = ["_VERSION", "error", "getmetatable", "rawequal", "type"];
 
 /// Lua's limit on the arguments plus results of a C function.
 const UNPACK_VALUES_MAX: i64 = 8000;
@@ -39,7 +41,8 @@ const PUBLIC: [(&str, Single); 8] = [
 ];
 
 /// For `base.lua`. One that can report a bad argument has the name of the function that calls it.
-const HELPERS: [(&str, Multiple); 10] = [
+const HELPERS: [(&str, Multiple); 11] = [
+    ("assert", fail_assertion),
     ("count_coroutine", count_coroutine),
     ("count_list", |call| none(meter::count_list(call.lua, call.integer(1)? as usize))),
     ("count_next", |call| {
@@ -66,6 +69,7 @@ pub(super) fn install(lua: &Lua, public: &Table, tables: &meter::Tables) -> Resu
 
     let helpers = lua.create_table()?;
     define(lua, &helpers, &[], &HELPERS)?;
+    helpers.raw_set("FEW_SLOTS", meter::FEW_SLOTS)?;
     helpers.raw_set("join", lua.create_function(guards::join)?)?;
     helpers.raw_set("caught", lua.create_function(errors::caught)?)?;
     helpers.raw_set("note_position", lua.create_function(errors::note_position)?)?;
@@ -85,6 +89,14 @@ fn any<'a>(call: &'a Arguments<'_>, position: usize) -> Result<&'a Value> {
 fn metamethod(call: &Arguments<'_>, name: &[u8]) -> Result<Value> {
     let Value::Table(table) = any(call, 1)? else { return Ok(Value::Nil) };
     meter::metamethod(call.lua, table, &String::from_utf8_lossy(name))
+}
+
+fn fail_assertion(call: &Arguments<'_>) -> Result<Vec<Value>> {
+    any(call, 1)?;
+    if !call.has(2) {
+        return Err(call.fail("assertion failed!"));
+    }
+    Err(call.fail(until_zero(call.lua, &call.string(2)?)?))
 }
 
 /// Accepts Lua's options, and does nothing.

@@ -18,6 +18,9 @@ const TRACEBACK_STEPS_PER_INSTRUCTION: u64 = 8;
 /// It also counts the frames, which takes this long for each of these depths that is reached.
 const TRACEBACK_STEPS_BY_DEPTH: [(usize, u64); 2] = [(100, 5_000), (1_000, 100_000)];
 
+/// A traceback has at most this many lines, unless a name contains a line end.
+const TRACEBACK_LINES_MAX: usize = 24;
+
 /// Returns whether the script may continue, and the error as it may see it. As in Redis, `pcall`
 /// wants the text of a table `{err = text}`.
 pub(super) fn caught(lua: &Lua, (error, wants_text): (Value, bool)) -> Result<(bool, Value)> {
@@ -39,19 +42,33 @@ pub(super) fn caught(lua: &Lua, (error, wants_text): (Value, bool)) -> Result<(b
 fn visible(lua: &Lua, error: Value) -> Result<Value> {
     if let Value::Error(error) = &error {
         note_failure(lua, error);
+        meter::allocate(lua, traceback_bytes(error))?;
     }
     meter::charge(lua, steps(lua, error.is_error()))?;
-    let value = error_value(lua, error)?;
-    let Value::String(text) = &value else { return Ok(value) };
-    meter::count_string(lua, text)?;
-    let text = text.as_bytes();
-    note_overflow(lua, &text)?;
-    // `error` and `assert` print a number with the C library, where NaN can have a sign.
-    match text.strip_suffix(b"-nan") {
+    let value = error_value(lua, without_sign_of_nan(lua, error)?)?;
+    if let Value::String(text) = &value {
+        meter::count_string(lua, text)?;
+        note_overflow(lua, &text.as_bytes())?;
+    }
+    Ok(value)
+}
+
+/// The garbage that `mlua` leaves when it builds a traceback, which it copies for each further
+/// line. A line holds the name of a function, and that can be as long as a script.
+fn traceback_bytes(error: &Error) -> usize {
+    let Error::CallbackError { traceback, .. } = error else { return 0 };
+    traceback.len() * traceback.lines().take(TRACEBACK_LINES_MAX).count()
+}
+
+/// `error` prints a number with the C library, where the sign of a NaN depends on the processor.
+/// The sign must not change the steps either, so this comes before the message is charged.
+fn without_sign_of_nan(lua: &Lua, error: Value) -> Result<Value> {
+    let Value::String(text) = &error else { return Ok(error) };
+    match text.as_bytes().strip_suffix(b"-nan") {
         Some(start @ ([] | [.., b':', b' '])) => {
-            meter::string(lua, &[start, b"nan"].concat()).map(Value::String)
+            lua.create_string([start, b"nan"].concat()).map(Value::String)
         }
-        _ => Ok(value),
+        _ => Ok(error),
     }
 }
 

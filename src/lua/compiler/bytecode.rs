@@ -103,8 +103,8 @@ pub(super) struct Prototype<'a> {
     /// Its source, lines, and numbers of upvalues and parameters, as they were read.
     head: &'a [u8],
     pub(super) upvalue_count: u8,
-    /// Each call makes the table `arg` of Lua 5.0.
-    pub(super) makes_argument_table: bool,
+    /// The register of the table `arg` of Lua 5.0, if each call makes one.
+    pub(super) argument_table: Option<u8>,
     pub(super) register_count: u8,
     pub(super) code: Vec<Instruction>,
     pub(super) constants: Vec<Constant<'a>>,
@@ -169,11 +169,13 @@ impl<'a> Reader<'a> {
     fn prototype(&mut self) -> Option<Prototype<'a>> {
         let start = self.0;
         self.string()?;
-        let &[.., upvalue_count, _, vararg_flags] = self.bytes(11)? else { return None };
+        let &[.., upvalue_count, parameter_count, vararg_flags] = self.bytes(11)? else {
+            return None;
+        };
         Some(Prototype {
             head: &start[..start.len() - self.0.len()],
             upvalue_count,
-            makes_argument_table: vararg_flags & 4 != 0,
+            argument_table: (vararg_flags & 4 != 0).then_some(parameter_count),
             register_count: self.byte()?,
             code: self.list(|it| it.word().map(Instruction))?,
             constants: self.list(Self::constant)?,

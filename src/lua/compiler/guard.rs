@@ -19,7 +19,7 @@ pub(in crate::lua) enum Guard {
     Constructor,
     /// `(value)`, before `#`.
     Length,
-    /// `(table)`, after a constructor has stored an open list.
+    /// `(table)`, after a constructor has stored an open list, or a call has made `arg`.
     List,
     /// `(value)`, before it is indexed.
     Lookup,

@@ -39,8 +39,9 @@ pub(super) fn instrument(function: &mut Prototype<'_>) -> Result<(), &'static st
     let scratch = function.register_count.into();
     let mut out =
         Emitter { function, scratch, registers: scratch, line: 0, constants: BTreeMap::new() };
-    if out.function.makes_argument_table {
+    if let Some(register) = out.function.argument_table {
         out.call(Guard::Allocate, &[Number(ARGUMENT_TABLE_BYTES)]);
+        out.call(Guard::List, &[Operand(register.into())]);
     }
     // For each old instruction, where its replacement starts.
     let mut starts = Vec::with_capacity(code.len() + 1);

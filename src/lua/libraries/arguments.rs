@@ -161,7 +161,7 @@ pub(super) fn to_string(lua: &Lua, value: &Value) -> Result<Option<BorrowedBytes
 }
 
 /// The bytes before the first zero, where Lua or Redis treats a string as one of C.
-pub(super) fn until_zero<'a>(lua: &Lua, bytes: &'a [u8]) -> Result<&'a [u8]> {
+pub(in crate::lua) fn until_zero<'a>(lua: &Lua, bytes: &'a [u8]) -> Result<&'a [u8]> {
     meter::charge(lua, cost::copy(bytes.len()))?;
     Ok(&bytes[..memchr::memchr(0, bytes).unwrap_or(bytes.len())])
 }

@@ -123,7 +123,7 @@ fn insert(call: &Arguments<'_>) -> Result<Vec<Value>> {
         _ => return Err(call.fail("wrong number of arguments to 'insert'")),
     };
     if (1..end).contains(&position) {
-        prepare_shift(call.lua, table, end - position, end, false)?;
+        prepare_shift(call.lua, table, end - position, end, value.is_nil())?;
         table.raw_insert(position, value)?;
         return Ok(Vec::new());
     }

@@ -27,8 +27,8 @@ pub(super) use chains::Chains;
 pub(super) use position::{LINE_OF_TAIL_CALL, fail, position};
 pub(super) use strings::{Constants, count_constants, count_string, string};
 pub(super) use tables::{
-    assign, check_writable, count_length, count_lookup, count_next, count_slots, metamethod,
-    set_metatable, store, table, traverse,
+    FEW_SLOTS, assign, check_writable, count_length, count_lookup, count_next, count_slots,
+    metamethod, set_metatable, store, table, traverse,
 };
 
 /// The hook runs once in this many instructions.

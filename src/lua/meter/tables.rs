@@ -3,7 +3,7 @@
 //! An operation on a table takes constant time, with four exceptions, which a [`Record`] predicts:
 //!
 //! - A lookup follows a chain of colliding keys, and a chain of `__index` tables.
-//! - `next` skips the empty slots that removed entries have left.
+//! - `next` skips the empty slots that removed entries have left, and those of an array part.
 //! - An insertion after a removal can rebuild a full table without making it larger.
 //! - `#` searches linearly if doubling the index finds entries up to 2^30.
 
@@ -27,7 +27,7 @@ const EMPTY_SLOTS_PER_STEP: u64 = 8;
 
 /// Up to these amounts, the exceptions cost a few steps.
 const SHORT_CHAIN: u32 = 16;
-const FEW_SLOTS: usize = 256;
+pub(in crate::lua) const FEW_SLOTS: usize = 256;
 
 /// Lua follows at most this many `__index` or `__newindex` tables.
 const METATABLE_CHAIN_MAX: usize = 100;
@@ -40,7 +40,7 @@ pub(super) struct Record {
     /// All keys so far, other than appended ones.
     chains: Chains,
     has_huge_index: bool,
-    /// An upper bound of the slots that are empty because of `nil` values.
+    /// An upper bound of the empty slots that `next` may have to skip.
     empty_slots: usize,
     /// The key that `next` has last returned in a traversal that is paid for.
     cursor: Option<Key>,
@@ -304,13 +304,19 @@ pub(in crate::lua) fn count_next(
     found: &Value,
 ) -> Result<()> {
     let index = if key.is_nil() { Some(0) } else { index_of(key) };
+    let is_consecutive = index.is_some_and(|index| index_of(found) == Some(index + 1));
+    if let Some(index) = index
+        && !is_consecutive
+        && index.max(index_of(found).unwrap_or(0)) > FEW_SLOTS as i64
+    {
+        count_unused_slots(lua, table, index)?;
+    }
     let (from, to) = (key_of(key), key_of(found));
     let mut meter = meter(lua);
     let Some(record) = meter.tables.get_mut(&address(table)) else { return Ok(()) };
     let mut steps = ENTRY_STEPS + record.lookup_steps();
     // Without hashed keys, consecutive indexes are in consecutive slots.
-    let is_adjacent =
-        record.chains.len() == 0 && index.is_some_and(|index| index_of(found) == Some(index + 1));
+    let is_adjacent = record.chains.len() == 0 && is_consecutive;
     if from.is_some() && record.cursor == from {
         record.cursor = to;
     } else if !is_adjacent {
@@ -318,6 +324,17 @@ pub(in crate::lua) fn count_next(
         steps += record.empty_slots as u64 / EMPTY_SLOTS_PER_STEP;
     }
     meter.spend(steps)
+}
+
+/// Up to half of an array part has never been used, and `next` may have skipped that after `index`.
+fn count_unused_slots(lua: &Lua, table: &Table, index: i64) -> Result<()> {
+    count_length(lua, table)?;
+    // Every traversal of a list ends here, and need not count its entries.
+    if table.raw_len() as i64 == index && is_present(table, &Value::Integer(index - 1))? {
+        return charge(lua, index as u64 / EMPTY_SLOTS_PER_STEP);
+    }
+    let entries = size(lua, table)?.entries;
+    update(lua, table, &mut |record| record.empty_slots = record.empty_slots.max(entries))
 }
 
 /// Charges for `times` lookups in a table and in the tables that its `__index` leads to.

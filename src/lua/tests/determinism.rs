@@ -18,6 +18,9 @@ fn addresses_and_the_sign_of_nan_are_hidden() {
             :sub(1, 1) == 'nann' and 'same' => same
         return collectgarbage('count') .. '/' .. gcinfo() => 0/0",
     );
+    let raise =
+        |name| measure(&format!("local a = 0 / 0 local b = -a return {{ pcall(error, {name}) }}"));
+    assert_eq!(raise("a"), raise("b"));
 }
 
 #[test]

@@ -44,6 +44,10 @@ fn errors_are_worded_as_in_redis() {
         "return + => ERR Error compiling script (new function): user_script:1: unexpected symbol
         error({}) => ERR unknown error script:
         error() => ERR nil script:
+        assert(false) => ERR user_script:1: assertion failed! script:
+        return assert(nil, 'why') => ERR user_script:1: why script:
+        assert() => user_script:1: bad argument #1 to 'assert' (value expected)
+        return { select(2, pcall(assert, false, 1.5)), assert(7, 8) } => 1.5 7 8
         return x => user_script:1: Script attempted to access nonexistent global variable 'x'
         for _ in ipairs(nil) do end => user_script:1: bad argument #1 to 'ipairs' (table expected
         return { pcall(redis.call, 'FAIL') } => Null NO luck

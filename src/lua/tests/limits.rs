@@ -52,7 +52,18 @@ fn an_instruction_is_charged_by_its_operands() {
             "f(9)",
             70_000,
         ),
+        (
+            &format!(
+                "{list} local function f(n) if n > 0 then return assert(f(n - 1)) end \
+                return unpack(t) end"
+            ),
+            "f(9)",
+            70_000,
+        ),
         (emptied, "next(t)", 500),
+        ("local t = {} for i = 1, 4097 do t[i] = i end", "next(t, 4097)", 500),
+        ("local t = {} for i = 4096, 8192 do t[i] = i end", "next(t)", 500),
+        ("local t = (function(...) return arg end)(unpack({}, 1, 7000))", "next(t)", 500),
         ("local t = { unpack({}, 1, 7000) }", "for _ in pairs(t) do end", 500),
         (list, "t[-1] = 1 t[-1] = nil t[-2] = 1 t[-2] = nil", 3_000),
         (&format!("{list} t[2 ^ 30] = 1"), "x = #t", 3_000),
@@ -81,6 +92,28 @@ fn one_traversal_pays_once_for_empty_slots() {
         for i = 1, 4000, 2 do t[-i] = nil end";
     let steps = measure(&format!("{text} for _ in pairs(t) do n = n + 1 end")).1 - measure(text).1;
     assert!(steps < 2000 * 100, "{steps}");
+}
+
+#[test]
+fn large_indexes_do_not_make_a_traversal_quadratic() {
+    for (fill, entries) in [
+        ("for i = 1, 8000 do t[i * 1000], t['k' .. i] = i, i end", 16_000),
+        ("for i = 0, 29 do t[2 ^ i] = i end", 30),
+    ] {
+        let text = format!("local t = {{}} {fill}");
+        let steps = measure(&format!("{text} for _ in pairs(t) do end")).1 - measure(&text).1;
+        assert!(steps < entries * 200, "{steps} after {fill}");
+    }
+}
+
+#[test]
+fn the_traceback_of_a_caught_error_counts_as_memory() {
+    let name = "f".repeat(10_000);
+    let steps = |depth: u32| {
+        let body = format!("if n == 0 then math.abs() end {name}(n - 1)");
+        measure(&format!("local function {name}(n) {body} end pcall({name}, {depth})")).1
+    };
+    assert!(steps(20) - steps(0) > 20 * 10 * name.len() as u64 / 16);
 }
 
 #[test]
