@@ -1,5 +1,6 @@
 //! The sandbox keeps Lua's meaning, gives one result after any history, and stops in time.
 
+mod charges;
 mod determinism;
 mod language;
 mod limits;
