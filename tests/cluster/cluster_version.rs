@@ -176,3 +176,23 @@ fn a_directory_of_cluster_version_5_is_served_with_every_type_and_database() {
         assert_eq!(client.request(command).join(" "), reply, "{command}");
     }
 }
+
+#[test]
+fn a_directory_of_cluster_version_6_is_served_with_its_streams_and_scripts() {
+    let cluster = with_fixture("cluster-6");
+    cluster.serve(1);
+    let mut client = Connection::open(&cluster.address(cluster.leader()));
+    // Replaying a script draws the number that it drew then.
+    assert_eq!(client.request("GET drawn"), client.request("GET returned"));
+    for (command, reply) in [
+        ("EXISTS drawn", ":1"),
+        ("XLEN jobs", ":249"),
+        ("XREVRANGE jobs + - COUNT 1", "*1 *2 +250-0 *2 +n +250"),
+        ("XPENDING jobs workers", "*4 :1 +3-0 +3-0 *1 *2 +ana +1"),
+        ("EVALSHA 61636018f4e6b5817b89791bbed242f93fa089e3 1 visits", ":2"),
+        ("LRANGE list 0 -1", "*1 +b"),
+        ("CONFIG GET notify-keyspace-events", "*2 +notify-keyspace-events +xE"),
+    ] {
+        assert_eq!(client.request(command).join(" "), reply, "{command}");
+    }
+}

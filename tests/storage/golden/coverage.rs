@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::{pins, root};
 
 /// The golden files for the enums under each path. The first match counts.
-const AREAS: [(&str, &[&str]); 9] = [
+const AREAS: [(&str, &[&str]); 10] = [
     (
         "src/kv/snapshot",
         &[
@@ -16,10 +16,12 @@ const AREAS: [(&str, &[&str]); 9] = [
             "snapshot_v3.txt",
             "snapshot_v4.txt",
             "snapshot_v5.txt",
+            "snapshot_v6.txt",
             "snapshot_replies.txt",
         ],
     ),
-    ("src/kv/collections", &["snapshot_v5.txt"]),
+    ("src/kv/collections", &["snapshot_v5.txt", "snapshot_v6.txt"]),
+    ("src/kv/store", &["snapshot_v6.txt"]),
     ("src/kv", &["commands.txt"]),
     ("src/raft", &["messages.txt"]),
     ("src/gateway", &["messages.txt"]),

@@ -3,7 +3,8 @@
 
 use raft_server::kv::cluster::ClusterVersion;
 use raft_server::kv::command::{
-    Action, Bytes, Call, Command, Database, Proposal, RequestId, Statement, Write,
+    Action, Bytes, Call, Command, Database, Proposal, RequestId, ScriptAction, ScriptCall,
+    Statement, Write,
 };
 use raft_server::kv::snapshot::{self, Restore};
 use raft_server::kv::users::UsersError;
@@ -51,6 +52,7 @@ fn apply(machine: &mut StateMachine, entry: &str) -> String {
                     encoding::encode_proposal(serde_json::from_str(json).expect(json), revision)
                 }
                 Some(("call", words)) => encoding::encode_proposal(call(words), revision),
+                Some(("eval", json)) => encoding::encode_proposal(eval(json), revision),
                 _ => encoding::encode_as(&serde_json::from_str(json).expect(json), revision),
             };
             encoding::tag(&mut command, request, low_water_mark);
@@ -83,6 +85,12 @@ fn call(line: &str) -> Proposal {
         },
         words => Proposal::Single(statement(words)),
     }
+}
+
+fn eval(json: &str) -> Proposal {
+    let (text, keys, arguments) = serde_json::from_str(json).expect(json);
+    let call = ScriptAction::Run(Box::new(ScriptCall::of_text(text, keys, arguments)));
+    Proposal::Single(Statement { database: Database::FIRST, action: Action::Script(call) })
 }
 
 fn items(machine: &StateMachine) -> Vec<Vec<u8>> {

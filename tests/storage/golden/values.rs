@@ -8,7 +8,7 @@ use raft_server::gateway::message::GatewayMessage;
 use raft_server::kv::cluster::{ClusterState, Control};
 use raft_server::kv::command::{
     Action, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Operation,
-    Proposal, Query, RequestId, SetReply, Write,
+    Proposal, Query, RequestId, ScriptAction, SetReply, Write,
 };
 use raft_server::kv::encoding;
 use raft_server::kv::roster::{RosterChange, State};
@@ -53,6 +53,16 @@ fn check_frame(pin: &Pin, differences: &mut Differences) {
     }
 }
 
+/// The type is private, so it is checked in the place of the source of the pinned call.
+fn check_script_source(pin: &Pin, differences: &mut Differences) {
+    let call = pins("commands.txt").into_iter().find(|it| it.label == "ScriptAction::Run");
+    let mut call = call.expect("a pinned call");
+    call.json = call.json.replace(r#""Table""#, &pin.json);
+    let after_digest = 1 + 20;
+    call.bytes.splice(after_digest..=after_digest, pin.bytes.iter().copied());
+    check::<ScriptAction>(&call, differences);
+}
+
 #[test]
 fn values_keep_their_bytes() {
     let mut differences = Differences::default();
@@ -69,6 +79,8 @@ fn values_keep_their_bytes() {
             "Operation" => check::<Operation>,
             "Write" => check::<Write>,
             "Action" => check::<Action>,
+            "ScriptAction" => check::<ScriptAction>,
+            "ScriptSource" => check_script_source,
             "Proposal" => check::<Proposal>,
             "Control" => check::<Control>,
             "ClusterState" => check::<ClusterState>,
