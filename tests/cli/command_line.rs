@@ -36,13 +36,14 @@ fn help_lists_the_exit_codes() {
 #[test]
 fn the_manual_names_only_options_that_exist() {
     /// Options of other programs.
-    const OTHERS: [&str; 28] = [
+    const OTHERS: [&str; 29] = [
         "against",
         "always",
         "dirty",
         "durable",
         "exclude",
         "features",
+        "kills",
         "ignore-encoding",
         "host",
         "ignored",

@@ -64,10 +64,13 @@ impl Server {
 
     /// Raises the cluster version to 5. That takes one entry.
     pub fn upgrade(&mut self) {
-        let (index, raise) =
-            (self.machine.applied_index() + 1, Control::RaiseVersion(ClusterVersion::V5));
+        self.upgrade_to(ClusterVersion::V5);
+    }
+
+    pub fn upgrade_to(&mut self, version: ClusterVersion) {
+        let (index, raise) = (self.machine.applied_index() + 1, Control::RaiseVersion(version));
         self.machine.apply_control(index, 0, &raise, &mut Vec::new());
-        self.session.set_cluster_version(ClusterVersion::V5);
+        self.session.set_cluster_version(version);
     }
 
     pub fn upgraded() -> Server {

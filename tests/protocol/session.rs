@@ -409,8 +409,9 @@ fn the_examples_in_help_are_valid_commands() {
         let more = replies(format!("HELP {}\n", spec.name));
         for example in more.lines().filter_map(|line| line.strip_prefix("+Example: ")) {
             let mut client = session();
-            client.set_cluster_version(ClusterVersion::V5);
-            for typed in example.split(", then ").flat_map(|part| part.split(", ")) {
+            client.set_cluster_version(ClusterVersion::LATEST);
+            let separator = if example.starts_with("EVAL") { ", then " } else { ", " };
+            for typed in example.split(", then ").flat_map(|part| part.split(separator)) {
                 let input = next(&mut client, &format!("{typed}\n"));
                 client.complete_watch(Some((1, vec![true])));
                 assert!(!matches!(input, Step::Reply(Reply::Error(_))), "{typed}: {input:?}");

@@ -74,11 +74,11 @@ pub(super) const COMMANDS: &[Spec] = commands! {
         [TIME milliseconds] [RETRYCOUNT n] [FORCE] [JUSTID] [LASTID id]", at_least(5),
         Shrink(pending::claim),
         [Write Stream Fast] [At(0): ReadAndWrite],
-        "gives those of the pending entries that have been idle long enough to the consumer";
+        "gives the consumer those of the pending entries that are idle long enough";
     "XAUTOCLAIM" "key group consumer min-idle-time first [COUNT n] [JUSTID]", at_least(5),
         Shrink(pending::claim_from),
         [Write Stream Fast] [At(0): ReadAndWrite],
-        "like XCLAIM from an id on; returns the next id, the entries, and the deleted ids";
+        "like XCLAIM from an id on; returns the next id, the entries and deleted ids";
     "XINFO" "STREAM|GROUPS|CONSUMERS|HELP [key] [argument ...]", at_least(1), Read(info::describe),
         [Read Stream Slow] [At(1): Read],
         "describes a stream, its groups, or the consumers of a group";

@@ -65,7 +65,8 @@ fn the_default_seeds_run_scripts_groups_and_blocking_pops() {
     for seed in (0..100).filter(has_jobs) {
         let mut world = World::new(Plan::draw(seed, None, Kinds::ALL), Trace::off());
         let mut was_at_5 = false;
-        while world.stats.steps < 4_000 {
+        let is_upgrading = |world: &World| world.hosts_at(ClusterVersion::V6) == 0;
+        while world.stats.steps < if is_upgrading(&world) { 15_000 } else { 4_000 } {
             assert_eq!(world.step(), Ok(()), "seed {seed}");
             was_at_5 |= world.hosts_at(ClusterVersion::V5) != world.hosts_at(ClusterVersion::V6);
         }

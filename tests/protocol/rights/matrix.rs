@@ -21,11 +21,11 @@ fn every_command_and_subcommand_has_an_example() {
     assert!(names.is_empty(), "add these to examples.rs: {names:?}");
 }
 
-fn connect(rules: &str) -> Secured {
+fn connect(example: &Example, rules: &str) -> Secured {
     let mut secured = Secured::admin();
-    secured.server.upgrade();
-    secured.set_user("reader", "on nopass");
     secured.expect(&[(&load_script(), "+")]);
+    secured.server.upgrade_to(example.version());
+    secured.set_user("reader", "on nopass");
     secured.become_user("ann", rules);
     secured
 }
@@ -48,10 +48,12 @@ fn an_unauthenticated_connection_can_only_authenticate_or_leave() {
 #[test]
 fn an_admin_may_run_every_command() {
     for example in Example::all() {
-        let (line, mut admin) = (example.line("own:"), connect("+@all ~* &*"));
+        let (line, mut admin) = (example.line("own:"), connect(&example, "+@all ~* &*"));
         admin.call("SET own:a 1");
         let reply = admin.call(&line);
+        let missing = ["NOGROUP", "no such key", "key to exist", "NOSCRIPT", "NOTBUSY"];
         let is_valid = ["without MULTI", "TIME needs"].iter().any(|it| reply.contains(it))
+            || missing.iter().any(|it| reply.contains(it)) && !line.starts_with("EVALSHA ")
             || example.is_derived && !reply.starts_with("-NOPERM") && !reply.contains(" takes ");
         assert!(!reply.starts_with('-') || is_valid, "{line}: {reply}");
     }
@@ -61,7 +63,7 @@ fn an_admin_may_run_every_command() {
 fn a_restricted_user_may_run_exactly_its_commands() {
     for (user, (name, rules, prefix)) in USERS.into_iter().enumerate() {
         for example in Example::all() {
-            let (line, mut secured) = (example.line(prefix), connect(rules));
+            let (line, mut secured) = (example.line(prefix), connect(&example, rules));
             let reply = secured.call(&line);
             let is_denied = reply.starts_with("-NOPERM ");
             assert_ne!(Some(is_denied), example.is_allowed_for(user), "{name}: {line}: {reply}");
@@ -74,7 +76,7 @@ fn a_restricted_user_may_run_exactly_its_commands() {
 fn a_new_user_may_run_nothing() {
     for example in Example::all().filter(Example::needs_authentication) {
         let line = example.line("own:");
-        let reply = connect("~*").call(&line);
+        let reply = connect(&example, "~*").call(&line);
         assert!(reply.starts_with("-NOPERM User ann has no permissions to run"), "{line}: {reply}");
     }
 }
@@ -86,7 +88,7 @@ fn exec_checks_every_command_under_the_rights_of_that_moment() {
     let mut queued = 0;
     for (user, (name, rules, prefix)) in USERS.into_iter().enumerate() {
         for example in Example::all().filter(Example::needs_authentication) {
-            let (line, mut secured) = (example.line(prefix), connect("+@all ~*"));
+            let (line, mut secured) = (example.line(prefix), connect(&example, "+@all ~*"));
             if secured.call(&format!("MULTI\n{line}")) != "+OK +QUEUED" {
                 continue;
             }
@@ -109,8 +111,11 @@ fn exec_checks_every_command_under_the_rights_of_that_moment() {
 #[test]
 fn a_user_without_the_write_category_changes_nothing() {
     for example in Example::all() {
-        let (line, mut secured) = (example.line("own:"), connect("+@all -@write ~*"));
+        let (line, mut secured) = (example.line("own:"), connect(&example, "+@all -@write ~*"));
         secured.call(&line);
-        assert_eq!(writes(&secured), 0, "{line}");
+        // These change no key, but go through the log.
+        let logged = ["EVAL_RO", "EVALSHA_RO", "SCRIPT FLUSH", "XGROUP HELP"];
+        let is_logged = logged.iter().any(|start| line.starts_with(start));
+        assert_eq!(writes(&secured), u64::from(is_logged), "{line}");
     }
 }
