@@ -40,7 +40,8 @@ impl Exceeded {
             Exceeded::Space => {
                 return Outcome::error(&format!(
                     "NOSPACE the {request} would add data, and the store is at limits.store_bytes \
-                     or a disk is full; nothing was executed, reads still work, deletions free space"
+                     or a disk is full; nothing was executed, reads still work, deletions free \
+                     space"
                 ));
             }
         };

@@ -24,6 +24,7 @@ mod tests;
 
 use std::cell::OnceCell;
 
+pub(super) use self::log::ScriptLog;
 use super::command::{
     Action, Bytes, Database, Outcome, Proposal, ScriptAction, ScriptCall, ScriptDigest,
     ScriptSource, Statement, digest_from_hex, digest_to_hex,
@@ -38,7 +39,6 @@ use crate::limits::{
 use crate::lua;
 use flags::Flags;
 use host::ScriptHost;
-pub(super) use log::ScriptLog;
 
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 

@@ -1,4 +1,4 @@
-//! The checks prove nothing about collections and job queues unless the runs reach these situations.
+//! The checks prove nothing about collections and job queues unless the runs reach these cases.
 
 use std::collections::BTreeSet;
 

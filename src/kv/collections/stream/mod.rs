@@ -138,7 +138,7 @@ impl Stream {
         true
     }
 
-    /// Removes the oldest blocks that hold nothing to keep, with up to `removed_max` entries in all.
+    /// Removes the oldest blocks that hold nothing to keep, up to `removed_max` entries in all.
     pub(in crate::kv) fn trim_blocks(&mut self, keep: Keep, removed_max: usize) {
         let len_min = self.len().saturating_sub(removed_max);
         while let Some((base, block)) = self.0.blocks.get_min() {

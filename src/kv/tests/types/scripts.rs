@@ -211,8 +211,9 @@ fn a_snapshot_holds_the_scripts_and_any_cached_result() {
     let mut client = Client::new();
     client.script(ScriptAction::load("return 1".into()));
     let shapes = "redis.setresp(3)
-        return {{ok = 'a'}, {err = 'B c'}, true, {big_number = '1'}, {double = 0/0}, {map = {a = 1}},
-                {set = {a = true}}, {verbatim_string = {format = 'txt', string = 'a'}}}";
+        return {{ok = 'a'}, {err = 'B c'}, true, {big_number = '1'}, {double = 0/0},
+                {map = {a = 1}}, {set = {a = true}},
+                {verbatim_string = {format = 'txt', string = 'a'}}}";
     let deep = "local list = {ok = 'a'} for _ = 1, ARGV[1] do list = {list} end return list";
     let nested =
         |depth: usize| ScriptCall { arguments: vec![depth.to_string().into()], ..eval(deep) };

@@ -27,7 +27,8 @@ fn entries_are_added_listed_and_removed() {
         XADD s 0-* a 1 b "" => 0-1
         XADD s 5-* a 2 b 3 => 5-0
         XADD s 5-* c \xff => 5-1
-        XADD s 5-1 a 1 => -ERR The ID specified in XADD is equal or smaller than the target stream top item
+        XADD s 5-1 a 1 => -ERR The ID specified in XADD is equal or smaller than the \
+            target stream top item
         XADD s 6 a 1 b => -ERR wrong number of arguments for 'xadd' command
         XRANGE s - + => [[0-1 [a 1 b ""]] [5-0 [a 2 b 3]] [5-1 [c \xff]]]
         XRANGE s (5-0 5 => [[5-1 [c \xff]]]
@@ -82,7 +83,8 @@ fn an_entry_is_pending_for_one_consumer_until_it_is_acknowledged() {
     with_entries(4).check(
         "XREADGROUP GROUP g ana COUNT 1 STREAMS s s > > => Keyed[s [[1-0 [n 1]]] s [[2-0 [n 2]]]]
         XREADGROUP GROUP g bob COUNT 1 NOACK STREAMS s > => Keyed[s [[3-0 [n 3]]]]
-        XINFO GROUPS s => [Map[name g consumers :2 pending :2 last-delivered-id 3-0 entries-read :3 lag :1]]
+        XINFO GROUPS s => [Map[name g consumers :2 pending :2 last-delivered-id 3-0 \
+            entries-read :3 lag :1]]
         XREADGROUP GROUP g bob STREAMS s > => Keyed[s [[4-0 [n 4]]]]
         XREADGROUP GROUP g bob STREAMS s > => _list
         XDEL s 1

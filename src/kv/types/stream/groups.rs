@@ -9,7 +9,7 @@ use crate::kv::types::support::{Arguments, Class, Executed, Failure, Writer, fla
 pub(super) const SUBCOMMANDS: &[Subcommand] = &[
     Subcommand {
         usage: "CREATE key group id|$ [MKSTREAM] [ENTRIESREAD n]",
-        summary: "    Creates a group that reads the entries after the id, and with MKSTREAM the key.",
+        summary: "    Creates a group that reads the entries after the id. MKSTREAM adds the key.",
     },
     Subcommand {
         usage: "SETID key group id|$ [ENTRIESREAD n]",

@@ -76,8 +76,8 @@ pub(crate) struct TypedProfile {
     /// The share of scripts among the writes, and that of the calls on channels.
     scripts: PerTenThousand,
     channels: PerTenThousand,
-    /// The probability of the usual choice of a database, a key, a group or a kind of write. Without
-    /// it, a group would rarely last long enough for a claim, and waiters would rarely compete.
+    /// The probability of the usual choice of a database, a key, a group or a kind of write.
+    /// Without it, a group would rarely last until a claim, and waiters would rarely compete.
     focus: PerTenThousand,
     /// The ids of stream entries in the latest replies, which clients acknowledge or delete.
     recent_ids: VecDeque<String>,

@@ -1,4 +1,4 @@
-//! The model's scripts: the table of those that are known, and what each one does. No Lua runs here.
+//! The model's scripts: the table of known ones, and what each one does. No Lua runs here.
 
 use std::collections::BTreeMap;
 
