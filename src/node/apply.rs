@@ -31,19 +31,20 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
             server::execute_with_events(&mut machine, &mut tasks, clock, bounds, &mut handoff);
         let cluster = machine.cluster().clone();
         let (applied_index, memory_bytes) = (machine.applied_index(), machine.memory_bytes());
-        let users = machine.users().clone();
+        let (users, channels) = (machine.users().clone(), machine.channels().clone());
         let earlier = if executed.restored_at.is_some() { 0 } else { earlier_expirations };
         node.expired_keys.fetch_add(machine.expirations() - earlier, Relaxed);
         node.key_counts.update(&machine);
         node.clients.settings.scripts.follow(&mut machine);
         node.clients.settings.observe_notifications(machine.notifications());
-        node.pubsub.append(&mut events, &machine, executed.restored_at);
         let is_restored = executed.restored_at.is_some();
         node.waiters.update_if_any(|waiters| waiters.observe(&machine, &events, is_restored));
         drop(machine);
         node.clients.settings.store_bytes.store(executed.store.memory_bytes(), Relaxed);
         node.clients.version().raise(cluster.version());
         users::publish(node, users, Index(applied_index));
+        // After the users, so that nobody gets a message or a change that follows a revocation.
+        node.pubsub.append(&mut events, channels, executed.restored_at);
         let mut subscribers = executed.restored_at.map_or(Vec::new(), |at| node.changes.reset(at));
         subscribers.extend(node.changes.append(events, applied_index, compacted_index.0));
 

@@ -96,8 +96,10 @@ fn carry_out(node: &Node, waiters: &mut Waiters, answers: &mut Vec<Answered>) ->
 
 /// `None` if the client has disconnected or has lost its right. Its wait is then over.
 fn admit(client: &Client, request: WaiterRequest) -> Option<Submission> {
+    let now = Instant::now();
+    client.with_connection(|connection| connection.block_if_delayed(now));
     client.abort_if_waiter_is_gone();
-    let admit = |it: &mut Connection| it.admit_for_wait(&request.statement, Instant::now());
+    let admit = |it: &mut Connection| it.admit_for_wait(&request.statement, now);
     let (slot, revision) = client.with_connection(admit)?;
     Some((client.id, slot, request.encode(revision)))
 }

@@ -18,6 +18,7 @@ use crate::kv::command::{Bytes, Effect, Event};
 use crate::kv::glob;
 use crate::kv::store::{SubscriptionChange, SubscriptionKind};
 use crate::limits::PATTERN_STEPS_MAX;
+use crate::node::blocking;
 use crate::node::client::{Client, ClientSocket, Connection, Flushed};
 use crate::node::context::Node;
 use crate::node::shared::pubsub::{Item, SubscriberIndex};
@@ -227,6 +228,10 @@ impl<'a> Publisher<'a> {
             }
             if client.with_connection(|connection| connection.end_subscriptions(reason)) {
                 self.log_disconnection(&client, reason);
+                // In RESP3 it may be in a BLPOP, which would keep the connection open.
+                if client.with_connection(|connection| connection.waiting_slot().is_some()) {
+                    blocking::unblock(node, client.id, false);
+                }
                 self.send(&client);
                 // A driver that is blocked in a read would not notice.
                 if client.with_connection(|connection| connection.is_drained()) {

@@ -141,7 +141,7 @@ impl Queues {
         for event in events {
             if event.effect == Effect::Gap {
                 gaps.insert(event.database);
-            } else {
+            } else if !event.is_message() {
                 let hash = crc32fast::hash(&event.key);
                 changed.extend(sources_with(&self.queues, hash).next().map(|_| hash));
             }

@@ -218,6 +218,30 @@ fn a_wait_outlasts_the_deadline_and_a_snapshot_but_not_a_partition() {
 }
 
 #[test]
+#[ignore = "keeps a server cut off for a while"]
+fn a_client_that_disconnects_before_its_server_has_caught_up_pops_nothing() {
+    let cluster = Cluster::prepare(3);
+    cluster.set("teaching", "faults = true");
+    cluster.start_all();
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let [mut writer, mut observer] = [leader, follower].map(|id| operator(&cluster, id));
+    let mut client = open(&cluster, follower, Protocol::Resp);
+    let id = client.integer("CLIENT ID");
+    observer.request(&format!("FAULT PARTITION {follower}"));
+    client.send(&Protocol::Resp.encode("BLPOP q 0"));
+    drop(client);
+    // The test is about a read that takes long, so here time itself is the condition.
+    std::thread::sleep(Duration::from_millis(500));
+    assert_eq!(writer.integer("RPUSH q a"), 1);
+    observer.request("FAULT HEAL");
+    wait_for("the end of the connection", REPLY_TIMEOUT, || {
+        let list = observer.request(&format!("CLIENT LIST ID {id}")).concat();
+        (!list.contains(" flags=")).then_some(())
+    });
+    assert_eq!(cluster.client(follower).retry("LPOP q"), "+a");
+}
+
+#[test]
 #[ignore = "opens hundreds of connections"]
 fn many_waiters_need_no_threads_and_one_push_costs_one_pop() {
     const WAITERS: usize = 800;

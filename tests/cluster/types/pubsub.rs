@@ -2,7 +2,9 @@
 
 use std::io::{self, Read};
 
-use crate::support::{Cluster, Connection, LEADER_TIMEOUT, Protocol, REPLY_TIMEOUT, wait_for};
+use crate::support::{
+    Cluster, Connection, Driver, LEADER_TIMEOUT, Protocol, REPLY_TIMEOUT, wait_for,
+};
 
 fn open(cluster: &Cluster, id: usize) -> Connection {
     Connection::open(&cluster.address(id))
@@ -89,6 +91,22 @@ fn in_resp3_a_pipeline_sees_its_own_subscriptions_even_while_the_store_is_full()
     assert!(output.find(message) < output.find("unsubscribe"), "{output}");
     let rest = ":0 >3 $9 subscribe $1 c :1 :1 >3 $11 unsubscribe $1 c :0 :0 +OK ";
     assert!(output.replace(message, "").ends_with(rest), "{output}");
+}
+
+#[test]
+fn a_subscriber_that_would_miss_a_message_is_disconnected_even_while_it_is_blocked() {
+    let cluster = Cluster::start(1);
+    let _idle = Driver::Polling.select(&cluster);
+    let (mut writer, mut client) = (publisher(&cluster, 1), open(&cluster, 1));
+    let slow_pattern = format!("PSUBSCRIBE *{}b*", "?".repeat(4000));
+    let requests = ["HELLO 3", &slow_pattern, "BLPOP q 0"];
+    client.send(&requests.map(|it| Protocol::Resp.encode(it)).concat());
+    wait_for("a blocked client", REPLY_TIMEOUT, || {
+        call(&mut writer, "INFO clients").contains("blocked_clients:1").then_some(())
+    });
+    assert_eq!(writer.call("CONFIG SET notify-keyspace-events K$"), "+OK");
+    assert_eq!(writer.call(&format!("SET {} 1", "a".repeat(8000))), "+OK");
+    assert!(client.read_to_end().ends_with(":1\r\n_\r\n"));
 }
 
 /// Without the rule, the two threads race, and the PUBLISH wins now and then.

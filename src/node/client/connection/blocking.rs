@@ -4,7 +4,7 @@
 //! has ended. The server's [`Waiters`](crate::server::blocking::Waiters) decide what happens in
 //! between. The connection only checks that its client still has the right to each attempt.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::{Action, Blocked, Connection, Phase};
 use crate::gateway::{Answer, Slot};
@@ -14,6 +14,9 @@ use crate::limits::WAITED_KEYS_MAX;
 use crate::node::client::reply_queue::{Place, Response};
 use crate::protocol::{ClientRequest, InvalidRequest, Protocol, Reply};
 use crate::server::Unhealthy;
+
+/// A client counts as blocked once a request of its wait has taken this long.
+const DELAY_MAX: Duration = Duration::from_millis(100);
 
 /// A blocking command that is ready to begin.
 #[derive(Debug, PartialEq, Eq)]
@@ -34,7 +37,7 @@ pub(super) struct Wait {
     is_line_client: bool,
     /// The keys had nothing for the client.
     is_blocked: bool,
-    /// When the last attempt of a blocked client began.
+    /// When the last request of the wait began, apart from its first.
     woken_at: Option<Instant>,
     /// The socket has been probed since the input ended.
     is_probed: bool,
@@ -49,6 +52,13 @@ pub enum HalfClose {
     Probe,
     /// The socket has been probed, and fails if nobody listens.
     IsProbed,
+}
+
+impl Wait {
+    /// The slot of the command, unless it has begun.
+    pub(super) fn slot_before_start(&self) -> Option<Slot> {
+        self.command.as_ref().map(|_| self.slot)
+    }
 }
 
 /// The database and the call of a request that may have to wait.
@@ -86,7 +96,9 @@ impl Connection {
     pub(super) fn advance_wait(&mut self) -> Option<Action> {
         let Some(Blocked::Wait(wait)) = &mut self.blocked else { return None };
         let slot = wait.slot;
-        if !self.replies.has_reached(slot) {
+        // The gateway's answer to a SUBSCRIBE can follow the confirmation, and the waiter would
+        // take it for its own.
+        if !self.replies.has_reached(slot) || self.subscriber.has_pending() {
             return Some(Action::Wait);
         }
         let Some((database, call)) = wait.command.take() else {
@@ -136,6 +148,14 @@ impl Connection {
     pub fn block(&mut self) {
         if let Some(wait) = self.wait_mut() {
             wait.is_blocked = true;
+        }
+    }
+
+    /// Call it before the next request of a wait. The read that precedes blocking can take as long
+    /// as an election. A client that has disconnected meanwhile must not pop what was pushed since.
+    pub fn block_if_delayed(&mut self, now: Instant) {
+        if self.wait().and_then(|wait| wait.woken_at).is_some_and(|at| now >= at + DELAY_MAX) {
+            self.block();
         }
     }
 

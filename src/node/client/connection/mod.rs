@@ -288,8 +288,9 @@ impl Connection {
     }
 
     fn drain(&mut self, now: Instant) -> Action {
+        self.drop_unstarted_request();
         if !self.is_drained() {
-            return Action::Wait;
+            return self.run_local_step().unwrap_or(Action::Wait);
         }
         if self.phase == (Phase::Draining { then_linger: true }) {
             self.phase = Phase::Lingering { deadline: now + LINGER, discarded_bytes: 0 };
@@ -297,6 +298,24 @@ impl Connection {
         }
         self.phase = Phase::Closed;
         Action::Continue
+    }
+
+    /// The end of a subscription can close the connection while its last request waits for the
+    /// earlier ones. Only `parse` starts such a request, so it gets no reply.
+    fn drop_unstarted_request(&mut self) {
+        let slot = match &self.blocked {
+            Some(
+                Blocked::EarlierReplies(slot, _)
+                | Blocked::Select(slot, _)
+                | Blocked::BeforeAuthentication(slot, _),
+            ) => Some(*slot),
+            Some(Blocked::Wait(wait)) => wait.slot_before_start(),
+            _ => None,
+        };
+        if let Some(slot) = slot {
+            self.blocked = None;
+            self.replies.respond(slot, Response::none());
+        }
     }
 
     // ---- Answers in. ----
@@ -428,7 +447,8 @@ impl Connection {
     /// Whether the server can stop without losing a reply. Unsent changes of a FEED and messages do
     /// not count, because their client resumes at another server.
     pub fn is_idle(&self) -> bool {
-        let listens = self.feed.is_some() || self.has_subscribed();
+        let listens = self.feed.is_some()
+            || self.has_subscribed() && self.session.has_replicated_subscriptions();
         self.is_drained() || (listens && self.replies.is_answered())
     }
 

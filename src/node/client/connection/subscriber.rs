@@ -225,6 +225,11 @@ impl Subscriber {
         });
     }
 
+    /// Whether a change lacks its confirmation or the gateway's answer.
+    pub(super) fn has_pending(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
     fn make_provisional(&mut self) {
         self.is_provisional = true;
         self.status.has_provisional.store(true, Relaxed);

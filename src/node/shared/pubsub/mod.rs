@@ -24,7 +24,7 @@ use super::notifier::{Notifier, Wakeups, notifier};
 use crate::gateway::ClientId;
 use crate::kv::StateMachine;
 use crate::kv::command::{Effect, Event};
-use crate::kv::store::Host;
+use crate::kv::store::{Channels, Host};
 use crate::limits::{
     CLOSED_SUBSCRIBERS_PER_ENTRY_MAX, MESSAGE_OVERHEAD_BYTES, UNDELIVERED_BYTES_MAX,
 };
@@ -90,14 +90,9 @@ impl PubSub {
         }
     }
 
-    /// Moves the messages and the changes of subscriptions from `events` to the queue. `machine` is
-    /// the state after the events. Call it before the next batch can start.
-    pub fn append(
-        &self,
-        events: &mut Vec<Event>,
-        machine: &StateMachine,
-        restored_at: Option<u64>,
-    ) {
+    /// Moves the messages and the changes of subscriptions from `events` to the queue. `channels`
+    /// is the table after the events. Call it before the next batch can start.
+    pub fn append(&self, events: &mut Vec<Event>, channels: Channels, restored_at: Option<u64>) {
         if restored_at.is_none() && !events.iter().any(Event::is_message) {
             return;
         }
@@ -123,7 +118,7 @@ impl PubSub {
         }
         queue.items.extend(restore.map(|_| Item::Restored));
         if restored_at.is_some() {
-            let mut clients: Vec<u64> = machine.channels().clients(self.status.host).collect();
+            let mut clients: Vec<u64> = channels.clients(self.status.host).collect();
             clients.dedup();
             queue.items.push(Item::Recorded(clients));
         }
@@ -133,7 +128,7 @@ impl PubSub {
             self.publisher.0.notify();
         }
         if has_changed {
-            *self.hosts.lock() = machine.channels().hosts();
+            *self.hosts.lock() = channels.hosts();
         }
     }
 

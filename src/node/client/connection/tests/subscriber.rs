@@ -1,6 +1,6 @@
 //! Published messages.
 
-use super::{Driver, driver};
+use super::{Action, Driver, driver};
 use crate::gateway::{Answer, Slot};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::Outcome;
@@ -85,4 +85,50 @@ fn only_a_subscriber_that_does_not_read_is_too_slow() {
         driver.connection.push(&message);
     }
     assert!(driver.connection.is_too_slow_for_messages(0));
+}
+
+/// A RESP3 client that has sent SUBSCRIBE, in slot 1, and these requests.
+fn subscribing_before(requests: &[&str]) -> Driver {
+    let encode = |request: &&str| {
+        let words = request.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len()));
+        format!("*{}\r\n{}", request.split(' ').count(), words.collect::<String>())
+    };
+    let input: String = ["HELLO 3", "SUBSCRIBE c"].iter().chain(requests).map(encode).collect();
+    let mut driver = at_version_6();
+    driver.receive(&input);
+    assert_eq!(driver.slots()[0], 1);
+    driver
+}
+
+#[test]
+fn a_wait_begins_only_when_the_gateway_has_answered_an_earlier_subscription() {
+    let mut driver = subscribing_before(&["BLPOP q 0"]);
+    assert!(driver.connection.confirm(1));
+    assert_eq!(driver.receive(""), Action::Wait);
+    driver.connection.complete(Slot(1), Answer::Done(Outcome::Done));
+    assert!(matches!(driver.receive(""), Action::Join(_)));
+}
+
+#[test]
+fn a_failed_subscription_closes_the_connection_whatever_waits_behind_it() {
+    let exec = ["MULTI", "INCR n", "SELECT 1", "EXEC"];
+    for requests in [&["BLPOP q 0"][..], &["SELECT 1"], &["INFO"], &["AUTH a b"], &exec] {
+        let mut driver = subscribing_before(requests);
+        driver.connection.complete(Slot(1), Answer::Unknown);
+        if let Some(&slot) = driver.slots().get(1) {
+            let replies = Outcome::List(vec![Outcome::Integer(1), Outcome::Done]);
+            driver.connection.complete(Slot(slot), Answer::Done(replies));
+        }
+        while driver.receive("") == Action::Continue {}
+        assert!(driver.send().contains("-UNKNOWN"), "{requests:?}");
+        assert!(driver.connection.is_closed(), "{requests:?}");
+    }
+}
+
+#[test]
+fn a_stopping_server_sends_the_replies_of_a_former_subscriber() {
+    let mut driver = subscribing_before(&["UNSUBSCRIBE", "INCR n"]);
+    assert!(driver.connection.confirm(1) && driver.connection.confirm(2));
+    driver.answer(3, 1);
+    assert!(!driver.connection.is_idle());
 }
