@@ -110,6 +110,11 @@ const INVALID_REQUESTS: &[(&str, &str, &str)] = &[
         "ERR unknown subcommand 'NO-EVICT'. Try HELP CLIENT.",
     ),
     (
+        "XINFO NOW",
+        "ERR XINFO: unknown subcommand NOW; see HELP XINFO",
+        "ERR unknown subcommand 'NOW'. Try XINFO HELP.",
+    ),
+    (
         "SET k v YY",
         "ERR SET: expected NX, XX, IFEQ old, IFNE old, IFVER n, GET, EX s, PX ms, EXAT s, \
          PXAT ms or KEEPTTL, got YY",

@@ -8,7 +8,7 @@
 use std::mem;
 
 use super::flags::Flags;
-use super::{OUT_OF_MEMORY, ScriptLog, convert};
+use super::{OUT_OF_MEMORY, ScriptLog, convert, cost};
 use crate::kv::command::{
     AclCategory, Action, Bytes, Database, Outcome, ScriptLimits, Statement, parse_integer,
 };
@@ -151,6 +151,13 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
             )));
         }
         let database = self.progress.database.unwrap_or(self.caller.database);
+        let store = self.databases.get(database);
+        // A client's MEMORY USAGE differs between servers, and a script could store it.
+        if let ("MEMORY", Action::Call(call)) = (parsed.name, &parsed.action) {
+            let bytes = call.keys().find_map(|(key, _)| store.nominal_bytes_of(key));
+            return Ok(bytes.map_or(Outcome::Nothing, |it| Outcome::Integer(it.cast_signed())));
+        }
+        cost::charge(self.execution, store, &parsed, bytes)?;
         if parsed.writes {
             self.admit_write(&parsed)?;
             if parsed.action.needs_space() {

@@ -11,11 +11,13 @@
 //! |---|---|
 //! | `mod.rs` | EVAL and SCRIPT |
 //! | `host.rs` | the commands of a running script |
+//! | `cost.rs` | what a script pays for commands that are slow to repeat |
 //! | `convert.rs` | outcomes as a script sees them, and its result as an outcome |
 //! | `flags.rs` | the line `#!lua flags=…` |
 //! | `log.rs` | the messages of `redis.log` |
 
 mod convert;
+mod cost;
 mod flags;
 mod host;
 mod log;

@@ -141,6 +141,8 @@ struct Mark {
     /// The effects that the events before the mark had then, if they have been replaced since.
     replaced: BTreeMap<usize, Effect>,
     published_bytes_left: Option<usize>,
+    /// The keys and the bytes that flushes and swaps could still list.
+    listed_left: (usize, usize),
 }
 
 impl<'a> EntryContext<'a> {
@@ -182,12 +184,14 @@ impl<'a> EntryContext<'a> {
     /// Sets the point that `roll_back_to_mark` returns to, in place of any earlier one.
     pub(in crate::kv) fn mark(&mut self) {
         let (events, published_bytes_left) = (self.events.len(), self.published_bytes_left);
-        self.mark = Mark { events, replaced: BTreeMap::new(), published_bytes_left };
+        let listed_left = (self.listed_keys_left, self.listed_bytes_left);
+        self.mark = Mark { events, replaced: BTreeMap::new(), published_bytes_left, listed_left };
     }
 
     /// Undoes the events and messages since `mark`, because their writes have been rolled back.
     pub(in crate::kv) fn roll_back_to_mark(&mut self) {
-        let Mark { events, replaced, published_bytes_left } = mem::take(&mut self.mark);
+        let Mark { events, replaced, published_bytes_left, listed_left } =
+            mem::take(&mut self.mark);
         for (position, effect) in replaced {
             self.events[position].effect = effect;
         }
@@ -200,6 +204,7 @@ impl<'a> EntryContext<'a> {
         }
         self.indexed_end = self.indexed_end.min(events);
         self.published_bytes_left = published_bytes_left;
+        (self.listed_keys_left, self.listed_bytes_left) = listed_left;
     }
 
     /// Records a message, which every server delivers to its subscribers of `channel`.

@@ -33,6 +33,13 @@ impl Store {
         self.totals.bytes + keys * NOMINAL_KEY_BYTES + self.totals.elements * NOMINAL_ELEMENT_BYTES
     }
 
+    /// What a key adds to `nominal_bytes`, if it exists.
+    pub(in crate::kv) fn nominal_bytes_of(&self, key: &[u8]) -> Option<u64> {
+        let row = self.table.get(self.table.row_of(key)?);
+        let bytes = row.bytes() + NOMINAL_KEY_BYTES + row.elements() * NOMINAL_ELEMENT_BYTES;
+        self.unless_expired(row.found).map(|_| bytes)
+    }
+
     /// The memory that the keys and values take on this server, with their indexes. Tombstones,
     /// which are bounded, do not count. No outcome of a write may depend on it.
     pub fn memory_bytes(&self) -> u64 {

@@ -66,7 +66,7 @@ impl Row<'_> {
     }
 
     #[inline]
-    fn bytes(&self) -> u64 {
+    pub(super) fn bytes(&self) -> u64 {
         let value_bytes = match self.found.value {
             Value::String(string) => string.len(),
             Value::Collection(collection) => collection.bytes(),
@@ -75,7 +75,7 @@ impl Row<'_> {
     }
 
     #[inline]
-    fn elements(&self) -> u64 {
+    pub(super) fn elements(&self) -> u64 {
         if let Value::Collection(it) = self.found.value { it.len() as u64 } else { 0 }
     }
 }

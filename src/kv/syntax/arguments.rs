@@ -114,6 +114,18 @@ impl Arguments {
         parse_integer(&self.argument_of(name)?).ok_or(SyntaxError::NotInteger)
     }
 
+    /// The arguments of MEMORY USAGE: a key, and `SAMPLES count`. The size of a collection is known
+    /// without sampling, so the count is only checked.
+    pub(crate) fn sampled_key(&mut self) -> Result<Bytes, SyntaxError> {
+        let key = self.key()?;
+        while let Some(option) = self.next() {
+            if !is(&option, "SAMPLES") || self.number_of("SAMPLES")? < 0 {
+                return Err(self.unexpected("SAMPLES and a count of 0 or more", &option));
+            }
+        }
+        Ok(key)
+    }
+
     /// The error for an unknown option.
     pub(crate) fn unexpected(&self, expected: &str, got: &[u8]) -> SyntaxError {
         SyntaxError::Syntax(format!("{}: expected {expected}, got {}", self.command, excerpt(got)))

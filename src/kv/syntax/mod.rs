@@ -32,7 +32,7 @@ pub(crate) use row::{Keys, Parse, Row, Section};
 pub(crate) use table::ROWS;
 
 use super::cluster::ClusterVersion;
-use super::command::{AclCategory, Action, Bytes};
+use super::command::{AclCategory, Action, Arity, Bytes, Call};
 use super::types::{LISTED, NameIndex, TABLE};
 
 /// The commands of version 6 that act on a connection or on one server, whose reply differs
@@ -75,7 +75,7 @@ pub(crate) fn parse(
 ) -> Result<Parsed, ParseError> {
     let mut arguments = Arguments::new(words, sizes, version);
     let word = arguments.next().ok_or(ParseError::Unknown)?;
-    let Some(row) = find(&word, version) else {
+    let Some(row) = find(&word, version).or_else(|| memory_usage(&word, &arguments)) else {
         let exists = NOT_IN_SCRIPTS.split(' ').any(|name| is(&word, name));
         return Err(if exists { ParseError::NotInScripts } else { ParseError::Unknown });
     };
@@ -90,6 +90,18 @@ pub(crate) fn parse(
         _ => row.categories,
     };
     Ok(Parsed { name: row.name, writes: row.writes, categories, keys: row.keys, action })
+}
+
+/// The row of MEMORY USAGE, the only subcommand of MEMORY that is a data command.
+fn memory_usage(name: &[u8], arguments: &Arguments) -> Option<Row> {
+    if !is(name, "MEMORY") || !is(arguments.words().first()?, "USAGE") {
+        return None;
+    }
+    let parse = |mut arguments: Arguments| {
+        let words = vec![arguments.word(), arguments.sampled_key()?];
+        arguments.form(words)
+    };
+    Some(Row { arity: Arity::at_least(2), parse, ..Row::of(Call::spec_named(b"MEMORY")?) })
 }
 
 /// A call that is not listed is only a form of another command, and has no name of its own.

@@ -42,13 +42,7 @@ pub fn memory(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest
     let word = arguments.word();
     if is(&word, "USAGE") {
         check_arity(&arguments, "MEMORY USAGE", Arity::at_least(1))?;
-        let key = arguments.key()?;
-        // The size of a collection is known without sampling, so the count is only checked.
-        while let Some(option) = arguments.next() {
-            if !is(&option, "SAMPLES") || arguments.number_of("SAMPLES")? < 0 {
-                return Err(arguments.unexpected("SAMPLES and a count of 0 or more", &option));
-            }
-        }
+        let key = arguments.sampled_key()?;
         if arguments.has_calls() {
             return calls::form(&arguments, vec![word, key]);
         }

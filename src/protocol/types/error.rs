@@ -276,6 +276,11 @@ impl InvalidRequest {
             InvalidRequest::UnknownCommand { word, arguments, .. } => {
                 format!("ERR unknown command '{word}', with args beginning with: {arguments}")
             }
+            InvalidRequest::UnknownSubcommand { command, word }
+                if matches!(*command, "XGROUP" | "XINFO" | "PUBSUB") =>
+            {
+                format!("ERR unknown subcommand '{word}'. Try {command} HELP.")
+            }
             InvalidRequest::UnknownSubcommand { command, word } => {
                 format!("ERR unknown subcommand '{word}'. Try HELP {command}.")
             }

@@ -65,12 +65,15 @@ fn results_are_encoded(address: &str) {
 }
 
 fn rights_apply(admin: &mut Connection, user: &mut Connection) {
-    expect(admin, "ACL SETUSER ann on nopass +@scripting +get +set +publish ~a* %R~n &news", "+OK");
+    let rules = "on nopass +@scripting +get +set +publish +memory|usage ~a* %R~n &news";
+    expect(admin, &format!("ACL SETUSER ann {rules}"), "+OK");
     expect(user, "AUTH ann any", "+OK");
     let call = |words: &str| format!("EVAL \"return redis.call(unpack(ARGV))\" 0 {words}");
     let denied = "-ERR The user executing the script can't";
     expect(user, &call("SET a 1"), "+OK");
     expect(user, &call("SET n 1"), &format!("{denied} access"));
+    expect(user, &call("MEMORY USAGE a"), ":102");
+    expect(user, &call("MEMORY USAGE jobs"), &format!("{denied} access"));
     expect(user, &call("DEL a"), &format!("{denied} run"));
     expect(user, &call("SELECT 1"), &format!("{denied} run"));
     expect(user, &call("PUBLISH news m"), ":0");

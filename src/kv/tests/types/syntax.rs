@@ -22,7 +22,7 @@ fn only_a_data_command_of_the_version_has_a_name() {
         ("gett k", ParseError::Unknown),
         ("multi", ParseError::NotInScripts),
         ("CONFIG SET notify-keyspace-events KEA", ParseError::NotInScripts),
-        ("MEMORY USAGE k", ParseError::NotInScripts),
+        ("MEMORY STATS", ParseError::NotInScripts),
         ("hget h", ParseError::Arity),
     ] {
         assert_eq!(parsed(line), Err(error), "{line}");
