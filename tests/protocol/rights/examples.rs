@@ -2,7 +2,6 @@
 //! down here, and not derived from the command table that they test. Those of the data types'
 //! commands are made from their usage strings, which are independent of their rights.
 
-use raft_server::kv::cluster::ClusterVersion;
 use raft_server::protocol::commands::{COMMANDS, Category, CommandSpec};
 
 /// The restricted users, and the key prefix that each of them puts in place of `$`.
@@ -225,14 +224,6 @@ impl Example {
     pub fn is_allowed_for(&self, user: usize) -> Option<bool> {
         let verdict = self.verdicts.as_bytes()[user];
         (verdict != b'?').then_some(verdict == b'y')
-    }
-
-    /// The commands that version 6 has added run there. At version 5, EVAL is tested with a script
-    /// that is recognized by its text; `tests/cluster/types/scripts.rs` has the rights of others.
-    pub fn version(&self) -> ClusterVersion {
-        let added = ["X", "BL", "BR", "BZ", "EVAL_RO", "EVALSHA_RO", "SCRIPT FLUSH"];
-        let is_added = added.iter().any(|start| self.template.starts_with(start));
-        if is_added { ClusterVersion::V6 } else { ClusterVersion::V5 }
     }
 
     pub fn needs_authentication(&self) -> bool {

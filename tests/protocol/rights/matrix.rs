@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use raft_server::kv::cluster::ClusterVersion;
 use raft_server::protocol::commands::COMMANDS;
 
 use super::examples::{Example, USERS, load_script};
@@ -21,10 +22,18 @@ fn every_command_and_subcommand_has_an_example() {
     assert!(names.is_empty(), "add these to examples.rs: {names:?}");
 }
 
+/// The commands that version 6 has added run there. At version 5, EVAL is tested with a script that
+/// is recognized by its text; `tests/cluster/types/scripts.rs` has the rights of others.
+fn version_for(example: &Example) -> ClusterVersion {
+    let added = "X,BL,BR,BZ,EVAL_RO,EVALSHA_RO,SCRIPT FLUSH,SSUBSCRIBE,PUB,SPUBLISH";
+    let is_added = added.split(',').any(|start| example.line("").starts_with(start));
+    if is_added { ClusterVersion::V6 } else { ClusterVersion::V5 }
+}
+
 fn connect(example: &Example, rules: &str) -> Secured {
     let mut secured = Secured::admin();
     secured.expect(&[(&load_script(), "+")]);
-    secured.server.upgrade_to(example.version());
+    secured.server.upgrade_to(version_for(example));
     secured.set_user("reader", "on nopass");
     secured.become_user("ann", rules);
     secured

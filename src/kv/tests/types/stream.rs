@@ -22,13 +22,16 @@ fn with_entries(len: usize) -> Client {
 #[test]
 fn entries_are_added_listed_and_removed() {
     check(
+        "XADD s 5-1 a 1
+        XADD s 5-1 a 1 => -ERR The ID specified in XADD is equal or smaller than the target \
+            stream top item",
+    );
+    check(
         r#"XADD s NOMKSTREAM 1 a 1 => _
         XADD s 0 a 1 => -ERR The ID specified in XADD must be greater than 0-0
         XADD s 0-* a 1 b "" => 0-1
         XADD s 5-* a 2 b 3 => 5-0
         XADD s 5-* c \xff => 5-1
-        XADD s 5-1 a 1 => -ERR The ID specified in XADD is equal or smaller than the \
-            target stream top item
         XADD s 6 a 1 b => -ERR wrong number of arguments for 'xadd' command
         XRANGE s - + => [[0-1 [a 1 b ""]] [5-0 [a 2 b 3]] [5-1 [c \xff]]]
         XRANGE s (5-0 5 => [[5-1 [c \xff]]]
