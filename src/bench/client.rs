@@ -17,8 +17,9 @@ pub struct Shared {
     pub workload: Workload,
     pub stats: Stats,
     pub protocol: Protocol,
-    /// Requests that each client keeps in flight.
+    /// Requests that each client keeps in flight, or in an open loop may have.
     pub pipeline: usize,
+    pub is_open_loop: bool,
     pub buffer: Vec<u8>,
 }
 
@@ -51,7 +52,7 @@ impl From<io::Error> for Closed {
     }
 }
 
-/// One closed loop.
+/// One connection of the load generator.
 pub struct Client {
     pub state: State,
     /// Index of the server that it is connected or connecting to.
@@ -60,6 +61,8 @@ pub struct Client {
     pub failures: usize,
     /// Send no more requests, and disconnect once all replies have arrived.
     pub draining: bool,
+    /// A request has been sent on this connection.
+    has_sent: bool,
     /// Oldest first, which is the order of the replies.
     in_flight: VecDeque<Request>,
     output: Vec<u8>,
@@ -77,6 +80,7 @@ impl Client {
             server: 0,
             failures: 0,
             draining: false,
+            has_sent: false,
             in_flight: VecDeque::new(),
             output: Vec::new(),
             sent_bytes: 0,
@@ -93,10 +97,7 @@ impl Client {
 
     /// Fills the pipeline of a new connection.
     pub fn fill_pipeline(&mut self, shared: &mut Shared) -> Result<(), Closed> {
-        let now = Instant::now();
-        for _ in 0..shared.pipeline {
-            self.queue_request(shared, now);
-        }
+        self.refill(shared, Instant::now());
         self.send()
     }
 
@@ -180,15 +181,28 @@ impl Client {
                 // The server would refuse the next request too, in a busy loop.
                 self.draining |= outcome == Outcome::Failed(ErrorClass::Refused);
             }
-            self.queue_request(shared, now);
+            self.refill(shared, now);
         }
     }
 
-    /// Queues one request, unless the client is draining or the workload is exhausted.
-    fn queue_request(&mut self, shared: &mut Shared, now: Instant) {
-        if !self.draining {
-            self.in_flight.extend(shared.workload.next_request(now, &mut self.output));
+    /// In a closed loop, queues requests until the pipeline is full.
+    fn refill(&mut self, shared: &mut Shared, now: Instant) {
+        while !shared.is_open_loop && self.has_room(shared) && self.queue_request(shared, now, now)
+        {
         }
+    }
+
+    pub fn has_room(&self, shared: &Shared) -> bool {
+        let is_connected = matches!(self.state, State::Connected(_));
+        is_connected && !self.draining && self.in_flight.len() < shared.pipeline
+    }
+
+    /// Queues one request. Returns `false` if the workload is exhausted.
+    pub fn queue_request(&mut self, shared: &mut Shared, due_at: Instant, now: Instant) -> bool {
+        let is_first = !std::mem::replace(&mut self.has_sent, true);
+        let request = shared.workload.next_request(now, is_first, &mut self.output);
+        self.in_flight.extend(request.map(|request| Request { due_at, ..request }));
+        request.is_some()
     }
 
     /// Writes as much as the socket accepts.
@@ -224,7 +238,7 @@ impl Client {
         self.output.clear();
         self.sent_bytes = 0;
         self.partial_reply.clear();
-        self.draining = false;
+        (self.draining, self.has_sent) = (false, false);
         self.state = State::Backoff(until);
     }
 }
@@ -243,6 +257,7 @@ fn excerpt(reply: Reply<'_>) -> String {
     let (sign, text) = match reply {
         Reply::Text(text) => ("+", text),
         Reply::Error(text) => ("-", text),
+        Reply::Integer(digits) => (":", digits),
         Reply::Nil => ("_", &b""[..]),
     };
     let shown = &text[..text.len().min(100)];

@@ -6,13 +6,17 @@
 //! same machine often runs the servers, and a thread per client would compete with them for CPU.
 //! For more load, run two processes. Latency runs from creating a request to reading its reply.
 //!
+//! With [`ExtraOptions::rate`] the loop is *open*: requests are due at fixed times, whatever the
+//! servers do. One that finds no free client waits, and its latency runs from when it was due. So a
+//! stall shows in the latency of every request that it has held up (no *coordinated omission*).
+//!
 //! - **Failures are counted, not fatal.** A client that loses its connection tries the next server.
 //!   Every request is counted exactly once: done, refused, unknown, invalid or lost. With
 //!   [`Options::outage`], the report also lists the periods in which no write succeeded.
 //! - **Replies are validated.** Every value can be recomputed from its header, so a value that no
 //!   client wrote is detected. Staleness is not; the simulator and the tests check that.
-//! - **It shares no protocol code with the server.** It uses only SET, GET, AUTH and, to find the
-//!   leader, STATUS. With [`To::Spread`] it can load any server that speaks RESP.
+//! - **It shares no protocol code with the server.** It uses only its [`Commands`], AUTH and, to
+//!   find the leader, STATUS. With [`To::Spread`] it can load any server that speaks RESP.
 //! - **Connecting is not measured.** With TLS or a password, the clock starts when all clients are
 //!   ready. A denial ends the run, because every retry would fail too.
 
@@ -23,6 +27,7 @@ mod error;
 mod gaps;
 mod options;
 mod report;
+mod schedule;
 mod servers;
 mod stats;
 mod status;
@@ -37,7 +42,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 pub use compat::*;
 pub use driver::Progress;
 pub use error::{BenchError, RunError};
-pub use options::{FILL_PIPELINE_MIN, Options, To, Until};
+pub use options::{Commands, ExtraOptions, FILL_PIPELINE_MIN, Options, To, Until};
 pub use report::Report;
 pub use servers::ADDRESSES_MAX;
 pub use wire::Protocol;
@@ -70,6 +75,17 @@ pub fn run_with(
     stop: &AtomicBool,
     on_progress: &mut dyn FnMut(&Progress),
 ) -> Result<Report, RunError> {
+    run_with_extra(options, ExtraOptions::default(), connector, stop, on_progress)
+}
+
+/// Like [`run_with`], with a rate or other commands.
+pub fn run_with_extra(
+    options: &Options,
+    extra: ExtraOptions,
+    connector: &Connector,
+    stop: &AtomicBool,
+    on_progress: &mut dyn FnMut(&Progress),
+) -> Result<Report, RunError> {
     raise_descriptor_limit(options.clients)?;
     let servers = Servers::find(&options.addresses, connector, options.to, stop)?;
     let mut run_phase = |phase: Phase| {
@@ -82,10 +98,10 @@ pub fn run_with(
     };
     servers.with_leader_tracking(|| {
         if options.fill {
-            run_phase(Phase::fill(options))?;
+            run_phase(Phase::fill(options, extra))?;
         }
-        let stats = run_phase(Phase::measure(options))?;
-        Ok(Report::new(options, &stats, stop.load(Ordering::Relaxed)))
+        let stats = run_phase(Phase::measure(options, extra))?;
+        Ok(Report::new(options, extra, &stats, stop.load(Ordering::Relaxed)))
     })
 }
 

@@ -1,5 +1,6 @@
 //! The parameters of a benchmark run.
 
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -40,6 +41,32 @@ pub struct Options {
     pub outage: bool,
     /// Minimum length of a reported period. The longest one is always reported.
     pub gap: Duration,
+}
+
+/// More parameters. Programs construct [`Options`] by naming its fields, so it gets no new ones.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct ExtraOptions {
+    /// Requests per second of an open loop. Without it, the loop is closed.
+    pub rate: Option<NonZeroU64>,
+    /// The commands that are sent.
+    pub commands: Commands,
+}
+
+/// The commands for writes and for reads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum Commands {
+    /// SET and GET.
+    #[default]
+    Set,
+    /// RPUSH and LPOP in turn, and LINDEX.
+    Queue,
+    /// HSET and HGET. Each key of the other workloads is a field, and a hash has a hundred.
+    Hash,
+    /// EVALSHA of a script that calls SET or GET.
+    Script,
 }
 
 /// The stop condition of a run.

@@ -3,6 +3,7 @@
 //! ```text
 //! {
 //!   "protocol": "resp", "to": "leader", "clients": 64, "pipeline": 1, "reads_percent": 0,
+//!   "workload": "set", "rate": null,
 //!   "keys": 100000, "value_bytes": 256,      the options
 //!   "machine": "2 cores …",                  the load generator's host
 //!   "seconds": 10.0,                         length of the measurement
@@ -16,6 +17,7 @@
 //!   "reads_absent": 0,                       reads that found no such key
 //!   "errors": { "refused": 0, "unknown": 0, "lost": 0, "wrong": 0, "nonsense": 0 },
 //!   "unfinished": 64,                        in flight at the end: possibly executed, not counted
+//!   "unsent": 0,                             with a rate: overdue at the end, and never sent
 //!   "connections": { "cut": 0, "not_made": 0 },
 //!   "examples": { "refused": "…" },          the first message of each kind of failure
 //!   "outage": {                              only with --outage
@@ -29,13 +31,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::num::NonZeroU64;
 use std::time::UNIX_EPOCH;
 
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
 use super::gaps::Gap;
-use super::options::{Options, To};
+use super::options::{Commands, ExtraOptions, Options, To};
 use super::stats::Stats;
 use super::wire::Protocol;
 
@@ -47,6 +50,8 @@ pub struct Report {
     clients: usize,
     pipeline: usize,
     reads_percent: u64,
+    workload: Commands,
+    rate: Option<NonZeroU64>,
     keys: u64,
     value_bytes: usize,
     machine: String,
@@ -61,6 +66,7 @@ pub struct Report {
     reads_absent: u64,
     errors: Errors,
     unfinished: u64,
+    unsent: u64,
     connections: Connections,
     examples: BTreeMap<&'static str, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -109,7 +115,12 @@ struct Outage {
 }
 
 impl Report {
-    pub(super) fn new(options: &Options, stats: &Stats, interrupted: bool) -> Report {
+    pub(super) fn new(
+        options: &Options,
+        extra: ExtraOptions,
+        stats: &Stats,
+        interrupted: bool,
+    ) -> Report {
         let Options { protocol, to, clients, pipeline, reads_percent, keys, value_bytes, .. } =
             *options;
         let mut all = stats.writes.clone();
@@ -124,6 +135,8 @@ impl Report {
             clients,
             pipeline,
             reads_percent,
+            workload: extra.commands,
+            rate: extra.rate,
             keys,
             value_bytes,
             machine: machine(),
@@ -144,6 +157,7 @@ impl Report {
                 nonsense: failures.nonsense,
             },
             unfinished: stats.unfinished,
+            unsent: stats.unsent,
             connections: Connections { cut: failures.cut, not_made: failures.not_connected },
             examples: failures.examples.clone(),
             outage: options.outage.then(|| Outage::of(options, stats)),
@@ -251,6 +265,20 @@ impl fmt::Display for Report {
             "load       {clients} clients, {pipeline} in flight each, {reads_percent} % reads, \
              {keys} keys, {value_bytes}-byte values, {protocol}, to {to}"
         )?;
+        match self.workload {
+            Commands::Set => {}
+            Commands::Queue => writeln!(f, "workload   queue: RPUSH and LPOP; LINDEX")?,
+            Commands::Hash => writeln!(f, "workload   hash: HSET; HGET")?,
+            Commands::Script => writeln!(f, "workload   script: EVALSHA")?,
+        }
+        if let Some(rate) = self.rate {
+            writeln!(
+                f,
+                "open loop  {rate} requests/s are due, and latency counts from then; {} were \
+                 overdue at the end",
+                self.unsent
+            )?;
+        }
         writeln!(f, "machine    {}", self.machine)?;
         writeln!(
             f,

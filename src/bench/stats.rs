@@ -28,6 +28,8 @@ pub struct Stats {
     pub reads_absent: u64,
     /// Requests in flight at the end, which may or may not have been executed.
     pub unfinished: u64,
+    /// Requests of an open loop that were overdue at the end.
+    pub unsent: u64,
     pub failures: Failures,
     pub gaps: Gaps,
     pub started_at: Instant,
@@ -69,6 +71,7 @@ impl Stats {
             reads: histogram(),
             reads_absent: 0,
             unfinished: 0,
+            unsent: 0,
             failures: Failures::default(),
             gaps: Gaps::new(now, gap),
             started_at: now,
@@ -80,7 +83,7 @@ impl Stats {
     pub fn record(&mut self, request: &Request, outcome: Outcome, now: Instant) {
         match outcome {
             Outcome::Done | Outcome::Absent => {
-                let nanos = (now - request.sent_at).as_nanos() as u64;
+                let nanos = (now - request.due_at).as_nanos() as u64;
                 let latencies = if request.is_read { &mut self.reads } else { &mut self.writes };
                 latencies.saturating_record(nanos);
                 self.reads_absent += u64::from(outcome == Outcome::Absent);
@@ -153,7 +156,7 @@ mod tests {
     fn each_outcome_is_counted_once_in_its_class() {
         let start = Instant::now();
         let mut stats = Stats::new(start, ms(20));
-        let write = Request { sent_at: start, is_read: false, key: 1 };
+        let write = Request::new(start, false, 1);
         let read = Request { is_read: true, ..write };
         let ends = [
             (write, Outcome::Done),
@@ -179,7 +182,7 @@ mod tests {
     fn percentiles_are_accurate_to_three_digits() {
         let start = Instant::now();
         let mut stats = Stats::new(start, ms(20));
-        let request = Request { sent_at: start, is_read: false, key: 1 };
+        let request = Request::new(start, false, 1);
         for micros in 1..=10_000 {
             stats.record(&request, Outcome::Done, start + Duration::from_micros(micros));
         }
@@ -194,7 +197,7 @@ mod tests {
     fn gaps_are_found_at_the_start_middle_and_end() {
         let start = Instant::now();
         let mut stats = Stats::new(start, ms(20));
-        let request = Request { sent_at: start, is_read: false, key: 1 };
+        let request = Request::new(start, false, 1);
         for at in [30, 31, 32, 132, 133, 134, 135, 136] {
             stats.record(&request, Outcome::Done, start + ms(at));
         }
@@ -222,7 +225,7 @@ mod tests {
     fn gaps_beyond_the_bound_are_counted() {
         let start = Instant::now();
         let mut stats = Stats::new(start, ms(20));
-        let request = Request { sent_at: start, is_read: false, key: 1 };
+        let request = Request::new(start, false, 1);
         for number in 1..=GAPS_KEPT as u64 + 5 {
             stats.record(&request, Outcome::Done, start + ms(20 * number));
         }

@@ -1,4 +1,4 @@
-//! Encodes SET and GET and parses their replies, in RESP or the line protocol.
+//! Encodes requests and parses their replies, in RESP or the line protocol.
 
 use serde::Serialize;
 
@@ -16,13 +16,15 @@ pub enum Protocol {
 pub enum Reply<'a> {
     /// `+OK`, or a value.
     Text(&'a [u8]),
+    /// The digits of a number.
+    Integer(&'a [u8]),
     /// No such key.
     Nil,
     /// `-CODE prose`, without the sign.
     Error(&'a [u8]),
 }
 
-/// The bytes are not a reply to SET or GET in this protocol.
+/// The bytes are not a reply to a benchmark's request in this protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
 
@@ -70,38 +72,57 @@ impl ErrorClass {
 impl Protocol {
     /// Writes a SET up to its value. The caller appends the value and calls [`Protocol::end_set`].
     pub fn begin_set(self, key: &[u8], value_bytes: usize, output: &mut Vec<u8>) {
-        match self {
-            Protocol::Resp => {
-                output.extend_from_slice(b"*3\r\n$3\r\nSET\r\n");
-                push_bulk(output, key);
-                push_length(output, value_bytes);
+        self.begin_request(&[b"SET", key], Some(value_bytes), output);
+    }
+
+    /// Writes a request up to its terminator, or up to its value if it has one. No word has `"` or
+    /// `\`.
+    pub(super) fn begin_request(
+        self,
+        words: &[&[u8]],
+        value_bytes: Option<usize>,
+        output: &mut Vec<u8>,
+    ) {
+        if self == Protocol::Resp {
+            output.push(b'*');
+            push_decimal(output, words.len() as u64 + u64::from(value_bytes.is_some()));
+            output.extend_from_slice(b"\r\n");
+        }
+        for (position, word) in words.iter().enumerate() {
+            if position > 0 {
+                output.extend_from_slice(self.separator());
             }
-            Protocol::Line => {
-                output.extend_from_slice(b"SET ");
-                output.extend_from_slice(key);
-                output.push(b' ');
+            match self {
+                Protocol::Resp => push_length(output, word.len()),
+                Protocol::Line if word.contains(&b' ') => {
+                    output.extend([b"\"", *word, b"\""].concat());
+                    continue;
+                }
+                Protocol::Line => {}
+            }
+            output.extend_from_slice(word);
+        }
+        if let Some(value_bytes) = value_bytes {
+            output.extend_from_slice(self.separator());
+            if self == Protocol::Resp {
+                push_length(output, value_bytes);
             }
         }
     }
 
-    /// Writes the terminator of a SET.
+    fn separator(self) -> &'static [u8] {
+        if self == Protocol::Resp { b"\r\n" } else { b" " }
+    }
+
+    /// Writes the terminator of a SET, or of any other request.
     pub fn end_set(self, output: &mut Vec<u8>) {
         output.extend_from_slice(if self == Protocol::Resp { b"\r\n" } else { b"\n" });
     }
 
     /// Writes a GET.
     pub fn get(self, key: &[u8], output: &mut Vec<u8>) {
-        match self {
-            Protocol::Resp => {
-                output.extend_from_slice(b"*2\r\n$3\r\nGET\r\n");
-                push_bulk(output, key);
-            }
-            Protocol::Line => {
-                output.extend_from_slice(b"GET ");
-                output.extend_from_slice(key);
-                output.push(b'\n');
-            }
-        }
+        self.begin_request(&[b"GET", key], None, output);
+        self.end_set(output);
     }
 
     /// Parses the first reply in `bytes`. Returns its length and the reply, or `None` if it is
@@ -114,6 +135,7 @@ impl Protocol {
         let reply = match sign {
             b'+' => Reply::Text(line),
             b'-' => Reply::Error(line),
+            b':' => Reply::Integer(line),
             b'_' if line.is_empty() => Reply::Nil,
             b'$' if self == Protocol::Resp && line == b"-1" => Reply::Nil,
             b'$' if self == Protocol::Resp => return bulk(bytes, line, end + 1),
@@ -137,12 +159,6 @@ fn bulk<'a>(
         Some(b"\r\n") => Ok(Some((end + 2, Reply::Text(&bytes[start..end])))),
         Some(_) => Err(Malformed),
     }
-}
-
-fn push_bulk(output: &mut Vec<u8>, bytes: &[u8]) {
-    push_length(output, bytes.len());
-    output.extend_from_slice(bytes);
-    output.extend_from_slice(b"\r\n");
 }
 
 fn push_length(output: &mut Vec<u8>, length: usize) {
@@ -178,7 +194,7 @@ mod tests {
             let with_more = [bytes, b"+next"].concat();
             assert_eq!(protocol.reply(&with_more), Ok(Some((bytes.len(), reply))));
         }
-        for malformed in [&b"HTTP/1.1 400\r\n"[..], b"$x\r\n", b"$1\r\nabc", b"\n", b":1\r\n"] {
+        for malformed in [&b"HTTP/1.1 400\r\n"[..], b"$x\r\n", b"$1\r\nabc", b"\n", b"*1\r\n"] {
             assert_eq!(Protocol::Resp.reply(malformed), Err(Malformed), "{malformed:?}");
         }
         assert_eq!(Protocol::Line.reply(b"$3\nabc\n"), Err(Malformed));

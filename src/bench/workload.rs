@@ -6,17 +6,32 @@
 
 use std::time::Instant;
 
+use super::options::Commands;
 use super::wire::{ErrorClass, Protocol, Reply, push_decimal};
 
 /// Number of filler offsets at which a value may start.
 const FILLER_OFFSETS: usize = 1 << 16;
 
+const FIELDS_PER_HASH: u64 = 100;
+
+const SCRIPT: &str = "if ARGV[1] then return redis.call('SET', KEYS[1], ARGV[1]) end \
+    return redis.call('GET', KEYS[1])";
+
 /// A request in flight.
 #[derive(Clone, Copy, Debug)]
 pub struct Request {
     pub sent_at: Instant,
+    /// The start of its latency. In an open loop, it may have been sent later.
+    pub due_at: Instant,
     pub is_read: bool,
+    pub is_pop: bool,
     pub key: u64,
+}
+
+impl Request {
+    pub fn new(now: Instant, is_read: bool, key: u64) -> Request {
+        Request { sent_at: now, due_at: now, is_read, is_pop: false, key }
+    }
 }
 
 /// How a request ended.
@@ -36,6 +51,7 @@ pub enum Outcome {
 
 pub struct Workload {
     protocol: Protocol,
+    commands: Commands,
     keys: u64,
     value_bytes: usize,
     reads_percent: u64,
@@ -49,12 +65,16 @@ pub struct Workload {
     key_prefix: Vec<u8>,
     /// Scratch buffer for the current key.
     key: Vec<u8>,
+    /// The queue that the next write pops from, because the last one has pushed to it.
+    pushed: Option<u64>,
+    script_digest: String,
 }
 
 impl Workload {
     pub fn new(protocol: Protocol, keys: u64, value_bytes: usize, reads_percent: u64) -> Workload {
         Workload {
             protocol,
+            commands: Commands::Set,
             keys,
             value_bytes,
             reads_percent,
@@ -65,7 +85,22 @@ impl Workload {
             filler: filler(value_bytes + FILLER_OFFSETS),
             key_prefix: format!("bench:{value_bytes}:").into_bytes(),
             key: Vec::new(),
+            pushed: None,
+            script_digest: sha1_smol::Sha1::from(SCRIPT).digest().to_string(),
         }
+    }
+
+    pub fn with_commands(mut self, commands: Commands) -> Workload {
+        match commands {
+            Commands::Set | Commands::Script => {}
+            Commands::Queue => self.key_prefix.extend(b"queue:"),
+            Commands::Hash => self.key_prefix.extend(b"hash:"),
+        }
+        Workload { commands, ..self }
+    }
+
+    pub fn budget(&self) -> u64 {
+        self.budget
     }
 
     /// Limits the number of requests.
@@ -78,35 +113,68 @@ impl Workload {
         Workload { sequential: true, ..self }
     }
 
-    /// Appends the next request to `output`; `None` if there are no more.
-    pub fn next_request(&mut self, now: Instant, output: &mut Vec<u8>) -> Option<Request> {
+    /// Appends the next request to `output`; `None` if there are no more. `is_first` on its
+    /// connection, a script is sent as text, which also stores it.
+    pub fn next_request(
+        &mut self,
+        now: Instant,
+        is_first: bool,
+        output: &mut Vec<u8>,
+    ) -> Option<Request> {
         self.budget = self.budget.checked_sub(1)?;
         let key =
             if self.sequential { self.generated % self.keys } else { self.rng.u64(..self.keys) };
         self.generated += 1;
+        let mut request = Request::new(now, self.rng.u64(..100) < self.reads_percent, key);
+        if self.commands == Commands::Queue && !request.is_read && !self.sequential {
+            request.is_pop = self.pushed.is_some();
+            request.key = self.pushed.unwrap_or(key);
+            self.pushed = (!request.is_pop).then_some(key);
+        }
+        self.encode(request, is_first, output);
+        Some(request)
+    }
+
+    fn encode(&mut self, request: Request, is_first: bool, output: &mut Vec<u8>) {
+        let Request { is_read, is_pop, key: number, .. } = request;
         self.key.clear();
         self.key.extend_from_slice(&self.key_prefix);
-        push_decimal(&mut self.key, key);
-        let is_read = self.rng.u64(..100) < self.reads_percent;
-        if is_read {
-            self.protocol.get(&self.key, output);
-        } else {
-            self.protocol.begin_set(&self.key, self.value_bytes, output);
+        let is_hash = self.commands == Commands::Hash;
+        push_decimal(&mut self.key, if is_hash { number / FIELDS_PER_HASH } else { number });
+        let (key, mut digits) = (&self.key[..], itoa::Buffer::new());
+        let words: &[&[u8]] = match (self.commands, is_read) {
+            (Commands::Set, false) => &[b"SET", key],
+            (Commands::Set, true) => &[b"GET", key],
+            (Commands::Queue, false) if is_pop => &[b"LPOP", key],
+            (Commands::Queue, false) => &[b"RPUSH", key],
+            (Commands::Queue, true) => &[b"LINDEX", key, b"0"],
+            (Commands::Hash, false) => &[b"HSET", key, digits.format(number).as_bytes()],
+            (Commands::Hash, true) => &[b"HGET", key, digits.format(number).as_bytes()],
+            (Commands::Script, _) if is_first => &[b"EVAL", SCRIPT.as_bytes(), b"1", key],
+            (Commands::Script, _) => &[b"EVALSHA", self.script_digest.as_bytes(), b"1", key],
+        };
+        let value_bytes = (!is_read && !is_pop).then_some(self.value_bytes);
+        self.protocol.begin_request(words, value_bytes, output);
+        if value_bytes.is_some() {
             let offset = self.rng.usize(..FILLER_OFFSETS);
-            self.push_value(key, offset, output);
-            self.protocol.end_set(output);
+            self.push_value(number, offset, output);
         }
-        Some(Request { sent_at: now, is_read, key })
+        self.protocol.end_set(output);
     }
 
     pub fn classify(&self, request: &Request, reply: Reply<'_>) -> Outcome {
+        let returns_value = request.is_read || request.is_pop;
+        let returns_count = matches!(self.commands, Commands::Queue | Commands::Hash);
         match reply {
             Reply::Error(text) => Outcome::Failed(ErrorClass::of(text)),
-            Reply::Text(value) if request.is_read && self.is_valid_value(request.key, value) => {
+            Reply::Text(value) if returns_value && self.is_valid_value(request.key, value) => {
                 Outcome::Done
             }
             Reply::Nil if request.is_read => Outcome::Absent,
-            Reply::Text(b"OK") if !request.is_read => Outcome::Done,
+            // It has overtaken its push, which was sent on another connection.
+            Reply::Nil if request.is_pop => Outcome::Done,
+            Reply::Text(b"OK") if !returns_value && !returns_count => Outcome::Done,
+            Reply::Integer(_) if !returns_value && returns_count => Outcome::Done,
             _ => Outcome::InvalidReply,
         }
     }
@@ -164,7 +232,7 @@ mod tests {
     use super::*;
 
     fn write_of(key: u64) -> Request {
-        Request { sent_at: Instant::now(), is_read: false, key }
+        Request::new(Instant::now(), false, key)
     }
 
     fn read_of(key: u64) -> Request {
@@ -216,7 +284,7 @@ mod tests {
         let mut workload = Workload::new(Protocol::Line, 7, 20, 30).with_budget(10_000);
         let (mut output, now) = (Vec::new(), Instant::now());
         let mut reads = 0;
-        while let Some(request) = workload.next_request(now, &mut output) {
+        while let Some(request) = workload.next_request(now, false, &mut output) {
             assert!(request.key < 7);
             reads += u32::from(request.is_read);
         }
@@ -228,8 +296,9 @@ mod tests {
     fn a_sequential_workload_covers_every_key() {
         let mut workload = Workload::new(Protocol::Line, 50, 4, 0).with_budget(50).sequential();
         let (mut output, now) = (Vec::new(), Instant::now());
-        let keys: Vec<u64> =
-            std::iter::from_fn(|| workload.next_request(now, &mut output)).map(|r| r.key).collect();
+        let keys: Vec<u64> = std::iter::from_fn(|| workload.next_request(now, false, &mut output))
+            .map(|r| r.key)
+            .collect();
         assert_eq!(keys, (0..50).collect::<Vec<_>>());
     }
 }

@@ -1,13 +1,16 @@
 //! `raft-server bench`: the arguments and progress output of the load generator.
 
 use std::io::{self, IsTerminal};
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use clap::builder::RangedU64ValueParser;
 use clap::{Args, ValueEnum};
-use raft_server::bench::{self, Options, Progress, Protocol, RunError, To, Until};
+use raft_server::bench::{
+    self, Commands, ExtraOptions, Options, Progress, Protocol, RunError, To, Until,
+};
 use raft_server::config::parse_duration;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
@@ -37,20 +40,22 @@ const IN_FLIGHT_BYTES_MAX: usize = 1 << 30;
 
 #[derive(Args)]
 #[command(after_help = "\
-Keys are named bench:LENGTH:NUMBER and stay in the store. Every value read is checked to be one that
+The keys start with bench:LENGTH: and stay in the store. Every value read is checked to be one that
 a benchmark client could have written to that key.
 
-This is a closed loop: a client sends its next request when a reply arrives. While the servers
-stall, no requests are sent or counted (coordinated omission), so percentiles look better than they
-would to users with a fixed arrival rate. Use --outage to measure stalls.
+By default the loop is closed: a client sends its next request when a reply arrives. While the
+servers stall, no requests are sent or counted (coordinated omission), so percentiles look better
+than they would to users. With --rate it is open: requests are due at even intervals, and a latency
+runs from that time, even if the request had to wait because --clients times --pipeline were in
+flight. A rate that the servers cannot sustain shows as overdue requests and a growing latency.
 
 Errors are counted by class: refused (not executed), wrong (invalid request), unknown (the server
 says it may have been executed), lost (no reply before the connection ended or timed out: possibly
 executed), nonsense (invalid reply). Requests in in_flight at the end are counted only as unfinished
 (possibly executed). Latencies cover successful requests only.
 
-With TLS or a password, the run starts when all clients have connected. The user needs SET and GET
-on bench:*, and STATUS unless the load is spread.
+With TLS or a password, the run starts when all clients have connected. The user needs the
+workload's commands on bench:*, and STATUS unless the load is spread.
 
 Ctrl-C ends the run early and prints the report; a second Ctrl-C exits immediately.
 
@@ -68,6 +73,12 @@ pub struct BenchArguments {
     /// Requests that each client keeps in flight
     #[arg(long, value_name = "N", default_value = "1", value_parser = count(10_000))]
     pipeline: usize,
+    /// Send this many requests per second in all, however fast the replies come (an open loop)
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
+    rate: Option<u64>,
+    /// The commands for writes, and for reads
+    #[arg(long, value_enum, default_value_t = WorkloadArgument::Set)]
+    workload: WorkloadArgument,
     /// Percentage of requests that are reads
     #[arg(long, value_name = "PERCENT", default_value_t = 0,
         value_parser = clap::value_parser!(u64).range(0..=100))]
@@ -127,6 +138,18 @@ enum ToArgument {
 }
 
 #[derive(Clone, Copy, ValueEnum)]
+enum WorkloadArgument {
+    /// SET; GET
+    Set,
+    /// RPUSH and LPOP in turn, on --keys lists; LINDEX
+    Queue,
+    /// HSET; HGET. --keys counts fields, of which each hash has 100
+    Hash,
+    /// EVALSHA of a script that calls SET, or GET
+    Script,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
 enum ProtocolArgument {
     Resp,
     Line,
@@ -159,11 +182,17 @@ pub fn run(arguments: &BenchArguments) -> Result<i32, Failure> {
             output::note(&progress_line(progress, &options));
         }
     };
-    let report =
-        bench::run_with(&options, &connector, &stop, &mut on_progress).map_err(|error| {
-            let code = if matches!(error, RunError::Denied(_)) { DENIED } else { FAILED };
-            Failure::new(code, error.to_string())
-        })?;
+    let report = bench::run_with_extra(
+        &options,
+        extra_options(arguments),
+        &connector,
+        &stop,
+        &mut on_progress,
+    )
+    .map_err(|error| {
+        let code = if matches!(error, RunError::Denied(_)) { DENIED } else { FAILED };
+        Failure::new(code, error.to_string())
+    })?;
     let text = if arguments.json { report.to_json() } else { report.to_string() };
     output::print_lines(&[text])?;
     match report.nonsense() {
@@ -184,6 +213,18 @@ fn stop_on_signal() -> io::Result<Arc<AtomicBool>> {
         flag::register(signal, Arc::clone(&stop))?;
     }
     Ok(stop)
+}
+
+fn extra_options(arguments: &BenchArguments) -> ExtraOptions {
+    let mut extra = ExtraOptions::default();
+    extra.rate = arguments.rate.and_then(NonZeroU64::new);
+    extra.commands = match arguments.workload {
+        WorkloadArgument::Set => Commands::Set,
+        WorkloadArgument::Queue => Commands::Queue,
+        WorkloadArgument::Hash => Commands::Hash,
+        WorkloadArgument::Script => Commands::Script,
+    };
+    extra
 }
 
 fn options(arguments: &BenchArguments, addresses: Vec<String>) -> Result<Options, Failure> {

@@ -443,3 +443,29 @@ fn errors_are_classified_and_invalid_replies_fail_the_run() {
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
     assert!(text(&output).contains("replies were invalid"), "{}", text(&output));
 }
+
+/// The reads validate what the fill has written, and the writes after it.
+#[test]
+fn every_workload_writes_its_type_and_reads_it_back() {
+    let cluster = Cluster::start(1);
+    let address = [cluster.address(cluster.leader())];
+    let mut client = Connection::open(&address[0]);
+    wait_for("version 6", LEADER_TIMEOUT, || (client.call("XLEN x") == ":0").then_some(()));
+    for (workload, key, kind) in
+        [("queue", "queue:7", "list"), ("hash", "hash:1", "hash"), ("script", "7", "string")]
+    {
+        for (value_bytes, more) in [(20, "--protocol resp"), (21, "--protocol line --rate 5000")] {
+            let options = format!(
+                "--workload {workload} --value-bytes {value_bytes} {more} --fill --keys 150 \
+                 --reads 30 --requests 300 --clients 1 --pipeline 8"
+            );
+            let json = report(&address, &options);
+            assert_eq!(
+                (number(&json, "/done"), number(&json, "/reads_absent")),
+                (300, 0),
+                "{json}"
+            );
+            assert_eq!(client.call(&format!("TYPE bench:{value_bytes}:{key}")), format!("+{kind}"));
+        }
+    }
+}

@@ -96,7 +96,7 @@ impl Driver<'_> {
         self.back_off(index, CONNECT_FAILED_BACKOFF);
     }
 
-    fn on_closed(&mut self, index: usize, closed: &Closed) {
+    pub(super) fn on_closed(&mut self, index: usize, closed: &Closed) {
         if let Closed::Denied(why) = closed {
             let name = self.servers.name(self.clients[index].server);
             self.denial.get_or_insert_with(|| format!("{name} {why}"));

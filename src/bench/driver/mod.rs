@@ -2,6 +2,7 @@
 //! milliseconds to handle reconnects, timeouts and leader changes.
 
 mod connections;
+mod open_loop;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +13,8 @@ use mio::{Events, Poll};
 use crate::bench::client::{Client, Shared, State};
 use crate::bench::error::{BenchError, RunError, STALL_TIMEOUT};
 use crate::bench::gaps::Gap;
-use crate::bench::options::{FILL_PIPELINE_MIN, Options, Until};
+use crate::bench::options::{ExtraOptions, FILL_PIPELINE_MIN, Options, Until};
+use crate::bench::schedule::Schedule;
 use crate::bench::servers::{Leadership, Servers};
 use crate::bench::stats::Stats;
 use crate::bench::workload::Workload;
@@ -39,28 +41,31 @@ pub struct Phase {
     pipeline: usize,
     reads_percent: u64,
     is_fill: bool,
+    extra: ExtraOptions,
 }
 
 impl Phase {
     /// Writes every key once.
-    pub fn fill(options: &Options) -> Phase {
+    pub fn fill(options: &Options, extra: ExtraOptions) -> Phase {
         Phase {
             until: Until::Requests(options.keys),
             warmup: Duration::ZERO,
             pipeline: options.pipeline.max(FILL_PIPELINE_MIN),
             reads_percent: 0,
             is_fill: true,
+            extra: ExtraOptions { rate: None, ..extra },
         }
     }
 
     /// Runs the workload that the options describe.
-    pub fn measure(options: &Options) -> Phase {
+    pub fn measure(options: &Options, extra: ExtraOptions) -> Phase {
         Phase {
             until: options.until,
             warmup: options.warmup,
             pipeline: options.pipeline,
             reads_percent: options.reads_percent,
             is_fill: false,
+            extra,
         }
     }
 }
@@ -95,6 +100,10 @@ pub struct Driver<'a> {
     clients: Vec<Client>,
     shared: Shared,
     poll: Poll,
+    /// Present in an open loop, once the clients are connected.
+    schedule: Option<Schedule>,
+    /// The client that an open loop has tried last.
+    next_client: usize,
     /// The result of the leader search as of the last sweep.
     leadership: Leadership,
     start: Instant,
@@ -117,7 +126,8 @@ impl<'a> Driver<'a> {
         stop: &'a AtomicBool,
     ) -> Result<Driver<'a>, BenchError> {
         let Options { protocol, keys, value_bytes, clients, .. } = *options;
-        let mut workload = Workload::new(protocol, keys, value_bytes, phase.reads_percent);
+        let mut workload = Workload::new(protocol, keys, value_bytes, phase.reads_percent)
+            .with_commands(phase.extra.commands);
         if let Until::Requests(requests) = phase.until {
             workload = workload.with_budget(requests);
         }
@@ -130,10 +140,12 @@ impl<'a> Driver<'a> {
             stats: Stats::new(now, options.gap),
             protocol,
             pipeline: phase.pipeline,
+            is_open_loop: phase.extra.rate.is_some(),
             buffer: vec![0; READ_BYTES_MAX],
         };
         Ok(Driver {
             measuring: phase.warmup.is_zero(),
+            is_preparing: !servers.connector.is_plain() || shared.is_open_loop,
             phase,
             servers,
             options,
@@ -145,7 +157,8 @@ impl<'a> Driver<'a> {
             start: now,
             last_report: (now, 0),
             last_completion: (now, 0),
-            is_preparing: !servers.connector.is_plain(),
+            schedule: None,
+            next_client: 0,
             denial: None,
         })
     }
@@ -159,7 +172,8 @@ impl<'a> Driver<'a> {
         let mut swept_at = self.start;
         self.sweep(self.start);
         loop {
-            self.handle_events(&mut events)?;
+            let timeout = self.send_due_requests();
+            self.handle_events(&mut events, timeout)?;
             let now = Instant::now();
             if now - swept_at >= SWEEP_INTERVAL {
                 swept_at = now;
@@ -175,6 +189,8 @@ impl<'a> Driver<'a> {
             if self.is_over(now)? {
                 let unfinished = self.clients.iter().map(Client::in_flight_count).sum();
                 self.shared.stats.finish(now, unfinished);
+                let overdue = self.schedule.map_or(0, |schedule| schedule.overdue(now));
+                self.shared.stats.unsent = overdue.min(self.shared.workload.budget());
                 return Ok(self.shared.stats);
             }
         }
@@ -188,7 +204,7 @@ impl<'a> Driver<'a> {
                 return Err(BenchError::Stopped.into());
             }
             self.sweep(Instant::now());
-            self.handle_events(events)?;
+            self.handle_events(events, POLL_TIMEOUT)?;
             if self.connected_count() > most {
                 (most, grew_at) = (self.connected_count(), Instant::now());
             }
@@ -204,6 +220,7 @@ impl<'a> Driver<'a> {
     fn begin(&mut self) {
         (self.is_preparing, self.start) = (false, Instant::now());
         self.reset_stats(self.start);
+        self.schedule = self.phase.extra.rate.map(|rate| Schedule::new(rate, self.start));
         for index in 0..self.clients.len() {
             if matches!(self.clients[index].state, State::Connected(_)) {
                 self.on_ready(index);
@@ -217,8 +234,8 @@ impl<'a> Driver<'a> {
         self.last_completion = (now, 0);
     }
 
-    fn handle_events(&mut self, events: &mut Events) -> Result<(), RunError> {
-        match self.poll.poll(events, Some(POLL_TIMEOUT)) {
+    fn handle_events(&mut self, events: &mut Events, timeout: Duration) -> Result<(), RunError> {
+        match self.poll.poll(events, Some(timeout)) {
             Err(error) if error.kind() != io::ErrorKind::Interrupted => {
                 return Err(BenchError::Poll(error).into());
             }

@@ -1,0 +1,43 @@
+//! The open loop: sends each request when it is due, on the next client that has room for it.
+
+use std::time::{Duration, Instant};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+use super::{Driver, POLL_TIMEOUT};
+
+impl Driver<'_> {
+    /// Sends the requests that are due, as far as the clients can take them. Then waits for the
+    /// next one or for an event, and returns how long the caller may still wait.
+    pub(super) fn send_due_requests(&mut self) -> Duration {
+        let now = Instant::now();
+        let mut full_clients = 0;
+        while let Some(schedule) = &mut self.schedule
+            && schedule.next_due() <= now
+            && full_clients < self.clients.len()
+        {
+            self.next_client = (self.next_client + 1) % self.clients.len();
+            let client = &mut self.clients[self.next_client];
+            if !client.has_room(&self.shared) {
+                full_clients += 1;
+                continue;
+            }
+            if !client.queue_request(&mut self.shared, schedule.next_due(), now) {
+                return POLL_TIMEOUT;
+            }
+            schedule.advance();
+            full_clients = 0;
+            if let Err(closed) = client.send() {
+                self.on_closed(self.next_client, &closed);
+            }
+        }
+        let next_due = self.schedule.as_ref().map(|schedule| schedule.next_due());
+        let Some(next_due) = next_due.filter(|due| *due > now) else { return POLL_TIMEOUT };
+        // The timeout of `mio` is in whole milliseconds, which would be added to each latency.
+        let wait = next_due.saturating_duration_since(Instant::now()).min(POLL_TIMEOUT);
+        let wait = Timespec { tv_sec: 0, tv_nsec: wait.subsec_nanos().into() };
+        let _maybe_interrupted =
+            poll(&mut [PollFd::new(self.poll.registry(), PollFlags::IN)], Some(&wait));
+        Duration::ZERO
+    }
+}
