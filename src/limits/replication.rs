@@ -84,7 +84,8 @@ pub const SNAPSHOT_RETRY_MS: u64 = 10_000;
 pub const SNAPSHOT_CHUNK_BYTES: u64 = 256 * 1024;
 
 /// Flow-control window: maximum snapshot bytes sent to one follower and not yet stored there.
-pub const SNAPSHOT_WINDOW_BYTES_MAX: u64 = 1024 * 1024;
+/// At a round trip of 50 ms, it allows 160 MiB a second.
+pub const SNAPSHOT_WINDOW_BYTES_MAX: u64 = WINDOW_BYTES_MAX as u64;
 
 /// Size of the log tail that compaction leaves in memory for followers that lag slightly. A server
 /// restarted under load can usually catch up from it without a snapshot.

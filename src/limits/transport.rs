@@ -91,3 +91,12 @@ pub(crate) const GOODBYE_MS_MAX: u64 = 250;
 
 /// The pause after the address cache could not be written, on a full disk for example.
 pub(crate) const ADDRESS_CACHE_RETRY_MS: u64 = 1000;
+
+/// How often a server measures the round trip to each peer.
+pub(crate) const PING_EVERY_MS: u64 = 1000;
+
+/// The round trip is the shortest of this many measurements.
+pub(crate) const PING_SAMPLES: usize = 5;
+
+/// The election timeout should be an order of magnitude longer than a round trip (§5.6).
+pub(crate) const ROUND_TRIPS_PER_ELECTION_TIMEOUT: u32 = 10;

@@ -79,7 +79,8 @@ impl Server {
         self.versions.peers.insert(peer, version);
     }
 
-    /// Reports the state machine's [`ClusterState`]: at the start, and before each `finished`.
+    /// Reports the state machine's [`ClusterState`]: at the start, before the first `set_time` or
+    /// `tick`, and then before each `finished`.
     pub fn observe_cluster(&mut self, cluster: &ClusterState) {
         if self.cluster != *cluster {
             self.cluster = cluster.clone();
@@ -116,6 +117,11 @@ impl Server {
     /// version 5, and every command fits in a frame.
     pub(crate) fn accepts_fragments(&self, peer: ServerId) -> bool {
         self.versions.peers.get(&peer).is_none_or(|it| *it >= ClusterVersion::V5)
+    }
+
+    /// Whether `peer` can decode the notices that measure a round trip.
+    pub(crate) fn accepts_pings(&self, peer: ServerId) -> bool {
+        self.versions.peers.get(&peer).is_some_and(|it| *it >= ClusterVersion::V6)
     }
 
     /// Whether an entry that is appended now will execute at `version` or a higher one.

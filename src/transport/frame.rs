@@ -47,6 +47,10 @@ pub(crate) enum Notice {
     Removed { committed: EntryId },
     /// The sender is shutting down on purpose.
     Goodbye,
+    /// Asks for a `Pong`. It is sent only to a peer that supports cluster version 6.
+    Ping { sent_at_us: u64 },
+    /// Returns the time in a `Ping`.
+    Pong { sent_at_us: u64 },
 }
 
 impl Notice {
@@ -54,7 +58,7 @@ impl Notice {
     pub(crate) fn since_version(self) -> u32 {
         match self {
             Notice::Removed { .. } => 7,
-            Notice::Goodbye => 8,
+            Notice::Goodbye | Notice::Ping { .. } | Notice::Pong { .. } => 8,
         }
     }
 
@@ -213,7 +217,11 @@ impl FrameReader {
         } else if let Some(fragment) = Fragment::decode(rest) {
             frame.is_empty() && self.reassembly.add(&fragment)
         } else if let Ok((notice, [])) = postcard::take_from_bytes(rest) {
-            self.notice = Some(notice).filter(|_| frame.is_empty());
+            // Losing a ping costs only one sample.
+            let is_ping = matches!(notice, Notice::Ping { .. } | Notice::Pong { .. });
+            if frame.is_empty() && !(is_ping && self.notice.is_some()) {
+                self.notice = Some(notice);
+            }
             frame.is_empty()
         } else {
             false

@@ -14,6 +14,7 @@ use parking_lot::{Mutex, RwLock};
 use super::link_encryption::LinkEncryption;
 use super::notifier::Notifier;
 use super::presence::Presence;
+use super::round_trip::RoundTrip;
 use crate::limits::GOODBYE_MS_MAX;
 use crate::raft::types::ServerId;
 use crate::transport::link::PeerLink;
@@ -34,6 +35,8 @@ pub struct Link {
     pub encryption: LinkEncryption,
     /// Whether the peer is expected to be reachable.
     pub presence: Mutex<Presence>,
+    /// How far away the peer is.
+    pub round_trip: Mutex<RoundTrip>,
     /// The sender has told the peer that this server stops, or cannot reach it.
     pub has_said_goodbye: AtomicBool,
     is_removed: AtomicBool,
@@ -109,6 +112,7 @@ impl Link {
             connection,
             encryption,
             presence,
+            round_trip: Mutex::new(RoundTrip::new(Instant::now())),
             has_said_goodbye,
             is_removed,
             send,

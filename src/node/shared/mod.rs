@@ -29,6 +29,7 @@ pub mod process;
 pub mod pubsub;
 pub mod readiness;
 pub mod replay_time;
+pub mod round_trip;
 mod server;
 pub mod snapshot_files;
 pub mod snapshot_handoff;

@@ -100,6 +100,15 @@ impl Receiver<'_> {
                 *self.link.presence.lock() = Presence::Left(Instant::now());
                 None
             }
+            Some(Notice::Ping { sent_at_us }) if !is_lost => {
+                self.link.round_trip.lock().on_ping(sent_at_us);
+                self.link.notify_sender();
+                None
+            }
+            Some(Notice::Pong { sent_at_us }) if !is_lost => {
+                self.measure_round_trip(sent_at_us);
+                None
+            }
             _ => None,
         };
         let input = match received {
@@ -109,6 +118,17 @@ impl Receiver<'_> {
             Err(error) => Some(Input::End(error.to_string())),
         };
         [removal, input]
+    }
+
+    fn measure_round_trip(&self, sent_at_us: u64) {
+        let election_min = Duration::from_millis(self.node.config.raft.election_ms[0]);
+        let mut round_trip = self.link.round_trip.lock();
+        round_trip.on_pong(sent_at_us, Instant::now());
+        let warning = round_trip.take_warning(election_min);
+        drop(round_trip);
+        if let Some(warning) = warning {
+            log::warn!("peer={} {warning}", self.inbound.peer.server);
+        }
     }
 
     fn accept_frame(&mut self, frame: Frame, delay: Duration, is_lost: bool) -> Option<Input> {

@@ -68,6 +68,7 @@ struct Notices {
     version: u32,
     removal_due: Instant,
     has_said_goodbye: bool,
+    has_pings: bool,
 }
 
 impl PeerSender {
@@ -81,9 +82,10 @@ impl PeerSender {
             let connected_at = Instant::now();
             // Messages may have been lost with the old connection.
             self.server.update(|server| server.link_renewed(self.peer));
+            let has_pings = self.server.read(|server| server.accepts_pings(self.peer));
             let version = connection.version;
             let mut notices =
-                Notices { version, removal_due: connected_at, has_said_goodbye: false };
+                Notices { version, removal_due: connected_at, has_said_goodbye: false, has_pings };
             let is_encrypted = session.is_some();
             link.connection.install_stream(connection.stream, session);
             link.encryption.set_outgoing(Some(is_encrypted));
@@ -145,6 +147,14 @@ impl PeerSender {
             let is_said = std::mem::replace(&mut notices.has_said_goodbye, true);
             return (!is_said).then_some(Notice::Goodbye);
         }
+        self.removal_notice(notices).or_else(|| self.ping_or_pong(notices))
+    }
+
+    fn ping_or_pong(&self, notices: &Notices) -> Option<Notice> {
+        notices.has_pings.then(|| self.link.round_trip.lock().take_notice(Instant::now()))?
+    }
+
+    fn removal_notice(&self, notices: &mut Notices) -> Option<Notice> {
         if Instant::now() < notices.removal_due {
             return None;
         }
