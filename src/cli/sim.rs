@@ -34,6 +34,10 @@ pub struct SimArguments {
     /// These runs have the seeds from 10^15 on, and --seed counts from there
     #[arg(long)]
     bootstrap: bool,
+    /// Answer reads by leases, with clocks that drift by up to a tenth. These runs have the seeds
+    /// from 2 × 10^15 on, and --seed counts from there
+    #[arg(long, conflicts_with = "bootstrap")]
+    leases: bool,
     /// Print every event; best with --seed
     #[arg(long)]
     trace: bool,
@@ -55,7 +59,11 @@ pub fn run(arguments: &SimArguments) -> Result<i32, Failure> {
     let options = Options {
         servers: arguments.servers.map(usize::from),
         seeds: arguments.seeds.unwrap_or(default_seeds),
-        first_seed: if arguments.bootstrap { sim::plan::bootstrap_seed(seed) } else { seed },
+        first_seed: match seed {
+            _ if arguments.bootstrap => sim::plan::bootstrap_seed(seed),
+            _ if arguments.leases => sim::plan::lease_seed(seed),
+            _ => seed,
+        },
         steps: arguments.steps,
         faults: arguments.faults,
         trace: arguments.trace,

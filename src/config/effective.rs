@@ -13,8 +13,8 @@ use super::paths::{data_directory, expand_home};
 use super::validate::check_address;
 use super::{
     Addresses, Auth, Backup, ClusterFile, ConfigError, Dashboard, ExtraLimits, ExtraOverrides,
-    ExtraServer, Limits, Log, Member, Overrides, PLACEHOLDER_CLUSTER, Redis, Server, Storage,
-    Teaching, Timings, Tls, TlsMode, Tuning,
+    ExtraRaft, ExtraServer, Limits, Log, Member, Overrides, PLACEHOLDER_CLUSTER, Redis, Server,
+    Storage, Teaching, Timings, Tls, TlsMode, Tuning,
 };
 use crate::naming::{configured_cluster, place};
 
@@ -44,6 +44,8 @@ pub struct Effective {
     pub data: PathBuf,
     /// `[raft]`.
     pub raft: Timings,
+    /// The rest of `[raft]`.
+    pub extra_raft: ExtraRaft,
     /// `[limits]`.
     pub limits: Limits,
     /// The rest of `[limits]`.
@@ -225,6 +227,7 @@ impl Effective {
             http_addresses: config.extra_servers.keys().filter_map(http_of).collect(),
             data,
             raft: config.raft.clone(),
+            extra_raft: config.extra_raft.clone(),
             limits: config.limits.clone(),
             extra_limits: config.extra_limits.clone(),
             storage: config.storage.clone(),
@@ -341,6 +344,7 @@ impl Effective {
     /// Section, key and value of every setting, grouped by section.
     pub fn settings(&self) -> Vec<(String, String, String)> {
         let mut settings = section_settings("raft", &self.raft);
+        settings.extend(section_settings("raft", &self.extra_raft));
         settings.extend(section_settings("limits", &self.limits));
         settings.extend(section_settings("limits", &self.extra_limits));
         settings.extend(section_settings("storage", &self.storage));

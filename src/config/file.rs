@@ -10,7 +10,9 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer};
 
-use super::sections::{Cluster, ExtraLimits, Limits, Server, Storage, Teaching, Timings, Tuning};
+use super::sections::{
+    Cluster, ExtraLimits, ExtraRaft, Limits, Server, Storage, Teaching, Timings, Tuning,
+};
 use super::text::{self, Problem, with_lookalike};
 use super::{
     Auth, Backup, ConfigError, Dashboard, ExtraServer, Log, Redis, Tls, is_standard_stream,
@@ -34,6 +36,9 @@ pub struct ClusterFile {
     /// `[raft]`: heartbeat interval and election timeout.
     #[serde(default)]
     pub raft: Timings,
+    /// The rest of `[raft]`.
+    #[serde(skip)]
+    pub extra_raft: ExtraRaft,
     /// `[limits]`: limits on a server's load.
     #[serde(default)]
     pub limits: Limits,
@@ -139,22 +144,31 @@ pub(super) fn members(servers: &[Server]) -> Vec<Member> {
     members
 }
 
-/// Deserializes the file, dividing the keys of `[limits]` and `[[server]]` between two structs.
+/// Deserializes the file, dividing the keys of some sections between two structs.
 fn deserialize(text: &str) -> Result<ClusterFile, toml::de::Error> {
     let mut document = DeTable::parse(text)?;
-    let mut extra = Spanned::new(document.span(), DeTable::new());
-    if let Some(DeValue::Table(limits)) = document.get_mut().get_mut("limits").map(Spanned::get_mut)
-    {
-        let entries = suggest::extra_limits().filter_map(|key| limits.remove_entry(key));
-        extra.get_mut().extend(entries);
-    }
+    let extra_raft = take_keys(&mut document, "raft", suggest::extra_raft());
+    let extra_limits = take_keys(&mut document, "limits", suggest::extra_limits());
     let extra_servers = take_extra_servers(document.get_mut())?;
     let file = ClusterFile::deserialize(Deserializer::from(document))?;
     Ok(ClusterFile {
-        extra_limits: ExtraLimits::deserialize(Deserializer::from(extra))?,
+        extra_raft: ExtraRaft::deserialize(Deserializer::from(extra_raft))?,
+        extra_limits: ExtraLimits::deserialize(Deserializer::from(extra_limits))?,
         extra_servers: file.servers.iter().map(|server| server.id).zip(extra_servers).collect(),
         ..file
     })
+}
+
+fn take_keys<'a>(
+    document: &mut Spanned<DeTable<'a>>,
+    section: &str,
+    keys: impl Iterator<Item = &'static str>,
+) -> Spanned<DeTable<'a>> {
+    let mut taken = Spanned::new(document.span(), DeTable::new());
+    if let Some(DeValue::Table(table)) = document.get_mut().get_mut(section).map(Spanned::get_mut) {
+        taken.get_mut().extend(keys.filter_map(|key| table.remove_entry(key)));
+    }
+    taken
 }
 
 fn take_extra_servers(document: &mut DeTable<'_>) -> Result<Vec<ExtraServer>, toml::de::Error> {

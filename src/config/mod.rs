@@ -43,7 +43,9 @@ pub use operations::{Backup, ExtraServer, Log, LogFormat, Redis};
 pub use overrides::{ENVIRONMENT_PREFIX, ExtraOverrides, Overrides};
 pub use paths::{expand_home, is_standard_stream};
 pub use places::Addresses;
-pub use sections::{Cluster, ExtraLimits, Limits, Server, Storage, Teaching, Timings, Tuning};
+pub use sections::{
+    Cluster, ExtraLimits, ExtraRaft, Limits, Reads, Server, Storage, Teaching, Timings, Tuning,
+};
 pub use security::{Auth, Password, Tls, TlsMode, read_password};
 pub use units::{parse_bytes, parse_duration, parse_server_id};
 pub use validate::{check_address, check_advertised};

@@ -26,6 +26,28 @@ pub struct Timings {
     pub election_ms: [u64; 2],
 }
 
+/// More keys of `[raft]`. Programs construct [`Timings`] by naming its fields, so it gets no new
+/// ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ExtraRaft {
+    /// How this server confirms reads while it leads.
+    pub reads: Reads,
+}
+
+/// How a leader knows that its state is current.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Reads {
+    /// By a round of heartbeats, which assumes nothing about clocks.
+    #[default]
+    ReadIndex,
+    /// By a lease while it has one.
+    Lease,
+}
+
 /// `[limits]`. [`crate::limits`] explains the defaults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]

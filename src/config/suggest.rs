@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use serde::Serialize;
 
 use super::{
-    Auth, Backup, Dashboard, ExtraLimits, Limits, Log, Redis, Storage, Teaching, Timings, Tls,
-    Tuning,
+    Auth, Backup, Dashboard, ExtraLimits, ExtraRaft, Limits, Log, Redis, Storage, Teaching,
+    Timings, Tls, Tuning,
 };
 
 /// The known word with the smallest edit distance to `word`, if it is close enough to be a typo.
@@ -23,8 +23,10 @@ static DEFAULTS: LazyLock<toml::Table> = LazyLock::new(|| {
     }
     let mut limits = table(Limits::default());
     limits.as_table_mut().expect("it is a section").extend(EXTRA_LIMITS.clone());
+    let mut raft = table(Timings::default());
+    raft.as_table_mut().expect("it is a section").extend(EXTRA_RAFT.clone());
     let sections = [
-        ("raft", table(Timings::default())),
+        ("raft", raft),
         ("limits", limits),
         ("storage", table(Storage::default())),
         ("teaching", table(Teaching::default())),
@@ -42,6 +44,15 @@ static DEFAULTS: LazyLock<toml::Table> = LazyLock::new(|| {
 static EXTRA_LIMITS: LazyLock<toml::Table> = LazyLock::new(|| {
     toml::Table::try_from(ExtraLimits::default()).expect("every section serializes to a TOML table")
 });
+
+static EXTRA_RAFT: LazyLock<toml::Table> = LazyLock::new(|| {
+    toml::Table::try_from(ExtraRaft::default()).expect("every section serializes to a TOML table")
+});
+
+/// The keys of `[raft]` that belong to [`ExtraRaft`].
+pub(super) fn extra_raft() -> impl Iterator<Item = &'static str> {
+    EXTRA_RAFT.keys().map(String::as_str)
+}
 
 /// The keys of `[limits]` that belong to [`ExtraLimits`].
 pub(super) fn extra_limits() -> impl Iterator<Item = &'static str> {

@@ -32,7 +32,7 @@ impl ClusterVersion {
     pub const V4: ClusterVersion = ClusterVersion(4);
     /// Adds [calls](super::command::Call), and with them collections, and databases.
     pub const V5: ClusterVersion = ClusterVersion(5);
-    /// Adds scripts, streams, channels, and the calls of the blocking commands.
+    /// Adds scripts, streams, channels, the calls of the blocking commands, and leases.
     pub const V6: ClusterVersion = ClusterVersion(6);
     /// The highest version that this build supports.
     pub const LATEST: ClusterVersion = ClusterVersion::V6;
@@ -63,6 +63,10 @@ pub enum Control {
     RecordDirectories(Vec<(u32, u64)>),
     /// Changes the roster, from version 4 on.
     Roster(Vec<RosterChange>),
+    /// Gives the leader a lease for reads, from version 6 on.
+    TakeLease,
+    /// Ends the leader's lease early.
+    EndLease,
 }
 
 impl fmt::Display for Control {
@@ -74,6 +78,8 @@ impl fmt::Display for Control {
                 directories.iter().try_for_each(|(server, id)| write!(out, " n{server}={id:016x}"))
             }
             Control::SetTimeOffset(ms) => write!(out, "time of day is log time {ms:+} ms"),
+            Control::TakeLease => out.write_str("lease"),
+            Control::EndLease => out.write_str("end of lease"),
             Control::Roster(changes) => {
                 let changes: Vec<String> = changes.iter().map(ToString::to_string).collect();
                 write!(out, "roster: {}", changes.join("; "))
@@ -113,6 +119,9 @@ pub struct ClusterState {
     /// It has a snapshot record and a hash of its own, so that those of older versions stay valid.
     #[serde(skip)]
     pub(super) roster: Roster,
+    /// A leader has taken a lease at some time. This too has a snapshot record of its own.
+    #[serde(skip)]
+    pub(crate) has_had_lease: bool,
 }
 
 impl ClusterState {
@@ -165,6 +174,8 @@ impl ClusterState {
                     self.bind(server, directory);
                 }
             }
+            Control::TakeLease => self.has_had_lease |= self.version >= ClusterVersion::V6,
+            Control::EndLease => {}
             Control::Roster(_) if self.version < ClusterVersion::V4 => {}
             Control::Roster(ref changes) => changes.iter().for_each(|it| self.change_roster(it)),
             Control::RaiseVersion(version) => {
@@ -205,7 +216,8 @@ impl ClusterState {
 
     pub(super) fn hash(&self) -> u64 {
         let bytes = postcard::to_stdvec(self).expect("writing to memory cannot fail");
-        Digest::of(Kind::Cluster).bytes(&bytes).value()
+        let digest = Digest::of(Kind::Cluster).bytes(&bytes);
+        if self.has_had_lease { digest.number(1).value() } else { digest.value() }
     }
 
     /// Checks a state that was read from a snapshot.

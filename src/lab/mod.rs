@@ -113,6 +113,12 @@ impl Rule {
         self.mutant().edits.iter().all(|edit| is_bootstrap(edit.file))
     }
 
+    /// Whether only the runs with lease reads reach the mutant.
+    #[cfg(feature = "lab")]
+    pub(crate) fn needs_leases(self) -> bool {
+        self.mutant().edits.iter().all(|edit| edit.file.ends_with("/lease.rs"))
+    }
+
     fn mutant(self) -> &'static Mutant {
         static MUTANTS: LazyLock<Vec<Mutant>> = LazyLock::new(mutants::all);
         let variant = format!("{self:?}");

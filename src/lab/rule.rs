@@ -68,4 +68,6 @@ rules! {
     GroupDeliversOnce EntryStaysPending OnlyIdleEntriesAreClaimed
     TimeoutWaitsForAttempt UnknownAttemptEndsWait NullIsLinearizable RestoreWakesWaiters
     OneWakeUpPerElement WaitersKeepTheirOrder
+    CandidateWaitsForLease LeaseAllowsForDrift DriftIsBounded LeaseIsCommitted EndedLeaseIsNotUsed
+    RestartWaitsForLease
 }

@@ -19,6 +19,7 @@
 //! | `backups.rs` | scheduled backups |
 //! | `state_machine.rs` | the work of one entry or query, tombstones, ONCE |
 //! | `scripts.rs` | stored scripts, their results and their log messages |
+//! | `leases.rs` | lease reads |
 //! | `numbers.rs` | floating-point numbers, bit offsets, LCS |
 //! | `lua.rs` | the work, memory and text of a Lua script |
 //! | `lua_libraries.rs` | arguments, nesting and patterns in the libraries of scripts |
@@ -49,6 +50,7 @@ mod http;
 mod inquiries;
 mod inspection;
 mod keyspace;
+mod leases;
 mod logging;
 mod lua;
 mod lua_libraries;
@@ -86,6 +88,7 @@ pub(crate) use http::*;
 pub use inquiries::*;
 pub(crate) use inspection::*;
 pub use keyspace::*;
+pub use leases::*;
 pub use logging::*;
 pub(crate) use lua::*;
 pub(crate) use lua_libraries::*;

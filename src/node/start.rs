@@ -40,7 +40,7 @@ use super::threads::{
     applier, backup_writer, client_memory, client_timer, default_password, discovery,
     password_hasher, reclaimer, sampler, subscription_reporter, ticker,
 };
-use crate::config::Effective;
+use crate::config::{Effective, Reads};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::store::Host;
 use crate::limits::{ATTEMPT_QUEUE_MAX, GARBAGE_QUEUE_MAX};
@@ -175,6 +175,9 @@ fn build_node(
         faults,
     } = state;
     server.support_version(ClusterVersion::LATEST);
+    if config.extra_raft.reads == Reads::Lease {
+        server.enable_lease_reads();
+    }
     server.observe_cluster(state_machine.cluster());
     clients.version().raise(state_machine.cluster().version());
     clients.settings.observe_notifications(state_machine.notifications());

@@ -15,6 +15,7 @@
 //! | `connected`, `disconnected`, `link_renewed`, `part_arrived` | `ext/connections` |
 //! | `set_free_space`, `retry_snapshot`, `follower_out_of_space` | `ext/disk_full` |
 //! | `set_log_time`, `propose_time` | `ext/log_time` |
+//! | `postpone_candidacy` | `ext/postponed_candidacy` |
 //! | `await_commit` | `ext/commit_notice` |
 //!
 //! After any input, the caller takes the work that has become due:

@@ -27,6 +27,8 @@ pub struct ElectionTimer {
     /// See `ext::fast_retry`.
     pub(super) fast_retries_left: u8,
     pub(super) allows_fast_retries: bool,
+    /// See `ext::postponed_candidacy`.
+    pub(super) is_postponed: bool,
 }
 
 impl ElectionTimer {
@@ -38,6 +40,7 @@ impl ElectionTimer {
             leaderless_terms: 0,
             fast_retries_left: FAST_RETRIES_MAX,
             allows_fast_retries: true,
+            is_postponed: false,
         };
         match membership.servers().count() {
             1 => timer.fast_retry(rng), // ext::fast_retry

@@ -28,6 +28,7 @@ impl Server {
         }
         self.gateway.tick();
         self.relay();
+        self.renew_lease_if_due();
         self.propose_timestamp_if_due();
         self.transfer_leadership_if_full();
         self.tick_roster();
@@ -46,6 +47,7 @@ impl Server {
         for mut message in incoming.raft {
             self.delay_ack_of_large_entry(&mut message);
             self.observe_versions_in(&message);
+            self.observe_leases_in(&message);
             self.observe_leader_contact(&message);
             self.raft.step(from, message);
         }
@@ -229,6 +231,7 @@ impl Server {
 
     /// See [`crate::raft::Raft::transfer_leadership`].
     pub fn transfer_leadership(&mut self, to: Option<ServerId>) -> Result<ServerId, Refused> {
+        self.end_lease();
         self.raft.transfer_leadership(to)
     }
 

@@ -41,6 +41,8 @@
 //! 3. On the server that accepted the read, `take_tasks` returns the query after the entries up to
 //!    that index. It is executed and answered like a write in steps 6 and 7.
 //!
+//! A leader that holds a lease (`lease.rs`, off by default) needs no heartbeat in step 2.
+//!
 //! # A key that expires
 //!
 //! The leader stamps every entry with the *log time* ([`clock`]). `SET k v EX 10` expires ten
@@ -65,6 +67,7 @@ mod health;
 mod inputs;
 mod large_entry;
 mod late_entries;
+mod lease;
 mod outputs;
 mod relay;
 mod replicas;
@@ -100,6 +103,7 @@ pub use self::health::Unhealthy;
 use self::large_entry::LargeEntry;
 use self::late_entries::Lateness;
 pub(crate) use self::late_entries::may_set_deadline;
+use self::lease::{LeaseWait, OwnLeases};
 pub use self::outputs::Work;
 use self::roster::Places;
 pub use self::roster::{Admission, AdmissionError, AdmissionStep, Contact};
@@ -135,6 +139,8 @@ pub struct Server {
     match_at_space_report: BTreeMap<ServerId, Option<Index>>,
     /// A peer has rejoined and may know only an old timestamp. See [`clock`].
     timestamp_due: bool,
+    own_leases: OwnLeases,
+    lease_wait: LeaseWait,
     divergence: Divergence,
     health: Health,
     /// The applier's last report on the store.
@@ -186,6 +192,7 @@ impl Server {
     ) -> Server {
         let mut versions = Versions::default();
         versions.observe_entries(&recovered.entries);
+        let lease_wait = LeaseWait::at_start(&recovered);
         let raft = Raft::new(id, membership, raft_options, recovered, seed);
         let clock = LogClock::new(raft.last_timestamp());
         let restart = Some(Restart::new(raft.log()));
@@ -205,6 +212,8 @@ impl Server {
             newly_connected: BTreeSet::new(),
             match_at_space_report: BTreeMap::new(),
             timestamp_due: false,
+            own_leases: OwnLeases::default(),
+            lease_wait,
             divergence,
             health: Health::default(),
             store: StoreStats::default(),
@@ -232,7 +241,7 @@ impl Server {
         if !self.gateway.is_idle() || self.raft.is_leader() && self.offset_due_ms().is_some() {
             return 1;
         }
-        if self.has_roster_work() {
+        if self.has_roster_work() || self.wants_lease() {
             return 1;
         }
         let until_timestamp =

@@ -27,7 +27,9 @@ impl Server {
         self.correct_time_of_day();
         self.propose_waiting_writes();
         while let Some(number) = self.gateway.next_read_request() {
-            if self.raft.request_read(ReadId(number)).is_err() {
+            if let Some(index) = self.read_index_by_lease() {
+                self.gateway.read_confirmed(number, index);
+            } else if self.raft.request_read(ReadId(number)).is_err() {
                 self.gateway.read_failed(number);
                 break;
             }
@@ -60,7 +62,9 @@ impl Server {
             }
             GatewayMessage::ReadQuestion { question } => {
                 let number = self.gateway.register_peer_read(from, question);
-                if self.raft.request_read_for(from, ReadId(number)).is_err() {
+                if let Some(index) = self.read_index_by_lease() {
+                    self.gateway.read_confirmed(number, index);
+                } else if self.raft.request_read_for(from, ReadId(number)).is_err() {
                     self.gateway.read_failed(number);
                 }
             }

@@ -29,6 +29,7 @@ impl Server {
 
     pub(super) fn advance_clock(&mut self, now_ms: u64) {
         self.clock.advance(now_ms);
+        self.postpone_candidacy_during_lease();
         self.publish_log_time();
     }
 

@@ -1,7 +1,7 @@
 //! Searches for a seed that exposes a mutant (see [`crate::lab`]).
 
 use super::base::{ASSERTION, Violation};
-use super::plan::bootstrap_seed;
+use super::plan::{bootstrap_seed, lease_seed};
 use super::run::{self, Failure, Options, run_seed};
 use crate::dashboard::Recording;
 use crate::lab::{Rule, without};
@@ -24,8 +24,8 @@ impl Hit {
     }
 }
 
-/// Runs seeds with `rule` removed until one fails. A rule that applies only to empty disks gets the
-/// seeds of such runs.
+/// Runs seeds with `rule` removed until one fails. A rule that applies only to empty disks or to
+/// leases gets the seeds of such runs.
 pub fn find(rule: Rule, options: &Options) -> Option<Hit> {
     without(rule, || {
         (0..options.seeds).find_map(|count| {
@@ -64,7 +64,11 @@ pub fn command(rule: Rule, options: &Options, seed: u64) -> String {
 
 /// The seed with this number among those whose runs reach the mutant.
 pub fn seed_for(rule: Rule, number: u64) -> u64 {
-    if rule.needs_bootstrap() { bootstrap_seed(number) } else { number }
+    match rule {
+        _ if rule.needs_bootstrap() => bootstrap_seed(number),
+        _ if rule.needs_leases() => lease_seed(number),
+        _ => number,
+    }
 }
 
 /// The name of the violated property. For a failed assertion it is taken from the message, which

@@ -25,7 +25,8 @@
 //!    replays the committed log.
 //!
 //! With one of the [`plan::BOOTSTRAP_SEEDS`], the servers start from empty disks, found the cluster
-//! themselves, and lose their disks among the other faults.
+//! themselves, and lose their disks among the other faults. With one of the
+//! [`plan::LEASE_SEEDS`], they answer reads by leases.
 //!
 //! One seed in four runs at cluster version 5, and its clients also use hashes, lists, sets, sorted
 //! sets and several databases. One in five runs at version 6, and adds scripts, streams with

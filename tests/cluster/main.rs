@@ -24,6 +24,7 @@ mod full_disk;
 mod identity;
 mod large_requests;
 mod limits;
+mod long_distance;
 mod many_clients;
 mod membership;
 #[cfg(target_os = "linux")]

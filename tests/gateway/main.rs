@@ -6,6 +6,7 @@ mod cluster;
 mod growth;
 mod identity;
 mod large;
+mod leases;
 mod log_time;
 mod message_loss;
 mod ordering;

@@ -3,7 +3,7 @@
 //! `SIM_SEEDS` sets the number of seeds and `SIM_FIRST` the first one. `RAFT_TEST_WIDE=1` runs
 //! thousands.
 
-use raft_server::sim::plan::bootstrap_seed;
+use raft_server::sim::plan::{bootstrap_seed, lease_seed};
 use raft_server::sim::{Kinds, Options, run, run_seed};
 
 fn env_number(name: &str, default: u64) -> u64 {
@@ -32,6 +32,16 @@ fn nothing_breaks_when_servers_bootstrap_and_lose_disks() {
     let (seeds, steps) = if wide { (2_000, 10_000) } else { (40, 6_000) };
     let seeds = env_number("SIM_SEEDS", seeds);
     let first_seed = bootstrap_seed(env_number("SIM_FIRST", 0));
+    expect_no_failure(&Options { seeds, first_seed, steps, threads: 2, ..Options::default() });
+}
+
+/// The clocks drift as far as leases allow.
+#[test]
+fn nothing_breaks_with_lease_reads() {
+    let wide = std::env::var_os("RAFT_TEST_WIDE").is_some_and(|value| value == "1");
+    let (seeds, steps) = if wide { (1_000, 10_000) } else { (30, 6_000) };
+    let seeds = env_number("SIM_SEEDS", seeds);
+    let first_seed = lease_seed(env_number("SIM_FIRST", 0));
     expect_no_failure(&Options { seeds, first_seed, steps, threads: 2, ..Options::default() });
 }
 

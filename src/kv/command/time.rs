@@ -29,7 +29,30 @@ impl Outcome {
     );
 
     pub(in crate::kv) fn time(unix_ms: u64) -> Outcome {
-        let parts = [unix_ms / 1000, unix_ms % 1000 * 1000];
+        Outcome::time_of([unix_ms / 1000, unix_ms % 1000 * 1000])
+    }
+
+    fn time_of(parts: [u64; 2]) -> Outcome {
         Outcome::List(parts.map(|part| Outcome::Value(part.to_string().into())).into())
+    }
+
+    /// Adds to a reply of TIME a microsecond for each earlier one in its millisecond, up to 999.
+    /// Scripts such as rate limiters use the time as an id, and many entries share a timestamp.
+    pub(in crate::kv) fn make_time_unique(&mut self, last_us: &mut u64) {
+        let number = |part: &Outcome| match part {
+            Outcome::Value(digits) => str::from_utf8(digits).ok()?.parse::<u64>().ok(),
+            _ => None,
+        };
+        let Outcome::List(parts) = self else { return };
+        let parts: Vec<u64> = parts.iter().filter_map(number).collect();
+        let [seconds, micros] = parts[..] else { return };
+        let Some(now_us) = seconds.checked_mul(1_000_000).and_then(|it| it.checked_add(micros))
+        else {
+            return;
+        };
+        let earlier = last_us.checked_sub(now_us).filter(|earlier| *earlier < 1000);
+        let added = earlier.map_or(0, |earlier| (earlier + 1).min(999));
+        *last_us = now_us.saturating_add(added);
+        *self = Outcome::time_of([seconds, micros + added]);
     }
 }

@@ -58,6 +58,7 @@ struct Start {
     execution: Execution,
     log_lines: usize,
     store_bytes: u64,
+    script_time_us: u64,
 }
 
 /// What the script has done.
@@ -94,7 +95,8 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
     ) -> ScriptHost<'a, 'entry> {
         entry.mark();
         let (log_lines, store_bytes) = (log.len(), databases.nominal_bytes());
-        let start = Start { execution: execution.clone(), log_lines, store_bytes };
+        let script_time_us = databases.script_time_us;
+        let start = Start { execution: execution.clone(), log_lines, store_bytes, script_time_us };
         ScriptHost {
             execution,
             databases,
@@ -131,6 +133,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
 
     fn undo(&mut self) {
         mem::take(&mut self.progress).checkpoint.restore(self.databases);
+        self.databases.script_time_us = self.start.script_time_us;
         self.entry.roll_back_to_mark();
     }
 
@@ -145,7 +148,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         if let Action::Call(call) = &parsed.action
             && StreamRead::of(call).is_some_and(|read| read.block_ms.is_some())
         {
-            let name = call.name();
+            let name = call.name().to_lowercase();
             return Err(Stop::Error(format!(
                 "ERR {name} command is not allowed with BLOCK option from scripts"
             )));
@@ -169,7 +172,11 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
             call.adapt_sort_to_script(self.databases.get(database));
         }
         let statement = Statement { database, action: parsed.action };
-        Ok(self.execution.run_for_script(self.databases, self.entry, statement)?)
+        let mut outcome = self.execution.run_for_script(self.databases, self.entry, statement)?;
+        if parsed.name == "TIME" {
+            outcome.make_time_unique(&mut self.databases.script_time_us);
+        }
+        Ok(outcome)
     }
 
     fn parse(&self, words: &[&[u8]]) -> Result<Parsed, ParseError> {

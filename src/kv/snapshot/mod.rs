@@ -14,7 +14,7 @@
 //!    From version 4 on, `Roster` comes next, with its records in the order of their places.
 //!    From version 3 on, `Users` follows, and then a `User` per user, in name order, and a
 //!    `UsersHistory` unless it is empty.
-//!    From version 6 on, `Notifications` follows unless keyspace notifications are off.
+//!    From version 6 on, `HasHadLease`, `Notifications` and `ScriptTime` follow, if used.
 //! 3. A `Pair` per key, in key order: value, version and deadline. Expired keys that are not yet
 //!    removed are included, because they are part of the state.
 //!    From version 5 on, a key can instead be a `Collection`, followed by an `Element`, `Field` or

@@ -110,6 +110,10 @@ pub(in crate::kv) enum Record<'a> {
         subscription: Subscription,
     },
     Stream(#[serde(borrow)] StreamPart<'a>),
+    HasHadLease,
+    ScriptTime {
+        unix_us: u64,
+    },
 }
 
 /// A key that holds a collection. A record for each of its elements or parts follows.

@@ -64,6 +64,7 @@ pub struct Restore {
     reply: ReplyBuilder,
     cluster: ClusterState,
     notifications: Notifications,
+    script_time_us: u64,
     users: Option<Users>,
     channels: Channels,
     /// The expected state hash, from the last record.
@@ -130,6 +131,7 @@ impl Restore {
         let mut databases = self.keys.finish().map_err(damaged)?;
         databases.scripts = self.scripts;
         databases.notifications = self.notifications;
+        databases.script_time_us = self.script_time_us;
         databases.channels = self.channels;
         let Restore { sessions, once, cluster, applied_index, hash: expected, .. } = self;
         let script_log = Default::default();
@@ -225,6 +227,16 @@ impl Restore {
             Record::UsersHistory(history) => {
                 self.begin(Stage::Users, Stage::Pairs)?;
                 self.users.as_mut().ok_or("a record is out of order")?.load_history(history)
+            }
+            Record::HasHadLease => {
+                self.advance(Stage::Pairs)?;
+                self.cluster.has_had_lease = true;
+                ensure(self.encoding >= 6, "a record is too new")
+            }
+            Record::ScriptTime { unix_us } => {
+                self.advance(Stage::Pairs)?;
+                self.script_time_us = unix_us;
+                ensure(self.encoding >= 6, "a record is too new")
             }
             Record::Notifications { flags } => {
                 self.advance(Stage::Pairs)?;

@@ -36,8 +36,14 @@ pub fn write<E>(
         Ok(())
     };
     cluster_records(machine).try_for_each(|record| put(&record))?;
+    if machine.cluster.has_had_lease {
+        put(&Record::HasHadLease)?;
+    }
     if !machine.notifications().is_off() {
         put(&Record::Notifications { flags: machine.notifications().bits() })?;
+    }
+    if machine.databases.script_time_us != 0 {
+        put(&Record::ScriptTime { unix_us: machine.databases.script_time_us })?;
     }
     let mut sums = Vec::new();
     for (database, store) in machine.databases() {

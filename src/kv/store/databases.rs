@@ -22,6 +22,8 @@ pub(in crate::kv) struct Databases {
     /// For each database, the index of the last SWAPDB that involved it, or 0.
     swapped_at: [u64; DATABASES],
     pub(in crate::kv) notifications: Notifications,
+    /// What TIME has last returned to a script, in microseconds, or 0.
+    pub(in crate::kv) script_time_us: u64,
     /// Counts the reads on this server, to seed their random choices.
     reads: Tally,
     pub(in crate::kv) scripts: ScriptTable,
@@ -44,6 +46,7 @@ impl From<Store> for Databases {
             unused,
             swapped_at: [0; DATABASES],
             notifications: Notifications::default(),
+            script_time_us: 0,
             reads: Tally::default(),
             scripts: ScriptTable::default(),
             channels: Channels::default(),
@@ -192,12 +195,11 @@ impl Databases {
         self.reads.0
     }
 
-    /// The hash of all databases, and of the notification setting unless that is off.
+    /// The hash of all databases, and of the two values beside them unless they are unused.
     pub(in crate::kv) fn hash(&self) -> u64 {
-        match self.notifications.bits() {
-            0 => self.stores_hash(),
-            bits => Digest::of(Kind::Table).number(self.stores_hash()).number(bits.into()).value(),
-        }
+        let with = |hash, value| Digest::of(Kind::Table).number(hash).number(value).value();
+        let values = [self.notifications.bits().into(), self.script_time_us];
+        values.into_iter().filter(|value| *value != 0).fold(self.stores_hash(), with)
     }
 
     /// While only database 0 has been used, this is the hash of its store.

@@ -16,6 +16,7 @@ const FILES: &[(&str, &str)] = &[
     ("bootstrap.diff", include_str!("bootstrap.diff")),
     ("time.diff", include_str!("time.diff")),
     ("clock_offset.diff", include_str!("clock_offset.diff")),
+    ("leases.diff", include_str!("leases.diff")),
     ("gateway.diff", include_str!("gateway.diff")),
     ("health.diff", include_str!("health.diff")),
     ("pipelines.diff", include_str!("pipelines.diff")),

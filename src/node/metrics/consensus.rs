@@ -7,6 +7,8 @@ use crate::node::commands::status;
 use crate::node::context::Node;
 use crate::node::shared::measurements::Measurements;
 use crate::protocol::introspect::{PeerReport, PeerState, RoleName, StatusReport};
+use crate::raft::types::ServerId;
+use crate::server::Server;
 
 pub fn collect(node: &Node, out: &mut Scrape) {
     let (status, measured) = (status(node), node.server.measurements());
@@ -17,8 +19,10 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     let (elections, changes) = (&measured.elections, &measured.leader_changes);
     out.counter("elections", "Elections in which this server campaigned.", elections.load(Relaxed));
     out.counter("leader_changes", "Terms whose leader this server saw.", changes.load(Relaxed));
+    let help = "Batches of reads that this server has confirmed by its lease.";
+    out.counter("lease_confirmations", help, node.server.read(Server::lease_confirmations));
     log(&status, measured, out);
-    peers(&status, node.config.raft.election_ms[1], out);
+    peers(&status, node, out);
     snapshots(&status, measured, out);
 }
 
@@ -52,7 +56,8 @@ fn log(status: &StatusReport, measured: &Measurements, out: &mut Scrape) {
 
 /// A frozen peer stays connected, so its last message must also be recent. That is known only
 /// between a leader and its followers, because other servers exchange no regular messages.
-fn peers(status: &StatusReport, timeout_ms: u64, out: &mut Scrape) {
+fn peers(status: &StatusReport, node: &Node, out: &mut Scrape) {
+    let timeout_ms = node.config.raft.election_ms[1];
     let is_up = |peer: &PeerReport| {
         peer.state != PeerState::Down && peer.last_contact_ms.is_none_or(|ms| ms <= timeout_ms)
     };
@@ -81,6 +86,11 @@ fn peers(status: &StatusReport, timeout_ms: u64, out: &mut Scrape) {
     });
     per_peer("peer_last_contact_seconds", "The time since the peer's last message.", &|peer| {
         Some(Value::Seconds(peer.last_contact_ms? as f64 / 1000.0))
+    });
+    per_peer("peer_round_trip_seconds", "The shortest of the last five pings.", &|peer| {
+        let link = node.links.get(ServerId(peer.id))?;
+        let estimate = link.round_trip.lock().estimate();
+        estimate.map(|it| Value::Seconds(it.as_secs_f64()))
     });
 }
 

@@ -15,7 +15,7 @@ use crate::raft::{ElectionTimer, Raft, Role};
 
 /// Long enough that two servers rarely pick the same tick, and short enough to replace a killed
 /// leader within tens of milliseconds.
-const FAST_RETRY_TICKS_MAX: u32 = 4;
+pub(super) const FAST_RETRY_TICKS_MAX: u32 = 4;
 
 /// Consecutive fast retries without a leader. With no bound, the halves of a cluster that cannot
 /// elect anyone would exchange requests at full speed forever.

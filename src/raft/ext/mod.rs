@@ -27,6 +27,7 @@
 //! | `idle_heartbeat` | an idle leader sends fewer heartbeats |
 //! | **For the caller** | |
 //! | `log_time` | timestamps in entries |
+//! | `postponed_candidacy` | no campaign while another server may hold a lease |
 //! | `next_tick` | how many ticks can pass without effect |
 
 mod backpressure;
@@ -40,6 +41,7 @@ mod idle_heartbeat;
 mod log_time;
 mod lost_log;
 mod next_tick;
+mod postponed_candidacy;
 pub(super) mod pre_vote;
 pub(super) mod read_fanout;
 pub(super) mod stalled_disk;

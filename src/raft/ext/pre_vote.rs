@@ -28,6 +28,9 @@ pub struct PreCandidate {
 impl Raft {
     /// Starts a trial election. A server that is not a voter just keeps waiting.
     pub(in crate::raft) fn become_pre_candidate(&mut self) {
+        if self.is_candidacy_postponed() {
+            return self.campaign_later();
+        }
         self.drop_unwritable_entries();
         self.restart_election_timer();
         if !self.log.membership().contains(self.id) {

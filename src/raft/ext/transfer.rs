@@ -99,7 +99,7 @@ impl Raft {
         assert_eq!(request.term, self.current_term, "step applies the term rules first");
         let is_from_leader =
             matches!(&self.role, Role::Follower(follower) if follower.leader == Some(from));
-        if is_from_leader && !self.has_high_apply_lag() {
+        if is_from_leader && !self.has_high_apply_lag() && !self.is_candidacy_postponed() {
             self.become_candidate(true);
         }
     }

@@ -9,8 +9,8 @@
 //! Recovery removes faults but not slowness: disks, network and threads stay as slow as they were,
 //! as long as a leader can be elected (`Plan::stabilize`). So the bound is computed from the plan.
 //!
-//! - `e` is the time until entries commit again and earlier requests have been answered: ten
-//!   election timeouts, two request deadlines, one client timeout, and one snapshot transfer.
+//! - `e` is the time until entries commit again and earlier requests have been answered: a lease,
+//!   ten election timeouts, two request deadlines, one client timeout, and one snapshot transfer.
 //! - `n` is the number of entries to come: those that the slowest server lacks, the requests
 //!   pending in gateways, and those that clients have yet to send.
 //! - `t` is the worst-case time for one entry. With the smallest windows, they travel one by one.
@@ -22,6 +22,7 @@
 //! `T - e ≥ (n + T / 2t) t`, that is, at `T = 2 (e + n t)`.
 
 use super::ClusterView;
+use crate::limits::LEASE_WAIT_MS;
 use crate::raft::Role;
 use crate::raft::types::Term;
 use crate::sim::base::{CheckResult, HostId, Micros, TICK, Violation, ensure, hosts_in, id_of};
@@ -40,7 +41,8 @@ pub(crate) fn recovery_time_max(view: &ClusterView) -> Micros {
     let plan = view.plan;
     // A request may use up its deadline twice: queued on its connection, and then in flight.
     let old_requests = 2 * plan.gateway.deadline_ticks * TICK + plan.clients.timeout();
-    let elections = ELECTION_TIMEOUTS_MAX * election_timeout(view);
+    let lease = if plan.has_leases() { 1000 * LEASE_WAIT_MS } else { 0 };
+    let elections = lease + ELECTION_TIMEOUTS_MAX * election_timeout(view);
     let once = elections + old_requests + snapshot_time_max(view);
     // Servers join one at a time, and each may need a snapshot.
     let until_commits = once * (1 + plan.members.joins_max(plan.servers));

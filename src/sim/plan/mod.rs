@@ -11,12 +11,14 @@
 
 mod bootstrap;
 mod compat;
+mod leases;
 mod profiles;
 
 pub(super) use bootstrap::BootstrapPlan;
 pub use bootstrap::{BOOTSTRAP_SEEDS, bootstrap_seed};
 #[doc(hidden)]
 pub use compat::*;
+pub use leases::{LEASE_SEEDS, lease_seed};
 pub use profiles::{DiskProfile, NetworkProfile};
 
 use super::base::{HOSTS_MAX, Micros, PerTenThousand, Random, TICK, stream};
@@ -93,7 +95,7 @@ impl Plan {
                 MembershipPlan::draw(&mut random, servers, kinds, allowed)
             }
         };
-        Plan {
+        let mut plan = Plan {
             seed,
             servers,
             raft,
@@ -110,7 +112,11 @@ impl Plan {
             faults,
             absence: Outage::draw(seed, servers, kinds).filter(|_| members.is_fixed()),
             members,
+        };
+        if plan.has_leases() {
+            plan.limit_drift_for_leases();
         }
+        plan
     }
 
     /// Removes the faults and bounds the delays, so that liveness can be required.

@@ -204,7 +204,7 @@ impl Clients {
         // Recovery waits for a write and a read of every client, so make both likely.
         let reads = if self.limited { 5_000 } else { profile.reads };
         let has_version = self.typed_hosts & (1 << connection.host) != 0;
-        let has_jobs = self.job_hosts & (1 << connection.host) != 0;
+        let has_jobs = self.jobs.is_some() && self.job_hosts & (1 << connection.host) != 0;
         let has_plain = self.typed.as_ref().is_none_or(|it| !it.flushes_first);
         let beyond_plain = if has_plain { profile.beyond_plain } else { 10_000 };
         let count = self.random.position(capacity) + 1;

@@ -46,7 +46,8 @@ fn client_of(number: usize) -> ClientId {
 impl World {
     /// Call at each tick of `host`, so that servers which are cut off get waiters too.
     pub(super) fn run_consumers(&mut self, host: HostId, now_ms: u64) -> CheckResult {
-        if self.server(host).cluster().version() < ClusterVersion::V6 {
+        if self.clients.jobs.is_none() || self.server(host).cluster().version() < ClusterVersion::V6
+        {
             return Ok(());
         }
         let process = self.process(host);
@@ -67,7 +68,7 @@ impl World {
 
     fn start_wait(&mut self, host: HostId, now_ms: u64) {
         let (number, jobs) = (self.waits.all().len(), self.clients.jobs.as_ref());
-        let jobs = jobs.expect("only runs with job queues reach version 6");
+        let jobs = jobs.expect("only runs with job queues have waiters");
         let pop = jobs.blocking_pop(&mut self.consumers.random, number);
         self.trace(|| format!("waiter {number} sends to {}: {}", id_of(host), pop.statement));
         let call = BlockingCall::of(&pop.statement.action).expect("the command blocks");

@@ -31,7 +31,7 @@ impl World {
             let offender = checker.offender(violation);
             progress::update(|copy| copy.offender = offender);
         }
-        result
+        result.and(self.broken_lease.take().map_or(Ok(()), Err))
     }
 
     pub(super) fn view(&self) -> ClusterView<'_> {
@@ -119,6 +119,7 @@ impl World {
         if matches!(event, Event::MembersAre { .. }) && raft.is_leader() {
             self.aim_wipe_at_change(host);
         }
+        self.check_leases(host, event);
         self.trace(|| format!("        {} {event}", id_of(host)));
         Ok(())
     }

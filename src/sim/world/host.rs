@@ -59,6 +59,13 @@ pub(super) struct Process {
     pub(super) held_notices: [Option<RemovalNotice>; HOSTS_MAX],
 }
 
+impl Process {
+    /// What its clock reads at the virtual time `now`.
+    pub(super) fn clock_at(&self, now: Micros, tick_percent: u64) -> Micros {
+        self.clock + (now - self.clock_synced_at) * 100 / tick_percent
+    }
+}
+
 impl Host {
     pub(super) fn new(plan: &Plan, host: HostId) -> Host {
         Host {
@@ -104,6 +111,9 @@ impl World {
             self.random.bits(),
         );
         server.support_version(self.rollout.start(host));
+        if self.plan.takes_leases(host.into()) {
+            server.enable_lease_reads();
+        }
         server.observe_cluster(state.cluster());
         server.report_directory(self.id(host), self.host(host).directory, true);
         self.report_places(host, &mut server);
@@ -200,7 +210,7 @@ impl World {
         let (now, percent) = (self.now, self.host(host).tick_percent);
         let unix_ms = self.read_wall_clock(host);
         let process = self.process(host);
-        process.clock += (now - process.clock_synced_at) * 100 / percent;
+        process.clock = process.clock_at(now, percent);
         process.clock_synced_at = now;
         let now_ms = process.clock / 1000;
         process.server.set_time(now_ms);

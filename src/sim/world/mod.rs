@@ -23,6 +23,7 @@ mod files;
 mod host;
 mod inputs;
 mod interruption;
+mod leases;
 mod log_writer;
 mod network;
 mod notices;
@@ -51,7 +52,7 @@ pub use {
 pub(super) use progress::Progress;
 pub(super) use replay::{Capture, Window};
 
-use super::base::{CheckResult, HostId, Micros, Random, Stats, Trace, stream};
+use super::base::{CheckResult, HostId, Micros, Random, Stats, Trace, Violation, stream};
 use super::check::{
     MembershipChecker, OutcomeChecker, ReadIndexChecker, SafetyChecker, TrueTimeChecker,
     UsersChecker, WaitChecker,
@@ -97,6 +98,7 @@ pub struct World {
     users: UsersChecker,
     outcomes: OutcomeChecker,
     waits: WaitChecker,
+    broken_lease: Option<Violation>,
     /// The last reply to the client of `time_trials`.
     trial_reply: Option<Answered>,
     stats: Stats,
@@ -124,7 +126,7 @@ impl World {
         let bootstrap = BootstrapRun::new(&plan);
         let clients = Clients::new(plan.seed, plan.clients.count);
         let version = match (&clients.typed, &bootstrap, &user_requests) {
-            _ if clients.jobs.is_some() => ClusterVersion::V6,
+            _ if clients.jobs.is_some() || plan.has_leases() => ClusterVersion::V6,
             (Some(_), ..) => ClusterVersion::V5,
             (_, Some(_), _) => ClusterVersion::V4,
             (.., Some(_)) => ClusterVersion::V3,
@@ -155,6 +157,7 @@ impl World {
             users: UsersChecker::default(),
             outcomes: OutcomeChecker::default(),
             waits: WaitChecker::default(),
+            broken_lease: None,
             trial_reply: None,
             stats: Stats::default(),
             trace,

@@ -8,8 +8,8 @@
 //! protection.
 //!
 //! The new binary supports the lowest version that the run's requests need, and the old one any
-//! earlier version: 6 with job queues, 5 with other typed statements, 3 with users, and otherwise
-//! 2. Runs that start from empty disks need version 4 at least, and have no old binary.
+//! earlier version: 6 with job queues or leases, 5 with other typed statements, 3 with users, and
+//! otherwise 2. Runs that start from empty disks need version 4 at least, and have no old binary.
 
 use super::World;
 use super::host::Process;
@@ -198,6 +198,7 @@ fn version_needed(entry: &Entry) -> ClusterVersion {
     let Payload::Command(command) = &entry.payload else { return ClusterVersion::V1 };
     match encoding::decode_control(&command.0) {
         Some(Control::RaiseVersion(version)) => version,
+        Some(Control::TakeLease | Control::EndLease) => ClusterVersion::V6,
         Some(_) => ClusterVersion::V2,
         None => version_of_proposal(&command.0).max(encoding::version_needed(&command.0)),
     }

@@ -131,6 +131,13 @@ fn a_script_sees_what_a_client_would_and_nothing_that_differs_between_servers() 
     let mut client = Client::new();
     client.server.machine.apply_control(2, 0, &Control::SetTimeOffset(7000), &mut Vec::new());
     assert_eq!(client.call(lines("TIME")), "[7 1000]");
+    let micros = "local last = redis.call('TIME')[2] + 0
+        for i = 1, 1200 do
+            local now = redis.call('TIME')[2] + 0
+            if now ~= last + 1 then return {i, now % 1000} end
+            last = now
+        end";
+    assert_eq!(client.call(eval(micros)), "[:1000 :999]", "distinct for a millisecond");
     client.check("HSET h f v\nZADD z 1.5 a\nSADD s a\nSADD letters c a b");
     let resp3 = |words| eval(&format!("redis.setresp(3) return redis.call({words})"));
     let read_only = |call| ScriptCall { is_read_only: true, ..call };
@@ -143,7 +150,7 @@ fn a_script_sees_what_a_client_would_and_nothing_that_differs_between_servers() 
         (lines("TYPE h"), "Status[hash]"),
         (lines("PING"), "Status[PONG]"),
         (lines("BLPOP none 0"), "_"),
-        (lines("XREAD BLOCK 0 STREAMS x 0"), "-ERR XREAD command is not allowed with BLOCK"),
+        (lines("XREAD BLOCK 0 STREAMS x 0"), "-ERR xread command is not allowed with BLOCK"),
         (lines("SORT letters BY nosort"), "[a b c]"),
         (lines("SELECT 3,SET k 3,GET k"), "3"),
         (lines("GET k"), "_"),

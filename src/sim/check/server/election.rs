@@ -32,6 +32,8 @@ impl ElectionChecker {
     pub(super) fn before_tick(&mut self, raft: &Raft, options: &Options) -> CheckResult {
         // A non-member does not campaign, so its timer is irrelevant.
         self.allow_fast_retry(!raft.membership().contains(raft.id()));
+        // While a lease postpones it, the timer runs out unseen.
+        self.allow_fast_retry(raft.is_candidacy_postponed());
         let timeout_ticks = self.backoff_max() * options.election_max_ticks;
         let in_time = raft.is_leader() || self.elapsed_ticks <= timeout_ticks;
         ensure(in_time, "A server without a leader campaigns", || {

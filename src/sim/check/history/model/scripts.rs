@@ -103,11 +103,13 @@ impl ReferenceModel {
         }
     }
 
-    /// The number is the server's choice. The time is that of the entry.
+    /// The number is the server's choice. The time is that of the entry, to the millisecond.
     fn stamp(&mut self, key: &Bytes, seen: &Outcome) -> Outcome {
         let number = if let Outcome::Integer(it @ 1..=1000) = item(seen, 0) { *it } else { 1 };
         let unix_ms = self.current().unix_ms();
         let (seconds, micros) = (unix_ms / 1_000, unix_ms % 1_000 * 1_000);
+        let is_seen = |it: &_| *item(seen, 2) == Outcome::Value(format!("{it}").into());
+        let micros = (micros..micros + 1_000).find(is_seen).unwrap_or(micros);
         self.touch(key, Some((Value::String(format!("{number}@{seconds}").into()), None)));
         let [seconds, micros] = [seconds, micros].map(|it| Outcome::Value(it.to_string().into()));
         Outcome::List(vec![Outcome::Integer(number), seconds, micros])

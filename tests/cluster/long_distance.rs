@@ -1,0 +1,76 @@
+//! Servers that are far apart: lease reads, and the warning about timeouts.
+
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crate::support::{Cluster, Connection, LEADER_TIMEOUT, wait_for};
+
+const ONE_WAY: Duration = Duration::from_millis(20);
+
+fn forward_later(mut from: TcpStream, mut to: TcpStream) {
+    let (sender, receiver) = crossbeam_channel::unbounded::<(Instant, Vec<u8>)>();
+    thread::spawn(move || {
+        let mut buffer = vec![0; 1 << 16];
+        while let Ok(count @ 1..) = from.read(&mut buffer) {
+            let _maybe_closed = sender.send((Instant::now() + ONE_WAY, buffer[..count].to_vec()));
+        }
+    });
+    thread::spawn(move || {
+        for (due, bytes) in receiver {
+            thread::sleep(due.saturating_duration_since(Instant::now()));
+            let _maybe_closed = to.write_all(&bytes);
+        }
+        let _maybe_closed = to.shutdown(Shutdown::Both);
+    });
+}
+
+/// Returns an address at which `address` is reached with a delay.
+fn relay(address: String) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let own = listener.local_addr().expect("it is bound").to_string();
+    thread::spawn(move || {
+        for near in listener.incoming().flatten() {
+            let Ok(far) = TcpStream::connect(&address) else { continue };
+            for (from, to) in [(&near, &far), (&far, &near)] {
+                to.set_nodelay(true).expect("a socket option");
+                forward_later(from.try_clone().expect("a copy"), to.try_clone().expect("a copy"));
+            }
+        }
+    });
+    own
+}
+
+#[test]
+fn a_lease_saves_the_round_trip_and_a_short_timeout_is_reported() {
+    let cluster = Cluster::prepare(3);
+    cluster.set("raft", "reads = \"lease\"");
+    let mut file = std::fs::read_to_string(cluster.config()).expect("the configuration");
+    for address in (1..=3).map(|id| cluster.peer_address(id)) {
+        let both = format!("peer = {:?}\npeer_listen = {address:?}", relay(address.clone()));
+        file = file.replace(&format!("peer = {address:?}"), &both);
+    }
+    std::fs::write(cluster.config(), file).expect("the configuration");
+    cluster.start_all();
+
+    assert_eq!(cluster.client(1).retry("SET k old"), "+OK");
+    let leader = wait_for("a read without a round trip", LEADER_TIMEOUT, || {
+        let leader = cluster.leader();
+        let mut client = Connection::open(&cluster.address(leader));
+        let start = Instant::now();
+        (client.call("GET k") == "+old" && start.elapsed() < ONE_WAY).then_some(leader)
+    });
+
+    // The leader is replaced while it is paused, and finds a read waiting when it resumes.
+    let mut client = Connection::open(&cluster.address(leader));
+    assert_eq!(client.call("GET k"), "+old");
+    cluster.pause(leader);
+    assert_eq!(cluster.client(leader % 3 + 1).retry("SET k new"), "+OK");
+    client.send("GET k\n");
+    cluster.resume(leader);
+    assert_eq!(client.line(), "+new");
+
+    let has_warned = || cluster.log_text(1).contains("set [raft] election_ms = [").then_some(());
+    wait_for("the warning", LEADER_TIMEOUT, has_warned);
+}
