@@ -2,14 +2,20 @@
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use crate::support::{Cluster, Connection, LEADER_TIMEOUT, wait_for};
 
 const ONE_WAY: Duration = Duration::from_millis(20);
 
-fn forward_later(mut from: TcpStream, mut to: TcpStream) {
+/// Nothing is forwarded while the test holds the gate.
+type Gate = Arc<Mutex<()>>;
+
+fn forward_later(mut from: TcpStream, mut to: TcpStream, gate: Gate) {
     let (sender, receiver) = crossbeam_channel::unbounded::<(Instant, Vec<u8>)>();
     thread::spawn(move || {
         let mut buffer = vec![0; 1 << 16];
@@ -20,6 +26,7 @@ fn forward_later(mut from: TcpStream, mut to: TcpStream) {
     thread::spawn(move || {
         for (due, bytes) in receiver {
             thread::sleep(due.saturating_duration_since(Instant::now()));
+            drop(gate.lock());
             let _maybe_closed = to.write_all(&bytes);
         }
         let _maybe_closed = to.shutdown(Shutdown::Both);
@@ -27,7 +34,7 @@ fn forward_later(mut from: TcpStream, mut to: TcpStream) {
 }
 
 /// Returns an address at which `address` is reached with a delay.
-fn relay(address: String) -> String {
+fn relay(address: String, gate: Gate) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let own = listener.local_addr().expect("it is bound").to_string();
     thread::spawn(move || {
@@ -35,7 +42,8 @@ fn relay(address: String) -> String {
             let Ok(far) = TcpStream::connect(&address) else { continue };
             for (from, to) in [(&near, &far), (&far, &near)] {
                 to.set_nodelay(true).expect("a socket option");
-                forward_later(from.try_clone().expect("a copy"), to.try_clone().expect("a copy"));
+                let [from, to] = [from, to].map(|it| it.try_clone().expect("a copy"));
+                forward_later(from, to, gate.clone());
             }
         }
     });
@@ -47,8 +55,10 @@ fn a_lease_saves_the_round_trip_and_a_short_timeout_is_reported() {
     let cluster = Cluster::prepare(3);
     cluster.set("raft", "reads = \"lease\"");
     let mut file = std::fs::read_to_string(cluster.config()).expect("the configuration");
-    for address in (1..=3).map(|id| cluster.peer_address(id)) {
-        let both = format!("peer = {:?}\npeer_listen = {address:?}", relay(address.clone()));
+    let gates: [Gate; 3] = Default::default();
+    for (address, gate) in (1..=3).map(|id| cluster.peer_address(id)).zip(&gates) {
+        let both =
+            format!("peer = {:?}\npeer_listen = {address:?}", relay(address.clone(), gate.clone()));
         file = file.replace(&format!("peer = {address:?}"), &both);
     }
     std::fs::write(cluster.config(), file).expect("the configuration");
@@ -62,13 +72,17 @@ fn a_lease_saves_the_round_trip_and_a_short_timeout_is_reported() {
         (client.call("GET k") == "+old" && start.elapsed() < ONE_WAY).then_some(leader)
     });
 
-    // The leader is replaced while it is paused, and finds a read waiting when it resumes.
+    // The leader is replaced while it is paused, and finds a read waiting when it resumes. It
+    // hears of its successor only later.
     let mut client = Connection::open(&cluster.address(leader));
     assert_eq!(client.call("GET k"), "+old");
     cluster.pause(leader);
+    let gate = gates[leader - 1].lock();
     assert_eq!(cluster.client(leader % 3 + 1).retry("SET k new"), "+OK");
     client.send("GET k\n");
     cluster.resume(leader);
+    thread::sleep(10 * ONE_WAY);
+    drop(gate);
     assert_eq!(client.line(), "+new");
 
     let has_warned = || cluster.log_text(1).contains("set [raft] election_ms = [").then_some(());
