@@ -102,7 +102,7 @@ fn an_old_member_holds_the_version_down(mixed: &MixedCluster) {
 /// Checks server `id`, which runs the new build.
 fn assert_version_1(mixed: &MixedCluster, id: usize) {
     assert_eq!(mixed.number(id, "cluster_version"), 1);
-    assert_eq!(mixed.number(id, "cluster_version_max"), 5);
+    assert_eq!(mixed.number(id, "cluster_version_max"), 6);
     let mut client = mixed.cluster.client(id);
     let refusal = "-ERR TIME needs cluster version 2, and the cluster is at version 1";
     let reply = client.retry("TIME");
@@ -119,7 +119,7 @@ fn assert_version_1(mixed: &MixedCluster, id: usize) {
 fn the_last_upgrade_raises_the_version(mixed: &MixedCluster) {
     mixed.restart(3, New);
     mixed.wait_until("the version rises", &MEMBERS, || {
-        MEMBERS.iter().all(|id| mixed.number(*id, "cluster_version") == 5)
+        MEMBERS.iter().all(|id| mixed.number(*id, "cluster_version") == 6)
     });
     let table = mixed.status_table();
     assert!(table.contains("cluster version 6\n"), "{table}");
@@ -127,7 +127,7 @@ fn the_last_upgrade_raises_the_version(mixed: &MixedCluster) {
         MEMBERS.iter().all(|id| mixed.cluster.client(*id).retry("TIME").starts_with("*2\n"))
     });
     mixed.restart_from_snapshot(1, New, 3);
-    assert_eq!(mixed.number(1, "cluster_version"), 5);
+    assert_eq!(mixed.number(1, "cluster_version"), 6);
 }
 
 /// It says why, receives nothing, and joins once it has been upgraded.
