@@ -29,9 +29,12 @@ static ALLOCATOR: PeakAlloc = PeakAlloc;
 /// line takes 40 bytes as a `Bytes` with its allocation.
 const ALLOCATED_PER_BYTE_MAX: usize = 64;
 
-/// Allocation allowed regardless of the input, for replies such as COMMAND DOCS that are as large
-/// as the command table.
+/// Allocation allowed regardless of the input, for replies such as COMMAND that are as large as
+/// the command table.
 const ALLOCATED_CONSTANT: usize = 768 * 1024;
+
+/// What COMMAND DOCS, which also describes every argument, may allocate in addition.
+const ALLOCATED_FOR_DOCS: usize = 256 * 1024;
 
 /// Command names, options and boundary values.
 const WORDS: &[&[u8]] = &[
@@ -258,8 +261,14 @@ fn execute(seed: u64, input: &mut Vec<u8>, encoded: &mut [Vec<u8>; 2]) {
     let (whole, login) = (input.len(), Login::of(seed));
     run_session(input, login, || whole, &mut encoded[0]);
     let allocated = ALLOCATOR.peak_usage().saturating_sub(before);
-    let max = ALLOCATED_PER_BYTE_MAX * input.len() + ALLOCATED_CONSTANT;
-    assert!(allocated <= max, "seed {seed}: {allocated} bytes allocated for {whole} received");
+    let has_docs = input.windows(4).any(|word| word.eq_ignore_ascii_case(b"DOCS"));
+    let docs = if has_docs { ALLOCATED_FOR_DOCS } else { 0 };
+    let max = ALLOCATED_PER_BYTE_MAX * input.len() + ALLOCATED_CONSTANT + docs;
+    assert!(
+        allocated <= max,
+        "seed {seed}: {allocated} bytes allocated for {}",
+        input.escape_ascii()
+    );
     run_session(input, login, || rng.usize(..9), &mut encoded[1]);
     assert!(
         encoded[0] == encoded[1],
