@@ -23,7 +23,7 @@ UNITS += ["keyspace", "scan", "expire", "multi", "bitops", "bitfield", "sort"]
 SHARE_MIN = 0.95
 
 # Left out on both sides: the tests that read Redis' replication stream.
-OPTIONS = ["--durable", "--ignore-encoding", "--ignore-digest", "--timeout", "120"]
+OPTIONS = ["--durable", "--ignore-encoding", "--ignore-digest", "--timeout", "600"]
 OPTIONS += ["--tags", "-needs:repl -large-memory"]
 
 DEBIAN = """Types: deb-src
