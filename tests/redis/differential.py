@@ -97,7 +97,12 @@ def compare_states(redis_port, port):
 
 
 def check_seed(seed, length, redis_port, port):
-    commands = [["FLUSHALL"], *Commands(random.Random(seed)).sequence(length)]
+    commands = [["FLUSHALL"]]
+    for command in Commands(random.Random(seed)).sequence(length):
+        # Redis 7.0's SORT takes an errno left by an earlier command for its own. This resets it.
+        if command[0] in ("SORT", "SORT_RO"):
+            commands.append(["ZADD", "no-such-key", "XX", 1.5, "member"])
+        commands.append(command)
     protocol = 2 + seed % 2
     expected = run(servers.Client(redis_port, protocol), commands)
     half = len(commands) // 2
