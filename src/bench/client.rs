@@ -187,12 +187,13 @@ impl Client {
 
     /// In a closed loop, queues requests until the pipeline is full.
     fn refill(&mut self, shared: &mut Shared, now: Instant) {
-        while !shared.is_open_loop && self.has_room(shared) && self.queue_request(shared, now, now)
-        {
-        }
+        while !shared.is_open_loop
+            && self.can_take_request(shared)
+            && self.queue_request(shared, now, now)
+        {}
     }
 
-    pub fn has_room(&self, shared: &Shared) -> bool {
+    pub fn can_take_request(&self, shared: &Shared) -> bool {
         let is_connected = matches!(self.state, State::Connected(_));
         is_connected && !self.draining && self.in_flight.len() < shared.pipeline
     }

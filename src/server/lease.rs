@@ -52,8 +52,10 @@ pub(super) struct OwnLeases {
 /// Every server's side: the wait for the leases of others.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct LeaseWait {
-    /// The last entry that the wait accounts for. Messages can repeat earlier ones at any time.
+    /// The last entry that the wait accounts for. Earlier ones are ignored, because a delayed
+    /// `EndLease` must not end the wait for a later lease.
     covers: EntryId,
+    /// The server does not campaign before this time.
     until_ms: u64,
     /// Whether the recovered log has a lease. It is `None` once the clock has been read.
     has_recovered_lease: Option<bool>,

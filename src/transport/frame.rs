@@ -167,7 +167,7 @@ pub struct FrameReader {
     buffer: Vec<u8>,
     start: usize,
     end: usize,
-    /// The newest notice that has not been taken.
+    /// The newest notice that has not been taken. A ping or pong replaces no other notice.
     pub(super) notice: Option<Notice>,
     reassembly: Reassembly,
 }

@@ -1,4 +1,4 @@
-//! The open loop: sends each request when it is due, on the next client that has room for it.
+//! The open loop: sends each request when it is due, on the next client that can take it.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ impl Driver<'_> {
         {
             self.next_client = (self.next_client + 1) % self.clients.len();
             let client = &mut self.clients[self.next_client];
-            if !client.has_room(&self.shared) {
+            if !client.can_take_request(&self.shared) {
                 full_clients += 1;
                 continue;
             }

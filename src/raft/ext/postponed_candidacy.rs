@@ -16,7 +16,8 @@ impl Raft {
         self.timer.is_postponed
     }
 
-    /// The timeout is random, or all servers that wait for the same time would split the vote.
+    /// Sets a short timeout, without using up a fast retry. It is random, because servers whose
+    /// waits end together would otherwise split the vote.
     pub(super) fn campaign_later(&mut self) {
         self.timer.elapsed_ticks = 0;
         self.timer.timeout_ticks = self.rng.between(1, FAST_RETRY_TICKS_MAX);
