@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Receiver, Select, Sender, bounded};
+use crossbeam_channel::{Receiver, Sender, bounded, select};
 
 use crate::gateway::{Answer, ClientId};
 use crate::kv::users::PasswordHash;
@@ -77,15 +77,19 @@ impl Authenticator {
         let mut next_check = Instant::now();
         loop {
             let next_verdict = self.verdicts.keys().next().map_or(next_check, |(at, _)| *at);
-            let mut select = Select::new();
-            select.recv(attempts);
-            select.recv(&self.hashed.1);
-            let _any_or_none = select.ready_deadline(next_check.min(next_verdict));
+            let timeout = next_check.min(next_verdict).saturating_duration_since(Instant::now());
+            let (mut arrived, mut hashed) = (Vec::new(), None);
+            // Unlike `Select::ready`, this sleeps without first yielding the processor.
+            select! {
+                recv(attempts) -> attempt => arrived.extend(attempt),
+                recv(self.hashed.1) -> fingerprint => hashed = fingerprint.ok(),
+                default(timeout) => {}
+            }
 
-            let arrived: Vec<Attempt> = attempts.try_iter().take(attempts.len()).collect();
+            arrived.extend(attempts.try_iter().take(attempts.len()));
             let is_confirmed = !arrived.is_empty() && self.catch_up();
             arrived.into_iter().for_each(|attempt| self.begin(Pending { attempt, is_confirmed }));
-            while let Ok(hashed) = self.hashed.1.try_recv() {
+            while let Some(hashed) = hashed.take().or_else(|| self.hashed.1.try_recv().ok()) {
                 self.finish_hash(&hashed);
             }
             self.deliver_verdicts();
