@@ -104,6 +104,30 @@ impl<'a> Slice<'a> {
             Slice::Shared(bytes) => bytes.clone(),
         }
     }
+
+    /// Like `to_bytes` for each, but the copies share one allocation. Any of them keeps all of it
+    /// alive, so this is only for a few dozen that are dropped at about the same time.
+    pub(super) fn to_bytes_together(
+        slices: impl Iterator<Item = Slice<'a>> + Clone,
+    ) -> impl Iterator<Item = Bytes> {
+        let packed = slices.clone().filter(|slice| matches!(slice, Slice::Packed(_)));
+        let mut buffer = ByteView::with_size(packed.clone().map(|slice| slice.len()).sum());
+        let mut writable = buffer.get_mut().expect("a new buffer is not shared");
+        let mut rest = &mut writable[..];
+        for slice in packed {
+            let copy = rest.split_off_mut(..slice.len()).expect("the lengths were added up");
+            copy.copy_from_slice(&slice);
+        }
+        drop(writable);
+        let mut end = 0;
+        slices.map(move |slice| match slice {
+            Slice::Packed(bytes) => {
+                end += bytes.len();
+                Bytes(buffer.slice(end - bytes.len()..end))
+            }
+            Slice::Shared(bytes) => bytes.clone(),
+        })
+    }
 }
 
 impl Deref for Slice<'_> {
@@ -123,6 +147,20 @@ impl fmt::Debug for Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn packed_slices_are_copied_next_to_each_other_and_shared_ones_not_at_all() {
+        let shared = Bytes::from(&[9; 1000]);
+        let [long, short, empty, last] = [&[1; 100][..], &[2; 5], &[], &[3; 21]].map(Slice::Packed);
+        let all = [long, short, Slice::Shared(&shared), empty, last];
+        for slices in (0..all.len()).flat_map(|start| [&all[start..], &all[..start]]) {
+            let copies = Slice::to_bytes_together(slices.iter().copied());
+            assert!(copies.eq(slices.iter().map(|slice| slice.to_bytes())), "{slices:?}");
+        }
+        let copies: Vec<Bytes> = Slice::to_bytes_together(all.into_iter()).collect();
+        assert_eq!(copies[4].as_ptr(), copies[0].as_ptr().wrapping_add(105));
+        assert_eq!(copies[2].as_ptr(), shared.as_ptr());
+    }
 
     #[test]
     fn copy_from_reuses_memory_unless_it_is_shared() {

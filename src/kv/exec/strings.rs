@@ -217,9 +217,14 @@ impl Store {
     }
 
     pub(super) fn get_each(&mut self, keys: &[Bytes], context: &QueryContext) -> Outcome {
-        self.prefetch_gets(&keys.iter().map(|key| &key[..]).collect::<Vec<_>>());
-        let get = |key: &Bytes| context.bounded(get(self.find_prefetched(key)));
-        Outcome::List(keys.iter().map(get).collect())
+        let strings: Vec<_> = self.find_each(keys).map(string_of).collect();
+        let mut values = Slice::to_bytes_together(strings.iter().flatten().flatten().copied());
+        let outcomes = strings.iter().map(|string| match string {
+            Ok(Some(_)) => Outcome::Value(values.next().expect("each string has a value")),
+            Ok(None) => Outcome::Nothing,
+            Err(wrong_type) => wrong_type.clone(),
+        });
+        Outcome::List(outcomes.map(|outcome| context.bounded(outcome)).collect())
     }
 
     /// MGET, for which a key of another type is absent.

@@ -90,6 +90,14 @@ impl Store {
         self.row(row).1
     }
 
+    /// Like `find` for each key, with overlapping cache misses.
+    pub(super) fn find_each(&mut self, keys: &[Bytes]) -> impl Iterator<Item = Option<Found<'_>>> {
+        self.prefetch_gets(&keys.iter().map(|key| &key[..]).collect::<Vec<_>>());
+        let rows: Vec<_> = keys.iter().map(|key| self.table.row_to_get(key)).collect();
+        let store = &*self;
+        rows.into_iter().map(move |row| store.row(row?).1)
+    }
+
     /// Prefetches the memory that GETs of these keys will read.
     pub(super) fn prefetch_gets(&mut self, keys: &[&[u8]]) {
         self.table.prefetch_gets(keys);

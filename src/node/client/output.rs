@@ -10,8 +10,9 @@ use std::sync::Arc;
 use super::memory::{ChargedValue, MemoryBudget};
 use crate::protocol::wire::{DeferredValue, Sink};
 
-/// A shorter value is always copied, because a reference to it would save little.
-const DEFERRED_BYTES_MIN: usize = 128;
+/// A value up to this length is always copied. The store packs such values and hands out copies of
+/// them, so a reference would save nothing.
+const COPIED_VALUE_BYTES_MAX: usize = 512;
 
 /// Any value is copied while the buffer stays within this size, which is faster for short replies.
 const COPIED_BYTES_MAX: usize = 4096;
@@ -182,7 +183,7 @@ impl Sink for Output {
     }
 
     fn should_defer(&self, value_bytes: usize) -> bool {
-        value_bytes >= DEFERRED_BYTES_MIN && self.buffer.len() + value_bytes > COPIED_BYTES_MAX
+        value_bytes > COPIED_VALUE_BYTES_MAX && self.buffer.len() + value_bytes > COPIED_BYTES_MAX
     }
 
     fn defer(&mut self, value: DeferredValue) {
@@ -208,7 +209,7 @@ mod tests {
     fn reply() -> impl Strategy<Value = Reply> {
         let text = prop::sample::select(vec!["x", "é", "é\n", "\"\\"]).prop_map(Vec::from);
         let piece = text.boxed().prop_union(vec(any::<u8>(), 1..4).boxed());
-        let value = (piece, prop_oneof![0..200_usize, 1000..5000_usize])
+        let value = (piece, prop_oneof![0..600_usize, 1000..5000_usize])
             .prop_map(|(piece, times)| Reply::Value(piece.repeat(times).into()));
         prop_oneof![Just(Reply::Ok), value.clone(), vec(value, 0..4).prop_map(Reply::List)]
     }
