@@ -10,9 +10,9 @@ use std::sync::Arc;
 use super::memory::{ChargedValue, MemoryBudget};
 use crate::protocol::wire::{DeferredValue, Sink};
 
-/// A value up to this length is always copied. The store packs such values and hands out copies of
-/// them, so a reference would save nothing.
-const COPIED_VALUE_BYTES_MAX: usize = 512;
+/// A value up to this length is always copied. The store hands out copies of such values anyway
+/// (see its `PACKED_STRING_BYTES_MAX`), so a reference would save nothing.
+const SHORT_VALUE_BYTES_MAX: usize = 512;
 
 /// Any value is copied while the buffer stays within this size, which is faster for short replies.
 const COPIED_BYTES_MAX: usize = 4096;
@@ -183,7 +183,7 @@ impl Sink for Output {
     }
 
     fn should_defer(&self, value_bytes: usize) -> bool {
-        value_bytes > COPIED_VALUE_BYTES_MAX && self.buffer.len() + value_bytes > COPIED_BYTES_MAX
+        value_bytes > SHORT_VALUE_BYTES_MAX && self.buffer.len() + value_bytes > COPIED_BYTES_MAX
     }
 
     fn defer(&mut self, value: DeferredValue) {
