@@ -218,7 +218,7 @@ mod tests {
         assert_eq!(String::from_utf8_lossy(&bytes), "SET k10 ab\nGET k10\n");
     }
 
-    /// See `src/docs/guarantees.md`.
+    /// See `src/docs/use/guarantees.md`.
     #[test]
     fn errors_are_classified_by_their_code() {
         assert_eq!(ErrorClass::of(b"NOLEADER no leader"), ErrorClass::Refused);

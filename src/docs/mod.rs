@@ -1,6 +1,7 @@
-//! The manual. Start with the [`tour`].
-//!
-//! Each chapter is a Markdown file in `src/docs/`, which a Git host renders as well.
+// Each page is a Markdown file below `src/docs/`, so that a Git host renders it as well.
+#![doc = include_str!("README.md")]
+#![doc = ""]
+#![doc = include_str!("links.html")]
 
 /// Declares a chapter. `links.html` makes the page's relative links work in rustdoc.
 macro_rules! chapters {
@@ -13,26 +14,26 @@ macro_rules! chapters {
 }
 
 chapters! {
-    applications = "applications.md",
-    architecture = "architecture.md",
-    commands = "commands.md",
-    course = "course.md",
-    dashboard = "dashboard.md",
-    deployment = "deployment.md",
-    glossary = "glossary.md",
-    guarantees = "guarantees.md",
-    lab = "lab.md",
-    monitoring = "monitoring.md",
-    operations = "operations.md",
-    performance = "performance.md",
-    pubsub = "pubsub.md",
-    raft_notes = "raft-notes.md",
-    redis = "redis.md",
-    scripts = "scripts.md",
-    security = "security.md",
-    storage = "storage.md",
-    testing = "testing.md",
-    tour = "tour.md",
-    troubleshooting = "troubleshooting.md",
-    types = "types.md",
+    applications = "use/applications.md",
+    architecture = "internals/architecture.md",
+    commands = "use/commands.md",
+    course = "learn/course.md",
+    dashboard = "learn/dashboard.md",
+    deployment = "operate/deployment.md",
+    glossary = "learn/glossary.md",
+    guarantees = "use/guarantees.md",
+    lab = "learn/lab.md",
+    monitoring = "operate/monitoring.md",
+    operations = "operate/operations.md",
+    performance = "internals/performance.md",
+    pubsub = "use/pubsub.md",
+    raft_notes = "internals/raft-notes.md",
+    redis = "use/redis.md",
+    scripts = "use/scripts.md",
+    security = "operate/security.md",
+    storage = "internals/storage.md",
+    testing = "internals/testing.md",
+    tour = "learn/tour.md",
+    troubleshooting = "operate/troubleshooting.md",
+    types = "use/types.md",
 }

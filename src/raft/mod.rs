@@ -30,7 +30,7 @@
 //! | `ext/` | | extensions and optimizations, one per file; skip them on a first reading |
 //! | `interface`, `inspect/` | | options and outputs; events, status and invariant checks |
 //!
-//! `src/docs/raft-notes.md` lists every departure from the paper with its reason.
+//! `src/docs/internals/raft-notes.md` lists every departure from the paper with its reason.
 //!
 //! # The path of one entry
 //!

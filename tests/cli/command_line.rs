@@ -71,11 +71,13 @@ fn the_manual_names_only_options_that_exist() {
     let known = run(Command::new("bash").args([SCRIPT, "--help"])).1
         + &run(&mut raft_server(&["generate", "completions", "bash"])).1;
     let mut manual = include_str!("../../README.md").to_owned();
-    for page in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/docs")).expect("the manual")
-    {
-        let page = page.expect("a directory entry").path();
-        if page.extension().is_some_and(|extension| extension == "md") {
-            manual += &fs::read_to_string(page).expect("UTF-8");
+    for group in ["learn", "use", "operate", "internals"] {
+        let group = format!("{}/src/docs/{group}", env!("CARGO_MANIFEST_DIR"));
+        for page in fs::read_dir(group).expect("the manual") {
+            let page = page.expect("a directory entry").path();
+            if page.extension().is_some_and(|extension| extension == "md") {
+                manual += &fs::read_to_string(page).expect("UTF-8");
+            }
         }
     }
     let options = manual.split("--").skip(1).map(|rest| {

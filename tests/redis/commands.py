@@ -176,7 +176,7 @@ class Commands:
         return [self.generators[name]() if name in self.generators else name]
 
     def next_queued(self):
-        """An invalid argument of COPY aborts a transaction here: see src/docs/redis.md."""
+        """An invalid argument of COPY aborts a transaction here: see src/docs/use/redis.md."""
         while True:
             words = self.expand(self.random.choice(self.templates))
             if words[0] != "COPY":
@@ -200,7 +200,7 @@ class Commands:
         while len(commands) < length:
             draw = self.random.random()
             if draw < 0.02:
-                # A change of a consumer group counts for WATCH here: see src/docs/types.md.
+                # A change of a consumer group counts for WATCH here: see src/docs/use/types.md.
                 between = self.next()
                 between = ["PING"] if re.match(UNWATCHED, between[0]) else between
                 commands += [self.expand("WATCH {any}"), between, ["MULTI"]]

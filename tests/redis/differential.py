@@ -24,7 +24,7 @@ def normalize(command, reply):
     """Removes what Redis leaves open: the order within a set, the digits of a score, and times."""
     name, (kind, contents) = command[0], reply
     if kind == "-":
-        # Our errors are UTF-8, also where they quote a binary name: see src/docs/redis.md.
+        # Our errors are UTF-8, also where they quote a binary name: see src/docs/use/redis.md.
         return kind, contents.decode(errors="replace").encode()
     if name.startswith("Z"):
         kind, contents = with_short_floats(reply)

@@ -1,6 +1,6 @@
 //! The README and the manual in `src/docs` stay true to the repository.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use raft_server::lab::Rule;
 
@@ -34,7 +34,7 @@ fn the_readme_stays_short() {
 #[test]
 fn the_manual_states_the_number_of_mutants() {
     let words = format!("{} mutants", Rule::ALL.len());
-    assert!(read("src/docs/lab.md").contains(&words), "src/docs/lab.md lacks \"{words}\"");
+    assert!(read("src/docs/learn/lab.md").contains(&words), "lab.md lacks \"{words}\"");
 }
 
 /// Covers paths in backticks that start with `src/` or `tests/`.
@@ -48,6 +48,64 @@ fn every_path_in_the_manual_exists() {
     for (page, text) in pages() {
         for path in text.split('`').filter(is_path).filter(|path| !root().join(path).exists()) {
             violations.push(format!("{}: {path} does not exist", page.display()));
+        }
+    }
+    assert_none(&violations);
+}
+
+/// The lines of a page that are outside its code blocks.
+fn prose(page: &str) -> impl Iterator<Item = &str> {
+    let mut in_code = false;
+    page.lines().filter(move |line| {
+        let is_fence = line.trim_start().starts_with("```");
+        in_code ^= is_fence;
+        !in_code && !is_fence
+    })
+}
+
+/// The targets of a page's links, without those that lead to other sites.
+fn relative_links(page: &str) -> impl Iterator<Item = &str> {
+    let links = prose(page).flat_map(|line| line.split("](").skip(1));
+    links.filter_map(|rest| rest.split(')').next()).filter(|target| !target.contains("://"))
+}
+
+/// The anchors that a Git host and rustdoc give to a page's headings.
+fn anchors(page: &str) -> Vec<String> {
+    let anchor = |heading: &str| {
+        let title = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        title.chars().filter(|it| it.is_alphanumeric() || "-_".contains(*it)).collect()
+    };
+    prose(page).filter(|line| line.starts_with('#')).map(anchor).collect()
+}
+
+#[test]
+fn every_link_and_anchor_in_the_manual_resolves() {
+    let mut violations = Vec::new();
+    for (page, text) in pages() {
+        for link in relative_links(&text) {
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+            let has_anchor = || anchors(&read(&target.to_string_lossy())).contains(&anchor.into());
+            if !root().join(&target).exists() {
+                violations.push(format!("{}: {file} does not exist", page.display()));
+            } else if !anchor.is_empty() && !has_anchor() {
+                violations.push(format!("{}: {link} names no heading", page.display()));
+            }
+        }
+    }
+    assert_none(&violations);
+}
+
+#[test]
+fn every_page_is_in_the_index_the_readme_and_rustdoc() {
+    let mut violations = Vec::new();
+    for list in ["README.md", "src/docs/README.md", "src/docs/mod.rs"] {
+        let text = read(list);
+        for (page, _) in files("src/docs", ".md") {
+            let page = page.strip_prefix("src/docs").expect("a page of the manual");
+            if page != Path::new("README.md") && !text.contains(&*page.to_string_lossy()) {
+                violations.push(format!("{list} does not list {}", page.display()));
+            }
         }
     }
     assert_none(&violations);

@@ -71,7 +71,7 @@ fn prometheus_scrapes_a_secure_cluster() {
     cluster.enable_tls("");
     cluster.enable_password("");
     cluster.set("backup", "directory = \"backups-{id}\"");
-    let page = read("src/docs/monitoring.md");
+    let page = read("src/docs/operate/monitoring.md");
     let blocks = page.split("```yaml\n").skip(1).filter_map(|it| it.split("```").next());
     let config = with_addresses(blocks.take(2).collect(), |id| {
         [format!("10.0.0.{id}:720{id}"), cluster.http_address(id)]

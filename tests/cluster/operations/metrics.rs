@@ -143,13 +143,14 @@ fn assert_documented(metrics: &Metrics) {
     };
     let exported: BTreeSet<String> = metrics.0.keys().map(|series| family(series)).collect();
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let page = fs::read_to_string(source.join("docs/monitoring.md")).expect("the page");
+    let page = fs::read_to_string(source.join("docs/operate/monitoring.md")).expect("the page");
     let table = page.lines().skip_while(|line| *line != "| Name | Meaning |");
     let cells = table.map_while(|row| row.split('|').nth(1));
     let listed = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).map(family);
     assert_eq!(listed.collect::<BTreeSet<_>>(), exported);
 
-    let pages = fs::read_dir(source.join("docs")).expect("the manual");
+    let groups = ["learn", "use", "operate", "internals"].map(|it| source.join("docs").join(it));
+    let pages = groups.iter().flat_map(|group| fs::read_dir(group).expect("the manual"));
     let pages = pages.map(|entry| entry.expect("a directory entry").path());
     let pages = pages.filter(|it| it.is_file() && it.extension().is_none_or(|it| it != "png"));
     for file in pages.chain([source.join("cli/generate/alerts.yml")]) {
