@@ -9,10 +9,13 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::{EntrySummary, MessageSummary, Narration, ServerState};
-use crate::limits::REPLAY_ENTRIES_MAX;
 use crate::naming;
 use crate::raft::log::Log;
 use crate::raft::types::Index;
+
+/// The entries of one server whose contents a step of a recording holds. Only the first step and a
+/// restart have that many. Earlier entries are drawn with their terms alone.
+const REPLAY_ENTRIES_MAX: usize = 64;
 
 /// A recorded run. The recorder fills in the servers, steps and messages, and its caller the rest.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]

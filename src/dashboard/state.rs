@@ -2,10 +2,12 @@
 
 use serde::Serialize;
 
-use crate::limits::DASHBOARD_TERMS_MAX;
 use crate::raft::log::Log;
 use crate::raft::types::{Entry, EntryId, Index, Payload};
 use crate::raft::{PeerStatus, Raft, RoleName};
+
+/// The last terms of a log that the picture shows. Earlier entries are drawn without their terms.
+const DASHBOARD_TERMS_MAX: usize = 32;
 
 /// A server's part of Figure 2. Its size does not depend on the length of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

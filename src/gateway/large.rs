@@ -12,8 +12,11 @@
 use super::{ClientId, Gateway, Refusal, Request};
 use crate::kv::encoding;
 use crate::kv::encoding::growth::Growth;
-use crate::limits::{APPLY_EXTENSION_MS, TICK_MS, USUAL_REQUEST_BYTES_MAX, deadline_extension_ms};
+use crate::limits::{TICK_MS, USUAL_REQUEST_BYTES_MAX, deadline_extension_ms};
 use crate::raft::types::{Entry, Payload};
+
+/// The deadline of a long write is extended by this much once it is being applied.
+const APPLY_EXTENSION_MS: u64 = 30_000;
 
 /// A shorter command executes in a fraction of any deadline.
 const SLOW_COMMAND_BYTES_MIN: usize = 256 * 1024;

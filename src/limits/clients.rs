@@ -1,4 +1,4 @@
-//! Limits on client connections and on what a server buffers for them.
+//! Limits on client connections, their subscriptions, and what a server buffers for them.
 
 /// Maximum number of client connections. When many are open one thread polls them, so an idle
 /// connection costs only its buffers.
@@ -18,9 +18,6 @@ pub const REQUEST_DEADLINE_MS: u64 = 5000;
 /// forward it and replicate it to four followers over one link of 100 Mbit/s.
 const DEADLINE_BYTES_PER_SECOND: u64 = 2 * 1024 * 1024;
 
-/// The deadline of a long write is extended by this much once it is being applied.
-pub(crate) const APPLY_EXTENSION_MS: u64 = 30_000;
-
 /// The time that a request of this size gets beyond `limits.request_deadline_ms`.
 pub(crate) fn deadline_extension_ms(request_bytes: usize) -> u64 {
     let excess_bytes = request_bytes.saturating_sub(super::USUAL_REQUEST_BYTES_MAX) as u64;
@@ -35,9 +32,6 @@ pub const PIPELINE_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// The server stops reading from a connection whose unread replies reach this size.
 pub const UNREAD_REPLY_BYTES_MAX: usize = 16 * 1024 * 1024;
-
-/// The default memory budget of all connections together, on a machine with enough memory.
-pub(crate) const CLIENT_MEMORY_BYTES_MAX: usize = 128 * 1024 * 1024;
 
 /// Maximum total size of the requests pending in a gateway. Beyond it a request waits, and is
 /// refused with TRYAGAIN if its turn does not come well before its deadline.
@@ -54,9 +48,47 @@ pub const REFUSED_PIPELINE_MS_MAX: u64 = 2000;
 /// log entry still in memory, unless small entries produce large changes.
 pub const CHANGE_BUFFER_BYTES_MAX: usize = 192 * 1024 * 1024;
 
-/// The intervals that FEED's PROGRESS option accepts.
-pub(crate) const FEED_PROGRESS_MS: std::ops::RangeInclusive<u64> = 100..=3_600_000;
-
 /// Maximum number of concurrent backups per server. Each holds a snapshot file open, which keeps
 /// the file on disk even after a newer snapshot has replaced it.
 pub const BACKUPS_MAX: usize = 4;
+
+// Channels, their messages and their subscribers.
+
+/// Maximum number of channels and patterns of one connection.
+pub const SUBSCRIPTIONS_MAX: usize = 1_000_000;
+
+/// Longest channel or pattern of a subscription. The channel of any key's notifications fits.
+pub const CHANNEL_BYTES_MAX: usize = 128 * 1024;
+
+/// What a subscription counts in addition to its name.
+pub const SUBSCRIPTION_OVERHEAD_BYTES: usize = 160;
+
+/// Maximum size of all subscriptions at one server. It applies in place of the store's limit.
+pub const SERVER_SUBSCRIPTIONS_BYTES_MAX: usize = 256 * 1024 * 1024;
+
+/// Maximum number of a connection's patterns that receive the events of Sentinel.
+pub const SENTINEL_PATTERNS_MAX: usize = 64;
+
+/// Longest such pattern. The longest name of an event has about a quarter of this.
+pub const SENTINEL_PATTERN_BYTES_MAX: usize = 128;
+
+/// Maximum number of steps in which a server matches one pattern against the channel of a message
+/// that it delivers. Beyond it, the pattern's subscribers are disconnected.
+pub const PATTERN_STEPS_MAX: usize = 4_000_000;
+
+/// A subscriber is disconnected if a message arrives while it has more than this left to read.
+pub const SUBSCRIBER_BACKLOG_BYTES_MAX: usize = 128 * 1024 * 1024;
+
+/// Maximum size of the messages that a server has applied and not yet passed to its connections.
+/// Beyond it, the server drops messages and disconnects its subscribers.
+pub const UNDELIVERED_BYTES_MAX: usize = 256 * 1024 * 1024;
+
+/// Maximum number of closed connections that one entry reports.
+pub const CLOSED_SUBSCRIBERS_PER_ENTRY_MAX: usize = 4096;
+
+/// What a message counts in addition to its channel and its payload.
+pub const MESSAGE_OVERHEAD_BYTES: usize = 96;
+
+/// Maximum size of the messages of one entry. PUBLISH reaches the entry's budget first, so only
+/// keyspace notifications can exceed it. All subscribers are then disconnected.
+pub const ENTRY_PUBLISHED_BYTES_MAX: usize = 384 * 1024 * 1024;

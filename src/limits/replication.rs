@@ -1,4 +1,5 @@
-//! Limits on the Raft log: replicating it, applying it, snapshotting and compacting it.
+//! Limits on the Raft log (replicating, applying, snapshotting and compacting it), on leases and
+//! on the roster.
 
 /// Maximum size of the leader's backlog: entries not yet applied, or not yet on its disk.
 pub const UNCOMMITTED_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -104,5 +105,33 @@ pub const COMPACTION_STEP_ENTRIES: u64 = 4096;
 /// continue from the snapshot's last entry. A slower follower needs another snapshot.
 pub const LOG_CATCH_UP_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
-/// Maximum number of messages with one peer's writes that a leader keeps until it can append them.
-pub(crate) const QUEUED_FORWARDS_MAX: usize = 1024;
+// Lease reads. Servers rely on each other's first two values, so changing one of those needs a
+// new cluster version.
+
+/// How long a leader may use a lease, from when it has appended the entry.
+pub const LEASE_MS: u64 = 250;
+
+/// How long a server does not campaign after it has received a lease. It allows for a clock that is
+/// a tenth faster, and for rounding, and is still below the default election timeout.
+pub const LEASE_WAIT_MS: u64 = 280;
+
+/// The age at which a lease is renewed. There is no gap if an entry commits within 125 ms.
+pub const LEASE_RENEWAL_MS: u64 = 100;
+
+/// How long after its last read a leader still renews its lease.
+pub const LEASE_IDLE_MS: u64 = 10_000;
+
+const _: () = assert!((LEASE_MS + 1) * 11 / 10 < LEASE_WAIT_MS - 1);
+
+// The roster, and how long a leader waits for a server.
+
+/// The length of an address in the roster: a DNS name of 253 bytes and a port fit.
+pub const ADDRESS_BYTES_MAX: usize = 300;
+
+/// A server may be replaced, and a learner is dropped, after this many election timeouts without a
+/// reply. One is not enough, because a server under load can miss it.
+pub const SILENT_ELECTION_TIMEOUTS: u32 = 3;
+
+/// A dropped learner that shows no sign of life is tried again after this many election timeouts.
+/// In between, the leader can add another server.
+pub const LEARNER_RETRY_ELECTION_TIMEOUTS: u32 = 10;

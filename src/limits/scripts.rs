@@ -1,5 +1,6 @@
-//! Limits on stored scripts, and on what a script exchanges with the store. Those on the
-//! interpreter are in `lua.rs`. All but the last four affect the replicated state.
+//! Limits of Lua scripts. They decide the results of entries, so they are part of the log format.
+
+// Stored scripts, and what a script exchanges with the store.
 
 /// Maximum number of scripts from SCRIPT LOAD, and again of those that only EVAL has brought.
 pub(crate) const STORED_SCRIPTS_MAX: usize = 10_000;
@@ -11,23 +12,43 @@ pub(crate) const STORED_SCRIPT_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// without its text. It is well above the deadline of a request.
 pub(crate) const REMOVED_SCRIPT_KEPT_MS: u64 = 60_000;
 
-/// The precision with which the last use of a script is recorded, so that few calls write to the
-/// table.
-pub(crate) const SCRIPT_USE_PRECISION_MS: u64 = 100;
-
 /// Maximum nesting of a script's result. Replies are encoded, hashed and freed by recursion, on
 /// threads with small stacks.
 pub(crate) const SCRIPT_RESULT_DEPTH_MAX: usize = 64;
-
-/// Scripts that take jobs from a queue may exceed `limits.store_bytes` by this fraction of it.
-pub(crate) const SCRIPT_RESERVE_DIVISOR: u64 = 16;
 
 /// A script with more bytes of keys and arguments counts as a write that grows the store, so that
 /// it cannot use up the log space that is kept for deletions.
 pub(crate) const SMALL_SCRIPT_ARGUMENT_BYTES_MAX: usize = 64 * 1024;
 
-/// Maximum length of a message of `redis.log`. The rest is cut off.
-pub(crate) const SCRIPT_LOG_LINE_BYTES_MAX: usize = 1024;
+// The interpreter.
 
-/// Maximum number of such messages that are kept from one batch of entries.
-pub(crate) const SCRIPT_LOG_LINES_MAX: usize = 32;
+/// The work that the scripts of one entry or query may do. A step is one instruction of Lua's
+/// virtual machine, or about 10 ns of other work, so this is about a second.
+pub(crate) const SCRIPT_STEPS_MAX: u64 = 100_000_000;
+
+/// The memory that a script may still hold after a garbage collection. A list of a million short
+/// strings takes a quarter of it.
+pub(crate) const SCRIPT_MEMORY_BYTES_MAX: usize = 256 << 20;
+
+/// Maximum size of one string in a script, and of its result.
+pub(crate) const SCRIPT_BUFFER_BYTES_MAX: usize = SCRIPT_MEMORY_BYTES_MAX / 2;
+
+/// A script's garbage is collected whenever it has allocated this much more.
+pub(crate) const SCRIPT_COLLECTION_BYTES: usize = 64 << 20;
+
+/// Maximum length of a script's text. BullMQ's longest has 40 KB.
+pub(crate) const SCRIPT_TEXT_BYTES_MAX: usize = 1 << 20;
+
+/// Maximum number of arguments plus results of a library function other than `redis.call`,
+/// `redis.pcall` and `unpack`. Lua's own limit is 8,000, of which `mlua` needs a varying few.
+pub(crate) const SCRIPT_CALL_VALUES_MAX: usize = 7_900;
+
+// The libraries.
+
+/// Maximum nesting of a script's result. A table below it becomes an error in its place, which is
+/// also how a cycle ends in Redis.
+pub(crate) const LUA_RESULT_DEPTH_MAX: usize = 64;
+
+/// Maximum nesting for `cjson` and for `cmsgpack.unpack`: the default of `cjson` in Redis. A script
+/// can only lower it.
+pub(crate) const LUA_DOCUMENT_DEPTH_MAX: usize = 1_000;

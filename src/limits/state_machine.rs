@@ -109,3 +109,51 @@ pub const ONCE_GENERATIONS_MAX: usize = 64;
 
 /// An idle ONCE client is evicted after this much log time, one day.
 pub const ONCE_IDLE_MS_MAX: u64 = 24 * 60 * 60 * 1000;
+
+/// A flush of up to this many keys leaves tombstones, so that it aborts no transaction that watches
+/// an absent key. A larger flush takes constant time, and aborts them all.
+pub(crate) const FLUSH_TOMBSTONES_MAX: usize = 1024;
+
+// Reads that visit many keys or elements.
+
+/// Maximum number of keys or elements that a read visits on another thread than the applier.
+pub const DEFERRED_WORK_MAX: usize = 1 << 30;
+
+/// Maximum number of keys that SCAN visits for one page, whatever COUNT requests. Transactions
+/// below cluster version 5 have [`SCAN_KEYS_MAX`](super::SCAN_KEYS_MAX).
+pub const SCAN_COUNT_MAX: usize = 1_000_000;
+
+/// Number of keys that RANDOMKEY draws. If all have expired, or are hidden from the user, it visits
+/// every key instead.
+pub const RANDOM_KEY_TRIES_MAX: usize = 100;
+
+// The sizes up to which a collection is packed into one allocation: the defaults of Redis.
+// They decide the order of elements, so they are part of the log and snapshot formats.
+
+/// Maximum length of a field, value or member of a packed hash, set or sorted set.
+pub const PACKED_ELEMENT_BYTES_MAX: usize = 64;
+
+/// Maximum number of fields of a packed hash.
+pub const PACKED_HASH_FIELDS_MAX: usize = 512;
+
+/// Maximum number of members of a packed set of integers.
+pub const PACKED_SET_INTEGERS_MAX: usize = 512;
+
+/// Maximum number of members of any other packed set.
+pub const PACKED_SET_MEMBERS_MAX: usize = 128;
+
+/// Maximum number of members of a packed sorted set.
+pub const PACKED_SORTED_SET_MEMBERS_MAX: usize = 128;
+
+// Streams. These limits are part of the log format.
+
+/// Maximum number of entries that are added to one block, the unit of `MAXLEN ~`. As in Redis.
+pub(crate) const STREAM_BLOCK_ENTRIES_MAX: usize = 100;
+
+/// Maximum size of an entry, counting 4 more bytes for each field and value. An entry is one record
+/// of a snapshot.
+pub(crate) const STREAM_ENTRY_BYTES_MAX: usize = 2 * super::VALUE_BYTES_CEILING;
+
+/// Maximum length of the name of a group or a consumer, which is compared and hashed for each
+/// pending entry.
+pub(crate) const STREAM_NAME_BYTES_MAX: usize = 4096;

@@ -64,9 +64,3 @@ pub const THROTTLE_PAUSE_MS_MAX: u64 = 100;
 /// A large file is deleted by truncating it in steps of this size and syncing after each, so that
 /// the journal's syncs can run in between.
 pub const TRUNCATE_STEP_BYTES: u64 = 8 * 1024 * 1024;
-
-/// A snapshot is taken once slow entries, such as scripts, have taken this long to apply.
-pub(crate) const REPLAY_SECONDS_MAX: u64 = 10;
-
-/// Or a second for this many bytes of the store, if that is longer.
-pub(crate) const STORE_BYTES_PER_REPLAY_SECOND: u64 = 10 << 20;

@@ -30,10 +30,6 @@ pub const CLUSTER_NAME_BYTES_MAX: usize = CLUSTER_ID_BYTES_MAX + 32 + 64;
 /// Maximum body size of a refusal, and of any handshake message before protocol version 8.
 pub const HANDSHAKE_BYTES_MAX: usize = 512;
 
-/// Maximum body size of a hello or a welcome since protocol version 8: the longest cluster name,
-/// 255 voters with the highest ids, and three addresses of the maximum length.
-pub(crate) const HELLO_BYTES_MAX: usize = 4096;
-
 /// Timeout for a whole handshake, during which the acceptor may have to write to its disk.
 pub const HANDSHAKE_MS_MAX: u64 = 2000;
 
@@ -76,27 +72,23 @@ pub(crate) const MAJORITY_LOST_DELAY_MS: u64 = 2000;
 /// The interval at which a peer that is not a member is told so.
 pub const REMOVAL_NOTICE_EVERY_MS: u64 = 200;
 
-/// How long a peer that has vanished without a goodbye may be unreachable before a warning.
-pub(crate) const VANISHED_MS: u64 = 1000;
+// Inquiries, the single requests to a peer port, and the empty servers that send them.
 
-/// The same for a peer that has not been seen yet or has said goodbye, counted from the last time
-/// that any peer arrived or left.
-pub(crate) const ABSENCE_MS: u64 = 10_000;
+/// Maximum size of a request. It holds a cluster id and one server's addresses.
+pub const INQUIRY_BYTES_MAX: usize = 8 * 1024;
 
-/// The same at most, so that a peer which keeps restarting does not hide another's absence.
-pub(crate) const ABSENCE_MS_MAX: u64 = 60_000;
+/// Maximum size of an answer. It holds the addresses of up to 255 servers.
+pub const INQUIRY_ANSWER_BYTES_MAX: usize = 1024 * 1024;
 
-/// How long a server that stops waits for its goodbyes to be sent.
-pub(crate) const GOODBYE_MS_MAX: u64 = 250;
+/// How long an empty server waits for the answers of one round. That is enough for TCP, TLS and the
+/// request between continents.
+pub const INQUIRY_ROUND_MS_MAX: u64 = 2000;
 
-/// The pause after the address cache could not be written, on a full disk for example.
-pub(crate) const ADDRESS_CACHE_RETRY_MS: u64 = 1000;
+/// The pause between an empty server's rounds while their results change. It grows otherwise.
+pub const INQUIRY_PAUSE_MS_MIN: u64 = 20;
 
-/// How often a server measures the round trip to each peer.
-pub(crate) const PING_EVERY_MS: u64 = 1000;
+/// The longest such pause. It bounds the delay after the last server has started.
+pub const INQUIRY_PAUSE_MS_MAX: u64 = 500;
 
-/// The round trip is the shortest of this many measurements.
-pub(crate) const PING_SAMPLES: usize = 5;
-
-/// The election timeout should be an order of magnitude longer than a round trip (§5.6).
-pub(crate) const ROUND_TRIPS_PER_ELECTION_TIMEOUT: u32 = 10;
+/// How often an empty server repeats in its log what it is waiting for.
+pub const WAIT_REMINDER_MS: u64 = 10_000;

@@ -8,7 +8,10 @@ use super::compiler::{self, Profile};
 use super::globals::Globals;
 use super::meter::{self, Halt};
 use super::{Digest, Host, Invocation, Limit, Reply, errors, math};
-use crate::limits::SCRIPT_CACHE_BYTES_MAX;
+
+/// The memory for compiled scripts on each thread that runs scripts. A full cache is emptied. No
+/// outcome depends on this limit.
+const SCRIPT_CACHE_BYTES_MAX: usize = 16 << 20;
 
 /// Between scripts, garbage is collected when it exceeds the live memory by this much.
 const GARBAGE_BYTES: usize = 256 << 10;

@@ -43,11 +43,14 @@ use super::threads::{
 use crate::config::{Effective, Reads};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::store::Host;
-use crate::limits::{ATTEMPT_QUEUE_MAX, GARBAGE_QUEUE_MAX};
+use crate::limits::ATTEMPT_QUEUE_MAX;
 use crate::server::StoreStats;
 use crate::storage::disk::Throttle;
 use crate::tls::TlsCredentials;
 use crate::transport::listener::Listener;
+
+/// Maximum number of entries whose garbage waits to be freed. The applier frees any more itself.
+const GARBAGE_QUEUE_MAX: usize = 4096;
 
 /// Starts all fixed threads. The acceptors start the threads of each connection later.
 pub fn start_threads(

@@ -10,9 +10,12 @@ use crate::gateway::{Answer, Request};
 use crate::kv::command::Query;
 use crate::kv::encoding;
 use crate::kv::users::{UserChange, Users, UsersError};
-use crate::limits::{USER_CHANGE_SPREAD_MS_MAX, V4_ENTRY_BYTES_MAX};
+use crate::limits::V4_ENTRY_BYTES_MAX;
 use crate::raft::types::{Command, Index};
 use crate::server::Server;
+
+/// How long the reply to a change of the users waits for the other servers to apply it.
+const USER_CHANGE_SPREAD_MS_MAX: u64 = 1000;
 
 /// The gateway answers by its deadline, but counts it in ticks, which a busy host delays.
 const DEADLINE_FACTOR: u32 = 2;

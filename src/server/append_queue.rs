@@ -9,10 +9,12 @@ use std::collections::VecDeque;
 
 use super::Server;
 use crate::gateway::is_large;
-use crate::limits::QUEUED_FORWARDS_MAX;
 use crate::raft::Refused;
 use crate::raft::durability::WRITE_OVERHEAD_BYTES;
 use crate::raft::types::{Command, Entry, ServerId, Term};
+
+/// Maximum number of messages with one peer's writes that a leader keeps until it can append them.
+const QUEUED_FORWARDS_MAX: usize = 1024;
 
 /// The writes that wait to be appended in the current term.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -3,7 +3,11 @@
 use std::hash::{Hash, Hasher};
 use std::mem;
 
-use crate::limits::{SCRIPT_LOG_LINE_BYTES_MAX, SCRIPT_LOG_LINES_MAX};
+/// Maximum length of a message of `redis.log`. The rest is cut off.
+const SCRIPT_LOG_LINE_BYTES_MAX: usize = 1024;
+
+/// Maximum number of such messages that are kept from one batch of entries.
+const SCRIPT_LOG_LINES_MAX: usize = 32;
 
 /// Messages with their levels, from 0 for debug to 3 for warning. They are not part of the state,
 /// so all values compare and hash as equal.

@@ -12,9 +12,12 @@ use serde::{Deserialize, Serialize};
 use crate::kv::bytes::Bytes;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
-use crate::limits::{
-    REMOVED_SCRIPT_KEPT_MS, SCRIPT_USE_PRECISION_MS, STORED_SCRIPT_BYTES_MAX, STORED_SCRIPTS_MAX,
-};
+use crate::limits::{REMOVED_SCRIPT_KEPT_MS, STORED_SCRIPT_BYTES_MAX, STORED_SCRIPTS_MAX};
+
+/// The precision with which the last use of a script is recorded, so that few calls write to the
+/// table.
+/// Part of the log format.
+const SCRIPT_USE_PRECISION_MS: u64 = 100;
 
 /// About the memory of a script beyond its text.
 const OVERHEAD_BYTES: usize = 192;

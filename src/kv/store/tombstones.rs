@@ -15,9 +15,11 @@ use super::key::{Key, KeyBytes};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::digest::{Digest, Kind, Sum};
 use crate::kv::validate::{Validation, ensure};
-use crate::limits::{
-    TOMBSTONE_BYTES_MAX, TOMBSTONE_SPAN_ENTRIES, TOMBSTONES_MAX, TOMBSTONES_PRUNED_PER_ENTRY_MAX,
-};
+use crate::limits::{TOMBSTONE_SPAN_ENTRIES, TOMBSTONES_MAX, TOMBSTONES_PRUNED_PER_ENTRY_MAX};
+
+/// Maximum total size of the keys of the tombstones in one database.
+/// Part of the log format.
+const TOMBSTONE_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// The tombstones and their horizon.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

@@ -14,7 +14,10 @@ use super::{Class, EntryContext, Store, Value};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::Collection;
-use crate::limits::{FLUSH_TOMBSTONE_BYTES_MAX, FLUSH_TOMBSTONES_MAX};
+use crate::limits::FLUSH_TOMBSTONES_MAX;
+
+/// Maximum total size of the keys of a flush that leaves tombstones. Part of the log format.
+const FLUSH_TOMBSTONE_BYTES_MAX: usize = 1024 * 1024;
 
 impl Store {
     /// Sets a key to a string. The deadline must be in the future.

@@ -9,7 +9,9 @@ use super::support::{
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::command::{Outcome, parse_integer};
-use crate::limits::BIT_OFFSET_MAX;
+
+/// Maximum offset of a bit in a string, as in Redis. A write is also bound by the value limit.
+const BIT_OFFSET_MAX: u64 = (1 << 32) - 1;
 
 pub(super) const COMMANDS: &[Spec] = commands! {
     since V5;

@@ -5,8 +5,12 @@ use mlua::{Lua, Result, Table, Value};
 use super::arguments::{self, Arguments, Multiple, as_number};
 use super::cost::{self, Buffer};
 use super::numbers;
-use crate::limits::{LUA_DOCUMENT_DEPTH_MAX, LUA_MSGPACK_DEPTH_MAX, SCRIPT_CALL_VALUES_MAX};
+use crate::limits::{LUA_DOCUMENT_DEPTH_MAX, SCRIPT_CALL_VALUES_MAX};
 use crate::lua::meter;
+
+/// The nesting at which `cmsgpack.pack` writes nil in place of a table, as in Redis.
+/// Part of the log format.
+const LUA_MSGPACK_DEPTH_MAX: usize = 16;
 
 const UNPACKERS: [(&str, Multiple); 3] = [
     ("unpack", |call| unpack(call, 0, 0)),

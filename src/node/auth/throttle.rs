@@ -8,9 +8,16 @@ use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, Instant};
 
-use crate::limits::{
-    FAILURE_FORGOTTEN_MS, FAILURES_BEFORE_THROTTLING, THROTTLE_DELAY_MS, THROTTLED_ADDRESSES_MAX,
-};
+use crate::limits::THROTTLE_DELAY_MS;
+
+/// The replies to an address are delayed while it has this many recent failures.
+const FAILURES_BEFORE_THROTTLING: u32 = 5;
+
+/// One of an address's failures is forgotten after each such interval.
+const FAILURE_FORGOTTEN_MS: u64 = 5000;
+
+/// Maximum number of addresses whose failures are counted. Beyond it all others are throttled.
+const THROTTLED_ADDRESSES_MAX: usize = 16_384;
 
 const DELAY_MIN: Duration = Duration::from_millis(*THROTTLE_DELAY_MS.start());
 const DELAY_MAX: Duration = Duration::from_millis(*THROTTLE_DELAY_MS.end());

@@ -14,8 +14,10 @@ use crate::gateway::Gateway;
 use crate::kv::StateMachine;
 use crate::kv::command::{ScriptCall, ScriptSource};
 use crate::kv::store::ScriptTable;
-use crate::limits::SCRIPT_RESERVE_DIVISOR;
 use crate::node::shared::log_sampler::LogSampler;
+
+/// Scripts that take jobs from a queue may exceed `limits.store_bytes` by this fraction of it.
+const SCRIPT_RESERVE_DIVISOR: u64 = 16;
 
 /// The scripts and the size of the store, as of the last batch of entries.
 #[derive(Default)]

@@ -16,9 +16,12 @@ use rustls::ServerConnection;
 use thiserror::Error;
 
 use super::ClientSocket;
-use crate::limits::CLIENT_HANDSHAKE_BYTES_MAX;
 use crate::tls::{self, Encryption, TlsCredentials};
 use crate::transport::socket::{Nonblocking, peek_nonblocking, send_nonblocking};
+
+/// The most that a client may send in its handshake. One with post-quantum key shares and a chain
+/// of three RSA-4096 certificates sends about 7 KiB.
+const CLIENT_HANDSHAKE_BYTES_MAX: usize = 16 * 1024;
 
 /// All that a client without TLS learns. It is an error in RESP and in the line protocol.
 const USE_TLS: &[u8] = b"-ERR this port requires TLS: connect with TLS, as in redis-cli --tls\r\n";

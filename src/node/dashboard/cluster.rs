@@ -9,13 +9,15 @@ use serde_json::Value;
 use super::cursor::{self, Cursor};
 use super::{own, peer_report};
 use crate::config::Member;
-use crate::limits::REPORT_AGE_MS_MAX;
 use crate::naming::place;
 use crate::node::context::Node;
 use crate::node::shared::dashboard::mirror::{Condition, Failure, Mirror};
 use crate::node::shared::dashboard::report::Report;
 use crate::node::shared::latest_times::Timing;
 use crate::raft::types::ServerId;
+
+/// A state that is older than this is marked as stale. A page may poll only once a second.
+const REPORT_AGE_MS_MAX: u64 = 1500;
 
 #[derive(Default)]
 struct Query {

@@ -10,7 +10,6 @@ use serde::Serialize;
 
 use super::cluster::latest_times;
 use crate::gateway::Answer;
-use crate::limits::EXPLAIN_READ_MS_MAX;
 use crate::node::commands::status;
 use crate::node::context::Node;
 use crate::node::shared::latest_times::{Timed, Timing};
@@ -18,6 +17,9 @@ use crate::node::users;
 use crate::protocol::Route;
 use crate::protocol::commands::CommandId;
 use crate::protocol::introspect::{PeerReport, PeerState, StatusReport, voters_and_quorum};
+
+/// How long the diagram of a read waits for the ReadIndex request that it times.
+const EXPLAIN_READ_MS_MAX: u64 = 2000;
 
 /// The client's place among the ids of the servers, which start at 1.
 const CLIENT: u32 = 0;

@@ -14,10 +14,7 @@ use serde_json::Value;
 
 use super::own::{LOCKED, ReportRequest};
 use crate::config::Member;
-use crate::limits::{
-    REPORT_FROZEN_TIMEOUT_MS, REPORT_INTERVAL_MS_MIN, REPORT_REFUSED_PAUSE_MS,
-    REPORT_TEXT_BYTES_MAX, REPORT_TIMEOUT_MS, REPORT_TOO_OLD_PAUSE_MS, REPORT_WAIT_MS_MAX,
-};
+use crate::limits::REPORT_INTERVAL_MS_MIN;
 use crate::naming::place;
 use crate::node::context::Node;
 use crate::node::shared::dashboard::mirror::{Failure, Mirror, MirrorState};
@@ -27,6 +24,25 @@ use crate::transport::dial::DialError;
 use crate::transport::handshake::HandshakeError;
 use crate::transport::handshake::inquiry::{CRASHED, Party, Request, STARTING, Topic};
 use crate::transport::secure::is_closed;
+
+/// The text of one event or message in a peer's report. It holds a list of 255 voters.
+const REPORT_TEXT_BYTES_MAX: usize = 4096;
+
+/// How long viewers wait for a peer's report, from the moment it was requested.
+const REPORT_WAIT_MS_MAX: u64 = 150;
+
+/// The timeout for each step of requesting a peer's report.
+const REPORT_TIMEOUT_MS: u64 = 2000;
+
+/// The same for a peer that accepts connections and does not answer. Each attempt stays in its
+/// listen backlog, and it answers the pending one as soon as it runs again.
+const REPORT_FROZEN_TIMEOUT_MS: u64 = 10_000;
+
+/// The pause after a peer has refused the connection's TLS or its request, which it logs.
+const REPORT_REFUSED_PAUSE_MS: u64 = 1000;
+
+/// The pause after a peer has turned out to be too old for reports.
+const REPORT_TOO_OLD_PAUSE_MS: u64 = 10_000;
 
 /// Starts a request for the peer's report, unless one is pending or too recent.
 pub fn refresh(node: &Node, peer: &Member, mirror: &Arc<Mirror>, wants_history: bool) {

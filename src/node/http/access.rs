@@ -9,10 +9,12 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use super::{Request, Response};
 use crate::config::{Effective, TlsMode};
 use crate::kv::users::DEFAULT_USER;
-use crate::limits::HTTP_LOGIN_MS_MAX;
 use crate::node::client::LoginVerdict;
 use crate::node::context::Node;
 use crate::protocol::acl::Rights;
+
+/// How long a request waits for its password to be checked.
+const HTTP_LOGIN_MS_MAX: u64 = 10_000;
 
 /// What the connection shows about a client.
 #[derive(Clone, Copy)]

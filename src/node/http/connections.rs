@@ -13,9 +13,12 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 
 use super::Response;
-use crate::limits::HTTP_GRACE_US_PER_CONNECTION;
 use crate::node::auth::ClientHost;
 use crate::transport::socket;
+
+/// At the limit, a connection is evicted only once it is this old for each connection that the
+/// limit allows. So a flood is still accepted at 10,000 connections a second.
+const HTTP_GRACE_US_PER_CONNECTION: u64 = 100;
 
 /// How often a full table is searched for a connection to evict.
 const RETRY_INTERVAL: Duration = Duration::from_millis(1);

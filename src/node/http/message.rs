@@ -3,7 +3,11 @@
 use std::fmt::Display;
 use std::io::{self, ErrorKind, Read};
 
-use crate::limits::{HTTP_FIELDS_MAX, HTTP_HEAD_BYTES_MAX};
+/// The longest request line and header fields, together. Browsers send a few KiB of cookies.
+const HTTP_HEAD_BYTES_MAX: usize = 32 * 1024;
+
+/// Maximum number of header fields in a request.
+const HTTP_FIELDS_MAX: usize = 128;
 
 const READ_BYTES: usize = 4096;
 

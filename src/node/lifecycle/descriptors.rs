@@ -6,9 +6,10 @@
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::config::{Effective, TlsMode};
-use crate::limits::{
-    BACKUPS_MAX, CLIENT_HANDSHAKES_MAX, HTTP_CONNECTIONS_MAX, RECYCLED_SEGMENTS_MAX,
-};
+use crate::limits::{BACKUPS_MAX, CLIENT_HANDSHAKES_MAX, RECYCLED_SEGMENTS_MAX};
+
+/// Maximum number of HTTP connections. Each has a thread. A low `ulimit -n` lowers it.
+const HTTP_CONNECTIONS_MAX: usize = 256;
 
 /// The server's own needs. 19 are always open: the standard streams, the directory lock, four
 /// directories, two listeners with their spares, the newest segment and its successor, the newest

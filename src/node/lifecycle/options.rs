@@ -11,6 +11,9 @@ use crate::storage::directory::ExpectedIdentity;
 use crate::storage::disk::Urgency;
 use crate::{gateway, raft};
 
+/// The default memory budget of all connections together, on a machine with enough memory.
+const CLIENT_MEMORY_BYTES_MAX: usize = 128 * 1024 * 1024;
+
 /// By default keys and values may take one part in this many of the memory. They exist twice while
 /// a snapshot is installed, or written under heavy overwriting, and the log needs memory too.
 const STORE_MEMORY_SHARE: u64 = 3;
@@ -126,7 +129,7 @@ fn default_client_memory_bytes(limits: &Limits, memory_bytes: u64) -> usize {
     // A few of the largest requests or replies fit at once. On a small machine they take turns.
     let largest = limits.request_bytes.max(limits.reply_bytes);
     let bytes_min = largest.min(limits::USUAL_REQUEST_BYTES_MAX);
-    share.min(limits::CLIENT_MEMORY_BYTES_MAX.max(4 * largest)).max(bytes_min)
+    share.min(CLIENT_MEMORY_BYTES_MAX.max(4 * largest)).max(bytes_min)
 }
 
 fn store_bytes_max(configured: u64, memory_bytes: u64) -> u64 {

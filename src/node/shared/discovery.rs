@@ -28,12 +28,14 @@ use super::server::SharedServer;
 use crate::config::{Addresses, ClusterFile, Effective};
 use crate::kv::cluster::IdUse;
 use crate::kv::roster::{self, Roster};
-use crate::limits::ADDRESS_CACHE_RETRY_MS;
 use crate::naming::{configured_cluster, place};
 use crate::node::addresses::{AddressBook, Cache, Listing};
 use crate::node::error::ServeError;
 use crate::raft::types::ServerId;
 use crate::server::Server;
+
+/// The pause after the address cache could not be written, on a full disk for example.
+const ADDRESS_CACHE_RETRY_MS: u64 = 1000;
 
 /// How long to wait for another thread that is reading the file. Without a timeout, a hung disk
 /// would block one more thread at each connection from an unknown server.

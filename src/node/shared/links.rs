@@ -15,9 +15,11 @@ use super::link_encryption::LinkEncryption;
 use super::notifier::Notifier;
 use super::presence::Presence;
 use super::round_trip::RoundTrip;
-use crate::limits::GOODBYE_MS_MAX;
 use crate::raft::types::ServerId;
 use crate::transport::link::PeerLink;
+
+/// How long a server that stops waits for its goodbyes to be sent.
+const GOODBYE_MS_MAX: u64 = 250;
 
 /// All links, by server id. Discovery adds and removes them.
 #[derive(Default)]

@@ -15,10 +15,16 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use thiserror::Error;
 
 use crate::config::Timings;
-use crate::limits::{LIVENESS_TIMEOUT_MS, READINESS_TIMEOUT_MS_MIN, TICK_MS};
+use crate::limits::TICK_MS;
 use crate::raft::types::Index;
 use crate::raft::{Raft, RoleName};
 use crate::server::{Exclusion, Server};
+
+/// The least time for which a ready server may be without a leader, or behind it.
+const READINESS_TIMEOUT_MS_MIN: u64 = 1000;
+
+/// A server is not live once it has been unable to tick for this long.
+const LIVENESS_TIMEOUT_MS: u64 = 10_000;
 
 /// After the whole process was paused, a probe may run before the ticker does. It waits this long
 /// for a tick before it concludes that there is none.

@@ -7,8 +7,13 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::limits::{REPLAY_SECONDS_MAX, STORE_BYTES_PER_REPLAY_SECOND};
 use crate::server::Task;
+
+/// A snapshot is taken once slow entries, such as scripts, have taken this long to apply.
+const REPLAY_SECONDS_MAX: u64 = 10;
+
+/// Or a second for this many bytes of the store, if that is longer.
+const STORE_BYTES_PER_REPLAY_SECOND: u64 = 10 << 20;
 
 /// The time that slow entries have taken since the last snapshot.
 #[derive(Debug, Default)]

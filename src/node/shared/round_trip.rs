@@ -4,8 +4,16 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use crate::limits::{PING_EVERY_MS, PING_SAMPLES, ROUND_TRIPS_PER_ELECTION_TIMEOUT};
 use crate::transport::frame::Notice;
+
+/// How often a server measures the round trip to each peer.
+const PING_EVERY_MS: u64 = 1000;
+
+/// The round trip is the shortest of this many measurements.
+const PING_SAMPLES: usize = 5;
+
+/// The election timeout should be an order of magnitude longer than a round trip (§5.6).
+const ROUND_TRIPS_PER_ELECTION_TIMEOUT: u32 = 10;
 
 /// The measurement on one link.
 pub struct RoundTrip {

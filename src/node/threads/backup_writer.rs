@@ -11,13 +11,22 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::gateway::Answer;
 use crate::kv::command::Outcome;
-use crate::limits::{BACKUP_READ_WAIT_S_MAX, BACKUP_RETRY_S, BACKUP_SNAPSHOT_WAIT_S_MAX};
 use crate::node::context::Node;
 use crate::node::scheduled_backups::{BackupDirectory, Kind};
 use crate::node::shared::snapshot_files::NoSnapshot;
 use crate::node::users;
 use crate::raft::types::Index;
 use crate::server::{Server, Unhealthy};
+
+/// How long a scheduled backup waits for a linearizable read before it counts as failed. Elections
+/// and most starts take less.
+const BACKUP_READ_WAIT_S_MAX: u64 = 30;
+
+/// How long it waits for its snapshot. The disk may have hung.
+const BACKUP_SNAPSHOT_WAIT_S_MAX: u64 = 3600;
+
+/// The delay after a failure. It doubles each time, but never exceeds the interval of the backups.
+const BACKUP_RETRY_S: std::ops::RangeInclusive<u64> = 1..=300;
 
 /// How often to check whether the server can make a read.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

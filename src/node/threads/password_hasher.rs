@@ -3,8 +3,10 @@
 use std::num::NonZero;
 use std::thread;
 
-use crate::limits::HASH_THREADS;
 use crate::node::context::Node;
+
+/// One thread computes slow hashes for each four processors, within this range.
+const HASH_THREADS: std::ops::RangeInclusive<usize> = 1..=4;
 
 /// How many to start. Most processors stay free, however many attempts arrive.
 pub fn count() -> usize {

@@ -1,9 +1,7 @@
 //! Introspection and admin commands, and FEED.
 
 use crate::kv::command::{Database, parse_integer};
-use crate::limits::{
-    BACKUP_READ_BYTES_MAX, FEED_PROGRESS_MS, LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX,
-};
+use crate::limits::{BACKUP_READ_BYTES_MAX, LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX};
 use crate::protocol::types::{
     AclCommand, AdminCommand, Arity, ClientRequest, Introspection, InvalidRequest, Reply, Route,
     excerpt,
@@ -14,6 +12,9 @@ use super::{
     Invocation, SessionCommand, build, docs, help, inspection, key_positions, settings,
     take_command,
 };
+
+/// The intervals that FEED's PROGRESS option accepts.
+const FEED_PROGRESS_MS: std::ops::RangeInclusive<u64> = 100..=3_600_000;
 
 /// The default count of LOG.
 const LOG_ENTRIES_SHOWN: usize = 10;

@@ -5,10 +5,13 @@
 
 use super::{Options, minimize, panics, simulate};
 use crate::dashboard::{Narration, RecordedViolation, Recording};
-use crate::limits::REPLAY_STEPS_MAX;
 use crate::sim::base::{ASSERTION, CheckResult, Stats, Trace, Violation};
 use crate::sim::plan::Plan;
 use crate::sim::world::{Capture, Progress, Window};
+
+/// The simulator's steps that one replay shows. Most runs of the default length have fewer. A step
+/// takes about 200 bytes of the page.
+const REPLAY_STEPS_MAX: u64 = 16_000;
 
 /// A recorded run. [`Recording::to_html`] makes a page of it.
 #[derive(Clone, Debug)]

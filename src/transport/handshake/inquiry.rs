@@ -16,11 +16,16 @@ use super::{HANDSHAKE_TIMEOUT, HandshakeError, PEER_PROTOCOL_VERSION, Refusal};
 use super::{authenticate, escape, message, send_refusal};
 use crate::limits::{
     CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX, INQUIRY_ANSWER_BYTES_MAX, INQUIRY_BYTES_MAX,
-    INQUIRY_CONNECTION_MS_MAX, INQUIRY_IDLE_MS_MAX,
 };
 use crate::naming;
 use crate::raft::types::ServerId;
 use crate::transport::channel::Channel;
+
+/// How long a TLS connection that has carried a report waits for the next request.
+const INQUIRY_IDLE_MS_MAX: u64 = 1500;
+
+/// How long such a connection is used. The next one checks the certificates again.
+const INQUIRY_CONNECTION_MS_MAX: u64 = 30_000;
 
 /// How a server without a server id refuses a hello.
 const EMPTY_REFUSAL: &str = "its data directory is empty, and it has no server id yet";

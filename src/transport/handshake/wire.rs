@@ -10,10 +10,14 @@ use std::time::{Duration, Instant};
 
 use super::error::HandshakeError;
 use super::message::PEER_PROTOCOL_VERSION;
-use crate::limits::{HANDSHAKE_BYTES_MAX, HELLO_BYTES_MAX};
+use crate::limits::HANDSHAKE_BYTES_MAX;
 use crate::transport::channel::Channel;
 use crate::transport::secure::TlsFailure;
 use crate::transport::socket;
+
+/// Maximum body size of a hello or a welcome since protocol version 8: the longest cluster name,
+/// 255 voters with the highest ids, and three addresses of the maximum length.
+const HELLO_BYTES_MAX: usize = 4096;
 
 /// No Redis client or browser begins a connection with these bytes.
 const MAGIC: [u8; 8] = *b"RAFTPEER";

@@ -18,7 +18,11 @@ use serde::{Deserialize, Serialize};
 use super::{PartKind, StreamId, digest};
 use crate::kv::bytes::Bytes;
 use crate::kv::validate::ensure;
-use crate::limits::{STREAM_BLOCK_BYTES_MAX, STREAM_BLOCK_ENTRIES_MAX};
+use crate::limits::STREAM_BLOCK_ENTRIES_MAX;
+
+/// Maximum size of a block of several entries, and so of what XADD and XDEL copy. As in Redis.
+/// Part of the log format.
+const STREAM_BLOCK_BYTES_MAX: usize = 4096;
 
 /// An entry of a stream, borrowed from its block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,9 @@ use super::{Demand, Pop};
 use crate::kv::command::{AclCategory, Action, Bytes, Call, Outcome};
 use crate::kv::types::stream::StreamRead;
 use crate::kv::types::support::Arguments;
-use crate::limits::WAITED_KEY_BYTES;
+
+/// What a waiting client is charged for each of its keys, apart from the name.
+const WAITED_KEY_BYTES: usize = 512;
 
 /// A valid call that returns null while its keys have nothing for it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,7 +4,11 @@ use super::words::{self, at_least_zero, entries_reply, id_reply};
 use crate::kv::collections::{Keep, Stream, StreamCounters, StreamId};
 use crate::kv::command::Outcome;
 use crate::kv::types::support::{Arguments, Class, Executed, Failure, Reader, Writer, integer, is};
-use crate::limits::{STREAM_BLOCK_ENTRIES_MAX, STREAM_ENTRY_BYTES_MAX, STREAM_TRIMMED_BLOCKS_MAX};
+use crate::limits::{STREAM_BLOCK_ENTRIES_MAX, STREAM_ENTRY_BYTES_MAX};
+
+/// The number of full blocks that an approximate trim removes at most, unless it has a `LIMIT`.
+/// Part of the log format.
+const STREAM_TRIMMED_BLOCKS_MAX: usize = 100;
 
 /// The options of XTRIM, which XADD has too.
 #[derive(Default)]

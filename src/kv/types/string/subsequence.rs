@@ -1,7 +1,10 @@
 //! The longest common subsequence of two strings, by dynamic programming.
 
 use crate::kv::types::support::{Budget, Failure};
-use crate::limits::LCS_PAIRS_MAX;
+
+/// Maximum product of the lengths of the two strings of an LCS, as in Redis. Its table takes one
+/// bit for each pair of bytes.
+const LCS_PAIRS_MAX: usize = 128 * 1024 * 1024;
 
 /// Comparing this many pairs of bytes takes about as long as visiting a stored element.
 const PAIRS_PER_VISIT: usize = 64;

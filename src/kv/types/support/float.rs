@@ -9,7 +9,14 @@ use rustc_apfloat::ieee::{Double, X87DoubleExtended};
 
 use super::{Budget, Failure};
 use crate::kv::bytes::Bytes;
-use crate::limits::{FLOAT_DIGITS_MAX, FLOAT_TEXT_BYTES_MAX};
+
+/// Maximum length of a number that INCRBYFLOAT or HINCRBYFLOAT reads, as in Redis. The largest sum
+/// has 4,933 digits.
+const FLOAT_TEXT_BYTES_MAX: usize = 5 * 1024 - 1;
+
+/// How many significant digits of such a number are converted. The format holds about 20, and the
+/// time of a conversion can grow with the square of their count.
+const FLOAT_DIGITS_MAX: usize = 100;
 
 /// Parses a score. Infinity is one. NaN is not, nor is a number that overflows or rounds to zero.
 pub(in crate::kv) fn parse_double(text: &[u8]) -> Option<f64> {

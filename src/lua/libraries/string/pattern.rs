@@ -8,10 +8,17 @@ use std::ops::Range;
 
 use mlua::{Error, Result, Value};
 
-use crate::limits::{LUA_CAPTURES_MAX, LUA_PATTERN_DEPTH_MAX};
 use crate::lua::libraries::arguments::Arguments;
 use crate::lua::libraries::cost;
 use crate::lua::meter;
+
+/// Maximum number of captures in a pattern, as in Lua.
+/// Part of the log format.
+const LUA_CAPTURES_MAX: usize = 32;
+
+/// Maximum number of captures and repetitions that a match may have to go back to, as in Lua 5.2.
+/// Part of the log format.
+const LUA_PATTERN_DEPTH_MAX: usize = 200;
 
 /// How much work may go uncharged during a search.
 const UNPAID_STEPS_MAX: usize = 4_096;

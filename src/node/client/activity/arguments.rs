@@ -9,7 +9,12 @@
 //! ```
 
 use crate::kv::command::Bytes;
-use crate::limits::{SLOW_ARGUMENT_BYTES_MAX, SLOW_ARGUMENTS_MAX};
+
+/// The arguments in an entry of the slow log, including the command name. As in Redis.
+const SLOW_ARGUMENTS_MAX: usize = 32;
+
+/// The bytes of one such argument. As in Redis.
+const SLOW_ARGUMENT_BYTES_MAX: usize = 128;
 
 /// The buffer that an idle connection keeps, as part of its fixed cost.
 const IDLE_BYTES_MAX: usize = 1024;

@@ -10,10 +10,12 @@ use super::{Action, Blocked, Connection, Phase};
 use crate::gateway::{Answer, Slot};
 use crate::kv::command::{self, Database, Outcome, Proposal, Shape, Statement};
 use crate::kv::types::BlockingCall;
-use crate::limits::WAITED_KEYS_MAX;
 use crate::node::client::reply_queue::{Place, Response};
 use crate::protocol::{ClientRequest, InvalidRequest, Protocol, Reply};
 use crate::server::Unhealthy;
+
+/// The keys that one command may wait for. The applier looks at each when the wait begins.
+const WAITED_KEYS_MAX: usize = 10_000;
 
 /// A client counts as blocked once a request of its wait has taken this long.
 const DELAY_MAX: Duration = Duration::from_millis(100);

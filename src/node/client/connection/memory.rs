@@ -8,10 +8,13 @@ use super::{Connection, Phase};
 use crate::config::Limits;
 use crate::gateway::{ClientId, Slot};
 use crate::kv::command::Outcome;
-use crate::limits::{UNAUTHENTICATED_READ_BYTES_MAX, deadline_extension_ms};
+use crate::limits::deadline_extension_ms;
 use crate::node::client::estimate::Estimator;
 use crate::node::client::memory::{Account, MemoryBudget};
 use crate::protocol::{Incoming, Reply};
+
+/// The most that is read at once from a connection that has not authenticated.
+const UNAUTHENTICATED_READ_BYTES_MAX: usize = 2 * 1024;
 
 /// A connection that holds no more than this, and has no unanswered request, never waits.
 const ALLOWANCE_BYTES: usize = 2 * 1024;

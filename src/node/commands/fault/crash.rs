@@ -5,11 +5,13 @@
 //! is crashing itself refuses, so two that crash at once cannot each rely on the other.
 
 use super::{forward, narration};
-use crate::limits::LAST_CRASH_MS;
 use crate::node::context::Node;
 use crate::node::shared::faults::crash::check_possible;
 use crate::raft::types::ServerId;
 use crate::transport::handshake::ClusterFault;
+
+/// The duration of a crash when no other server is running that could restart the crashed one.
+const LAST_CRASH_MS: u64 = 5000;
 
 /// Schedules the crash, and returns the reply.
 pub(super) fn crash(node: &Node, ms: Option<u64>) -> Result<String, &'static str> {

@@ -12,16 +12,24 @@ use super::relay::{Admit, Relay};
 use super::script::Script;
 use super::{Call, replies};
 use crate::gateway::ClientId;
-use crate::limits::{
-    CONSOLE_BODY_BYTES_MAX, CONSOLE_BYTES_PER_REQUEST, CONSOLE_REQUESTS_FOR_FAULT,
-    CONSOLE_REQUESTS_MAX,
-};
 use crate::node::client::ClientSocket;
 use crate::node::context::Node;
 use crate::node::dashboard::diagram;
 use crate::node::http::Response;
 use crate::node::http::access::Credentials;
 use crate::protocol::{ClientRequest, Introspection, Step};
+
+/// The longest body of a POST. It holds the longest value, even if JSON escapes half of it.
+const CONSOLE_BODY_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// Maximum number of requests in progress. One with a long body counts as several.
+const CONSOLE_REQUESTS_MAX: usize = 32;
+
+/// This many more may be FAULT commands, since the others may be waiting for a `FAULT RESUME`.
+const CONSOLE_REQUESTS_FOR_FAULT: usize = 4;
+
+/// Each further part of a body of this size counts as another request.
+const CONSOLE_BYTES_PER_REQUEST: usize = 512 * 1024;
 
 /// Executes the commands of HTTP requests.
 pub struct Console {

@@ -13,12 +13,14 @@ use serde_json::Value;
 
 use super::replies::{self, Replies};
 use crate::kv::command::Bytes;
-use crate::limits::CONSOLE_WAIT_MS_MAX;
 use crate::node::client::ClientSocket;
 use crate::node::context::Node;
 use crate::node::http::access::Credentials;
 use crate::protocol::{Protocol, Reply};
 use crate::transport::socket::send_nonblocking;
+
+/// How long a request waits for its replies. In slow motion, a write may have to wait that long.
+const CONSOLE_WAIT_MS_MAX: u64 = 60_000;
 
 /// How often the rest of a long script is offered. Replies must be read in the meantime, because
 /// the server stops reading from a client that does not read.

@@ -4,7 +4,8 @@
 
 use serde_json::{Value, json};
 
-use crate::limits::CONSOLE_REPLY_BYTES_MAX;
+/// The replies to one request are cut off after this size, except for the start of each.
+const CONSOLE_REPLY_BYTES_MAX: usize = 2 * 1024 * 1024;
 
 /// What each reply and each item of an array counts against the limit, besides its text.
 const ITEM_BYTES: usize = 256;

@@ -4,8 +4,11 @@
 //! on a lasting connection are refused with an explanation, before anything is executed. That is
 //! for the user's convenience: the connection checks all rights by itself.
 
-use crate::limits::{ARGUMENTS_MAX, CONSOLE_COMMANDS_MAX};
+use crate::limits::ARGUMENTS_MAX;
 use crate::protocol::wire::quoting;
+
+/// Maximum number of commands in one request.
+const CONSOLE_COMMANDS_MAX: usize = 1000;
 
 /// Lines of which each gets one reply.
 pub struct Script {

@@ -12,11 +12,20 @@ use serde_json::Value;
 
 use crate::dashboard::{EntrySummary, ServerState};
 use crate::kv::encoding;
-use crate::limits::{
-    REPORT_DECODED_BYTES_MAX, REPORT_ENTRIES_MAX, REPORT_ENTRY_BYTES_MAX, REPORT_ENTRY_CHARS_MAX,
-};
 use crate::raft::types::{Entry, EntryId, Index};
 use crate::server::Server;
+
+/// The last entries of a log whose contents a report shows.
+const REPORT_ENTRIES_MAX: u64 = 48;
+
+/// The characters of one entry's contents.
+const REPORT_ENTRY_CHARS_MAX: usize = 160;
+
+/// A larger entry is shown only by its size. It is above the default size of a value.
+const REPORT_ENTRY_BYTES_MAX: usize = 2 * 1024 * 1024;
+
+/// A report stops decoding new entries after this many bytes. The next report continues.
+const REPORT_DECODED_BYTES_MAX: usize = 256 * 1024;
 
 /// What is copied under the server mutex.
 pub struct Capture {

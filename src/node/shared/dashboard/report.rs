@@ -9,12 +9,21 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::limits::{
-    REPORT_EVENTS_MAX, REPORT_EVENTS_PER_RULE_MAX, REPORT_MESSAGE_MS_MAX, REPORT_MESSAGES_MAX,
-    REPORT_SAMPLES_MAX,
-};
+use crate::limits::REPORT_EVENTS_PER_RULE_MAX;
 use crate::node::shared::faults::FaultState;
 use crate::node::shared::latest_times::Timing;
+
+/// The events that are kept in all.
+const REPORT_EVENTS_MAX: usize = 512;
+
+/// The messages that are kept.
+const REPORT_MESSAGES_MAX: usize = 1024;
+
+/// How long a message is kept.
+const REPORT_MESSAGE_MS_MAX: f64 = 3000.0;
+
+/// The samples that are kept: ten minutes, at one a second.
+const REPORT_SAMPLES_MAX: usize = 600;
 
 /// What one server says about itself.
 #[derive(Clone, Serialize, Deserialize)]

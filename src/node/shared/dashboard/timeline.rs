@@ -14,13 +14,23 @@ use parking_lot::Mutex;
 use super::report::{self, Position, ReportedEvent, ReportedMessage, unix_time_ms};
 use crate::dashboard::{MessageSummary, Narration};
 use crate::gateway::message::GatewayMessage;
-use crate::limits::{
-    REPORT_BURST, REPORT_COMMIT_INTERVAL_MS, REPORT_MESSAGE_INTERVAL_MS, VIEWER_IDLE_MS_MAX,
-};
 use crate::raft::Raft;
 use crate::raft::event::Event;
 use crate::raft::message::Message;
 use crate::raft::types::ServerId;
+
+/// Messages of one class from one peer are recorded at this interval, after a burst. It is below
+/// the default heartbeat interval, so an idle cluster is shown completely.
+const REPORT_MESSAGE_INTERVAL_MS: u64 = 25;
+
+/// The same for commits.
+const REPORT_COMMIT_INTERVAL_MS: u64 = 1000;
+
+/// The length of such a burst.
+const REPORT_BURST: u32 = 12;
+
+/// A viewer is taken to be gone this long after its last request.
+const VIEWER_IDLE_MS_MAX: u64 = 3000;
 
 pub struct Timeline {
     id: ServerId,

@@ -27,10 +27,13 @@ use self::crash::Life;
 use self::recall::Recall;
 pub use self::state::FaultState;
 use crate::config::Timings;
-use crate::limits::{FAULT_OUTAGE_MS_MAX, SLOW_MESSAGE_MS_MAX, TICK_MS};
+use crate::limits::{FAULT_OUTAGE_MS_MAX, TICK_MS};
 use crate::protocol::{Fault, FaultAction};
 use crate::raft::types::ServerId;
 use crate::transport::handshake::ClusterFault;
+
+/// In slow motion a message takes this long, times the factor.
+const SLOW_MESSAGE_MS_MAX: u64 = 15;
 
 /// In slow motion, the shortest election timeout is at least as long as this many messages take.
 /// Raft needs that ratio to keep a leader (§5.6).

@@ -6,7 +6,9 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use crate::limits::DELAYED_BYTES_MAX;
+/// Maximum size of the delayed frames of one connection. Further ones wait in the socket. It is
+/// above a leader's flow-control window, so a delay does not limit replication.
+const DELAYED_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// What an item costs in memory apart from its bytes on the wire.
 const ITEM_BYTES: usize = 512;
