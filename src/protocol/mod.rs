@@ -29,21 +29,23 @@ pub mod acl;
 pub mod commands;
 mod compat;
 pub mod introspect;
-mod session;
+pub(crate) mod session;
 pub(crate) mod topology;
-mod types;
+pub(crate) mod types;
 pub mod wire;
 
 pub use commands::{ScriptCache, ScriptKind};
 #[doc(hidden)]
 pub use compat::*;
-pub use session::{Incoming, REDIS_VERSION, Session, Step};
+#[doc(hidden)]
+pub use session::compat::{ClientRequest, Incoming, Step};
 pub(crate) use session::{LocalSteps, SessionReport, SubscriptionRequest, UsageStep};
+pub use session::{REDIS_VERSION, Session};
 pub(crate) use types::MemberOutcome;
 pub(crate) use types::excerpt;
 pub use types::{
-    AdminCommand, Arity, ClientRequest, Error, Fault, Introspection, InvalidRequest, Limits,
-    Refused, Reply, Route, TransactionError, Unknown,
+    AdminCommand, Arity, Error, Fault, Introspection, InvalidRequest, Limits, Refused, Reply,
+    Route, TransactionError, Unknown,
 };
 pub use types::{ClientFilter, ClientKind, Settings, SlowLogSettings};
 pub use types::{ClusterQuery, SentinelQuery, TopologyQuery};

@@ -8,8 +8,9 @@
 use super::read_window::{returns_old_value, values_max};
 use crate::config::Limits;
 use crate::kv::command::{Action, Command, Proposal, Query};
-use crate::limits::{BACKUP_READ_BYTES_MAX, USUAL_REQUEST_BYTES_MAX};
-use crate::protocol::{AdminCommand, ClientRequest, Incoming, Introspection, Step};
+use crate::limits::USUAL_REQUEST_BYTES_MAX;
+use crate::protocol::session::{Incoming, Step};
+use crate::protocol::types::request::ClientRequest;
 
 /// No value and no reply is estimated at more than this. With the limits themselves, a few ordinary
 /// requests would reserve the whole budget. What a reply takes beyond is charged when it arrives.
@@ -37,8 +38,8 @@ impl Estimator {
         }
         let Step::Execute(request) = &incoming.step else { return 0 };
         let bytes = match request {
-            ClientRequest::Propose(_) | ClientRequest::Evaluate { .. } => {
-                if let ClientRequest::Propose(proposal @ Proposal::Transaction { .. }) = request {
+            ClientRequest::Write(_) | ClientRequest::Read(_) | ClientRequest::StaleRead(_) => {
+                if let ClientRequest::Write(proposal @ Proposal::Transaction { .. }) = request {
                     incoming.bytes += proposal.bytes();
                 }
                 let estimates = request.statements().iter().map(|it| match &it.action {
@@ -49,15 +50,7 @@ impl Estimator {
                 });
                 estimates.fold(0, usize::saturating_add)
             }
-            ClientRequest::Introspect(
-                Introspection::Log { .. }
-                | Introspection::ClientList
-                | Introspection::SelectedClients(_)
-                | Introspection::SlowLog { .. },
-            ) => REPLY_BYTES,
-            ClientRequest::Admin(AdminCommand::BackupRead { count_bytes, .. }) => {
-                BACKUP_READ_BYTES_MAX.min(*count_bytes)
-            }
+            ClientRequest::Server(command) => command.reply_bytes(),
             _ => 0,
         };
         bytes.min(REPLY_BYTES)

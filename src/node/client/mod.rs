@@ -39,8 +39,8 @@ pub use self::activity::SlowEntry;
 pub use self::answer::to_reply;
 pub use self::arrival_order::await_earlier_input;
 pub use self::connection::{
-    Action, AppliedVersion, Command, Connection, ConnectionReport, LoginRequest, LoginVerdict,
-    Stall, Submission, WaitRequest,
+    Action, AppliedVersion, Connection, ConnectionReport, LoginRequest, LoginVerdict, Stall,
+    Submission, WaitRequest,
 };
 pub use self::handle::{Client, Flushed, wake_all};
 pub use self::memory::MemoryBudget;

@@ -7,7 +7,7 @@
 
 use super::memory::MemoryBudget;
 use crate::kv::command::{Action, Command, Query, SetReply};
-use crate::protocol::ClientRequest;
+use crate::protocol::types::request::ClientRequest;
 
 /// The window of a new connection.
 const INITIAL_READS: usize = 8;

@@ -18,57 +18,33 @@ mod version;
 pub mod why;
 
 pub use self::status::{status, status_lines};
-use super::client::{Client, Command};
+use super::client::Client;
 use super::context::Node;
 use crate::kv::command::Database;
 use crate::limits::{FEED_AHEAD_ENTRIES_MAX, TICK_MS};
-use crate::protocol::acl::AclCommand;
-use crate::protocol::{AdminCommand, Introspection, InvalidRequest, Reply};
+use crate::protocol::types::request::ServerCommand;
+use crate::protocol::{Introspection, InvalidRequest, Reply};
 use crate::server::Unhealthy;
 
-/// Whether the command can take long, and so must not run on a thread that serves other clients.
-pub fn may_block(command: &Command) -> bool {
-    use AclCommand::{GeneratePassword, Log, ResetLog};
-    use AdminCommand::{Add, BackupBegin, BackupRead, Fault, FaultAction, KillClients};
-    match command {
-        Command::Acl(command) => {
-            !matches!(command, GeneratePassword { .. } | Log { .. } | ResetLog)
-        }
-        Command::Introspect(Introspection::ClientList | Introspection::SelectedClients(_))
-        | Command::Admin(
-            Add { .. } | BackupBegin { .. } | BackupRead { .. } | Fault { .. } | KillClients { .. },
-        ) => true,
-        Command::Admin(AdminCommand::Member(_) | FaultAction { .. }) | Command::LearnVersion => {
-            true
-        }
-        Command::Introspect(Introspection::Replicas { wait_ms, .. }) => *wait_ms > 0,
-        Command::Introspect(Introspection::ConfigGet { patterns }) => {
-            notifications::is_matched_by(patterns)
-        }
-        Command::Admin(AdminCommand::Configure(settings)) => settings.notifications.is_some(),
-        _ => false,
-    }
-}
-
 /// Executes a command for `client`.
-pub fn execute(node: &Node, client: &Client, command: &Command) -> Reply {
+pub fn execute(node: &Node, client: &Client, command: &ServerCommand) -> Reply {
     if let Err(refusal) = check_administrator(client, command) {
         return refusal;
     }
     match command {
         // Their size is bounded by the limit on connections, and all of those must be listable.
-        Command::Introspect(
+        ServerCommand::Introspect(
             query @ (Introspection::ClientList | Introspection::SelectedClients(_)),
         ) => introspect::answer(node, client, query),
-        Command::Introspect(query) => {
+        ServerCommand::Introspect(query) => {
             let (reply, bytes_max) =
                 (introspect::answer(node, client, query), node.config.limits.reply_bytes);
             if reply.bytes() > bytes_max { Reply::reply_too_big(bytes_max) } else { reply }
         }
-        Command::Admin(command) => admin::execute(node, client, command),
-        Command::LearnVersion => version::learn(node),
-        Command::Acl(command) => acl::execute(node, client, command),
-        Command::Subscribe { database, prefix, from, progress_ms } => {
+        ServerCommand::Admin(command) => admin::execute(node, client, command),
+        ServerCommand::LearnVersion => version::learn(node),
+        ServerCommand::Acl(command) => acl::execute(node, client, command),
+        ServerCommand::Feed { database, prefix, from, progress_ms } => {
             subscribe(node, client, (*database, prefix), *from, *progress_ms)
         }
     }
@@ -76,14 +52,8 @@ pub fn execute(node: &Node, client: &Client, command: &Command) -> Reply {
 
 /// The session has checked the user's right. Without authentication that proves nothing, so the
 /// client must then be on the server's own host.
-fn check_administrator(client: &Client, command: &Command) -> Result<(), Reply> {
-    let is_admin = match command {
-        Command::Admin(AdminCommand::Configure(settings)) => settings.have_effect(),
-        Command::Admin(command) => *command != AdminCommand::Members,
-        Command::Acl(command) => command.is_admin(),
-        Command::Introspect(_) | Command::Subscribe { .. } | Command::LearnVersion => false,
-    };
-    if !is_admin {
+fn check_administrator(client: &Client, command: &ServerCommand) -> Result<(), Reply> {
+    if !command.is_admin() {
         return Ok(());
     }
     client.with_connection(|connection| {

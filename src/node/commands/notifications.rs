@@ -5,20 +5,13 @@ use std::time::Duration;
 use super::version;
 use crate::gateway::{Answer, Request};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, Notifications, Outcome, encoding};
-use crate::kv::glob::Pattern;
+use crate::kv::command::{Notifications, Outcome, encoding};
 use crate::limits::AUTHENTICATION_READ_MS_MAX;
 use crate::node::client::{Client, to_reply};
 use crate::node::context::Node;
 use crate::node::users;
 use crate::protocol::Reply;
 use crate::raft::types::Command;
-
-/// Whether a CONFIG GET with these patterns shows the setting.
-pub(super) fn is_matched_by(patterns: &[Bytes]) -> bool {
-    let name = Notifications::NAME.as_bytes();
-    patterns.iter().any(|pattern| Pattern::new(&pattern.to_ascii_lowercase()).matches(name))
-}
 
 /// The setting after a linearizable read. If that fails it is this server's own, because CONFIG GET
 /// must also work without a majority.

@@ -9,6 +9,7 @@ use crate::kv::glob::Pattern;
 use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::protocol::commands::{FIXED_SETTINGS, IGNORED_SETTINGS};
+use crate::protocol::types::request::matches_replicated_setting;
 use crate::protocol::{Reply, Settings};
 
 /// The settings whose names match one of the glob patterns.
@@ -24,7 +25,7 @@ pub fn get(node: &Node, patterns: &[Bytes]) -> Reply {
     let globs: Vec<Pattern> =
         patterns.iter().map(|pattern| Pattern::new(&pattern.to_ascii_lowercase())).collect();
     let text = |text: String| Reply::Value(Bytes::from(text.into_bytes()));
-    let replicated = notifications::is_matched_by(patterns)
+    let replicated = matches_replicated_setting(patterns)
         .then(|| (Notifications::NAME.to_owned(), notifications::get(node).to_string()));
     let matching = all
         .chain(replicated)

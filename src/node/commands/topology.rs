@@ -6,10 +6,11 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use crate::config::{Member, TlsMode};
-use crate::node::client::{Client, Command, wake_all};
+use crate::node::client::{Client, wake_all};
 use crate::node::context::Node;
 use crate::node::shared::master_watch::Master;
 use crate::protocol::topology::{Endpoint, Instance, Topology, node_id};
+use crate::protocol::types::request::ServerCommand;
 use crate::protocol::{Introspection, Reply, TopologyQuery};
 use crate::raft::types::ServerId;
 use crate::server::{Server, Unhealthy};
@@ -25,8 +26,8 @@ pub fn answer(node: &Node, query: &TopologyQuery) -> Reply {
 
 /// Keeps a command whose reply depends on an election in progress, for [`tick`] to complete it.
 /// Returns whether it did.
-pub fn defer(node: &Node, client: &Client, command: &Command) -> bool {
-    let Command::Introspect(Introspection::Topology(query)) = command else { return false };
+pub fn defer(node: &Node, client: &Client, command: &ServerCommand) -> bool {
+    let ServerCommand::Introspect(Introspection::Topology(query)) = command else { return false };
     let is_disabled = matches!(query, TopologyQuery::Cluster(_)) && !node.config.redis.cluster_mode;
     if is_disabled || !query.depends_on_master() {
         return false;

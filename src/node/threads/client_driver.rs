@@ -11,11 +11,12 @@ use crate::gateway::Footprint;
 use crate::node::auth::Attempt;
 use crate::node::auth::password::Digest;
 use crate::node::client::{
-    Action, Client, ClientSocket, Command, LoginRequest, LoginVerdict, PollQueue, Submission,
+    Action, Client, ClientSocket, LoginRequest, LoginVerdict, PollQueue, Submission,
 };
 use crate::node::context::Node;
 use crate::node::{blocking, commands, fast_path};
 use crate::protocol::Reply;
+use crate::protocol::types::request::ServerCommand;
 
 /// With more open connections than this, the polling thread serves them. It submits the requests of
 /// many clients together, which threads of their own cannot.
@@ -87,11 +88,11 @@ pub fn advance(
     Next::Continue
 }
 
-fn execute(node: &Arc<Node>, client: &Arc<Client>, command: Command) {
+fn execute(node: &Arc<Node>, client: &Arc<Client>, command: ServerCommand) {
     if commands::topology::defer(node, client, &command) {
         return;
     }
-    let may_block = commands::may_block(&command);
+    let may_block = command.may_block();
     let node = Arc::clone(node);
     let run = move |client: &Arc<Client>| {
         let reply = commands::execute(&node, client, &command);

@@ -8,11 +8,11 @@ use std::cell::Cell;
 
 use super::denial::Forbidden;
 use super::rights::Rights;
-use crate::kv::command::{Action, Bytes, Command, Proposal, Statement, Write};
-use crate::kv::rights::{Denied, Target, command_target, query_target};
+use crate::kv::command::{Action, Bytes, Command, Proposal, Statement};
+use crate::kv::rights::{Denied, Target, command_target};
 use crate::protocol::commands::permission::{CommandId, Guard, KeyAccess, Keys};
 use crate::protocol::commands::{Invocation, SessionCommand, writing_commands};
-use crate::protocol::types::{ClientRequest, InvalidRequest};
+use crate::protocol::types::{ClientRequest, InvalidRequest, ServerCommand};
 
 /// Checks one request while it is parsed, and remembers what was forbidden.
 pub(in crate::protocol) struct Checker<'a> {
@@ -46,16 +46,12 @@ impl Guard for Checker<'_> {
     fn check_keys(&self, id: CommandId, invocation: &Invocation) -> Result<(), InvalidRequest> {
         let rights = self.rights;
         let result = match invocation {
-            Invocation::Request(ClientRequest::Write(Write::Command(command))) => {
-                rights.check_write(id, command)
-            }
-            Invocation::Request(ClientRequest::Read(query)) if self.is_queued => {
-                rights.permissions.check_logged_query(id.keys(), query).map_err(forbid(id))
-            }
             Invocation::Request(
-                ClientRequest::Propose(Proposal::Single(statement))
-                | ClientRequest::Evaluate { statement, .. },
+                ClientRequest::Write(Proposal::Single(statement)) | ClientRequest::Read(statement),
             ) => rights.check_action(id, &statement.action, self.is_queued),
+            Invocation::Request(ClientRequest::StaleRead(statement)) => {
+                rights.check_action(id, &statement.action, false)
+            }
             Invocation::Request(request) => rights.check_target(id, request_target(request)),
             Invocation::Session(SessionCommand::Subscribe(kind, names)) => {
                 rights.check_channels(*kind, names)
@@ -136,23 +132,21 @@ fn forbid(id: CommandId) -> impl Fn(Denied) -> Forbidden {
 
 fn request_target(request: &ClientRequest) -> Target<'_> {
     match request {
-        ClientRequest::Write(Write::Command(command) | Write::Once { command, .. }) => {
-            command_target(command)
+        ClientRequest::Write(_) | ClientRequest::Read(_) | ClientRequest::StaleRead(_) => {
+            Target::Everything
         }
-        ClientRequest::Write(Write::Transaction { .. })
-        | ClientRequest::Propose(_)
-        | ClientRequest::Evaluate { .. } => Target::Everything,
-        ClientRequest::Read(query) | ClientRequest::StaleRead(query) => query_target(query),
         ClientRequest::Watch { keys, .. } => Target::Keys(keys),
         ClientRequest::MemoryUsage { key, .. } => Target::Keys(std::slice::from_ref(key)),
-        ClientRequest::Feed { prefix, .. } => Target::Prefix(prefix),
+        ClientRequest::Server(ServerCommand::Feed { prefix, .. }) => Target::Prefix(prefix),
         ClientRequest::WaitIndex { .. }
-        | ClientRequest::Introspect(_)
-        | ClientRequest::Admin(_)
+        | ClientRequest::Server(
+            ServerCommand::Introspect(_)
+            | ServerCommand::Admin(_)
+            | ServerCommand::Acl(_)
+            | ServerCommand::LearnVersion,
+        )
         | ClientRequest::Authenticate { .. }
         | ClientRequest::Select(_)
-        | ClientRequest::LearnVersion
-        | ClientRequest::Acl(_)
         | ClientRequest::Quit => Target::Nothing,
     }
 }

@@ -27,18 +27,18 @@ pub struct KeyFilter {
     listing: Arc<Query>,
 }
 
-/// Adapts a request that has passed its checks and has its general form. If this returns a filter,
+/// Adapts a request that has passed its checks. If this returns a filter,
 /// the request's outcome must be run through it.
 pub(in crate::protocol) fn confine(
     rights: &Arc<Rights>,
     request: &mut ClientRequest,
 ) -> Option<KeyFilter> {
     match request {
-        ClientRequest::Propose(Proposal::Once { client, .. }) => {
+        ClientRequest::Write(Proposal::Once { client, .. }) => {
             scope(client, rights);
             None
         }
-        ClientRequest::Evaluate { statement, .. }
+        ClientRequest::Read(statement) | ClientRequest::StaleRead(statement)
             if is_listing(&statement.action)
                 && !rights.permissions.keys.allows_all(KeyAccess::Read) =>
         {

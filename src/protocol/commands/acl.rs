@@ -5,7 +5,9 @@ use super::permission::{AclCategory, CommandId};
 use super::{Invocation, SessionCommand, help, rules, unknown};
 use crate::kv::command::{Bytes, parse_integer};
 use crate::limits::GENERATED_PASSWORD_BITS_MAX;
-use crate::protocol::types::{AclCommand, Arity, ClientRequest, InvalidRequest, Reply};
+use crate::protocol::types::{
+    AclCommand, Arity, ClientRequest, InvalidRequest, Reply, ServerCommand,
+};
 
 /// The default count of ACL LOG.
 const LOG_ENTRIES_SHOWN: usize = 10;
@@ -43,7 +45,7 @@ pub fn acl(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
 }
 
 fn request(command: AclCommand) -> Result<Invocation, InvalidRequest> {
-    Ok(Invocation::Request(ClientRequest::Acl(command)))
+    Ok(Invocation::Request(ClientRequest::Server(ServerCommand::Acl(command))))
 }
 
 /// If the name or the space after it was forgotten, a password would be stored or quoted as a name.

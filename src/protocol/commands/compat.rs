@@ -87,7 +87,7 @@ pub fn understand(
         cluster_version: ClusterVersion::V1,
     };
     Ok(match super::parse(arguments, context)?.1 {
-        Invocation::Request(request) => Action::Ask(Request::of(request)?),
+        Invocation::Request(request) => Action::Ask(Request::of(request.into())?),
         Invocation::Reply(reply) => Action::Answer(reply),
         Invocation::Session(command) => session_action(command, scripts)?,
     })

@@ -1,7 +1,7 @@
 //! Connection commands, WATCH and ONCE.
 
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, Database, Proposal, Write, parse_integer};
+use crate::kv::command::{Bytes, Database, Proposal, parse_integer};
 use crate::kv::types::BlockingCall;
 use crate::kv::users::DEFAULT_USER;
 use crate::limits::CONNECTION_NAME_BYTES_MAX;
@@ -237,15 +237,12 @@ pub fn once(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
         return Err(not_a_write());
     }
     match build(id, arguments)?.1 {
-        Invocation::Request(ClientRequest::Write(Write::Command(command))) => {
-            Ok(Invocation::Request(ClientRequest::Write(Write::once(client, sequence, command))))
-        }
-        Invocation::Request(ClientRequest::Propose(Proposal::Single(statement))) => {
+        Invocation::Request(ClientRequest::Write(Proposal::Single(statement))) => {
             if BlockingCall::of(&statement.action).is_some() {
                 return Err(InvalidRequest::Other(ONCE_CANNOT_WAIT.to_owned()));
             }
             let once = Proposal::Once { client, sequence, statement };
-            Ok(Invocation::Request(ClientRequest::Propose(once)))
+            Ok(Invocation::Request(ClientRequest::Write(once)))
         }
         _ => Err(not_a_write()),
     }

@@ -3,7 +3,7 @@
 
 use super::arguments::{Arguments, is};
 use super::{Invocation, help};
-use crate::kv::command::{Action, Command, Database, Proposal, Query, Statement, Write};
+use crate::kv::command::{Action, Command, Database, Proposal, Query, Statement};
 use crate::kv::syntax::Parse;
 use crate::kv::types::subcommand_arity;
 use crate::protocol::types::{Arity, ClientRequest, InvalidRequest};
@@ -23,7 +23,9 @@ pub(super) fn build(
 ) -> Result<Invocation, InvalidRequest> {
     match (arguments.command, arguments.words()) {
         ("GET", [_, option]) if is(option, "STALE") => {
-            Ok(Invocation::Request(ClientRequest::StaleRead(Query::Get { key: arguments.key()? })))
+            let action = Action::Query(Query::Get { key: arguments.key()? });
+            let statement = Statement { database: Database::FIRST, action };
+            Ok(Invocation::Request(ClientRequest::StaleRead(statement)))
         }
         ("OBJECT", [word, rest @ ..]) if is(word, "HELP") => match rest.len() {
             0 => Ok(Invocation::Reply(help::subcommands("OBJECT"))),
@@ -44,16 +46,15 @@ pub(super) fn build(
 
 /// The request that executes an action.
 pub(super) fn request(action: Action) -> Invocation {
-    let statement = |action| Statement { database: Database::FIRST, action };
-    Invocation::Request(match action {
-        Action::Command(command) => ClientRequest::Write(Write::Command(command)),
-        Action::Query(query) => ClientRequest::Read(query),
-        Action::Call(ref call) if !call.writes() => {
-            ClientRequest::Evaluate { statement: statement(action), is_stale: false }
-        }
-        Action::Call(_) | Action::Script(_) => {
-            ClientRequest::Propose(Proposal::Single(statement(action)))
-        }
+    let is_read = match &action {
+        Action::Query(_) => true,
+        Action::Call(call) => !call.writes(),
+        Action::Command(_) | Action::Script(_) => false,
+    };
+    let statement = Statement { database: Database::FIRST, action };
+    Invocation::Request(match is_read {
+        true => ClientRequest::Read(statement),
+        false => ClientRequest::Write(Proposal::Single(statement)),
     })
 }
 

@@ -155,14 +155,6 @@ pub(super) enum Invocation {
 }
 
 impl Invocation {
-    /// See [`ClientRequest::in_database`].
-    pub(super) fn in_database(self, selected: Database) -> Invocation {
-        match self {
-            Invocation::Request(request) => Invocation::Request(request.in_database(selected)),
-            invocation => invocation,
-        }
-    }
-
     /// Fails for an AUTH or HELLO that cannot succeed in a cluster without users. Where such a
     /// command is not executed, this error takes precedence over the reason for that.
     pub(super) fn check_without_users(&self) -> Result<(), InvalidRequest> {
@@ -245,6 +237,18 @@ pub(super) fn parse(
 ) -> Result<(CommandId, Invocation), InvalidRequest> {
     let mut arguments = Arguments::new(arguments, context);
     let id = take_command(&mut arguments)?;
+    build(id, arguments)
+}
+
+/// Like [`parse`], for a caller that has looked up the command name.
+pub(super) fn parse_found(
+    command: Option<CommandId>,
+    arguments: Vec<Bytes>,
+    context: Context<'_>,
+) -> Result<(CommandId, Invocation), InvalidRequest> {
+    let Some(id) = command else { return parse(arguments, context) };
+    let mut arguments = Arguments::new(arguments, context);
+    arguments.word();
     build(id, arguments)
 }
 

@@ -4,7 +4,7 @@ use crate::kv::command::{Database, parse_integer};
 use crate::limits::{BACKUP_READ_BYTES_MAX, LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX};
 use crate::protocol::types::{
     AclCommand, AdminCommand, Arity, ClientRequest, Introspection, InvalidRequest, Reply, Route,
-    excerpt,
+    ServerCommand, excerpt,
 };
 
 use super::arguments::{Arguments, is};
@@ -20,11 +20,11 @@ const FEED_PROGRESS_MS: std::ops::RangeInclusive<u64> = 100..=3_600_000;
 const LOG_ENTRIES_SHOWN: usize = 10;
 
 pub fn introspect(introspection: Introspection) -> Result<Invocation, InvalidRequest> {
-    Ok(Invocation::Request(ClientRequest::Introspect(introspection)))
+    Ok(Invocation::Request(ClientRequest::Server(ServerCommand::Introspect(introspection))))
 }
 
 pub fn admin(command: AdminCommand) -> Result<Invocation, InvalidRequest> {
-    Ok(Invocation::Request(ClientRequest::Admin(command)))
+    Ok(Invocation::Request(ClientRequest::Server(ServerCommand::Admin(command))))
 }
 
 /// STATUS
@@ -59,25 +59,24 @@ pub fn explain(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidReques
 fn route_of(invocation: &Invocation) -> Route {
     match invocation {
         Invocation::Request(request) => match request {
-            ClientRequest::Write(_) | ClientRequest::Propose(_) => Route::Write,
-            ClientRequest::Evaluate { is_stale: false, .. } => Route::Read,
-            ClientRequest::Evaluate { is_stale: true, .. } => Route::StaleRead,
+            ClientRequest::Write(_) => Route::Write,
             ClientRequest::Read(_)
             | ClientRequest::Watch { .. }
             | ClientRequest::MemoryUsage { .. } => Route::Read,
             ClientRequest::StaleRead(_) => Route::StaleRead,
-            ClientRequest::WaitIndex { .. } | ClientRequest::Feed { .. } => Route::AppliedLog,
-            ClientRequest::Admin(_) => Route::Admin,
-            ClientRequest::Acl(AclCommand::SetUser { .. } | AclCommand::DeleteUsers { .. }) => {
-                Route::Write
+            ClientRequest::WaitIndex { .. } => Route::AppliedLog,
+            ClientRequest::Server(command) => match command {
+                ServerCommand::Feed { .. } => Route::AppliedLog,
+                ServerCommand::Admin(_) => Route::Admin,
+                ServerCommand::Acl(AclCommand::SetUser { .. } | AclCommand::DeleteUsers { .. }) => {
+                    Route::Write
+                }
+                command if command.is_admin() => Route::Admin,
+                _ => Route::Local,
+            },
+            ClientRequest::Authenticate { .. } | ClientRequest::Select(_) | ClientRequest::Quit => {
+                Route::Local
             }
-            ClientRequest::Acl(command) if command.is_admin() => Route::Admin,
-            ClientRequest::Introspect(_)
-            | ClientRequest::Authenticate { .. }
-            | ClientRequest::Select(_)
-            | ClientRequest::LearnVersion
-            | ClientRequest::Acl(_)
-            | ClientRequest::Quit => Route::Local,
         },
         Invocation::Session(SessionCommand::Exec) => Route::Write,
         Invocation::Session(_) | Invocation::Reply(_) => Route::Local,
@@ -226,12 +225,12 @@ pub fn feed(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
         let (min, max) = FEED_PROGRESS_MS.into_inner();
         return Err(InvalidRequest::Other(format!("FEED: PROGRESS takes from {min} to {max} ms")));
     }
-    Ok(Invocation::Request(ClientRequest::Feed {
+    Ok(Invocation::Request(ClientRequest::Server(ServerCommand::Feed {
         database: Database::FIRST,
         prefix,
         from,
         progress_ms,
-    }))
+    })))
 }
 
 /// COMMAND [COUNT|LIST|INFO [name…]|DOCS [name…]|GETKEYS command…]

@@ -1,13 +1,13 @@
-//! Decides what each command means in the session's current state.
+//! What a command means beyond an ordinary read or write: commands about the connection, invalid
+//! requests, and any command while the session is in a special state.
 
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, Database, Query, Statement};
-use crate::protocol::acl;
-use crate::protocol::commands::permission::CommandId;
-use crate::protocol::commands::{Hello, Invocation, SessionCommand, help};
-use crate::protocol::types::{ClientRequest, Introspection, InvalidRequest, Reply};
+use crate::kv::command::{Action, Bytes, Database, Query, Statement};
+use crate::protocol::commands::{CommandId, Hello, Invocation, SessionCommand, help};
+use crate::protocol::types::{ClientRequest, Introspection, InvalidRequest, Reply, ServerCommand};
 use crate::protocol::wire::{Decoded, DecodedKind, Framing, Protocol};
 
+use super::admit::Envelope;
 use super::transaction::Transaction;
 use super::{Incoming, REDIS_VERSION, Session, Step};
 
@@ -18,107 +18,102 @@ const HELLO_NEEDS_AUTH: &str = "NOAUTH HELLO must be called with the client alre
 const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 
 impl Session {
-    /// An error reply that says why a partly received line has no ending, such as a file whose
-    /// lines end with CR alone. Call it before `finish`, or before closing after a timeout.
-    pub fn explain_partial_line(&mut self) -> Option<Incoming> {
-        let decoded = self.parser.explain_partial_line()?;
-        Some(self.handle(decoded, None))
-    }
-
-    /// With a `refusal`, the request is not parsed, and gets that reply.
-    pub(super) fn handle(&mut self, decoded: Decoded, refusal: Option<Reply>) -> Incoming {
-        let Decoded { what, form: framing, bytes } = decoded;
-        let name = match &what {
-            DecodedKind::Arguments(arguments) => Some(arguments[0].clone()),
-            DecodedKind::Wrong { word, .. } => Some(word.clone()),
-            DecodedKind::Close(_) => None,
-        };
-        let mut command = None;
-        let mut step = match what {
-            DecodedKind::Close(reason) => Step::Close(reason),
-            DecodedKind::Wrong { word, .. } if self.needs_authentication(&word) => {
-                self.reject(false, InvalidRequest::not_authenticated())
-            }
-            DecodedKind::Arguments(arguments) if self.needs_authentication(&arguments[0]) => {
-                self.reject(false, InvalidRequest::not_authenticated())
-            }
-            DecodedKind::Wrong { wrong: error, word } => self.reject(is_watch(&word), error),
-            DecodedKind::Arguments(arguments) if let Some(refusal) = refusal => {
-                self.select_failed |= is_select(&arguments[0]);
-                self.transaction.refuse();
-                if arguments[0].eq_ignore_ascii_case(b"EXEC") {
-                    let _discarded = self.transaction.take();
-                }
-                Step::Reply(refusal)
-            }
-            DecodedKind::Arguments(arguments) => {
-                let is_watch = is_watch(&arguments[0]);
-                let parsed = self.parse(arguments, framing);
-                command = parsed.as_ref().ok().map(|(id, _)| *id);
-                match parsed.and_then(|(id, it)| self.dispatch(id, it, framing, bytes)) {
-                    Ok(step) => step,
-                    Err(error) => self.reject(is_watch, error),
-                }
-            }
-        };
-        let filter = match (&mut step, &self.login.rights) {
-            (Step::Execute(request), Some(rights)) => acl::confine(rights, request),
-            _ => None,
-        };
-        if !self.is_for_node
-            && let Step::Execute(request) = step
-        {
-            step = Step::Execute(request.simplified());
+    /// Refuses a request by its command alone, before its arguments are parsed.
+    ///
+    /// FLUSHDB is refused after a failed SELECT that Redis accepts. Laravel keeps its cache in
+    /// database 1 and ignores the error from SELECT, so clearing its cache would delete the keys of
+    /// database 0.
+    pub(super) fn check_name(&self, envelope: Envelope) -> Result<(), InvalidRequest> {
+        if self.needs_authentication(envelope.command) {
+            return Err(InvalidRequest::not_authenticated());
         }
-        // Chosen last, because HELLO is answered in the version that it selects. Pushes, and the
-        // changes of a feed, are sent even if replies are suppressed.
-        let is_pushed = matches!(step, Step::Execute(ClientRequest::Feed { .. }) | Step::Push(_));
-        let protocol = match self.suppressed_replies {
-            1.. if !is_pushed => Protocol::Silence,
-            _ => self.protocol(framing),
-        };
-        self.suppressed_replies = self.suppressed_replies.saturating_sub(1);
-        let command = command.or_else(|| CommandId::find(&name?));
-        Incoming { step, protocol, bytes, filter, command }
-    }
-
-    /// The protocol in which a request with this framing is answered.
-    pub(super) fn protocol(&self, framing: Framing) -> Protocol {
-        match (framing, self.version) {
-            (Framing::Line(end), 1) => Protocol::Line(end),
-            (_, 3) => Protocol::Resp3,
-            _ => Protocol::Resp2,
-        }
-    }
-
-    /// Parses a command, but refuses FLUSHDB after a failed SELECT that Redis accepts. Laravel
-    /// keeps its cache in database 1 and ignores the error from SELECT, so clearing its cache would
-    /// delete the keys of database 0.
-    fn parse(
-        &mut self,
-        arguments: Vec<Bytes>,
-        framing: Framing,
-    ) -> Result<(CommandId, Invocation), InvalidRequest> {
-        let has_databases = self.cluster_version >= ClusterVersion::V5;
-        let is_select = is_select(&arguments[0]);
-        if self.select_failed && arguments[0].eq_ignore_ascii_case(b"FLUSHDB") {
+        if self.select_failed && envelope.is("FLUSHDB") {
             let text = "FLUSHDB is refused because the last SELECT failed; send SELECT again";
-            return Err(match has_databases {
+            return Err(match self.has_databases() {
                 true => InvalidRequest::Other(text.to_owned()),
                 false => InvalidRequest::DatabaseIndex,
             });
         }
-        let parsed = self.parse_permitted(arguments, framing);
-        if is_select && let Err(error) = &parsed {
-            self.select_failed |= !has_databases || error.is_no_permission();
+        Ok(())
+    }
+
+    /// Remembers a failed SELECT that Redis would have accepted.
+    pub(super) fn note_parse_error(&mut self, envelope: Envelope, error: &InvalidRequest) {
+        if envelope.is("SELECT") {
+            self.select_failed |= !self.has_databases() || error.is_no_permission();
         }
-        parsed
+    }
+
+    fn has_databases(&self) -> bool {
+        self.cluster_version >= ClusterVersion::V5
+    }
+
+    /// Refuses a command that a feed or a subscription does not allow.
+    pub(super) fn check_mode(
+        &self,
+        id: CommandId,
+        invocation: &Invocation,
+        framing: Framing,
+    ) -> Result<(), InvalidRequest> {
+        if (self.has_feed || self.transaction.is_open()) && !self.login.has_users {
+            invocation.check_without_users()?;
+        }
+        if self.has_feed && !is_allowed_during_feed(invocation) {
+            let text = "after FEED only PING and QUIT are accepted; open another connection";
+            return Err(InvalidRequest::Other(text.to_owned()));
+        }
+        self.check_subscribed_mode(id, invocation, framing)
+    }
+
+    /// The database of the next command, which a SELECT in the open transaction may have chosen.
+    pub(super) fn queued_database(&self) -> Database {
+        self.transaction.database().unwrap_or(self.database)
+    }
+
+    /// CLIENT REPLY. Pushes, and the changes of a feed, are sent even if replies are suppressed.
+    pub(super) fn suppress_reply(&mut self, step: &Step, protocol: Protocol) -> Protocol {
+        let is_pushed = matches!(
+            step,
+            Step::Execute(ClientRequest::Server(ServerCommand::Feed { .. })) | Step::Push(_)
+        );
+        let is_suppressed = self.suppressed_replies > 0 && !is_pushed;
+        self.suppressed_replies = self.suppressed_replies.saturating_sub(1);
+        if is_suppressed { Protocol::Silence } else { protocol }
+    }
+
+    /// Answers input that the parser could not split into arguments.
+    pub(super) fn reject_malformed(&mut self, decoded: Decoded) -> Incoming {
+        let mut envelope = Envelope { command: None, framing: decoded.form, bytes: decoded.bytes };
+        let step = match decoded.what {
+            DecodedKind::Close(reason) => Step::Close(reason),
+            DecodedKind::Wrong { mut wrong, word } => {
+                envelope.command = CommandId::find(&word);
+                if self.needs_authentication(envelope.command) {
+                    wrong = InvalidRequest::not_authenticated();
+                }
+                self.dispatch(Err(wrong), envelope)
+            }
+            DecodedKind::Arguments(_) => unreachable!("a well-formed request goes to `admit`"),
+        };
+        self.conclude(step, envelope)
+    }
+
+    /// Acts on the result of [`check`](Self::check).
+    pub(super) fn dispatch(
+        &mut self,
+        checked: Result<Invocation, InvalidRequest>,
+        envelope: Envelope,
+    ) -> Step {
+        self.is_ordinary = false;
+        let step = checked.and_then(|invocation| self.invoke(invocation, envelope));
+        step.unwrap_or_else(|error| self.reject(envelope, error))
     }
 
     /// As in Redis, a misplaced MULTI, EXEC, DISCARD or WATCH leaves the transaction intact, and
     /// any other error poisons it.
-    fn reject(&mut self, is_watch: bool, error: InvalidRequest) -> Step {
-        if is_watch && (matches!(error, InvalidRequest::TooBig(_)) || error.is_no_permission()) {
+    fn reject(&mut self, envelope: Envelope, error: InvalidRequest) -> Step {
+        let is_denied = matches!(error, InvalidRequest::TooBig(_)) || error.is_no_permission();
+        if is_denied && envelope.is("WATCH") {
             self.transaction.watch_failed();
         }
         if !matches!(error, InvalidRequest::Transaction(_)) {
@@ -127,25 +122,12 @@ impl Session {
         Step::Reply(error.into())
     }
 
-    fn dispatch(
+    fn invoke(
         &mut self,
-        id: CommandId,
         invocation: Invocation,
-        framing: Framing,
-        request_bytes: usize,
+        envelope: Envelope,
     ) -> Result<Step, InvalidRequest> {
-        if (self.has_feed || self.transaction.is_open()) && !self.login.has_users() {
-            invocation.check_without_users()?;
-        }
-        if self.has_feed && !is_allowed_during_feed(&invocation) {
-            let text = "after FEED only PING and QUIT are accepted; open another connection";
-            return Err(InvalidRequest::Other(text.to_owned()));
-        }
-        self.check_subscribed_mode(id, &invocation, framing)?;
-        let database = self.transaction.database().unwrap_or(self.database);
-        let invocation = invocation.in_database(database);
-        self.check_version(id, &invocation)?;
-        self.check_max_memory(&invocation)?;
+        let Envelope { command, framing, bytes } = envelope;
         match invocation {
             Invocation::Request(ClientRequest::Quit) => {
                 self.parser.stop();
@@ -159,19 +141,17 @@ impl Session {
             Invocation::Session(SessionCommand::Auth(credentials))
                 if self.login.is_unchanged_by(&credentials) =>
             {
-                self.dispatch(id, Invocation::Reply(Reply::Ok), framing, request_bytes)
+                self.invoke(Invocation::Reply(Reply::Ok), envelope)
             }
             invocation if self.transaction.is_open() && !ends_or_nests_multi(&invocation) => {
-                self.queue(id, invocation, request_bytes)
+                self.queue(command.expect("the request has been parsed"), invocation, bytes)
             }
-            Invocation::Session(SessionCommand::Select(selected))
-                if self.is_for_node && selected != database =>
-            {
+            Invocation::Session(SessionCommand::Select(selected)) if selected != self.database => {
                 Ok(Step::Execute(ClientRequest::Select(selected)))
             }
             Invocation::Session(command) => self.execute(command, framing),
             Invocation::Reply(reply) => Ok(Step::Reply(reply)),
-            Invocation::Request(request @ ClientRequest::Feed { .. }) => {
+            Invocation::Request(request @ ClientRequest::Server(ServerCommand::Feed { .. })) => {
                 if self.protocol(framing) == Protocol::Resp2 {
                     let text = "FEED needs RESP3, which has push messages: send HELLO 3 first";
                     return Err(InvalidRequest::Other(text.to_owned()));
@@ -243,10 +223,10 @@ impl Session {
             SessionCommand::GetName if self.name.is_empty() => Reply::Nothing,
             SessionCommand::GetName => Reply::Value(self.name.clone()),
             SessionCommand::Id => Reply::Integer(self.id()),
-            SessionCommand::Info if self.is_for_node => {
-                return Ok(Step::Execute(ClientRequest::Introspect(Introspection::ClientInfo)));
+            SessionCommand::Info => {
+                let command = ServerCommand::Introspect(Introspection::ClientInfo);
+                return Ok(Step::Execute(ClientRequest::Server(command)));
             }
-            SessionCommand::Info => Reply::Lines(vec![self.client_info(framing)]),
             SessionCommand::Ping { message } => {
                 self.exclusion_reply().unwrap_or_else(|| self.pong(message, framing))
             }
@@ -257,7 +237,10 @@ impl Session {
     }
 
     /// Refuses a write that may grow the store, alone or in an EXEC, while that is at `maxmemory`.
-    fn check_max_memory(&mut self, invocation: &Invocation) -> Result<(), InvalidRequest> {
+    pub(super) fn check_max_memory(
+        &mut self,
+        invocation: &Invocation,
+    ) -> Result<(), InvalidRequest> {
         let grows = |statement: &Statement| statement.action.needs_space();
         let error = || InvalidRequest::Other(OUT_OF_MEMORY.to_owned());
         match invocation {
@@ -302,19 +285,17 @@ impl Session {
     }
 }
 
-fn is_watch(word: &[u8]) -> bool {
-    word.eq_ignore_ascii_case(b"WATCH")
-}
-
-pub(super) fn is_select(word: &[u8]) -> bool {
-    word.eq_ignore_ascii_case(b"SELECT")
-}
-
 fn is_allowed_during_feed(invocation: &Invocation) -> bool {
     matches!(
         invocation,
         Invocation::Session(SessionCommand::Ping { .. })
-            | Invocation::Request(ClientRequest::Quit | ClientRequest::Read(Query::AppliedIndex))
+            | Invocation::Request(
+                ClientRequest::Quit
+                    | ClientRequest::Read(Statement {
+                        action: Action::Query(Query::AppliedIndex),
+                        ..
+                    })
+            )
     )
 }
 

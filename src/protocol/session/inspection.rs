@@ -1,10 +1,10 @@
 //! What a session contributes to CLIENT LIST, SLOWLOG and MEMORY USAGE.
 
-use super::{Incoming, Session, Step};
+use super::{Session, Step};
 use crate::kv::command::{Action, Bytes, Database, Query, Statement};
 use crate::protocol::commands::CommandId;
 use crate::protocol::types::{InvalidRequest, Reply};
-use crate::protocol::wire::{DecodedKind, Framing, InputBuffer};
+use crate::protocol::wire::InputBuffer;
 
 /// The part of a session that only those commands use.
 #[derive(Clone, Debug, Default)]
@@ -12,8 +12,6 @@ pub(super) struct Inspection {
     /// From CLIENT SETINFO, or empty.
     library_name: Bytes,
     library_version: Bytes,
-    /// The framing of the last request.
-    framing: Option<Framing>,
     /// Those of the last EXEC.
     usage_steps: Vec<UsageStep>,
 }
@@ -46,28 +44,15 @@ pub(crate) struct SessionReport {
 }
 
 impl Session {
-    /// Like `next`, but shows `observe` the request's arguments before parsing consumes them.
-    pub(crate) fn next_observed(&mut self, observe: impl FnOnce(&[Bytes])) -> Option<Incoming> {
-        if let Some(held) = self.held.take() {
-            return Some(self.handle(held.decoded, held.refusal));
-        }
-        let decoded = self.parser.next()?;
-        if let DecodedKind::Arguments(arguments) = &decoded.what {
-            observe(arguments);
-        }
-        self.inspection.framing = Some(decoded.form);
-        Some(self.handle_or_hold(decoded))
-    }
-
     pub(crate) fn report(&self) -> SessionReport {
-        let Inspection { library_name, library_version, framing, .. } = &self.inspection;
+        let Inspection { library_name, library_version, .. } = &self.inspection;
         SessionReport {
             name: self.name.clone(),
             user: self.rights().map(|rights| rights.name().clone()),
             database: self.database,
             library_name: library_name.clone(),
             library_version: library_version.clone(),
-            protocol: self.protocol(framing.unwrap_or(Framing::Array)).number(),
+            protocol: self.protocol(self.framing).number(),
             queued_commands: self.transaction.queued_commands(),
             watched_keys: self.transaction.watched_count(),
             transaction_bytes: self.transaction.held_bytes(),

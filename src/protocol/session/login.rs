@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use super::admit::Envelope;
 use super::queueing::QueuedScripts;
 use super::{Session, Step};
 use crate::kv::command::Bytes;
@@ -29,6 +30,10 @@ pub(super) struct Login {
     /// The cluster has a user besides `default`.
     has_other_users: bool,
     has_logged_in: bool,
+    /// There is a password, or a user besides `default`.
+    pub(super) has_users: bool,
+    /// The rights do not allow every command and key.
+    pub(super) is_restricted: bool,
     attempt: Option<Box<Attempt>>,
     denial: Option<Box<Denial>>,
 }
@@ -51,6 +56,8 @@ impl Login {
             is_managed: false,
             has_other_users: false,
             has_logged_in: false,
+            has_users: false,
+            is_restricted: false,
             attempt: None,
             denial: None,
         }
@@ -61,9 +68,10 @@ impl Login {
         !self.is_managed || self.default_rights.is_some()
     }
 
-    /// Whether there is a password, or a user besides `default`.
-    pub(super) fn has_users(&self) -> bool {
-        !self.is_open() || self.has_other_users || self.has_logged_in
+    /// Computes the two flags that every request reads.
+    fn update(&mut self) {
+        self.has_users = !self.is_open() || self.has_other_users || self.has_logged_in;
+        self.is_restricted = self.restrictions().is_some();
     }
 
     /// Whether an AUTH with these credentials succeeds and changes nothing.
@@ -89,16 +97,20 @@ impl Session {
             }
         }
         (self.login.rights, self.login.is_managed) = (rights, true);
+        self.login.update();
+        self.is_ordinary = false;
     }
 
     /// Sets the rights to which RESET returns: those of `default` if it needs no password.
     pub fn set_default_rights(&mut self, rights: Option<Arc<Rights>>) {
         (self.login.default_rights, self.login.is_managed) = (rights, true);
+        self.login.update();
     }
 
     /// Sets whether the cluster has a user besides `default`. This affects only error replies.
     pub fn set_has_other_users(&mut self, has_other_users: bool) {
         self.login.has_other_users = has_other_users;
+        self.login.update();
     }
 
     /// The current user's rights, or `None` if the connection must authenticate.
@@ -111,7 +123,7 @@ impl Session {
         self.login.has_logged_in
     }
 
-    /// Records the result of the last [`ClientRequest::Authenticate`]: the user's rights, or `None`
+    /// Records the result of the last AUTH: the user's rights, or `None`
     /// if the attempt failed, which changes nothing. Call it before calling `next` again. Returns
     /// the reply and its protocol, which a successful HELLO may have changed.
     pub fn complete_authentication(&mut self, rights: Option<Arc<Rights>>) -> (Reply, Protocol) {
@@ -122,6 +134,7 @@ impl Session {
         let reply = if rights.is_some() {
             self.set_rights(rights);
             self.login.has_logged_in = true;
+            self.login.update();
             hello.map_or(Reply::Ok, |hello| self.hello(hello, framing))
         } else {
             self.record_denial(None, &user, framing);
@@ -145,7 +158,7 @@ impl Session {
             return Reply::err("ACL DRYRUN takes a user and a command");
         }
         let (checker, scripts) = (Checker::new(&rights, false), &ReadOnlyCache(&*self.scripts));
-        let context = Context { scripts, guard: Some(&checker), has_users: true, ..self.context() };
+        let context = Context { guard: Some(&checker), has_users: true, ..self.context(scripts) };
         let parsed = commands::parse(arguments, context);
         match checker.into_forbidden() {
             Some(forbidden) => Reply::Value(forbidden.explain(user).into()),
@@ -153,42 +166,28 @@ impl Session {
         }
     }
 
-    /// Whether a request that starts with this word gets NOAUTH, whatever follows.
-    pub(super) fn needs_authentication(&self, word: &[u8]) -> bool {
-        self.login.rights.is_none()
-            && !CommandId::find(word).is_some_and(|it| it.is_always_allowed())
+    /// Whether a request with this command gets NOAUTH, whatever follows.
+    pub(super) fn needs_authentication(&self, command: Option<CommandId>) -> bool {
+        self.login.rights.is_none() && !command.is_some_and(CommandId::is_always_allowed)
     }
 
-    /// The context for parsing without a check of rights.
-    pub(super) fn context(&self) -> Context<'_> {
-        Context {
-            limits: &self.limits,
-            scripts: &*self.scripts,
-            guard: None,
-            has_users: self.login.has_users(),
-            cluster_version: self.cluster_version,
-        }
-    }
-
-    /// Parses a command, and checks it against the user's rights.
-    pub(super) fn parse_permitted(
+    /// Parses a command of a restricted user, and checks it against that user's rights.
+    pub(super) fn parse_within_rights(
         &mut self,
-        arguments: Vec<Bytes>,
-        framing: Framing,
+        envelope: Envelope,
+        words: Vec<Bytes>,
     ) -> Result<(CommandId, Invocation), InvalidRequest> {
-        let context = Context { scripts: &QueuedScripts(self), ..self.context() };
-        let Some(rights) = self.login.restrictions() else {
-            return commands::parse(arguments, context);
-        };
-        let is_exec = arguments[0].eq_ignore_ascii_case(b"EXEC");
+        let rights = self.login.restrictions().expect("the user is restricted");
         let checker = Checker::new(rights, self.transaction.is_open());
-        let parsed = commands::parse(arguments, Context { guard: Some(&checker), ..context });
+        let scripts = QueuedScripts(self);
+        let context = Context { guard: Some(&checker), ..self.context(&scripts) };
+        let parsed = commands::parse_found(envelope.command, words, context);
         let Some(forbidden) = checker.into_forbidden() else { return parsed };
         let user = rights.name().clone();
-        self.record_denial(Some(&forbidden), &user, framing);
+        self.record_denial(Some(&forbidden), &user, envelope.framing);
         let error = forbidden.error(&user);
         // The client takes any reply to EXEC for the end of the transaction.
-        if is_exec && self.transaction.discard().is_ok() {
+        if envelope.is("EXEC") && self.transaction.discard().is_ok() {
             return Err(InvalidRequest::discarded_because(&error));
         }
         Err(error)
@@ -232,6 +231,7 @@ impl Session {
             self.set_rights(self.login.default_rights.clone());
         }
         self.login.has_logged_in = false;
+        self.login.update();
     }
 
     pub(super) fn record_denial(

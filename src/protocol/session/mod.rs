@@ -5,7 +5,12 @@
 //! keys, its subscriptions, and whether a FEED is active. It answers commands about the connection
 //! itself and passes all others to the caller as [`ClientRequest`]s. After a [`Step::Close`] or a
 //! QUIT it ignores all input, so no later request is executed.
+//!
+//! A SET or GET passes only [`Session::next_request`] and `admit.rs`. The other files each handle
+//! one special state.
 
+mod admit;
+pub(super) mod compat;
 mod dispatch;
 mod inspection;
 mod login;
@@ -18,11 +23,12 @@ use std::sync::Arc;
 
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Bytes, Database, Watch};
-use crate::protocol::acl::KeyFilter;
-use crate::protocol::commands::{self, CommandId, ScriptCache};
+use crate::protocol::commands::{self, ScriptCache};
 use crate::protocol::types::{ClientRequest, Limits, Reply};
-use crate::protocol::wire::{CloseReason, Parser, Protocol};
+use crate::protocol::wire::{CloseReason, Decoded, DecodedKind, Framing, Parser};
 
+use admit::Envelope;
+pub(crate) use admit::Incoming;
 use inspection::Inspection;
 pub(crate) use inspection::{SessionReport, UsageStep};
 use login::Login;
@@ -38,21 +44,7 @@ const PEAK_STEP_BYTES: [usize; 3] = [1 << 20, 4 << 20, 16 << 20];
 /// The Redis version whose behavior the commands follow. Clients check it.
 pub const REDIS_VERSION: &str = "7.2.0";
 
-/// The server's side of one client connection: bytes in, [`Step`]s out.
-///
-/// ```
-/// use std::sync::Arc;
-/// use raft_server::node::Scripts;
-/// use raft_server::protocol::{ClientRequest, Limits, Session, Step};
-///
-/// let scripts = Arc::new(Scripts::default());
-/// let mut session = Session::new(1, "127.0.0.1:5000".into(), Limits::default(), scripts);
-/// session.push(b"GET col");
-/// assert!(session.next().is_none());
-/// session.push(b"or\n");
-/// let incoming = session.next().expect("the line is complete");
-/// assert!(matches!(incoming.step, Step::Execute(ClientRequest::Read(_))));
-/// ```
+/// The server's side of one client connection: bytes in, requests out.
 #[derive(Clone, Debug)]
 pub struct Session {
     parser: Parser,
@@ -86,36 +78,22 @@ pub struct Session {
     /// The store has reached the limit from CONFIG SET maxmemory.
     is_at_max_memory: bool,
     inspection: Inspection,
-    /// See [`Session::for_node`].
-    is_for_node: bool,
-}
-
-/// One request from the client, parsed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Incoming {
-    /// What the caller must do.
-    pub step: Step,
-    /// The protocol in which to encode the reply.
-    pub protocol: Protocol,
-    /// The memory that the request occupies until it is answered, in bytes.
-    pub bytes: usize,
-    /// For a SCAN or KEYS of a user who cannot read all keys. The request then yields a deferred
-    /// query over all keys, which must be run with [`KeyFilter::run`].
-    pub filter: Option<KeyFilter>,
-    /// The command that the request names, even if the request is invalid.
-    pub(crate) command: Option<CommandId>,
+    /// The framing of the last request.
+    framing: Framing,
+    /// The session is authenticated, its cluster has the latest version and is below `maxmemory`,
+    /// and it has no transaction, watch, subscription, feed, failed SELECT or suppressed reply.
+    /// Whatever may change that clears this flag, and the next request then computes it again.
+    is_ordinary: bool,
 }
 
 /// What the caller must do for one request. Replies must be sent in request order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Step {
+pub(crate) enum Step {
     /// Execute this request and send its reply.
     Execute(ClientRequest),
     /// Send this reply. There is nothing to execute.
     Reply(Reply),
-    /// Send each of these with [`Protocol::encode_push`]. They take the place of a reply.
+    /// Send each of these with `Protocol::encode_push`. They take the place of a reply.
     Push(Vec<Reply>),
     /// Send the pending replies, then [`CloseReason::encode_message`], and close the connection.
     Close(CloseReason),
@@ -151,15 +129,9 @@ impl Session {
             exclusion: None,
             is_at_max_memory: false,
             inspection: Inspection::default(),
-            is_for_node: false,
+            framing: Framing::Array,
+            is_ordinary: false,
         }
-    }
-
-    /// Declares that the caller is a running server. It gets writes and reads in their general
-    /// form, answers CLIENT INFO and [`ClientRequest::LearnVersion`], runs [`LocalSteps`], and
-    /// combines the outcomes of a [`UsageStep`].
-    pub(crate) fn for_node(self) -> Session {
-        Session { is_for_node: true, ..self }
     }
 
     /// Makes HELLO report a Redis Cluster.
@@ -183,21 +155,51 @@ impl Session {
         self.parser.reclaim_buffer(lent);
     }
 
-    /// The next request, or `None` until more bytes are pushed.
-    // Not an iterator: `None` does not mean the end.
-    #[allow(clippy::should_implement_trait)]
-    pub fn next(&mut self) -> Option<Incoming> {
-        self.next_observed(|_| ())
+    /// The next request, or `None` until more bytes are pushed. `observe` sees the request's words
+    /// before they are parsed.
+    pub(crate) fn next_request(&mut self, observe: impl FnOnce(&[Bytes])) -> Option<Incoming> {
+        if self.held.is_some() {
+            return self.resume_held_request(); // ext::versions
+        }
+        let decoded = self.parser.next()?;
+        self.framing = decoded.form;
+        let Decoded { what: DecodedKind::Arguments(words), form: framing, bytes } = decoded else {
+            return Some(self.reject_malformed(decoded));
+        };
+        observe(&words);
+        let envelope = Envelope::new(&words[0], framing, bytes);
+        if !self.is_ordinary && self.may_be_outdated_for(&words) {
+            return Some(self.hold(envelope, words)); // ext::versions
+        }
+        Some(self.admit(envelope, words))
     }
 
-    /// Signals the end of the input. Call it after `next` has returned `None`. Returns a
+    /// Signals the end of the input. Call it after `next_request` has returned `None`. Returns a
     /// [`Step::Close`] if the input ended within a request.
-    pub fn finish(&mut self) -> Option<Incoming> {
+    pub(crate) fn end_input(&mut self) -> Option<Incoming> {
         let decoded = self.parser.finish()?;
-        Some(self.handle(decoded, None))
+        Some(self.reject_malformed(decoded))
     }
 
-    /// Records the result of the last [`ClientRequest::Watch`]: the applied index at which it read,
+    /// An error reply that says why a partly received line has no ending, such as a file whose
+    /// lines end with CR alone. Call it before `end_input`, or before closing after a timeout.
+    pub(crate) fn reject_partial_line(&mut self) -> Option<Incoming> {
+        let decoded = self.parser.explain_partial_line()?;
+        Some(self.reject_malformed(decoded))
+    }
+
+    /// See [`Session::is_ordinary`].
+    fn has_ordinary_state(&self) -> bool {
+        self.login.rights.is_some()
+            && self.cluster_version >= ClusterVersion::LATEST
+            && self.held.is_none()
+            && !self.transaction.is_open()
+            && self.transaction.held_bytes() + self.subscriptions.held_bytes() == 0
+            && self.suppressed_replies == 0
+            && !(self.has_feed || self.select_failed || self.is_at_max_memory)
+    }
+
+    /// Records the result of the last WATCH: the applied index at which it read,
     /// and which of the keys existed. Call it before calling `next` again. `None` means that the
     /// read failed, which makes the next EXEC abort unless the keys are watched again.
     pub fn complete_watch(&mut self, seen: Option<(u64, Vec<bool>)>) {
@@ -207,6 +209,7 @@ impl Session {
     /// Switches to the database of a SELECT. `None` means that the SELECT was refused.
     pub(crate) fn complete_select(&mut self, database: Option<Database>) {
         self.select_failed = database.is_none();
+        self.is_ordinary = false;
         self.database = database.unwrap_or(self.database);
     }
 
@@ -214,6 +217,7 @@ impl Session {
     /// because some clients retry from MULTI and not from WATCH.
     pub(crate) fn restore_watches(&mut self, watches: Vec<(Database, Watch)>) {
         self.transaction.restore_watches(watches);
+        self.is_ordinary = false;
     }
 
     /// Whether the connection is between MULTI and EXEC.
@@ -221,7 +225,7 @@ impl Session {
         self.transaction.is_open()
     }
 
-    /// Records that the last [`ClientRequest::Feed`] was refused, so all commands work again.
+    /// Records that the last FEED was refused, so all commands work again.
     pub fn cancel_feed(&mut self) {
         self.has_feed = false;
     }
@@ -235,6 +239,7 @@ impl Session {
     /// Sets whether the store has reached the limit from CONFIG SET maxmemory.
     pub(crate) fn set_at_max_memory(&mut self, is_reached: bool) {
         self.is_at_max_memory = is_reached;
+        self.is_ordinary &= !is_reached;
     }
 
     /// The reply to PING and to requests for data while the server is not part of the cluster.
@@ -254,8 +259,10 @@ impl Session {
 
     /// The memory held for buffered input, the transaction and the subscriptions, in bytes.
     pub fn held_bytes(&self) -> usize {
-        let request_bytes = self.held.as_ref().map_or(0, |held| held.decoded.bytes);
-        request_bytes
+        if self.is_ordinary {
+            return self.parser.held_bytes();
+        }
+        self.held.as_ref().map_or(0, |held| held.envelope.bytes)
             + self.parser.held_bytes()
             + self.transaction.held_bytes()
             + self.subscriptions.held_bytes()

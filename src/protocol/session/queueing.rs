@@ -11,7 +11,7 @@ use super::transaction::LocalStep;
 use super::{Session, Step};
 use crate::kv::command::{Action, Database, Proposal, Query, Statement};
 use crate::protocol::commands::{CommandId, Invocation, ScriptCache, ScriptKind, SessionCommand};
-use crate::protocol::types::{AdminCommand, ClientRequest, Introspection, InvalidRequest, Reply};
+use crate::protocol::types::{ClientRequest, Introspection, InvalidRequest, Reply, ServerCommand};
 use crate::protocol::wire::Framing;
 
 /// The local steps of an EXEC that have yet to run.
@@ -30,16 +30,13 @@ impl Session {
         invocation: Invocation,
         request_bytes: usize,
     ) -> Result<Step, InvalidRequest> {
-        use SessionCommand::{Echo, Ping, Select, SetLibraryName, SetLibraryVersion, Unwatch};
+        use SessionCommand::{Echo, Ping, Unwatch};
         let keyless = |query| Statement { database: Database::FIRST, action: Action::Query(query) };
         let statement = match invocation {
             Invocation::Request(
-                ClientRequest::Propose(Proposal::Single(statement))
-                | ClientRequest::Evaluate { statement, is_stale: false },
+                ClientRequest::Write(Proposal::Single(statement)) | ClientRequest::Read(statement),
             ) => statement,
-            Invocation::Request(ClientRequest::MemoryUsage { database, key })
-                if self.is_for_node =>
-            {
+            Invocation::Request(ClientRequest::MemoryUsage { database, key }) => {
                 return self.queue_usage(id, database, key);
             }
             Invocation::Session(Ping { message }) => keyless(Query::Echo { message }),
@@ -50,17 +47,11 @@ impl Session {
             Invocation::Reply(Reply::Ok) | Invocation::Session(Unwatch) => {
                 keyless(Query::Acknowledge)
             }
-            invocation if self.is_for_node && is_local_step(&invocation) => {
+            invocation if is_local_step(&invocation) => {
                 let bytes = if let Invocation::Reply(it) = &invocation { it.bytes() } else { 0 };
                 let step = (invocation, request_bytes + bytes);
                 self.transaction.queue_local(id, step, &self.limits)?;
                 return Ok(Step::Reply(Reply::Text("QUEUED")));
-            }
-            Invocation::Session(SetLibraryName(_) | SetLibraryVersion(_)) => {
-                keyless(Query::Acknowledge)
-            }
-            Invocation::Session(Select(database)) if database == self.database => {
-                keyless(Query::Acknowledge)
             }
             invocation => return Err(not_queueable(&invocation)),
         };
@@ -80,7 +71,7 @@ impl Session {
             step.position -= self.usage_steps_before(step.position);
         }
         self.local_steps = (!steps.is_empty()).then(|| LocalSteps { steps: steps.into(), framing });
-        Ok(Step::Execute(ClientRequest::Propose(proposal)))
+        Ok(Step::Execute(ClientRequest::Write(proposal)))
     }
 
     /// The local steps of the EXEC that `next` has just returned. If there are any, do not call
@@ -95,13 +86,11 @@ impl Session {
         let LocalStep { position, invocation } = steps.steps.pop_front()?;
         let step = match invocation {
             // As in Redis, WAIT does not wait in a transaction.
-            Invocation::Request(ClientRequest::Introspect(Introspection::Replicas {
-                replicas,
-                on_disk,
-                ..
-            })) => {
+            Invocation::Request(ClientRequest::Server(ServerCommand::Introspect(
+                Introspection::Replicas { replicas, on_disk, .. },
+            ))) => {
                 let query = Introspection::Replicas { replicas, on_disk, wait_ms: 0 };
-                Step::Execute(ClientRequest::Introspect(query))
+                Step::Execute(ClientRequest::Server(ServerCommand::Introspect(query)))
             }
             Invocation::Request(request) => Step::Execute(request),
             Invocation::Reply(reply) => Step::Reply(reply),
@@ -128,8 +117,7 @@ impl ScriptCache for QueuedScripts<'_> {
 }
 
 /// Those that are left out block, act on the cluster, or change the user or the form of replies.
-fn is_local_step(invocation: &Invocation) -> bool {
-    use AdminCommand::{Configure, Members, ResetSlowLog, ResetStatistics};
+pub(super) fn is_local_step(invocation: &Invocation) -> bool {
     use SessionCommand::{GetName, Help, Id, Info, Select, SetLibraryName, SetLibraryVersion};
     use SessionCommand::{LoadScript, SetName, WhoAmI};
     match invocation {
@@ -147,16 +135,12 @@ fn is_local_step(invocation: &Invocation) -> bool {
                 | LoadScript { .. }
                 | Help { .. }
         ),
-        Invocation::Request(ClientRequest::Acl(command)) => !command.is_admin(),
-        Invocation::Request(request) => matches!(
-            request,
-            ClientRequest::Introspect(_)
-                | ClientRequest::Admin(Configure(_) | ResetSlowLog | ResetStatistics | Members)
-        ),
+        Invocation::Request(ClientRequest::Server(command)) => command.is_queueable(),
+        Invocation::Request(_) => false,
     }
 }
 
-fn not_queueable(invocation: &Invocation) -> InvalidRequest {
+pub(super) fn not_queueable(invocation: &Invocation) -> InvalidRequest {
     let text = match invocation {
         Invocation::Session(_) => {
             "connection commands are not allowed in a transaction; EXEC will execute nothing"

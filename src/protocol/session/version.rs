@@ -5,37 +5,39 @@
 //! have restarted or lag behind, and a new cluster reaches its version just after it has a leader.
 //!
 //! So a request whose meaning depends on a later version is held back, and the caller gets
-//! [`ClientRequest::LearnVersion`] first. Only then is the request parsed, or refused.
+//! [`ServerCommand::LearnVersion`] first. Only then is the request parsed, or refused.
 
-use super::dispatch::is_select;
+use super::admit::Envelope;
 use super::login::ReadOnlyCache;
 use super::subscriptions::is_for_sentinel;
 use super::transaction::Transaction;
 use super::{Incoming, Session, Step};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Action, Command, Database, Statement};
+use crate::kv::command::{Action, Bytes, Command, Database, Statement};
 use crate::limits::V4_ENTRY_BYTES_MAX;
 use crate::protocol::commands::{
     self, CommandId, Context, Invocation, SessionCommand, SubscriptionKind,
 };
-use crate::protocol::types::{ClientRequest, InvalidRequest, Reply};
-use crate::protocol::wire::{Decoded, DecodedKind, Protocol};
+use crate::protocol::types::{ClientRequest, InvalidRequest, Reply, ServerCommand};
+use crate::protocol::wire::Protocol;
 
 /// A request that waits for the cluster version.
 #[derive(Clone, Debug)]
 pub(super) struct HeldRequest {
-    pub(super) decoded: Decoded,
+    pub(super) envelope: Envelope,
+    words: Vec<Bytes>,
     /// Why the version could not be learned.
-    pub(super) refusal: Option<Reply>,
+    refusal: Option<Reply>,
 }
 
 impl Session {
     /// Sets the cluster version that this server has applied. A new session assumes version 1.
     pub fn set_cluster_version(&mut self, version: ClusterVersion) {
+        self.is_ordinary &= version == self.cluster_version;
         self.cluster_version = version;
     }
 
-    /// Records that the last [`ClientRequest::LearnVersion`] has failed. The request that waits
+    /// Records that the last [`ServerCommand::LearnVersion`] has failed. The request that waits
     /// for it gets this reply.
     pub(crate) fn refuse_held_request(&mut self, refusal: Reply) {
         if !self.holds_sentinel_patterns()
@@ -47,53 +49,56 @@ impl Session {
 
     /// Whether the request that waits for the version is a SELECT outside a transaction.
     pub(crate) fn holds_select(&self) -> bool {
-        let held = self.held.as_ref().map(|held| &held.decoded.what);
-        matches!(held, Some(DecodedKind::Arguments(arguments)) if is_select(&arguments[0]))
+        self.held.as_ref().is_some_and(|held| held.envelope.is("SELECT"))
             && !self.transaction.is_open()
     }
 
     /// Whether the request that waits for the version is a PSUBSCRIBE such as Sentinel clients
     /// send. It works at every version, but receives published messages only from version 6.
     pub(crate) fn holds_sentinel_patterns(&self) -> bool {
-        let Some(DecodedKind::Arguments(arguments)) = self.held.as_ref().map(|it| &it.decoded.what)
-        else {
-            return false;
-        };
-        arguments[0].eq_ignore_ascii_case(b"PSUBSCRIBE")
-            && arguments[1..].iter().all(|name| is_for_sentinel(SubscriptionKind::Pattern, name))
+        self.held.as_deref().is_some_and(|HeldRequest { envelope, words, .. }| {
+            envelope.is("PSUBSCRIBE")
+                && words[1..].iter().all(|name| is_for_sentinel(SubscriptionKind::Pattern, name))
+        })
     }
 
-    /// Handles a request, unless it must be held back.
-    pub(super) fn handle_or_hold(&mut self, decoded: Decoded) -> Incoming {
-        if !self.may_be_outdated_for(&decoded) {
-            return self.handle(decoded, None);
+    /// Holds a request back, and returns the command that must precede it.
+    pub(super) fn hold(&mut self, envelope: Envelope, words: Vec<Bytes>) -> Incoming {
+        self.held = Some(Box::new(HeldRequest { envelope, words, refusal: None }));
+        let step = Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion));
+        Incoming { step, protocol: Protocol::Silence, command: None, bytes: 0, filter: None }
+    }
+
+    /// Admits or refuses the request that was held back.
+    pub(super) fn resume_held_request(&mut self) -> Option<Incoming> {
+        let HeldRequest { envelope, words, refusal } = *self.held.take()?;
+        let Some(refusal) = refusal.filter(|_| !self.needs_authentication(envelope.command)) else {
+            return Some(self.admit(envelope, words));
+        };
+        self.select_failed |= envelope.is("SELECT");
+        self.transaction.refuse();
+        if envelope.is("EXEC") {
+            let _discarded = self.transaction.take();
         }
-        self.held = Some(Box::new(HeldRequest { decoded, refusal: None }));
-        let step = Step::Execute(ClientRequest::LearnVersion);
-        Incoming { step, protocol: Protocol::Silence, bytes: 0, filter: None, command: None }
+        Some(self.conclude(Step::Reply(refusal), envelope))
     }
 
     /// Whether the request would be parsed into something that this session's version lacks.
-    fn may_be_outdated_for(&self, decoded: &Decoded) -> bool {
-        let DecodedKind::Arguments(arguments) = &decoded.what else { return false };
+    pub(super) fn may_be_outdated_for(&self, words: &[Bytes]) -> bool {
         if self.cluster_version >= ClusterVersion::LATEST
-            || !self.is_for_node
             || self.has_feed
             || self.rights().is_none()
         {
             return false;
         }
-        let context = Context {
-            scripts: &ReadOnlyCache(&*self.scripts),
-            cluster_version: ClusterVersion::LATEST,
-            ..self.context()
-        };
-        let parsed = commands::parse(arguments.clone(), context);
+        let scripts = ReadOnlyCache(&*self.scripts);
+        let context = Context { cluster_version: ClusterVersion::LATEST, ..self.context(&scripts) };
+        let parsed = commands::parse(words.to_vec(), context);
         parsed.is_ok_and(|(_, it)| match it {
             Invocation::Session(SessionCommand::Subscribe(SubscriptionKind::Pattern, _)) => {
                 ClusterVersion::V6 > self.cluster_version
             }
-            it => self.version_needed(&it.in_database(Database::FIRST)) > self.cluster_version,
+            it => self.version_needed(&it) > self.cluster_version,
         })
     }
 
@@ -130,7 +135,7 @@ impl Session {
     /// Whether an older server could not receive the entry, or not put the value in a snapshot.
     fn is_too_large_for_version_4(&self, invocation: &Invocation) -> bool {
         let bytes = match invocation {
-            Invocation::Request(ClientRequest::Propose(proposal)) => match proposal.statements() {
+            Invocation::Request(ClientRequest::Write(proposal)) => match proposal.statements() {
                 [
                     Statement {
                         action: Action::Command(Command::SetRange { offset, value, .. }),
@@ -149,7 +154,7 @@ impl Session {
         bytes > V4_ENTRY_BYTES_MAX
     }
 
-    /// The lowest version that can execute it. A write or read must have its general form.
+    /// The lowest version that can execute it.
     fn version_needed(&self, invocation: &Invocation) -> ClusterVersion {
         let by_content = match invocation {
             Invocation::Session(SessionCommand::Select(Database::FIRST)) => None,

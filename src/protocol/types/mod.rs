@@ -7,7 +7,7 @@ mod inspection;
 mod limits;
 mod member;
 mod reply;
-mod request;
+pub(crate) mod request;
 mod topology;
 
 pub use crate::kv::command::Arity;
@@ -19,5 +19,6 @@ pub use limits::Limits;
 pub(crate) use member::MemberOutcome;
 pub use member::{MemberRequest, WAITING};
 pub use reply::Reply;
-pub use request::{AdminCommand, ClientRequest, Introspection, Route};
+pub use request::{AdminCommand, Introspection, Route};
+pub(crate) use request::{ClientRequest, ServerCommand};
 pub use topology::{ClusterQuery, SentinelQuery, TopologyQuery};

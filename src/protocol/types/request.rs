@@ -1,6 +1,11 @@
 //! Parsed client requests.
+//!
+//! A new command about the server is a variant of [`Introspection`] or [`AdminCommand`] here, a row
+//! with its parser in `protocol::commands`, and a match arm in `node::commands`.
 
-use crate::kv::command::{Action, Bytes, Database, Proposal, Query, Statement, Write};
+use crate::kv::command::{Action, Bytes, Database, Notifications, Proposal, Query, Statement};
+use crate::kv::glob::Pattern;
+use crate::limits::{BACKUP_READ_BYTES_MAX, USUAL_REQUEST_BYTES_MAX};
 
 use super::acl::{AclCommand, Secret};
 use super::fault::{Fault, FaultAction, FaultScope};
@@ -10,78 +15,47 @@ use super::topology::TopologyQuery;
 
 /// A request that the session cannot answer itself, classified by its path through the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ClientRequest {
+pub(crate) enum ClientRequest {
     /// A write, which is replicated through the log.
-    Write(Write),
+    Write(Proposal),
     /// A linearizable read, answered once the state machine has reached the read index.
-    Read(Query),
+    Read(Statement),
     /// A read of this server's current state, which may be stale.
-    StaleRead(Query),
-    /// A write in its general form. Unless a [`Write`] can express it, it needs cluster version 5.
-    Propose(Proposal),
-    /// A read in its general form. Pass it on with [`Query::carrying`].
-    Evaluate {
-        /// What to read.
-        statement: Statement,
-        /// Whether it may be stale.
-        is_stale: bool,
-    },
+    StaleRead(Statement),
     /// WATCH key…: a linearizable read whose result must be passed to
     /// [`Session::complete_watch`](crate::protocol::Session::complete_watch).
-    Watch {
-        /// The database that they are in.
-        database: Database,
-        /// The keys to watch.
-        keys: Vec<Bytes>,
-    },
+    Watch { database: Database, keys: Vec<Bytes> },
     /// MEMORY USAGE key: a linearizable read of the memory that the key and its value take.
-    MemoryUsage {
-        /// The database that it is in.
-        database: Database,
-        /// The key.
-        key: Bytes,
-    },
+    MemoryUsage { database: Database, key: Bytes },
     /// WAITINDEX index ms: returns the applied index once it reaches `index` or the wait times out.
-    WaitIndex {
-        /// The index to wait for.
-        index: u64,
-        /// The timeout, in milliseconds.
-        wait_ms: u64,
-    },
-    /// FEED prefix [FROM index] [PROGRESS ms]: subscribes to changes of keys.
-    Feed {
-        /// The database that the keys are in.
-        database: Database,
-        /// The key prefix.
-        prefix: Bytes,
-        /// The log index of the first change to send, or `None` for future changes only.
-        from: Option<u64>,
-        /// The interval between progress messages, or `None` for no such messages.
-        progress_ms: Option<u64>,
-    },
-    /// A request for this server's own state.
-    Introspect(Introspection),
-    /// An admin command. Without authentication, accept it only from the server's own host.
-    Admin(AdminCommand),
-    /// AUTH, or HELLO with AUTH. The result must be passed to
+    WaitIndex { index: u64, wait_ms: u64 },
+    /// A command that this server executes by itself.
+    Server(ServerCommand),
+    /// AUTH, or HELLO with AUTH. The user may not exist. The result must be passed to
     /// [`Session::complete_authentication`](crate::protocol::Session::complete_authentication).
-    Authenticate {
-        /// The name of the user, who may not exist.
-        user: Bytes,
-        /// The password to verify.
-        password: Secret,
-    },
+    Authenticate { user: Bytes, password: Secret },
     /// SELECT of another database, which must not take effect if an earlier request of its pipeline
-    /// is refused. Only the sessions of a running server return this.
+    /// is refused.
     Select(Database),
-    /// The next request depends on the cluster version, and the session's may be out of date.
-    /// Only the sessions of a running server return this.
-    LearnVersion,
-    /// A subcommand of ACL.
-    Acl(AclCommand),
     /// QUIT: reply OK, then close the connection. The session ignores all later input.
     Quit,
+}
+
+/// A command about the server. It does not go to the gateway; `node::commands` executes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ServerCommand {
+    /// STATUS, INFO and the like.
+    Introspect(Introspection),
+    /// RAFT, BACKUP, FAULT and the like.
+    Admin(AdminCommand),
+    /// A subcommand of ACL.
+    Acl(AclCommand),
+    /// FEED prefix [FROM index] [PROGRESS ms]: subscribes to the changes of keys. Without `from`,
+    /// only future changes are sent.
+    Feed { database: Database, prefix: Bytes, from: Option<u64>, progress_ms: Option<u64> },
+    /// Brings the server's cluster version up to date, because the next request depends on it. The
+    /// session adds this command itself, and the client gets no reply to it.
+    LearnVersion,
 }
 
 /// A request for a server's own state.
@@ -245,103 +219,95 @@ pub enum AdminCommand {
 }
 
 impl ClientRequest {
-    /// Moves a parsed request to the selected database. Writes and reads get their general form.
-    pub(crate) fn in_database(mut self, selected: Database) -> ClientRequest {
-        let evaluate = |query: Query, is_stale| {
-            let database = if is_keyless(&query) { Database::FIRST } else { selected };
-            let statement = Statement { database, action: Action::Query(query) };
-            ClientRequest::Evaluate { statement, is_stale }
-        };
-        match self {
-            ClientRequest::Write(write) => self = ClientRequest::Propose(write.into()),
-            ClientRequest::Read(query) => return evaluate(query, false),
-            ClientRequest::StaleRead(query) => return evaluate(query, true),
-            _ => {}
-        }
-        if let ClientRequest::Propose(
-            Proposal::Single(Statement { database, .. })
-            | Proposal::Once { statement: Statement { database, .. }, .. },
-        )
-        | ClientRequest::Evaluate { statement: Statement { database, .. }, .. }
-        | ClientRequest::Watch { database, .. }
-        | ClientRequest::MemoryUsage { database, .. }
-        | ClientRequest::Feed { database, .. } = &mut self
-        {
-            *database = selected;
-        }
-        self
-    }
-
-    /// The same as a `Write`, `Read` or `StaleRead`, if one of them can express it.
-    pub(crate) fn simplified(self) -> ClientRequest {
-        match self {
-            ClientRequest::Propose(proposal) => {
-                proposal.into_write().map_or_else(ClientRequest::Propose, ClientRequest::Write)
-            }
-            ClientRequest::Evaluate {
-                statement: Statement { database: Database::FIRST, action: Action::Query(query) },
-                is_stale,
-            } => match is_stale {
-                true => ClientRequest::StaleRead(query),
-                false => ClientRequest::Read(query),
-            },
-            request => request,
-        }
-    }
-
-    /// The statements of a write or read in its general form.
+    /// The statements of a write or read.
     pub(crate) fn statements(&self) -> &[Statement] {
         match self {
-            ClientRequest::Propose(proposal) => proposal.statements(),
-            ClientRequest::Evaluate { statement, .. } => std::slice::from_ref(statement),
+            ClientRequest::Write(proposal) => proposal.statements(),
+            ClientRequest::Read(statement) | ClientRequest::StaleRead(statement) => {
+                std::slice::from_ref(statement)
+            }
             _ => &[],
         }
     }
 
-    /// The size of this request, as counted against the byte limits.
-    pub fn bytes(&self) -> usize {
+    /// Moves a request that was parsed for the first database to the selected one.
+    pub(crate) fn move_to(&mut self, selected: Database) {
         match self {
-            ClientRequest::Write(write) => write.bytes(),
-            ClientRequest::Read(query) | ClientRequest::StaleRead(query) => query.bytes(),
-            ClientRequest::Propose(proposal) => proposal.bytes(),
-            ClientRequest::Evaluate { statement, .. } => statement.bytes(),
-            ClientRequest::Watch { keys, .. } => keys.iter().map(|key| key.len()).sum(),
-            ClientRequest::MemoryUsage { key, .. } => key.len(),
-            ClientRequest::Feed { prefix, .. } => prefix.len(),
-            ClientRequest::WaitIndex { .. }
-            | ClientRequest::Introspect(_)
-            | ClientRequest::Admin(_)
-            | ClientRequest::Authenticate { .. }
-            | ClientRequest::Select(_)
-            | ClientRequest::LearnVersion
-            | ClientRequest::Acl(_)
-            | ClientRequest::Quit => 0,
-        }
-    }
-
-    /// Whether handling the request may take long or needs file I/O. If so, it must not hold up
-    /// earlier replies or other clients.
-    pub fn may_block(&self) -> bool {
-        use AdminCommand::{Add, BackupBegin, Fault, FaultAction, KillClients, Member};
-        matches!(
-            self,
-            ClientRequest::Introspect(
-                Introspection::ClientList
-                    | Introspection::SelectedClients(_)
-                    | Introspection::Replicas { .. }
-            ) | ClientRequest::Admin(
-                Add { .. }
-                    | BackupBegin { .. }
-                    | Fault { .. }
-                    | FaultAction { .. }
-                    | KillClients { .. }
-                    | Member(_)
+            ClientRequest::Read(Statement { action: Action::Query(query), .. })
+                if *query == Query::AppliedIndex || query.is_time() => {}
+            ClientRequest::Write(
+                Proposal::Single(Statement { database, .. })
+                | Proposal::Once { statement: Statement { database, .. }, .. },
             )
-        )
+            | ClientRequest::Read(Statement { database, .. })
+            | ClientRequest::StaleRead(Statement { database, .. })
+            | ClientRequest::Watch { database, .. }
+            | ClientRequest::MemoryUsage { database, .. }
+            | ClientRequest::Server(ServerCommand::Feed { database, .. }) => *database = selected,
+            _ => {}
+        }
     }
 }
 
-/// Whether the outcome is the same in every database.
-fn is_keyless(query: &Query) -> bool {
-    *query == Query::AppliedIndex || query.is_time()
+impl ServerCommand {
+    /// Whether it can take long, and so must not run on a thread that serves other clients.
+    pub(crate) fn may_block(&self) -> bool {
+        use AclCommand::{GeneratePassword, Log, ResetLog};
+        use AdminCommand::{Add, BackupBegin, BackupRead, Fault, FaultAction, KillClients, Member};
+        use Introspection::{ClientList, ConfigGet, Replicas, SelectedClients};
+        match self {
+            Self::Acl(command) => {
+                !matches!(command, GeneratePassword { .. } | Log { .. } | ResetLog)
+            }
+            Self::Introspect(ClientList | SelectedClients(_))
+            | Self::Admin(Add { .. } | Member(_) | BackupBegin { .. } | BackupRead { .. })
+            | Self::Admin(Fault { .. } | FaultAction { .. } | KillClients { .. })
+            | Self::LearnVersion => true,
+            Self::Introspect(Replicas { wait_ms, .. }) => *wait_ms > 0,
+            Self::Introspect(ConfigGet { patterns }) => matches_replicated_setting(patterns),
+            Self::Admin(AdminCommand::Configure(settings)) => settings.notifications.is_some(),
+            _ => false,
+        }
+    }
+
+    /// Whether a client that has not authenticated may send it only from the server's own host.
+    pub(crate) fn is_admin(&self) -> bool {
+        match self {
+            Self::Admin(AdminCommand::Configure(settings)) => settings.have_effect(),
+            Self::Admin(command) => *command != AdminCommand::Members,
+            Self::Acl(command) => command.is_admin(),
+            Self::Introspect(_) | Self::Feed { .. } | Self::LearnVersion => false,
+        }
+    }
+
+    /// Whether it can be queued in a transaction. Commands that act on the cluster cannot.
+    pub(crate) fn is_queueable(&self) -> bool {
+        use AdminCommand::{Configure, Members, ResetSlowLog, ResetStatistics};
+        match self {
+            Self::Introspect(_)
+            | Self::Admin(Configure(_) | ResetSlowLog | ResetStatistics | Members) => true,
+            Self::Acl(command) => !command.is_admin(),
+            _ => false,
+        }
+    }
+
+    /// The memory to reserve for its reply; 0 if the reply is always short.
+    pub(crate) fn reply_bytes(&self) -> usize {
+        use Introspection::{ClientList, Log, SelectedClients, SlowLog};
+        match self {
+            Self::Introspect(Log { .. } | ClientList | SelectedClients(_) | SlowLog { .. }) => {
+                USUAL_REQUEST_BYTES_MAX
+            }
+            Self::Admin(AdminCommand::BackupRead { count_bytes, .. }) => {
+                BACKUP_READ_BYTES_MAX.min(*count_bytes)
+            }
+            _ => 0,
+        }
+    }
+}
+
+/// Whether CONFIG GET with these patterns lists the setting that needs a linearizable read.
+pub(crate) fn matches_replicated_setting(patterns: &[Bytes]) -> bool {
+    let name = Notifications::NAME.as_bytes();
+    patterns.iter().any(|pattern| Pattern::new(&pattern.to_ascii_lowercase()).matches(name))
 }

@@ -13,7 +13,9 @@ use super::arguments::{self, ArgumentQueue};
 use super::{Activity, SlowEntry};
 use crate::kv::command::{Action, Bytes, Query};
 use crate::protocol::commands::CommandId;
-use crate::protocol::{ClientRequest, Error, Reply, Step};
+use crate::protocol::session::Step;
+use crate::protocol::types::request::ClientRequest;
+use crate::protocol::{Error, Reply};
 
 /// The length of a request's record of arguments; 0 if it cannot enter the slow log.
 pub type RecordBytes = u16;
@@ -130,7 +132,9 @@ impl RequestTrace {
 /// Whether the reply to `request` counts as hits and misses.
 pub fn is_lookup(request: &ClientRequest) -> bool {
     use Query::{Get, GetMany, GetVersioned};
-    let ClientRequest::Evaluate { statement, .. } = request else { return false };
+    let (ClientRequest::Read(statement) | ClientRequest::StaleRead(statement)) = request else {
+        return false;
+    };
     matches!(statement.action, Action::Query(Get { .. } | GetVersioned { .. } | GetMany { .. }))
 }
 

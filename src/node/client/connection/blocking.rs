@@ -11,7 +11,8 @@ use crate::gateway::{Answer, Slot};
 use crate::kv::command::{self, Database, Outcome, Proposal, Shape, Statement};
 use crate::kv::types::BlockingCall;
 use crate::node::client::reply_queue::{Place, Response};
-use crate::protocol::{ClientRequest, InvalidRequest, Protocol, Reply};
+use crate::protocol::types::request::ClientRequest;
+use crate::protocol::{InvalidRequest, Protocol, Reply};
 use crate::server::Unhealthy;
 
 /// The keys that one command may wait for. The applier looks at each when the wait begins.
@@ -65,8 +66,8 @@ impl Wait {
 
 /// The database and the call of a request that may have to wait.
 pub(super) fn blocking_call(request: &ClientRequest) -> Option<(Database, BlockingCall)> {
-    let (ClientRequest::Propose(Proposal::Single(statement))
-    | ClientRequest::Evaluate { statement, .. }) = request
+    let (ClientRequest::Write(Proposal::Single(statement)) | ClientRequest::Read(statement)) =
+        request
     else {
         return None;
     };

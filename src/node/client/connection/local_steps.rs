@@ -2,9 +2,11 @@
 //! and INFO, once its entry has been executed. Nothing is parsed until the last has run, because
 //! they may change what later requests mean.
 
-use super::{Action, Blocked, Command, Connection};
+use super::{Action, Blocked, Connection};
 use crate::gateway::Slot;
-use crate::protocol::{ClientRequest, LocalSteps, Reply, Step};
+use crate::protocol::session::Step;
+use crate::protocol::types::request::{ClientRequest, ServerCommand};
+use crate::protocol::{LocalSteps, Reply};
 
 /// An EXEC with local steps.
 pub(super) struct PendingExec {
@@ -76,11 +78,9 @@ impl Connection {
 }
 
 /// What the driver must execute for a step, or else its reply.
-fn into_command(step: Step) -> Result<Command, Reply> {
+fn into_command(step: Step) -> Result<ServerCommand, Reply> {
     match step {
-        Step::Execute(ClientRequest::Introspect(query)) => Ok(Command::Introspect(query)),
-        Step::Execute(ClientRequest::Admin(command)) => Ok(Command::Admin(command)),
-        Step::Execute(ClientRequest::Acl(command)) => Ok(Command::Acl(command)),
+        Step::Execute(ClientRequest::Server(command)) => Ok(command),
         Step::Reply(reply) => Err(reply),
         _ => Err(Reply::err("this command cannot run in a transaction")),
     }

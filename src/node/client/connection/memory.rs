@@ -11,7 +11,8 @@ use crate::kv::command::Outcome;
 use crate::limits::deadline_extension_ms;
 use crate::node::client::estimate::Estimator;
 use crate::node::client::memory::{Account, MemoryBudget};
-use crate::protocol::{Incoming, Reply};
+use crate::protocol::Reply;
+use crate::protocol::session::Incoming;
 
 /// The most that is read at once from a connection that has not authenticated.
 const UNAUTHENTICATED_READ_BYTES_MAX: usize = 2 * 1024;
@@ -160,7 +161,7 @@ impl Connection {
         let (mut incoming, estimate) = match self.memory.paused.take() {
             Some(paused) => *paused,
             None if !self.may_parse() => return Next::NeedsMemory,
-            None => match self.session.next_observed(|it| self.replies.trace.observe(it)) {
+            None => match self.session.next_request(|it| self.replies.trace.observe(it)) {
                 Some(mut incoming) => {
                     let is_first = self.replies.is_answered();
                     let estimate = self.memory.estimator.estimate(&mut incoming, is_first);

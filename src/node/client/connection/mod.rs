@@ -53,8 +53,9 @@ use crate::config::Limits;
 use crate::gateway::{self, Answer, ClientId, Slot};
 use crate::kv::DeferredQuery;
 use crate::kv::command::{Bytes, Database, Outcome};
-use crate::protocol::acl::{AclCommand, Secret};
-use crate::protocol::{AdminCommand, Introspection, Protocol, Reply, Session};
+use crate::protocol::acl::Secret;
+use crate::protocol::types::request::ServerCommand;
+use crate::protocol::{Protocol, Reply, Session};
 
 /// After its last reply the server reads and discards further input for a while. Closing a socket
 /// with unread input resets the connection, which can destroy that reply.
@@ -74,7 +75,7 @@ pub enum Action {
     /// Do not read until an answer has arrived, output has been sent or memory has been granted.
     Wait,
     /// Execute this command and pass its reply to `complete_command`.
-    Execute(Box<Command>),
+    Execute(Box<ServerCommand>),
     /// Have this password checked, and pass the verdict to `complete_authentication`.
     Authenticate(Box<LoginRequest>),
     /// Add the client to the waiters, and submit its first request.
@@ -96,21 +97,6 @@ pub struct LoginRequest {
     pub password: Secret,
 }
 
-/// A request that the driver executes, in place of the gateway.
-#[derive(Debug, PartialEq, Eq)]
-pub enum Command {
-    /// STATUS, INFO and the like.
-    Introspect(Introspection),
-    /// RAFT, BACKUP or FAULT.
-    Admin(AdminCommand),
-    /// A subcommand of ACL.
-    Acl(AclCommand),
-    /// The start of a FEED.
-    Subscribe { database: Database, prefix: Bytes, from: Option<u64>, progress_ms: Option<u64> },
-    /// Brings the [`AppliedVersion`] up to date.
-    LearnVersion,
-}
-
 /// The state of one client connection.
 pub struct Connection {
     id: ClientId,
@@ -125,7 +111,7 @@ pub struct Connection {
     usages: PendingUsages,
     version: AppliedVersion,
     settings: Arc<RuntimeSettings>,
-    /// The current command is [`Command::LearnVersion`].
+    /// The current command is [`ServerCommand::LearnVersion`].
     is_learning_version: bool,
     reply_bytes_max: usize,
     subscriber: Subscriber,
@@ -165,7 +151,7 @@ enum Blocked {
     Watch(Slot),
     /// The command must see the effects of all earlier requests. A `Subscribe` does not wait, so
     /// that the feed includes those effects.
-    EarlierReplies(Slot, Box<Command>),
+    EarlierReplies(Slot, Box<ServerCommand>),
     /// The command is being executed.
     Command(Slot),
     /// The earlier requests must be answered before the database changes.
@@ -192,7 +178,7 @@ impl Connection {
     ) -> Connection {
         Connection {
             id,
-            session: session.for_node(),
+            session,
             access: AccessState::default(),
             replies: ReplyQueue::new(limits, budget),
             memory: Memory::new(budget, id, limits),

@@ -6,7 +6,7 @@ use std::time::Instant;
 use super::blocking::blocking_call;
 use super::feed::Feed;
 use super::memory::Next;
-use super::{Action, Blocked, Command, Connection, LoginRequest, Phase, Submission};
+use super::{Action, Blocked, Connection, LoginRequest, Phase, Submission};
 use crate::gateway::{Request, Slot};
 use crate::kv::command::{Database, Proposal, Query};
 use crate::limits::TICK_MS;
@@ -14,7 +14,9 @@ use crate::node::client::activity::is_lookup;
 use crate::node::client::coalesce::Unsubmitted;
 use crate::node::client::read_window::returns_values;
 use crate::node::client::reply_queue::{Place, Response};
-use crate::protocol::{ClientRequest, Incoming, Protocol, Reply, Step};
+use crate::protocol::session::{Incoming, Step};
+use crate::protocol::types::request::{ClientRequest, ServerCommand};
+use crate::protocol::{Protocol, Reply};
 use crate::raft::types::Index;
 
 /// Bytes of immediate replies (PING, HELP, errors) built in one `advance`. Bounds how long one
@@ -72,14 +74,14 @@ impl Connection {
     /// Reports a request that the end of the input has cut off.
     pub(super) fn parse_last(&mut self) {
         self.explain_partial_line();
-        if let Some(incoming) = self.session.finish() {
+        if let Some(incoming) = self.session.end_input() {
             self.report_incomplete(incoming);
         }
     }
 
     /// Says why a line has no ending, if the encoding or the line endings of the input explain it.
     pub(super) fn explain_partial_line(&mut self) {
-        if let Some(incoming) = self.session.explain_partial_line() {
+        if let Some(incoming) = self.session.reject_partial_line() {
             self.report_incomplete(incoming);
         }
     }
@@ -103,7 +105,7 @@ impl Connection {
         }
         let is_ready = |blocked: &mut Blocked| match blocked {
             Blocked::EarlierReplies(slot, command) => {
-                self.replies.has_reached(*slot) || matches!(**command, Command::Subscribe { .. })
+                self.replies.has_reached(*slot) || matches!(**command, ServerCommand::Feed { .. })
             }
             _ => false,
         };
@@ -147,7 +149,7 @@ impl Connection {
 
     fn route(&mut self, incoming: Incoming, turn: &mut Turn<'_>) {
         let Incoming { step, protocol, bytes, filter, command } = incoming;
-        if matches!(step, Step::Execute(ClientRequest::LearnVersion)) {
+        if matches!(step, Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion))) {
             return self.learn_version();
         }
         let arrival = self.replies.meter.begin(command);
@@ -189,13 +191,12 @@ impl Connection {
             return self.schedule_wait(command, place);
         }
         match request {
-            ClientRequest::Propose(proposal) => self.propose(proposal, place, turn),
-            ClientRequest::Evaluate { statement, is_stale } => {
-                let read = if is_stale { Unsubmitted::StaleRead } else { Unsubmitted::Read };
-                self.submit(read(statement), place, turn);
+            ClientRequest::Write(proposal) => self.propose(proposal, place, turn),
+            ClientRequest::Read(statement) => {
+                self.submit(Unsubmitted::Read(statement), place, turn);
             }
-            ClientRequest::Write(_) | ClientRequest::Read(_) | ClientRequest::StaleRead(_) => {
-                unreachable!("the session of a connection returns the general forms")
+            ClientRequest::StaleRead(statement) => {
+                self.submit(Unsubmitted::StaleRead(statement), place, turn);
             }
             ClientRequest::MemoryUsage { database, key } => {
                 let query = self.usages.query(self.replies.next_slot(), key);
@@ -208,19 +209,17 @@ impl Connection {
             ClientRequest::Select(database) => {
                 self.blocked = Some(Blocked::Select(self.replies.push(place), database));
             }
-            ClientRequest::LearnVersion => self.learn_version(),
             ClientRequest::WaitIndex { index, wait_ms } => {
                 let (index, ticks) = (Index(index), wait_ms.div_ceil(TICK_MS));
                 self.submit(Unsubmitted::Other(Request::Wait { index, ticks }), place, turn);
             }
-            ClientRequest::Feed { database, prefix, from, progress_ms } => {
-                let slot = self.replies.next_slot();
-                self.feed = Some(Feed::new(prefix.clone(), place.protocol, slot));
-                self.schedule(Command::Subscribe { database, prefix, from, progress_ms }, place);
+            ClientRequest::Server(command) => {
+                if let ServerCommand::Feed { prefix, .. } = &command {
+                    let slot = self.replies.next_slot();
+                    self.feed = Some(Feed::new(prefix.clone(), place.protocol, slot));
+                }
+                self.schedule(command, place);
             }
-            ClientRequest::Introspect(query) => self.schedule(Command::Introspect(query), place),
-            ClientRequest::Admin(command) => self.schedule(Command::Admin(command), place),
-            ClientRequest::Acl(command) => self.schedule(Command::Acl(command), place),
             ClientRequest::Authenticate { user, password } => {
                 let (slot, credentials) =
                     (self.replies.push(place), LoginRequest { user, password });
@@ -297,7 +296,7 @@ impl Connection {
     }
 
     /// A request for the driver.
-    pub(super) fn schedule(&mut self, command: Command, place: Place) {
+    pub(super) fn schedule(&mut self, command: ServerCommand, place: Place) {
         let slot = self.replies.push(place);
         self.blocked = Some(Blocked::EarlierReplies(slot, Box::new(command)));
     }

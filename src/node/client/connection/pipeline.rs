@@ -14,11 +14,13 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Action, Command, Connection, Phase};
+use super::{Action, Connection, Phase};
 use crate::gateway::{Answer, Slot};
 use crate::kv::command::{Database, Proposal, Watch};
 use crate::limits::{REFUSED_PIPELINE_MS_MAX, REFUSED_PIPELINE_PAUSE_MS};
-use crate::protocol::{ClientRequest, Error, Refused, Reply, Step};
+use crate::protocol::session::Step;
+use crate::protocol::types::request::{ClientRequest, ServerCommand};
+use crate::protocol::{Error, Refused, Reply};
 use crate::server::Exclusion;
 
 pub(super) const PAUSE: Duration = Duration::from_millis(REFUSED_PIPELINE_PAUSE_MS);
@@ -72,7 +74,8 @@ impl Pipeline {
 
     /// Whether `step` is a request for data in a refused pipeline.
     pub(super) fn refuses(&self, step: &Step) -> bool {
-        self.refusal.is_some() && !matches!(step, Step::Execute(ClientRequest::Introspect(_)))
+        self.refusal.is_some()
+            && !matches!(step, Step::Execute(ClientRequest::Server(ServerCommand::Introspect(_))))
     }
 
     /// Whether a refused pipeline has ended since the last call.
@@ -95,14 +98,16 @@ impl Connection {
             None => self.session.exclusion_reply()?,
         };
         match request {
-            ClientRequest::Introspect(_) | ClientRequest::Quit => return None,
+            ClientRequest::Server(ServerCommand::Introspect(_)) | ClientRequest::Quit => {
+                return None;
+            }
             ClientRequest::Watch { .. } => self.session.complete_watch(None),
-            ClientRequest::LearnVersion => self.session.refuse_held_request(refusal.clone()),
+            ClientRequest::Server(ServerCommand::LearnVersion) => {
+                self.session.refuse_held_request(refusal.clone())
+            }
             ClientRequest::Select(_) => self.session.complete_select(None),
-            ClientRequest::Feed { .. } => self.session.cancel_feed(),
-            ClientRequest::Propose(Proposal::Transaction { watches, .. })
-                if !watches.is_empty() =>
-            {
+            ClientRequest::Server(ServerCommand::Feed { .. }) => self.session.cancel_feed(),
+            ClientRequest::Write(Proposal::Transaction { watches, .. }) if !watches.is_empty() => {
                 self.session.restore_watches(watches.clone());
             }
             _ => {}
@@ -120,9 +125,9 @@ impl Connection {
     }
 
     /// The reply to a command that was parsed before the refusal of its pipeline was known.
-    pub(super) fn refuse_command(&self, command: &Command) -> Option<Reply> {
+    pub(super) fn refuse_command(&self, command: &ServerCommand) -> Option<Reply> {
         let refusal =
-            self.pipeline_refusal().filter(|_| !matches!(command, Command::Introspect(_)));
+            self.pipeline_refusal().filter(|_| !matches!(command, ServerCommand::Introspect(_)));
         refusal.or_else(|| self.authorized_revision().err())
     }
 
@@ -211,6 +216,7 @@ fn invites_retry(answer: &Answer) -> bool {
 
 /// An operator must be able to log in and look at such a server.
 fn is_served_while_excluded(request: &ClientRequest) -> bool {
-    use ClientRequest::{Acl, Admin, Authenticate, Select};
-    matches!(request, Admin(_) | Authenticate { .. } | Acl(_) | Select(_))
+    use ClientRequest::{Authenticate, Select, Server};
+    use ServerCommand::{Acl, Admin};
+    matches!(request, Server(Admin(_) | Acl(_)) | Authenticate { .. } | Select(_))
 }

@@ -10,7 +10,7 @@ use crate::kv::StateMachine;
 use crate::kv::command::{Change, Query};
 use crate::node::client::Scripts;
 use crate::node::shared::change_buffer::{Gone, Page};
-use crate::protocol;
+use crate::protocol::{self, Introspection};
 
 const READ: Action = Action::Read { deadline: None };
 
@@ -86,7 +86,7 @@ fn a_command_waits_for_earlier_requests_and_blocks_later_ones() {
     let mut driver = driver();
     assert_eq!(driver.receive("INCR n\nSTATUS\nINCR n\n"), Action::Wait);
     driver.answer(0, 1);
-    let status = Command::Introspect(Introspection::Status);
+    let status = ServerCommand::Introspect(Introspection::Status);
     assert_eq!(driver.receive(""), Action::Execute(Box::new(status)));
     assert_eq!((driver.receive(""), driver.slots()), (Action::Wait, vec![0]));
     driver.connection.complete_command(Reply::Ok);

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use super::{Command, Connection};
+use super::Connection;
 use crate::gateway::Slot;
 use crate::kv::cluster::ClusterVersion;
 use crate::node::client::reply_queue::Place;
 use crate::node::client::settings::RuntimeSettings;
-use crate::protocol::{ClientRequest, Protocol, Reply};
+use crate::protocol::types::request::{ClientRequest, ServerCommand};
+use crate::protocol::{Protocol, Reply};
 
 /// The cluster version that this server has applied, shared by all connections.
 #[derive(Clone, Default)]
@@ -42,8 +43,8 @@ impl Connection {
         if self.is_unavailable() && self.session.holds_sentinel_patterns() {
             return;
         }
-        if self.refuse_request(&ClientRequest::LearnVersion).is_none() {
-            self.schedule(Command::LearnVersion, Place::new(Protocol::Silence, 0, None));
+        if self.refuse_request(&ClientRequest::Server(ServerCommand::LearnVersion)).is_none() {
+            self.schedule(ServerCommand::LearnVersion, Place::new(Protocol::Silence, 0, None));
             self.is_learning_version = true;
         }
     }

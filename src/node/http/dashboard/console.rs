@@ -17,7 +17,9 @@ use crate::node::context::Node;
 use crate::node::dashboard::diagram;
 use crate::node::http::Response;
 use crate::node::http::access::Credentials;
-use crate::protocol::{ClientRequest, Introspection, Step};
+use crate::protocol::Introspection;
+use crate::protocol::session::Step;
+use crate::protocol::types::request::{ClientRequest, ServerCommand};
 
 /// The longest body of a POST. It holds the longest value, even if JSON escapes half of it.
 const CONSOLE_BODY_BYTES_MAX: usize = 4 * 1024 * 1024;
@@ -80,8 +82,8 @@ impl Console {
             // The connection has checked the user's rights. This session only finds the route.
             let mut session = node.clients.session(ClientId(0), call.caller.address, true);
             session.push(line.as_bytes());
-            if let Some(Step::Execute(ClientRequest::Introspect(query))) =
-                session.next().map(|incoming| incoming.step)
+            if let Some(Step::Execute(ClientRequest::Server(ServerCommand::Introspect(query)))) =
+                session.next_request(|_| ()).map(|incoming| incoming.step)
                 && let Introspection::Explain { command, route } = query
             {
                 let diagram = call.connection.wait_for_server(|| diagram(node, command, route))?;

@@ -74,7 +74,10 @@ fn a_call_waits_until_the_cluster_version_is_known() {
         [(ClusterVersion::V5, 1, vec![]), (ClusterVersion::V4, 0, vec!["-ERR"])]
     {
         let mut driver = driver();
-        assert_eq!(driver.run("HSET h f v\n"), Action::Execute(Box::new(Command::LearnVersion)));
+        assert_eq!(
+            driver.run("HSET h f v\n"),
+            Action::Execute(Box::new(ServerCommand::LearnVersion))
+        );
         driver.connection.version.raise(version);
         driver.connection.complete_command(Reply::Ok);
         assert_eq!(driver.run(""), READ);

@@ -1,0 +1,135 @@
+//! Admission: the one place where a request is examined.
+//!
+//! [`Session::admit`] parses the arguments with the command's row, and checks the user's rights,
+//! the cluster version and the size of the store. A read or write of an ordinary session then goes
+//! straight to the caller. Every other request takes the way through `dispatch`.
+
+use super::queueing::QueuedScripts;
+use super::{Session, Step};
+use crate::kv::command::{Bytes, Database, Proposal};
+use crate::protocol::acl::{self, KeyFilter};
+use crate::protocol::commands::{self, CommandId, Context, Invocation};
+use crate::protocol::types::{ClientRequest, InvalidRequest};
+use crate::protocol::wire::{Framing, Protocol};
+
+/// A request that has been examined, with all that later steps must know about it.
+#[derive(Clone, Debug)]
+pub(crate) struct Incoming {
+    /// What the caller must do.
+    pub step: Step,
+    /// The protocol in which to encode the reply.
+    pub protocol: Protocol,
+    /// The command that the request names, even if the request is invalid.
+    pub command: Option<CommandId>,
+    /// The memory that the request occupies until it is answered, in bytes.
+    pub bytes: usize,
+    /// For a SCAN or KEYS of a user who cannot read all keys. The request then yields a deferred
+    /// query over all keys, which must be run with [`KeyFilter::run`].
+    pub filter: Option<KeyFilter>,
+}
+
+/// What is known about a request apart from its arguments.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Envelope {
+    /// Its row in the command table. Once the arguments are parsed, this includes the subcommand.
+    pub command: Option<CommandId>,
+    pub framing: Framing,
+    /// The size of the request as it was received.
+    pub bytes: usize,
+}
+
+impl Envelope {
+    /// Looks up the command with this name.
+    pub(super) fn new(name: &[u8], framing: Framing, bytes: usize) -> Envelope {
+        Envelope { command: CommandId::find(name), framing, bytes }
+    }
+
+    /// Whether the request names this command.
+    pub(super) fn is(self, name: &str) -> bool {
+        self.command.is_some_and(|command| command.spec().name == name)
+    }
+}
+
+impl Session {
+    /// Examines a request. The first of `words` is the name of the command.
+    pub(super) fn admit(&mut self, mut envelope: Envelope, words: Vec<Bytes>) -> Incoming {
+        use ClientRequest::{Read, Write};
+        let step = match self.check(&mut envelope, words) {
+            Ok(Invocation::Request(request @ (Write(_) | Read(_)))) if self.is_ordinary => {
+                Step::Execute(request)
+            }
+            checked => self.dispatch(checked, envelope),
+        };
+        self.conclude(step, envelope)
+    }
+
+    /// Parses the arguments, and refuses a request that this session may not make now.
+    pub(super) fn check(
+        &mut self,
+        envelope: &mut Envelope,
+        words: Vec<Bytes>,
+    ) -> Result<Invocation, InvalidRequest> {
+        if !self.is_ordinary {
+            self.check_name(*envelope)?;
+        }
+        let parsed = match self.login.is_restricted {
+            false => {
+                commands::parse_found(envelope.command, words, self.context(&QueuedScripts(self)))
+            }
+            true => self.parse_within_rights(*envelope, words), // ext::users
+        };
+        let (id, mut invocation) = parsed.inspect_err(|it| self.note_parse_error(*envelope, it))?;
+        envelope.command = Some(id);
+        if !self.is_ordinary {
+            self.check_mode(id, &invocation, envelope.framing)?;
+            self.check_version(id, &invocation)?; // ext::versions
+            self.check_max_memory(&invocation)?;
+        }
+        let database = if self.is_ordinary { self.database } else { self.queued_database() };
+        if database != Database::FIRST
+            && let Invocation::Request(request) = &mut invocation
+        {
+            request.move_to(database);
+        }
+        Ok(invocation)
+    }
+
+    /// Notes what the caller must know about a request besides its step.
+    pub(super) fn conclude(&mut self, mut step: Step, envelope: Envelope) -> Incoming {
+        let Envelope { command, framing, bytes } = envelope;
+        let mut filter = None;
+        if let (Step::Execute(request), Some(rights)) = (&mut step, &self.login.rights)
+            && (self.login.is_restricted
+                || matches!(request, ClientRequest::Write(Proposal::Once { .. })))
+        {
+            filter = acl::confine(rights, request); // ext::users
+        }
+        // Chosen last, because HELLO is answered in the version that it selects.
+        let mut protocol = self.protocol(framing);
+        if !self.is_ordinary {
+            protocol = self.suppress_reply(&step, protocol);
+            self.is_ordinary = self.has_ordinary_state();
+        }
+        Incoming { step, protocol, command, bytes, filter }
+    }
+
+    /// The context for parsing without a check of rights.
+    pub(super) fn context<'a>(&'a self, scripts: &'a dyn commands::ScriptCache) -> Context<'a> {
+        Context {
+            limits: &self.limits,
+            scripts,
+            guard: None,
+            has_users: self.login.has_users,
+            cluster_version: self.cluster_version,
+        }
+    }
+
+    /// The protocol in which a request with this framing is answered.
+    pub(super) fn protocol(&self, framing: Framing) -> Protocol {
+        match (framing, self.version) {
+            (Framing::Line(end), 1) => Protocol::Line(end),
+            (_, 3) => Protocol::Resp3,
+            _ => Protocol::Resp2,
+        }
+    }
+}
