@@ -3,11 +3,15 @@
 //! `kv` encodes and validates a state, and `storage` writes and verifies a file. Neither depends on
 //! the other, and this module joins them.
 
+use std::path::Path;
+
 use thiserror::Error;
 
-use crate::kv::StateMachine;
+use crate::kv::cluster::Control;
 use crate::kv::snapshot::{self, Restore, RestoreError};
-use crate::raft::types::{ServerId, SnapshotId};
+use crate::kv::{StateMachine, encoding};
+use crate::raft::types::{Entry, Payload, ServerId, SnapshotId};
+use crate::storage::directory::{DirectoryError, unreleased_version};
 use crate::storage::disk::{Disk, DiskReader};
 use crate::storage::snapshot::{
     Header, Options, Reader, Receiver, SnapshotError, SnapshotFile, Snapshots,
@@ -35,6 +39,19 @@ pub enum StateFileError {
         /// The field that differs.
         what: &'static str,
     },
+}
+
+/// Checks that this build can execute the log after the snapshot of the data directory at `path`.
+pub fn check_log_versions(path: &Path, entries: &[Entry]) -> Result<(), DirectoryError> {
+    for entry in entries {
+        if let Payload::Command(command) = &entry.payload
+            && let Some(Control::RaiseVersion(version)) = encoding::decode_control(&command.0)
+            && !version.is_supported()
+        {
+            return Err(unreleased_version(path, version.0));
+        }
+    }
+    Ok(())
 }
 
 /// Writes a state to a new snapshot file. On success the file is durable under its final name and

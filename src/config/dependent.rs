@@ -4,7 +4,7 @@
 //! lowers one limit need not name all that depend on it. A key that the file sets is never changed.
 
 use super::ClusterFile;
-use crate::limits::{REPLY_BYTES_CEILING, V4_KEY_BYTES_MAX, V4_VALUE_BYTES_MAX};
+use crate::limits::{REPLY_BYTES_CEILING, V1_KEY_BYTES_MAX, V1_VALUE_BYTES_MAX};
 
 /// Lowest allowed value of `limits.request_bytes`.
 pub(super) const REQUEST_BYTES_MIN: usize = 4096;
@@ -38,13 +38,13 @@ impl ClusterFile {
             let pair_bytes = set.key_bytes.saturating_add(set.value_bytes);
             set.reply_bytes = set.reply_bytes.max(pair_bytes).min(REPLY_BYTES_CEILING);
         }
-        // A key and a value share a reply. Neither falls below its default of version 4 while the
+        // A key and a value share a reply. Neither falls below its default of version 1 while the
         // other is above its own, so that a file of that time allows all that it did.
         if is_default("key_bytes") {
             let value_bytes =
-                if is_default("value_bytes") { V4_VALUE_BYTES_MAX } else { set.value_bytes };
+                if is_default("value_bytes") { V1_VALUE_BYTES_MAX } else { set.value_bytes };
             let left_bytes = set.reply_bytes.saturating_sub(value_bytes);
-            set.key_bytes = set.key_bytes.min(left_bytes.max(V4_KEY_BYTES_MAX));
+            set.key_bytes = set.key_bytes.min(left_bytes.max(V1_KEY_BYTES_MAX));
         }
         if is_default("value_bytes") {
             let left_bytes = set.reply_bytes.saturating_sub(set.key_bytes).max(1);

@@ -24,18 +24,17 @@ pub struct ClusterVersion(pub u32);
 impl ClusterVersion {
     /// The version of a log without a [`Control`] entry.
     pub const V1: ClusterVersion = ClusterVersion(1);
-    /// Adds [`Control`] entries. The manual's upgrade section lists what else it changes.
-    pub const V2: ClusterVersion = ClusterVersion(2);
-    /// Adds [users](super::users): entries that change them, and writes that carry a revision.
-    pub const V3: ClusterVersion = ClusterVersion(3);
-    /// Adds the [roster](super::roster).
-    pub const V4: ClusterVersion = ClusterVersion(4);
-    /// Adds [calls](super::command::Call), and with them collections, and databases.
-    pub const V5: ClusterVersion = ClusterVersion(5);
-    /// Adds scripts, streams, channels, the calls of the blocking commands, and leases.
+    /// Adds [`Control`] entries, [users](super::users), the [roster](super::roster),
+    /// [calls](super::command::Call), databases, scripts, channels and leases.
     pub const V6: ClusterVersion = ClusterVersion(6);
     /// The highest version that this build supports.
     pub const LATEST: ClusterVersion = ClusterVersion::V6;
+
+    /// Whether this build can execute entries at this version. Only development builds wrote the
+    /// versions 2 to 5.
+    pub(crate) fn is_supported(self) -> bool {
+        self == ClusterVersion::V1 || (ClusterVersion::V6..=ClusterVersion::LATEST).contains(&self)
+    }
 }
 
 impl Default for ClusterVersion {
@@ -61,9 +60,9 @@ pub enum Control {
     SetTimeOffset(i64),
     /// Binds each server id to the id of its data directory, unless it is bound already.
     RecordDirectories(Vec<(u32, u64)>),
-    /// Changes the roster, from version 4 on.
+    /// Changes the roster.
     Roster(Vec<RosterChange>),
-    /// Gives the leader a lease for reads, from version 6 on.
+    /// Gives the leader a lease for reads.
     TakeLease,
     /// Ends the leader's lease early.
     EndLease,
@@ -94,7 +93,7 @@ pub(crate) enum IdUse {
     Unused,
     /// It belongs to the data directory with this id.
     Directory(u64),
-    /// It has a session, but its directory was not recorded, as before version 2.
+    /// It has a session, but its directory was not recorded, as at version 1.
     UnknownDirectory,
 }
 
@@ -116,7 +115,7 @@ pub struct ClusterState {
     /// Every server id that has been used, with the id of its data directory if that is known.
     /// It grows with every replacement, and is shared because the state is cloned for each batch.
     directories: Arc<BTreeMap<u32, Option<u64>>>,
-    /// It has a snapshot record and a hash of its own, so that those of older versions stay valid.
+    /// It has a snapshot record and a hash of its own.
     #[serde(skip)]
     pub(super) roster: Roster,
     /// A leader has taken a lease at some time. This too has a snapshot record of its own.
@@ -135,7 +134,7 @@ impl ClusterState {
         self.time_offset_ms
     }
 
-    /// The server in each place. It is empty below version 4.
+    /// The server in each place. It is empty at version 1.
     pub fn roster(&self) -> &Roster {
         &self.roster
     }
@@ -176,16 +175,16 @@ impl ClusterState {
             }
             Control::TakeLease => self.has_had_lease |= self.version >= ClusterVersion::V6,
             Control::EndLease => {}
-            Control::Roster(_) if self.version < ClusterVersion::V4 => {}
+            Control::Roster(_) if self.version < ClusterVersion::V6 => {}
             Control::Roster(ref changes) => changes.iter().for_each(|it| self.change_roster(it)),
             Control::RaiseVersion(version) => {
                 assert!(
-                    version <= ClusterVersion::LATEST,
+                    version.is_supported(),
                     "State Machine Safety: this build does not support cluster version {version}"
                 );
                 self.version = self.version.max(version);
                 // A session is the only trace of a server that was removed at version 1.
-                for server in with_session.filter(|_| version >= ClusterVersion::V2) {
+                for server in with_session.filter(|_| version >= ClusterVersion::V6) {
                     Arc::make_mut(&mut self.directories).entry(server).or_default();
                 }
             }
@@ -222,7 +221,7 @@ impl ClusterState {
 
     /// Checks a state that was read from a snapshot.
     pub(super) fn validate(&self) -> Validation {
-        let is_known = (ClusterVersion::V2..=ClusterVersion::LATEST).contains(&self.version);
+        let is_known = self.version > ClusterVersion::V1 && self.version.is_supported();
         ensure(is_known, "the cluster version is out of range")
     }
 }

@@ -1,5 +1,6 @@
 //! Released names and module paths that have been replaced.
 
+use super::cluster::ClusterVersion;
 use super::command::{Bytes, Change, Outcome};
 use super::store::Store;
 use super::{DeferredQuery, StateMachine};
@@ -25,6 +26,15 @@ pub mod run {
 #[doc(hidden)]
 pub mod session {
     pub use crate::kv::dedup::Sessions;
+}
+
+/// No release ran at these versions. A server that supports one of them stays at version 1.
+#[doc(hidden)]
+impl ClusterVersion {
+    pub const V2: ClusterVersion = ClusterVersion(2);
+    pub const V3: ClusterVersion = ClusterVersion(3);
+    pub const V4: ClusterVersion = ClusterVersion(4);
+    pub const V5: ClusterVersion = ClusterVersion(5);
 }
 
 impl StateMachine {

@@ -84,7 +84,7 @@ impl Execution {
     /// Executes a statement. One that exceeds the budget changes nothing.
     ///
     /// If the reply to a command or a query does not fit, that is its outcome and not an error
-    /// here: the rest of a transaction goes on, as it does below version 5.
+    /// here: the rest of a transaction goes on, as it does below version 6.
     pub(super) fn run(
         &mut self,
         databases: &mut Databases,

@@ -238,10 +238,6 @@ impl StateMachine {
         let digest = self.scripts().state_hash().map_or(digest, |hash| digest.number(hash));
         match self.cluster.version() {
             ClusterVersion::V1 => digest.value(),
-            ClusterVersion::V2 => digest.number(self.cluster.hash()).value(),
-            ClusterVersion::V3 => {
-                digest.number(self.cluster.hash()).number(self.users.hash()).value()
-            }
             _ => {
                 let digest = digest.number(self.cluster.hash()).number(self.users.hash());
                 digest.number(self.cluster.roster().hash()).value()

@@ -32,10 +32,10 @@ impl Databases {
         database: Database,
         command: Command,
     ) -> Outcome {
-        // A server that has not applied version 5 yet proposes the same command for FLUSHDB and
+        // A server that has not applied version 6 yet proposes the same command for FLUSHDB and
         // for FLUSHALL. Guessing would delete too much or too little.
         if matches!(command, Command::Flush)
-            && entry.version >= ClusterVersion::V5
+            && entry.version >= ClusterVersion::V6
             && database == Database::FIRST
             && self.iter().any(|(other, store)| other != database && !store.is_empty())
         {

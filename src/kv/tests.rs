@@ -1,11 +1,9 @@
 //! Tests of the whole state machine: against a reference model, and rule by rule.
 
-mod budget;
 mod changes;
 mod coalesce;
 mod expiry;
 mod machine;
-mod model;
 mod model_agrees;
 mod once;
 mod range;
@@ -23,7 +21,7 @@ use byteview::ByteView;
 
 use super::command::*;
 use super::{Applied, StateMachine};
-use crate::limits::V4_REPLY_BYTES_MAX;
+use crate::limits::V1_REPLY_BYTES_MAX;
 
 /// Drives a state machine, with writes 1 ms apart.
 #[derive(Clone, Default)]
@@ -34,10 +32,10 @@ struct Server {
 }
 
 impl Server {
-    fn at_version_2() -> Server {
+    fn at_version_6() -> Server {
         use super::cluster::{ClusterVersion, Control};
         let mut server = Server::default();
-        let raise = Control::RaiseVersion(ClusterVersion::V2);
+        let raise = Control::RaiseVersion(ClusterVersion::V6);
         server.machine.apply_control(1, 0, &raise, &mut server.changes);
         server
     }
@@ -58,7 +56,7 @@ impl Server {
     }
 
     fn query(&mut self, query: Query) -> Outcome {
-        match self.machine.query(&query, self.now_ms, V4_REPLY_BYTES_MAX) {
+        match self.machine.query(&query, self.now_ms, V1_REPLY_BYTES_MAX) {
             Outcome::Frozen(deferred) => deferred.run(),
             outcome => outcome,
         }

@@ -13,7 +13,7 @@ pub(super) fn apply_user_change(
     revision: u64,
     change: UserChange,
 ) -> Outcome {
-    if version < ClusterVersion::V3 {
+    if version < ClusterVersion::V6 {
         return UsersError::NeedsVersion.into();
     }
     if change.is_from_client() && !users.has_revision(revision) {

@@ -15,10 +15,7 @@ impl StateMachine {
         revision: u64,
         mut proposal: Proposal,
     ) -> Outcome {
-        if entry.version < ClusterVersion::V5 && !proposal.is_write() {
-            return Outcome::error("ERR this command needs cluster version 5");
-        }
-        if proposal.statements().iter().any(|it| it.action.since() > entry.version) {
+        if entry.version < ClusterVersion::V6 && !proposal.is_write() {
             return Outcome::error("ERR this command needs cluster version 6");
         }
         if let Err(refusal) = scripting::restore_texts(&self.databases.scripts, &mut proposal) {

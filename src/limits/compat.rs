@@ -83,3 +83,11 @@ pub const ONCE_ANSWERS_MAX: usize = super::ONCE_REPLIES_MAX;
 #[deprecated(note = "use `ONCE_REPLIES_BYTES_MAX`")]
 #[doc(hidden)]
 pub const ONCE_ANSWERS_BYTES_MAX: usize = super::ONCE_REPLIES_BYTES_MAX;
+
+#[deprecated(note = "no supported cluster version has this limit")]
+#[doc(hidden)]
+pub const TRANSACTION_CREATED_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+#[deprecated(note = "no supported cluster version has this limit")]
+#[doc(hidden)]
+pub const TRANSACTION_PROCESSED_BYTES_MAX: usize = 256 * 1024 * 1024;

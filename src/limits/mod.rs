@@ -16,7 +16,7 @@ mod security;
 mod state_machine;
 mod storage;
 mod transport;
-mod version_4;
+mod version_1;
 
 pub use clients::*;
 #[doc(hidden)]
@@ -30,7 +30,7 @@ pub use security::*;
 pub use state_machine::*;
 pub use storage::*;
 pub use transport::*;
-pub(crate) use version_4::*;
+pub(crate) use version_1::*;
 
 /// Length of one tick. Every timeout of the core and the gateway is a multiple of it.
 pub const TICK_MS: u64 = 10;

@@ -38,16 +38,8 @@ pub const ENTRY_CREATED_STRING_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// is executed.
 pub const ENTRY_REPLY_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// Below cluster version 5: maximum number of keys that the queries of one transaction visit.
+/// Below cluster version 6: maximum number of keys that the queries of one transaction visit.
 pub const TRANSACTION_WORK_MAX: usize = 10_000;
-
-/// Below cluster version 5: maximum number of bytes by which the APPENDs, SETRANGEs and COPYs of
-/// one transaction lengthen values in total.
-pub const TRANSACTION_CREATED_BYTES_MAX: usize = 16 * 1024 * 1024;
-
-/// Below cluster version 5: maximum total size of the values that the APPENDs, SETRANGEs, COPYs and
-/// RENAMEs of one transaction write, and that its GETRANGEs return.
-pub const TRANSACTION_PROCESSED_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// Maximum number of expired keys that an entry removes before its command runs. Removal delays the
 /// command, most of all just after a snapshot has started, when every modified node is copied.
@@ -82,7 +74,7 @@ pub const ONCE_CLIENTS_MAX: usize = 10_000;
 /// Maximum total size of the ONCE table.
 pub const ONCE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// From cluster version 5, a ONCE client above this size counts against `ONCE_LARGE_BYTES_MAX`
+/// From cluster version 6, a ONCE client above this size counts against `ONCE_LARGE_BYTES_MAX`
 /// instead, so that a few large replies do not evict everyone else.
 pub const ONCE_LARGE_CLIENT_BYTES: usize = 1024 * 1024;
 
@@ -120,7 +112,7 @@ pub(crate) const FLUSH_TOMBSTONES_MAX: usize = 1024;
 pub const DEFERRED_WORK_MAX: usize = 1 << 30;
 
 /// Maximum number of keys that SCAN visits for one page, whatever COUNT requests. Transactions
-/// below cluster version 5 have [`SCAN_KEYS_MAX`](super::SCAN_KEYS_MAX).
+/// below cluster version 6 have [`SCAN_KEYS_MAX`](super::SCAN_KEYS_MAX).
 pub const SCAN_COUNT_MAX: usize = 1_000_000;
 
 /// Number of keys that RANDOMKEY draws. If all have expired, or are hidden from the user, it visits

@@ -10,7 +10,7 @@ use crate::gateway::{Answer, Request};
 use crate::kv::command::Query;
 use crate::kv::encoding;
 use crate::kv::users::{UserChange, Users, UsersError};
-use crate::limits::V4_ENTRY_BYTES_MAX;
+use crate::limits::V1_ENTRY_BYTES_MAX;
 use crate::raft::types::{Command, Index};
 use crate::server::Server;
 
@@ -61,7 +61,7 @@ pub fn gateway_timeout(node: &Node) -> Duration {
 pub fn submit(node: &Node, change: &UserChange, revision: u64) -> Answer {
     let command = Command(encoding::encode_user_change(change, revision));
     // Far more than a user's rules may take, and more than an old member can be sent.
-    if command.len() > V4_ENTRY_BYTES_MAX {
+    if command.len() > V1_ENTRY_BYTES_MAX {
         return Answer::Done(UsersError::UserTooBig.into());
     }
     let request = Request::Write(command);

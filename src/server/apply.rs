@@ -6,10 +6,9 @@ use std::{iter, mem};
 use super::divergence::StateHash;
 use super::{Finished, SnapshotHandoff, StoreStats, Task};
 use crate::gateway::PendingRead;
-use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Change, Event, Outcome};
+use crate::kv::command::{Change, Event};
 use crate::kv::{ReadClock, StateMachine, encoding};
-use crate::limits::{self, STATE_HASH_EVERY_MS, TRANSACTION_CREATED_BYTES_MAX};
+use crate::limits::{self, STATE_HASH_EVERY_MS};
 use crate::raft::types::{Entry, Index, Payload, Timestamp};
 
 /// The number of tasks whose keys are prefetched into the CPU cache together.
@@ -200,8 +199,7 @@ fn apply(
         }
         Payload::Command(command) => {
             let applied = machine.apply_entry(id.index.0, stamp.0, &command.0, events);
-            let outcome = applied.outcome.map(|it| explained(it, machine.cluster().version()));
-            Some(Finished::Applied { request: applied.request, outcome })
+            Some(Finished::Applied { request: applied.request, outcome: applied.outcome })
         }
     };
     // Periods are in log time, so all servers hash their state at the same indexes. The hash
@@ -211,22 +209,6 @@ fn apply(
         executed.hash = Some(StateHash { index, hash });
     }
     done
-}
-
-/// Words the refusal of a transaction below version 5. Its budget equals the default limit on a
-/// value from version 5, so the protocol could not tell the two apart.
-fn explained(outcome: Outcome, version: ClusterVersion) -> Outcome {
-    match outcome {
-        Outcome::TooBig { bytes_max: max @ TRANSACTION_CREATED_BYTES_MAX, .. }
-            if version < ClusterVersion::V5 =>
-        {
-            Outcome::error(&format!(
-                "TOOBIG the transaction would create more than {max} bytes of values; nothing was \
-                 executed, split it or send its commands without MULTI"
-            ))
-        }
-        outcome => outcome,
-    }
 }
 
 #[cfg(test)]

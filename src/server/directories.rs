@@ -93,7 +93,7 @@ impl Server {
             }
         }
         if !due.is_empty()
-            && self.log_has_version(ClusterVersion::V2)
+            && self.log_has_version(ClusterVersion::V6)
             && self.majority_can_write()
             && self.propose_control(&Control::RecordDirectories(due.clone())).is_ok()
         {

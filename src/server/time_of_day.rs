@@ -87,7 +87,7 @@ impl Server {
     pub(super) fn wall_clock_ms(&self) -> Option<u64> {
         let difference_ms = self.time_of_day.wall_minus_monotonic_ms?;
         let unix_ms = self.clock.monotonic_ms().saturating_add_signed(difference_ms);
-        self.log_has_version(ClusterVersion::V2).then_some(unix_ms)
+        self.log_has_version(ClusterVersion::V6).then_some(unix_ms)
     }
 
     /// On the leader, the right offset if the one in its log is wrong.

@@ -113,10 +113,10 @@ impl Server {
         self.versions.peers.get(&peer).is_some_and(|it| *it < self.versions.required)
     }
 
-    /// Whether large commands may be sent to `peer` in fragments. If not, the cluster is below
-    /// version 5, and every command fits in a frame.
+    /// Whether large commands may be sent to `peer` in fragments. If not, the cluster is at
+    /// version 1, and every command fits in a frame.
     pub(crate) fn accepts_fragments(&self, peer: ServerId) -> bool {
-        self.versions.peers.get(&peer).is_none_or(|it| *it >= ClusterVersion::V5)
+        self.versions.peers.get(&peer).is_none_or(|it| *it >= ClusterVersion::V6)
     }
 
     /// Whether `peer` can decode the notices that measure a round trip.
@@ -144,7 +144,7 @@ impl Server {
     /// later leader has it, and can append the change.
     pub fn check_users_supported(&self) -> Result<(), ClusterVersion> {
         let version = self.cluster.version();
-        if version >= ClusterVersion::V3 { Ok(()) } else { Err(version) }
+        if version >= ClusterVersion::V6 { Ok(()) } else { Err(version) }
     }
 
     /// On the leader, appends a control entry. Check `log_has_version` first.
@@ -168,7 +168,8 @@ impl Server {
             return;
         }
         let version = self.version_of_all_members();
-        if !self.log_has_version(version)
+        if version.is_supported()
+            && !self.log_has_version(version)
             && version >= self.versions.required
             && self.raft.log().membership_index() <= self.raft.commit_index()
             && self.majority_can_write()

@@ -24,13 +24,13 @@
 //! 4. **History.** The clients' replies must be linearizable, and must match a reference model that
 //!    replays the committed log.
 //!
-//! With one of the [`plan::BOOTSTRAP_SEEDS`], the servers start from empty disks, found the cluster
-//! themselves, and lose their disks among the other faults. With one of the
-//! [`plan::LEASE_SEEDS`], they answer reads by leases.
+//! At least three seeds in four run at the latest cluster version. Their clients use every type,
+//! several databases, scripts, channels, blocking pops and users, with an emphasis that differs
+//! between seeds. The other seeds start with old binaries, at version 1, and may be upgraded.
 //!
-//! One seed in four runs at cluster version 5, and its clients also use hashes, lists, sets, sorted
-//! sets and several databases. One in five runs at version 6, and adds scripts, streams with
-//! consumer groups, and blocking pops.
+//! With one seed in sixteen, and all [`plan::BOOTSTRAP_SEEDS`], the servers start from empty disks,
+//! found the cluster themselves, and lose their disks among the other faults. With one in eight,
+//! and all [`plan::LEASE_SEEDS`], they answer reads by leases.
 //!
 //! A failing seed is run again with fewer and fewer faults, and once more to print its last steps.
 //! To test the checkers themselves, the lab runs the simulator against mutants of the server.
@@ -57,7 +57,7 @@
 //! tests do the rest. A run is too short for tombstones to be pruned or ONCE clients to expire.
 
 mod base;
-mod check;
+pub(crate) mod check;
 mod compat;
 #[cfg(feature = "lab")]
 pub mod lab;

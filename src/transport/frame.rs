@@ -5,7 +5,7 @@
 //! would otherwise be noticed only after up to 16 MiB of further traffic (S57).
 //!
 //! Since protocol version 7, the payload may instead be an empty [`Frame`] followed by a `Notice`.
-//! Between servers that support cluster version 5, it may also be an empty `Frame` followed by
+//! Between servers that support cluster version 6, it may also be an empty `Frame` followed by
 //! the byte `0x40` and a `Fragment` of a large command.
 //!
 //! Frame boundaries carry no meaning: one frame's messages may be delivered in two, or two frames'

@@ -122,7 +122,7 @@ impl LinkGuard<'_> {
     }
 
     /// Takes the large commands out of `frame`, and the messages that must not pass them. The
-    /// sender thread sends those with `send_fragment`. The peer must support cluster version 5.
+    /// sender thread sends those with `send_fragment`. The peer must support cluster version 6.
     pub(crate) fn hold_back_large(&mut self, frame: &mut Frame) {
         self.state.fragments.hold_back(frame);
     }

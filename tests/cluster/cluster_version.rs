@@ -27,7 +27,7 @@ fn the_version_waits_for_a_member_that_has_never_run() {
     let leader = cluster.leader();
     let mut client = Connection::open(&cluster.address(leader));
     assert_eq!(client.call("SET key value"), "+OK");
-    assert!(client.call("TIME").starts_with("-ERR TIME needs cluster version 2"));
+    assert!(client.call("TIME").starts_with("-ERR TIME needs cluster version 6"));
     let waiting = "cluster version 1; 6 waits for n3 (older, or down)";
     assert_eq!(last_status_line(&cluster, leader), waiting);
     assert_eq!(directory_format(&cluster, leader), 2, "an older binary may still open it");

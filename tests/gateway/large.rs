@@ -129,7 +129,7 @@ fn a_large_write_waits_at_the_leader_and_small_ones_do_not_keep_it_out() {
 }
 
 #[test]
-fn a_leader_below_version_5_appends_no_entry_that_old_members_cannot_receive() {
+fn a_leader_below_version_6_appends_no_entry_that_old_members_cannot_receive() {
     let (mut leader, mut machine) = (leader_of_three(), StateMachine::default());
     commit(&mut leader, &mut machine);
     let (last_index, keys) = (leader.raft().log().last_index(), vec![vec![0; 16 << 20].into()]);

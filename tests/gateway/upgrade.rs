@@ -14,14 +14,14 @@ use crate::support::{
 };
 
 const V1: ClusterVersion = ClusterVersion::V1;
-const V2: ClusterVersion = ClusterVersion::V2;
+const V6: ClusterVersion = ClusterVersion::V6;
 
 /// The number of entries in the log that raise the version.
 fn raises(server: &Server) -> usize {
     let entries = server.raft().log().slice(Index(1), usize::MAX);
     let is_raise = |payload: &Payload| {
         matches!(payload, Payload::Command(command)
-            if encoding::decode_control(&command.0) == Some(Control::RaiseVersion(V2)))
+            if encoding::decode_control(&command.0) == Some(Control::RaiseVersion(V6)))
     };
     entries.iter().filter(|entry| is_raise(&entry.payload)).count()
 }
@@ -33,31 +33,51 @@ fn connect(server: &mut Server, peer: ServerId, connection: u64, version: Cluste
 
 fn upgraded_leader_of_three() -> Server {
     let mut leader = leader_of_three();
-    leader.support_version(V2);
+    leader.support_version(V6);
     leader
 }
 
 #[test]
 fn a_majority_is_not_enough_to_raise_the_version() {
     let mut leader = upgraded_leader_of_three();
-    connect(&mut leader, LEADER, 10, V2);
+    connect(&mut leader, LEADER, 10, V6);
     assert_eq!(raises(&leader), 0, "one member has not reported");
     connect(&mut leader, NEXT_LEADER, 11, V1);
     assert_eq!((raises(&leader), leader.required_version()), (0, V1));
-    connect(&mut leader, NEXT_LEADER, 12, V2);
+    connect(&mut leader, NEXT_LEADER, 12, V6);
     leader.tick(0);
-    assert_eq!((raises(&leader), leader.required_version()), (1, V2));
+    assert_eq!((raises(&leader), leader.required_version()), (1, V6));
+}
+
+#[test]
+fn a_member_with_an_unreleased_version_keeps_the_cluster_at_version_1() {
+    for version in (2..=5).map(ClusterVersion) {
+        let mut leader = upgraded_leader_of_three();
+        let last_index = leader.raft().log().last_index();
+        connect(&mut leader, LEADER, 10, V6);
+        connect(&mut leader, NEXT_LEADER, 11, version);
+        leader.tick(0);
+        assert_eq!((leader.raft().log().last_index(), leader.required_version()), (last_index, V1));
+    }
+}
+
+/// A leader of an earlier build may have appended the entry.
+#[test]
+#[should_panic(expected = "does not support cluster version 6")]
+fn no_entry_is_executed_at_an_unreleased_version() {
+    let raise = Control::RaiseVersion(ClusterVersion(5));
+    StateMachine::default().apply_control(1, 1, &raise, &mut Vec::new());
 }
 
 /// It may have been stopped to be rolled back.
 #[test]
 fn a_member_that_is_down_keeps_the_version_from_rising() {
     let mut leader = upgraded_leader_of_three();
-    connect(&mut leader, LEADER, 10, V2);
+    connect(&mut leader, LEADER, 10, V6);
     leader.disconnected(LEADER, ConnectionId(10));
-    connect(&mut leader, NEXT_LEADER, 11, V2);
+    connect(&mut leader, NEXT_LEADER, 11, V6);
     assert_eq!(raises(&leader), 0);
-    connect(&mut leader, LEADER, 12, V2);
+    connect(&mut leader, LEADER, 12, V6);
     assert_eq!(raises(&leader), 1);
 }
 
@@ -77,7 +97,7 @@ fn an_uncommitted_removal_does_not_raise_the_version() {
         let raft = vec![Message::AppendEntriesReply(reply)];
         leader.step(LEADER, Messages { raft, gateway: Vec::new() });
     };
-    connect(&mut leader, LEADER, 10, V2);
+    connect(&mut leader, LEADER, 10, V6);
     connect(&mut leader, NEXT_LEADER, 11, V1);
     acknowledge_all(&mut leader);
     leader.remove_server(NEXT_LEADER).expect("the no-op is committed");
@@ -90,21 +110,21 @@ fn an_uncommitted_removal_does_not_raise_the_version() {
 fn an_old_server_that_is_connected_already_is_sent_nothing() {
     let (mut leader, mut machine) = single_leader();
     connect(&mut leader, LEADER, 1, V1);
-    leader.support_version(V2);
+    leader.support_version(V6);
     leader.tick(0);
     drain(&mut leader, &mut machine);
-    assert_eq!(machine.cluster().version(), V2, "a server that is not a member does not count");
+    assert_eq!(machine.cluster().version(), V6, "a server that is not a member does not count");
     leader.add_server(LEADER).expect("no other change is under way");
     (0..5).for_each(|_| leader.tick(0));
     assert!(!leader.has_messages(LEADER) && leader.take_messages(LEADER).is_empty());
-    connect(&mut leader, LEADER, 2, V2);
+    connect(&mut leader, LEADER, 2, V6);
     assert!(!leader.take_messages(LEADER).is_empty());
 }
 
 #[test]
 fn a_restarted_server_requires_the_version_before_it_has_applied_its_log() {
     let (mut leader, mut machine) = single_leader();
-    leader.support_version(V2);
+    leader.support_version(V6);
     leader.tick(0);
     drain(&mut leader, &mut machine);
     let mut recovered = Recovered::default();
@@ -112,8 +132,8 @@ fn a_restarted_server_requires_the_version_before_it_has_applied_its_log() {
     recovered.entries = leader.raft().log().slice(Index(1), usize::MAX);
 
     let (mut restarted, mut machine) = (server_with(US, 1, recovered), StateMachine::default());
-    restarted.support_version(V2);
-    assert_eq!((restarted.cluster().version(), restarted.required_version()), (V1, V2));
+    restarted.support_version(V6);
+    assert_eq!((restarted.cluster().version(), restarted.required_version()), (V1, V6));
     while !restarted.raft().is_leader() {
         restarted.tick(0);
         drain(&mut restarted, &mut machine);
@@ -125,17 +145,17 @@ fn a_restarted_server_requires_the_version_before_it_has_applied_its_log() {
 #[test]
 fn a_raise_that_is_not_stored_does_not_hide_the_one_in_the_log() {
     let mut follower = follower_of_three();
-    follower.support_version(V2);
+    follower.support_version(V6);
     for (term, prev) in [(1, EntryId::ZERO), (2, EntryId::new(Term(2), Index(5)))] {
         let payload =
-            Payload::Command(Command(encoding::encode_control(&Control::RaiseVersion(V2))));
+            Payload::Command(Command(encoding::encode_control(&Control::RaiseVersion(V6))));
         let id = EntryId::new(Term(term), prev.index.next());
         let entries = vec![Entry { id, stamp: Timestamp(1), payload }];
         let (term, leader_commit, round) = (id.term, Index::ZERO, HeartbeatSeq(0));
         let request = AppendEntries { term, prev, leader_commit, round, entries };
         let raft = vec![Message::AppendEntries(request)];
         follower.step(LEADER, Messages { raft, gateway: Vec::new() });
-        assert!(follower.log_has_version(V2), "in term {term}");
+        assert!(follower.log_has_version(V6), "in term {term}");
     }
 }
 
@@ -143,27 +163,27 @@ fn a_raise_that_is_not_stored_does_not_hide_the_one_in_the_log() {
 #[test]
 fn a_raise_that_a_snapshot_has_replaced_is_not_in_the_log() {
     let mut follower = follower_of_three();
-    follower.support_version(V2);
+    follower.support_version(V6);
     let append = |term, entries| {
         let (prev, leader_commit, round) = (EntryId::ZERO, Index::ZERO, HeartbeatSeq(0));
         let request = AppendEntries { term: Term(term), prev, leader_commit, round, entries };
         Messages { raft: vec![Message::AppendEntries(request)], gateway: Vec::new() }
     };
-    let payload = Payload::Command(Command(encoding::encode_control(&Control::RaiseVersion(V2))));
+    let payload = Payload::Command(Command(encoding::encode_control(&Control::RaiseVersion(V6))));
     let raise = Entry { id: EntryId::new(Term(1), Index(1)), stamp: Timestamp(1), payload };
     follower.step(LEADER, append(1, vec![raise]));
     follower.step(NEXT_LEADER, append(2, Vec::new()));
-    assert!(follower.log_has_version(V2));
+    assert!(follower.log_has_version(V6));
 
     let snapshot = SnapshotId { last: EntryId::new(Term(2), Index(5)), stamp: Timestamp(5) };
     let members = follower.raft().membership().clone();
     assert!(follower.snapshot_installed(SnapshotTransferId(0), snapshot, members, 100));
-    assert!(!follower.log_has_version(V2));
+    assert!(!follower.log_has_version(V6));
 }
 
 #[test]
 fn a_snapshot_keeps_the_version_and_names_it_as_its_encoding() {
-    for version in (1..=ClusterVersion::LATEST.0).map(ClusterVersion) {
+    for version in [V1, V6] {
         let mut machine = StateMachine::default();
         machine.apply_control(1, 1, &Control::RaiseVersion(version), &mut Vec::new());
         let mut restore = snapshot::Restore::default();
@@ -181,5 +201,5 @@ fn a_snapshot_keeps_the_version_and_names_it_as_its_encoding() {
 /// A peer could otherwise raise the version by forwarding the entry as a client's write.
 #[test]
 fn a_control_entry_is_not_a_valid_request() {
-    assert!(encoding::check(&encoding::encode_control(&Control::RaiseVersion(V2))).is_err());
+    assert!(encoding::check(&encoding::encode_control(&Control::RaiseVersion(V6))).is_err());
 }

@@ -15,7 +15,7 @@ use raft_server::server::{Messages, Server};
 use crate::cluster::{Cluster, exchange};
 use crate::support::*;
 
-const V3: ClusterVersion = ClusterVersion::V3;
+const V6: ClusterVersion = ClusterVersion::V6;
 
 fn create(name: &str) -> ByteView {
     encoding::encode_user_change(&UserChange::Set { name: name.into(), rules: Vec::new() }, 0)
@@ -39,22 +39,22 @@ fn report_versions(server: &mut Server, version: ClusterVersion) {
 }
 
 #[test]
-fn a_leader_appends_nothing_of_version_3_before_it_has_raised_the_version() {
+fn a_leader_appends_nothing_of_version_6_before_it_has_raised_the_version() {
     let with_revision = encoding::encode_as(&Command::Flush.into(), 5);
     for command in [create("ana"), with_revision] {
         let mut leader = leader_of_three();
-        leader.support_version(V3);
-        report_versions(&mut leader, ClusterVersion::V2);
-        let at_version_2 = leader.raft().log().last_index();
+        leader.support_version(V6);
+        report_versions(&mut leader, ClusterVersion::V1);
+        let at_version_1 = leader.raft().log().last_index();
         let commands = vec![tagged(ByteView::new(&command), 1)];
         let forward = GatewayMessage::Forward { incarnation: 1, attempt: 1, part: 0, commands };
         leader.step(LEADER, Messages { raft: Vec::new(), gateway: vec![forward] });
         leader.submit([(ALICE, Slot(0), request(command))]);
-        assert_eq!(leader.raft().log().last_index(), at_version_2);
+        assert_eq!(leader.raft().log().last_index(), at_version_1);
 
-        report_versions(&mut leader, V3);
-        let entries = leader.raft().log().slice(at_version_2.next(), usize::MAX);
-        let raise = types::Command(encoding::encode_control(&Control::RaiseVersion(V3)));
+        report_versions(&mut leader, V6);
+        let entries = leader.raft().log().slice(at_version_1.next(), usize::MAX);
+        let raise = types::Command(encoding::encode_control(&Control::RaiseVersion(V6)));
         assert_eq!((entries.len(), &entries[0].payload), (2, &Payload::Command(raise)));
         assert!(leader.check_users_supported().is_err(), "that entry may be overwritten");
     }
@@ -79,8 +79,8 @@ fn users_can_be_changed_while_the_store_is_full_or_the_disk_is_low() {
 fn a_server_learns_when_its_peers_have_applied_a_change() {
     let mut cluster = Cluster::losing(usize::MAX);
     for (server, _) in &mut cluster.servers {
-        server.support_version(V3);
-        report_versions(server, V3);
+        server.support_version(V6);
+        report_versions(server, V6);
     }
     cluster.tick();
     let leader = cluster.servers.iter().position(|it| it.0.raft().is_leader()).expect("a leader");
@@ -108,7 +108,7 @@ fn recovered_users_stand_in_until_their_entries_are_applied_or_overwritten() {
         stamp: Timestamp(1),
         payload,
     };
-    let raise = types::Command(encoding::encode_control(&Control::RaiseVersion(V3)));
+    let raise = types::Command(encoding::encode_control(&Control::RaiseVersion(V6)));
     let commands =
         [raise, tagged(create("ana"), 1), tagged(create("bob"), 2), tagged(create("cy"), 3)];
     let mut log = Recovered::default();

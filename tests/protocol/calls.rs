@@ -78,7 +78,7 @@ fn every_kind_of_request_goes_to_the_selected_database() {
 #[test]
 fn database_0_and_older_commands_need_no_new_kind_of_entry() {
     let mut session = Server::default().session;
-    session.set_cluster_version(ClusterVersion::V5);
+    session.set_cluster_version(ClusterVersion::V6);
     session.push(b"SET k v\nONCE me 1 INCR n\nMULTI\nGET k\nSELECT 0\nEXEC\n");
     let steps: Vec<Step> = std::iter::from_fn(|| session.next()).map(|it| it.step).collect();
     let is_write = |step: &&Step| matches!(step, Step::Execute(ClientRequest::Write(_)));
@@ -86,9 +86,9 @@ fn database_0_and_older_commands_need_no_new_kind_of_entry() {
 }
 
 #[test]
-fn below_version_5_no_call_and_no_other_database_leaves_the_session() {
+fn below_version_6_no_call_and_no_other_database_leaves_the_session() {
     let mut server = Server::default();
-    let upgrade = |name: &str| format!("-ERR this {name} needs cluster version 5");
+    let upgrade = |name: &str| format!("-ERR this {name} needs cluster version 6");
     expect(
         &mut server,
         &[
@@ -109,11 +109,11 @@ fn below_version_5_no_call_and_no_other_database_leaves_the_session() {
 }
 
 #[test]
-fn below_version_5_no_write_is_too_large_for_an_older_server() {
+fn below_version_6_no_write_is_too_large_for_an_older_server() {
     let mut server = Server::with_limits(Limits::default());
     for line in ["SETRANGE k 16000000 x\n", "ONCE me 1 SETRANGE k 16000000 x\n"] {
         let reply = server.call(line);
-        assert!(reply.starts_with("-TOOBIG") && reply.contains("cluster version 5"), "{reply}");
+        assert!(reply.starts_with("-TOOBIG") && reply.contains("cluster version 6"), "{reply}");
     }
 }
 

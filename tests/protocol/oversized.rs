@@ -83,15 +83,14 @@ fn a_header_just_above_a_default_limit_is_refused_with_the_name_of_the_setting()
 
 /// Such a server accepts frames and snapshot items of 16 MiB, and no more.
 #[test]
-fn nothing_too_large_for_a_member_of_version_4_is_proposed() {
+fn nothing_too_large_for_a_member_of_version_1_is_proposed() {
     let mut server = Server::with_limits(Limits::default());
-    server.session.set_cluster_version(ClusterVersion::V4);
     let mut call = |words: &[&str]| {
         server.receive(&crate::server::array(words));
         String::from_utf8_lossy(&std::mem::take(&mut server.output)).into_owned()
     };
     let (half, last_offset) = ("x".repeat(8 << 20), ((15 << 20) - 1).to_string());
-    let refusal = "-TOOBIG a write of more than 15728640 bytes needs cluster version 5";
+    let refusal = "-TOOBIG a write of more than 15728640 bytes needs cluster version 6";
     assert!(call(&["MSET", "a", &half, "b", &half]).starts_with(refusal));
     assert!(call(&["SETRANGE", "a", &last_offset, "xx"]).starts_with(refusal));
     assert_eq!(call(&["MULTI"]), "+OK\r\n");
@@ -101,5 +100,5 @@ fn nothing_too_large_for_a_member_of_version_4_is_proposed() {
 
     assert_eq!(call(&["SETRANGE", "a", &last_offset, "x"]), ":15728640\r\n");
     let reply = call(&["APPEND", "a", "x"]);
-    assert!(reply.starts_with("-TOOBIG") && reply.contains("cluster version 4"), "{reply}");
+    assert!(reply.starts_with("-TOOBIG") && reply.contains("cluster version below 6"), "{reply}");
 }

@@ -62,9 +62,9 @@ impl Server {
         }
     }
 
-    /// Raises the cluster version to 5. That takes one entry.
+    /// Raises the cluster version to 6. That takes one entry.
     pub fn upgrade(&mut self) {
-        self.upgrade_to(ClusterVersion::V5);
+        self.upgrade_to(ClusterVersion::V6);
     }
 
     pub fn upgrade_to(&mut self, version: ClusterVersion) {

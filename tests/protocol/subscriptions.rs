@@ -68,7 +68,6 @@ fn in_resp3_messages_are_pushes_and_every_command_works() {
 #[test]
 fn below_version_6_only_sentinel_has_channels() {
     let server = &mut Server::default();
-    server.session.set_cluster_version(ClusterVersion::V5);
     for request in ["SUBSCRIBE +sdown news", "SUBSCRIBE *", "PSUBSCRIBE * news.*", "PUBLISH a b"] {
         assert!(call(server, request).contains("needs cluster version 6"), "{request}");
     }

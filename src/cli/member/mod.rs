@@ -226,7 +226,7 @@ impl Context {
         let version = view.report.cluster_version;
         if view.report.election_timeout_ms.is_none() && version < 4 {
             return Err(self.cluster.refusal(&format!(
-                "this needs cluster version 4, and the cluster has {version}: upgrade all servers \
+                "this needs cluster version 6, and the cluster has {version}: upgrade all servers \
                  first, or use `init --join` and RAFT ADD"
             )));
         }

@@ -16,8 +16,8 @@
 //! A [`Control`] entry belongs to no request. Its header is all zeros, and is followed by the byte
 //! `0x7f` and the `Control`. No gateway can forward such a command, because [`check`] rejects it.
 //!
-//! From cluster version 3, a revision may precede the write, and a change to the users may take its
-//! place: see `encoding/users.rs`. From version 5, so may a proposal: see `encoding/proposal.rs`.
+//! From cluster version 6, a revision may precede the write, and a change to the users or a
+//! proposal may take its place: see `encoding/users.rs` and `encoding/proposal.rs`.
 
 mod bounded;
 mod compat;

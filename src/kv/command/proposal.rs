@@ -1,4 +1,4 @@
-//! Requests as of cluster version 5: calls by name, and numbered databases.
+//! Requests as of cluster version 6: calls by name, and numbered databases.
 //!
 //! [`Command`], [`Query`] and [`Write`] are closed sets. The types here contain them, and add the
 //! [`Call`], which can name any command of the [data types](crate::kv::types). A [`Proposal`] that

@@ -5,8 +5,8 @@ use super::{
     ScriptSource, Statement, Write,
 };
 use crate::limits::{
-    SCAN_KEYS_MAX, SMALL_SCRIPT_ARGUMENT_BYTES_MAX, V4_KEY_BYTES_MAX, V4_REPLY_BYTES_MAX,
-    V4_VALUE_BYTES_MAX,
+    SCAN_KEYS_MAX, SMALL_SCRIPT_ARGUMENT_BYTES_MAX, V1_KEY_BYTES_MAX, V1_REPLY_BYTES_MAX,
+    V1_VALUE_BYTES_MAX,
 };
 
 /// Estimated fixed size of a command or query, excluding its keys and values.
@@ -103,7 +103,7 @@ impl Command {
             // This is how a lock holder renews its lease, which must work when space is short. Lock
             // tokens are small; a large value would use up the log space that deletions need.
             Command::Set { value, condition: Condition::IfEqual(old), .. } => {
-                value != old || value.len() > V4_KEY_BYTES_MAX
+                value != old || value.len() > V1_KEY_BYTES_MAX
             }
             Command::Set { .. }
             | Command::Append { .. }
@@ -166,9 +166,9 @@ impl Query {
                 let is_known = (*start < 0) == (*end < 0);
                 let bytes = end.saturating_sub(*start).saturating_add(1).max(0);
                 let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-                if is_known { bytes.min(V4_VALUE_BYTES_MAX) } else { V4_VALUE_BYTES_MAX }
+                if is_known { bytes.min(V1_VALUE_BYTES_MAX) } else { V1_VALUE_BYTES_MAX }
             }
-            Query::Keys { .. } => V4_REPLY_BYTES_MAX,
+            Query::Keys { .. } => V1_REPLY_BYTES_MAX,
             Query::Range { pairs_max, .. } => {
                 RangeLimit::of(*pairs_max).returned_max() * 2 * ITEM_BYTES
             }

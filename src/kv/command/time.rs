@@ -24,7 +24,7 @@ impl Query {
 impl Outcome {
     /// The error of TIME in a cluster whose leader has never set the time of day.
     pub const NO_TIME_OF_DAY: Outcome = Outcome::Text(
-        "TIME needs cluster version 2, and the cluster is at version 1: upgrade every server; \
+        "TIME needs cluster version 6, and the cluster is at version 1: upgrade every server; \
          STATUS shows which are left",
     );
 

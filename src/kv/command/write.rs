@@ -243,7 +243,7 @@ pub enum Write {
     ///
     /// The operations run in isolation, and a failing one does not roll back the others. An
     /// operation whose outcome does not fit in the reply is not executed: `ReplyTooBig`. From
-    /// cluster version 2 on, a transaction that would create or process too many bytes is not
+    /// cluster version 6 on, a transaction that would exceed its budget is not
     /// executed at all: `TooBig`.
     Transaction {
         /// The watched keys.

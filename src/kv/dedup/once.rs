@@ -8,11 +8,11 @@
 //!
 //! Memory is bounded. A client is evicted after a day of log time without use, and the least
 //! recently used one is evicted when there are too many clients or bytes. Its replies are then
-//! gone, but from cluster version 2 on its last sequence number is kept far longer (`evicted.rs`),
+//! gone, but from cluster version 6 on its last sequence number is kept far longer (`evicted.rs`),
 //! so a retry is still not executed. A client of which nothing remains is unknown. Its sequence
 //! number 1 must execute, or there could be no new clients, and any other gets an error.
 //!
-//! From version 5 a reply can be as large as the whole table. Clients with a large reply therefore
+//! From version 6 a reply can be as large as the whole table. Clients with a large reply therefore
 //! have a limit of their own, and evict only each other.
 //!
 //! The table depends only on the entries and their timestamps, and is part of the replicated state.
@@ -278,7 +278,7 @@ impl OnceTable {
     }
 
     fn is_over_limit(&self, version: ClusterVersion) -> bool {
-        let exempt_bytes = if version >= ClusterVersion::V5 { self.large_bytes } else { 0 };
+        let exempt_bytes = if version >= ClusterVersion::V6 { self.large_bytes } else { 0 };
         self.clients.len() > ONCE_CLIENTS_MAX
             || self.bytes - exempt_bytes > ONCE_BYTES_MAX && self.clients.len() > 1
     }
@@ -308,7 +308,7 @@ impl OnceTable {
 
     fn evict(&mut self, name: &Bytes, version: ClusterVersion) {
         let client = self.remove(name).expect("every name belongs to a client");
-        if version >= ClusterVersion::V2 {
+        if version >= ClusterVersion::V6 {
             self.evicted.insert(name, client.last);
         }
     }

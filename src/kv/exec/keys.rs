@@ -121,9 +121,9 @@ impl Store {
         }
     }
 
-    /// Below cluster version 5 this takes time for each key, and is therefore bounded.
+    /// Below cluster version 6 this takes time for each key, and is therefore bounded.
     pub(super) fn flush(&mut self, entry: &mut EntryContext<'_>) -> Outcome {
-        if entry.version < ClusterVersion::V5 && self.len() > FLUSHED_KEYS_MAX {
+        if entry.version < ClusterVersion::V6 && self.len() > FLUSHED_KEYS_MAX {
             return Outcome::TooMany { keys_max: FLUSHED_KEYS_MAX };
         }
         self.clear(entry);

@@ -48,7 +48,7 @@ pub(super) fn page<'a>(
     if work_left == 0 {
         return too_many();
     }
-    let is_old = version < ClusterVersion::V5;
+    let is_old = version < ClusterVersion::V6;
     let work_max = count.clamp(1, if is_old { SCAN_KEYS_MAX } else { SCAN_COUNT_MAX });
     let (mut work_done, mut bytes) = (0, 0);
     let mut charge = |cost: PageCharge| {
@@ -115,7 +115,7 @@ pub(super) fn matching<'a>(
     pattern: &Bytes,
     context: &mut QueryContext,
 ) -> Outcome {
-    let is_old = context.version < ClusterVersion::V5;
+    let is_old = context.version < ClusterVersion::V6;
     let glob = glob::Pattern::new(pattern);
     let (mut keys, mut bytes) = (Vec::new(), 0);
     for (key, exists) in candidates {

@@ -2,7 +2,7 @@
 //!
 //! Raft's membership lists only the ids of the voters. The roster adds what operators would
 //! otherwise keep in a file on every host, and the servers that are about to join. It is part of
-//! the replicated state from cluster version 4 on, and only a leader changes it, with a
+//! the replicated state from cluster version 6 on, and only a leader changes it, with a
 //! [`RosterChange`] (`server/roster`). It follows the membership and never decides a majority.
 //!
 //! ```text
@@ -112,7 +112,7 @@ impl Roster {
         self.records.values()
     }
 
-    /// Whether there are no records, as is always the case below cluster version 4.
+    /// Whether there are no records, as is always the case below cluster version 6.
     pub fn is_empty(&self) -> bool {
         self.records.is_empty()
     }

@@ -9,23 +9,22 @@
 //! into items of up to 32 KiB, and a larger record gets an item of its own. The records are:
 //!
 //! 1. `Encoding`: the format version. Nothing else is interpreted before it is known.
-//! 2. `Header`: the applied index, the log time and the tombstone horizon. From cluster version 2
-//!    on, it is followed by `Cluster`: the [`ClusterState`](super::cluster::ClusterState).
-//!    From version 4 on, `Roster` comes next, with its records in the order of their places.
-//!    From version 3 on, `Users` follows, and then a `User` per user, in name order, and a
-//!    `UsersHistory` unless it is empty.
-//!    From version 6 on, `HasHadLease`, `Notifications` and `ScriptTime` follow, if used.
+//! 2. `Header`: the applied index, the log time and the tombstone horizon.
+//!    From cluster version 6 on, these follow: `Cluster`, which is the
+//!    [`ClusterState`](super::cluster::ClusterState); `Roster`, with its records in the order of
+//!    their places; `Users`, a `User` per user in name order, and a `UsersHistory` unless it is
+//!    empty; and `HasHadLease`, `Notifications` and `ScriptTime`, if used.
 //! 3. A `Pair` per key, in key order: value, version and deadline. Expired keys that are not yet
 //!    removed are included, because they are part of the state.
-//!    From version 5 on, a key can instead be a `Collection`, followed by an `Element`, `Field` or
-//!    `Scored` for each of its elements, in order. A large collection therefore spans many items.
-//!    From version 6 on, the collection can be a stream, with a `Stream` for each [`StreamPart`].
+//!    From version 6 on, a key can instead be a `Collection`, followed by an `Element`, `Field` or
+//!    `Scored` for each of its elements, in order, or by a `Stream` for each [`StreamPart`].
+//!    A large collection therefore spans many items.
 //! 4. A `Tombstone` per tombstone, in key order, and `Swapped` if SWAPDB has involved the database.
 //!    For each further database that has been used, `Database` follows, and 3 and 4 again.
-//!    From version 6 on, a `Script` per stored script follows, in the order of the digests.
+//!    Then a `Script` per stored script follows, in the order of the digests.
 //! 5. A `Server` per session, in server order, each followed by its `Range`s, ascending.
 //! 6. A `Client` per ONCE client, in name order, each followed by its cached `Reply`s, oldest
-//!    first. From cluster version 2 on, an `EvictedClient` follows for each that is remembered,
+//!    first. From cluster version 6 on, an `EvictedClient` follows for each that is remembered,
 //!    by generation and fingerprint.
 //! 7. `End`: marks the snapshot complete and holds the state hash.
 //!

@@ -17,7 +17,7 @@ pub(super) const ENCODING: u32 = ClusterVersion::LATEST.0;
 
 /// Whether this build can read the encoding.
 pub(super) fn is_supported(encoding: u32) -> bool {
-    (1..=ENCODING).contains(&encoding)
+    ClusterVersion(encoding).is_supported()
 }
 
 /// One record of a snapshot. Postcard encodes by position, so never reorder variants or fields.
@@ -153,11 +153,18 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// Whether encodings before 5 lack it. An element is left to the check of its collection.
-    pub(super) fn needs_encoding_5(&self) -> bool {
+    /// Whether encoding 1 has this record.
+    pub(super) fn is_in_encoding_1(&self) -> bool {
         match self {
-            Record::Collection(_) | Record::Database { .. } | Record::Swapped { .. } => true,
-            Record::Reply(reply) => reply.needs_encoding_5(),
+            Record::Encoding(_)
+            | Record::Header { .. }
+            | Record::Pair { .. }
+            | Record::Tombstone { .. }
+            | Record::Server { .. }
+            | Record::Range { .. }
+            | Record::Client { .. }
+            | Record::End { .. } => true,
+            Record::Reply(reply) => !reply.needs_encoding_6(),
             _ => false,
         }
     }

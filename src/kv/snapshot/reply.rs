@@ -69,7 +69,7 @@ impl<'a> From<&'a Outcome> for Reply<'a> {
 
 impl Reply<'_> {
     /// Whether encodings before 5 lack it.
-    pub(super) fn needs_encoding_5(&self) -> bool {
+    pub(super) fn needs_encoding_6(&self) -> bool {
         matches!(self, Reply::List { .. } | Reply::Mark(_) | Reply::Aborted)
     }
 }

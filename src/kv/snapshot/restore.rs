@@ -6,7 +6,6 @@ use super::keys::Keys;
 use super::record::{ByteSlice, ENCODING, Record, is_supported};
 use super::reply::ReplyBuilder;
 use crate::kv::cluster::{ClusterState, ClusterVersion};
-use crate::kv::collections::Form;
 use crate::kv::command::Notifications;
 use crate::kv::dedup::{OnceTable, Sessions};
 use crate::kv::machine::StateMachine;
@@ -14,11 +13,17 @@ use crate::kv::store::{Channels, Loader, ScriptTable, StoredScript};
 use crate::kv::users::Users;
 use crate::kv::validate::{Validation, ensure};
 
+const CONVERSION: &str =
+    ": to convert a backup, restore it with raft-server 0.1.1, serve it, and take a new backup";
+
 /// Why a state could not be restored from a snapshot's items.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum RestoreError {
     /// The snapshot uses an encoding that this version cannot read.
-    #[error("the state uses encoding {found}, but this version reads only 1 to {ENCODING}")]
+    #[error(
+        "the state uses encoding {found}, but this version reads only 1 and {ENCODING}{}",
+        if (2..6).contains(found) { CONVERSION } else { "" }
+    )]
     Encoding {
         /// The snapshot's encoding version.
         found: u32,
@@ -121,7 +126,7 @@ impl Restore {
         let is_consistent = self.encoding == self.cluster.version().0;
         ensure(is_consistent, "the encoding is not that of the cluster version")
             .map_err(damaged)?;
-        let has_users = self.cluster.version() >= ClusterVersion::V3;
+        let has_users = self.cluster.version() >= ClusterVersion::V6;
         ensure(self.users.is_some() == has_users, "the users do not match the cluster version")
             .map_err(damaged)?;
         let users = self.users.unwrap_or_default();
@@ -152,7 +157,7 @@ impl Restore {
         ensure(!self.keys.is_within_collection(), "a collection lacks elements")?;
         let is_reply = matches!(record, Record::Reply(_));
         ensure(is_reply || !self.reply.is_within_list(), "a reply lacks items")?;
-        ensure(self.encoding >= 5 || !record.needs_encoding_5(), "a record is too new")?;
+        ensure(self.encoding != 1 || record.is_in_encoding_1(), "a record is too new")?;
         self.key_record(record)
     }
 
@@ -169,7 +174,6 @@ impl Restore {
             }
             Record::Collection(head) => {
                 self.advance(Stage::Pairs)?;
-                ensure(self.encoding >= 6 || head.form != Form::Stream, "a record is too new")?;
                 self.keys.start_collection(head)
             }
             Record::Swapped { index } => {
@@ -211,13 +215,11 @@ impl Restore {
             }
             Record::Roster { revision, records } => {
                 self.begin(Stage::Cluster, Stage::Roster)?;
-                ensure(self.has_roster(), "this cluster version has no roster")?;
                 self.cluster.roster.load(revision, records)
             }
             Record::Users { was_ever_protected } => {
                 self.users = Some(Users::start_loading(was_ever_protected));
-                let before = if self.has_roster() { Stage::Roster } else { Stage::Cluster };
-                self.begin(before, Stage::Users)
+                self.begin(Stage::Roster, Stage::Users)
             }
             Record::User { name: ByteSlice(name), user } => {
                 self.advance(Stage::Users)?;
@@ -231,16 +233,15 @@ impl Restore {
             Record::HasHadLease => {
                 self.advance(Stage::Pairs)?;
                 self.cluster.has_had_lease = true;
-                ensure(self.encoding >= 6, "a record is too new")
+                Ok(())
             }
             Record::ScriptTime { unix_us } => {
                 self.advance(Stage::Pairs)?;
                 self.script_time_us = unix_us;
-                ensure(self.encoding >= 6, "a record is too new")
+                Ok(())
             }
             Record::Notifications { flags } => {
                 self.advance(Stage::Pairs)?;
-                ensure(self.encoding >= 6, "a record is too new")?;
                 let notifications = Notifications::from_bits(flags);
                 self.notifications = notifications.ok_or("a notification flag is unknown")?;
                 Ok(())
@@ -254,7 +255,6 @@ impl Restore {
         match record {
             Record::Script { digest, text: ByteSlice(text), status, since_ms } => {
                 self.advance(Stage::Scripts)?;
-                ensure(self.encoding >= 6, "a record is too new")?;
                 ensure(since_ms <= self.clock_ms, "a script's last use is in the future")?;
                 self.scripts.load(digest, StoredScript { text: text.into(), status, since_ms })
             }
@@ -278,14 +278,12 @@ impl Restore {
             }
             Record::EvictedClient { fingerprint, last } => {
                 self.advance(Stage::EvictedClients)?;
-                ensure(self.encoding > 1, "encoding 1 has no evicted clients")?;
                 let is_possible = (1..=self.applied_index).contains(&last);
                 ensure(is_possible, "a client's sequence number is out of range")?;
                 self.once.evicted.load(u64::from_le_bytes(fingerprint), last)
             }
             Record::Subscription { host, is_absent, subscription } => {
                 self.advance(Stage::Subscriptions)?;
-                ensure(self.encoding >= 6, "a record is too new")?;
                 self.channels.load(host, is_absent, &subscription)
             }
             Record::End { hash } => {
@@ -301,10 +299,6 @@ impl Restore {
         let is_past = horizon <= self.applied_index;
         ensure(is_past, "the tombstone horizon is beyond the applied index")?;
         Ok(Loader::new(self.applied_index, self.clock_ms, horizon))
-    }
-
-    fn has_roster(&self) -> bool {
-        self.cluster.version() >= ClusterVersion::V4
     }
 
     /// Enters a single-record stage, which must directly follow `before`.

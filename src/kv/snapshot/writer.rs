@@ -76,17 +76,14 @@ fn cluster_records(machine: &StateMachine) -> impl Iterator<Item = Record<'_>> {
         horizon: machine.store().tombstones().horizon(),
     };
     let version = machine.cluster.version();
-    let cluster = (version > ClusterVersion::V1).then(|| Record::Cluster(machine.cluster.clone()));
-    let roster = (version >= ClusterVersion::V4).then(|| {
+    let since_version_6 = (version >= ClusterVersion::V6).then(|| {
         let roster = machine.cluster.roster();
-        Record::Roster { revision: roster.revision(), records: roster.iter().cloned().collect() }
+        let (revision, records) = (roster.revision(), roster.iter().cloned().collect());
+        [Record::Cluster(machine.cluster.clone()), Record::Roster { revision, records }]
+            .into_iter()
+            .chain(user_records(&machine.users))
     });
-    let users = (version >= ClusterVersion::V3).then(|| user_records(&machine.users));
-    [Record::Encoding(version.0), header]
-        .into_iter()
-        .chain(cluster)
-        .chain(roster)
-        .chain(users.into_iter().flatten())
+    [Record::Encoding(version.0), header].into_iter().chain(since_version_6.into_iter().flatten())
 }
 
 /// Writes the keys and tombstones of a database. Returns the recomputed sum of the keys' hashes.

@@ -275,8 +275,8 @@ impl<'a> EntryContext<'a> {
         self.listed_keys_left = keys_left;
         let may_repeat = count > 0 && self.note_database();
         for (key, effect) in effects {
-            // Before version 5 a flush lists all its keys, however long.
-            if self.version >= ClusterVersion::V5 && key.len() > self.listed_bytes_left {
+            // Before version 6 a flush lists all its keys, however long.
+            if self.version >= ClusterVersion::V6 && key.len() > self.listed_bytes_left {
                 return self.record_gap();
             }
             self.listed_bytes_left = self.listed_bytes_left.saturating_sub(key.len());

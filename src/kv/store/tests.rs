@@ -48,7 +48,7 @@ fn list(elements: usize) -> Collection {
 /// Each kind of value replaces each other kind, with and without a deadline.
 #[test]
 fn the_hash_and_the_sizes_follow_every_write() {
-    let (mut applier, key) = (Applier::new(ClusterVersion::V5), Bytes::from("key"));
+    let (mut applier, key) = (Applier::new(ClusterVersion::V6), Bytes::from("key"));
     applier.fill(3, None);
     let lengths = [None, Some(0), Some(33), Some(600), Some(700)];
     for length in lengths.iter().flat_map(|old| lengths.iter().flat_map(move |new| [old, new])) {
@@ -84,7 +84,7 @@ fn a_large_collection_is_set_aside_however_it_is_removed() {
     ];
     for (collection, is_large) in [(list(3000), true), (list(3), false)] {
         for (now_ms, remove) in removals {
-            let (mut applier, key) = (Applier::new(ClusterVersion::V5), Bytes::from("key"));
+            let (mut applier, key) = (Applier::new(ClusterVersion::V6), Bytes::from("key"));
             applier
                 .apply(0, |it, entry| it.put_collection(entry, &key, collection.clone(), Some(9)));
             assert_eq!(applier.apply(now_ms, |store, entry| remove(store, entry, key)), is_large);
@@ -95,12 +95,12 @@ fn a_large_collection_is_set_aside_however_it_is_removed() {
 
 /// WATCH compares `last_modified` with the index at which it read the key.
 #[test]
-fn only_a_large_flush_at_version_5_modifies_absent_keys() {
+fn only_a_large_flush_at_version_6_modifies_absent_keys() {
     for (version, keys, raises_horizon) in [
-        (ClusterVersion::V5, 0, false),
-        (ClusterVersion::V5, FLUSH_TOMBSTONES_MAX, false),
-        (ClusterVersion::V5, FLUSH_TOMBSTONES_MAX + 1, true),
-        (ClusterVersion::V4, FLUSH_TOMBSTONES_MAX + 1, false),
+        (ClusterVersion::V6, 0, false),
+        (ClusterVersion::V6, FLUSH_TOMBSTONES_MAX, false),
+        (ClusterVersion::V6, FLUSH_TOMBSTONES_MAX + 1, true),
+        (ClusterVersion::V1, FLUSH_TOMBSTONES_MAX + 1, false),
     ] {
         let mut applier = Applier::new(version);
         applier.fill(keys, None);
@@ -116,7 +116,7 @@ fn only_a_large_flush_at_version_5_modifies_absent_keys() {
 
 #[test]
 fn keys_with_one_deadline_expire_at_once_and_are_removed_in_key_order() {
-    let mut applier = Applier::new(ClusterVersion::V5);
+    let mut applier = Applier::new(ClusterVersion::V6);
     applier.fill(300, Some(5));
     applier.apply(4, |store, entry| store.set_deadline(entry, b"0", Some(6)));
     applier.apply(5, |_, _| {});

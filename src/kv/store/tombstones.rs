@@ -52,7 +52,7 @@ impl Tombstones {
         self.by_index.insert((index, KeyBytes::clone(key.name())));
         self.by_key.insert(key, index);
         let bytes_max =
-            if version >= ClusterVersion::V5 { TOMBSTONE_BYTES_MAX } else { usize::MAX };
+            if version >= ClusterVersion::V6 { TOMBSTONE_BYTES_MAX } else { usize::MAX };
         while self.by_key.len() > TOMBSTONES_MAX || self.bytes > bytes_max {
             self.prune_oldest();
         }
@@ -159,11 +159,11 @@ mod tests {
     fn pruning_raises_the_horizon() {
         let mut tombstones = Tombstones::default();
         for number in 1..=TOMBSTONES_MAX {
-            tombstones.record(key(number), number as u64, ClusterVersion::V5);
+            tombstones.record(key(number), number as u64, ClusterVersion::V6);
         }
         assert_eq!(last_modified(&tombstones, &key(0)), 0);
         assert_eq!(last_modified(&tombstones, &key(1)), 1);
-        tombstones.record(key(0), TOMBSTONES_MAX as u64 + 1, ClusterVersion::V5);
+        tombstones.record(key(0), TOMBSTONES_MAX as u64 + 1, ClusterVersion::V6);
         assert_eq!(tombstones.by_key.len(), TOMBSTONES_MAX);
         assert_eq!(last_modified(&tombstones, &key(1)), 1, "now taken from the horizon");
         assert_eq!(tombstones.last_modified(&Key::new(b"never seen")), 1);
@@ -179,7 +179,7 @@ mod tests {
         let mut tombstones = Tombstones::default();
         let many = TOMBSTONES_PRUNED_PER_ENTRY_MAX + 1;
         for number in 0..many {
-            tombstones.record(key(number), 7, ClusterVersion::V5);
+            tombstones.record(key(number), 7, ClusterVersion::V6);
         }
         tombstones.prune(7 + TOMBSTONE_SPAN_ENTRIES);
         assert_eq!(tombstones.by_key.len(), many);
@@ -188,18 +188,18 @@ mod tests {
         check_sum(&tombstones);
         tombstones.prune(9 + TOMBSTONE_SPAN_ENTRIES);
         assert_eq!((tombstones.by_key.len(), tombstones.by_index.len()), (0, 0));
-        tombstones.record(key(1), 7, ClusterVersion::V5);
+        tombstones.record(key(1), 7, ClusterVersion::V6);
         assert!(tombstones.by_key.is_empty(), "the horizon covers it");
     }
 
     #[test]
-    fn long_keys_are_pruned_by_size_from_version_5_on() {
+    fn long_keys_are_pruned_by_size_from_version_6_on() {
         let long = |number: u8| Key::new(KeyBytes::from(vec![number; TOMBSTONE_BYTES_MAX / 2]));
         let mut tombstones = Tombstones::default();
-        (1..=3).for_each(|at| tombstones.record(long(at), at.into(), ClusterVersion::V4));
+        (1..=3).for_each(|at| tombstones.record(long(at), at.into(), ClusterVersion::V1));
         assert_eq!((tombstones.by_key.len(), tombstones.horizon), (3, 0));
         tombstones.remove(&Key::new(long(3).name()));
-        tombstones.record(long(4), 4, ClusterVersion::V5);
+        tombstones.record(long(4), 4, ClusterVersion::V6);
         assert_eq!((tombstones.by_key.len(), tombstones.horizon), (2, 1));
         assert_eq!(tombstones.bytes, TOMBSTONE_BYTES_MAX);
     }

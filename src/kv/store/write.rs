@@ -168,7 +168,7 @@ impl Store {
     /// Deletes every key. The keys leave tombstones, and one that had already expired does not
     /// count as modified for WATCH.
     ///
-    /// From cluster version 5 on, only a small store is cleared like that. Otherwise the horizon
+    /// From cluster version 6 on, only a small store is cleared like that. Otherwise the horizon
     /// rises to this entry, which takes constant time. Every key then counts as modified, even one
     /// that did not exist.
     pub(in crate::kv) fn clear(&mut self, entry: &mut EntryContext<'_>) {
@@ -176,7 +176,7 @@ impl Store {
         entry.record_flush(self.table.len(), keys());
         let is_small = self.table.len() <= FLUSH_TOMBSTONES_MAX
             && keys().map(<[u8]>::len).sum::<usize>() <= FLUSH_TOMBSTONE_BYTES_MAX;
-        if entry.version >= ClusterVersion::V5 && !is_small {
+        if entry.version >= ClusterVersion::V6 && !is_small {
             let old = mem::replace(&mut self.tombstones, Tombstones::with_horizon(entry.index));
             return self.discard_keys(old);
         }

@@ -78,12 +78,12 @@ impl Arguments {
         at_most(self.word(), "bytes of the value", self.sizes.value_bytes, "value_bytes")
     }
 
-    /// The length to which APPEND and SETRANGE may grow a value. Below cluster version 5, every
+    /// The length to which APPEND and SETRANGE may grow a value. Below cluster version 6, every
     /// member must be able to put it in a snapshot.
     pub(crate) fn created_value_bytes_max(&self) -> u64 {
         match self.has_calls() {
             true => self.sizes.value_bytes as u64,
-            false => self.sizes.value_bytes.min(crate::limits::V4_ENTRY_BYTES_MAX) as u64,
+            false => self.sizes.value_bytes.min(crate::limits::V1_ENTRY_BYTES_MAX) as u64,
         }
     }
 
@@ -133,7 +133,7 @@ impl Arguments {
 
     /// Whether every server can execute calls.
     pub(crate) fn has_calls(&self) -> bool {
-        self.cluster_version >= ClusterVersion::V5
+        self.cluster_version >= ClusterVersion::V6
     }
 
     /// The command as a call, with its arguments as they were sent. Only their lengths are checked.

@@ -24,7 +24,7 @@ pub(crate) enum SyntaxError {
     ExpireTime {
         command: Option<&'static str>,
     },
-    /// A database other than 0, below cluster version 5.
+    /// A database other than 0, below cluster version 6.
     DatabaseIndex,
     /// An invalid SCAN cursor.
     Cursor,

@@ -2,7 +2,7 @@
 //!
 //! A form that [`Command`] and [`Query`] cannot express becomes a call, with its options in a fixed
 //! order. Where an older form means the same in a cluster that has only strings and database 0, it
-//! is used below cluster version 5.
+//! is used below cluster version 6.
 
 use super::arguments::{Arguments, is};
 use super::error::{SyntaxError, excerpt};

@@ -1,12 +1,15 @@
-//! Compares random writes and queries with the reference model as time advances.
+//! Compares random writes and queries with the simulator's reference model as time advances.
 
 use proptest::prelude::*;
 
-use super::model::{Model, Pair};
 use super::strategies::{query_of, write_of};
 use super::*;
+use crate::sim::check::ReferenceModel;
 
 const KEYS: [&str; 4] = ["", "a", "ab", "b"];
+
+/// How far the clock of a read is ahead of log time.
+const LATER_MS: u64 = 3;
 
 fn keys() -> BoxedStrategy<Bytes> {
     proptest::sample::select(KEYS.map(bytes).to_vec()).boxed()
@@ -23,12 +26,31 @@ fn has_scan(write: &Write) -> bool {
 
 /// Makes the watches valid. The strategy does not know the length of the log, so its `seen_at` is
 /// taken as a distance from the end, and `existed` is looked up in the model of that time.
-fn look_back(write: &mut Write, past: &[Model]) {
+fn look_back(write: &mut Write, model: &ReferenceModel, index: u64) {
     let Write::Transaction { watches, .. } = write else { return };
     for watch in watches {
-        let seen_at = past.len().saturating_sub(1 + watch.seen_at as usize / 4);
-        watch.seen_at = seen_at as u64;
-        watch.existed = past[seen_at].pairs.iter().any(|pair| pair.key == watch.key);
+        watch.seen_at = index.saturating_sub(1 + watch.seen_at / 4);
+        let get = Query::Get { key: watch.key.clone() };
+        watch.existed = model.answer(&get, watch.seen_at) != Outcome::Nothing;
+    }
+}
+
+/// What the model says that a read returns, `LATER_MS` after the entry at `index`.
+fn expected(model: &ReferenceModel, query: &Query, index: u64) -> Outcome {
+    let ttl = |key: &Bytes| {
+        let format = DeadlineFormat::Milliseconds;
+        model.answer(&Query::TimeToLive { key: key.clone(), format }, index)
+    };
+    match query {
+        Query::TimeToLive { key, format } if let Outcome::Integer(ms @ 0..) = ttl(key) => {
+            let left_ms = i128::from((ms - LATER_MS as i64).max(0));
+            match format {
+                DeadlineFormat::Milliseconds => Outcome::Integer(left_ms as i64),
+                DeadlineFormat::Seconds => Outcome::Integer(((left_ms + 500) / 1000) as i64),
+                _ => model.answer(query, index),
+            }
+        }
+        _ => model.answer(query, index),
     }
 }
 
@@ -44,38 +66,37 @@ proptest! {
         ), 0..40),
         removed_max in 0..3_usize,
     ) {
-        let (mut machine, mut past) = (StateMachine::default(), vec![Model::default()]);
+        let (mut machine, mut model) = (StateMachine::default(), ReferenceModel::default());
         let mut mirror: std::collections::BTreeMap<Bytes, Bytes> = Default::default();
         let mut timestamp_ms = 0;
         for (index, (write, step_ms, query)) in (1_u64..).zip(steps) {
             // Sometimes the timestamp goes backwards, which log time must not.
             timestamp_ms = if step_ms == 11 { timestamp_ms / 2 } else { timestamp_ms + step_ms };
-            let mut model = past.last().expect("there is always one").clone();
-            model.advance(index, timestamp_ms);
+            model.append(timestamp_ms);
 
             let mut changes = Vec::new();
             let mut entry = machine.advance_to(index, timestamp_ms, removed_max, &mut changes);
             if let Some(mut write) = write.filter(|write| !has_scan(write)) {
-                look_back(&mut write, &past);
-                let expected = model.apply(&write);
+                look_back(&mut write, &model, index);
+                let expected = model.execute(&write);
                 prop_assert_eq!(machine.execute(&mut entry, 0, write.into()), expected);
             }
             machine.store().check();
             prop_assert_eq!(machine.state_hash(), machine.recomputed_hash());
 
-            let now_ms = machine.clock_ms() + 3;
+            let now_ms = machine.clock_ms() + LATER_MS;
             machine.prefetch_gets(KEYS.iter().map(|key| key.as_bytes()));
-            for key in KEYS {
-                let get = get(key);
-                let outcome = machine.query(&get, now_ms, V4_REPLY_BYTES_MAX);
-                prop_assert_eq!(outcome, model.query(&get, i128::from(now_ms)), "{}", get);
-            }
-            if !matches!(query, Query::Scan { .. }) {
-                let mut outcome = machine.query(&query, now_ms, V4_REPLY_BYTES_MAX);
+            let of_each_key = KEYS.map(bytes).into_iter().flat_map(|key| {
+                let format = DeadlineFormat::UnixMilliseconds;
+                let deadline = Query::TimeToLive { key: key.clone(), format };
+                [Query::Get { key: key.clone() }, Query::GetVersioned { key }, deadline]
+            });
+            for query in of_each_key.chain([query]).filter(|it| !matches!(it, Query::Scan { .. })) {
+                let mut outcome = machine.query(&query, now_ms, V1_REPLY_BYTES_MAX);
                 if let Outcome::Frozen(deferred) = outcome {
                     outcome = deferred.run();
                 }
-                prop_assert_eq!(outcome, model.query(&query, i128::from(now_ms)), "{}", query);
+                prop_assert_eq!(outcome, expected(&model, &query, index), "{}", query);
             }
 
             // Replaying the changes yields the same keys, except that expired ones may linger.
@@ -88,16 +109,12 @@ proptest! {
             }
             let mut live = mirror.clone();
             live.retain(|key, _| machine.store().get(key).is_some());
-            let expected = model.pairs.iter().map(|pair| (pair.key.clone(), pair.value.clone()));
-            prop_assert_eq!(live, expected.collect());
-            prop_assert!(removed_max == 0 || mirror.len() <= model.pairs.len() + 4);
-
-            for Pair { key, version, deadline_ms, .. } in &model.pairs {
-                let found = machine.store().get(key).expect("compared above");
-                prop_assert_eq!(found.version, *version);
-                prop_assert_eq!(found.deadline_ms.map(i128::from), *deadline_ms);
-            }
-            past.push(model);
+            let pairs = KEYS.iter().filter_map(|key| match model.answer(&get(key), index) {
+                Outcome::Value(value) => Some((bytes(key), value)),
+                _ => None,
+            });
+            prop_assert!(removed_max == 0 || mirror.len() <= live.len() + 4);
+            prop_assert_eq!(live, pairs.collect());
         }
     }
 }

@@ -59,14 +59,14 @@ fn a_reply_without_a_cursor_is_complete_or_an_error() {
     type Run = fn(&mut Server, Query) -> Outcome;
     for run in [Server::query as Run, in_transaction] {
         let count = |server: &mut Server, limit| pairs(run(server, range(bytes(""), limit)));
-        let mut large = fill(Server::at_version_2(), 100, 50_000);
+        let mut large = fill(Server::at_version_6(), 100, 50_000);
         assert_eq!(count(&mut large, RangeLimit::First(50)), Ok(50));
-        let too_big = Err(Outcome::ReplyTooBig { bytes_max: V4_REPLY_BYTES_MAX });
+        let too_big = Err(Outcome::ReplyTooBig { bytes_max: V1_REPLY_BYTES_MAX });
         assert_eq!(count(&mut large, RangeLimit::First(90)), too_big);
         assert_eq!(count(&mut large, RangeLimit::All), too_big);
 
         let keys_max = UNPAGED_RANGE_PAIRS_MAX;
-        let mut many = fill(Server::at_version_2(), keys_max, 1);
+        let mut many = fill(Server::at_version_6(), keys_max, 1);
         assert_eq!(count(&mut many, RangeLimit::All), Ok(keys_max));
         many.write(set("z", ""));
         assert_eq!(count(&mut many, RangeLimit::All), Err(Outcome::TooMany { keys_max }));
@@ -84,7 +84,7 @@ fn cursors_visit_every_key_once_whichever_limit_ends_a_page() {
         (2, RANGE_BYTES_MAX, 50, 2),
     ] {
         let expected = ((0..keys).map(name).map(Outcome::Value).collect(), pages);
-        for server in [Server::default(), Server::at_version_2()] {
+        for server in [Server::default(), Server::at_version_6()] {
             let mut server = fill(server, keys, value_bytes);
             assert_eq!(follow(pairs_max, |query| server.query(query)), expected);
             assert_eq!(follow(pairs_max, |query| in_transaction(&mut server, query)), expected);
@@ -94,7 +94,7 @@ fn cursors_visit_every_key_once_whichever_limit_ends_a_page() {
 
 #[test]
 fn a_long_run_of_expired_keys_does_not_look_like_the_end() {
-    let mut server = Server::at_version_2();
+    let mut server = Server::at_version_6();
     let expiring = (0..TRANSACTION_WORK_MAX + QUERY_WORK_MAX).map(|it| format!("k{it:05}"));
     let operations = expiring.map(|key| Operation::Command(set_for(&key, "", 5))).collect();
     server.write(Write::Transaction { watches: Vec::new(), operations });

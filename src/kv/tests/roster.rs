@@ -23,7 +23,7 @@ fn admit(server: u32, directory: Option<u64>, peer: &str) -> Control {
 
 #[test]
 fn an_id_is_admitted_once_and_the_id_of_a_place_never_decreases() {
-    let mut machine = at(ClusterVersion::V4);
+    let mut machine = at(ClusterVersion::V6);
     apply(&mut machine, Control::RecordDirectories(vec![(3002, 9)]));
     apply(&mut machine, admit(1002, Some(7), "a:2"));
     apply(&mut machine, Control::Roster(vec![RosterChange::Remove(1002)]));
@@ -47,7 +47,7 @@ fn an_id_is_admitted_once_and_the_id_of_a_place_never_decreases() {
 
 #[test]
 fn the_roster_is_hashed_and_saved_but_not_restored_into_a_new_cluster() {
-    let [mut machine, mut other] = [ClusterVersion::V4; 2].map(at);
+    let [mut machine, mut other] = [ClusterVersion::V6; 2].map(at);
     apply(&mut machine, admit(2, None, "a:2"));
     apply(&mut other, admit(2, None, "b:2"));
     assert_ne!(machine.state_hash(), other.state_hash());
@@ -64,8 +64,8 @@ fn the_roster_is_hashed_and_saved_but_not_restored_into_a_new_cluster() {
 }
 
 #[test]
-fn there_is_no_roster_below_version_4() {
-    let mut machine = at(ClusterVersion::V3);
+fn there_is_no_roster_at_version_1() {
+    let mut machine = at(ClusterVersion::V1);
     apply(&mut machine, admit(2, None, "a:2"));
     assert!(machine.cluster().roster().is_empty());
 }
@@ -74,7 +74,7 @@ fn there_is_no_roster_below_version_4() {
 /// had forwarded twice could execute twice.
 #[test]
 fn a_thousand_replacements_leave_a_few_bytes_each() {
-    let mut machine = at(ClusterVersion::V4);
+    let mut machine = at(ClusterVersion::V6);
     for server in (2..).step_by(1000).take(1000) {
         apply(&mut machine, admit(server, Some(u64::MAX - u64::from(server)), "a:2"));
         let mut write = encoding::encode(&Command::Delete { keys: Vec::new() }.into());

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 
 use super::*;
-use crate::limits::{QUERY_WORK_MAX, RANGE_PAIRS_MAX, SCAN_KEYS_MAX, V4_REPLY_BYTES_MAX};
+use crate::limits::{QUERY_WORK_MAX, RANGE_PAIRS_MAX, SCAN_KEYS_MAX, V1_REPLY_BYTES_MAX};
 
 fn page(
     server: &mut Server,
@@ -103,7 +103,7 @@ fn a_page_is_bounded() {
     let pairs = (0..QUERY_WORK_MAX).map(|number| (bytes(&format!("-{number}")), bytes("v")));
     server.write(Command::SetMany { pairs: pairs.collect(), if_absent: false });
     for (count, is_deferred) in [(QUERY_WORK_MAX, false), (QUERY_WORK_MAX + 1, true)] {
-        let outcome = server.machine.query(&scan(count), 0, V4_REPLY_BYTES_MAX);
+        let outcome = server.machine.query(&scan(count), 0, V1_REPLY_BYTES_MAX);
         assert_eq!(matches!(outcome, Outcome::Frozen(_)), is_deferred);
         assert_eq!(page(&mut server, 0, None, count).1.len(), count);
     }
@@ -160,7 +160,7 @@ fn keys_returns_every_match_or_an_error() {
     server.write(set("other", "v"));
     let keys = |server: &mut Server, pattern: &str| {
         let asked =
-            server.machine.query(&Query::Keys { pattern: bytes(pattern) }, 0, V4_REPLY_BYTES_MAX);
+            server.machine.query(&Query::Keys { pattern: bytes(pattern) }, 0, V1_REPLY_BYTES_MAX);
         assert!(matches!(asked, Outcome::Frozen(_)), "KEYS is always deferred");
         server.query(Query::Keys { pattern: bytes(pattern) })
     };
@@ -179,7 +179,7 @@ fn keys_returns_every_match_or_an_error() {
 
     // A deferred query sees the store as of its arrival.
     let outcome =
-        server.machine.query(&Query::Keys { pattern: bytes("o*") }, 0, V4_REPLY_BYTES_MAX);
+        server.machine.query(&Query::Keys { pattern: bytes("o*") }, 0, V1_REPLY_BYTES_MAX);
     server.write(Command::Flush);
     let Outcome::Frozen(deferred) = outcome else { panic!("KEYS is always deferred") };
     assert_eq!(deferred.run(), Outcome::List(vec![value("other")]));

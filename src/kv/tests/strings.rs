@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::limits::{
-    FLUSHED_KEYS_MAX, QUERY_WORK_MAX, RANGE_BYTES_MAX, RANGE_PAIRS_MAX, V4_REPLY_BYTES_MAX,
-    V4_VALUE_BYTES_MAX,
+    FLUSHED_KEYS_MAX, QUERY_WORK_MAX, RANGE_BYTES_MAX, RANGE_PAIRS_MAX, V1_REPLY_BYTES_MAX,
+    V1_VALUE_BYTES_MAX,
 };
 
 /// S99: all servers must agree on what an integer is and when it overflows.
@@ -38,12 +38,12 @@ fn append_stops_at_the_largest_value() {
     let append = |length| Command::Append {
         key: bytes("k"),
         value: Bytes::from(vec![b'x'; length]),
-        value_bytes_max: V4_VALUE_BYTES_MAX as u64,
+        value_bytes_max: V1_VALUE_BYTES_MAX as u64,
     };
-    let max = V4_VALUE_BYTES_MAX as i64;
-    assert_eq!(server.write(append(V4_VALUE_BYTES_MAX - 1)), Outcome::Integer(max - 1));
+    let max = V1_VALUE_BYTES_MAX as i64;
+    assert_eq!(server.write(append(V1_VALUE_BYTES_MAX - 1)), Outcome::Integer(max - 1));
     assert_eq!(server.write(append(1)), Outcome::Integer(max));
-    let too_big = Outcome::TooBig { bytes: V4_VALUE_BYTES_MAX + 1, bytes_max: V4_VALUE_BYTES_MAX };
+    let too_big = Outcome::TooBig { bytes: V1_VALUE_BYTES_MAX + 1, bytes_max: V1_VALUE_BYTES_MAX };
     assert_eq!(server.write(append(1)), too_big);
     assert_eq!(server.machine.store().get(&bytes("k")).map(|found| found.version), Some(2));
 }
@@ -152,9 +152,9 @@ fn large_replies_are_refused() {
     assert_eq!(range(&mut server, "", None, 0), 0);
 
     let mut mget = |keys| server.query(Query::GetMany { keys: vec![bytes("a"); keys] });
-    let keys_max = V4_REPLY_BYTES_MAX / half.len();
+    let keys_max = V1_REPLY_BYTES_MAX / half.len();
     assert!(matches!(mget(keys_max), Outcome::List(list) if list.len() == keys_max));
-    assert_eq!(mget(keys_max + 1), Outcome::ReplyTooBig { bytes_max: V4_REPLY_BYTES_MAX });
+    assert_eq!(mget(keys_max + 1), Outcome::ReplyTooBig { bytes_max: V1_REPLY_BYTES_MAX });
 
     for number in 0..RANGE_PAIRS_MAX + 1 {
         server.write(set(&format!("d{number}"), ""));
@@ -166,7 +166,7 @@ fn large_replies_are_refused() {
 #[test]
 fn a_range_returns_at_least_one_pair() {
     let mut server = Server::default();
-    server.write(set("k", &"x".repeat(V4_VALUE_BYTES_MAX)));
+    server.write(set("k", &"x".repeat(V1_VALUE_BYTES_MAX)));
     let query = Query::Range { from: bytes(""), to: None, pairs_max: 10 };
     assert!(matches!(server.query(query), Outcome::List(list) if list.len() == 2));
 }
@@ -213,7 +213,7 @@ fn a_range_over_many_expired_keys_is_deferred() {
     machine.execute(&mut entry, 0, Write::from(set("z", "v")).into());
     machine.advance_to(2, 10, 0, &mut changes);
     let query = Query::Range { from: bytes(""), to: None, pairs_max: 1 };
-    let Outcome::Frozen(deferred) = machine.query(&query, 0, V4_REPLY_BYTES_MAX) else {
+    let Outcome::Frozen(deferred) = machine.query(&query, 0, V1_REPLY_BYTES_MAX) else {
         panic!("the query is deferred")
     };
     assert_eq!(deferred.run(), Outcome::List(vec![value("z"), value("v")]));

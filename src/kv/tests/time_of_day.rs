@@ -25,7 +25,7 @@ impl Server {
 }
 
 fn with_offset(offset_ms: i64) -> Server {
-    let mut server = Server::at_version_2();
+    let mut server = Server::at_version_6();
     server.set_offset(offset_ms);
     server
 }
@@ -110,7 +110,7 @@ fn transactions_and_once_use_the_time_of_day() {
 /// Replaying an old entry must give the old result.
 #[test]
 fn deadlines_from_before_the_first_offset_stay_in_log_time() {
-    let mut server = Server::at_version_2();
+    let mut server = Server::at_version_6();
     assert_eq!(server.query(Query::time()), Outcome::NO_TIME_OF_DAY);
     server.write(set_until("k", 1001));
     server.set_offset(9000);

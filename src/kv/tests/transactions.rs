@@ -1,8 +1,7 @@
 //! MULTI, WATCH, and versions.
 
-use super::model::Model;
 use super::*;
-use crate::limits::{TOMBSTONE_SPAN_ENTRIES, TOMBSTONES_MAX, V4_REPLY_BYTES_MAX};
+use crate::limits::{TOMBSTONE_SPAN_ENTRIES, TOMBSTONES_MAX, V1_REPLY_BYTES_MAX};
 
 /// Includes every way for a key to change and still look the same.
 #[test]
@@ -195,7 +194,7 @@ fn the_reply_of_a_transaction_is_bounded() {
     let mut server = Server::default();
     let large = Bytes::from(vec![b'x'; 1024 * 1024]);
     server.write(Command::set(bytes("k"), large.clone(), Condition::Always));
-    let fitting = V4_REPLY_BYTES_MAX / large.len();
+    let fitting = V1_REPLY_BYTES_MAX / large.len();
     let mut operations = vec![Operation::Query(get("k")); fitting + 1];
     let set_and_get = Command::Set {
         key: bytes("k"),
@@ -208,13 +207,9 @@ fn the_reply_of_a_transaction_is_bounded() {
     operations.extend(commands.map(Operation::Command));
     operations.push(Operation::Query(Query::Length { key: bytes("k") }));
     let transaction = Write::Transaction { watches: Vec::new(), operations };
-    let mut model = Model::default();
-    model.apply(&Command::set(bytes("k"), large.clone(), Condition::Always).into());
-    let expected = model.apply(&transaction);
     let outcome = server.write(transaction);
-    assert_eq!(outcome, expected, "as in the model");
     let Outcome::List(list) = outcome else { panic!("the transaction commits") };
-    let too_big = Outcome::ReplyTooBig { bytes_max: V4_REPLY_BYTES_MAX };
+    let too_big = Outcome::ReplyTooBig { bytes_max: V1_REPLY_BYTES_MAX };
     assert!(list[..fitting].iter().all(|outcome| *outcome == Outcome::Value(large.clone())));
     let length = Outcome::Integer(large.len() as i64);
     assert_eq!(list[fitting..], [too_big.clone(), too_big.clone(), too_big, length]);

@@ -62,13 +62,6 @@ fn tagged(mut command: ByteView, serial: u64) -> ByteView {
 }
 
 impl Server {
-    fn at_version_3() -> Server {
-        let mut server = Server::default();
-        let raise = Control::RaiseVersion(ClusterVersion::V3);
-        server.machine.apply_control(1, 0, &raise, &mut server.changes);
-        server
-    }
-
     fn apply_new(&mut self, command: ByteView) -> Outcome {
         self.apply_new_at(0, command)
     }
@@ -104,7 +97,7 @@ impl Server {
 
 #[test]
 fn no_kind_of_request_is_executed_under_a_revoked_revision() {
-    let mut server = Server::at_version_3();
+    let mut server = Server::at_version_6();
     server.change(set_user("ana", "on nopass ~* +@all"));
     let old = server.revision("ana");
     assert_eq!(server.write_as(old, set("k", "1")), Outcome::Done);
@@ -124,7 +117,7 @@ fn no_kind_of_request_is_executed_under_a_revoked_revision() {
 
 #[test]
 fn a_recreated_user_does_not_inherit_the_requests_of_the_deleted_one() {
-    let mut server = Server::at_version_3();
+    let mut server = Server::at_version_6();
     server.change(set_user("ana", "on ~* +@all"));
     let (id, revision) = (server.user("ana").id(), server.revision("ana"));
     assert_eq!(server.change(delete_users(&["ana", "nobody", "ana"])), Outcome::Integer(1));
@@ -136,7 +129,7 @@ fn a_recreated_user_does_not_inherit_the_requests_of_the_deleted_one() {
 #[test]
 fn turning_authentication_on_revokes_the_requests_of_anonymous_clients() {
     for rule in [">secret", "off", "resetpass"] {
-        let mut server = Server::at_version_3();
+        let mut server = Server::at_version_6();
         server.change(set_user("default", rule));
         assert!(server.machine.users().requires_authentication());
         assert_eq!(server.write(set("k", "1")), UsersError::Revoked.into(), "{rule}");
@@ -145,7 +138,7 @@ fn turning_authentication_on_revokes_the_requests_of_anonymous_clients() {
 
 #[test]
 fn the_first_password_is_set_once_and_a_reset_always() {
-    let mut server = Server::at_version_3();
+    let mut server = Server::at_version_6();
     assert_eq!(server.change(UserChange::FirstPassword(password("one"))), Outcome::Done);
     assert_eq!(server.change(UserChange::FirstPassword(password("two"))), Outcome::Nothing);
     assert_eq!(server.user("default").passwords(), [password("one")]);
@@ -168,7 +161,7 @@ fn the_first_password_ends_revision_0_after_a_grace_period_or_at_a_revocation() 
     let write = || encoding::encode(&set("k", "1").into());
     let first = || encoding::encode_user_change(&UserChange::FirstPassword(password("one")), 0);
     for is_restricted in [false, true] {
-        let mut server = Server::at_version_3();
+        let mut server = Server::at_version_6();
         let recovered = server.machine.users_after([(2, START_MS, &tagged(first(), 2)[..])]);
         server.apply_new_at(START_MS, first());
         assert_eq!(*server.machine.users(), recovered);
@@ -187,7 +180,7 @@ fn the_first_password_ends_revision_0_after_a_grace_period_or_at_a_revocation() 
 #[test]
 fn a_reset_that_is_submitted_again_does_not_bring_its_password_back() {
     let reset = |salt| UserChange::ResetDefault(PasswordHash::new(1, [salt as u8; 16], [0; 32]));
-    let mut server = Server::at_version_3();
+    let mut server = Server::at_version_6();
     for salt in 0..=RESETS_REMEMBERED {
         assert_eq!(server.change(reset(salt)), Outcome::Done);
     }
@@ -199,8 +192,8 @@ fn a_reset_that_is_submitted_again_does_not_bring_its_password_back() {
 }
 
 #[test]
-fn a_change_below_version_3_is_not_executed() {
-    let mut server = Server::at_version_2();
+fn a_change_below_version_6_is_not_executed() {
+    let mut server = Server::default();
     assert_eq!(server.change(set_user("ana", "on")), UsersError::NeedsVersion.into());
     assert_eq!(*server.machine.users(), Users::default());
 }
@@ -213,7 +206,7 @@ fn duplicates_are_ignored_by_the_state_machine_and_by_a_restart() {
     let mut next_incarnation = encoding::encode(&set("k", "1").into());
     encoding::tag(&mut next_incarnation, RequestId { server: 1, incarnation: 2, serial: 1 }, 1);
     let log = [
-        encoding::encode_control(&Control::RaiseVersion(ClusterVersion::V3)),
+        encoding::encode_control(&Control::RaiseVersion(ClusterVersion::V6)),
         change("+get", 1),
         change("-get", 2),
         change("+get", 1),
@@ -235,7 +228,7 @@ fn duplicates_are_ignored_by_the_state_machine_and_by_a_restart() {
 }
 
 fn with_users() -> Server {
-    let mut server = Server::at_version_3();
+    let mut server = Server::at_version_6();
     server.change(set_user("ana", "on >one >two ~a:* %R~b:* &news +@read -keys +config|get"));
     server.change(set_user("default", ">secret"));
     server.change(set_user("ana", "-get"));
@@ -255,7 +248,7 @@ fn users_are_in_the_state_hash_the_snapshot_and_a_restored_cluster() {
     one.machine = round_trip(&one.machine);
     assert_eq!(
         (one.machine.users(), one.machine.cluster().version()),
-        (&users, ClusterVersion::V3)
+        (&users, ClusterVersion::V6)
     );
     assert_eq!(one.write_as(one.revision("ana"), set("a:1", "1")), Outcome::Done);
 }
@@ -267,7 +260,7 @@ fn users_are_counted_across_the_items_of_a_snapshot() {
         items(&server.machine).iter().all(|item| count.item(item));
         count.finish()
     };
-    let mut server = Server::at_version_3();
+    let mut server = Server::at_version_6();
     assert_eq!(count(&server), None);
     for number in 0..100 {
         server.change(set_user(&format!("user{number}"), &format!("~{}", "k".repeat(1000))));

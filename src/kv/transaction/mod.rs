@@ -16,7 +16,7 @@
 //! its budget starts by taking a copy-on-write view of the databases, and returns to it if so.
 
 mod estimate;
-mod version_4;
+mod version_1;
 
 use super::cluster::ClusterVersion;
 use super::command::{Database, Outcome, Statement, Watch};
@@ -48,8 +48,8 @@ impl Databases {
         statements: Vec<Statement>,
     ) -> Outcome {
         entry.merge_events();
-        if entry.version < ClusterVersion::V5 {
-            return self.select(entry, Database::FIRST).run_at_version_4(entry, statements);
+        if entry.version < ClusterVersion::V6 {
+            return self.select(entry, Database::FIRST).run_at_version_1(entry, statements);
         }
         let mut checkpoint = may_exceed_budget(self, &statements).then(|| self.clone());
         let mut execution = Execution::new(entry, self);

@@ -14,7 +14,7 @@ use crate::kv::command::{Outcome, parse_integer};
 const BIT_OFFSET_MAX: u64 = (1 << 32) - 1;
 
 pub(super) const COMMANDS: &[Spec] = commands! {
-    since V5;
+    since V6;
     "SETBIT" "key offset bit", exactly(3), Grow(set),
         [Write Bitmap Slow] [At(0): ReadAndWrite],
         "sets one bit of the value and returns its old state";

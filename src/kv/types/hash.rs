@@ -10,7 +10,7 @@ use crate::kv::collections::Hash;
 use crate::kv::command::{Outcome, Shape, parse_integer};
 
 pub(super) const COMMANDS: &[Spec] = commands! {
-    since V5;
+    since V6;
     "HSET" "key field value [field value ...]", at_least(3), Grow(set),
         [Write Hash Fast] [At(0): Write],
         "sets the fields and returns how many are new";

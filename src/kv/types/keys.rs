@@ -12,7 +12,7 @@ use crate::kv::store::Value;
 use crate::limits::{RANDOM_KEY_TRIES_MAX, SCAN_COUNT_MAX};
 
 pub(super) const COMMANDS: &[Spec] = commands! {
-    since V5;
+    since V6;
     "RANDOMKEY" "", exactly(0), Read(random_key),
         [Keyspace Read Slow] [],
         "returns a random key, or _ if there is none";
@@ -26,7 +26,7 @@ pub(super) const COMMANDS: &[Spec] = commands! {
 
 /// The protocol has checked their options, and passes them on in the order of these usages.
 pub(super) const FORMS: &[Spec] = commands! {
-    since V5;
+    since V6;
     "SET" "key value IFNE old [GET] [PX milliseconds|PXAT milliseconds|KEEPTTL]", between(4, 7),
         Grow(set_if_different),
         [Write String Slow] [At(0): ReadAndWrite],

@@ -11,7 +11,7 @@ use crate::kv::collections::List;
 use crate::kv::command::Outcome;
 
 pub(super) const COMMANDS: &[Spec] = commands! {
-    since V5;
+    since V6;
     "LPUSH" "key element [element ...]", at_least(2), Grow(|w, a| push(w, a, End::Left)),
         [Write List Fast] [At(0): Write],
         "adds the elements at the left and returns the new length";

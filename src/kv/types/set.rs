@@ -10,7 +10,7 @@ use crate::kv::collections::{Member, Set};
 use crate::kv::command::{Outcome, Shape};
 
 pub(super) const COMMANDS: &[Spec] = commands! {
-    since V5;
+    since V6;
     "SADD" "key member [member ...]", at_least(2), Grow(add),
         [Write Set Fast] [At(0): Write],
         "adds the members and returns how many are new";

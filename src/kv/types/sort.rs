@@ -16,7 +16,7 @@ use crate::kv::command::{Call, Outcome};
 use crate::kv::store::{Store, Value};
 
 pub(super) const COMMANDS: &[Spec] = commands! {
-    since V5;
+    since V6;
     "SORT" "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA] \
         [STORE newkey]", at_least(1), Grow(sort),
         [Write Set SortedSet List Slow Dangerous] [At(0): Read, Found(destination): Write],

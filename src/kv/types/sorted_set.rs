@@ -18,7 +18,7 @@ use algebra::{Aggregate, Operator, Scored, Source};
 use interval::{By, Interval, reverse_if};
 
 pub(super) const COMMANDS: &[Spec] = commands! {
-    since V5;
+    since V6;
     "ZADD" "key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]", at_least(3),
         Grow(|writer, arguments| add(writer, arguments, AddOptions::default())),
         [Write SortedSet Fast] [At(0): Write],

@@ -11,7 +11,7 @@ use crate::kv::command::{Outcome, Shape};
 use subsequence::Match;
 
 pub(super) const COMMANDS: &[Spec] = commands! {
-    since V5;
+    since V6;
     "INCRBYFLOAT" "key increment", exactly(2), Grow(increment_by_float),
         [Write String Fast] [At(0): ReadAndWrite],
         "adds to the key's floating-point value and returns the result";
@@ -79,4 +79,4 @@ fn longest_common_subsequence(reader: Reader<'_>, mut arguments: Arguments<'_>) 
     Ok(Shape::Map.of([name("matches"), Outcome::List(listed), name("len"), integer(length)]))
 }
 
-pub(super) const FORMS: &[Spec] = commands! { since V5; };
+pub(super) const FORMS: &[Spec] = commands! { since V6; };

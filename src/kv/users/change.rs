@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::kv::bytes::Bytes;
 
-/// A change to the users, from cluster version 3. It takes effect entirely or not at all.
+/// A change to the users, from cluster version 6. It takes effect entirely or not at all.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum UserChange {

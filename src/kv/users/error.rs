@@ -30,7 +30,7 @@ errors! {
     Revoked => "-TRYAGAIN the user's rights changed while the request was in flight; nothing was \
                 executed",
     /// The cluster version is below 3.
-    NeedsVersion => "-ERR users need cluster version 3: upgrade every server; STATUS shows which \
+    NeedsVersion => "-ERR users need cluster version 6: upgrade every server; STATUS shows which \
                      are left",
     /// ACL DELUSER names `default`.
     DefaultIsPermanent => "-ERR The 'default' user cannot be removed",

@@ -83,7 +83,7 @@ impl Users {
     /// Whether a write in an entry with this timestamp is executed.
     ///
     /// Servers enforce their password file before the first password is stored, and below cluster
-    /// version 3 a write cannot carry a revision. So the writes of clients that know the password
+    /// version 6 a write cannot carry a revision. So the writes of clients that know the password
     /// have revision 0 like anonymous ones, and it ends only after a grace period.
     pub(in crate::kv) fn allows_write(&self, revision: u64, timestamp_ms: u64) -> bool {
         self.has_revision(revision)

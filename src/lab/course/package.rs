@@ -80,7 +80,7 @@ overflow-checks = true
 lto = "off"
 "#;
 
-/// The simulator's seeds from here on have empty disks or leases, which no exercise is about.
+/// The simulator's seeds from here on all have empty disks or leases, which no exercise is about.
 const BOOTSTRAP_SEEDS_START: u64 = 1_000_000_000_000_000;
 
 /// The package's generated files, from the project's manifest, lock file and mutants' seeds.

@@ -1,6 +1,6 @@
-//! MEMORY USAGE below cluster version 5, derived from the outcomes of ordinary queries.
+//! MEMORY USAGE below cluster version 6, derived from the outcomes of ordinary queries.
 //!
-//! From version 5 on it is a call. A call cannot be part of a transaction while a server of an
+//! From version 6 on it is a call. A call cannot be part of a transaction while a server of an
 //! older version has to execute that transaction too.
 
 use std::collections::BTreeMap;

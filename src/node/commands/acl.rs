@@ -94,7 +94,7 @@ fn prepare_change(node: &Node, client: &Client, subcommand: &str) -> Result<Arc<
     users::wait_until(node, VERSION_TIMEOUT, |server| server.check_users_supported().is_ok());
     node.server.read(|server| server.check_users_supported()).map_err(|version| {
         Reply::err(format!(
-            "ACL {subcommand} needs cluster version 3, and the cluster is at version {version}: \
+            "ACL {subcommand} needs cluster version 6, and the cluster is at version {version}: \
              upgrade every server; STATUS shows which are left"
         ))
     })?;

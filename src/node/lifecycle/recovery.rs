@@ -8,6 +8,8 @@ use super::options;
 use super::progress::Progress;
 use crate::config::Effective;
 use crate::kv::StateMachine;
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::snapshot::RestoreError;
 use crate::naming::place;
 use crate::node::error::ServeError;
 use crate::node::shared::faults::Faults;
@@ -16,8 +18,10 @@ use crate::observe::logger;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{ServerId, SnapshotId};
 use crate::server::Server;
+use crate::state_file::StateFileError;
 use crate::storage::directory::{
-    ClockFile, Conflicts, DataDirectory, DirectoryError, FormatMarker, KnownPeers, random_id,
+    ClockFile, Conflicts, DIRECTORY_FORMAT_MAX, DataDirectory, DirectoryError, FormatMarker,
+    KnownPeers, random_id, unreleased_version,
 };
 use crate::storage::disk::RealDisk;
 use crate::storage::disk::{Throttle, Urgency};
@@ -103,10 +107,19 @@ pub fn recover(
     let snapshot_urgency = Urgency::default();
     let (snapshots, snapshot) = open_snapshots(config, directory, snapshot_urgency.clone())?;
     progress.set_stage("building the state from its snapshot");
-    let state_machine = load_state(&snapshots, snapshot.as_ref())?;
+    let state_machine = load_state(config, snapshot.as_ref())?;
     progress.set_stage("reading the journal");
     let run_id = random_id()?;
     let snapshot_id = snapshot.as_ref().map_or(SnapshotId::NONE, SnapshotFile::id);
+    if identity.format == DIRECTORY_FORMAT_MAX
+        && state_machine.cluster().version() == ClusterVersion::V1
+    {
+        check_log_versions(config, directory, snapshot_id)?;
+    }
+    // A crash may have left older snapshots, and on a full disk the journal needs their space.
+    if let Some(Err(error)) = snapshot.as_ref().map(|file| snapshots.keep_only(file)) {
+        log::error!("cannot remove older snapshots: {error}");
+    }
     let (journal, log) = open_journal(config, directory, run_id, snapshot_id)?;
     match directory.measure_sync_latency() {
         Ok(latency) => log::info!("disk probe sync_micros={}", latency.as_micros()),
@@ -155,19 +168,32 @@ fn open_snapshots(
 }
 
 fn load_state(
-    snapshots: &Snapshots<RealDisk>,
+    config: &Effective,
     newest: Option<&SnapshotFile<RealDisk>>,
 ) -> Result<StateMachine, ServeError> {
     let Some(file) = newest else { return Ok(StateMachine::default()) };
     let start = Instant::now();
-    let state = state_file::load(file)?;
+    let state = state_file::load(file).map_err(|error| match error {
+        StateFileError::State {
+            source: RestoreError::Encoding { found: found @ 2..6 }, ..
+        } => ServeError::from(unreleased_version(&config.data, found)),
+        error => error.into(),
+    })?;
     let (id, keys, bytes) = (file.id(), file.header().keys, file.length_bytes());
     log::info!("loaded snapshot={id} keys={keys} bytes={bytes} ms={}", start.elapsed().as_millis());
-    // A crash may have left older snapshots, and on a full disk the journal needs their space.
-    if let Err(error) = snapshots.keep_only(file) {
-        log::error!("cannot remove older snapshots: {error}");
-    }
     Ok(state)
+}
+
+/// The log may have passed through an unsupported version on its way to the directory's. Opening
+/// the journal writes to it, so this is a dry run. `open_journal` reports any corruption.
+fn check_log_versions(
+    config: &Effective,
+    directory: &DataDirectory,
+    snapshot: SnapshotId,
+) -> Result<(), DirectoryError> {
+    let (disk, options) = (directory.journal_disk()?, directory.identity().journal_options(0));
+    let (log, _) = recovery::inspect(&disk, &options, snapshot, &mut |_| {});
+    state_file::check_log_versions(&config.data, &log.entries)
 }
 
 fn open_journal(

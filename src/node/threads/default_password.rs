@@ -65,7 +65,7 @@ fn reset_if_requested(node: &Node) {
         Ok(None) => return,
         Err(error) => return log::error!("the password is not reset: cannot read {file}: {error}"),
     };
-    log::info!("found {file}: the reset waits for a leader and cluster version 3");
+    log::info!("found {file}: the reset waits for a leader and cluster version 6");
     let outcome = submit(node, &UserChange::ResetDefault(hash));
     if let Some((_, error)) = outcome.as_error() {
         return log::error!("the password is not reset: {file}: {error}");

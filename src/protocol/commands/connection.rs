@@ -71,7 +71,7 @@ pub fn no_op(_: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
 /// SELECT index
 pub fn select(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
     let number = arguments.number()?;
-    if number != 0 && arguments.cluster_version < ClusterVersion::V5 {
+    if number != 0 && arguments.cluster_version < ClusterVersion::V6 {
         return Err(InvalidRequest::DatabaseIndex);
     }
     Ok(match Database::new(number) {

@@ -148,7 +148,7 @@ fn details(name: &str) -> &'static [&'static str] {
         ],
         "FLUSHALL" | "FLUSHDB" => &[
             "The memory is freed in the background, so ASYNC and SYNC make no difference. Below",
-            "cluster version 5, more than 100000 keys get TOOBIG and nothing is deleted.",
+            "cluster version 6, more than 100000 keys get TOOBIG and nothing is deleted.",
         ],
         "RENAME" | "RENAMENX" => &["Example: RENAME color colour"],
         "COPY" => &[

@@ -32,7 +32,7 @@ pub struct MembersReport {
     pub election_timeout_ms: Option<u64>,
     /// The voters and the servers that are to join them, in the order of their places.
     pub members: Vec<MemberReport>,
-    /// The last server of each place that is vacant. Empty below cluster version 4.
+    /// The last server of each place that is vacant. Empty below cluster version 6.
     pub removed: Vec<u32>,
 }
 

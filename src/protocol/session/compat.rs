@@ -52,7 +52,7 @@ pub enum ClientRequest {
     Read(Query),
     /// A read of this server's current state, which may be stale.
     StaleRead(Query),
-    /// A write in its general form. Unless a [`Write`] can express it, it needs cluster version 5.
+    /// A write in its general form. Unless a [`Write`] can express it, it needs cluster version 6.
     Propose(Proposal),
     /// A read in its general form. Pass it on with [`Query::carrying`].
     Evaluate {

@@ -45,7 +45,7 @@ impl Session {
     }
 
     fn has_databases(&self) -> bool {
-        self.cluster_version >= ClusterVersion::V5
+        self.cluster_version >= ClusterVersion::V6
     }
 
     /// Refuses a command that a feed or a subscription does not allow.

@@ -14,7 +14,7 @@ use super::transaction::Transaction;
 use super::{Incoming, Session, Step};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Action, Bytes, Command, Database, Statement};
-use crate::limits::V4_ENTRY_BYTES_MAX;
+use crate::limits::V1_ENTRY_BYTES_MAX;
 use crate::protocol::commands::{
     self, CommandId, Context, Invocation, SessionCommand, SubscriptionKind,
 };
@@ -116,12 +116,12 @@ impl Session {
         if version >= needed {
             return Ok(());
         }
-        if needed == ClusterVersion::V5 && self.is_too_large_for_version_4(invocation) {
+        if self.is_too_large_for_version_1(invocation) {
             if is_exec(invocation) {
                 self.transaction = Transaction::default();
             }
             return Err(InvalidRequest::TooBig(format!(
-                "a write of more than {V4_ENTRY_BYTES_MAX} bytes needs cluster version 5, and the \
+                "a write of more than {V1_ENTRY_BYTES_MAX} bytes needs cluster version 6, and the \
                  cluster is at version {version}: upgrade every server; STATUS shows which are left"
             )));
         }
@@ -133,7 +133,7 @@ impl Session {
     }
 
     /// Whether an older server could not receive the entry, or not put the value in a snapshot.
-    fn is_too_large_for_version_4(&self, invocation: &Invocation) -> bool {
+    fn is_too_large_for_version_1(&self, invocation: &Invocation) -> bool {
         let bytes = match invocation {
             Invocation::Request(ClientRequest::Write(proposal)) => match proposal.statements() {
                 [
@@ -151,14 +151,14 @@ impl Session {
             }
             _ => 0,
         };
-        bytes > V4_ENTRY_BYTES_MAX
+        bytes > V1_ENTRY_BYTES_MAX
     }
 
     /// The lowest version that can execute it.
     fn version_needed(&self, invocation: &Invocation) -> ClusterVersion {
         let by_content = match invocation {
             Invocation::Session(SessionCommand::Select(Database::FIRST)) => None,
-            Invocation::Session(SessionCommand::Select(_)) => Some(ClusterVersion::V5),
+            Invocation::Session(SessionCommand::Select(_)) => Some(ClusterVersion::V6),
             Invocation::Session(SessionCommand::Subscribe(kind, names)) => {
                 names.iter().any(|name| !is_for_sentinel(*kind, name)).then_some(ClusterVersion::V6)
             }
@@ -167,7 +167,7 @@ impl Session {
             }
             Invocation::Session(_) | Invocation::Reply(_) => None,
         };
-        let by_size = self.is_too_large_for_version_4(invocation).then_some(ClusterVersion::V5);
+        let by_size = self.is_too_large_for_version_1(invocation).then_some(ClusterVersion::V6);
         by_content.max(by_size).unwrap_or(ClusterVersion::V1)
     }
 }

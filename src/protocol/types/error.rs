@@ -71,7 +71,7 @@ pub enum InvalidRequest {
         /// The command, or `None` if the state machine detected the error.
         command: Option<&'static str>,
     },
-    /// ERR: a database other than 0, below cluster version 5.
+    /// ERR: a database other than 0, below cluster version 6.
     DatabaseIndex,
     /// ERR: an invalid SCAN cursor.
     Cursor,

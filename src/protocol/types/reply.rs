@@ -4,7 +4,6 @@
 //! but done is an [`Error`], whose variant says which.
 
 use crate::kv::command::{Bytes, Change, Outcome, Shape};
-use crate::limits::TRANSACTION_PROCESSED_BYTES_MAX;
 
 use super::error::{Error, InvalidRequest, Refused, Unknown};
 
@@ -87,21 +86,12 @@ impl Reply {
 
     fn value_too_big(bytes: usize, bytes_max: usize) -> Reply {
         let source = match bytes_max {
-            crate::limits::V4_ENTRY_BYTES_MAX => {
-                "limits.value_bytes, or cluster version 4 and below"
-            }
+            crate::limits::V1_ENTRY_BYTES_MAX => "limits.value_bytes, or a cluster version below 6",
             _ => "limits.value_bytes",
         };
         Reply::too_big_because(format!(
             "bytes of the resulting value: {bytes}, the limit is {bytes_max} ({source}); the \
              string exceeds maximum allowed size"
-        ))
-    }
-
-    fn over_budget(verb: &str, bytes_max: usize) -> Reply {
-        Reply::too_big_because(format!(
-            "the transaction would {verb} more than {bytes_max} bytes of values; nothing was \
-             executed, split it or send its commands without MULTI"
         ))
     }
 
@@ -195,9 +185,6 @@ impl From<Outcome> for Reply {
             Outcome::NotInteger => Reply::not_integer(),
             Outcome::Overflow => InvalidRequest::Overflow.into(),
             Outcome::BadDeadline => InvalidRequest::ExpireTime { command: None }.into(),
-            Outcome::TooBig { bytes_max: TRANSACTION_PROCESSED_BYTES_MAX, .. } => {
-                Reply::over_budget("process", TRANSACTION_PROCESSED_BYTES_MAX)
-            }
             Outcome::TooBig { bytes, bytes_max } => Reply::value_too_big(bytes, bytes_max),
             Outcome::ReplyTooBig { bytes_max } => Reply::reply_too_big(bytes_max),
             Outcome::TooMany { keys_max } => Reply::too_big_because(format!(

@@ -167,14 +167,14 @@ impl Server {
         &self,
         former: Option<ServerId>,
     ) -> Result<Option<ServerId>, AdmissionError> {
-        if self.log_has_version(ClusterVersion::V4) {
+        if self.log_has_version(ClusterVersion::V6) {
             return Ok(None);
         }
         let (mut unknown, mut down) = (None, None);
         let members = self.raft.membership().servers().chain(self.raft.learner());
         for server in members.filter(|&server| Some(server) != former) {
             match (self.supported_version(server), self.contact(server)) {
-                (Some(version), _) if version < ClusterVersion::V4 => {
+                (Some(version), _) if version < ClusterVersion::V6 => {
                     return Err(AdmissionError::TooOld { server, version });
                 }
                 (_, Some(Contact::Silent)) => down = Some(server),

@@ -11,11 +11,11 @@ use crate::raft::types::{Index, Payload, ServerId};
 use crate::server::Server;
 
 impl Server {
-    /// See [`crate::raft::Raft::add_server`]. From cluster version 4 on, it also refuses with
+    /// See [`crate::raft::Raft::add_server`]. From cluster version 6 on, it also refuses with
     /// `ChangeUnderWay` while the server's place has another [`occupant`](Self::occupant).
     pub fn add_server(&mut self, server: ServerId) -> Result<(), Refused> {
         if self.raft.is_leader()
-            && self.log_has_version(ClusterVersion::V4)
+            && self.log_has_version(ClusterVersion::V6)
             && naming::is_server_id(server.0)
             && !self.raft.membership().contains(server)
             && self.is_place_taken(server)
@@ -42,7 +42,7 @@ impl Server {
             })
     }
 
-    /// See [`crate::raft::Raft::remove_server`]. From cluster version 4 on, it also cancels an
+    /// See [`crate::raft::Raft::remove_server`]. From cluster version 6 on, it also cancels an
     /// admission, and applies the stricter test of [`check_removal`](Self::check_removal).
     pub fn remove_server(&mut self, server: ServerId) -> Result<(), Refused> {
         let done = self.remove_member(server);
@@ -54,7 +54,7 @@ impl Server {
         let is_voter = self.raft.membership().contains(server);
         if self.raft.is_leader()
             && server != self.raft.id()
-            && self.log_has_version(ClusterVersion::V4)
+            && self.log_has_version(ClusterVersion::V6)
         {
             self.prepare_removal(server, is_voter)?;
         }

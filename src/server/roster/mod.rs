@@ -44,7 +44,7 @@ use crate::raft::types::{Index, ServerId, Term};
 pub(super) struct Places {
     /// The addresses in this server's own file, by place.
     configured: BTreeMap<u32, Addresses>,
-    /// The highest id that is known to have been used, by place. Below cluster version 2, a removed
+    /// The highest id that is known to have been used, by place. Below cluster version 6, a removed
     /// server may leave no trace in the replicated state.
     used: BTreeMap<u32, ServerId>,
     /// The state machine's applied index when it last reported the roster.
@@ -118,7 +118,7 @@ impl Server {
     }
 
     fn has_roster(&self) -> bool {
-        self.cluster.version() >= ClusterVersion::V4
+        self.cluster.version() >= ClusterVersion::V6
     }
 
     fn propose_roster(&mut self, changes: Vec<RosterChange>) -> Result<(), Refused> {

@@ -142,7 +142,7 @@ pub enum AdmissionError {
         version: ClusterVersion,
     },
     /// The cluster version is too low, and cannot rise while this member is down.
-    #[error("this needs cluster version 4, which must wait for {0}; start or remove that server")]
+    #[error("this needs cluster version 6, which must wait for {0}; start or remove that server")]
     Down(ServerId),
     /// The place has used all of its ids.
     #[error("place {0} has no ids left; use another place")]

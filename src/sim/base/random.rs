@@ -23,11 +23,9 @@ pub(crate) mod stream {
     pub(crate) const BOOTSTRAP_PLAN: u64 = 32;
     pub(crate) const BOOTSTRAP: u64 = 33;
     pub(crate) const WAITERS: u64 = 34;
-    /// With this number, the seeds that are recorded for other mutants draw no users.
+    pub(crate) const MODE: u64 = 35;
     pub(crate) const USERS: u64 = 107_115;
-    /// With this number, the seeds that are recorded for other mutants draw no typed statements.
     pub(crate) const TYPES: u64 = 12_151_523;
-    /// With this number, the seeds that are recorded for other mutants draw no job queues.
     pub(crate) const JOBS: u64 = 1_644_392;
     // One stream per host: add the host's number.
     pub(crate) const DISK: u64 = 100;

@@ -86,7 +86,7 @@ impl Model {
             self.version = self.version.max(version);
         }
         let needs_users = encoding::is_user_change(command) || encoding::revision(command) > 0;
-        let is_allowed = !needs_users || self.version >= ClusterVersion::V3;
+        let is_allowed = !needs_users || self.version >= ClusterVersion::V6;
         ensure(is_allowed, "No entry precedes its cluster version", || {
             format!("entry {index} involves users, at cluster version {}", self.version)
         })?;

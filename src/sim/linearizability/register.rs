@@ -2,7 +2,7 @@
 //! shows up as a result that no order explains.
 
 use crate::kv::command::{Bytes, Command, Condition, Outcome};
-use crate::limits::V4_VALUE_BYTES_MAX;
+use crate::limits::V1_VALUE_BYTES_MAX;
 
 /// An operation on one key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -129,14 +129,14 @@ impl Action {
             },
             Action::Append { value: more } => {
                 let whole = [value.unwrap_or_default(), more.as_ref()].concat();
-                match whole.len() <= V4_VALUE_BYTES_MAX {
+                match whole.len() <= V1_VALUE_BYTES_MAX {
                     true => {
                         let result = Outcome::Integer(length(&whole));
                         (Some(Some(whole)), result)
                     }
                     false => (
                         None,
-                        Outcome::TooBig { bytes: whole.len(), bytes_max: V4_VALUE_BYTES_MAX },
+                        Outcome::TooBig { bytes: whole.len(), bytes_max: V1_VALUE_BYTES_MAX },
                     ),
                 }
             }

@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 
+use super::mode::Mode;
 use crate::sim::base::{Micros, PerTenThousand, Random, stream};
 
-/// The seeds whose servers start with empty disks, as with `serve --bootstrap`, and lose their
-/// disks during the run. A range of seeds, unlike an option, keeps a seed enough to replay a run.
+/// With all of these seeds, the servers start with empty disks, as with `serve --bootstrap`, and
+/// lose their disks during the run.
 pub const BOOTSTRAP_SEEDS: Range<u64> = 1_000_000_000_000_000..2_000_000_000_000_000;
 
 /// The seed of the bootstrap run with this number. Such a seed itself is returned unchanged.
@@ -31,10 +32,10 @@ pub(crate) struct BootstrapPlan {
 }
 
 impl BootstrapPlan {
-    /// `None` unless the seed is one of [`BOOTSTRAP_SEEDS`].
+    /// `None` unless the run starts from empty disks.
     pub(crate) fn draw(seed: u64, servers: usize) -> Option<BootstrapPlan> {
         let mut random = Random::stream(seed, stream::BOOTSTRAP_PLAN);
-        BOOTSTRAP_SEEDS.contains(&seed).then(|| BootstrapPlan {
+        (Mode::of(seed) == Mode::Bootstrap).then(|| BootstrapPlan {
             founders: if random.chance(2_500) { 1 + random.position(servers) } else { servers },
             only_joins: random.pick(&[0, 0, 5_000]),
             clock_speed: random.pick(&[10, 100]),

@@ -3,9 +3,10 @@
 use std::ops::{Range, RangeInclusive};
 
 use super::Plan;
+use super::mode::Mode;
 use crate::sim::nemesis::{FaultKind, LeaderFault};
 
-/// The seeds whose servers take leases, and whose clocks drift as far as leases allow.
+/// With all of these seeds, the servers take leases, and their clocks drift as far as leases allow.
 pub const LEASE_SEEDS: Range<u64> = 2_000_000_000_000_000..3_000_000_000_000_000;
 
 /// The fastest clock gains just under a tenth on the slowest.
@@ -19,7 +20,7 @@ pub fn lease_seed(number: u64) -> u64 {
 impl Plan {
     /// Whether the run has lease reads.
     pub(crate) fn has_leases(&self) -> bool {
-        LEASE_SEEDS.contains(&self.seed)
+        Mode::of(self.seed) == Mode::Leases
     }
 
     /// Whether this host takes leases. In some runs one does not, as during a change of settings.

@@ -12,6 +12,7 @@
 mod bootstrap;
 mod compat;
 mod leases;
+mod mode;
 mod profiles;
 
 pub(super) use bootstrap::BootstrapPlan;

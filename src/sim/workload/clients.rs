@@ -37,12 +37,9 @@ pub struct Clients {
     /// Every request sent so far, indexed by operation id.
     pub history: Vec<HistoryEntry>,
     pub(crate) pipelines: Pipelines,
-    pub(crate) typed: Option<TypedProfile>,
-    /// The hosts whose servers accept typed statements, because they have applied version 5.
+    pub(crate) typed: TypedProfile,
+    /// The hosts whose servers accept typed statements, because they have applied version 6.
     pub(crate) typed_hosts: HostSet,
-    /// The typed statements of a run with job queues, and the hosts that have applied version 6.
-    pub(crate) jobs: Option<TypedProfile>,
-    pub(crate) job_hosts: HostSet,
     /// The scripts in each host's applied state.
     pub(crate) known_scripts: [Vec<ScriptDigest>; HOSTS_MAX],
     /// Clients stop at `SERVED_MAX`. Under unlimited load, a lagging server whose disk is no faster
@@ -119,8 +116,6 @@ impl Clients {
             pipelines: Pipelines::default(),
             typed: TypedProfile::draw(seed),
             typed_hosts: 0,
-            jobs: TypedProfile::draw_jobs(seed),
-            job_hosts: 0,
             known_scripts: Default::default(),
             limited: false,
             quiet: false,
@@ -204,24 +199,13 @@ impl Clients {
         // Recovery waits for a write and a read of every client, so make both likely.
         let reads = if self.limited { 5_000 } else { profile.reads };
         let has_version = self.typed_hosts & (1 << connection.host) != 0;
-        let has_jobs = self.jobs.is_some() && self.job_hosts & (1 << connection.host) != 0;
-        let has_plain = self.typed.as_ref().is_none_or(|it| !it.flushes_first);
-        let beyond_plain = if has_plain { profile.beyond_plain } else { 10_000 };
+        let beyond_plain = if self.typed.flushes_first { 10_000 } else { profile.beyond_plain };
         let count = self.random.position(capacity) + 1;
         let mut requests = Vec::with_capacity(count);
         for _ in 0..count {
             let op_id = self.history.len();
             let random = &mut self.random;
-            let typed = self.typed.as_ref().filter(|it| random.chance(it.share));
-            let request = match typed {
-                Some(_) if has_jobs => client.state.draw(random, op_id, self.jobs.as_ref()),
-                Some(_)
-                    if let Some(jobs) = &self.jobs
-                        && !self.limited
-                        && random.chance(IGNORES_VERSION) =>
-                {
-                    ClientRequest::proposing(Proposal::Single(jobs.write_with_id(random, op_id)))
-                }
+            let request = match random.chance(self.typed.share).then_some(&self.typed) {
                 Some(typed) if has_version => client.state.draw(random, op_id, Some(typed)),
                 Some(typed) if !self.limited && random.chance(IGNORES_VERSION) => {
                     ClientRequest::proposing(Proposal::Single(typed.write_with_id(random, op_id)))
@@ -316,7 +300,7 @@ impl Clients {
         client.state.on_reply(op_id, &entry.asked, &reply.answer);
         match reply.answer {
             Answer::Done(outcome) => {
-                self.jobs.iter_mut().for_each(|jobs| jobs.remember_ids(&outcome));
+                self.typed.remember_ids(&outcome);
                 entry.ret = Some(step);
                 entry.outcome = Some(outcome);
                 client.served += 1;

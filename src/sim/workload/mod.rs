@@ -30,5 +30,5 @@ pub(super) use history::{
 pub(super) use pipelines::Pipelines;
 pub use profile::ClientProfile;
 pub(super) use stateful::is_stateful_key;
-pub(super) use typed::{BlockingPop, GROUPS, Script, TypedProfile};
+pub(super) use typed::{BlockingPop, Emphasis, GROUPS, Script, TypedProfile};
 pub(super) use users::{Claim, Rights, UserRequests};

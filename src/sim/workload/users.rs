@@ -19,10 +19,12 @@ const KEYS: [&str; 2] = ["guarded:1", "guarded:2"];
 const SET: &str = "set";
 const ACL: &str = "acl";
 
-const RUNS_WITH_USERS: PerTenThousand = 2_500;
+/// The share of runs with one of the `RATES`. The others have the `LOW_RATE`.
+const RUNS_ABOUT_USERS: PerTenThousand = 2_500;
 
 /// The probability, per tick, that a server receives a request.
 const RATES: [PerTenThousand; 3] = [300, 1_000, 3_000];
+const LOW_RATE: PerTenThousand = 100;
 
 /// The probability that a change is submitted although the cluster version does not allow it.
 const IGNORES_VERSION: PerTenThousand = 500;
@@ -80,10 +82,10 @@ pub(crate) struct UserRequests {
 }
 
 impl UserRequests {
-    /// `None` if this seed has no users.
-    pub(crate) fn draw(seed: u64) -> Option<UserRequests> {
+    pub(crate) fn draw(seed: u64) -> UserRequests {
         let mut random = Random::stream(seed, stream::USERS);
-        random.chance(RUNS_WITH_USERS).then(|| UserRequests { rate: random.pick(&RATES), random })
+        let rate = if random.chance(RUNS_ABOUT_USERS) { random.pick(&RATES) } else { LOW_RATE };
+        UserRequests { random, rate }
     }
 
     /// The command, if any, that a server with this state receives in this tick.

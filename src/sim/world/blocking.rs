@@ -1,4 +1,4 @@
-//! Clients that send blocking pops, in the runs with job queues.
+//! Clients that send blocking pops.
 //!
 //! Each connects, sends one command, and disconnects after its reply or before. Its server's
 //! [`Waiters`](crate::server::blocking::Waiters) are driven as in a real node.
@@ -9,6 +9,7 @@ use crate::kv::cluster::ClusterVersion;
 use crate::kv::types::BlockingCall;
 use crate::server::blocking::{Order, WaiterRequest};
 use crate::sim::base::{CheckResult, HostId, PerTenThousand, Random, id_of, stream};
+use crate::sim::workload::Emphasis;
 
 /// The connection of the first wait. Those of the history are far below.
 const FIRST_CLIENT: u64 = 1 << 32;
@@ -28,9 +29,10 @@ pub(super) struct Consumers {
 }
 
 impl Consumers {
-    pub(super) fn new(seed: u64) -> Consumers {
+    pub(super) fn new(seed: u64, emphasis: Emphasis) -> Consumers {
         let mut random = Random::stream(seed, stream::WAITERS);
-        Consumers { rate: random.pick(&[300, 2_000, 6_000]), random }
+        let rates: &[_] = if emphasis == Emphasis::Jobs { &[300, 2_000, 6_000] } else { &[100] };
+        Consumers { rate: random.pick(rates), random }
     }
 }
 
@@ -46,8 +48,7 @@ fn client_of(number: usize) -> ClientId {
 impl World {
     /// Call at each tick of `host`, so that servers which are cut off get waiters too.
     pub(super) fn run_consumers(&mut self, host: HostId, now_ms: u64) -> CheckResult {
-        if self.clients.jobs.is_none() || self.server(host).cluster().version() < ClusterVersion::V6
-        {
+        if self.server(host).cluster().version() < ClusterVersion::V6 {
             return Ok(());
         }
         let process = self.process(host);
@@ -67,9 +68,8 @@ impl World {
     }
 
     fn start_wait(&mut self, host: HostId, now_ms: u64) {
-        let (number, jobs) = (self.waits.all().len(), self.clients.jobs.as_ref());
-        let jobs = jobs.expect("only runs with job queues have waiters");
-        let pop = jobs.blocking_pop(&mut self.consumers.random, number);
+        let number = self.waits.all().len();
+        let pop = self.clients.typed.blocking_pop(&mut self.consumers.random, number);
         self.trace(|| format!("waiter {number} sends to {}: {}", id_of(host), pop.statement));
         let call = BlockingCall::of(&pop.statement.action).expect("the command blocks");
         let waiters = &mut self.process(host).waiters;

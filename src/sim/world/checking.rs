@@ -16,7 +16,7 @@ impl World {
         self.stats.refused = self.clients.counts.refused;
         self.users.check(&self.safety)?;
         let checker = HistoryChecker::new(&self.safety, &self.clients.history);
-        let running = (0..).zip(&self.hosts).filter(|_| self.clients.typed.is_some());
+        let running = (0..).zip(&self.hosts);
         let states = running.filter_map(|(id, host)| Some((id, &host.process.as_ref()?.state)));
         let states: Vec<_> = states.collect();
         let mut check = || {

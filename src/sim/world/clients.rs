@@ -80,8 +80,7 @@ impl World {
         for (id, host) in self.hosts.iter().enumerate().filter(|(id, _)| avoided & (1 << id) == 0) {
             servers[id] = host.process.as_ref().map(|process| (host.incarnation, process.ticks));
         }
-        self.clients.typed_hosts = self.hosts_at(ClusterVersion::V5);
-        self.clients.job_hosts = self.hosts_at(ClusterVersion::V6);
+        self.clients.typed_hosts = self.hosts_at(ClusterVersion::V6);
         let action = self.clients.act(
             client,
             (self.now, self.stats.steps),
@@ -100,12 +99,9 @@ impl World {
 
     /// Call whenever the state of `host` has changed.
     pub(super) fn report_scripts(&mut self, host: HostId) {
-        if self.clients.jobs.is_some() {
-            let scripts = self.process(host).state.scripts();
-            let known =
-                Script::ALL.map(Script::digest).into_iter().filter(|it| scripts.contains(it));
-            self.clients.known_scripts[usize::from(host)] = known.collect();
-        }
+        let scripts = self.process(host).state.scripts();
+        let known = Script::ALL.map(Script::digest).into_iter().filter(|it| scripts.contains(it));
+        self.clients.known_scripts[usize::from(host)] = known.collect();
     }
 
     fn disconnect_client(&mut self, client: u16, host: HostId, connection: ClientId) {

@@ -123,9 +123,7 @@ impl World {
         if let Some(offset_ms) = self.host(host).clock_offset_ms {
             server.restore_clock_offset(offset_ms);
         }
-        if self.user_requests.is_some() {
-            check_recovered_users(&server, &state)?;
-        }
+        check_recovered_users(&server, &state)?;
         self.true_time.on_start(host, self.now, server.raft());
         self.host_mut(host).process = Some(Process {
             checker: ServerChecker::new(server.raft()),

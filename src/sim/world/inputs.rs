@@ -77,23 +77,16 @@ impl World {
         if !process.waiters.is_empty() {
             process.waiters.observe(&process.state, &events, executed.restored_at.is_some());
         }
-        let has_users = self.user_requests.is_some();
-        if has_users {
-            self.users.on_state(host, &process.state);
-        }
+        self.users.on_state(host, &process.state);
         for finished in &executed.finished {
             if let Finished::Applied { request, outcome } = finished {
                 let index = indexes.next().expect("each command has one result");
                 self.safety.after_apply(host, index, *request, outcome.is_some())?;
-                if let Some(outcome) = outcome.as_ref().filter(|_| has_users) {
+                if let Some(outcome) = outcome {
                     self.users.on_outcome(index, outcome);
-                }
-                if let Some(outcome) = outcome.as_ref().filter(|_| self.clients.typed.is_some()) {
                     self.outcomes.on_outcome(host, index, outcome)?;
                 }
-                if self.clients.jobs.is_some() {
-                    self.outcomes.on_events(host, index, &events)?;
-                }
+                self.outcomes.on_events(host, index, &events)?;
             }
         }
         let applied = process.state.applied_index();

@@ -61,7 +61,6 @@ use super::nemesis::{Nemesis, Trigger};
 use super::plan::Plan;
 use super::workload::{Clients, UserRequests};
 use crate::gateway::Answered;
-use crate::kv::cluster::ClusterVersion;
 use crate::raft::types::ServerId;
 use crate::server::Server;
 use blocking::Consumers;
@@ -82,7 +81,7 @@ pub struct World {
     hosts: Vec<Host>,
     network: Network,
     clients: Clients,
-    user_requests: Option<UserRequests>,
+    user_requests: UserRequests,
     consumers: Consumers,
     nemesis: Nemesis,
     rollout: Rollout,
@@ -125,16 +124,9 @@ impl World {
         let user_requests = UserRequests::draw(plan.seed);
         let bootstrap = BootstrapRun::new(&plan);
         let clients = Clients::new(plan.seed, plan.clients.count);
-        let version = match (&clients.typed, &bootstrap, &user_requests) {
-            _ if clients.jobs.is_some() || plan.has_leases() => ClusterVersion::V6,
-            (Some(_), ..) => ClusterVersion::V5,
-            (_, Some(_), _) => ClusterVersion::V4,
-            (.., Some(_)) => ClusterVersion::V3,
-            _ => ClusterVersion::V2,
-        };
         let rollout = match bootstrap {
-            Some(_) => Rollout::completed(&plan, version),
-            None => Rollout::new(&plan, version),
+            Some(_) => Rollout::completed(&plan),
+            None => Rollout::new(&plan),
         };
         let mut world = World {
             now: 0,
@@ -142,8 +134,8 @@ impl World {
             random: Random::stream(plan.seed, stream::WORLD),
             hosts: (0..servers as HostId).map(|host| Host::new(&plan, host)).collect(),
             network: Network::new(servers, plan.seed),
+            consumers: Consumers::new(plan.seed, clients.typed.emphasis),
             clients,
-            consumers: Consumers::new(plan.seed),
             nemesis: Nemesis::default(),
             rollout,
             bootstrap,

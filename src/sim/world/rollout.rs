@@ -1,15 +1,13 @@
 //! Rolling upgrades: which binary a host starts, and the checks on the cluster version.
 //!
-//! In most runs every server has the new binary. In the others, each start is
-//! with the old binary or the new one at random, so servers are upgraded and rolled back, until a
-//! leader raises the version. Where the membership changes, one host instead keeps the old binary,
-//! so that the version rises when it is removed, and it is too old when it is added again. No
-//! handshake keeps an old server out here, which leaves the server's own rules as the only
-//! protection.
+//! In at least three runs in four, every server has the new binary, which supports the latest
+//! version. In the others, each start is at random with that binary or with the old one, which
+//! supports version 1. So servers are upgraded and rolled back, until a leader raises the version.
+//! Where the membership changes, one host instead keeps the old binary, so that the version rises
+//! only when it is removed, and it is too old when it is added again. No handshake keeps an old
+//! server out here, which leaves the server's own rules as the only protection.
 //!
-//! The new binary supports the lowest version that the run's requests need, and the old one any
-//! earlier version: 6 with job queues or leases, 5 with other typed statements, 3 with users, and
-//! otherwise 2. Runs that start from empty disks need version 4 at least, and have no old binary.
+//! Runs that start from empty disks need the roster, and so have no old binary.
 
 use super::World;
 use super::host::Process;
@@ -29,13 +27,14 @@ use crate::sim::plan::Plan;
 /// How long the operator takes to upgrade a member that the cluster has left behind.
 const UPGRADE_AFTER_TICKS: u32 = 20;
 
+/// The versions that the two binaries support.
+const OLD: ClusterVersion = ClusterVersion::V1;
+const NEW: ClusterVersion = ClusterVersion::LATEST;
+
 /// The binaries of a run.
 #[derive(Debug)]
 pub(super) struct Rollout {
     random: Random,
-    /// The versions that the two binaries support.
-    old: ClusterVersion,
-    new: ClusterVersion,
     /// Whether a host may still start the old binary.
     is_under_way: bool,
     /// If set, this host always starts the old binary until the version rises, and no other does.
@@ -55,31 +54,23 @@ struct Binary {
 }
 
 impl Rollout {
-    /// A rollout of the binary that supports `new`.
-    pub(super) fn new(plan: &Plan, new: ClusterVersion) -> Rollout {
+    pub(super) fn new(plan: &Plan) -> Rollout {
         let mut random = Random::stream(plan.seed, stream::ROLLOUT);
-        let is_under_way = random.chance(if plan.members.may_change() { 3_500 } else { 2_000 })
+        let is_under_way = random.chance(if plan.members.may_change() { 3_000 } else { 2_000 })
             && !plan.faults.is_empty();
         let last_to_upgrade = plan.members.may_change().then(|| random.position(plan.servers));
-        let old = match new {
-            ClusterVersion::V2 => ClusterVersion::V1,
-            ClusterVersion::V6 if random.chance(6_000) => ClusterVersion::V5,
-            _ => ClusterVersion(random.ticks(1, new.0 - 1)),
-        };
-        Rollout {
-            random,
-            old,
-            new,
-            is_under_way,
-            last_to_upgrade,
-            is_raised: false,
-            hosts: Default::default(),
-        }
+        let hosts = Default::default();
+        Rollout { random, is_under_way, last_to_upgrade, is_raised: false, hosts }
     }
 
-    /// Every host has the binary that supports `new`.
-    pub(super) fn completed(plan: &Plan, new: ClusterVersion) -> Rollout {
-        Rollout { new, is_under_way: false, ..Rollout::new(plan, ClusterVersion::V2) }
+    /// Every host has the new binary.
+    pub(super) fn completed(plan: &Plan) -> Rollout {
+        Rollout { is_under_way: false, ..Rollout::new(plan) }
+    }
+
+    #[cfg(test)]
+    pub(super) fn is_under_way(&self) -> bool {
+        self.is_under_way
     }
 
     /// Chooses the binary for a process that is starting.
@@ -89,7 +80,7 @@ impl Rollout {
                 Some(last) => last == usize::from(host),
                 None => self.random.chance(3_000),
             };
-        let version = if is_old { self.old } else { self.new };
+        let version = if is_old { OLD } else { NEW };
         let binary = &mut self.hosts[usize::from(host)];
         let was_ever_new = binary.was_ever_new || !is_old;
         *binary = Binary { version, was_ever_new, ..Binary::default() };
@@ -124,7 +115,7 @@ impl World {
     /// That leader cannot know of a rollback that it has not been told about.
     pub(super) fn check_version_rise(&mut self, host: HostId) -> CheckResult {
         let required = self.host(host).process.as_ref().map(|it| it.server.required_version());
-        if self.rollout.is_raised || required.unwrap_or_default() <= self.rollout.old {
+        if self.rollout.is_raised || required.unwrap_or_default() <= OLD {
             return Ok(());
         }
         (self.rollout.is_raised, self.rollout.is_under_way) = (true, false);
@@ -134,7 +125,7 @@ impl World {
         let members: Vec<_> = voters.chain(raft.learner()).collect();
         members.into_iter().try_for_each(|member| {
             let Binary { version, met, was_ever_new, .. } = self.rollout.binary(host_of(member));
-            let is_known_old = version <= self.rollout.old && met & (1 << host) != 0;
+            let is_known_old = version <= OLD && met & (1 << host) != 0;
             ensure(was_ever_new && !is_known_old, "The version rises only with all members", || {
                 format!("{} raises the cluster version, but {member} is not upgraded", id_of(host))
             })
@@ -148,7 +139,7 @@ impl World {
             return Ok(());
         }
         let needed = entries.iter().map(version_needed).max().unwrap_or_default();
-        ensure(needed <= self.rollout.old, "No entry precedes its cluster version", || {
+        ensure(needed <= OLD, "No entry precedes its cluster version", || {
             format!("{} appends an entry of version {needed} before the upgrade", id_of(host))
         })
     }
@@ -156,7 +147,7 @@ impl World {
     /// Checks that an old server gets no entry that it cannot execute.
     pub(super) fn check_supported(&self, to: HostId, batch: &Messages) -> CheckResult {
         let supported = self.rollout.binary(to).version;
-        if supported == self.rollout.new {
+        if supported == NEW {
             return Ok(());
         }
         let entries = batch.raft.iter().flat_map(|message| match message {
@@ -172,12 +163,12 @@ impl World {
     /// Restarts an old server with the new binary, some time after a server that requires the new
     /// version has counted it as a member. Returns whether it has stopped the server.
     pub(super) fn upgrade_if_left_behind(&mut self, host: HostId) -> bool {
-        if self.rollout.binary(host).version > self.rollout.old {
+        if self.rollout.binary(host).version > OLD {
             return false;
         }
         let is_needed = self.hosts.iter().flat_map(|it| &it.process).any(|process| {
             let (raft, id) = (process.server.raft(), id_of(host));
-            process.server.required_version() > self.rollout.old
+            process.server.required_version() > OLD
                 && (raft.membership().contains(id) || raft.learner() == Some(id))
         });
         let binary = &mut self.rollout.hosts[usize::from(host)];
@@ -198,8 +189,7 @@ fn version_needed(entry: &Entry) -> ClusterVersion {
     let Payload::Command(command) = &entry.payload else { return ClusterVersion::V1 };
     match encoding::decode_control(&command.0) {
         Some(Control::RaiseVersion(version)) => version,
-        Some(Control::TakeLease | Control::EndLease) => ClusterVersion::V6,
-        Some(_) => ClusterVersion::V2,
+        Some(_) => ClusterVersion::V6,
         None => version_of_proposal(&command.0).max(encoding::version_needed(&command.0)),
     }
 }

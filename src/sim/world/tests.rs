@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::kv::command::{Outcome, Proposal, Shape};
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::command::{Action, Outcome, Proposal, Shape, Statement};
 use crate::sim::check::Ending;
 use crate::sim::nemesis::Kinds;
-use crate::sim::workload::TypedProfile;
+use crate::sim::workload::{Emphasis, TypedProfile};
 
 /// Adds the texts in an outcome that the test looks for: encodings, types and error codes.
 fn collect_words(outcome: &Outcome, words: &mut BTreeSet<String>) {
@@ -20,24 +21,67 @@ fn collect_words(outcome: &Outcome, words: &mut BTreeSet<String>) {
     }
 }
 
-fn has_jobs(seed: &u64) -> bool {
-    TypedProfile::draw_jobs(*seed).is_some()
+fn seeds_about(emphasis: Emphasis) -> impl Iterator<Item = u64> {
+    (0..100).filter(move |seed| TypedProfile::draw(*seed).emphasis == emphasis)
+}
+
+fn world_of(seed: u64) -> World {
+    World::new(Plan::draw(seed, None, Kinds::ALL), Trace::off())
+}
+
+#[test]
+fn three_seeds_in_four_have_only_the_latest_binary() {
+    let worlds = || (0..1000).map(world_of);
+    let upgrades = worlds().filter(|world| world.rollout.is_under_way()).count();
+    assert!((100..=250).contains(&upgrades), "{upgrades} of 1000 seeds have an old binary");
+    assert!(worlds().filter(|world| world.plan.has_leases()).count() >= 100);
+    assert!(worlds().filter(|world| world.bootstrap.is_some()).count() >= 40);
+}
+
+/// The runs with the least emphasis on these features are the ones that could lack them.
+#[test]
+fn the_runs_about_strings_use_the_features_of_the_latest_version() {
+    let mut seen = BTreeSet::new();
+    for seed in seeds_about(Emphasis::Strings).take(10) {
+        let mut world = world_of(seed);
+        while world.stats.steps < 4_000 {
+            assert_eq!(world.step(), Ok(()), "seed {seed}");
+        }
+        let done = world.clients.history.iter().filter(|entry| entry.outcome.is_some());
+        for proposal in done.filter_map(|entry| entry.asked.proposal()) {
+            let name = |statement: &Statement| match &statement.action {
+                Action::Call(call) if call.name().starts_with('X') => "stream",
+                Action::Call(call) if call.name() == "PUBLISH" => "channel",
+                Action::Call(_) => "collection",
+                Action::Script(_) => "script",
+                Action::Command(_) | Action::Query(_) => "string",
+            };
+            seen.extend(proposal.statements().iter().map(name));
+        }
+        let mut states = world.hosts.iter().flat_map(|it| &it.process).map(|it| &it.state);
+        seen.extend(states.any(|state| state.users().iter().len() > 1).then_some("user"));
+        seen.extend((!world.waits.all().is_empty()).then_some("wait"));
+    }
+    assert_eq!(
+        seen,
+        ["channel", "collection", "script", "stream", "string", "user", "wait"].into()
+    );
 }
 
 #[test]
 fn the_default_seeds_use_every_type_in_every_way() {
     let mut seen = BTreeSet::new();
-    for seed in (0..100).filter(|seed| TypedProfile::draw(*seed).is_some() && !has_jobs(seed)) {
-        let mut world = World::new(Plan::draw(seed, None, Kinds::ALL), Trace::off());
+    for seed in seeds_about(Emphasis::Collections) {
+        let mut world = world_of(seed);
         let mut is_upgrade = false;
         while world.stats.steps < 4_000 {
             assert_eq!(world.step(), Ok(()), "seed {seed}");
             let mut servers = world.hosts.iter().flat_map(|it| &it.process).map(|it| &it.server);
             is_upgrade |= servers.any(|it| {
-                it.supported_version(it.raft().id()).is_some_and(|it| it < ClusterVersion::V5)
+                it.supported_version(it.raft().id()).is_some_and(|it| it < ClusterVersion::V6)
             });
         }
-        let has_version = world.hosts_at(ClusterVersion::V5) != 0;
+        let has_version = world.hosts_at(ClusterVersion::V6) != 0;
         seen.extend((has_version && is_upgrade).then(|| "upgrade".to_owned()));
         seen.extend((has_version && world.stats.installs > 0).then(|| "install".to_owned()));
         for entry in &world.clients.history {
@@ -62,16 +106,15 @@ fn the_default_seeds_use_every_type_in_every_way() {
 #[test]
 fn the_default_seeds_run_scripts_groups_and_blocking_pops() {
     let mut seen = BTreeSet::new();
-    for seed in (0..100).filter(has_jobs) {
-        let mut world = World::new(Plan::draw(seed, None, Kinds::ALL), Trace::off());
-        let mut was_at_5 = false;
+    for seed in seeds_about(Emphasis::Jobs) {
+        let mut world = world_of(seed);
+        let is_upgrade = world.rollout.is_under_way();
         let is_upgrading = |world: &World| world.hosts_at(ClusterVersion::V6) == 0;
         while world.stats.steps < if is_upgrading(&world) { 15_000 } else { 4_000 } {
             assert_eq!(world.step(), Ok(()), "seed {seed}");
-            was_at_5 |= world.hosts_at(ClusterVersion::V5) != world.hosts_at(ClusterVersion::V6);
         }
         let has_version = world.hosts_at(ClusterVersion::V6) != 0;
-        seen.extend((has_version && was_at_5).then(|| "upgrade".to_owned()));
+        seen.extend((has_version && is_upgrade).then(|| "upgrade".to_owned()));
         seen.extend((has_version && world.stats.installs > 0).then(|| "install".to_owned()));
         let outcomes = world.clients.history.iter().filter_map(|entry| entry.outcome.as_ref());
         outcomes.for_each(|outcome| collect_words(outcome, &mut seen));

@@ -14,7 +14,7 @@ use crate::limits::OVERDUE_MS;
 use crate::raft::types;
 use crate::sim::base::{CheckResult, HostId, Micros, Random, Violation, ensure, id_of, stream};
 use crate::sim::nemesis::CrashKind;
-use crate::sim::workload::{call_with_id, query_of};
+use crate::sim::workload::{Emphasis, call_with_id, query_of};
 
 /// The connection of the trials' own client, whose requests are not part of the history.
 pub(super) const TRIAL_CLIENT: ClientId = ClientId(u64::MAX);
@@ -52,12 +52,13 @@ impl World {
     /// `reader` learns of a lock late. Then all disks hang until the lock is long overdue.
     fn watch_lock_from(&mut self, reader: HostId) -> CheckResult {
         let Some((leader, _)) = self.view().leader_with_quorum() else { return Ok(()) };
-        // A leader sends its log time with a read index only from version 2 on.
-        if self.server(leader).cluster().version() < ClusterVersion::V2 {
+        // A leader sends its log time with a read index only from version 6 on.
+        if self.server(leader).cluster().version() < ClusterVersion::V6 {
             return Ok(());
         }
         self.trace(|| format!("TRIAL: {} reads a lock", id_of(reader)));
-        let has_types = self.hosts_at(ClusterVersion::V5) & (1 << reader) != 0;
+        let has_version = self.hosts_at(ClusterVersion::V6) & (1 << reader) != 0;
+        let has_types = has_version && self.clients.typed.emphasis != Emphasis::Strings;
         let (term, lock) = (self.view().highest_term(), Lock::new(has_types));
         let pause = if reader == leader { 0 } else { 60_000 };
         let resumes_at = self.host(reader).frozen_until.max(self.now + pause);
@@ -106,7 +107,7 @@ impl World {
     }
 }
 
-/// The requests for a lock: a string, or at cluster version 5 a hash in another database.
+/// The requests for a lock: a string, or at cluster version 6 a hash in another database.
 struct Lock {
     take: Proposal,
     time_left: Query,

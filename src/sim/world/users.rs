@@ -1,4 +1,4 @@
-//! Carries the requests of users to the servers, in the runs that have users.
+//! Carries the requests of users to the servers.
 
 use super::{World, describe};
 use crate::gateway::{ClientId, Request, Slot};
@@ -11,12 +11,12 @@ pub(super) const USERS_CLIENT: ClientId = ClientId(u64::MAX - 1);
 impl World {
     /// Call at each tick of `host`, so that servers which are cut off receive requests too.
     pub(super) fn run_users(&mut self, host: HostId) {
-        let Some(requests) = self.user_requests.as_mut().filter(|_| !self.nemesis.stopped) else {
+        if self.nemesis.stopped {
             return;
-        };
+        }
         let process = self.hosts[usize::from(host)].running();
         let has_version = process.server.check_users_supported().is_ok();
-        let Some(command) = requests.next(&process.state, has_version) else { return };
+        let Some(command) = self.user_requests.next(&process.state, has_version) else { return };
         let request = [(Slot(self.stats.steps), Request::Write(Command(command)))];
         self.trace(|| format!("a user sends to {}: {}", id_of(host), describe::requests(&request)));
         self.record_requests(None, host, &request);

@@ -133,12 +133,34 @@ pub fn random_id() -> Result<u64, DirectoryError> {
     getrandom::u64().map_err(|error| io_error("calling", Path::new("getrandom"))(error.into()))
 }
 
+/// Refuses the formats that only development builds wrote.
+fn check_format_is_released(path: &Path, identity: &Identity) -> Result<(), DirectoryError> {
+    match identity.format {
+        format @ 3..DIRECTORY_FORMAT_MAX => Err(unreleased_version(path, format - 1)),
+        _ => Ok(()),
+    }
+}
+
+/// The refusal of a directory with entries or a snapshot of a cluster version from 2 to 5.
+pub(crate) fn unreleased_version(path: &Path, cluster_version: u32) -> DirectoryError {
+    DirectoryError::NotOurs {
+        directory: path.to_path_buf(),
+        what: "data of cluster version",
+        recorded: cluster_version.to_string(),
+        configured: "1 or 6".to_owned(),
+        advice: "a development build wrote it, and nothing was changed. To convert it, run \
+                 raft-server 0.1.1 on all servers until `raft-server status` shows cluster version \
+                 6, send RAFT SNAPSHOT to each server, and then start this version",
+    }
+}
+
 /// Checks that the directory has a supported format and belongs to the configured server.
 pub(super) fn check_identity(
     path: &Path,
     identity: &Identity,
     expected: &ExpectedIdentity,
 ) -> Result<(), DirectoryError> {
+    check_format_is_released(path, identity)?;
     let format = identity.format.clamp(DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS, DIRECTORY_FORMAT_MAX);
     let rows = [
         (

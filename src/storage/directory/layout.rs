@@ -2,8 +2,8 @@
 
 /// The format of new data directories.
 pub const DIRECTORY_FORMAT: u32 = 2;
-/// The newest format. From 3 on, a format is that of new directories, with a log that may have
-/// entries of the cluster version one below its number.
+/// The format of a directory whose log may have entries of cluster version 6. The formats 3 to 6
+/// stand for the cluster versions 2 to 5 in the same way, and are refused.
 pub const DIRECTORY_FORMAT_MAX: u32 = 7;
 /// The earlier format, without `snapshots/`. Startup adds that directory.
 pub const DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS: u32 = 1;

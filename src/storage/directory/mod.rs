@@ -42,6 +42,7 @@ pub use create::{init, restore, write_files, write_snapshot_and_files};
 pub(crate) use empty::{EmptyDirectory, Founders};
 pub use error::{DirectoryError, PeerIdentityError};
 pub(crate) use format::FormatMarker;
+pub(crate) use identity::unreleased_version;
 pub use identity::{ExpectedIdentity, Identity, Origin, random_id, read_identity};
 pub use known_peers::{KnownPeers, PeerIncarnation};
 pub(crate) use layout::{ADDRESSES, ADDRESSES_NEW};

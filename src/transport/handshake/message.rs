@@ -1,8 +1,9 @@
 //! The bodies of the hello and the welcome, in postcard.
 //!
 //! A body is the sender's [`Identity`]; in a hello, the id of the intended receiver; the sender's
-//! directory id; since version 6 an [`Extension6`]; since version 7 an [`Extension7`]; and in a
-//! hello since version 8, an optional [`Introduction`].
+//! directory id; an [`Extension6`]; since version 7 an [`Extension7`]; and in a hello since
+//! version 8, an optional [`Introduction`]. No release prefers version 7, but a dialler falls back
+//! to it when a long hello gets no reply.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -17,8 +18,8 @@ use crate::raft::types::ServerId;
 /// The version of the protocol between servers.
 pub const PEER_PROTOCOL_VERSION: u32 = 8;
 
-/// The oldest supported version. Its handshake has no extension; its frames are the same.
-pub const OLDEST_PEER_PROTOCOL_VERSION: u32 = 5;
+/// The oldest supported version. Its frames are the same.
+pub const OLDEST_PEER_PROTOCOL_VERSION: u32 = 6;
 
 /// What a hello or a welcome says about its sender.
 pub(in crate::transport) struct PeerReport {
@@ -98,11 +99,9 @@ fn encode(
     history: &dyn PeerHistory,
 ) -> Vec<u8> {
     let mut bytes = to_bytes(&(ours, receiver, ours.directory));
-    if version >= 6 {
-        let id = |server: &ServerId| u8::try_from(server.0).expect("the configuration bounds ids");
-        let membership = ours.membership.iter().map(id).collect();
-        bytes.extend(to_bytes(&Extension6 { membership, last_seen: history.last_met(peer) }));
-    }
+    let id = |server: &ServerId| u8::try_from(server.0).expect("the configuration bounds ids");
+    let membership = ours.membership.iter().map(id).collect();
+    bytes.extend(to_bytes(&Extension6 { membership, last_seen: history.last_met(peer) }));
     if version >= 7 {
         let cluster_version = history.cluster_versions().supported;
         bytes.extend(to_bytes(&Extension7 { cluster_version, standing: history.standing(peer) }));
@@ -121,7 +120,7 @@ fn decode<R: DeserializeOwned>(
 ) -> Result<(PeerReport, R), HandshakeError> {
     let ((mut identity, receiver, directory), rest): ((Identity, R, _), _) =
         postcard::take_from_bytes(body).map_err(|_| undecodable())?;
-    let (Extension6 { membership, last_seen }, rest) = take_extension(version >= 6, rest)?;
+    let (Extension6 { membership, last_seen }, rest) = take_extension(true, rest)?;
     let (Extension7 { cluster_version, standing }, rest) = take_extension(version >= 7, rest)?;
     let (introduction, rest): (Option<Introduction>, _) = take_extension(has_introduction, rest)?;
     if !rest.is_empty() || introduction.as_ref().is_some_and(|it| !it.fits()) {
@@ -133,7 +132,7 @@ fn decode<R: DeserializeOwned>(
     }
     identity.directory = directory;
     identity.membership = membership.into_iter().map(|id| ServerId(id.into())).collect();
-    identity.has_joined = version >= 6 && identity.membership.is_empty();
+    identity.has_joined = identity.membership.is_empty();
     Ok((PeerReport { identity, last_seen, cluster_version, standing, introduction }, receiver))
 }
 

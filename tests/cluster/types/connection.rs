@@ -28,7 +28,7 @@ fn calls_wait_for_every_member_and_wait_counts_the_copies() {
         expect(
             client,
             &[
-                ("HSET h f v", "-ERR this HSET needs cluster version 5"),
+                ("HSET h f v", "-ERR this HSET needs cluster version 6"),
                 ("SELECT 1", "-ERR there is only database 0"),
                 ("SET k v\nWAIT 1 0", ":1"),
                 ("WAIT 2 50", ":1"),

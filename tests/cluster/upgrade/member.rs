@@ -12,7 +12,7 @@ fn a_cluster_of_old_servers_can_be_listed_and_shrunk_but_not_grown() {
     run(cluster, "leader transfer 1", 0);
     let follower = format!("--server {}", cluster.address(2));
     says(cluster, &format!("member list {follower}"), 0, "n1      leader");
-    says(cluster, "member add 4", 10, "needs cluster version 4");
+    says(cluster, "member add 4", 10, "needs cluster version 6");
     says(cluster, "member remove 1", 0, "the voters are n2 n3");
     says(cluster, "member remove 1", 0, "nothing to remove");
 }

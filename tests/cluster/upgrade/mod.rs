@@ -104,7 +104,7 @@ fn assert_version_1(mixed: &MixedCluster, id: usize) {
     assert_eq!(mixed.number(id, "cluster_version"), 1);
     assert_eq!(mixed.number(id, "cluster_version_max"), 6);
     let mut client = mixed.cluster.client(id);
-    let refusal = "-ERR TIME needs cluster version 2, and the cluster is at version 1";
+    let refusal = "-ERR TIME needs cluster version 6, and the cluster is at version 1";
     let reply = client.retry("TIME");
     assert!(reply.starts_with(refusal), "{reply}");
     // A transaction goes through the log, so the old servers execute it too.

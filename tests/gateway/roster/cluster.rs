@@ -72,7 +72,7 @@ pub fn add(place: u32, host: &str) -> Admission {
 
 impl Cluster {
     pub fn new(size: u32) -> Cluster {
-        Cluster::at_version(size, ClusterVersion::V4)
+        Cluster::at_version(size, ClusterVersion::V6)
     }
 
     /// A settled cluster that server 1 leads.
@@ -96,7 +96,7 @@ impl Cluster {
         let (membership, recovered) = (Membership::default(), Recovered::default());
         let server =
             Server::new(ServerId(id), membership, raft, options(), recovered, 1, directory);
-        self.insert(server, directory, ClusterVersion::V4);
+        self.insert(server, directory, ClusterVersion::V6);
     }
 
     fn insert(&mut self, mut server: Server, directory: u64, version: ClusterVersion) {

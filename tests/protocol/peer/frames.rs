@@ -146,7 +146,7 @@ fn a_malformed_message_is_refused() {
 
 // ---- Sizes. ----
 
-/// The largest command that is sent without fragments, to a server below cluster version 5.
+/// The largest command that is sent without fragments, to a server below cluster version 6.
 fn largest_command() -> Command {
     Command::from(&vec![b'x'; 15 * 1024 * 1024 + 1024][..])
 }

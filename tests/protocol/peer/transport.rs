@@ -370,10 +370,10 @@ fn another_version_is_refused() {
 }
 
 /// A rolling upgrade: an older dialler is answered in its own version, and an older acceptor is
-/// dialled again in its version. That version does not send the initial members.
+/// dialled again in its version.
 #[test]
 fn the_previous_version_is_supported() {
-    let bytes = hello_bytes_in(5, &identity("a", 1));
+    let bytes = hello_bytes_in(6, &identity("a", 1));
     let (answer, inbound) = connect(|at| {
         let mut stream = TcpStream::connect(at).expect("the server is listening");
         stream.write_all(&bytes).expect("the peer is reading");
@@ -381,9 +381,9 @@ fn the_previous_version_is_supported() {
         stream.read_exact(&mut header).expect("an answer");
         header
     });
-    let older = Identity { membership: Vec::new(), ..identity("a", 1) };
+    let older = identity("a", 1);
     assert_eq!(inbound.expect("the handshake succeeds").peer, older);
-    assert_eq!(answer[8..12], 5_u32.to_le_bytes());
+    assert_eq!(answer[8..12], 6_u32.to_le_bytes());
 
     let (mut listener, address) = listener();
     let (dialled, mut inbound) = thread::scope(|scope| {
@@ -396,8 +396,8 @@ fn the_previous_version_is_supported() {
         let mut header = [0; 12];
         stream.read_exact(&mut header).expect("a hello");
         assert_eq!(header[8..12], 8_u32.to_le_bytes());
-        let mut refusal = [&b"RAFTPEER"[..], &5_u32.to_le_bytes(), &[3, 0, 0], &[0; 4]].concat();
-        refusal = with_version(refusal, 5);
+        let mut refusal = [&b"RAFTPEER"[..], &6_u32.to_le_bytes(), &[3, 0, 0], &[0; 4]].concat();
+        refusal = with_version(refusal, 6);
         stream.write_all(&refusal).expect("the peer is reading");
         let (stream, _) = accept(&mut listener);
         let ours = identity("a", 2);
@@ -407,7 +407,7 @@ fn the_previous_version_is_supported() {
             inbound.expect("the handshake succeeds"),
         )
     });
-    assert_eq!((dialled.version, dialled.peer.membership.len()), (5, 0));
+    assert_eq!((dialled.version, &dialled.peer.membership), (6, &older.membership));
     assert_eq!(inbound.peer, older);
     let link = PeerLink::default();
     link.install(dialled);

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use raft_server::kv::cluster::ClusterVersion;
 use raft_server::protocol::commands::COMMANDS;
 
 use super::examples::{Example, USERS, load_script};
@@ -22,18 +21,10 @@ fn every_command_and_subcommand_has_an_example() {
     assert!(names.is_empty(), "add these to examples.rs: {names:?}");
 }
 
-/// The commands that version 6 has added run there. At version 5, EVAL is tested with a script that
-/// is recognized by its text; `tests/cluster/types/scripts.rs` has the rights of others.
-fn version_for(example: &Example) -> ClusterVersion {
-    let added = "X,BL,BR,BZ,EVAL_RO,EVALSHA_RO,SCRIPT FLUSH,SSUBSCRIBE,PUB,SPUBLISH";
-    let is_added = added.split(',').any(|start| example.line("").starts_with(start));
-    if is_added { ClusterVersion::V6 } else { ClusterVersion::V5 }
-}
-
-fn connect(example: &Example, rules: &str) -> Secured {
+fn connect(rules: &str) -> Secured {
     let mut secured = Secured::admin();
     secured.expect(&[(&load_script(), "+")]);
-    secured.server.upgrade_to(version_for(example));
+    secured.server.upgrade();
     secured.set_user("reader", "on nopass");
     secured.become_user("ann", rules);
     secured
@@ -57,7 +48,7 @@ fn an_unauthenticated_connection_can_only_authenticate_or_leave() {
 #[test]
 fn an_admin_may_run_every_command() {
     for example in Example::all() {
-        let (line, mut admin) = (example.line("own:"), connect(&example, "+@all ~* &*"));
+        let (line, mut admin) = (example.line("own:"), connect("+@all ~* &*"));
         admin.call("SET own:a 1");
         let reply = admin.call(&line);
         let missing = ["NOGROUP", "no such key", "key to exist", "NOSCRIPT", "NOTBUSY"];
@@ -72,7 +63,7 @@ fn an_admin_may_run_every_command() {
 fn a_restricted_user_may_run_exactly_its_commands() {
     for (user, (name, rules, prefix)) in USERS.into_iter().enumerate() {
         for example in Example::all() {
-            let (line, mut secured) = (example.line(prefix), connect(&example, rules));
+            let (line, mut secured) = (example.line(prefix), connect(rules));
             let reply = secured.call(&line);
             let is_denied = reply.starts_with("-NOPERM ");
             assert_ne!(Some(is_denied), example.is_allowed_for(user), "{name}: {line}: {reply}");
@@ -85,7 +76,7 @@ fn a_restricted_user_may_run_exactly_its_commands() {
 fn a_new_user_may_run_nothing() {
     for example in Example::all().filter(Example::needs_authentication) {
         let line = example.line("own:");
-        let reply = connect(&example, "~*").call(&line);
+        let reply = connect("~*").call(&line);
         assert!(reply.starts_with("-NOPERM User ann has no permissions to run"), "{line}: {reply}");
     }
 }
@@ -97,7 +88,7 @@ fn exec_checks_every_command_under_the_rights_of_that_moment() {
     let mut queued = 0;
     for (user, (name, rules, prefix)) in USERS.into_iter().enumerate() {
         for example in Example::all().filter(Example::needs_authentication) {
-            let (line, mut secured) = (example.line(prefix), connect(&example, "+@all ~*"));
+            let (line, mut secured) = (example.line(prefix), connect("+@all ~*"));
             if secured.call(&format!("MULTI\n{line}")) != "+OK +QUEUED" {
                 continue;
             }
@@ -120,7 +111,7 @@ fn exec_checks_every_command_under_the_rights_of_that_moment() {
 #[test]
 fn a_user_without_the_write_category_changes_nothing() {
     for example in Example::all() {
-        let (line, mut secured) = (example.line("own:"), connect(&example, "+@all -@write ~*"));
+        let (line, mut secured) = (example.line("own:"), connect("+@all -@write ~*"));
         secured.call(&line);
         // These change no key, but go through the log.
         let logged = ["EVAL_RO", "EVALSHA_RO", "SCRIPT FLUSH", "XGROUP HELP"];

@@ -58,7 +58,7 @@ fn a_journal_keeps_its_bytes() {
 
 #[test]
 fn a_snapshot_file_keeps_its_bytes() {
-    let state = replay(1, &mut Differences::default());
+    let state = replay("v1", &mut Differences::default());
     let last = EntryId::new(Term(2), Index(state.applied_index()));
     let id = SnapshotId { last, stamp: Timestamp(state.clock_ms()) };
     let open = |disk| Snapshots::open(disk, snapshot::Options::new("golden".to_owned()));

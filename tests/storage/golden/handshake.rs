@@ -30,12 +30,6 @@ fn identity(server: ServerId) -> Identity {
     }
 }
 
-/// What a peer learns of `identity` in this version.
-fn received(version: u32, server: ServerId) -> Identity {
-    let all = identity(server);
-    if version >= 6 { all } else { Identity { membership: Vec::new(), ..all } }
-}
-
 const LAST_MET: Run = Run { incarnation: 0x41, run_id: 0x42 };
 
 fn standing() -> Standing {
@@ -136,10 +130,10 @@ fn hellos_and_welcomes_keep_their_bytes() {
         {
             continue;
         }
-        assert_eq!(dialled.expect("a valid welcome"), received(version, ACCEPTOR));
-        assert_eq!(accepted.expect("a valid hello"), received(version, DIALLER));
+        assert_eq!(dialled.expect("a valid welcome"), identity(ACCEPTOR));
+        assert_eq!(accepted.expect("a valid hello"), identity(DIALLER));
         for history in [dialler, acceptor] {
-            assert_eq!(history.met_us.get(), (version >= 6).then_some(LAST_MET));
+            assert_eq!(history.met_us.get(), Some(LAST_MET));
             let (_, _, theirs) = history.observed.take().expect("a completed handshake");
             assert_eq!(theirs, (version >= 7).then(standing));
         }

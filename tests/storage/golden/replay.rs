@@ -14,9 +14,9 @@ use raft_server::limits::FLUSHED_KEYS_MAX;
 use super::{Differences, lines, pins};
 
 /// Applies the entries of a golden log, whose format `log_v1.txt` describes.
-pub fn replay(version: u32, differences: &mut Differences) -> StateMachine {
+pub fn replay(name: &str, differences: &mut Differences) -> StateMachine {
     let mut machine = StateMachine::default();
-    for line in lines(&format!("log_v{version}.txt")) {
+    for line in lines(&format!("log_{name}.txt")) {
         let (entry, pinned) = line.split_once(" => ").expect("an entry and its result");
         let outcome = apply(&mut machine, entry);
         let result = format!("{:016x} {outcome}", machine.state_hash());
@@ -116,10 +116,12 @@ fn records(file: &str) -> Vec<u8> {
 #[test]
 fn a_log_of_each_cluster_version_keeps_its_results_and_its_snapshot() {
     let mut differences = Differences::default();
-    for version in 1..=ClusterVersion::LATEST.0 {
-        let machine = replay(version, &mut differences);
-        assert_eq!(machine.cluster().version().0, version);
-        let file = format!("snapshot_v{version}.txt");
+    let names = ["v1", "v6", "v6_time", "v6_users", "v6_roster", "v6_types"];
+    assert!(names.contains(&&*format!("v{}", ClusterVersion::LATEST)), "add a log for it");
+    for name in names {
+        let machine = replay(name, &mut differences);
+        assert!(name.starts_with(&format!("v{}", machine.cluster().version())));
+        let file = format!("snapshot_{name}.txt");
         if differences.compare(&file, &items(&machine).concat(), &records(&file)) {
             assert_eq!(restore(&[records(&file)]), machine);
         }

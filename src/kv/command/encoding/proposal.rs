@@ -1,4 +1,4 @@
-//! What cluster version 5 adds after the header of an entry: a [`Proposal`] in place of a write.
+//! What cluster version 6 adds after the header of an entry: a [`Proposal`] in place of a write.
 //!
 //! ```text
 //! header  [0x7e revision]  0x7c Proposal

@@ -1,4 +1,4 @@
-//! What cluster version 3 adds after the header of an entry: a revision, and changes to users.
+//! What cluster version 6 adds after the header of an entry: a revision, and changes to users.
 //!
 //! ```text
 //! header  [0x7e revision]  Write
@@ -10,10 +10,9 @@
 
 use byteview::ByteView;
 
-use super::inspect::Head;
 use super::{DecodeError, HEADER_BYTES, decode_header, encode_body};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Action, RequestId, Write};
+use crate::kv::command::{RequestId, Write};
 use crate::kv::users::UserChange;
 
 /// Like the tag of a control entry, these are far from the variant numbers of `Write`.
@@ -62,21 +61,13 @@ pub fn is_user_change(bytes: &[u8]) -> bool {
 
 /// The lowest cluster version at which a gateway's command may be in the log.
 pub fn version_needed(bytes: &[u8]) -> ClusterVersion {
-    let mut is_newer = |action: &Action| action.since() > ClusterVersion::V5;
-    if matches!(Head::of(bytes), Some(Head::Script))
-        || super::proposal::is_proposal(bytes) && super::inspect::any_action(bytes, &mut is_newer)
-    {
+    // A session measures a write without its header and its revision.
+    let is_too_large = bytes.len() > crate::limits::V1_ENTRY_BYTES_MAX + 1024;
+    let has_users = matches!(bytes.get(HEADER_BYTES), Some(&(REVISION_TAG | USER_CHANGE_TAG)));
+    if is_too_large || has_users || super::proposal::is_proposal(bytes) {
         return ClusterVersion::V6;
     }
-    // A session measures a write without its header and its revision.
-    let is_too_large = bytes.len() > crate::limits::V4_ENTRY_BYTES_MAX + 1024;
-    if is_too_large || super::proposal::is_proposal(bytes) {
-        return ClusterVersion::V5;
-    }
-    match bytes.get(HEADER_BYTES) {
-        Some(&(REVISION_TAG | USER_CHANGE_TAG)) => ClusterVersion::V3,
-        _ => ClusterVersion::V1,
-    }
+    ClusterVersion::V1
 }
 
 /// Decodes what [`encode_user_change`] and [`tag`](super::tag) wrote: the request id, the low-water

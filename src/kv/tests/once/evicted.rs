@@ -1,8 +1,8 @@
-//! ONCE: what an evicted client gets, from cluster version 2 on.
+//! ONCE: what an evicted client gets, from cluster version 6 on.
 
 use super::*;
 use crate::kv::snapshot::{self, Restore};
-use crate::limits::{ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, V4_VALUE_BYTES_MAX};
+use crate::limits::{ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, V1_VALUE_BYTES_MAX};
 
 fn count(server: &mut Server, client: &str, sequence: u64) -> Outcome {
     server.write(Write::once(bytes(client), sequence, increment(client)))
@@ -20,8 +20,8 @@ fn evict_by_clients(server: &mut Server) {
 }
 
 fn evict_by_bytes(server: &mut Server) {
-    server.write(set("large", &"x".repeat(V4_VALUE_BYTES_MAX)));
-    for number in 0..ONCE_BYTES_MAX / V4_VALUE_BYTES_MAX {
+    server.write(set("large", &"x".repeat(V1_VALUE_BYTES_MAX)));
+    for number in 0..ONCE_BYTES_MAX / V1_VALUE_BYTES_MAX {
         let read = Command::GetAndExpire { key: bytes("large"), expiry: Expiry::Keep };
         server.write(Write::once(bytes(&number.to_string()), 1, read));
     }
@@ -38,7 +38,7 @@ fn restart_from_snapshot(server: &mut Server) {
 #[test]
 fn an_evicted_client_repeats_nothing_and_can_continue() {
     for evict in [evict_by_time, evict_by_clients, evict_by_bytes] {
-        let mut server = Server::at_version_2();
+        let mut server = Server::at_version_6();
         (1..=3).for_each(|sequence| drop(count(&mut server, "ana", sequence)));
         evict(&mut server);
         restart_from_snapshot(&mut server);
@@ -60,7 +60,7 @@ fn an_evicted_client_repeats_nothing_and_can_continue() {
 #[test]
 fn evicted_clients_are_part_of_the_state_hash() {
     let hashes = ["ana", "bob"].map(|client| {
-        let mut server = Server::at_version_2();
+        let mut server = Server::at_version_6();
         server.write(Write::once(bytes(client), 1, delete("absent")));
         evict_by_time(&mut server);
         server.machine.state_hash()

@@ -69,7 +69,7 @@ fn a_swap_of_too_many_keys_is_a_gap_in_both_databases() {
 #[test]
 fn a_flush_of_too_many_keys_visits_none() {
     let mut events = Vec::new();
-    let mut entry = EntryContext::new(7, crate::kv::cluster::ClusterVersion::V5, &mut events);
+    let mut entry = EntryContext::new(7, crate::kv::cluster::ClusterVersion::V6, &mut events);
     entry.record_flush(LISTED_KEYS_MAX + 1, std::iter::from_fn(|| panic!("a key was visited")));
     assert!(matches!(events[..], [Event { index: 7, effect: Effect::Gap, .. }]));
 }

@@ -3,7 +3,6 @@
 
 use super::syntax::parsed;
 use super::{Client, render};
-use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::command::*;
 use crate::kv::tests::Server;
 use crate::kv::tests::snapshot::round_trip;
@@ -140,8 +139,6 @@ fn the_setting_is_replicated_state_from_version_6() {
     on.check_events("SET k v => set:k");
 
     let mut old = Client { server: Server::default(), ..off };
-    let raise = Control::RaiseVersion(ClusterVersion::V5);
-    old.server.machine.apply_control(1, 0, &raise, &mut Vec::new());
     assert!(render(&old.propose(setting("EA").proposal())).contains("version 6"));
     old.check_events("SET k v =>");
 }

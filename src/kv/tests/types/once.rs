@@ -50,7 +50,7 @@ fn large_replies_evict_only_each_other() {
         [("small", Outcome::Done), ("a", large.clone()), ("b", large.clone()), ("c", large)];
     let mut table = OnceTable::default();
     for (index, (name, reply)) in (1..).zip(&replies) {
-        table.record(index, 0, ClusterVersion::V5, (bytes(name), 1), reply);
+        table.record(index, 0, ClusterVersion::V6, (bytes(name), 1), reply);
     }
     let kept: Vec<_> = table.clients().map(|(name, _)| name.clone()).collect();
     assert_eq!(kept, ["b", "c", "small"].map(bytes));

@@ -1,7 +1,7 @@
 //! Scripts in the state machine: what is undone, what is stored, and what a full store allows.
 
 use super::{Client, render};
-use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::cluster::Control;
 use crate::kv::command::*;
 use crate::kv::store::ScriptTable;
 use crate::kv::tests::Server;
@@ -278,8 +278,6 @@ fn a_full_store_refuses_producers_and_lets_consumers_use_a_reserve() {
 #[test]
 fn below_version_6_a_script_changes_nothing() {
     let mut client = Client { server: Server::default(), ..Client::new() };
-    let raise = Control::RaiseVersion(ClusterVersion::V5);
-    client.server.machine.apply_control(1, 0, &raise, &mut Vec::new());
     assert_eq!(client.call(lines("SET k v")), "-ERR this command needs cluster version 6");
     assert_eq!(client.server.machine.scripts().state_hash(), None);
 }

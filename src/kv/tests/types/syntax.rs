@@ -28,7 +28,7 @@ fn only_a_data_command_of_the_version_has_a_name() {
         assert_eq!(parsed(line), Err(error), "{line}");
     }
     let words = ["BLPOP", "k", "0"].map(unescape).into();
-    assert_eq!(parse(words, SIZES, ClusterVersion::V5), Err(ParseError::Unknown));
+    assert_eq!(parse(words, SIZES, ClusterVersion::V1), Err(ParseError::Unknown));
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Transactions with calls and several databases, and the budget of an entry.
 
 use super::{Client, render, unescape};
-use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::*;
 use crate::kv::tests::{Server, bytes};
 use crate::kv::transaction::may_exceed_budget;
@@ -87,10 +86,9 @@ fn a_watch_sees_the_writes_to_its_key_in_its_database_only() {
 }
 
 #[test]
-fn a_proposal_below_version_5_is_refused() {
-    let mut client = Client { server: Server::at_version_2(), ..Client::new() };
-    assert_eq!(client.server.machine.cluster().version(), ClusterVersion::V2);
-    let refusal = Outcome::error("ERR this command needs cluster version 5");
+fn a_proposal_below_version_6_is_refused() {
+    let mut client = Client { server: Server::default(), ..Client::new() };
+    let refusal = Outcome::error("ERR this command needs cluster version 6");
     assert_eq!(client.each("SADD k a; 1 SET k v"), [refusal.clone(), refusal.clone()]);
     assert_eq!(client.exec("SET k v; SADD s a"), refusal);
     assert_eq!(client.server.machine.key_count(), 0);

@@ -35,7 +35,7 @@ fn equivalent_rules_give_the_same_user() {
 
 #[test]
 fn a_change_that_fails_changes_nothing() {
-    let mut server = Server::at_version_3();
+    let mut server = Server::at_version_6();
     server.change(set_user("ana", ">a allkeys &*"));
     let before = server.machine.users().clone();
     for (change, error) in [

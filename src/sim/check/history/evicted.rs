@@ -21,7 +21,7 @@ impl HistoryChecker<'_> {
             return Ok(());
         }
         let mut machine = self.state_a_day_later();
-        if machine.cluster().version() < ClusterVersion::V2 {
+        if machine.cluster().version() < ClusterVersion::V6 {
             return Ok(());
         }
         for (serial, write) in (1..).zip(executed) {

@@ -31,7 +31,7 @@ impl BlockingPop {
 impl TypedProfile {
     /// The command of the wait with this number.
     pub(crate) fn blocking_pop(&self, random: &mut Random, number: usize) -> BlockingPop {
-        let (key_type, kind) = match random.pick(self.types) {
+        let (key_type, kind) = match self.any_type(random) {
             Type::Stream => (Type::Stream, "stream"),
             Type::SortedSet => (Type::SortedSet, "zset"),
             Type::Hash | Type::List | Type::Set => (Type::List, "list"),

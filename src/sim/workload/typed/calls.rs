@@ -14,7 +14,7 @@ const LONG_ELEMENT_BYTES: usize = 300;
 
 impl TypedProfile {
     pub(super) fn reading_call(&self, random: &mut Random) -> String {
-        let kind = random.pick(self.types);
+        let kind = self.any_type(random);
         let (key, other) = (text(&self.key(random, kind)), text(&self.key(random, kind)));
         let (element, count) = (self.element(random), self.count(random));
         let (start, stop) = (position(random), position(random));
@@ -44,7 +44,7 @@ impl TypedProfile {
     }
 
     pub(super) fn writing_call(&self, random: &mut Random, op_id: usize) -> String {
-        let kind = random.pick(self.types);
+        let kind = self.any_type(random);
         let keys = [(); 3].map(|()| text(&self.key(random, kind)));
         match kind {
             Type::Hash => self.hash_call(random, &keys),

@@ -1,11 +1,8 @@
-//! Typed statements: hashes, lists, sets and sorted sets, in several databases.
+//! Typed statements: collections, streams, scripts and channels, in several databases.
 //!
-//! One run in four has them, at cluster version 5. They take the place of some stateful requests,
-//! so they too are sent in transactions, with WATCH, under ONCE and as stale reads.
-//!
-//! One run in five has *job queues*, at cluster version 6: its typed statements include streams,
-//! scripts and channels. Until a server has applied that version, its clients send only those of
-//! version 5.
+//! They need cluster version 6. They take the place of some stateful requests, so they too are sent
+//! in transactions, with WATCH, under ONCE and as stale reads. Every run has all of them, and its
+//! [`Emphasis`] decides how many.
 //!
 //! Each type has two keys in each database. Now and then a statement names a key of another type,
 //! or a string of the stateful requests, which leads to WRONGTYPE.
@@ -30,8 +27,12 @@ use crate::kv::command::{
 };
 use crate::sim::base::{PerTenThousand, Random, stream};
 
-const RUNS_WITH_TYPES: PerTenThousand = 2_500;
-const RUNS_WITH_JOBS: PerTenThousand = 2_000;
+const RUNS_ABOUT_JOBS: PerTenThousand = 2_000;
+/// The share among the other runs.
+const RUNS_ABOUT_COLLECTIONS: PerTenThousand = 2_500;
+
+/// The probability of what a run does not emphasize: another type, a script, a call on channels.
+const RARELY: PerTenThousand = 400;
 
 /// The probability that a statement names a key that is meant for another type.
 const OTHER_TYPE: PerTenThousand = 500;
@@ -47,10 +48,10 @@ enum Type {
     Stream,
 }
 
-/// The types of version 5.
-const TYPES: [Type; 4] = [Type::Hash, Type::List, Type::Set, Type::SortedSet];
+const COLLECTIONS: [Type; 4] = [Type::Hash, Type::List, Type::Set, Type::SortedSet];
+const TYPES: [Type; 5] = [Type::Hash, Type::List, Type::Set, Type::SortedSet, Type::Stream];
 
-/// What a run with job queues may use.
+/// What a run about job queues may emphasize.
 const JOB_TYPES: [&[Type]; 4] = [
     &[Type::List],
     &[Type::Stream],
@@ -58,9 +59,20 @@ const JOB_TYPES: [&[Type]; 4] = [
     &[Type::Hash, Type::List, Type::Set, Type::SortedSet, Type::Stream, Type::Stream],
 ];
 
+/// What most of a run's requests are about. Bugs in a feature show only where it is used a lot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Emphasis {
+    /// Few keys that hold strings, which gives the linearizability checker the most conflicts.
+    Strings,
+    Collections,
+    /// Streams, scripts, channels and blocking pops.
+    Jobs,
+}
+
 /// The parameters of a run's typed statements.
 #[derive(Clone, Debug)]
 pub(crate) struct TypedProfile {
+    pub(crate) emphasis: Emphasis,
     /// The share of typed requests among all.
     pub(super) share: PerTenThousand,
     /// Whether database 0 may be flushed or swapped. Such a run has no plain requests, because a
@@ -68,7 +80,7 @@ pub(crate) struct TypedProfile {
     pub(super) flushes_first: bool,
     /// How many of [`DATABASES`] are used.
     databases: usize,
-    /// The types that are used. With only one, its collections see more commands.
+    /// The types that are used most. With only one, its collections see more commands.
     types: &'static [Type],
     /// The probability that a command adds or removes many elements, or has a long one. Either
     /// takes a collection out of its packed form.
@@ -84,34 +96,46 @@ pub(crate) struct TypedProfile {
 }
 
 impl TypedProfile {
-    /// `None` if this seed has no typed statements.
-    pub(crate) fn draw(seed: u64) -> Option<TypedProfile> {
+    pub(crate) fn draw(seed: u64) -> TypedProfile {
         let mut random = Random::stream(seed, stream::TYPES);
-        let has_types = random.chance(RUNS_WITH_TYPES) || has_jobs(seed).is_some();
-        has_types.then(|| TypedProfile {
+        let is_about_collections = random.chance(RUNS_ABOUT_COLLECTIONS);
+        let collections = TypedProfile {
+            emphasis: Emphasis::Collections,
             share: random.pick(&[5_000, 9_000]),
             flushes_first: random.chance(4_000),
             databases: random.pick(&[1, 2, 2, 3]),
-            types: TYPES.get(random.position(8)).map_or(&TYPES, std::slice::from_ref),
+            types: COLLECTIONS.get(random.position(8)).map_or(&COLLECTIONS, std::slice::from_ref),
             large: random.pick(&[0, 300, 1_500]),
-            scripts: 0,
-            channels: 0,
+            scripts: RARELY,
+            channels: RARELY,
             focus: 0,
             recent_ids: VecDeque::new(),
-        })
-    }
-
-    /// The statements at cluster version 6. `None` if this seed has no job queues.
-    pub(crate) fn draw_jobs(seed: u64) -> Option<TypedProfile> {
-        let mut random = has_jobs(seed)?;
-        Some(TypedProfile {
-            types: random.pick(&JOB_TYPES),
-            scripts: random.pick(&[500, 2_000, 5_000]),
-            channels: random.pick(&[0, 2_000]),
-            focus: random.pick(&[4_000, 8_000, 8_000]),
-            large: random.pick(&[0, 0, 300]),
-            ..TypedProfile::draw(seed)?
-        })
+        };
+        let mut random = Random::stream(seed, stream::JOBS);
+        if random.chance(RUNS_ABOUT_JOBS) {
+            TypedProfile {
+                emphasis: Emphasis::Jobs,
+                types: random.pick(&JOB_TYPES),
+                scripts: random.pick(&[500, 2_000, 5_000]),
+                channels: random.pick(&[RARELY, 2_000]),
+                focus: random.pick(&[4_000, 8_000, 8_000]),
+                large: random.pick(&[0, 0, 300]),
+                ..collections
+            }
+        } else if is_about_collections {
+            collections
+        } else {
+            TypedProfile {
+                emphasis: Emphasis::Strings,
+                share: 1_000,
+                flushes_first: false,
+                types: &TYPES,
+                large: 0,
+                scripts: 1_500,
+                channels: 1_500,
+                ..collections
+            }
+        }
     }
 
     /// A statement that only reads.
@@ -167,7 +191,7 @@ impl TypedProfile {
         if random.chance(self.focus) {
             return self.write_with_id(random, op_id);
         }
-        let kind = random.pick(self.types);
+        let kind = self.any_type(random);
         let (key, new_key) = (self.key(random, kind), self.key(random, kind));
         let command = match random.below(30) {
             0..3 => {
@@ -221,8 +245,13 @@ impl TypedProfile {
         if random.chance(self.focus) { choices[0] } else { random.pick(choices) }
     }
 
+    fn any_type(&self, random: &mut Random) -> Type {
+        let types = if random.chance(RARELY) { &TYPES } else { self.types };
+        random.pick(types)
+    }
+
     fn any_key(&self, random: &mut Random) -> Bytes {
-        let kind = random.pick(self.types);
+        let kind = self.any_type(random);
         self.key(random, kind)
     }
 
@@ -230,18 +259,12 @@ impl TypedProfile {
     fn key(&self, random: &mut Random, kind: Type) -> Bytes {
         let kind = match random.chance(OTHER_TYPE) && !random.chance(self.focus) {
             true if random.chance(5_000) => return string_key(random),
-            true => random.pick(&TYPES),
+            true => random.pick(&COLLECTIONS),
             false => kind,
         };
         let name = ["hash", "list", "set", "zset", "stream"][kind as usize];
         format!("t:{name}{}", self.choose(random, &[0, 1])).into()
     }
-}
-
-/// The rest of the seed's stream for job queues, if it has them.
-fn has_jobs(seed: u64) -> Option<Random> {
-    let mut random = Random::stream(seed, stream::JOBS);
-    random.chance(RUNS_WITH_JOBS).then_some(random)
 }
 
 fn text(key: &Bytes) -> String {

@@ -96,7 +96,7 @@ impl World {
     fn place_after_wipe(&mut self, host: HostId) -> Place {
         let (servers, has_run) = (self.plan.servers, self.stats.leaders > 0);
         let has_roster = (self.view().running())
-            .any(|(_, it)| it.server.cluster().version() >= ClusterVersion::V4);
+            .any(|(_, it)| it.server.cluster().version() >= ClusterVersion::V6);
         let run = self.run();
         let mode = if has_roster { draw_mode(&mut run.random, &run.plan) } else { Mode::Bootstrap };
         let file_places = if has_run { servers } else { run.places[usize::from(host)].file_places };

@@ -7,7 +7,7 @@ use crate::kv::encoding;
 
 fn upgraded() -> Driver {
     let driver = driver();
-    driver.connection.version.raise(ClusterVersion::V5);
+    driver.connection.version.raise(ClusterVersion::V6);
     driver
 }
 
@@ -71,7 +71,7 @@ fn a_queued_select_takes_effect_only_if_its_transaction_is_executed() {
 #[test]
 fn a_call_waits_until_the_cluster_version_is_known() {
     for (version, requests, output) in
-        [(ClusterVersion::V5, 1, vec![]), (ClusterVersion::V4, 0, vec!["-ERR"])]
+        [(ClusterVersion::V6, 1, vec![]), (ClusterVersion::V1, 0, vec!["-ERR"])]
     {
         let mut driver = driver();
         assert_eq!(

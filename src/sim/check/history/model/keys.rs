@@ -97,6 +97,11 @@ impl ReferenceModel {
         flag(holds)
     }
 
+    pub(super) fn is_out_of_range(&self, deadline: &Deadline) -> bool {
+        let (Due::LogTime(ms) | Due::TimeOfDay(ms)) = self.time(deadline);
+        ms > i64::MAX.into()
+    }
+
     fn time(&self, deadline: &Deadline) -> Due {
         let index = self.index();
         match *deadline {

@@ -16,6 +16,8 @@
 //! given the outcome that a server has produced. It makes the same choice if that is a possible
 //! one. Otherwise it makes another, and so the two outcomes differ.
 //!
+//! `kv/tests/model_agrees.rs` also compares it with the state machine alone, on extreme arguments.
+//!
 //! The model can answer a read at any past index. It omits the limits that no simulated run
 //! reaches: the age of a WATCH, the eviction of ONCE clients (see `evicted.rs`), the size of a
 //! reply, and the budget of a transaction, other than that of its scripts.
@@ -254,7 +256,7 @@ impl ReferenceModel {
                 Outcome::OnceUnknownClient
             } else if sequence > last {
                 Outcome::OnceGap { expected: last + 1 }
-            } else if last - sequence >= ONCE_REPLIES_MAX as u64 {
+            } else if sequence == 0 || last - sequence >= ONCE_REPLIES_MAX as u64 {
                 Outcome::OnceForgotten { last }
             } else {
                 results[usize::try_from(sequence - 1).expect("it indexes a Vec")].clone()

@@ -3,6 +3,7 @@
 use super::super::timeline::Due;
 use super::{Record, ReferenceModel, Value, count, integer, value_of};
 use crate::kv::command::{Bytes, Database, DeadlineFormat, Outcome, Query};
+use crate::kv::glob;
 
 /// One database, as it was after the entry at `index`.
 #[derive(Clone, Copy)]
@@ -53,7 +54,10 @@ impl<'a> View<'a> {
         let get = |key: &Bytes| self.get(key);
         let string = |key: &Bytes| get(key).filter(|record| record.is_string());
         match query {
-            Query::Get { key } | Query::GetVersioned { key } | Query::Length { key }
+            Query::Get { key }
+            | Query::GetVersioned { key }
+            | Query::Length { key }
+            | Query::GetRange { key, .. }
                 if self.has_collection(key) =>
             {
                 Outcome::wrong_type()
@@ -98,7 +102,23 @@ impl<'a> View<'a> {
                 seen_at: self.index,
                 existed: keys.iter().map(|key| get(key).is_some()).collect(),
             },
-            _ => unreachable!("the workload never sends {query}"),
+            Query::GetRange { key, start, end } => {
+                let value = get(key).map_or(&[][..], |record| record.string());
+                let from_left = |at: i64| if at < 0 { at + value.len() as i64 } else { at };
+                let range = from_left(*start)..=from_left(*end);
+                let bytes = (0..).zip(value).filter(|(at, _)| range.contains(at));
+                Outcome::Value(bytes.map(|(_, byte)| *byte).collect::<Vec<u8>>().into())
+            }
+            Query::Keys { pattern } => {
+                let glob = glob::Pattern::new(pattern);
+                let keys = self.all_keys().filter(|key| get(key).is_some() && glob.matches(key));
+                Outcome::List(keys.cloned().map(Outcome::Value).collect())
+            }
+            Query::AppliedIndex => integer(self.index.into()),
+            Query::Echo { message: Some(message) } => Outcome::Value(message.clone()),
+            Query::Echo { message: None } => Outcome::Text("PONG"),
+            Query::Acknowledge => Outcome::Done,
+            _ => unreachable!("the model has no order for {query}"),
         }
     }
 
@@ -106,13 +126,13 @@ impl<'a> View<'a> {
         let (timeline, index) = (&self.model.timeline, self.index);
         let Some(record) = self.get(key) else { return Outcome::Integer(-2) };
         let Some(due) = record.due else { return Outcome::Integer(-1) };
+        let has_offset = timeline.has_time_of_day(record.version);
+        let unix_ms = timeline.unix_ms_of(due, if has_offset { index } else { 0 });
         integer(match format {
             DeadlineFormat::Milliseconds => timeline.ms_until(due, index),
-            DeadlineFormat::UnixMilliseconds => {
-                let has_offset = timeline.has_time_of_day(record.version);
-                timeline.unix_ms_of(due, if has_offset { index } else { 0 })
-            }
-            _ => unreachable!("the workload never requests seconds"),
+            DeadlineFormat::Seconds => (timeline.ms_until(due, index) + 500) / 1000,
+            DeadlineFormat::UnixMilliseconds => unix_ms,
+            DeadlineFormat::UnixSeconds => (unix_ms + 500) / 1000,
         })
     }
 }

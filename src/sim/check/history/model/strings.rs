@@ -1,12 +1,15 @@
 //! The model's commands on strings.
 
 use super::{ReferenceModel, Value, count, flag, value_of};
-use crate::kv::command::{Bytes, Command, Condition, Expiry, Outcome, SetReply};
+use crate::kv::command::{Bytes, Command, Condition, Deadline, Expiry, Outcome, SetReply};
 
 impl ReferenceModel {
     pub(super) fn command(&mut self, command: &Command) -> Outcome {
         if string_read_by(command).is_some_and(|key| self.current().has_collection(key)) {
             return Outcome::wrong_type();
+        }
+        if deadline_of(command).is_some_and(|deadline| self.is_out_of_range(deadline)) {
+            return Outcome::BadDeadline;
         }
         match command {
             Command::Set { key, value, condition, expiry, answer } => {
@@ -22,9 +25,11 @@ impl ReferenceModel {
                 if *if_absent { flag(true) } else { Outcome::Done }
             }
             Command::Append { key, value, value_bytes_max } => {
-                self.append_value(key, value, *value_bytes_max)
+                self.overwrite(key, None, value, *value_bytes_max)
             }
-            Command::SetRange { .. } => unreachable!("the workload never sends {command}"),
+            Command::SetRange { key, offset, value, value_bytes_max } => {
+                self.overwrite(key, Some(*offset), value, *value_bytes_max)
+            }
             Command::Rename { key, new_key, if_absent } => self.rename(key, new_key, *if_absent),
             Command::Copy { key, new_key, replace } => {
                 flag(self.copy(key, (self.selected, new_key), *replace))
@@ -81,10 +86,16 @@ impl ReferenceModel {
         }
     }
 
-    fn append_value(&mut self, key: &Bytes, value: &Bytes, value_bytes_max: u64) -> Outcome {
-        let old = self.get(key).map_or(Bytes::default(), |record| record.string().clone());
-        let whole = [&old[..], value].concat();
-        let bytes_max = usize::try_from(value_bytes_max).unwrap_or(usize::MAX);
+    /// SETRANGE or, without an offset, APPEND.
+    fn overwrite(&mut self, key: &Bytes, offset: Option<u64>, value: &Bytes, max: u64) -> Outcome {
+        let mut whole = self.get(key).map_or(Vec::new(), |record| record.string().to_vec());
+        if offset.is_some() && value.is_empty() {
+            return count(whole.len());
+        }
+        let size = |number| usize::try_from(number).unwrap_or(usize::MAX);
+        let (start, bytes_max) = (offset.map_or(whole.len(), size), size(max));
+        whole.resize(whole.len().max(start + value.len()), 0);
+        whole[start..][..value.len()].copy_from_slice(value);
         if whole.len() > bytes_max {
             return Outcome::TooBig { bytes: whole.len(), bytes_max };
         }
@@ -124,11 +135,21 @@ fn string_read_by(command: &Command) -> Option<&Bytes> {
         Command::Set { key, answer: SetReply::Old, .. }
         | Command::Set { key, condition: Condition::IfEqual(_), .. }
         | Command::Append { key, .. }
+        | Command::SetRange { key, .. }
         | Command::CompareAndSet { key, .. }
         | Command::Increment { key, .. }
         | Command::GetAndDelete { key }
         | Command::DeleteIfEqual { key, .. }
         | Command::GetAndExpire { key, .. } => Some(key),
+        _ => None,
+    }
+}
+
+fn deadline_of(command: &Command) -> Option<&Deadline> {
+    match command {
+        Command::Set { expiry: Expiry::Set(deadline), .. }
+        | Command::GetAndExpire { expiry: Expiry::Set(deadline), .. }
+        | Command::Expire { deadline, .. } => Some(deadline),
         _ => None,
     }
 }
