@@ -55,7 +55,7 @@ const REFUSED: [&[u8]; 8] = [
 impl ErrorClass {
     /// Classifies an error by its code, and by its text if the code is `ERR`.
     pub fn of(error: &[u8]) -> ErrorClass {
-        // The second is the text of version 0.1.
+        // The second is the text of release 0.1.0.
         let too_many: [&[u8]; 2] = [b"ERR max number of clients", b"ERR too many connections"];
         if too_many.iter().any(|text| error.starts_with(text)) {
             return ErrorClass::Refused;

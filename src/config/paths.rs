@@ -26,7 +26,7 @@ pub(super) fn resolve(base: &Path, path: &Path, home: Option<PathBuf>) -> Result
     let literal = base.join(path);
     let mut components = path.components();
     let first = components.next().and_then(|first| first.as_os_str().to_str()).unwrap_or_default();
-    // Version 0.1 took such paths literally, and its data must still be found.
+    // Release 0.1.0 took such paths literally, and its data must still be found.
     if !first.starts_with(['~', '$']) || literal.exists() {
         return Ok(literal);
     }

@@ -1,4 +1,4 @@
-//! Names from version 0.1 that programs may still import.
+//! Names from release 0.1.0 that programs may still import.
 
 pub use super::error::ShutdownReason as Ending;
 

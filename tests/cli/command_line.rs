@@ -15,7 +15,8 @@ fn version_is_one_line_with_everything_a_bug_report_needs() {
         let (code, stdout, _) = run(&mut raft_server(&[flag]));
         assert_eq!(code, Some(0));
         assert_eq!(stdout.lines().count(), 1);
-        for word in ["raft-server ", "commit", "build", "on-disk format", "peer protocol"] {
+        assert!(stdout.starts_with(concat!("raft-server ", env!("CARGO_PKG_VERSION"), ",")));
+        for word in ["commit", "build", "on-disk format", "peer protocol", "cluster version"] {
             assert!(stdout.contains(word), "{stdout:?} lacks {word:?}");
         }
     }

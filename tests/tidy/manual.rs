@@ -1,8 +1,10 @@
 //! The README and the manual in `src/docs` stay true to the repository.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use raft_server::lab::Rule;
+use raft_server::protocol::commands::COMMANDS;
 
 use crate::source::{assert_none, files, read, root};
 
@@ -109,4 +111,18 @@ fn every_page_is_in_the_index_the_readme_and_rustdoc() {
         }
     }
     assert_none(&violations);
+}
+
+#[test]
+fn the_command_reference_matches_the_command_table() {
+    let page = read("src/docs/use/command-reference.md");
+    let cells = page.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next());
+    let listed: BTreeSet<String> = cells.map(|syntax| syntax.replace("\\|", "|")).collect();
+    let table: BTreeSet<String> = COMMANDS
+        .iter()
+        .map(|command| format!("{} {}", command.name, command.arguments).trim_end().to_owned())
+        .collect();
+    let missing = table.difference(&listed).map(|it| format!("the reference lacks `{it}`"));
+    let unknown = listed.difference(&table).map(|it| format!("the table has no `{it}`"));
+    assert_none(&missing.chain(unknown).collect::<Vec<_>>());
 }

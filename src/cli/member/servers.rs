@@ -167,8 +167,8 @@ fn ask_status(connection: &mut Connection, address: &str) -> io::Result<MembersR
     let (status, mut details) = probe::query(connection)?;
     let addresses = &mut details.client_addresses;
     addresses.insert(status.server, address.to_owned());
-    // Version 0.1 names the leader's address only in a redirection. This transfer would do nothing
-    // even if the server had become the leader meanwhile.
+    // Release 0.1.0 names the leader's address only in a redirection. This transfer would do
+    // nothing even if the server had become the leader meanwhile.
     let own = status.server.to_string();
     if let Some(leader) = status.leader.filter(|leader| !addresses.contains_key(leader))
         && let Ok(Reply::Error(error)) = connection.call(&["RAFT", "TRANSFER", &own], REPLY_TIMEOUT)

@@ -19,7 +19,7 @@ pub fn reports(node: &Node) -> impl Iterator<Item = (Arc<Client>, ConnectionRepo
     })
 }
 
-/// CLIENT LIST. Programs written for version 0.1 expect `name` last, and escaped.
+/// CLIENT LIST. Programs written for release 0.1.0 expect `name` last, and escaped.
 pub fn list(node: &Node, filter: &ClientFilter) -> Reply {
     let selected = reports(node).filter(|(client, report)| matches(filter, client, report));
     let line = |(client, report): (Arc<Client>, ConnectionReport)| {

@@ -104,7 +104,7 @@ fn filters_select_exactly_their_clients(cluster: &Cluster, admin: &mut Connectio
         ],
     );
     let line = &ann.request("CLIENT INFO")[1];
-    assert!(line.ends_with(" name=n resp=1"), "as in version 0.1: {line}");
+    assert!(line.ends_with(" name=n resp=1"), "as in release 0.1.0: {line}");
     let own = fields(line);
     let shown = ["name", "user", "lib-name", "cmd", "multi", "resp", "laddr"].map(|it| &own[it]);
     assert_eq!(shown, ["n", "ann", "py", "client|info", "-1", "1", &cluster.address(1)]);
