@@ -7,8 +7,9 @@
 
 use std::collections::VecDeque;
 
+use super::answer::Answer;
 use super::connection::Stage;
-use super::{Answer, ClientId, Footprint, Gateway, Refusal, Request, Slot, is_large};
+use super::{ClientId, Footprint, Gateway, Refusal, Request, Slot, is_large};
 use crate::kv::encoding::growth::Growth;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

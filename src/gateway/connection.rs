@@ -3,8 +3,9 @@
 
 use std::collections::VecDeque;
 
+use super::answer::{Answer, Answered};
 use super::sequence_map::{IDLE_CAPACITY, SequenceMap};
-use super::{Answer, Answered, ClientId, Footprint, Gateway, Refusal, Request, Slot, large};
+use super::{ClientId, Footprint, Gateway, Refusal, Request, Slot, large};
 use crate::kv::command::{Query, ReadClock};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,7 +1,7 @@
-//! The gateway's inputs and outputs: requests, answers and options.
+//! The gateway's inputs and outputs: requests, refusals and options.
 
 use super::Space;
-use crate::kv::command::{Outcome, Query};
+use crate::kv::command::Query;
 use crate::limits;
 use crate::raft::types::{Command, Index, ServerId};
 
@@ -64,18 +64,6 @@ pub struct PendingRead {
     pub query: Query,
 }
 
-/// The result of a request. See the [module documentation](super) for what each kind guarantees.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
-    /// The state machine executed the request. The outcome may be an error.
-    Done(Outcome),
-    /// The request was not executed and never will be.
-    Refused(Refusal),
-    /// The write may have been executed, and may still be executed later. A pipelined read gets
-    /// this answer instead of a refusal if a later write has already been sent.
-    Unknown,
-}
-
 /// Why a request was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
@@ -112,17 +100,6 @@ pub enum Refusal {
     },
     /// This server is shutting down.
     Stopping,
-}
-
-/// An answer and the request it belongs to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answered {
-    /// The client to reply to.
-    pub client: ClientId,
-    /// The request's position in the client's pipeline.
-    pub slot: Slot,
-    /// The answer.
-    pub answer: Answer,
 }
 
 /// The gateway's limits and timeouts. Each must be at least 1.

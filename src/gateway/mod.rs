@@ -51,6 +51,7 @@
 //! every write that completed before the read arrived.
 
 mod admission;
+pub(crate) mod answer;
 mod backpressure;
 mod compat;
 mod connection;
@@ -70,11 +71,10 @@ mod writes;
 use std::collections::BTreeMap;
 
 use self::backpressure::Backpressure;
+pub use self::compat::{Answer, Answered};
 use self::connection::Connection;
 use self::inbox::Inbox;
-pub use self::interface::{
-    Answer, Answered, ClientId, Options, PendingRead, Refusal, Request, Slot,
-};
+pub use self::interface::{ClientId, Options, PendingRead, Refusal, Request, Slot};
 pub(crate) use self::large::{Footprint, is_large};
 use self::message::GatewayMessage;
 use self::reads::Reads;
@@ -127,7 +127,7 @@ pub struct Gateway {
     disk_headroom: Option<(Space, u64)>,
     /// Queued messages for peers. Forwards and ReadIndex requests are built on demand instead.
     outbox: BTreeMap<ServerId, Vec<GatewayMessage>>,
-    answers: Vec<Answered>,
+    answers: Vec<answer::Answered>,
 }
 
 impl Gateway {
@@ -174,12 +174,12 @@ impl Gateway {
     }
 
     /// Takes the answers produced since the last call.
-    pub fn take_answers(&mut self) -> Vec<Answered> {
+    pub(crate) fn drain_answers(&mut self) -> Vec<answer::Answered> {
         let next = Vec::with_capacity(self.answers.len());
         std::mem::replace(&mut self.answers, next)
     }
 
-    /// Whether `take_answers` would return anything.
+    /// Whether `drain_answers` would return anything.
     pub fn has_answers(&self) -> bool {
         !self.answers.is_empty()
     }

@@ -8,9 +8,11 @@
 //! The later reads of its connection may have been released already, and would see an older state
 //! than the retry. Their outcomes are discarded, and they execute again behind it.
 
+use super::answer::Answer;
 use super::connection::Stage;
-use super::{Answer, ClientId, Gateway, PendingRead, Refusal, Slot};
-use crate::kv::command::{Outcome, ReadClock, TooOld};
+use super::{ClientId, Gateway, PendingRead, Refusal, Slot};
+use crate::kv::command::ReadClock;
+use crate::kv::reply::{ReadResult, TooOld};
 use crate::raft::types::Index;
 
 /// A read is retried for at least this fraction of its deadline.
@@ -30,7 +32,7 @@ impl Gateway {
         &mut self,
         client: ClientId,
         slot: Slot,
-        outcome: Outcome,
+        result: ReadResult,
     ) -> Option<Answer> {
         if let Some(read) = self.reads.superseded.remove(&(client, slot)) {
             let request = self.connections.get_mut(&client)?.pending.get_mut(slot)?;
@@ -38,9 +40,9 @@ impl Gateway {
             self.release_or_block(read);
             return None;
         }
-        match outcome.unless_too_old() {
-            Ok(outcome) => Some(Answer::Done(outcome)),
-            Err(too_old) => self.retry_if_required(client, slot, *too_old),
+        match result {
+            ReadResult::TooOld(too_old) => self.retry_if_required(client, slot, *too_old),
+            result => Some(result.into()),
         }
     }
 
@@ -53,11 +55,11 @@ impl Gateway {
         let request = self.connections.get_mut(&client)?.pending.get_mut(slot)?;
         // A piggybacked read follows an entry that was stamped after the read arrived.
         if request.stage != Stage::Read || request.is_stale {
-            return Some(Answer::Done(too_old.outcome));
+            return Some(too_old.result.into());
         }
         let first_clock = **request.first_clock.get_or_insert_with(|| Box::new(too_old.clock));
         if too_old.suffices_at(first_clock) {
-            return Some(Answer::Done(too_old.outcome));
+            return Some(too_old.result.into());
         }
         let deadline_ticks = self.options.deadline_ticks;
         let mut until = request.admitted_at + deadline_ticks / RETRY_DIVISOR;
@@ -67,7 +69,7 @@ impl Gateway {
         }
         if self.now >= until {
             return Some(match too_old.lacks_time_of_day {
-                true => Answer::Done(too_old.outcome),
+                true => too_old.result.into(),
                 false => Answer::Refused(Refusal::NotInTime),
             });
         }

@@ -7,8 +7,9 @@
 //!
 //! Invariant: no request is refused for a retry once a later write of its connection has been sent.
 
+use super::answer::{Answer, Answered};
 use super::connection::Stage;
-use super::{Answer, Answered, ClientId, Footprint, Gateway, Refusal, Request, Slot};
+use super::{ClientId, Footprint, Gateway, Refusal, Request, Slot};
 
 impl Refusal {
     /// Whether the same request may succeed a moment later. A lack of space lasts until somebody

@@ -17,7 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::connection::{Connection, Stage};
 use super::message::{GatewayMessage, ReadRequestId};
 use super::{ClientId, Gateway, PendingRead, Slot};
-use crate::kv::command::{Outcome, Query, ReadClock};
+use crate::kv::command::{Query, ReadClock};
+use crate::kv::reply::ReadResult;
 use crate::raft::types::{Index, ServerId};
 
 /// The reads that have started and not been handed to the state machine.
@@ -261,8 +262,8 @@ impl Gateway {
     }
 
     /// The state machine has executed a read.
-    pub fn answered(&mut self, client: ClientId, slot: Slot, outcome: Outcome) {
-        if let Some(answer) = self.answer_or_retry(client, slot, outcome) {
+    pub(crate) fn read_executed(&mut self, client: ClientId, slot: Slot, result: ReadResult) {
+        if let Some(answer) = self.answer_or_retry(client, slot, result) {
             self.answer(client, slot, answer);
         }
         self.admit_waiting();

@@ -8,11 +8,13 @@
 //! Every command also carries a *low-water mark*: the lowest sequence number that is still pending.
 //! The state machine executes nothing below the mark, and so need not remember those requests.
 
+use super::answer::Answer;
 use super::message::GatewayMessage;
 use super::sequence_map::SequenceMap;
-use super::{Answer, ClientId, Gateway, PendingRead, Slot, large};
-use crate::kv::command::{Outcome, Query, RequestId};
+use super::{ClientId, Gateway, PendingRead, Slot, large};
+use crate::kv::command::{Query, RequestId};
 use crate::kv::encoding;
+use crate::kv::reply::Reply;
 use crate::raft::types::{Command, Entry, Payload, ServerId};
 
 /// After a refusal, large writes wait for this fraction of their deadline's extension.
@@ -271,13 +273,13 @@ impl Gateway {
             .collect()
     }
 
-    /// The state machine has applied an entry. `outcome` is `None` for a duplicate, which answers
-    /// no client: only the first copy has an outcome.
-    pub fn applied(&mut self, request: RequestId, outcome: Option<Outcome>) {
-        let Some(outcome) = outcome else { return };
+    /// The state machine has applied an entry. `reply` is `None` for a duplicate, which answers
+    /// no client: only the first copy has a reply.
+    pub(crate) fn write_applied(&mut self, request: RequestId, reply: Option<Reply>) {
+        let Some(reply) = reply else { return };
         let Some(&PendingWrite { client, slot, .. }) = self.pending_write(request) else { return };
         self.writes.progress_at = self.now;
-        self.answer(client, slot, Answer::Done(outcome));
+        self.answer(client, slot, Answer::Done(reply));
         // An abandoned write was answered earlier, so `answer` has not removed it.
         self.writes.remove(request.serial);
         self.admit_waiting();

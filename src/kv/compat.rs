@@ -1,7 +1,10 @@
 //! Released names and module paths that have been replaced.
 
+use byteview::ByteView;
+
 use super::cluster::ClusterVersion;
-use super::command::{Bytes, Change, Outcome};
+use super::command::{Bytes, Change, Event, Outcome, Query, RequestId};
+use super::machine::as_changes;
 use super::store::Store;
 use super::{DeferredQuery, StateMachine};
 
@@ -37,7 +40,48 @@ impl ClusterVersion {
     pub const V5: ClusterVersion = ClusterVersion(5);
 }
 
+/// The result of applying the command in one entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Applied {
+    /// The request that the entry carries. A control entry has none, and all fields are zero.
+    pub request: RequestId,
+    /// The command's outcome, or `None` if the entry was ignored because the request is a duplicate
+    /// or was abandoned by its gateway. `None` is *not* a reply: whether the request executed was
+    /// decided by another entry.
+    pub outcome: Option<Outcome>,
+}
+
+#[doc(hidden)]
 impl StateMachine {
+    /// Like [`apply_entry`](Self::apply_entry), but reports only the strings of database 0, and
+    /// nothing of a flush or a swap that is too large to list.
+    pub fn apply(
+        &mut self,
+        index: u64,
+        timestamp_ms: u64,
+        command: &ByteView,
+        changes: &mut Vec<Change>,
+    ) -> Applied {
+        as_changes(changes, |events| self.apply_entry(index, timestamp_ms, command, events))
+    }
+
+    /// Applies the write in the log entry at `index`, and appends the resulting events.
+    pub fn apply_entry(
+        &mut self,
+        index: u64,
+        timestamp_ms: u64,
+        command: &ByteView,
+        events: &mut Vec<Event>,
+    ) -> Applied {
+        let applied = self.apply_command(index, timestamp_ms, command, events);
+        Applied { request: applied.request, outcome: applied.reply.map(Outcome::from) }
+    }
+
+    /// Runs a query against the state at `applied_index`.
+    pub fn query(&mut self, query: &Query, now_ms: u64, reply_bytes_max: usize) -> Outcome {
+        self.query_now(query, now_ms, reply_bytes_max).into()
+    }
+
     #[deprecated(note = "use `apply_noop`")]
     #[doc(hidden)]
     pub fn apply_nothing(&mut self, index: u64, stamp_ms: u64, changes: &mut Vec<Change>) {

@@ -4,7 +4,8 @@
 //! has one [`Budget`] for the work that it does, the bytes that it creates and the size of its
 //! reply. A statement is charged before it changes anything.
 
-use super::command::{Action, Command, Outcome, Query, QueryContext, SetReply, Statement};
+use super::command::{Action, Command, Query, QueryContext, SetReply, Statement};
+use super::reply::{InvalidRequest, Reply};
 use super::store::{Databases, EntryContext, Store, Value};
 use super::types::{Budget, Random};
 use crate::limits::{
@@ -27,7 +28,7 @@ pub(super) enum Exceeded {
 
 impl Exceeded {
     /// The error for a `request` of which nothing was executed.
-    pub(super) fn refusal(self, request: &str) -> Outcome {
+    pub(super) fn refusal(self, request: &str) -> Reply {
         let (verb, max, unit) = match self {
             Exceeded::Work => ("visit", ENTRY_WORK_MAX, "keys, elements or blocks of 256 bytes"),
             Exceeded::CreatedBytes => ("create", ENTRY_CREATED_BYTES_MAX, "bytes"),
@@ -38,28 +39,26 @@ impl Exceeded {
             Exceeded::ScriptSteps => ("run", SCRIPT_STEPS_MAX as usize, "steps of Lua"),
             Exceeded::ScriptMemory => ("use", SCRIPT_MEMORY_BYTES_MAX, "bytes of memory in Lua"),
             Exceeded::Space => {
-                return Outcome::error(&format!(
+                return Reply::error(&format!(
                     "NOSPACE the {request} would add data, and the store is at limits.store_bytes \
                      or a disk is full; nothing was executed, reads still work, deletions free \
                      space"
                 ));
             }
         };
-        Outcome::error(&format!(
+        Reply::error(&format!(
             "TOOBIG the {request} would {verb} more than {max} {unit}, the fixed limit of one \
              write or transaction; nothing was executed, split it into smaller ones"
         ))
     }
 
     /// Recognizes the failures of a [`Budget`].
-    fn check(outcome: Outcome) -> Result<Outcome, Exceeded> {
-        match outcome {
-            Outcome::TooMany { keys_max: ENTRY_WORK_MAX } => Err(Exceeded::Work),
-            Outcome::TooBig { bytes_max: ENTRY_CREATED_BYTES_MAX, .. } => {
-                Err(Exceeded::CreatedBytes)
-            }
-            Outcome::ReplyTooBig { .. } => Err(Exceeded::ReplyBytes),
-            outcome => Ok(outcome),
+    fn check(outcome: Reply) -> Result<Reply, Exceeded> {
+        match outcome.as_invalid() {
+            Some(InvalidRequest::OutOfWork { .. }) => Err(Exceeded::Work),
+            Some(InvalidRequest::CreatesTooMuch { .. }) => Err(Exceeded::CreatedBytes),
+            Some(InvalidRequest::ReplyTooBig { .. }) => Err(Exceeded::ReplyBytes),
+            _ => Ok(outcome),
         }
     }
 }
@@ -90,7 +89,7 @@ impl Execution {
         databases: &mut Databases,
         entry: &mut EntryContext<'_>,
         statement: Statement,
-    ) -> Result<Outcome, Exceeded> {
+    ) -> Result<Reply, Exceeded> {
         let store = databases.get(statement.database);
         let mut context = QueryContext {
             applied_index: entry.index,
@@ -99,17 +98,17 @@ impl Execution {
             reply_bytes_max: ENTRY_REPLY_BYTES_MAX,
             version: entry.version,
         };
-        let too_big = Outcome::ReplyTooBig { bytes_max: ENTRY_REPLY_BYTES_MAX };
+        let too_big = || Reply::reply_too_big(ENTRY_REPLY_BYTES_MAX);
         match &statement.action {
             Action::Query(query) => {
                 let outcome = self.evaluate(store, query, context)?;
                 let fits = self.budget.reply(0, outcome.bytes()).is_ok();
-                return Ok(if fits { outcome } else { too_big });
+                return Ok(if fits { outcome } else { too_big() });
             }
             // Check before executing, because GETDEL deletes the only copy of the value.
             Action::Command(command) => match self.budget.reply(0, store.returned_bytes(command)) {
                 Ok(()) => self.charge(store, command)?,
-                Err(_) => return Ok(too_big),
+                Err(_) => return Ok(too_big()),
             },
             Action::Call(_) | Action::Script(_) => {}
         }
@@ -124,7 +123,7 @@ impl Execution {
         databases: &mut Databases,
         entry: &mut EntryContext<'_>,
         statement: Statement,
-    ) -> Result<Outcome, Exceeded> {
+    ) -> Result<Reply, Exceeded> {
         let used_bytes = self.budget.replace_reply_bytes(0);
         let outcome = self.run(databases, entry, statement).and_then(Exceeded::check);
         let reply_bytes = self.budget.replace_reply_bytes(used_bytes);
@@ -144,7 +143,7 @@ impl Execution {
     }
 
     /// Charges for the result of a script.
-    pub(super) fn charge_reply(&self, outcome: Outcome) -> Result<Outcome, Exceeded> {
+    pub(super) fn charge_reply(&self, outcome: Reply) -> Result<Reply, Exceeded> {
         self.budget.reply(outcome.items(), outcome.bytes()).map_err(|_| Exceeded::ReplyBytes)?;
         Ok(outcome)
     }
@@ -159,11 +158,11 @@ impl Execution {
         store: &Store,
         query: &Query,
         mut context: QueryContext,
-    ) -> Result<Outcome, Exceeded> {
+    ) -> Result<Reply, Exceeded> {
         let outcome = store.evaluate(query, &mut context);
         // A RANGE has a limit of its own, which is an ordinary error.
         let is_out_of_work = context.work_left == 0 || !matches!(query, Query::Range { .. });
-        if is_out_of_work && matches!(outcome, Outcome::TooMany { .. }) {
+        if is_out_of_work && outcome.is_too_many_keys() {
             return Err(Exceeded::Work);
         }
         let copied_bytes = if let Query::GetRange { .. } = query { outcome.bytes() } else { 0 };

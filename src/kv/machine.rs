@@ -3,9 +3,10 @@
 use byteview::ByteView;
 
 use super::cluster::{ClusterState, ClusterVersion, Control};
-use super::command::{Change, Database, Event, Notifications, Outcome, RequestId, encoding};
+use super::command::{Change, Database, Event, Notifications, RequestId, encoding};
 use super::dedup::{OnceTable, Sessions};
 use super::digest::{Digest, Kind, Sum};
+use super::reply::Reply;
 use super::scripting::ScriptLog;
 use super::store::{Channels, Databases, EntryContext, ScriptTable, Store};
 use super::user_entries::{self, apply_user_change};
@@ -27,28 +28,16 @@ pub struct StateMachine {
 
 /// The result of applying the command in one entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Applied {
+pub(crate) struct Applied {
     /// The request that the entry carries. A [`Control`] entry has none, and all fields are zero.
-    pub request: RequestId,
-    /// The command's outcome, or `None` if the entry was ignored because the request is a duplicate
+    pub(crate) request: RequestId,
+    /// The command's reply, or `None` if the entry was ignored because the request is a duplicate
     /// or was abandoned by its gateway. `None` is *not* a reply: whether the request executed was
     /// decided by another entry.
-    pub outcome: Option<Outcome>,
+    pub(crate) reply: Option<Reply>,
 }
 
 impl StateMachine {
-    /// Like [`apply_entry`](Self::apply_entry), but reports only the strings of database 0, and
-    /// nothing of a flush or a swap that is too large to list.
-    pub fn apply(
-        &mut self,
-        index: u64,
-        timestamp_ms: u64,
-        command: &ByteView,
-        changes: &mut Vec<Change>,
-    ) -> Applied {
-        as_changes(changes, |events| self.apply_entry(index, timestamp_ms, command, events))
-    }
-
     /// Applies the write in the log entry at `index`. Appends the resulting events to `events`,
     /// including those of expired keys that the entry removes.
     ///
@@ -56,7 +45,7 @@ impl StateMachine {
     ///
     /// If `index` is not the next index, or if `command` would not pass [`encoding::check`].
     /// Continuing would make this server diverge from the others.
-    pub fn apply_entry(
+    pub(crate) fn apply_command(
         &mut self,
         index: u64,
         timestamp_ms: u64,
@@ -66,7 +55,7 @@ impl StateMachine {
         if let Some(control) = encoding::decode_control(command) {
             self.apply_leader_entry(index, timestamp_ms, Some(&control), events);
             let request = RequestId { server: 0, incarnation: 0, serial: 0 };
-            return Applied { request, outcome: None };
+            return Applied { request, reply: None };
         }
         let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
         let revision = encoding::revision(command);
@@ -83,18 +72,18 @@ impl StateMachine {
                     change,
                 )
             };
-            return Applied { request, outcome: is_new.then(apply) };
+            return Applied { request, reply: is_new.then(apply) };
         }
         let (request, low_water_mark, proposal) =
             expect_decoded(index, encoding::decode_proposal(command));
         let is_new = self.sessions.admit(request, low_water_mark);
-        let outcome = is_new.then(|| {
+        let reply = is_new.then(|| {
             if !self.users.allows_write(revision, timestamp_ms) {
                 return UsersError::Revoked.into();
             }
             self.execute(&mut entry, revision, proposal)
         });
-        Applied { request, outcome }
+        Applied { request, reply }
     }
 
     /// Applies an entry without a command, such as a new leader's no-op or a clock entry.
@@ -313,7 +302,10 @@ impl StateMachine {
     }
 }
 
-fn as_changes<T>(changes: &mut Vec<Change>, apply: impl FnOnce(&mut Vec<Event>) -> T) -> T {
+pub(super) fn as_changes<T>(
+    changes: &mut Vec<Change>,
+    apply: impl FnOnce(&mut Vec<Event>) -> T,
+) -> T {
     let mut events = Vec::new();
     let applied = apply(&mut events);
     changes.extend(events.into_iter().filter_map(Event::into_change));

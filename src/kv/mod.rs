@@ -26,7 +26,8 @@
 //! | `syntax` | turns the words of a data command into an action |
 //! | [`types`] | the commands of each data type: syntax and execution |
 //! | `exec` | what each [`Command`](command::Command) and [`Query`](command::Query) does |
-//! | [`command`] | commands, queries and outcomes, and their encoding in the log |
+//! | `reply` | what a request gets back |
+//! | [`command`] | commands and queries, and their encoding in the log |
 //! | [`cluster`] | the cluster version, and entries that the leader appends by itself |
 //! | [`roster`] | the server in each place, and its addresses |
 //! | [`users`] | users, their rights, and the entries that change them |
@@ -44,9 +45,10 @@ pub mod dedup;
 mod digest;
 mod exec;
 mod execution;
-mod machine;
+pub(crate) mod machine;
 mod memory;
 mod reads;
+pub(crate) mod reply;
 mod restore_index;
 pub(crate) mod rights;
 pub mod roster;
@@ -70,5 +72,5 @@ pub use command::{DeferredQuery, ReadClock, encoding};
 #[doc(hidden)]
 pub use compat::*;
 pub use exec::glob;
-pub use machine::{Applied, StateMachine};
+pub use machine::StateMachine;
 pub use restore_index::restore_index;

@@ -6,12 +6,12 @@
 
 use super::cluster::ClusterVersion;
 use super::command::{
-    Action, Call, Database, Deferral, DeferredQuery, KeySubset, Outcome, Query, QueryContext,
-    ReadClock, SlowQuery, Statement,
+    Action, Call, Database, KeySubset, Query, QueryContext, ReadClock, Statement,
 };
 use super::digest::mix;
 use super::exec::Read;
 use super::machine::StateMachine;
+use super::reply::{ReadResult, Reply, SlowQuery};
 use super::store::{Databases, Store};
 use super::types::{Budget, Random};
 use crate::limits::{DEFERRED_WORK_MAX, QUERY_WORK_MAX};
@@ -19,20 +19,25 @@ use crate::limits::{DEFERRED_WORK_MAX, QUERY_WORK_MAX};
 impl StateMachine {
     /// Runs a query against the state at `applied_index`. The caller must ensure that this is
     /// recent enough (diss. §6.4). `now_ms` is the caller's estimate of log time and affects only
-    /// what TTL returns. `reply_bytes_max` limits the size of the keys and values in the outcome.
-    pub fn query(&mut self, query: &Query, now_ms: u64, reply_bytes_max: usize) -> Outcome {
+    /// what TTL returns. `reply_bytes_max` limits the size of the keys and values in the reply.
+    pub(crate) fn query_now(
+        &mut self,
+        query: &Query,
+        now_ms: u64,
+        reply_bytes_max: usize,
+    ) -> ReadResult {
         let carried = query.carried();
         let (database, read) = unwrap(query, carried.as_ref());
         self.run_read(database, read, now_ms, reply_bytes_max)
     }
 
-    /// Like [`query`](Self::query), but marks an outcome that depends on an entry still to come.
+    /// Like `query_now`, but marks a result that depends on an entry still to come.
     pub(crate) fn query_at(
         &mut self,
         query: Query,
         clock: ReadClock,
         reply_bytes_max: usize,
-    ) -> Outcome {
+    ) -> ReadResult {
         let carried = query.carried();
         let (database, read) = unwrap(&query, carried.as_ref());
         let outcome = self.run_read(database, read, clock.now_ms, reply_bytes_max);
@@ -50,7 +55,7 @@ impl StateMachine {
         read: Read<'_>,
         now_ms: u64,
         reply_bytes_max: usize,
-    ) -> Outcome {
+    ) -> ReadResult {
         let context = QueryContext {
             applied_index: self.applied_index,
             now_ms,
@@ -59,15 +64,20 @@ impl StateMachine {
             version: ClusterVersion::LATEST,
         };
         let (action, seed) = match read {
+            Read::Query(Query::Watch { keys }) => {
+                let store = self.databases.for_query(database);
+                let existed = keys.iter().map(|key| store.find(key).is_some()).collect();
+                return ReadResult::Watched { seen_at: self.applied_index, existed };
+            }
             Read::Query(query) => match self.databases.for_query(database).query(query, &context) {
-                Some(outcome) => return outcome,
+                Some(reply) => return ReadResult::Reply(reply),
                 None => (Action::Query(query.clone()), 0),
             },
             Read::Call(call) => {
                 let seed = mix(mix(self.applied_index) ^ now_ms) ^ self.databases.next_read();
                 match read_call(call, &self.databases, database, &context, seed) {
-                    Outcome::TooMany { .. } => (Action::Call(call.clone()), seed),
-                    outcome => return outcome,
+                    reply if reply.is_too_many_keys() => (Action::Call(call.clone()), seed),
+                    reply => return ReadResult::Reply(reply),
                 }
             }
         };
@@ -76,8 +86,7 @@ impl StateMachine {
         let databases = inspects.then(|| self.databases.clone());
         let seed = seed ^ mix(self.databases.next_read() ^ now_ms << 20);
         let context = QueryContext { work_left: DEFERRED_WORK_MAX, ..context };
-        let slow = Box::new(SlowQuery { store, databases, action, context, seed });
-        Outcome::Frozen(Box::new(DeferredQuery(Deferral::Slow(slow))))
+        ReadResult::Slow(Box::new(SlowQuery { store, databases, action, context, seed }))
     }
 }
 
@@ -96,7 +105,7 @@ fn read_call(
     database: Database,
     context: &QueryContext,
     seed: u64,
-) -> Outcome {
+) -> Reply {
     if !call.inspects() {
         return evaluate(call, databases.get(database), None, context, seed);
     }
@@ -110,47 +119,34 @@ fn evaluate(
     subset: Option<&KeySubset<'_>>,
     context: &QueryContext,
     seed: u64,
-) -> Outcome {
+) -> Reply {
     let budget = Budget::new(context.work_left, context.reply_bytes_max, 0);
     call.evaluate_at(context.now_ms, store, subset, &budget, &Random::new(seed))
 }
 
-impl DeferredQuery {
-    /// Runs the query to completion. Never returns [`Outcome::Frozen`].
-    pub fn run(&self) -> Outcome {
-        match self.slow() {
-            Ok(SlowQuery { store, action: Action::Query(query), context, .. }) => {
+impl SlowQuery {
+    /// Runs the query to completion.
+    pub(crate) fn run(&self) -> Reply {
+        let SlowQuery { store, databases, action, context, seed } = self;
+        match (action, databases) {
+            (Action::Query(query), _) => {
                 context.bounded(store.evaluate(query, &mut context.clone()))
             }
-            Ok(SlowQuery { store, databases, action: Action::Call(call), context, seed }) => {
-                match databases {
-                    Some(databases) => read_call(call, databases, Database::FIRST, context, *seed),
-                    None => evaluate(call, store, None, context, *seed),
-                }
+            (Action::Call(call), Some(databases)) => {
+                read_call(call, databases, Database::FIRST, context, *seed)
             }
-            Ok(_) => unreachable!("only reads are deferred"),
-            Err(outcome) => outcome.clone(),
+            (Action::Call(call), None) => evaluate(call, store, None, context, *seed),
+            _ => unreachable!("only reads are deferred"),
         }
     }
 
     /// Runs a SCAN, KEYS or RANDOMKEY on a subset of the keys, in place of the KEYS that was
     /// deferred, on its view. `listing` may carry a statement, whose database is ignored.
-    pub(crate) fn list(&self, listing: &Query, subset: &KeySubset<'_>) -> Outcome {
-        let SlowQuery { store, context, seed, .. } = self.slow().expect("KEYS is always deferred");
+    pub(crate) fn list(&self, listing: &Query, subset: &KeySubset<'_>) -> Reply {
+        let SlowQuery { store, context, seed, .. } = self;
         match unwrap(listing, listing.carried().as_ref()).1 {
             Read::Query(query) => context.bounded(store.list(query, subset, &mut context.clone())),
             Read::Call(call) => evaluate(call, store, Some(subset), context, *seed),
-        }
-    }
-
-    /// The query that has yet to run, or else its outcome.
-    fn slow(&self) -> Result<&SlowQuery, &Outcome> {
-        match &self.0 {
-            Deferral::Slow(slow) => Ok(slow),
-            Deferral::TooOld(too_old) => match &too_old.outcome {
-                Outcome::Frozen(deferred) => deferred.slow(),
-                outcome => Err(outcome),
-            },
         }
     }
 }

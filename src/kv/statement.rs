@@ -1,7 +1,8 @@
 //! Runs one statement, whichever kind it is: a command, a query or a call.
 
 use super::cluster::ClusterVersion;
-use super::command::{Action, Command, Database, Outcome, QueryContext, Statement};
+use super::command::{Action, Command, Database, QueryContext, Statement};
+use super::reply::Reply;
 use super::store::{Databases, EntryContext, Store};
 use super::types::{Budget, Random};
 
@@ -15,7 +16,7 @@ impl Databases {
         context: &mut QueryContext,
         budget: &Budget,
         random: &Random,
-    ) -> Outcome {
+    ) -> Reply {
         match action {
             Action::Command(command) => self.execute_command(entry, database, command),
             Action::Call(call) if call.writes() || call.inspects() => {
@@ -31,7 +32,7 @@ impl Databases {
         entry: &mut EntryContext<'_>,
         database: Database,
         command: Command,
-    ) -> Outcome {
+    ) -> Reply {
         // A server that has not applied version 6 yet proposes the same command for FLUSHDB and
         // for FLUSHALL. Guessing would delete too much or too little.
         if matches!(command, Command::Flush)
@@ -39,7 +40,7 @@ impl Databases {
             && database == Database::FIRST
             && self.iter().any(|(other, store)| other != database && !store.is_empty())
         {
-            return Outcome::error("TRYAGAIN the cluster was being upgraded; nothing was deleted");
+            return Reply::error("TRYAGAIN the cluster was being upgraded; nothing was deleted");
         }
         self.select(entry, database).execute(entry, command)
     }
@@ -53,12 +54,12 @@ impl Store {
         context: &mut QueryContext,
         budget: &Budget,
         random: &Random,
-    ) -> Outcome {
+    ) -> Reply {
         match action {
             Action::Query(query) => self.evaluate(query, context),
             Action::Call(call) => call.evaluate(self, None, budget, random),
             Action::Command(_) | Action::Script(_) => {
-                Outcome::error("ERR a write must go through the log")
+                Reply::error("ERR a write must go through the log")
             }
         }
     }

@@ -1,8 +1,9 @@
 //! Applies the entries that change users: for the state machine, and ahead of it after a restart.
 
 use super::cluster::{ClusterVersion, Control};
-use super::command::{Outcome, encoding};
+use super::command::encoding;
 use super::dedup::Sessions;
+use super::reply::Reply;
 use super::users::{UserChange, Users, UsersError};
 
 /// Executes a change that is not a duplicate. `revision` is that of the user who asked for it.
@@ -12,7 +13,7 @@ pub(super) fn apply_user_change(
     (index, timestamp_ms): (u64, u64),
     revision: u64,
     change: UserChange,
-) -> Outcome {
+) -> Reply {
     if version < ClusterVersion::V6 {
         return UsersError::NeedsVersion.into();
     }
@@ -21,9 +22,9 @@ pub(super) fn apply_user_change(
     }
     let is_deletion = matches!(change, UserChange::Delete { .. });
     match users.apply_at(index, timestamp_ms, change) {
-        Ok(count) if is_deletion => Outcome::Integer(count as i64),
-        Ok(0) => Outcome::Nothing,
-        Ok(_) => Outcome::Done,
+        Ok(count) if is_deletion => Reply::Integer(count as i64),
+        Ok(0) => Reply::Nothing,
+        Ok(_) => Reply::Ok,
         Err(error) => error.into(),
     }
 }

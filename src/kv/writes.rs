@@ -1,9 +1,10 @@
 //! Executes the proposal in a log entry: one statement, a transaction, or a statement under ONCE.
 
 use super::cluster::ClusterVersion;
-use super::command::{Action, Bytes, Command, Outcome, Proposal, Statement};
+use super::command::{Action, Bytes, Command, Proposal, Statement};
 use super::execution::{Exceeded, Execution};
 use super::machine::StateMachine;
+use super::reply::Reply;
 use super::scripting::{self, Scripting};
 use super::store::{Databases, EntryContext};
 
@@ -14,9 +15,9 @@ impl StateMachine {
         entry: &mut EntryContext<'_>,
         revision: u64,
         mut proposal: Proposal,
-    ) -> Outcome {
+    ) -> Reply {
         if entry.version < ClusterVersion::V6 && !proposal.is_write() {
-            return Outcome::error("ERR this command needs cluster version 6");
+            return Reply::error("ERR this command needs cluster version 6");
         }
         if let Err(refusal) = scripting::restore_texts(&self.databases.scripts, &mut proposal) {
             return refusal;
@@ -41,7 +42,7 @@ impl StateMachine {
         revision: u64,
         (client, sequence): (Bytes, u64),
         statement: Statement,
-    ) -> Outcome {
+    ) -> Reply {
         let clock_ms = self.clock_ms();
         let mut scripting = Scripting::new(&self.users, revision, &mut self.script_log);
         if let Some(cached) = self.once.lookup(entry.index, clock_ms, &client, sequence) {
@@ -66,7 +67,7 @@ impl Databases {
         entry: &mut EntryContext<'_>,
         scripting: &mut Scripting<'_>,
         statement: Statement,
-    ) -> (Outcome, Option<Exceeded>) {
+    ) -> (Reply, Option<Exceeded>) {
         let request = match statement.action {
             // Any other command handles no stored data but one string, which is within the budget.
             Action::Command(command) if !matches!(command, Command::Copy { .. }) => {

@@ -2,16 +2,16 @@
 
 /// The reply to a command, or the result of a script: a value of RESP3.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Reply {
+pub(crate) enum RespValue {
     Null,
     Integer(i64),
     Bulk(Vec<u8>),
     Status(Vec<u8>),
     /// With its code, without the minus sign.
     Error(Vec<u8>),
-    Array(Vec<Reply>),
-    Set(Vec<Reply>),
-    Map(Vec<(Reply, Reply)>),
+    Array(Vec<RespValue>),
+    Set(Vec<RespValue>),
+    Map(Vec<(RespValue, RespValue)>),
     Double(f64),
     Boolean(bool),
     BigNumber(Vec<u8>),
@@ -43,7 +43,7 @@ pub(crate) enum Limit {
 pub(crate) trait Host {
     /// Executes a command, given with its name. With [`Resp::Two`], the reply has only the types
     /// of RESP2.
-    fn call(&mut self, words: &[&[u8]], resp: Resp) -> Result<Reply, Limit>;
+    fn call(&mut self, words: &[&[u8]], resp: Resp) -> Result<RespValue, Limit>;
 
     /// `redis.acl_check_cmd`. The error is for an unknown command or a wrong number of arguments.
     fn is_permitted(&self, words: &[&[u8]]) -> Result<bool, Vec<u8>>;

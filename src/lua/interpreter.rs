@@ -7,7 +7,7 @@ use mlua::{Function, Lua, LuaOptions, RegistryKey, StdLib, Value};
 use super::compiler::{self, Profile};
 use super::globals::Globals;
 use super::meter::{self, Halt};
-use super::{Digest, Host, Invocation, Limit, Reply, errors, math};
+use super::{Digest, Host, Invocation, Limit, RespValue, errors, math};
 
 /// The memory for compiled scripts on each thread that runs scripts. A full cache is emptied. No
 /// outcome depends on this limit.
@@ -90,10 +90,10 @@ impl Interpreter {
         steps_left: &mut u64,
         host: &mut dyn Host,
         is_new: bool,
-    ) -> Result<Reply, Halt> {
+    ) -> Result<RespValue, Halt> {
         let (script, costs) = match self.load(invocation.digest, invocation.text) {
             Ok(loaded) => loaded,
-            Err(error) => return Ok(Reply::Error(error)),
+            Err(error) => return Ok(RespValue::Error(error)),
         };
         let lua = &self.lua;
         let result = meter::start(lua, *steps_left, is_new).and_then(|()| {
@@ -121,7 +121,7 @@ impl Interpreter {
         }
     }
 
-    fn execute(&self, script: Function, invocation: &Invocation<'_>) -> mlua::Result<Reply> {
+    fn execute(&self, script: Function, invocation: &Invocation<'_>) -> mlua::Result<RespValue> {
         let lua = &self.lua;
         math::seed(lua, invocation.seed);
         for (name, words) in [("KEYS", invocation.keys), ("ARGV", invocation.arguments)] {
@@ -133,7 +133,7 @@ impl Interpreter {
         }
         match self.globals.run.call(script)? {
             (true, result) => self.globals.libraries.to_reply(lua, &result),
-            (false, error) => errors::reply(lua, invocation.digest, error).map(Reply::Error),
+            (false, error) => errors::reply(lua, invocation.digest, error).map(RespValue::Error),
         }
     }
 

@@ -42,7 +42,7 @@ pub(crate) mod tests;
 
 use std::cell::Cell;
 
-pub(crate) use host::{Host, Limit, Reply, Resp};
+pub(crate) use host::{Host, Limit, Resp, RespValue};
 use interpreter::Interpreter;
 use meter::Halt;
 
@@ -80,12 +80,12 @@ pub(crate) fn check(digest: &Digest, text: &[u8]) -> Result<(), Vec<u8>> {
 }
 
 /// Runs a script, and subtracts its work from `steps_left`. An error in the script is a
-/// [`Reply::Error`]. After a [`Limit`], the caller must undo what the script has written.
+/// [`RespValue::Error`]. After a [`Limit`], the caller must undo what the script has written.
 pub(crate) fn run(
     invocation: &Invocation<'_>,
     steps_left: &mut u64,
     host: &mut dyn Host,
-) -> Result<Reply, Limit> {
+) -> Result<RespValue, Limit> {
     let mut interpreter = INTERPRETER.take().unwrap_or_else(Interpreter::new);
     let mut result = interpreter.run(invocation, steps_left, host, false);
     INTERPRETER.set(interpreter.into_reusable());

@@ -4,32 +4,16 @@ use std::collections::VecDeque;
 use std::{iter, mem};
 
 use super::divergence::StateHash;
-use super::{Finished, SnapshotHandoff, StoreStats, Task};
+use super::executed::{Executed, Finished};
+use super::{SnapshotHandoff, StoreStats, Task};
 use crate::gateway::PendingRead;
-use crate::kv::command::{Change, Event};
+use crate::kv::command::Event;
 use crate::kv::{ReadClock, StateMachine, encoding};
 use crate::limits::{self, STATE_HASH_EVERY_MS};
-use crate::raft::types::{Entry, Index, Payload, Timestamp};
+use crate::raft::types::{Entry, Index, Payload};
 
 /// The number of tasks whose keys are prefetched into the CPU cache together.
 const PREFETCH_TASKS: usize = 32;
-
-/// The results of executing tasks.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Executed {
-    /// The results for the gateway, in order.
-    pub finished: Vec<Finished>,
-    /// The log index of the snapshot that replaced the state, if one did. The changes up to that
-    /// index are unknown.
-    pub restored_at: Option<u64>,
-    /// The changes to the strings of database 0, in order. After a restore, only those since the
-    /// snapshot.
-    pub changes: Vec<Change>,
-    /// The statistics of the store after the tasks.
-    pub store: StoreStats,
-    /// The latest state hash to compare with peers, if these tasks produced one.
-    pub hash: Option<StateHash>,
-}
 
 /// Limits on one batch of results. Small batches let clients proceed while later tasks execute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,65 +40,13 @@ impl Default for ApplyLimits {
     }
 }
 
-/// Runs all tasks in order. `now` is the server's [`read_time`](super::Server::read_time), which
-/// only queries depend on. Unlike in [`execute_at`], they never wait for a correction of the time
-/// of day.
-pub fn execute(
-    machine: &mut StateMachine,
-    tasks: Vec<Task>,
-    now: Timestamp,
-    handoff: &mut impl SnapshotHandoff,
-) -> Executed {
-    execute_at(machine, tasks, ReadClock { now_ms: now.0, correction_index: 0 }, handoff)
-}
-
-/// Like [`execute`], with the server's [`read_clock`](super::Server::read_clock).
-pub fn execute_at(
-    machine: &mut StateMachine,
-    tasks: Vec<Task>,
-    clock: ReadClock,
-    handoff: &mut impl SnapshotHandoff,
-) -> Executed {
-    let limits = ApplyLimits {
-        outcomes_max: usize::MAX,
-        readers_max: usize::MAX,
-        outcome_bytes_max: usize::MAX,
-        ..ApplyLimits::default()
-    };
-    execute_bounded_at(machine, &mut VecDeque::from(tasks), clock, limits, handoff)
-}
-
 /// Runs tasks in order until a limit is reached, but at least one, and leaves the rest in `tasks`.
+/// Returns the results and the events. Only queries depend on `clock`, which is the server's
+/// [`read_clock`](super::Server::read_clock).
 ///
 /// A query of a few bytes can have a result of megabytes, so limiting the queries alone would not
 /// limit memory.
-pub fn execute_bounded(
-    machine: &mut StateMachine,
-    tasks: &mut VecDeque<Task>,
-    now: Timestamp,
-    limits: ApplyLimits,
-    handoff: &mut impl SnapshotHandoff,
-) -> Executed {
-    let clock = ReadClock { now_ms: now.0, correction_index: 0 };
-    execute_bounded_at(machine, tasks, clock, limits, handoff)
-}
-
-/// Like [`execute_bounded`], with the server's [`read_clock`](super::Server::read_clock).
-pub fn execute_bounded_at(
-    machine: &mut StateMachine,
-    tasks: &mut VecDeque<Task>,
-    clock: ReadClock,
-    limits: ApplyLimits,
-    handoff: &mut impl SnapshotHandoff,
-) -> Executed {
-    let (mut executed, events) = execute_with_events(machine, tasks, clock, limits, handoff);
-    executed.changes.extend(events.into_iter().filter_map(Event::into_change));
-    executed
-}
-
-/// Like [`execute_bounded_at`], but returns the events of all types and databases, for FEED, in
-/// place of [`Executed::changes`].
-pub fn execute_with_events(
+pub(crate) fn run_tasks(
     machine: &mut StateMachine,
     tasks: &mut VecDeque<Task>,
     clock: ReadClock,
@@ -159,8 +91,8 @@ pub fn execute_with_events(
             Task::Query(PendingRead { client, slot, query }) => {
                 readers += usize::from(last_reader.replace(client) != Some(client));
                 answers += query.requests() - 1;
-                let outcome = machine.query_at(query, clock, limits.reply_bytes_max);
-                Some(Finished::Answered { client, slot, outcome })
+                let result = machine.query_at(query, clock, limits.reply_bytes_max);
+                Some(Finished::Answered { client, slot, result })
             }
         };
         handoff.discard(machine.take_garbage());
@@ -198,8 +130,8 @@ fn apply(
             None
         }
         Payload::Command(command) => {
-            let applied = machine.apply_entry(id.index.0, stamp.0, &command.0, events);
-            Some(Finished::Applied { request: applied.request, outcome: applied.outcome })
+            let applied = machine.apply_command(id.index.0, stamp.0, &command.0, events);
+            Some(Finished::Applied { request: applied.request, reply: applied.reply })
         }
     };
     // Periods are in log time, so all servers hash their state at the same indexes. The hash
@@ -214,8 +146,8 @@ fn apply(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::types::{EntryId, Term};
-    use crate::server::LocalHandoff;
+    use crate::raft::types::{EntryId, Term, Timestamp};
+    use crate::server::{LocalHandoff, execute};
 
     /// The indexes do not depend on how entries are batched, so servers can compare their hashes.
     #[test]

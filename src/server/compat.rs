@@ -1,5 +1,8 @@
 //! Former public names.
 
+mod results;
+
+pub use self::results::*;
 use super::Server;
 use super::clock::LogClock;
 use super::divergence::{Divergence, StateHash};

@@ -1,7 +1,7 @@
 //! The inputs of a [`Server`]: time, messages, client requests, and reports of finished work.
 
-use super::divergence::StateHash;
-use super::{Finished, Messages, Server, StoreStats};
+use super::executed::{Executed, Finished};
+use super::{Messages, Server};
 use crate::gateway::{ClientId, Footprint, Request, Slot};
 use crate::raft::durability::WriteTicket;
 use crate::raft::quorum::Membership;
@@ -101,8 +101,8 @@ impl Server {
     }
 
     /// Submits a batch of requests from any number of clients. Each client's slots must increase.
-    /// `take_answers` returns exactly one answer for each request by the gateway's deadline, unless
-    /// its client hangs up first.
+    /// `drain_answers` returns exactly one answer for each request by the gateway's deadline,
+    /// unless its client hangs up first.
     pub fn submit(&mut self, requests: impl IntoIterator<Item = (ClientId, Slot, Request)>) {
         for (client, slot, request) in requests {
             self.gateway.submit(client, slot, request);
@@ -156,14 +156,8 @@ impl Server {
         self.relay();
     }
 
-    /// Reports the results of tasks from `take_tasks`, in order. The arguments are the fields of
-    /// [`Executed`](super::Executed).
-    pub fn finished(
-        &mut self,
-        finished: Vec<Finished>,
-        store: StoreStats,
-        hash: Option<StateHash>,
-    ) {
+    /// Reports the results of tasks from `take_tasks`, in order.
+    pub(crate) fn report_executed(&mut self, Executed { finished, store, hash, .. }: Executed) {
         self.store = store;
         self.gateway.set_store_bytes(self.store_memory_bytes());
         if let Some(state) = hash {
@@ -177,9 +171,9 @@ impl Server {
                     self.gateway.restored(|request| sessions.contains(request));
                 }
                 Finished::Applied { request, .. } if self.take_if_foreign(request) => {}
-                Finished::Applied { request, outcome } => self.gateway.applied(request, outcome),
-                Finished::Answered { client, slot, outcome } => {
-                    self.gateway.answered(client, slot, outcome);
+                Finished::Applied { request, reply } => self.gateway.write_applied(request, reply),
+                Finished::Answered { client, slot, result } => {
+                    self.gateway.read_executed(client, slot, result);
                 }
             }
         }

@@ -12,7 +12,7 @@
 //! | peer receiver | | `step` |
 //! | peer sender | `take_messages` | |
 //! | log writer | `take_write`, `take_clock_offset` | `persisted` |
-//! | applier | `take_answers` | `finished` |
+//! | applier | `drain_answers` | `report_executed` |
 //!
 //! The state machine is not part of a `Server`. The applier is sent the results of `take_tasks`
 //! and runs [`execute`] outside the mutex, so a slow command does not hold up the protocol.
@@ -30,7 +30,7 @@
 //!    message [AE5].
 //! 6. On every server, `take_tasks` returns the entry and [`execute`] applies it [ALL1].
 //! 7. `finished` passes the outcome to the gateway. The gateway that issued the request ID returns
-//!    it from `take_answers`.
+//!    it from `drain_answers`.
 //!
 //! # A read (diss. §6.4)
 //!
@@ -51,7 +51,7 @@
 //! timestamp. Every state machine expires the key when it applies that entry.
 
 mod append_queue;
-mod apply;
+pub(crate) mod apply;
 pub(crate) mod blocking;
 pub(crate) mod bootstrap;
 pub mod clock;
@@ -61,6 +61,7 @@ mod directories;
 pub mod divergence;
 mod downtime;
 mod exclusion;
+pub(crate) mod executed;
 mod foreign;
 mod handoff;
 mod health;
@@ -83,10 +84,7 @@ mod users;
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::append_queue::AppendQueue;
-pub use self::apply::{
-    ApplyLimits, Executed, execute, execute_at, execute_bounded, execute_bounded_at,
-    execute_with_events,
-};
+pub use self::apply::ApplyLimits;
 use self::clock::LogClock;
 pub(crate) use self::clock_offset::CLOCK_OFFSET_EXCESS_MS_MAX;
 use self::clock_offset::RecordedOffset;
@@ -108,7 +106,7 @@ pub use self::outputs::Work;
 use self::roster::Places;
 pub use self::roster::{Admission, AdmissionError, AdmissionStep, Contact};
 pub use self::store_stats::StoreStats;
-pub use self::task::{Finished, Task};
+pub use self::task::Task;
 use self::time_of_day::TimeOfDay;
 use self::upgrade::Versions;
 pub use self::users::RecoveredUsers;

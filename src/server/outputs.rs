@@ -3,7 +3,7 @@
 
 use super::divergence::{Difference, StateHash};
 use super::{Messages, Server, Task};
-use crate::gateway::Answered;
+use crate::gateway::answer::Answered;
 use crate::gateway::message::GatewayMessage;
 use crate::raft::durability::Write;
 use crate::raft::event::Event;
@@ -19,7 +19,7 @@ pub struct Work {
     pub send: Vec<ServerId>,
     /// `take_tasks`.
     pub apply: bool,
-    /// `take_answers`.
+    /// `drain_answers`.
     pub answers: bool,
     /// `take_snapshot_work`.
     pub snapshot: bool,
@@ -121,8 +121,8 @@ impl Server {
     }
 
     /// Answers for clients, in order of completion. A client's answers need not be in slot order.
-    pub fn take_answers(&mut self) -> Vec<Answered> {
-        self.gateway.take_answers()
+    pub(crate) fn drain_answers(&mut self) -> Vec<Answered> {
+        self.gateway.drain_answers()
     }
 
     /// Whether `take_difference` would return anything.

@@ -1,8 +1,7 @@
-//! The tasks that a server gives to the applier, and their results.
+//! The tasks that a server gives to the applier.
 
-use crate::gateway::{ClientId, PendingRead, Slot};
-use crate::kv::command::{Outcome, Query, RequestId};
-use crate::kv::dedup::Sessions;
+use crate::gateway::{ClientId, PendingRead};
+use crate::kv::command::Query;
 use crate::kv::encoding;
 use crate::raft::types::{Entry, Payload, SnapshotId};
 
@@ -53,45 +52,6 @@ impl Task {
             }
             Task::Apply(_) => true,
             Task::Query(read) => read.query.is_short(),
-        }
-    }
-}
-
-/// The result of a task.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Finished {
-    /// The state was replaced by a snapshot's, which includes entries that were never applied here.
-    Restored {
-        /// The requests that the snapshot covers.
-        sessions: Sessions,
-    },
-    /// A command was applied.
-    Applied {
-        /// Its request ID.
-        request: RequestId,
-        /// Its outcome, or `None` if it was ignored as a duplicate.
-        outcome: Option<Outcome>,
-    },
-    /// A query was executed.
-    Answered {
-        /// The client to reply to.
-        client: ClientId,
-        /// The request's position in the client's pipeline.
-        slot: Slot,
-        /// The query's result.
-        outcome: Outcome,
-    },
-}
-
-impl Finished {
-    /// About the memory of the outcome.
-    pub(super) fn bytes(&self) -> usize {
-        match self {
-            Finished::Applied { outcome: Some(outcome), .. }
-            | Finished::Answered { outcome, .. } => {
-                outcome.bytes() + outcome.items() * size_of::<Outcome>()
-            }
-            Finished::Applied { outcome: None, .. } | Finished::Restored { .. } => 0,
         }
     }
 }

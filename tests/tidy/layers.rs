@@ -11,12 +11,13 @@ const LAYERS: [(&str, &[&str]); 23] = [
     ("raft", &[]),
     ("lua", &[]),
     ("kv", &["lua"]),
-    ("gateway", &["raft::types", "kv::command", "kv::encoding"]),
+    ("gateway", &["raft::types", "kv::command", "kv::encoding", "kv::reply"]),
     (
         "protocol",
         &[
             "kv::command",
             "kv::cluster::ClusterVersion",
+            "kv::reply",
             "kv::rights",
             "kv::syntax",
             "kv::glob",

@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// How many arguments a command takes, not counting its name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Arity {
     /// The minimum.
     pub min: usize,

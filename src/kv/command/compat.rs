@@ -3,6 +3,7 @@
 use super::{Query, Write};
 
 pub use super::SetReply as SetAnswer;
+pub use crate::kv::reply::compat::{DeferredQuery, Outcome, Shape};
 
 impl Write {
     #[deprecated(note = "use `needs_space`")]

@@ -1,8 +1,8 @@
-//! What clients can request, and what they get back.
+//! What clients can request.
 //!
 //! A log entry carries one [`Write`]: a [`Command`], a transaction, or a command that its client
 //! may retry. A [`Query`] changes nothing and enters the log only as a step of a transaction. The
-//! result of either is an [`Outcome`]. This module only defines them; `kv/exec` executes them.
+//! result of either is a `Reply`. This module only defines them; `kv/exec` executes them.
 //!
 //! The outcome of a write depends only on the write, the state and the constants in
 //! [`limits`](crate::limits). If it depended on a server's settings or clock, servers would
@@ -12,16 +12,14 @@ mod access;
 mod arity;
 pub mod coalesce;
 mod compat;
+mod context;
 mod cost;
 pub mod encoding;
-mod error;
-mod outcome;
 mod proposal;
 mod query;
 pub(crate) mod range;
 mod render;
 mod script;
-mod shape;
 mod size;
 mod time;
 mod write;
@@ -34,17 +32,15 @@ pub(crate) use access::{AclCategory, KeyAccess};
 pub use arity::Arity;
 #[doc(hidden)]
 pub use compat::*;
+pub(super) use context::QueryContext;
+pub use context::ReadClock;
 pub(super) use cost::Cost;
-pub(crate) use outcome::TooOld;
-pub(super) use outcome::{Deferral, QueryContext, SlowQuery};
-pub use outcome::{DeferredQuery, Outcome, ReadClock};
 pub use proposal::{Action, Call, Proposal, Statement};
 pub(crate) use query::KeySubset;
 pub use query::{DeadlineFormat, Query};
 pub use range::RangeLimit;
 pub use script::{ScriptAction, ScriptCall, ScriptDigest};
 pub(crate) use script::{ScriptLimits, ScriptSource, digest_from_hex, digest_to_hex};
-pub use shape::Shape;
 pub use write::{
     Command, Condition, Deadline, ExpireCondition, Expiry, Operation, RequestId, SetReply, Watch,
     Write,

@@ -24,8 +24,9 @@ use imbl::OrdMap;
 
 use super::evicted::EvictedClients;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, Outcome, Shape};
+use crate::kv::command::Bytes;
 use crate::kv::digest::{Digest, Kind, Sum};
+use crate::kv::reply::{InvalidRequest, Reply, Unknown};
 use crate::kv::validate::{Validation, ensure};
 use crate::limits::{
     ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, ONCE_LARGE_BYTES_MAX,
@@ -60,7 +61,7 @@ pub(in crate::kv) struct Client {
     pub(in crate::kv) last: u64,
     /// The replies to the most recent commands, oldest first. The newest belongs to `last`. They
     /// are shared, so that a write during a snapshot copies no long list.
-    pub(in crate::kv) replies: VecDeque<Arc<Outcome>>,
+    pub(in crate::kv) replies: VecDeque<Arc<Reply>>,
     /// The index of the client's last entry.
     pub(in crate::kv) used_at: u64,
     /// The log time of that entry.
@@ -96,27 +97,12 @@ impl Client {
     }
 }
 
-fn reply_bytes(reply: &Outcome) -> usize {
+fn reply_bytes(reply: &Reply) -> usize {
     OVERHEAD_BYTES + reply.bytes() + reply.items() * ITEM_BYTES
 }
 
-/// A copy of a reply in a form that a snapshot can hold: with no constant text but the marks of
-/// shapes. Only a read has another, and no server proposes one under ONCE.
-fn storable(reply: &Outcome) -> Outcome {
-    match reply {
-        Outcome::List(list) => Outcome::List(list.iter().map(storable).collect()),
-        Outcome::Text(text) if Shape::with_mark(text).is_none() => match text.strip_prefix('-') {
-            Some(error) => Outcome::error(error),
-            None => Outcome::Value(Bytes::from(*text)),
-        },
-        Outcome::Watched { .. } => Outcome::Done,
-        Outcome::ReplyTooBig { .. } => Outcome::error("TOOBIG the reply would be too large"),
-        reply => reply.clone(),
-    }
-}
-
-fn reply_hash(sequence: u64, reply: &Outcome) -> u64 {
-    Digest::of(Kind::Reply).number(sequence).number(reply.hash()).value()
+fn reply_hash(sequence: u64, reply: &Reply) -> u64 {
+    Digest::of(Kind::Reply).number(sequence).number(reply.stored_hash()).value()
 }
 
 impl OnceTable {
@@ -129,7 +115,7 @@ impl OnceTable {
         clock_ms: u64,
         name: &Bytes,
         sequence: u64,
-    ) -> Option<Outcome> {
+    ) -> Option<Reply> {
         let Some(client) = self.clients.get_mut(name) else {
             return self.lookup_evicted(name, sequence);
         };
@@ -141,25 +127,25 @@ impl OnceTable {
         self.sum.add(client.hash(name));
         let expected = client.last + 1;
         if sequence > expected {
-            return Some(Outcome::OnceGap { expected });
+            return Some(InvalidRequest::OnceGap { expected }.into());
         }
         if sequence == expected {
             return None;
         }
         let age = usize::try_from(client.last - sequence).unwrap_or(usize::MAX);
-        let cached = client.replies.iter().rev().nth(age).map(|it| Outcome::clone(it));
-        Some(cached.unwrap_or(Outcome::OnceForgotten { last: client.last }))
+        let cached = client.replies.iter().rev().nth(age).map(|it| Reply::clone(it));
+        Some(cached.unwrap_or_else(|| Unknown::OnceForgotten { last: client.last }.into()))
     }
 
     /// Like `lookup`, for a client that is not in the table.
-    fn lookup_evicted(&self, name: &Bytes, sequence: u64) -> Option<Outcome> {
+    fn lookup_evicted(&self, name: &Bytes, sequence: u64) -> Option<Reply> {
         let Some(last) = self.evicted.last_sequence(name) else {
-            return (sequence != 1).then_some(Outcome::OnceUnknownClient);
+            return (sequence != 1).then(|| Unknown::OnceUnknownClient.into());
         };
         if sequence <= last {
-            return Some(Outcome::OnceForgotten { last });
+            return Some(Unknown::OnceForgotten { last }.into());
         }
-        (sequence != last + 1).then_some(Outcome::OnceGap { expected: last + 1 })
+        (sequence != last + 1).then(|| InvalidRequest::OnceGap { expected: last + 1 }.into())
     }
 
     /// Caches the reply to a client's next sequence number.
@@ -169,12 +155,12 @@ impl OnceTable {
         clock_ms: u64,
         version: ClusterVersion,
         (name, sequence): (Bytes, u64),
-        reply: &Outcome,
+        reply: &Reply,
     ) {
         let known = self.remove(&name);
         let mut client = known.unwrap_or_else(|| Client::new(&name, sequence - 1, index, clock_ms));
         client.last += 1;
-        let reply = storable(reply);
+        let reply = reply.storable();
         client.sum.add(reply_hash(client.last, &reply));
         client.bytes += reply_bytes(&reply);
         client.replies.push_back(Arc::new(reply));
@@ -250,7 +236,7 @@ impl OnceTable {
 
     /// Validates and adds the next reply of the last client loaded. Its sequence number is unknown
     /// until all replies are loaded, so the caller recomputes the sums at the end.
-    pub(in crate::kv) fn load_reply(&mut self, reply: Outcome) -> Validation {
+    pub(in crate::kv) fn load_reply(&mut self, reply: Reply) -> Validation {
         let name = self.clients.get_max().map(|(name, _)| name.clone());
         let name = name.ok_or("a reply belongs to no client")?;
         let client = self.clients.get_mut(&name).expect("the client was just found");

@@ -6,7 +6,8 @@
 //! server expires the same keys at the same entry, whatever its clock says.
 
 use super::strings::Typed;
-use crate::kv::command::{Bytes, Deadline, DeadlineFormat, ExpireCondition, Expiry, Outcome};
+use crate::kv::command::{Bytes, Deadline, DeadlineFormat, ExpireCondition, Expiry};
+use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::store::{Class, EntryContext, Store};
 
 /// A deadline resolved against the current log time.
@@ -52,9 +53,9 @@ impl Store {
         key: &Bytes,
         deadline: Deadline,
         condition: ExpireCondition,
-    ) -> Outcome {
-        let Some(lifetime) = self.lifetime(deadline) else { return Outcome::BadDeadline };
-        let Some(found) = self.find(key) else { return Outcome::Integer(0) };
+    ) -> Reply {
+        let Some(lifetime) = self.lifetime(deadline) else { return Reply::bad_deadline() };
+        let Some(found) = self.find(key) else { return Reply::Integer(0) };
         let current_ms = found.deadline_ms.map_or(u64::MAX, |at| self.clock().ms_until(at));
         // A deadline in the past compares as now, which is earlier than that of any existing key.
         let new_ms = match lifetime {
@@ -72,15 +73,15 @@ impl Store {
         if holds {
             self.set_lifetime(entry, key, lifetime);
         }
-        Outcome::Integer(i64::from(holds))
+        Reply::Integer(i64::from(holds))
     }
 
-    pub(super) fn persist(&mut self, entry: &mut EntryContext<'_>, key: &Bytes) -> Outcome {
+    pub(super) fn persist(&mut self, entry: &mut EntryContext<'_>, key: &Bytes) -> Reply {
         let had_one = self.find(key).is_some_and(|found| found.deadline_ms.is_some());
         if had_one {
             self.set_lifetime(entry, key, Lifetime::Persistent);
         }
-        Outcome::Integer(i64::from(had_one))
+        Reply::Integer(i64::from(had_one))
     }
 
     pub(super) fn get_and_expire(
@@ -90,9 +91,9 @@ impl Store {
         expiry: Expiry,
     ) -> Typed {
         let Some(lifetime) = self.lifetime_after_set(key, expiry) else {
-            return Ok(Outcome::BadDeadline);
+            return Ok(Reply::bad_deadline());
         };
-        let Some(value) = self.string(key)? else { return Ok(Outcome::Nothing) };
+        let Some(value) = self.string(key)? else { return Ok(Reply::Nothing) };
         let value = value.to_bytes();
         match expiry {
             Expiry::Never => {
@@ -101,15 +102,15 @@ impl Store {
             Expiry::Keep => {}
             Expiry::Set(_) => self.set_lifetime(entry, key, lifetime),
         }
-        Ok(Outcome::Value(value))
+        Ok(Reply::Value(value))
     }
 
     /// TTL and its variants. `now_ms` is this server's estimate of log time and is ignored if it is
     /// behind the store's clock. It affects only the number returned, so an existing key may show
     /// 0.
-    pub(super) fn time_to_live(&self, key: &Bytes, format: DeadlineFormat, now_ms: u64) -> Outcome {
-        let Some(found) = self.find(key) else { return Outcome::Integer(-2) };
-        let Some(deadline_ms) = found.deadline_ms else { return Outcome::Integer(-1) };
+    pub(super) fn time_to_live(&self, key: &Bytes, format: DeadlineFormat, now_ms: u64) -> Reply {
+        let Some(found) = self.find(key) else { return Reply::Integer(-2) };
+        let Some(deadline_ms) = found.deadline_ms else { return Reply::Integer(-1) };
         let clock = self.clock().advanced_to(now_ms);
         let left_ms = clock.ms_until(deadline_ms);
         let unix_ms = clock.expire_time_ms(deadline_ms, found.version);
@@ -120,13 +121,15 @@ impl Store {
             DeadlineFormat::UnixSeconds => seconds(unix_ms),
             DeadlineFormat::UnixMilliseconds => unix_ms,
         };
-        Outcome::Integer(i64::try_from(number).expect("deadlines are 63-bit numbers"))
+        Reply::Integer(i64::try_from(number).expect("deadlines are 63-bit numbers"))
     }
 
     /// TIME. `now_ms` is as for `time_to_live`.
-    pub(super) fn time(&self, now_ms: u64) -> Outcome {
+    pub(super) fn time(&self, now_ms: u64) -> Reply {
         let clock = self.clock().advanced_to(now_ms);
-        clock.offset_ms.map_or(Outcome::NO_TIME_OF_DAY, |_| Outcome::time(clock.unix_ms()))
+        clock
+            .offset_ms
+            .map_or_else(|| InvalidRequest::NoTimeOfDay.into(), |_| Reply::time(clock.unix_ms()))
     }
 
     fn set_lifetime(&mut self, entry: &mut EntryContext<'_>, key: &Bytes, lifetime: Lifetime) {
@@ -141,5 +144,35 @@ impl Store {
             }
             Lifetime::Expired => self.delete_existing(entry, key),
         }
+    }
+}
+
+impl Reply {
+    pub(in crate::kv) fn time(unix_ms: u64) -> Reply {
+        Reply::time_of([unix_ms / 1000, unix_ms % 1000 * 1000])
+    }
+
+    fn time_of(parts: [u64; 2]) -> Reply {
+        Reply::List(parts.map(|part| Reply::Value(part.to_string().into())).into())
+    }
+
+    /// Adds to a reply of TIME a microsecond for each earlier one in its millisecond, up to 999.
+    /// Scripts such as rate limiters use the time as an id, and many entries share a timestamp.
+    pub(in crate::kv) fn make_time_unique(&mut self, last_us: &mut u64) {
+        let number = |part: &Reply| match part {
+            Reply::Value(digits) => str::from_utf8(digits).ok()?.parse::<u64>().ok(),
+            _ => None,
+        };
+        let Reply::List(parts) = self else { return };
+        let parts: Vec<u64> = parts.iter().filter_map(number).collect();
+        let [seconds, micros] = parts[..] else { return };
+        let Some(now_us) = seconds.checked_mul(1_000_000).and_then(|it| it.checked_add(micros))
+        else {
+            return;
+        };
+        let earlier = last_us.checked_sub(now_us).filter(|earlier| *earlier < 1000);
+        let added = earlier.map_or(0, |earlier| (earlier + 1).min(999));
+        *last_us = now_us.saturating_add(added);
+        *self = Reply::time_of([seconds, micros + added]);
     }
 }

@@ -2,7 +2,8 @@
 
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::Collection;
-use crate::kv::command::{Bytes, Outcome};
+use crate::kv::command::Bytes;
+use crate::kv::reply::Reply;
 use crate::kv::store::{Class, EntryContext, Found, Store, Value};
 use crate::limits::FLUSHED_KEYS_MAX;
 
@@ -50,10 +51,10 @@ impl Store {
         key: &Bytes,
         new_key: Bytes,
         if_absent: bool,
-    ) -> Outcome {
-        let Some(found) = self.find(key) else { return Outcome::NoSuchKey };
+    ) -> Reply {
+        let Some(found) = self.find(key) else { return Reply::no_such_key() };
         if if_absent && self.find(&new_key).is_some() {
-            return Outcome::Integer(0);
+            return Reply::Integer(0);
         }
         // Renaming a key to itself changes nothing.
         if *key != new_key {
@@ -64,7 +65,7 @@ impl Store {
             entry.notify(Class::Generic, "rename_from", key);
             entry.notify(Class::Generic, "rename_to", &new_key);
         }
-        if if_absent { Outcome::Integer(1) } else { Outcome::Done }
+        if if_absent { Reply::Integer(1) } else { Reply::Ok }
     }
 
     pub(super) fn copy(
@@ -73,13 +74,13 @@ impl Store {
         key: &Bytes,
         new_key: Bytes,
         replace: bool,
-    ) -> Outcome {
-        let Some(found) = self.find(key) else { return Outcome::Integer(0) };
+    ) -> Reply {
+        let Some(found) = self.find(key) else { return Reply::Integer(0) };
         if !replace && self.find(&new_key).is_some() {
-            return Outcome::Integer(0);
+            return Reply::Integer(0);
         }
         self.put_copied(entry, new_key, found.into());
-        Outcome::Integer(1)
+        Reply::Integer(1)
     }
 
     /// Sets a key to what another one held until it was removed.
@@ -122,11 +123,11 @@ impl Store {
     }
 
     /// Below cluster version 6 this takes time for each key, and is therefore bounded.
-    pub(super) fn flush(&mut self, entry: &mut EntryContext<'_>) -> Outcome {
+    pub(super) fn flush(&mut self, entry: &mut EntryContext<'_>) -> Reply {
         if entry.version < ClusterVersion::V6 && self.len() > FLUSHED_KEYS_MAX {
-            return Outcome::TooMany { keys_max: FLUSHED_KEYS_MAX };
+            return Reply::too_many_keys(FLUSHED_KEYS_MAX);
         }
         self.clear(entry);
-        Outcome::Done
+        Reply::Ok
     }
 }

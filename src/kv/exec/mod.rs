@@ -29,12 +29,13 @@ pub(super) use keys::Detached;
 pub(super) use overdue::Read;
 pub(super) use scan::{PageCharge, collect_page};
 
-use super::command::{Command, Outcome};
+use super::command::Command;
 use super::store::{EntryContext, Store};
+use crate::kv::reply::Reply;
 
 impl Store {
     /// Executes a command as part of `entry`.
-    pub(super) fn execute(&mut self, entry: &mut EntryContext<'_>, command: Command) -> Outcome {
+    pub(super) fn execute(&mut self, entry: &mut EntryContext<'_>, command: Command) -> Reply {
         let typed = match command {
             Command::Set { key, value, condition, expiry, answer } => {
                 self.set(entry, key, value, &condition, expiry, answer)
@@ -69,6 +70,6 @@ impl Store {
 }
 
 /// A count or a length as an outcome.
-pub(super) fn integer(count: usize) -> Outcome {
-    Outcome::Integer(i64::try_from(count).unwrap_or(i64::MAX))
+pub(super) fn integer(count: usize) -> Reply {
+    Reply::Integer(i64::try_from(count).unwrap_or(i64::MAX))
 }

@@ -9,10 +9,8 @@
 use super::glob;
 use crate::kv::bytes::Slice;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{
-    Bytes, Call, DeadlineFormat, Deferral, DeferredQuery, Outcome, Query, QueryContext, ReadClock,
-    TooOld,
-};
+use crate::kv::command::{Bytes, Call, DeadlineFormat, Query, QueryContext, ReadClock};
+use crate::kv::reply::{ReadResult, Reply, TooOld};
 use crate::kv::store::{Store, is_time_of_day};
 use crate::limits::{OVERDUE_KEYS_MAX, OVERDUE_MS, OVERDUE_WORK_MAX};
 
@@ -34,17 +32,17 @@ pub(in crate::kv) struct Staleness {
 
 impl Staleness {
     /// Wraps the outcome. Only the gateway knows whether the read must be linearizable.
-    pub(in crate::kv) fn mark(self, query: Query, outcome: Outcome) -> Outcome {
+    pub(in crate::kv) fn mark(self, query: Query, result: ReadResult) -> ReadResult {
         let too_old = TooOld {
             query,
-            outcome,
+            result,
             clock: self.clock,
             applied_index: self.applied_index,
             overdue_at_ms: self.overdue_at_ms,
             lacks_correction: self.lacks_correction,
             lacks_time_of_day: self.lacks_time_of_day,
         };
-        Outcome::Frozen(Box::new(DeferredQuery(Deferral::TooOld(Box::new(too_old)))))
+        ReadResult::TooOld(Box::new(too_old))
     }
 }
 
@@ -53,7 +51,7 @@ impl Store {
     pub(in crate::kv) fn staleness(
         &self,
         read: Read<'_>,
-        outcome: &Outcome,
+        outcome: &ReadResult,
         clock: ReadClock,
         applied_index: u64,
     ) -> Option<Staleness> {
@@ -71,13 +69,13 @@ impl Store {
         })
     }
 
-    fn reads_overdue_key(&self, read: Read<'_>, outcome: &Outcome, now_ms: u64) -> bool {
+    fn reads_overdue_key(&self, read: Read<'_>, outcome: &ReadResult, now_ms: u64) -> bool {
         let cutoff = self.clock().advanced_to(now_ms.saturating_sub(OVERDUE_MS));
         let is_overdue = |deadline| cutoff.has_reached(deadline);
         cutoff != self.clock() && self.reads_any(read, outcome, self.due_until(cutoff), is_overdue)
     }
 
-    fn reads_time_of_day(&self, read: Read<'_>, outcome: &Outcome) -> bool {
+    fn reads_time_of_day(&self, read: Read<'_>, outcome: &ReadResult) -> bool {
         match read {
             Read::Query(Query::TimeToLive {
                 key,
@@ -93,7 +91,7 @@ impl Store {
     fn reads_any<'a>(
         &self,
         read: Read<'_>,
-        outcome: &Outcome,
+        outcome: &ReadResult,
         mut affected: impl Iterator<Item = Slice<'a>>,
         is_affected: impl Fn(u64) -> bool,
     ) -> bool {
@@ -143,11 +141,11 @@ impl Store {
     fn may_return(
         &self,
         query: &Query,
-        outcome: &Outcome,
+        outcome: &ReadResult,
         is_affected: &dyn Fn(&Bytes) -> bool,
     ) -> bool {
         let returned = match outcome {
-            Outcome::Frozen(_) => {
+            ReadResult::Slow(_) => {
                 let (work_left, reply_bytes_max) = (OVERDUE_WORK_MAX, usize::MAX);
                 let version = ClusterVersion::LATEST;
                 let mut context = QueryContext {
@@ -157,17 +155,17 @@ impl Store {
                     reply_bytes_max,
                     version,
                 };
-                let outcome = self.evaluate(query, &mut context);
+                let outcome = ReadResult::Reply(self.evaluate(query, &mut context));
                 return context.work_left == 0 || self.may_return(query, &outcome, is_affected);
             }
-            Outcome::List(list) => match &list[..] {
-                [_cursor, Outcome::List(page)] => page,
+            ReadResult::Reply(Reply::List(list)) => match &list[..] {
+                [_cursor, Reply::List(page)] => page,
                 _ => list,
             },
             _ => return true,
         };
         let items_per_key = if matches!(query, Query::Range { .. }) { 2 } else { 1 };
         let mut keys = returned.iter().step_by(items_per_key);
-        keys.any(|key| matches!(key, Outcome::Value(key) if is_affected(key)))
+        keys.any(|key| matches!(key, Reply::Value(key) if is_affected(key)))
     }
 }

@@ -4,16 +4,17 @@ use std::convert::identity;
 
 use super::strings::get;
 use super::{integer, scan};
-use crate::kv::command::{Outcome, Query, QueryContext, RangeLimit};
+use crate::kv::command::{Query, QueryContext, RangeLimit};
+use crate::kv::reply::Reply;
 use crate::kv::store::Store;
 use crate::limits::QUERY_WORK_MAX;
 
 impl QueryContext {
     /// Replaces an oversized outcome with an error. An outcome only references its values, so
     /// nothing large has been allocated yet.
-    pub(in crate::kv) fn bounded(&self, outcome: Outcome) -> Outcome {
+    pub(in crate::kv) fn bounded(&self, outcome: Reply) -> Reply {
         match outcome.bytes() > self.reply_bytes_max {
-            true => Outcome::ReplyTooBig { bytes_max: self.reply_bytes_max },
+            true => Reply::reply_too_big(self.reply_bytes_max),
             false => outcome,
         }
     }
@@ -21,12 +22,8 @@ impl QueryContext {
 
 impl Store {
     /// Runs a query, unless it is too slow for the applier.
-    pub(in crate::kv) fn query(
-        &mut self,
-        query: &Query,
-        context: &QueryContext,
-    ) -> Option<Outcome> {
-        let is_complete = |outcome: &Outcome| !matches!(outcome, Outcome::TooMany { .. });
+    pub(in crate::kv) fn query(&mut self, query: &Query, context: &QueryContext) -> Option<Reply> {
+        let is_complete = |outcome: &Reply| !outcome.is_too_many_keys();
         let outcome = match query {
             Query::Get { key } => get(self.find_prefetched(key)),
             // The reply limit applies to each GET separately.
@@ -48,8 +45,8 @@ impl Store {
         Some(context.bounded(outcome)).filter(is_complete)
     }
 
-    /// Evaluates a query. Returns `TooMany` if it exhausts its work budget.
-    pub(in crate::kv) fn evaluate(&self, query: &Query, context: &mut QueryContext) -> Outcome {
+    /// Evaluates a query. Returns `TooManyKeys` if it exhausts its work budget.
+    pub(in crate::kv) fn evaluate(&self, query: &Query, context: &mut QueryContext) -> Reply {
         match query {
             Query::Get { key } => get(self.find(key)),
             Query::GetVersioned { key } => self.get_versioned(key).unwrap_or_else(identity),
@@ -60,12 +57,12 @@ impl Store {
                 integer(keys.iter().filter(|key| self.find(key).is_some()).count())
             }
             Query::Type { key } => {
-                Outcome::Text(self.find(key).map_or("none", |found| found.value.type_name()))
+                Reply::Text(self.find(key).map_or("none", |found| found.value.type_name()))
             }
             Query::Length { key } => self.length(key).map_or_else(identity, integer),
             Query::GetMany { keys } => self.get_many(keys, context),
             Query::GetEach { keys } => {
-                Outcome::List(keys.iter().map(|key| get(self.find(key))).collect())
+                Reply::List(keys.iter().map(|key| get(self.find(key))).collect())
             }
             Query::Range { .. } if query.is_time() => self.time(context.now_ms),
             Query::Range { from, to, pairs_max } => {
@@ -77,17 +74,14 @@ impl Store {
             Query::Keys { pattern } => self.keys(pattern, context),
             Query::Count => integer(self.len()),
             Query::TimeToLive { key, format } => self.time_to_live(key, *format, context.now_ms),
-            Query::Watch { keys } => Outcome::Watched {
-                seen_at: context.applied_index,
-                existed: keys.iter().map(|key| self.find(key).is_some()).collect(),
-            },
             Query::AppliedIndex => {
                 let index = i64::try_from(context.applied_index);
-                Outcome::Integer(index.expect("an index fits into 63 bits"))
+                Reply::Integer(index.expect("an index fits into 63 bits"))
             }
-            Query::Echo { message: None } => Outcome::Text("PONG"),
-            Query::Echo { message: Some(message) } => Outcome::Value(message.clone()),
-            Query::Acknowledge => Outcome::Done,
+            Query::Echo { message: None } => Reply::Text("PONG"),
+            Query::Echo { message: Some(message) } => Reply::Value(message.clone()),
+            // What a WATCH observes is not part of its reply.
+            Query::Acknowledge | Query::Watch { .. } => Reply::Ok,
         }
     }
 }

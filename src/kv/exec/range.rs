@@ -5,14 +5,15 @@
 
 use crate::kv::bytes::Slice;
 use crate::kv::command::range::cursor_after;
-use crate::kv::command::{Bytes, Outcome, QueryContext, RangeLimit};
+use crate::kv::command::{Bytes, QueryContext, RangeLimit};
+use crate::kv::reply::Reply;
 use crate::kv::store::{Store, Value};
 use crate::limits::{RANGE_BYTES_MAX, RANGE_PAIRS_MAX, TRANSACTION_WORK_MAX};
 
 /// The start of a range.
 struct Collected {
     /// Key, value, key, value …
-    list: Vec<Outcome>,
+    list: Vec<Reply>,
     /// The last key that is in the list or was skipped.
     last_visited: Option<Bytes>,
     /// The limit that was reached before the end of the range.
@@ -33,7 +34,7 @@ impl Store {
         to: Option<&Bytes>,
         limit: RangeLimit,
         context: &mut QueryContext,
-    ) -> Outcome {
+    ) -> Reply {
         let (pairs_max, reply_bytes_max) = (limit.returned_max(), context.reply_bytes_max);
         let collected = match limit {
             RangeLimit::First(_) => self.collect(from, to, pairs_max, reply_bytes_max, context),
@@ -44,9 +45,9 @@ impl Store {
             }
         };
         if collected.list.len() > 2 * pairs_max {
-            Outcome::TooMany { keys_max: pairs_max }
+            Reply::too_many_keys(pairs_max)
         } else if collected.bytes() > reply_bytes_max {
-            Outcome::ReplyTooBig { bytes_max: reply_bytes_max }
+            Reply::reply_too_big(reply_bytes_max)
         } else {
             collected.into_outcome(limit)
         }
@@ -62,11 +63,11 @@ impl Store {
         to: Option<&Bytes>,
         pairs_max: usize,
         context: &mut QueryContext,
-    ) -> (Outcome, usize) {
+    ) -> (Reply, usize) {
         let mut collected =
             self.collect(from, to, pairs_max.min(RANGE_PAIRS_MAX), RANGE_BYTES_MAX, context);
         if collected.cut == Some(Cut::Work) {
-            return (Outcome::TooMany { keys_max: TRANSACTION_WORK_MAX }, 0);
+            return (Reply::too_many_keys(TRANSACTION_WORK_MAX), 0);
         }
         let (bytes, limit) = (collected.bytes(), RangeLimit::of(pairs_max));
         collected.truncate(limit.returned_max());
@@ -101,7 +102,7 @@ impl Store {
                     cut = Some(Cut::Bytes(bytes_max));
                     break;
                 }
-                list.extend([key, value].map(|it| Outcome::Value(it.to_bytes())));
+                list.extend([key, value].map(|it| Reply::Value(it.to_bytes())));
             }
             last_visited = Some(key);
         }
@@ -111,32 +112,32 @@ impl Store {
 
 impl Collected {
     fn bytes(&self) -> usize {
-        self.list.iter().map(Outcome::bytes).sum()
+        self.list.iter().map(Reply::bytes).sum()
     }
 
     fn truncate(&mut self, pairs_max: usize) {
         if self.list.len() > 2 * pairs_max {
             self.list.truncate(2 * pairs_max);
             self.cut = Some(Cut::Pairs(pairs_max));
-            if let [.., Outcome::Value(key), _] = &self.list[..] {
+            if let [.., Reply::Value(key), _] = &self.list[..] {
                 self.last_visited = Some(key.clone());
             }
         }
     }
 
-    fn into_outcome(self, limit: RangeLimit) -> Outcome {
+    fn into_outcome(self, limit: RangeLimit) -> Reply {
         let Collected { list, last_visited, cut } = self;
         match (limit, cut) {
             (RangeLimit::Page(_), _) if cut.is_none() || last_visited.is_some() => {
                 let cursor = cursor_after(cut.and(last_visited.as_ref()));
-                Outcome::List(vec![Outcome::Value(cursor), Outcome::List(list)])
+                Reply::List(vec![Reply::Value(cursor), Reply::List(list)])
             }
-            (_, None) => Outcome::List(list),
-            (RangeLimit::First(pairs), _) if list.len() == 2 * pairs => Outcome::List(list),
-            (_, Some(Cut::Pairs(keys_max))) => Outcome::TooMany { keys_max },
-            (_, Some(Cut::Bytes(bytes_max))) => Outcome::ReplyTooBig { bytes_max },
+            (_, None) => Reply::List(list),
+            (RangeLimit::First(pairs), _) if list.len() == 2 * pairs => Reply::List(list),
+            (_, Some(Cut::Pairs(keys_max))) => Reply::too_many_keys(keys_max),
+            (_, Some(Cut::Bytes(bytes_max))) => Reply::reply_too_big(bytes_max),
             // Outside a transaction the query is then deferred, and runs without a work budget.
-            (_, Some(Cut::Work)) => Outcome::TooMany { keys_max: TRANSACTION_WORK_MAX },
+            (_, Some(Cut::Work)) => Reply::too_many_keys(TRANSACTION_WORK_MAX),
         }
     }
 }

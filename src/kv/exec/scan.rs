@@ -6,7 +6,8 @@
 use super::glob;
 use crate::kv::bytes::Slice;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, Outcome, QueryContext};
+use crate::kv::command::{Bytes, QueryContext};
+use crate::kv::reply::Reply;
 use crate::kv::store::Store;
 use crate::limits::{RANGE_PAIRS_MAX, SCAN_COUNT_MAX, SCAN_KEYS_MAX, TRANSACTION_WORK_MAX};
 
@@ -17,7 +18,7 @@ fn work(key: &[u8], pattern: Option<&Bytes>) -> usize {
 
 impl Store {
     /// KEYS. Visits only the keys that start with the pattern's literal prefix.
-    pub(super) fn keys(&self, pattern: &Bytes, context: &mut QueryContext) -> Outcome {
+    pub(super) fn keys(&self, pattern: &Bytes, context: &mut QueryContext) -> Reply {
         matching(self.keys_with_prefix(&glob::literal_prefix(pattern)), pattern, context)
     }
 
@@ -42,8 +43,8 @@ pub(super) fn page<'a>(
     pattern: Option<&Bytes>,
     count: usize,
     context: &mut QueryContext,
-) -> Outcome {
-    let too_many = || Outcome::TooMany { keys_max: TRANSACTION_WORK_MAX };
+) -> Reply {
+    let too_many = || Reply::too_many_keys(TRANSACTION_WORK_MAX);
     let QueryContext { work_left, reply_bytes_max, version, .. } = *context;
     if work_left == 0 {
         return too_many();
@@ -58,7 +59,7 @@ pub(super) fn page<'a>(
             PageCharge::Reply(key_bytes) => bytes += key_bytes,
         }
         match bytes > reply_bytes_max {
-            true => Err(Outcome::ReplyTooBig { bytes_max: reply_bytes_max }),
+            true => Err(Reply::reply_too_big(reply_bytes_max)),
             false => Ok(()),
         }
     };
@@ -86,8 +87,8 @@ pub(in crate::kv) fn collect_page(
     candidates: &mut dyn Iterator<Item = (u64, Slice<'_>, bool)>,
     pattern: Option<&Bytes>,
     work_max: usize,
-    charge: &mut dyn FnMut(PageCharge) -> Result<(), Outcome>,
-) -> Result<Outcome, Outcome> {
+    charge: &mut dyn FnMut(PageCharge) -> Result<(), Reply>,
+) -> Result<Reply, Reply> {
     let glob = pattern.map(|pattern| glob::Pattern::new(pattern));
     let (mut work_done, mut last, mut next_cursor) = (0, None, 0);
     let mut keys = Vec::new();
@@ -102,11 +103,11 @@ pub(in crate::kv) fn collect_page(
         work_done += work;
         if is_wanted && glob.as_ref().is_none_or(|glob| glob.matches(&key)) {
             charge(PageCharge::Reply(key.len()))?;
-            keys.push(Outcome::Value(key.to_bytes()));
+            keys.push(Reply::Value(key.to_bytes()));
         }
     }
-    let next_cursor = Outcome::Value(Bytes::from(next_cursor.to_string()));
-    Ok(Outcome::List(vec![next_cursor, Outcome::List(keys)]))
+    let next_cursor = Reply::Value(Bytes::from(next_cursor.to_string()));
+    Ok(Reply::List(vec![next_cursor, Reply::List(keys)]))
 }
 
 /// The reply to KEYS: the candidates that exist and match.
@@ -114,25 +115,25 @@ pub(super) fn matching<'a>(
     candidates: impl Iterator<Item = (Slice<'a>, bool)>,
     pattern: &Bytes,
     context: &mut QueryContext,
-) -> Outcome {
+) -> Reply {
     let is_old = context.version < ClusterVersion::V6;
     let glob = glob::Pattern::new(pattern);
     let (mut keys, mut bytes) = (Vec::new(), 0);
     for (key, exists) in candidates {
         let Some(left) = context.work_left.checked_sub(work(&key, Some(pattern))) else {
-            return Outcome::TooMany { keys_max: TRANSACTION_WORK_MAX };
+            return Reply::too_many_keys(TRANSACTION_WORK_MAX);
         };
         context.work_left = left;
         if exists && glob.matches(&key) {
             if is_old && keys.len() == RANGE_PAIRS_MAX {
-                return Outcome::TooMany { keys_max: RANGE_PAIRS_MAX };
+                return Reply::too_many_keys(RANGE_PAIRS_MAX);
             }
             bytes += key.len();
             if bytes > context.reply_bytes_max {
-                return Outcome::ReplyTooBig { bytes_max: context.reply_bytes_max };
+                return Reply::reply_too_big(context.reply_bytes_max);
             }
-            keys.push(Outcome::Value(key.to_bytes()));
+            keys.push(Reply::Value(key.to_bytes()));
         }
     }
-    Outcome::List(keys)
+    Reply::List(keys)
 }

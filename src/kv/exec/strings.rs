@@ -7,13 +7,12 @@ use super::expiry::Lifetime;
 use super::integer;
 use crate::kv::bytes::Slice;
 use crate::kv::command::coalesce::COALESCED_KEYS_MAX;
-use crate::kv::command::{
-    Bytes, Condition, Expiry, Outcome, QueryContext, SetReply, parse_integer,
-};
+use crate::kv::command::{Bytes, Condition, Expiry, QueryContext, SetReply, parse_integer};
+use crate::kv::reply::Reply;
 use crate::kv::store::{Class, EntryContext, Found, Store, Value};
 
 /// The outcome of a command or query. The error is WRONGTYPE.
-pub(super) type Typed = Result<Outcome, Outcome>;
+pub(super) type Typed = Result<Reply, Reply>;
 
 impl Store {
     pub(super) fn set(
@@ -26,7 +25,7 @@ impl Store {
         answer: SetReply,
     ) -> Typed {
         let Some(lifetime) = self.lifetime_after_set(&key, expiry) else {
-            return Ok(Outcome::BadDeadline);
+            return Ok(Reply::bad_deadline());
         };
         // Most SETs do not depend on the old value, so skip the lookup.
         let is_plain = *condition == Condition::Always && answer != SetReply::Old;
@@ -39,9 +38,9 @@ impl Store {
             Condition::IfVersion(version) => found.map_or(0, |found| found.version) == *version,
         };
         let outcome = match (answer, holds) {
-            (SetReply::Done, true) => Outcome::Done,
-            (SetReply::Done, false) => Outcome::Nothing,
-            (SetReply::Flag, _) => Outcome::Integer(i64::from(holds)),
+            (SetReply::Done, true) => Reply::Ok,
+            (SetReply::Done, false) => Reply::Nothing,
+            (SetReply::Flag, _) => Reply::Integer(i64::from(holds)),
             (SetReply::Old, _) => value_or_nothing(string_of(found)?),
         };
         if holds {
@@ -88,9 +87,9 @@ impl Store {
         entry: &mut EntryContext<'_>,
         pairs: Vec<(Bytes, Bytes)>,
         if_absent: bool,
-    ) -> Outcome {
+    ) -> Reply {
         if if_absent && pairs.iter().any(|(key, _)| self.find(key).is_some()) {
-            return Outcome::Integer(0);
+            return Reply::Integer(0);
         }
         let mut pairs = pairs.into_iter();
         while !pairs.as_slice().is_empty() {
@@ -100,7 +99,7 @@ impl Store {
                 self.replace_string(entry, key, value, Lifetime::Persistent, false);
             }
         }
-        if if_absent { Outcome::Integer(1) } else { Outcome::Done }
+        if if_absent { Reply::Integer(1) } else { Reply::Ok }
     }
 
     pub(super) fn append(
@@ -139,13 +138,13 @@ impl Store {
         (start, part): (usize, &[u8]),
         value_bytes_max: u64,
         event: &str,
-    ) -> Outcome {
+    ) -> Reply {
         let end = start.saturating_add(part.len());
         let bytes = length.max(end);
         if bytes as u64 > value_bytes_max {
             let bytes_max =
                 usize::try_from(value_bytes_max).expect("the limit is below a length in memory");
-            return Outcome::TooBig { bytes, bytes_max };
+            return Reply::value_too_big(bytes, bytes_max);
         }
         self.edit_string(entry, key, bytes, &mut |value| value[start..end].copy_from_slice(part));
         entry.notify(Class::String, event, key);
@@ -159,15 +158,15 @@ impl Store {
         delta: i64,
     ) -> Typed {
         let current = self.string(&key)?.map(|string| parse_integer(&string));
-        let Some(number) = current.unwrap_or(Some(0)) else { return Ok(Outcome::NotInteger) };
-        let Some(sum) = number.checked_add(delta) else { return Ok(Outcome::Overflow) };
+        let Some(number) = current.unwrap_or(Some(0)) else { return Ok(Reply::not_integer()) };
+        let Some(sum) = number.checked_add(delta) else { return Ok(Reply::overflow()) };
         let value = Bytes::from(sum.to_string());
         match current {
             Some(_) => self.modify(entry, key.clone(), |_| value),
             None => self.put(entry, key.clone(), value, None),
         }
         entry.notify(Class::String, "incrby", &key);
-        Ok(Outcome::Integer(sum))
+        Ok(Reply::Integer(sum))
     }
 
     pub(super) fn compare_and_set(
@@ -178,12 +177,12 @@ impl Store {
         new: Bytes,
     ) -> Typed {
         Ok(match self.string(&key)? {
-            None => Outcome::Nothing,
-            Some(current) if *current != *old => Outcome::Integer(0),
+            None => Reply::Nothing,
+            Some(current) if *current != *old => Reply::Integer(0),
             Some(_) => {
                 self.modify(entry, key.clone(), |_| new);
                 entry.notify(Class::String, "set", &key);
-                Outcome::Integer(1)
+                Reply::Integer(1)
             }
         })
     }
@@ -198,50 +197,50 @@ impl Store {
         if is_equal {
             self.delete_existing(entry, key);
         }
-        Ok(Outcome::Integer(i64::from(is_equal)))
+        Ok(Reply::Integer(i64::from(is_equal)))
     }
 
     pub(super) fn get_and_delete(&mut self, entry: &mut EntryContext<'_>, key: &Bytes) -> Typed {
         let Some(value) = self.string(key)?.map(Slice::to_bytes) else {
-            return Ok(Outcome::Nothing);
+            return Ok(Reply::Nothing);
         };
         self.delete_existing(entry, key);
-        Ok(Outcome::Value(value))
+        Ok(Reply::Value(value))
     }
 
     pub(super) fn get_versioned(&self, key: &Bytes) -> Typed {
-        let Some(found) = self.find(key) else { return Ok(Outcome::Nothing) };
+        let Some(found) = self.find(key) else { return Ok(Reply::Nothing) };
         let version = i64::try_from(found.version).expect("an index fits into 63 bits");
         let value = value_or_nothing(string_of(Some(found))?);
-        Ok(Outcome::List(vec![value, Outcome::Integer(version)]))
+        Ok(Reply::List(vec![value, Reply::Integer(version)]))
     }
 
-    pub(super) fn get_each(&mut self, keys: &[Bytes], context: &QueryContext) -> Outcome {
+    pub(super) fn get_each(&mut self, keys: &[Bytes], context: &QueryContext) -> Reply {
         let strings: Vec<_> = self.find_each(keys).map(string_of).collect();
         let mut values = Slice::to_bytes_together(strings.iter().flatten().flatten().copied());
         let outcomes = strings.iter().map(|string| match string {
-            Ok(Some(_)) => Outcome::Value(values.next().expect("each string has a value")),
-            Ok(None) => Outcome::Nothing,
+            Ok(Some(_)) => Reply::Value(values.next().expect("each string has a value")),
+            Ok(None) => Reply::Nothing,
             Err(wrong_type) => wrong_type.clone(),
         });
-        Outcome::List(outcomes.map(|outcome| context.bounded(outcome)).collect())
+        Reply::List(outcomes.map(|outcome| context.bounded(outcome)).collect())
     }
 
     /// MGET, for which a key of another type is absent.
     /// Short values are copied, so the reply is measured first.
-    pub(super) fn get_many(&self, keys: &[Bytes], context: &QueryContext) -> Outcome {
+    pub(super) fn get_many(&self, keys: &[Bytes], context: &QueryContext) -> Reply {
         let strings: Vec<_> = keys.iter().map(|key| self.string(key).unwrap_or(None)).collect();
         let bytes: usize = strings.iter().flatten().map(|string| string.len()).sum();
         match bytes > context.reply_bytes_max {
-            true => Outcome::ReplyTooBig { bytes_max: context.reply_bytes_max },
-            false => Outcome::List(strings.into_iter().map(value_or_nothing).collect()),
+            true => Reply::reply_too_big(context.reply_bytes_max),
+            false => Reply::List(strings.into_iter().map(value_or_nothing).collect()),
         }
     }
 
     /// GETRANGE copies a substring. If it shared the value's memory, one byte could keep a megabyte
     /// alive without counting against any limit.
     pub(super) fn get_range(&self, key: &Bytes, start: i64, end: i64) -> Typed {
-        let empty = Ok(Outcome::Value(Bytes::default()));
+        let empty = Ok(Reply::Value(Bytes::default()));
         let Some(value) = self.string(key)? else { return empty };
         let length = i64::try_from(value.len()).expect("lengths in memory fit into 63 bits");
         let from_left = |at: i64| if at < 0 { at.saturating_add(length) } else { at };
@@ -252,35 +251,35 @@ impl Store {
         let at = |at: i64| usize::try_from(at).expect("the offset is within the value");
         let is_all = start == 0 && end == length - 1;
         let range = if is_all { value.to_bytes() } else { value[at(start)..=at(end)].into() };
-        Ok(Outcome::Value(range))
+        Ok(Reply::Value(range))
     }
 
     /// The length of a key's string, or 0 if the key is absent.
-    pub(super) fn length(&self, key: &[u8]) -> Result<usize, Outcome> {
+    pub(super) fn length(&self, key: &[u8]) -> Result<usize, Reply> {
         Ok(self.string(key)?.map_or(0, |string| string.len()))
     }
 
     /// A key's string, if the key exists.
-    pub(super) fn string(&self, key: &[u8]) -> Result<Option<Slice<'_>>, Outcome> {
+    pub(super) fn string(&self, key: &[u8]) -> Result<Option<Slice<'_>>, Reply> {
         string_of(self.find(key))
     }
 }
 
 /// The outcome of a GET that has found this.
 #[inline]
-pub(super) fn get(found: Option<Found<'_>>) -> Outcome {
+pub(super) fn get(found: Option<Found<'_>>) -> Reply {
     string_of(found).map_or_else(|wrong_type| wrong_type, value_or_nothing)
 }
 
 #[inline]
-fn string_of(found: Option<Found<'_>>) -> Result<Option<Slice<'_>>, Outcome> {
+fn string_of(found: Option<Found<'_>>) -> Result<Option<Slice<'_>>, Reply> {
     match found.map(|found| found.value) {
         None => Ok(None),
         Some(Value::String(string)) => Ok(Some(string)),
-        Some(Value::Collection(_)) => Err(Outcome::wrong_type()),
+        Some(Value::Collection(_)) => Err(Reply::wrong_type()),
     }
 }
 
-fn value_or_nothing(string: Option<Slice<'_>>) -> Outcome {
-    string.map_or(Outcome::Nothing, |string| Outcome::Value(string.to_bytes()))
+fn value_or_nothing(string: Option<Slice<'_>>) -> Reply {
+    string.map_or(Reply::Nothing, |string| Reply::Value(string.to_bytes()))
 }

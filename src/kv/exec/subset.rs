@@ -4,7 +4,8 @@
 //! depends on them. Any number may have to be skipped, so this runs only on a deferred view.
 
 use super::{glob, scan};
-use crate::kv::command::{KeySubset, Outcome, Query, QueryContext};
+use crate::kv::command::{KeySubset, Query, QueryContext};
+use crate::kv::reply::Reply;
 use crate::kv::store::Store;
 
 impl Store {
@@ -13,7 +14,7 @@ impl Store {
         listing: &Query,
         subset: &KeySubset<'_>,
         context: &mut QueryContext,
-    ) -> Outcome {
+    ) -> Reply {
         let contains = subset.contains;
         match listing {
             Query::Scan { cursor, pattern, count } => {

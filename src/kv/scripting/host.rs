@@ -10,15 +10,16 @@ use std::mem;
 use super::flags::Flags;
 use super::{OUT_OF_MEMORY, ScriptLog, convert, cost};
 use crate::kv::command::{
-    AclCategory, Action, Bytes, Database, Outcome, ScriptLimits, Statement, parse_integer,
+    AclCategory, Action, Bytes, Database, ScriptLimits, Statement, parse_integer,
 };
 use crate::kv::execution::{Exceeded, Execution};
+use crate::kv::reply::Reply;
 use crate::kv::rights::{Denied, Permissions, Target, command_target, query_target};
 use crate::kv::store::{Checkpoint, Databases, EntryContext};
 use crate::kv::syntax::{self, ParseError, Parsed, Sizes, SyntaxError, is};
 use crate::kv::types::StreamRead;
 use crate::kv::users::User;
-use crate::lua::{Host, Limit, Reply, Resp};
+use crate::lua::{Host, Limit, Resp, RespValue};
 
 /// What a command counts against the entry's work, besides what it visits.
 const COMMAND_WORK: usize = 8;
@@ -109,10 +110,10 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
     }
 
     /// The outcome of the script that has ended with `result`. After an error it has been undone.
-    pub(super) fn finish(mut self, result: Result<Reply, Limit>) -> Result<Outcome, Exceeded> {
+    pub(super) fn finish(mut self, result: Result<RespValue, Limit>) -> Result<Reply, Exceeded> {
         let outcome = match result {
             Ok(_) if self.has_overfilled_store() => Err(Exceeded::Space),
-            Ok(reply) => self.execution.charge_reply(convert::to_outcome(reply)),
+            Ok(reply) => self.execution.charge_reply(convert::to_reply(reply)),
             Err(Limit::Steps) => Err(Exceeded::ScriptSteps),
             Err(Limit::Memory) => Err(Exceeded::ScriptMemory),
             Err(Limit::Host) => Err(self.progress.exceeded.unwrap_or(Exceeded::Work)),
@@ -137,7 +138,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         self.entry.roll_back_to_mark();
     }
 
-    fn execute(&mut self, words: &[&[u8]]) -> Result<Outcome, Stop> {
+    fn execute(&mut self, words: &[&[u8]]) -> Result<Reply, Stop> {
         let bytes = words.iter().map(|word| word.len()).sum();
         self.execution.charge_work(COMMAND_WORK + words.len(), bytes)?;
         if let Some(local) = Local::named(words) {
@@ -158,7 +159,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         // A client's MEMORY USAGE differs between servers, and a script could store it.
         if let ("MEMORY", Action::Call(call)) = (parsed.name, &parsed.action) {
             let bytes = call.keys().find_map(|(key, _)| store.nominal_bytes_of(key));
-            return Ok(bytes.map_or(Outcome::Nothing, |it| Outcome::Integer(it.cast_signed())));
+            return Ok(bytes.map_or(Reply::Nothing, |it| Reply::Integer(it.cast_signed())));
         }
         cost::charge(self.execution, store, &parsed, bytes)?;
         if parsed.writes {
@@ -237,7 +238,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         Ok(())
     }
 
-    fn execute_local(&mut self, local: Local, arguments: &[&[u8]]) -> Result<Outcome, Stop> {
+    fn execute_local(&mut self, local: Local, arguments: &[&[u8]]) -> Result<Reply, Stop> {
         if !local.allows(arguments.len()) {
             return Err(Stop::Error(WRONG_ARITY.into()));
         }
@@ -246,13 +247,13 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         }
         match (local, arguments) {
             (Local::Select, [number]) => {
-                let Some(number) = parse_integer(number) else { return Ok(Outcome::NotInteger) };
+                let Some(number) = parse_integer(number) else { return Ok(Reply::not_integer()) };
                 let out_of_range = || Stop::Error(SyntaxError::DatabaseIndex.text());
                 self.progress.database = Some(Database::new(number).ok_or_else(out_of_range)?);
-                Ok(Outcome::Done)
+                Ok(Reply::Ok)
             }
-            (_, [message]) => Ok(Outcome::Value(Bytes::from(*message))),
-            _ => Ok(Outcome::Text("PONG")),
+            (_, [message]) => Ok(Reply::Value(Bytes::from(*message))),
+            _ => Ok(Reply::Text("PONG")),
         }
     }
 
@@ -263,10 +264,10 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
 }
 
 impl Host for ScriptHost<'_, '_> {
-    fn call(&mut self, words: &[&[u8]], resp: Resp) -> Result<Reply, Limit> {
+    fn call(&mut self, words: &[&[u8]], resp: Resp) -> Result<RespValue, Limit> {
         match self.execute(words) {
-            Ok(outcome) => Ok(convert::to_reply(&outcome, resp)),
-            Err(Stop::Error(text)) => Ok(Reply::Error(text.into())),
+            Ok(outcome) => Ok(convert::for_script(&outcome, resp)),
+            Err(Stop::Error(text)) => Ok(RespValue::Error(text.into())),
             Err(Stop::Exceeded(exceeded)) => {
                 self.progress.exceeded = Some(exceeded);
                 Err(Limit::Host)

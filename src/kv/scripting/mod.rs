@@ -12,7 +12,7 @@
 //! | `mod.rs` | EVAL and SCRIPT |
 //! | `host.rs` | the commands of a running script |
 //! | `cost.rs` | what a script pays for commands that are slow to repeat |
-//! | `convert.rs` | outcomes as a script sees them, and its result as an outcome |
+//! | `convert.rs` | replies as a script sees them, and its result as a reply |
 //! | `flags.rs` | the line `#!lua flags=…` |
 //! | `log.rs` | the messages of `redis.log` |
 
@@ -28,10 +28,11 @@ use std::cell::OnceCell;
 
 pub(super) use self::log::ScriptLog;
 use super::command::{
-    Action, Bytes, Database, Outcome, Proposal, ScriptAction, ScriptCall, ScriptDigest,
-    ScriptSource, Statement, digest_from_hex, digest_to_hex,
+    Action, Bytes, Database, Proposal, ScriptAction, ScriptCall, ScriptDigest, ScriptSource,
+    Statement, digest_from_hex, digest_to_hex,
 };
 use super::execution::{Exceeded, Execution};
+use super::reply::{Refused, Reply};
 use super::rights::Permissions;
 use super::store::{Databases, EntryContext, ScriptTable};
 use super::users::Users;
@@ -45,11 +46,6 @@ use host::ScriptHost;
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 
 const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
-
-const TEXT_IS_GONE: Outcome = Outcome::Text(
-    "-TRYAGAIN the script was flushed or evicted while the request was on its way; nothing was \
-     executed, try again",
-);
 
 /// What the scripts of one entry share.
 pub(super) struct Scripting<'a> {
@@ -75,7 +71,7 @@ impl<'a> Scripting<'a> {
         databases: &mut Databases,
         entry: &mut EntryContext<'_>,
         statement: Statement,
-    ) -> Result<Outcome, Exceeded> {
+    ) -> Result<Reply, Exceeded> {
         let Action::Script(action) = statement.action else {
             return execution.run(databases, entry, statement);
         };
@@ -92,13 +88,11 @@ impl<'a> Scripting<'a> {
             ScriptAction::Exists { names } => {
                 let exists =
                     |name: &Bytes| digest_from_hex(name).is_some_and(|it| scripts.contains(&it));
-                Ok(Outcome::List(
-                    names.iter().map(|it| Outcome::Integer(exists(it).into())).collect(),
-                ))
+                Ok(Reply::List(names.iter().map(|it| Reply::Integer(exists(it).into())).collect()))
             }
             ScriptAction::Flush => {
                 scripts.flush(now_ms);
-                Ok(Outcome::Done)
+                Ok(Reply::Ok)
             }
         }
     }
@@ -109,15 +103,15 @@ impl<'a> Scripting<'a> {
         digest: ScriptDigest,
         text: Bytes,
         now_ms: u64,
-    ) -> Result<Outcome, Exceeded> {
+    ) -> Result<Reply, Exceeded> {
         if !scripts.contains(&digest)
             && let Some(error) = self.compile(&digest, &text)?
         {
             return Ok(error);
         }
         Ok(match scripts.add_loaded(digest, text, now_ms) {
-            true => Outcome::Value(digest_to_hex(&digest).into()),
-            false => Outcome::error(&format!(
+            true => Reply::Value(digest_to_hex(&digest).into()),
+            false => Reply::error(&format!(
                 "TOOBIG SCRIPT LOAD keeps at most {STORED_SCRIPTS_MAX} scripts or \
                  {STORED_SCRIPT_BYTES_MAX} bytes; use SCRIPT FLUSH, and pass values as arguments"
             )),
@@ -130,12 +124,12 @@ impl<'a> Scripting<'a> {
         scripts: &mut ScriptTable,
         call: &ScriptCall,
         now_ms: u64,
-    ) -> Result<Result<Bytes, Outcome>, Exceeded> {
+    ) -> Result<Result<Bytes, Reply>, Exceeded> {
         if let Some(text) = scripts.use_script(&call.digest, now_ms) {
             return Ok(Ok(text));
         }
         let ScriptSource::Text(text) = &call.source else {
-            return Ok(Err(Outcome::error(NO_SCRIPT)));
+            return Ok(Err(Reply::error(NO_SCRIPT)));
         };
         if let Some(error) = self.compile(&call.digest, text)? {
             return Ok(Err(error));
@@ -145,13 +139,13 @@ impl<'a> Scripting<'a> {
     }
 
     /// Checks a new script. Returns the error that keeps it out of the table, if any.
-    fn compile(&mut self, digest: &ScriptDigest, text: &[u8]) -> Result<Option<Outcome>, Exceeded> {
+    fn compile(&mut self, digest: &ScriptDigest, text: &[u8]) -> Result<Option<Reply>, Exceeded> {
         if text.len() > SCRIPT_TEXT_BYTES_MAX {
             let bytes = text.len();
             let error = format!(
                 "TOOBIG bytes of the script: {bytes}, the limit is {SCRIPT_TEXT_BYTES_MAX}"
             );
-            return Ok(Some(Outcome::error(&error)));
+            return Ok(Some(Reply::error(&error)));
         }
         self.charge(lua::compile_steps(text))?;
         let checked = Flags::split(text).and_then(|(_, body)| lua::check(digest, body));
@@ -171,7 +165,7 @@ impl<'a> Scripting<'a> {
         database: Database,
         call: &ScriptCall,
         text: &[u8],
-    ) -> Result<Outcome, Exceeded> {
+    ) -> Result<Reply, Exceeded> {
         let checked = Flags::split(text).and_then(|(flags, body)| Ok((flags.admit(call)?, body)));
         let (flags, body) = match checked {
             Ok(checked) => checked,
@@ -201,17 +195,18 @@ impl<'a> Scripting<'a> {
 
 /// Puts back the texts that were left out of a proposal's EVALs. If one is no longer kept, nothing
 /// of the proposal may be executed, and this is its outcome.
-pub(super) fn restore_texts(scripts: &ScriptTable, proposal: &mut Proposal) -> Result<(), Outcome> {
+pub(super) fn restore_texts(scripts: &ScriptTable, proposal: &mut Proposal) -> Result<(), Reply> {
     for call in proposal.script_calls().filter(|call| call.source == ScriptSource::Omitted) {
-        call.source =
-            ScriptSource::Text(scripts.kept_text(&call.digest).ok_or(TEXT_IS_GONE)?.clone());
+        call.source = ScriptSource::Text(
+            scripts.kept_text(&call.digest).ok_or(Refused::ScriptTextGone)?.clone(),
+        );
     }
     Ok(())
 }
 
 /// The NOSCRIPT of a statement that names an unknown script.
-pub(super) fn missing_script(scripts: &ScriptTable, statement: &Statement) -> Option<Outcome> {
+pub(super) fn missing_script(scripts: &ScriptTable, statement: &Statement) -> Option<Reply> {
     let Action::Script(ScriptAction::Run(call)) = &statement.action else { return None };
     let is_missing = call.source == ScriptSource::Table && !scripts.contains(&call.digest);
-    is_missing.then(|| Outcome::error(NO_SCRIPT))
+    is_missing.then(|| Reply::error(NO_SCRIPT))
 }

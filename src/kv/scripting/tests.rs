@@ -6,7 +6,7 @@ use super::*;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::Event;
 use crate::limits::{ENTRY_CREATED_BYTES_MAX, ENTRY_WORK_MAX};
-use crate::lua::{Host, Limit, Reply, Resp};
+use crate::lua::{Host, Limit, Resp, RespValue};
 
 const WORK: usize = 100_000;
 const CREATED_BYTES: usize = 200_000;
@@ -32,7 +32,7 @@ fn with_host(script: &mut dyn FnMut(&mut dyn Host)) -> (Databases, Vec<Event>, u
     (databases, events, log.len(), execution.next_seed())
 }
 
-fn call(host: &mut dyn Host, line: &str) -> Result<Reply, Limit> {
+fn call(host: &mut dyn Host, line: &str) -> Result<RespValue, Limit> {
     host.call(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>(), Resp::Two)
 }
 
@@ -68,7 +68,7 @@ fn a_loop_over_a_slow_or_large_command_ends_early() {
     ];
     for (line, rounds_max) in cases {
         with_host(&mut |host| {
-            assert_eq!(call(host, &format!("HSET h{fields}")), Ok(Reply::Integer(512)));
+            assert_eq!(call(host, &format!("HSET h{fields}")), Ok(RespValue::Integer(512)));
             let mut lines = (0..rounds_max).map(|round| line.replace('#', &round.to_string()));
             let stopped_at = lines.position(|line| call(host, &line).is_err());
             assert!(stopped_at.is_some_and(|round| round > rounds_max / 2), "{line:.20}");

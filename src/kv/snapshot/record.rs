@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 pub(in crate::kv) use super::byte_slice::ByteSlice;
-use super::reply::Reply;
+use super::reply::ReplyRecord;
 use crate::kv::cluster::{ClusterState, ClusterVersion};
 use crate::kv::collections::{Element, Form, StreamPart};
 use crate::kv::database::Database;
@@ -55,7 +55,7 @@ pub(in crate::kv) enum Record<'a> {
         used_at: u64,
         used_ms: u64,
     },
-    Reply(Reply<'a>),
+    Reply(ReplyRecord<'a>),
     End {
         hash: u64,
     },

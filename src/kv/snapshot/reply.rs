@@ -6,13 +6,15 @@
 use serde::{Deserialize, Serialize};
 
 use super::byte_slice::ByteSlice;
-use crate::kv::command::{Bytes, Outcome, Shape};
+use crate::kv::command::Bytes;
+use crate::kv::reply::legacy::Shape;
+use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::validate::ensure;
 use crate::limits::CACHED_REPLY_DEPTH_MAX;
 
-/// The outcomes that ONCE can cache.
+/// One part of a reply that ONCE has cached.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::kv) enum Reply<'a> {
+pub(in crate::kv) enum ReplyRecord<'a> {
     Done,
     Nothing,
     Integer(i64),
@@ -36,59 +38,58 @@ pub(in crate::kv) enum Reply<'a> {
     Aborted,
 }
 
-impl<'a> From<&'a Outcome> for Reply<'a> {
-    fn from(outcome: &'a Outcome) -> Reply<'a> {
-        match outcome {
-            Outcome::Done => Reply::Done,
-            Outcome::Nothing => Reply::Nothing,
-            Outcome::Integer(number) => Reply::Integer(*number),
-            Outcome::Value(value) => Reply::Value(ByteSlice(value)),
-            Outcome::NotInteger => Reply::NotInteger,
-            Outcome::Overflow => Reply::Overflow,
-            Outcome::BadDeadline => Reply::BadDeadline,
-            Outcome::TooBig { bytes, bytes_max } => {
-                Reply::TooBig { bytes: *bytes, bytes_max: *bytes_max }
-            }
-            Outcome::TooMany { keys_max } => Reply::TooMany { keys_max: *keys_max },
-            Outcome::NoSuchKey => Reply::NoSuchKey,
-            Outcome::List(items) => Reply::List { len: items.len() },
-            Outcome::Text(text) => {
-                let position = Shape::ALL.iter().position(|shape| shape.mark() == *text);
-                Reply::Mark(position.expect("ONCE caches no text but the marks of shapes"))
-            }
-            Outcome::Aborted => Reply::Aborted,
-            Outcome::ReplyTooBig { .. }
-            | Outcome::Watched { .. }
-            | Outcome::Frozen(_)
-            | Outcome::OnceUnknownClient
-            | Outcome::OnceGap { .. }
-            | Outcome::OnceForgotten { .. } => unreachable!("ONCE does not cache {outcome:?}"),
-        }
-    }
-}
-
-impl Reply<'_> {
-    /// Whether encodings before 5 lack it.
+impl ReplyRecord<'_> {
+    /// Whether encodings before 6 lack it.
     pub(super) fn needs_encoding_6(&self) -> bool {
-        matches!(self, Reply::List { .. } | Reply::Mark(_) | Reply::Aborted)
+        matches!(self, ReplyRecord::List { .. } | ReplyRecord::Mark(_) | ReplyRecord::Aborted)
     }
 }
 
-/// Calls `each` on the records of an outcome, stopping at the first error.
+/// Calls `each` on the records of a reply, stopping at the first error.
 pub(super) fn flatten<E>(
-    outcome: &Outcome,
-    each: &mut dyn FnMut(Reply<'_>) -> Result<(), E>,
+    reply: &Reply,
+    each: &mut dyn FnMut(ReplyRecord<'_>) -> Result<(), E>,
 ) -> Result<(), E> {
-    each(outcome.into())?;
-    let Outcome::List(items) = outcome else { return Ok(()) };
-    items.iter().try_for_each(|item| flatten(item, each))
+    if let Some((shape, items)) = reply.marked() {
+        each(ReplyRecord::List { len: 1 + items.len() })?;
+        each(ReplyRecord::Mark(shape as usize))?;
+        return items.iter().try_for_each(|item| flatten(item, each));
+    }
+    each(match reply {
+        Reply::Ok => ReplyRecord::Done,
+        Reply::Nothing => ReplyRecord::Nothing,
+        Reply::NullList => ReplyRecord::Aborted,
+        Reply::Integer(number) => ReplyRecord::Integer(*number),
+        Reply::Value(value) => ReplyRecord::Value(ByteSlice(value)),
+        Reply::List(items) => ReplyRecord::List { len: items.len() },
+        _ => match reply.as_invalid() {
+            Some(InvalidRequest::NotInteger) => ReplyRecord::NotInteger,
+            Some(InvalidRequest::Overflow) => ReplyRecord::Overflow,
+            Some(InvalidRequest::ExpireTime { command: None }) => ReplyRecord::BadDeadline,
+            Some(&InvalidRequest::ValueTooBig { bytes, bytes_max }) => {
+                ReplyRecord::TooBig { bytes, bytes_max }
+            }
+            Some(&InvalidRequest::TooManyKeys { keys_max }) => ReplyRecord::TooMany { keys_max },
+            Some(InvalidRequest::NoSuchKey) => ReplyRecord::NoSuchKey,
+            _ => unreachable!("ONCE does not cache {reply:?}"),
+        },
+    })?;
+    reply.children().iter().try_for_each(|item| flatten(item, each))
 }
 
-/// Puts an outcome together from its records.
+/// Puts a reply together from its records.
 #[derive(Debug, Default)]
 pub(super) struct ReplyBuilder {
-    /// The lists that lack items, outermost first, each with its full length.
-    open: Vec<(Vec<Outcome>, usize)>,
+    /// The lists that lack items, outermost first.
+    open: Vec<OpenList>,
+}
+
+#[derive(Debug)]
+struct OpenList {
+    shape: Option<Shape>,
+    items: Vec<Reply>,
+    /// The full length, without the mark.
+    len: usize,
 }
 
 impl ReplyBuilder {
@@ -96,39 +97,52 @@ impl ReplyBuilder {
         !self.open.is_empty()
     }
 
-    /// Consumes the next record. Returns the outcome that it completes, if any.
-    pub(super) fn push(&mut self, reply: Reply<'_>) -> Result<Option<Outcome>, &'static str> {
-        let mut outcome = match reply {
-            Reply::Done => Outcome::Done,
-            Reply::Nothing => Outcome::Nothing,
-            Reply::Integer(number) => Outcome::Integer(number),
-            Reply::Value(ByteSlice(value)) => Outcome::Value(Bytes::from(value)),
-            Reply::NotInteger => Outcome::NotInteger,
-            Reply::Overflow => Outcome::Overflow,
-            Reply::BadDeadline => Outcome::BadDeadline,
-            Reply::TooBig { bytes, bytes_max } => Outcome::TooBig { bytes, bytes_max },
-            Reply::TooMany { keys_max } => Outcome::TooMany { keys_max },
-            Reply::NoSuchKey => Outcome::NoSuchKey,
-            Reply::List { len: 0 } => Outcome::List(Vec::new()),
-            Reply::List { len } => {
+    /// Consumes the next record. Returns the reply that it completes, if any.
+    pub(super) fn push(&mut self, record: ReplyRecord<'_>) -> Result<Option<Reply>, &'static str> {
+        let mut complete = match record {
+            ReplyRecord::Done => Some(Reply::Ok),
+            ReplyRecord::Nothing => Some(Reply::Nothing),
+            ReplyRecord::Aborted => Some(Reply::NullList),
+            ReplyRecord::Integer(number) => Some(Reply::Integer(number)),
+            ReplyRecord::Value(ByteSlice(value)) => Some(Reply::Value(Bytes::from(value))),
+            ReplyRecord::NotInteger => Some(Reply::not_integer()),
+            ReplyRecord::Overflow => Some(Reply::overflow()),
+            ReplyRecord::BadDeadline => Some(Reply::bad_deadline()),
+            ReplyRecord::TooBig { bytes, bytes_max } => {
+                Some(Reply::value_too_big(bytes, bytes_max))
+            }
+            ReplyRecord::TooMany { keys_max } => Some(Reply::too_many_keys(keys_max)),
+            ReplyRecord::NoSuchKey => Some(Reply::no_such_key()),
+            ReplyRecord::List { len: 0 } => Some(Reply::List(Vec::new())),
+            ReplyRecord::List { len } => {
                 ensure(self.open.len() < CACHED_REPLY_DEPTH_MAX, "a reply is nested too deeply")?;
-                self.open.push((Vec::new(), len));
-                return Ok(None);
+                self.open.push(OpenList { shape: None, items: Vec::new(), len });
+                None
             }
-            Reply::Mark(position) => Outcome::Text(
-                Shape::ALL.get(position).ok_or("a reply has an unknown shape")?.mark(),
-            ),
-            Reply::Aborted => Outcome::Aborted,
+            ReplyRecord::Mark(position) => {
+                let shape = *Shape::ALL.get(position).ok_or("a reply has an unknown shape")?;
+                let list =
+                    self.open.last_mut().filter(|it| it.shape.is_none() && it.items.is_empty());
+                let list = list.ok_or("a reply has a misplaced mark")?;
+                (list.shape, list.len) = (Some(shape), list.len - 1);
+                None
+            }
         };
-        while let Some((mut items, len)) = self.open.pop() {
-            items.push(outcome);
-            if items.len() < len {
-                self.open.push((items, len));
+        while let Some(list) = self.open.last_mut() {
+            list.items.extend(complete);
+            let Some(list) = self.open.pop_if(|list| list.items.len() == list.len) else {
                 return Ok(None);
-            }
-            items.shrink_to_fit();
-            outcome = Outcome::List(items);
+            };
+            complete = Some(list.close()?);
         }
-        Ok(Some(outcome))
+        Ok(complete)
+    }
+}
+
+impl OpenList {
+    fn close(mut self) -> Result<Reply, &'static str> {
+        self.items.shrink_to_fit();
+        let Some(shape) = self.shape else { return Ok(Reply::List(self.items)) };
+        shape.assemble(self.items).map_err(|_| "a reply does not fit its shape")
     }
 }

@@ -14,7 +14,7 @@ use crate::limits::{LISTED_BYTES_MAX, LISTED_KEYS_MAX};
 
 /// A change to one string of database 0. Entries are atomic: a transaction that writes a key twice
 /// produces one change, with the final value. An [`Event`] covers all types and databases.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Change {
     /// The log index of the entry that made the change.
     pub index: u64,

@@ -1,6 +1,7 @@
 //! Why the arguments of a command are invalid.
 
 use crate::kv::command::Arity;
+use crate::kv::reply::InvalidRequest;
 
 /// An error in a command's arguments. It has the details that the line protocol shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,23 +38,25 @@ pub(crate) enum SyntaxError {
 impl SyntaxError {
     /// The code and the message, as in Redis.
     pub(crate) fn text(&self) -> String {
-        let lower = str::to_ascii_lowercase;
-        match self {
-            SyntaxError::Other(message) => format!("ERR {message}"),
-            SyntaxError::Syntax(_) => "ERR syntax error".to_owned(),
-            SyntaxError::Arity { command, .. } | SyntaxError::Pairs { command, .. } => {
-                let command = lower(command).replace(' ', "|");
-                format!("ERR wrong number of arguments for '{command}' command")
+        InvalidRequest::from(self.clone()).resp_message()
+    }
+}
+
+impl From<SyntaxError> for InvalidRequest {
+    fn from(error: SyntaxError) -> InvalidRequest {
+        match error {
+            SyntaxError::Other(text) => InvalidRequest::Other(text),
+            SyntaxError::Syntax(text) => InvalidRequest::Syntax(text),
+            SyntaxError::Arity { command, arity, got } => {
+                InvalidRequest::Arity { command, arity, got }
             }
-            SyntaxError::ExpireTime { command } => {
-                let command = command.map_or("expire".to_owned(), lower);
-                format!("ERR invalid expire time in '{command}' command")
-            }
-            SyntaxError::DatabaseIndex => "ERR DB index is out of range".to_owned(),
-            SyntaxError::Cursor => "ERR invalid cursor".to_owned(),
-            SyntaxError::NotInteger => "ERR value is not an integer or out of range".to_owned(),
-            SyntaxError::Overflow => "ERR increment or decrement would overflow".to_owned(),
-            SyntaxError::TooBig(message) => format!("TOOBIG {message}"),
+            SyntaxError::Pairs { command, got } => InvalidRequest::Pairs { command, got },
+            SyntaxError::ExpireTime { command } => InvalidRequest::ExpireTime { command },
+            SyntaxError::DatabaseIndex => InvalidRequest::DatabaseIndex,
+            SyntaxError::Cursor => InvalidRequest::Cursor,
+            SyntaxError::TooBig(text) => InvalidRequest::TooBig(text),
+            SyntaxError::NotInteger => InvalidRequest::NotInteger,
+            SyntaxError::Overflow => InvalidRequest::Overflow,
         }
     }
 }

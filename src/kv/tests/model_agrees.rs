@@ -79,7 +79,8 @@ proptest! {
             if let Some(mut write) = write.filter(|write| !has_scan(write)) {
                 look_back(&mut write, &model, index);
                 let expected = model.execute(&write);
-                prop_assert_eq!(machine.execute(&mut entry, 0, write.into()), expected);
+                let outcome = Outcome::from(machine.execute(&mut entry, 0, write.into()));
+                prop_assert_eq!(outcome, expected);
             }
             machine.store().check();
             prop_assert_eq!(machine.state_hash(), machine.recomputed_hash());

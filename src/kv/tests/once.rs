@@ -77,9 +77,15 @@ fn a_full_table_evicts_the_least_recently_used_client() {
         index += 1;
         let found = table.lookup(index, 0, &bytes(name), sequence);
         if found.is_none() {
-            table.record(index, 0, ClusterVersion::V1, (bytes(name), sequence), reply);
+            table.record(
+                index,
+                0,
+                ClusterVersion::V1,
+                (bytes(name), sequence),
+                &reply.clone().into(),
+            );
         }
-        found
+        found.map(Outcome::from)
     };
     for number in 0..ONCE_CLIENTS_MAX {
         assert_eq!(use_it(&mut table, &number.to_string(), 1, &Outcome::Done), None);

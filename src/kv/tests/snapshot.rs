@@ -281,7 +281,7 @@ fn crafted_records_are_refused() {
     };
     let server = |server| Record::Server { server, incarnation: 1, low_water_mark: 5 };
     let range = |first, last| Record::Range { first, last };
-    let reply = || Record::Reply((&Outcome::Done).into());
+    let reply = || Record::Reply(crate::kv::snapshot::reply::ReplyRecord::Done);
     let many_replies = [vec![client("c", 99, 100, 1)], vec![reply(); ONCE_REPLIES_MAX + 1]];
     let names: Vec<String> = (0..=TOMBSTONES_MAX).map(|number| format!("{number:06}")).collect();
     let many_tombstones = names.iter().map(|name| {

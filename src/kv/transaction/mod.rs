@@ -19,10 +19,11 @@ mod estimate;
 mod version_1;
 
 use super::cluster::ClusterVersion;
-use super::command::{Database, Outcome, Statement, Watch};
+use super::command::{Database, Statement, Watch};
 use super::execution::Execution;
 use super::scripting::Scripting;
 use super::store::{Databases, EntryContext};
+use crate::kv::reply::Reply;
 
 pub(super) use estimate::may_exceed_budget;
 
@@ -34,9 +35,9 @@ impl Databases {
         scripting: &mut Scripting<'_>,
         watches: &[(Database, Watch)],
         statements: Vec<Statement>,
-    ) -> Outcome {
+    ) -> Reply {
         if watches.iter().any(|(database, watch)| self.has_changed(*database, watch)) {
-            return Outcome::Aborted;
+            return Reply::NullList;
         }
         self.run_statements(entry, scripting, statements)
     }
@@ -46,7 +47,7 @@ impl Databases {
         entry: &mut EntryContext<'_>,
         scripting: &mut Scripting<'_>,
         statements: Vec<Statement>,
-    ) -> Outcome {
+    ) -> Reply {
         entry.merge_events();
         if entry.version < ClusterVersion::V6 {
             return self.select(entry, Database::FIRST).run_at_version_1(entry, statements);
@@ -68,7 +69,7 @@ impl Databases {
                 },
             }
         }
-        Outcome::List(outcomes)
+        Reply::List(outcomes)
     }
 
     fn has_changed(&self, database: Database, watch: &Watch) -> bool {

@@ -1,7 +1,8 @@
 //! Transactions at cluster version 1. Old entries must replay with the same outcomes, so these
 //! rules never change. Such a transaction has no budget, only limits on its queries and its reply.
 
-use crate::kv::command::{Operation, Outcome, Query, QueryContext, Statement};
+use crate::kv::command::{Operation, Query, QueryContext, Statement};
+use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::store::{EntryContext, Store};
 use crate::limits::{TRANSACTION_WORK_MAX, V1_REPLY_BYTES_MAX};
 
@@ -11,7 +12,7 @@ impl Store {
         &mut self,
         entry: &mut EntryContext<'_>,
         statements: Vec<Statement>,
-    ) -> Outcome {
+    ) -> Reply {
         let applied_index = entry.index;
         let now_ms = self.clock_ms();
         // Not the configured limit: this decides which operations execute, so servers must agree.
@@ -27,14 +28,14 @@ impl Store {
             let outcome = match operation {
                 // Check before executing, because GETDEL deletes the only copy of the value.
                 Operation::Command(command) if self.returned_bytes(&command) > bytes_left => {
-                    Outcome::ReplyTooBig { bytes_max: reply_bytes_max }
+                    Reply::reply_too_big(reply_bytes_max)
                 }
                 Operation::Command(command) => self.execute(entry, command),
                 Operation::Query(ref query @ Query::Range { ref from, ref to, pairs_max }) => {
                     let (outcome, bytes) =
                         self.range_at_version_1(from, to.as_ref(), pairs_max, &mut context);
                     reply_bytes = Some(bytes);
-                    if query.is_time() { Outcome::NO_TIME_OF_DAY } else { outcome }
+                    if query.is_time() { InvalidRequest::NoTimeOfDay.into() } else { outcome }
                 }
                 Operation::Query(query) => self.evaluate(&query, &mut context),
             };
@@ -44,9 +45,9 @@ impl Store {
                     bytes_left = left;
                     outcome
                 }
-                None => Outcome::ReplyTooBig { bytes_max: reply_bytes_max },
+                None => Reply::reply_too_big(reply_bytes_max),
             });
         }
-        Outcome::List(outcomes)
+        Reply::List(outcomes)
     }
 }

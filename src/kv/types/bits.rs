@@ -8,7 +8,8 @@ use super::support::{
     Arguments, Class, Executed, Failure, Reader, Spec, Writer, commands, flag, integer, is,
 };
 use crate::kv::bytes::{Bytes, Slice};
-use crate::kv::command::{Outcome, parse_integer};
+use crate::kv::command::parse_integer;
+use crate::kv::reply::Reply;
 
 /// Maximum offset of a bit in a string, as in Redis. A write is also bound by the value limit.
 const BIT_OFFSET_MAX: u64 = (1 << 32) - 1;
@@ -89,7 +90,7 @@ fn position(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
         bit @ (0 | 1) => bit == 1,
         _ => return Err(Failure::new("The bit argument must be 1 or 0.")),
     };
-    let Some(string) = reader.string(key)? else { return Ok(Outcome::Integer(-i64::from(wanted))) };
+    let Some(string) = reader.string(key)? else { return Ok(Reply::Integer(-i64::from(wanted))) };
     let given = arguments.rest().len();
     if given > 3 {
         return Err(Failure::syntax());
@@ -111,7 +112,7 @@ fn position(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     skipped += span.inner[skipped..].iter().take_while(|byte| **byte == other).count();
     let rest = span.head.end + 8 * skipped as u64..span.tail.end;
     let found = span.head.chain(rest).find(|offset| bit(&string, *offset) == wanted);
-    Ok(Outcome::Integer(found.or(beyond).map_or(-1, u64::cast_signed)))
+    Ok(Reply::Integer(found.or(beyond).map_or(-1, u64::cast_signed)))
 }
 
 /// The number of bits in `[BYTE|BIT]`.
@@ -205,14 +206,14 @@ fn key_if_edited(arguments: &[Bytes]) -> Range<usize> {
     0..usize::from(arguments.iter().skip(1).any(|word| is(word, "SET") || is(word, "INCRBY")))
 }
 
-fn run_steps(reader: Reader<'_>, key: &[u8], steps: &[Step]) -> Result<(Outcome, Patch), Failure> {
+fn run_steps(reader: Reader<'_>, key: &[u8], steps: &[Step]) -> Result<(Reply, Patch), Failure> {
     let mut bits = Bits::of(reader, key)?;
     reader.budget.visit(steps.len())?;
     reader.budget.reply(steps.len(), 0)?;
     let outcome =
-        |value: Option<i128>| value.map_or(Outcome::Nothing, |it| Outcome::Integer(it as i64));
+        |value: Option<i128>| value.map_or(Reply::Nothing, |it| Reply::Integer(it as i64));
     let outcomes = steps.iter().map(|step| outcome(step.run(&mut bits))).collect();
-    Ok((Outcome::List(outcomes), bits.patch))
+    Ok((Reply::List(outcomes), bits.patch))
 }
 
 /// One subcommand of BITFIELD.
@@ -361,7 +362,7 @@ impl Patch {
         if length == old.len() && self.bytes.is_empty() {
             return Ok(());
         } else if length > old.len().max(bytes_max) {
-            return Err(Failure(Outcome::TooBig { bytes: length, bytes_max }));
+            return Err(Failure(Reply::value_too_big(length, bytes_max)));
         }
         writer.budget.process(length)?;
         writer.budget.create(length - old.len())?;

@@ -17,7 +17,7 @@ use super::support::float::parse_double;
 use super::support::{Arguments, Executed, Failure, Spec, Writer, commands};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::{List, SortedSet};
-use crate::kv::command::Outcome;
+use crate::kv::reply::Reply;
 
 pub(super) const COMMANDS: &[Spec] = commands! {
     since V6;
@@ -129,10 +129,10 @@ fn pop_element(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>, end: End) 
         if writer.get::<List>(key)?.is_some() {
             let mut reply = vec![writer.budget.value(Slice::Packed(key))?];
             reply.extend(list::take(writer, key, end, 1)?.unwrap_or_default());
-            return Ok(Outcome::List(reply));
+            return Ok(Reply::List(reply));
         }
     }
-    Ok(Outcome::NULL_LIST)
+    Ok(Reply::NullList)
 }
 
 fn pop_member(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>, is_max: bool) -> Executed {
@@ -141,8 +141,8 @@ fn pop_member(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>, is_max: boo
             let mut reply = vec![writer.budget.value(Slice::Packed(key))?];
             let popped = sorted_set::take(writer, key, is_max, 1)?;
             reply.extend(popped.into_iter().flat_map(sorted_set::with_double));
-            return Ok(Outcome::List(reply));
+            return Ok(Reply::List(reply));
         }
     }
-    Ok(Outcome::NULL_LIST)
+    Ok(Reply::NullList)
 }

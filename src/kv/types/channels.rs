@@ -9,8 +9,9 @@ use std::collections::BTreeSet;
 
 pub(crate) use self::subscriptions::{SubscriptionEdit, SubscriptionUpdate};
 use super::support::{Arguments, Budget, Executed, Failure, Spec, Writer, commands, is};
-use crate::kv::command::{Bytes, Outcome};
+use crate::kv::command::Bytes;
 use crate::kv::exec::{glob, integer};
+use crate::kv::reply::Reply;
 use crate::kv::store::{Databases, Effect, SubscriptionKind};
 use crate::limits::MESSAGE_OVERHEAD_BYTES;
 
@@ -112,7 +113,7 @@ fn pubsub(databases: &Databases, budget: &Budget, mut arguments: Arguments<'_>) 
         ("channels" | "shardchannels", [] | [_]) => {
             let names = distinct(databases, budget, kind, rest.first())?;
             let values = names.into_iter().map(|name| value(budget, name));
-            Ok(Outcome::List(values.collect::<Result<_, _>>()?))
+            Ok(Reply::List(values.collect::<Result<_, _>>()?))
         }
         ("numsub" | "shardnumsub", channels) => {
             let mut items = Vec::new();
@@ -120,12 +121,10 @@ fn pubsub(databases: &Databases, budget: &Budget, mut arguments: Arguments<'_>) 
                 let count = databases.channels.count(kind, channel);
                 items.extend([value(budget, channel)?, integer(count)]);
             }
-            Ok(Outcome::List(items))
+            Ok(Reply::List(items))
         }
         ("numpat", []) => Ok(integer(distinct(databases, budget, Pattern, None)?.len())),
-        ("help", []) => {
-            Ok(Outcome::List(HELP.lines().map(|it| Outcome::Value(it.into())).collect()))
-        }
+        ("help", []) => Ok(Reply::List(HELP.lines().map(|it| Reply::Value(it.into())).collect())),
         _ => Err(Failure::arity(&format!("pubsub|{name}"))),
     }
 }
@@ -150,5 +149,5 @@ fn distinct<'a>(
 fn value(budget: &Budget, name: &Bytes) -> Executed {
     budget.visit(1)?;
     budget.reply(1, name.len())?;
-    Ok(Outcome::Value(name.clone()))
+    Ok(Reply::Value(name.clone()))
 }

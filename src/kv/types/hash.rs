@@ -7,7 +7,8 @@ use super::support::{
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::Hash;
-use crate::kv::command::{Outcome, Shape, parse_integer};
+use crate::kv::command::parse_integer;
+use crate::kv::reply::{Reply, in_pairs};
 
 pub(super) const COMMANDS: &[Spec] = commands! {
     since V6;
@@ -15,7 +16,7 @@ pub(super) const COMMANDS: &[Spec] = commands! {
         [Write Hash Fast] [At(0): Write],
         "sets the fields and returns how many are new";
     "HMSET" "key field value [field value ...]", at_least(3),
-        Grow(|writer, arguments| set(writer, arguments).map(|_| Outcome::Done)),
+        Grow(|writer, arguments| set(writer, arguments).map(|_| Reply::Ok)),
         [Write Hash Fast] [At(0): Write],
         "like HSET, but returns OK";
     "HSETNX" "key field value", exactly(3), Grow(set_if_absent),
@@ -92,12 +93,12 @@ fn get(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
 fn get_many(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let hash = reader.get::<Hash>(arguments.word()?)?;
     let get = |field: &Bytes| reader.budget.optional(hash.and_then(|hash| hash.get(field)));
-    arguments.rest().iter().map(get).collect::<Result<_, _>>().map(Outcome::List)
+    arguments.rest().iter().map(get).collect::<Result<_, _>>().map(Reply::List)
 }
 
 fn get_all(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let pairs = reader.get::<Hash>(arguments.word()?)?.into_iter().flat_map(Hash::iter);
-    Ok(Shape::Map.of(reader.budget.values(pairs.flat_map(<[_; 2]>::from))?))
+    Ok(Reply::Map(in_pairs(reader.budget.values(pairs.flat_map(<[_; 2]>::from))?)))
 }
 
 /// HKEYS and HVALS
@@ -107,7 +108,7 @@ fn list(
     part: for<'a> fn((Slice<'a>, Slice<'a>)) -> Slice<'a>,
 ) -> Executed {
     let pairs = reader.get::<Hash>(arguments.word()?)?.into_iter().flat_map(Hash::iter);
-    reader.budget.values(pairs.map(part)).map(Outcome::List)
+    reader.budget.values(pairs.map(part)).map(Reply::List)
 }
 
 fn delete(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
@@ -137,9 +138,9 @@ fn increment(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execu
     let (key, field, delta) = (arguments.word()?, arguments.word()?, arguments.integer()?);
     let current = value_of(writer.reader(), key, field)?.map_or(Some(0), |it| parse_integer(&it));
     let current = current.ok_or_else(|| Failure::new("hash value is not an integer"))?;
-    let sum = current.checked_add(delta).ok_or(Failure(Outcome::Overflow))?;
+    let sum = current.checked_add(delta).ok_or(Failure(Reply::overflow()))?;
     set_field(writer, arguments.command, key, field, sum.to_string().as_bytes())?;
-    Ok(Outcome::Integer(sum))
+    Ok(Reply::Integer(sum))
 }
 
 fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
@@ -155,7 +156,7 @@ fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>)
     let current = value_of(writer.reader(), key, field)?.map(parse).transpose()?;
     let sum = delta.add_to(current, writer.budget)?;
     set_field(writer, arguments.command, key, field, &sum)?;
-    Ok(Outcome::Value(sum))
+    Ok(Reply::Value(sum))
 }
 
 fn random_fields(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
@@ -165,12 +166,12 @@ fn random_fields(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
         return budget.optional(hash.map(|hash| hash.nth(reader.random.below(hash.len())).0));
     }
     let sample = Sample::parse(arguments, Some("WITHVALUES"))?;
-    let Some(hash) = reader.get::<Hash>(key)? else { return Ok(Outcome::List(Vec::new())) };
+    let Some(hash) = reader.get::<Hash>(key)? else { return Ok(Reply::List(Vec::new())) };
     let positions = sample.positions(hash.len(), reader.random, budget)?;
     let pairs = positions.into_iter().map(|position| hash.nth(position));
     Ok(match sample.with_values {
-        true => Shape::Pairs.of(budget.values(pairs.flat_map(<[_; 2]>::from))?),
-        false => Outcome::List(budget.values(pairs.map(|(field, _)| field))?),
+        true => Reply::Pairs(in_pairs(budget.values(pairs.flat_map(<[_; 2]>::from))?)),
+        false => Reply::List(budget.values(pairs.map(|(field, _)| field))?),
     })
 }
 

@@ -4,10 +4,9 @@ use super::support::{
     Arguments, Class, Executed, Failure, Reader, Spec, Writer, commands, flag, integer, is, scan,
 };
 use crate::kv::bytes::{Bytes, Slice};
-use crate::kv::command::{
-    Command, Condition, Database, Deadline, Expiry, Outcome, SetReply, parse_integer,
-};
+use crate::kv::command::{Command, Condition, Database, Deadline, Expiry, SetReply, parse_integer};
 use crate::kv::exec::{Detached, PageCharge, collect_page};
+use crate::kv::reply::Reply;
 use crate::kv::store::Value;
 use crate::limits::{RANDOM_KEY_TRIES_MAX, SCAN_COUNT_MAX};
 
@@ -60,7 +59,7 @@ const EMBEDDED_BYTES_MAX: usize = 44;
 fn random_key(reader: Reader<'_>, _: Arguments<'_>) -> Executed {
     let Reader { store, subset, budget, random, .. } = reader;
     if store.is_empty() {
-        return Ok(Outcome::Nothing);
+        return Ok(Reply::Nothing);
     }
     for _ in 0..RANDOM_KEY_TRIES_MAX {
         let Some((key, found)) = store.skip_keys(random.below(store.len_with_expired())).next()
@@ -106,11 +105,11 @@ fn scan_type(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
 
 fn object(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let (subcommand, key) = (arguments.word()?, arguments.word()?);
-    let Some(found) = reader.store.find(key) else { return Ok(Outcome::Nothing) };
+    let Some(found) = reader.store.find(key) else { return Ok(Reply::Nothing) };
     if is(subcommand, "ENCODING") {
-        Ok(Outcome::Value(Bytes::from(encoding(found.value))))
+        Ok(Reply::Value(Bytes::from(encoding(found.value))))
     } else if is(subcommand, "VERSION") {
-        Ok(Outcome::Integer(found.version.cast_signed()))
+        Ok(Reply::Integer(found.version.cast_signed()))
     } else if is(subcommand, "REFCOUNT") {
         Ok(integer(1))
     } else if is(subcommand, "IDLETIME") {
@@ -136,7 +135,7 @@ fn encoding(value: Value<'_>) -> &'static str {
 fn memory_usage(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     expect(&mut arguments, "USAGE")?;
     let bytes = reader.store.memory_bytes_of(arguments.word()?);
-    Ok(bytes.map_or(Outcome::Nothing, |bytes| Outcome::Integer(bytes.cast_signed())))
+    Ok(bytes.map_or(Reply::Nothing, |bytes| Reply::Integer(bytes.cast_signed())))
 }
 
 fn set_if_different(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
@@ -230,7 +229,7 @@ fn flush(writer: &mut Writer<'_, '_>, only: Option<Database>) -> Executed {
         let (store, entry) = writer.select(database);
         store.clear(entry);
     }
-    Ok(Outcome::Done)
+    Ok(Reply::Ok)
 }
 
 fn swap_databases(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
@@ -243,7 +242,7 @@ fn swap_databases(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> 
     if first != second {
         writer.databases.swap(writer.entry, [first, second]);
     }
-    Ok(Outcome::Done)
+    Ok(Reply::Ok)
 }
 
 /// Reads the number of a database.

@@ -8,7 +8,7 @@ use super::support::{
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::List;
-use crate::kv::command::Outcome;
+use crate::kv::reply::Reply;
 
 pub(super) const COMMANDS: &[Spec] = commands! {
     since V6;
@@ -142,11 +142,11 @@ fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, end: End) -> E
     match arguments.rest().len() {
         0 => {
             let popped = take(writer, key, end, 1)?.and_then(|mut popped| popped.pop());
-            Ok(popped.unwrap_or(Outcome::Nothing))
+            Ok(popped.unwrap_or(Reply::Nothing))
         }
         1 => {
             let count = arguments.count(0, "value is out of range, must be positive")?;
-            Ok(take(writer, key, end, count)?.map_or(Outcome::NULL_LIST, Outcome::List))
+            Ok(take(writer, key, end, count)?.map_or(Reply::NullList, Reply::List))
         }
         _ => Err(Failure::arity(arguments.command)),
     }
@@ -164,10 +164,10 @@ pub(super) fn pop_first(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_
         if writer.get::<List>(key)?.is_some() {
             let name = writer.budget.value(Slice::Packed(key))?;
             let popped = take(writer, key, end, count)?.unwrap_or_default();
-            return Ok(Outcome::List(vec![name, Outcome::List(popped)]));
+            return Ok(Reply::List(vec![name, Reply::List(popped)]));
         }
     }
-    Ok(Outcome::NULL_LIST)
+    Ok(Reply::NullList)
 }
 
 /// Pops up to `count` elements, unless they do not fit in the reply. `None` if the key is absent.
@@ -176,7 +176,7 @@ pub(super) fn take(
     key: &Bytes,
     end: End,
     count: usize,
-) -> Result<Option<Vec<Outcome>>, Failure> {
+) -> Result<Option<Vec<Reply>>, Failure> {
     let Some(list) = writer.get::<List>(key)? else { return Ok(None) };
     let popped = writer.budget.values(end.elements(list, count).map(|(_, element)| element))?;
     writer.update_as(end.pop_event(), key, |list: &mut List| {
@@ -204,7 +204,7 @@ fn transfer(
     (source, from): (&Bytes, End),
     (destination, to): (&Bytes, End),
 ) -> Executed {
-    let Some(list) = writer.get::<List>(source)? else { return Ok(Outcome::Nothing) };
+    let Some(list) = writer.get::<List>(source)? else { return Ok(Reply::Nothing) };
     let element = list.nth(from.positions(list, 1).start).to_bytes();
     writer.get::<List>(destination)?;
     writer.budget.process(element.len())?;
@@ -226,7 +226,7 @@ fn length(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
 }
 
 fn get(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    let Some(list) = reader.get::<List>(arguments.word()?)? else { return Ok(Outcome::Nothing) };
+    let Some(list) = reader.get::<List>(arguments.word()?)? else { return Ok(Reply::Nothing) };
     reader.budget.optional(position(list, arguments.integer()?).map(|at| list.nth(at)))
 }
 
@@ -234,7 +234,7 @@ fn get_range(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, start, stop) = (arguments.word()?, arguments.integer()?, arguments.integer()?);
     let list = reader.get::<List>(key)?;
     let elements = list.into_iter().flat_map(|it| it.range(index_range(start, stop, it.len())));
-    reader.budget.values(elements).map(Outcome::List)
+    reader.budget.values(elements).map(Reply::List)
 }
 
 fn find(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
@@ -261,8 +261,8 @@ fn find(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let mut found = found.into_iter().skip(rank - 1).map(integer);
     reader.budget.reply(found.len(), 0)?;
     Ok(match count {
-        Some(_) => Outcome::List(found.collect()),
-        None => found.next().unwrap_or(Outcome::Nothing),
+        Some(_) => Reply::List(found.collect()),
+        None => found.next().unwrap_or(Reply::Nothing),
     })
 }
 
@@ -279,14 +279,14 @@ fn parse_rank(arguments: &mut Arguments<'_>) -> Result<i64, Failure> {
 
 fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let key = arguments.word()?;
-    let list = writer.get::<List>(key)?.ok_or(Failure(Outcome::NoSuchKey))?;
+    let list = writer.get::<List>(key)?.ok_or(Failure(Reply::no_such_key()))?;
     let at = position(list, arguments.integer()?);
     let (at, element) = (at.ok_or_else(|| Failure::new("index out of range"))?, arguments.word()?);
     writer.update_as("lset", key, |list: &mut List| {
         list.replace(at, element);
         true
     })?;
-    Ok(Outcome::Done)
+    Ok(Reply::Ok)
 }
 
 fn insert(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
@@ -299,7 +299,7 @@ fn insert(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed
     let Some(list) = writer.get::<List>(key)? else { return Ok(integer(0)) };
     let len = list.len();
     let [at] = occurrences(End::Left.elements(list, len), pivot, 1, writer.budget)?[..] else {
-        return Ok(Outcome::Integer(-1));
+        return Ok(Reply::Integer(-1));
     };
     writer.update_as("linsert", key, |list: &mut List| {
         list.insert(at + usize::from(is_after), element);
@@ -333,7 +333,7 @@ fn trim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
             writer.notify(Class::List, "ltrim", key);
             writer.delete(key);
         }
-        return Ok(Outcome::Done);
+        return Ok(Reply::Ok);
     }
     writer.budget.visit(len - kept.len())?;
     writer.update_as("ltrim", key, |list: &mut List| {
@@ -341,7 +341,7 @@ fn trim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
         list.remove_range(0..kept.start);
         true
     })?;
-    Ok(Outcome::Done)
+    Ok(Reply::Ok)
 }
 
 /// The positions of the first `limit` candidates that equal `wanted`.

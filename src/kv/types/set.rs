@@ -7,7 +7,7 @@ use super::support::{
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::{Member, Set};
-use crate::kv::command::{Outcome, Shape};
+use crate::kv::reply::Reply;
 
 pub(super) const COMMANDS: &[Spec] = commands! {
     since V6;
@@ -101,12 +101,12 @@ fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
         popped = writer.budget.values(positions.into_iter().map(|position| set.nth(position)))?;
     }
     writer.update_as("spop", key, |set: &mut Set| {
-        let is_removed = |it: &&Outcome| matches!(it, Outcome::Value(it) if set.remove(it));
+        let is_removed = |it: &&Reply| matches!(it, Reply::Value(it) if set.remove(it));
         popped.iter().filter(is_removed).count() > 0
     })?;
     Ok(match count {
-        Some(_) => Shape::Set.of(popped),
-        None => popped.pop().unwrap_or(Outcome::Nothing),
+        Some(_) => Reply::Set(popped),
+        None => popped.pop().unwrap_or(Reply::Nothing),
     })
 }
 
@@ -135,7 +135,7 @@ fn contains_each(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let (set, members) = (reader.get::<Set>(arguments.word()?)?, arguments.rest());
     reader.budget.visit(members.len())?;
     let contains = |member: &Bytes| flag(set.is_some_and(|set| set.contains(member)));
-    Ok(Outcome::List(members.iter().map(contains).collect()))
+    Ok(Reply::List(members.iter().map(contains).collect()))
 }
 
 fn random_members(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
@@ -149,9 +149,9 @@ fn random_members(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed 
         return Err(Failure::syntax());
     }
     let sample = Sample::parse(arguments, None)?;
-    let Some(set) = reader.get::<Set>(key)? else { return Ok(Outcome::List(Vec::new())) };
+    let Some(set) = reader.get::<Set>(key)? else { return Ok(Reply::List(Vec::new())) };
     let positions = sample.positions(set.len(), reader.random, budget)?;
-    budget.values(positions.into_iter().map(|position| set.nth(position))).map(Outcome::List)
+    budget.values(positions.into_iter().map(|position| set.nth(position))).map(Reply::List)
 }
 
 fn scan(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
@@ -176,7 +176,7 @@ fn operands<'a>(reader: Reader<'a>, keys: &[Bytes]) -> Result<Operands<'a>, Fail
 
 fn combine(reader: Reader<'_>, arguments: Arguments<'_>, operation: Operation) -> Executed {
     let members = operation(operands(reader, arguments.rest())?, reader.budget)?;
-    Ok(Shape::Set.of(reader.budget.values(members)?))
+    Ok(Reply::Set(reader.budget.values(members)?))
 }
 
 fn store(

@@ -1,7 +1,8 @@
 //! The settings that are part of the replicated state.
 
 use super::support::{Arguments, Executed, Failure, Spec, Writer, commands};
-use crate::kv::command::{Action, Call, Database, Notifications, Outcome, Proposal, Statement};
+use crate::kv::command::{Action, Call, Database, Notifications, Proposal, Statement};
+use crate::kv::reply::Reply;
 
 /// A server proposes this for its client's CONFIG SET, after it has checked the user's rights.
 pub(super) const FORMS: &[Spec] = commands! {
@@ -26,5 +27,5 @@ fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     }
     let notifications = Notifications::parse(arguments.word()?);
     writer.databases.notifications = notifications.ok_or_else(Failure::syntax)?;
-    Ok(Outcome::Done)
+    Ok(Reply::Ok)
 }

@@ -12,7 +12,8 @@ use super::support::{
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::{Collection, List, Member};
-use crate::kv::command::{Call, Outcome};
+use crate::kv::command::Call;
+use crate::kv::reply::Reply;
 use crate::kv::store::{Store, Value};
 
 pub(super) const COMMANDS: &[Spec] = commands! {
@@ -126,7 +127,7 @@ fn sort_read_only(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed 
 fn reply(reader: Reader<'_>, key: &[u8], options: Options<'_>) -> Executed {
     let results = results(reader, key, options)?.into_iter();
     let value = |it: Option<Member<'_>>| reader.budget.optional(it.as_ref().map(Member::as_slice));
-    results.map(value).collect::<Result<_, _>>().map(Outcome::List)
+    results.map(value).collect::<Result<_, _>>().map(Reply::List)
 }
 
 /// The sorted elements within the limit, or what GET finds for each.

@@ -12,7 +12,7 @@ use super::support::{
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::SortedSet;
-use crate::kv::command::{Outcome, Shape};
+use crate::kv::reply::Reply;
 use algebra::Operator::{Difference, Intersection, Union};
 use algebra::{Aggregate, Operator, Scored, Source};
 use interval::{By, Interval, reverse_if};
@@ -202,7 +202,7 @@ fn add(
         let old = writer.get::<SortedSet>(key)?.and_then(|set| set.score(member));
         *score = old.map_or(*score, |old| old + *score);
         if !options.allow(old, *score) {
-            return Ok(Outcome::Nothing);
+            return Ok(Reply::Nothing);
         } else if score.is_nan() {
             return Err(Failure::new("resulting score is not a number (NaN)"));
         }
@@ -254,12 +254,12 @@ fn score(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
 fn scores(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let set = reader.get(arguments.word()?)?;
     let scores = arguments.rest().iter().map(|member| score_of(reader.budget, set, member));
-    scores.collect::<Result<_, _>>().map(Outcome::List)
+    scores.collect::<Result<_, _>>().map(Reply::List)
 }
 
 fn score_of(budget: &Budget, set: Option<&SortedSet>, member: &[u8]) -> Executed {
     budget.visit(1)?;
-    set.and_then(|set| set.score(member)).map_or(Ok(Outcome::Nothing), |it| double(budget, it))
+    set.and_then(|set| set.score(member)).map_or(Ok(Reply::Nothing), |it| double(budget, it))
 }
 
 fn rank(reader: Reader<'_>, mut arguments: Arguments<'_>, is_reversed: bool) -> Executed {
@@ -268,11 +268,11 @@ fn rank(reader: Reader<'_>, mut arguments: Arguments<'_>, is_reversed: bool) -> 
     arguments.finish()?;
     let set = reader.get::<SortedSet>(key)?;
     let Some((set, rank)) = set.and_then(|set| Some((set, set.rank(member)?))) else {
-        return Ok(if with_score { Outcome::NULL_LIST } else { Outcome::Nothing });
+        return Ok(if with_score { Reply::NullList } else { Reply::Nothing });
     };
     let position = integer(if is_reversed { set.len() - 1 - rank } else { rank });
     Ok(match with_score {
-        true => Outcome::List(vec![position, double(reader.budget, set.nth(rank).1)?]),
+        true => Reply::List(vec![position, double(reader.budget, set.nth(rank).1)?]),
         false => position,
     })
 }
@@ -285,7 +285,7 @@ fn random_members(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed 
         return budget.optional(member.as_ref().map(|member| member.as_slice()));
     }
     let sample = Sample::parse(arguments, Some("WITHSCORES"))?;
-    let Some(set) = reader.get::<SortedSet>(key)? else { return Ok(Outcome::List(Vec::new())) };
+    let Some(set) = reader.get::<SortedSet>(key)? else { return Ok(Reply::List(Vec::new())) };
     let ranks = sample.positions(set.len(), reader.random, budget)?;
     list(budget, &mut ranks.into_iter().map(|rank| set.nth(rank)), sample.with_values)
 }
@@ -366,7 +366,7 @@ fn range(
     implied: Option<(By, bool)>,
 ) -> Executed {
     let (key, selection) = (arguments.word()?, Selection::parse(arguments, implied, true)?);
-    let Some(set) = reader.get::<SortedSet>(key)? else { return Ok(Outcome::List(Vec::new())) };
+    let Some(set) = reader.get::<SortedSet>(key)? else { return Ok(Reply::List(Vec::new())) };
     let mut members = set.range(selection.ranks(set));
     match selection.is_reversed {
         true => list(reader.budget, &mut members.rev(), selection.with_scores),
@@ -428,8 +428,8 @@ fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, is_max: bool) 
     };
     let pairs = take(writer, key, is_max, count.unwrap_or(1))?.into_iter();
     Ok(match count {
-        Some(_) => Shape::Scored.of(pairs.flatten()),
-        None => Outcome::List(pairs.flat_map(with_double).collect()),
+        Some(_) => Reply::Scored(pairs.collect()),
+        None => Reply::List(pairs.flat_map(with_double).collect()),
     })
 }
 
@@ -450,11 +450,11 @@ pub(super) fn pop_first(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_
         if writer.get::<SortedSet>(key)?.is_some() {
             writer.budget.reply(1, key.len())?;
             let pairs = take(writer, key, is_max, count)?.into_iter();
-            let pairs = pairs.map(|pair| Outcome::List(with_double(pair).into())).collect();
-            return Ok(Outcome::List(vec![Outcome::Value(key[..].into()), Outcome::List(pairs)]));
+            let pairs = pairs.map(|pair| Reply::List(with_double(pair).into())).collect();
+            return Ok(Reply::List(vec![Reply::Value(key[..].into()), Reply::List(pairs)]));
         }
     }
-    Ok(Outcome::NULL_LIST)
+    Ok(Reply::NullList)
 }
 
 /// Removes members from one end, and returns each with its score. The reply is charged first, so
@@ -464,7 +464,7 @@ pub(super) fn take(
     key: &Bytes,
     is_max: bool,
     count: usize,
-) -> Result<Vec<[Outcome; 2]>, Failure> {
+) -> Result<Vec<[Reply; 2]>, Failure> {
     let Some(set) = writer.get::<SortedSet>(key)? else { return Ok(Vec::new()) };
     let ranks = reverse_if(is_max, 0..count.min(set.len()), set);
     let pairs = set.range(ranks.clone()).map(|it| pair(writer.budget, it));
@@ -563,7 +563,7 @@ fn collect(
     Ok(set)
 }
 
-fn store(writer: &mut Writer<'_, '_>, event: &str, destination: &Bytes, set: SortedSet) -> Outcome {
+fn store(writer: &mut Writer<'_, '_>, event: &str, destination: &Bytes, set: SortedSet) -> Reply {
     let length = integer(set.len());
     writer.replace_as(event, destination, set.into());
     length
@@ -575,27 +575,31 @@ fn list(
     with_scores: bool,
 ) -> Executed {
     if !with_scores {
-        return budget.values(members.map(|(member, _)| member)).map(Outcome::List);
+        return budget.values(members.map(|(member, _)| member)).map(Reply::List);
     }
     let pairs = members.map(|it| pair(budget, it)).collect::<Result<Vec<_>, _>>()?;
-    Ok(Shape::Scored.of(pairs.into_flattened()))
+    Ok(Reply::Scored(pairs))
 }
 
 /// A member, and its score as text.
-fn pair(budget: &Budget, (member, score): Scored<'_>) -> Result<[Outcome; 2], Failure> {
+fn pair(budget: &Budget, (member, score): Scored<'_>) -> Result<[Reply; 2], Failure> {
     Ok([budget.value(member)?, text(budget, score)?])
 }
 
-pub(super) fn with_double([member, score]: [Outcome; 2]) -> [Outcome; 2] {
-    [member, Shape::Double.of([score])]
+pub(super) fn with_double([member, score]: [Reply; 2]) -> [Reply; 2] {
+    [member, as_double(score)]
 }
 
 fn double(budget: &Budget, score: f64) -> Executed {
-    Ok(Shape::Double.of([text(budget, score)?]))
+    text(budget, score).map(as_double)
+}
+
+fn as_double(score: Reply) -> Reply {
+    if let Reply::Value(text) = score { Reply::Double(text) } else { score }
 }
 
 fn text(budget: &Budget, score: f64) -> Executed {
     let text = format_double(score);
     budget.reply(1, text.len())?;
-    Ok(Outcome::Value(text.into()))
+    Ok(Reply::Value(text.into()))
 }

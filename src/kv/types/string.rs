@@ -7,7 +7,7 @@ use super::support::{
     Arguments, Class, Executed, Failure, Reader, Spec, Writer, commands, integer, is,
 };
 use crate::kv::bytes::Slice;
-use crate::kv::command::{Outcome, Shape};
+use crate::kv::reply::{Reply, in_pairs};
 use subsequence::Match;
 
 pub(super) const COMMANDS: &[Spec] = commands! {
@@ -30,11 +30,11 @@ fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>)
     let sum = parse(arguments.word()?)?.add_to(current, writer.budget)?;
     if sum.len() > writer.value_bytes_max {
         let (bytes, bytes_max) = (sum.len(), writer.value_bytes_max);
-        return Err(Failure(Outcome::TooBig { bytes, bytes_max }));
+        return Err(Failure(Reply::value_too_big(bytes, bytes_max)));
     }
     writer.update_string(key, sum.clone());
     writer.notify(Class::String, "incrbyfloat", key);
-    Ok(Outcome::Value(sum))
+    Ok(Reply::Value(sum))
 }
 
 fn longest_common_subsequence(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
@@ -66,17 +66,17 @@ fn longest_common_subsequence(reader: Reader<'_>, mut arguments: Arguments<'_>) 
     } else if !positions {
         reader.budget.reply(1, length)?;
         let bytes = matches.iter().rev().flat_map(|it| &a[it.in_a..][..it.length]);
-        return Ok(Outcome::Value(bytes.copied().collect::<Vec<_>>().into()));
+        return Ok(Reply::Value(bytes.copied().collect::<Vec<_>>().into()));
     }
     reader.budget.reply(8 * matches.len(), 0)?;
     let describe = |it: &Match| {
-        let bounds = |start| Outcome::List(vec![integer(start), integer(start + it.length - 1)]);
+        let bounds = |start| Reply::List(vec![integer(start), integer(start + it.length - 1)]);
         let length = with_lengths.then(|| integer(it.length));
-        Outcome::List([bounds(it.in_a), bounds(it.in_b)].into_iter().chain(length).collect())
+        Reply::List([bounds(it.in_a), bounds(it.in_b)].into_iter().chain(length).collect())
     };
     let listed = matches.iter().filter(|it| it.length >= length_min).map(describe).collect();
-    let name = |name: &str| Outcome::Value(name.into());
-    Ok(Shape::Map.of([name("matches"), Outcome::List(listed), name("len"), integer(length)]))
+    let name = |name: &str| Reply::Value(name.into());
+    Ok(Reply::Map(in_pairs([name("matches"), Reply::List(listed), name("len"), integer(length)])))
 }
 
 pub(super) const FORMS: &[Spec] = commands! { since V6; };

@@ -8,7 +8,8 @@ use super::{
     NameIndex, bits, blocking, channels, hash, keys, list, set, settings, sort, sorted_set, stream,
     string,
 };
-use crate::kv::command::{Bytes, Call, Database, KeyAccess, KeySubset, Outcome};
+use crate::kv::command::{Bytes, Call, Database, KeyAccess, KeySubset};
+use crate::kv::reply::Reply;
 use crate::kv::store::{Databases, EntryContext, Store};
 
 /// The commands that are always calls.
@@ -151,13 +152,13 @@ impl Call {
         entry: &mut EntryContext<'_>,
         budget: &Budget,
         random: &Random,
-    ) -> Outcome {
+    ) -> Reply {
         let (Run::Grow(run) | Run::Shrink(run)) = self.spec().run else {
             return self.read(databases, database, budget, random);
         };
         let value_bytes_max = usize::try_from(self.value_bytes_max).unwrap_or(usize::MAX);
         let mut writer = Writer { databases, database, entry, budget, random, value_bytes_max };
-        run(&mut writer, Arguments::new(self)).unwrap_or_else(Outcome::from)
+        run(&mut writer, Arguments::new(self)).unwrap_or_else(Reply::from)
     }
 
     /// Evaluates a call that does not write.
@@ -167,11 +168,11 @@ impl Call {
         database: Database,
         budget: &Budget,
         random: &Random,
-    ) -> Outcome {
+    ) -> Reply {
         let Run::Inspect(run) = self.spec().run else {
             return self.evaluate(databases.get(database), None, budget, random);
         };
-        run(databases, budget, Arguments::new(self)).unwrap_or_else(Outcome::from)
+        run(databases, budget, Arguments::new(self)).unwrap_or_else(Reply::from)
     }
 
     /// Evaluates a call that only reads keys. A call that lists keys lists only those in `subset`.
@@ -181,7 +182,7 @@ impl Call {
         subset: Option<&KeySubset<'_>>,
         budget: &Budget,
         random: &Random,
-    ) -> Outcome {
+    ) -> Reply {
         self.evaluate_at(store.clock_ms(), store, subset, budget, random)
     }
 
@@ -193,12 +194,12 @@ impl Call {
         subset: Option<&KeySubset<'_>>,
         budget: &Budget,
         random: &Random,
-    ) -> Outcome {
+    ) -> Reply {
         let Run::Read(run) = self.spec().run else {
-            return Outcome::error("ERR a write must go through the log");
+            return Reply::error("ERR a write must go through the log");
         };
         run(Reader { store, subset, budget, random, now_ms }, Arguments::new(self))
-            .unwrap_or_else(Outcome::from)
+            .unwrap_or_else(Reply::from)
     }
 }
 

@@ -18,12 +18,12 @@ pub(in crate::lua) const LIBRARY_CHUNK: &str = "=[library]";
 enum Raised {
     Text(Vec<u8>),
     /// The table `{err = text}`.
-    Reply(Vec<u8>),
+    RespValue(Vec<u8>),
 }
 
 impl fmt::Display for Raised {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Raised::Text(text) | Raised::Reply(text)) = self;
+        let (Raised::Text(text) | Raised::RespValue(text)) = self;
         f.write_str(&String::from_utf8_lossy(text))
     }
 }
@@ -45,7 +45,7 @@ pub(super) fn at_caller(lua: &Lua, message: &[u8]) -> Error {
 
 /// An error that reaches the client as it is. The text starts with its code.
 pub(super) fn reply(text: impl Into<Vec<u8>>) -> Error {
-    Error::external(Raised::Reply(text.into()))
+    Error::external(Raised::RespValue(text.into()))
 }
 
 /// The stack level of the library function that the script has called.
@@ -69,7 +69,7 @@ pub(in crate::lua) fn error_value(lua: &Lua, caught: Value) -> Result<Value> {
             meter::charge(lua, cost::ERROR)?;
             match error.downcast_ref() {
                 Some(Raised::Text(text)) => message(lua, text),
-                Some(Raised::Reply(text)) => reply_table(lua, text).map(Value::Table),
+                Some(Raised::RespValue(text)) => reply_table(lua, text).map(Value::Table),
                 None => foreign_error(lua, error),
             }
         }

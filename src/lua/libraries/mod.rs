@@ -26,7 +26,7 @@ use mlua::{Lua, Result, Table, Value};
 
 pub(super) use errors::{LIBRARY_CHUNK, error_value};
 
-use super::{Host, Reply};
+use super::{Host, RespValue};
 
 /// The libraries of one interpreter, with the settings that a script can change.
 pub(super) struct Libraries {
@@ -68,7 +68,7 @@ impl Libraries {
     }
 
     /// Converts the result of the script that has just run. The work is charged to it.
-    pub(super) fn to_reply(&self, lua: &Lua, result: &Value) -> Result<Reply> {
+    pub(super) fn to_reply(&self, lua: &Lua, result: &Value) -> Result<RespValue> {
         self.redis.to_reply(lua, result)
     }
 }

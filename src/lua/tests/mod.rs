@@ -6,7 +6,7 @@ mod language;
 mod limits;
 pub(crate) mod random;
 
-use super::{Host, INTERPRETER, Invocation, Limit, Reply, Resp};
+use super::{Host, INTERPRETER, Invocation, Limit, Resp, RespValue};
 use crate::limits::SCRIPT_STEPS_MAX;
 
 /// Answers `FAIL` with an error, and any other command with the number of commands so far.
@@ -17,12 +17,12 @@ struct Counter {
 }
 
 impl Host for Counter {
-    fn call(&mut self, words: &[&[u8]], _: Resp) -> Result<Reply, Limit> {
+    fn call(&mut self, words: &[&[u8]], _: Resp) -> Result<RespValue, Limit> {
         self.calls += 1;
         Ok(if words[0] == b"FAIL" {
-            Reply::Error("NO luck".into())
+            RespValue::Error("NO luck".into())
         } else {
-            Reply::Integer(self.calls)
+            RespValue::Integer(self.calls)
         })
     }
 
@@ -47,11 +47,13 @@ impl Counter {
     }
 }
 
-fn render(reply: &Reply) -> String {
+fn render(reply: &RespValue) -> String {
     match reply {
-        Reply::Bulk(text) | Reply::Error(text) => String::from_utf8_lossy(text).into_owned(),
-        Reply::Integer(integer) => integer.to_string(),
-        Reply::Array(items) => items.iter().map(render).collect::<Vec<_>>().join(" "),
+        RespValue::Bulk(text) | RespValue::Error(text) => {
+            String::from_utf8_lossy(text).into_owned()
+        }
+        RespValue::Integer(integer) => integer.to_string(),
+        RespValue::Array(items) => items.iter().map(render).collect::<Vec<_>>().join(" "),
         other => format!("{other:?}"),
     }
 }

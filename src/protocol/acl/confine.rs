@@ -78,7 +78,7 @@ impl KeyFilter {
             prefixes: &patterns.readable_prefixes(),
             contains: &|key| patterns.allows(key, KeyAccess::Read),
         };
-        deferred.list(&self.listing, &readable)
+        deferred.slow().expect("KEYS is always deferred").list(&self.listing, &readable).into()
     }
 }
 

@@ -3,7 +3,8 @@ use std::collections::VecDeque;
 use super::*;
 use crate::gateway::Refusal;
 use crate::kv::cluster::{ClusterVersion, Control};
-use crate::kv::command::{Outcome, RequestId};
+use crate::kv::command::RequestId;
+use crate::kv::reply::Reply;
 
 /// One server's waiters and state machine. Submitted requests wait until the test runs them.
 struct Harness {
@@ -23,14 +24,15 @@ fn statement(line: &str) -> Statement {
     Statement { database: Database::FIRST, action: Action::Call(call) }
 }
 
-fn render(outcome: &Outcome) -> String {
+fn render(outcome: &Reply) -> String {
     match outcome {
-        Outcome::Value(value) => String::from_utf8_lossy(value).into_owned(),
-        Outcome::List(items) => {
-            let items = outcome.shape().map_or(&items[..], |(_, items)| items);
-            items.iter().map(render).collect::<Vec<_>>().join(" ")
+        Reply::Value(value) => String::from_utf8_lossy(value).into_owned(),
+        Reply::Double(text) => String::from_utf8_lossy(text).into_owned(),
+        Reply::Error(error) => error.resp_message(),
+        Reply::List(_) | Reply::Keyed(_) => {
+            outcome.children().iter().map(render).collect::<Vec<_>>().join(" ")
         }
-        Outcome::Aborted => "null".to_owned(),
+        Reply::NullList => "null".to_owned(),
         other => format!("{other:?}"),
     }
 }
@@ -56,17 +58,17 @@ impl Harness {
         self.submitted.push_back((ClientId(client), request));
     }
 
-    fn execute(&mut self, request: WaiterRequest) -> Outcome {
+    fn execute(&mut self, request: WaiterRequest) -> Answer {
         match request.encode(0) {
             Request::Write(Command(mut command)) => {
                 let index = self.machine.applied_index() + 1;
                 let id = RequestId { server: 1, incarnation: 1, serial: index };
                 encoding::tag(&mut command, id, index);
-                let applied = self.machine.apply_entry(index, 0, &command, &mut self.events);
-                applied.outcome.expect("a new request")
+                let applied = self.machine.apply_command(index, 0, &command, &mut self.events);
+                Answer::Done(applied.reply.expect("a new request"))
             }
             Request::Read(query) | Request::StaleRead(query) => {
-                self.machine.query(&query, 0, usize::MAX)
+                self.machine.query_now(&query, 0, usize::MAX).into()
             }
             Request::Wait { .. } => unreachable!("no waiter sends it"),
         }
@@ -78,7 +80,7 @@ impl Harness {
         for line in lines {
             if *line == "next" {
                 let (client, request) = self.submitted.pop_front().expect("a request");
-                answers.push((client, Answer::Done(self.execute(request))));
+                answers.push((client, self.execute(request)));
             } else {
                 self.execute(WaiterRequest { statement: statement(line), is_stale: false });
             }

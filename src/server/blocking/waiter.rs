@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 
 use super::queues::{Queues, Source, Ticket};
 use super::{Order, WaiterRequest};
-use crate::gateway::{Answer, ClientId, Refusal};
-use crate::kv::command::{Database, Outcome, Shape};
+use crate::gateway::answer::Answer;
+use crate::gateway::{ClientId, Refusal};
+use crate::kv::command::Database;
+use crate::kv::reply::Reply;
 use crate::kv::types::{BlockingCall, Supply};
 use crate::server::Unhealthy;
 
@@ -114,14 +116,17 @@ impl Waiter {
     pub(super) fn answered(&mut self, answer: Answer, queues: &mut Queues) {
         let Some(request) = self.in_flight.take() else { return };
         self.release_claim(queues);
+        let answer = match answer {
+            Answer::Deferred(read) => Answer::Done(read.run()),
+            answer => answer,
+        };
         // An attempt with an unknown outcome may have taken an element, so it is never repeated.
         let Answer::Done(outcome) = answer else { return self.answer = Some(answer) };
         match (request, outcome) {
-            (InFlight::LastIds, Outcome::Frozen(read)) => self.resolve(read.run()),
             (InFlight::LastIds, outcome) => self.resolve(outcome),
             (InFlight::LocalRead, _) => {}
             (InFlight::LinearizableRead, _) => self.is_up_to_date = true,
-            (InFlight::Attempt, Outcome::Nothing | Outcome::Aborted) => {
+            (InFlight::Attempt, Reply::Nothing | Reply::NullList) => {
                 (self.is_up_to_date, self.has_seen_empty) = (true, true);
             }
             (InFlight::Attempt, outcome) => {
@@ -130,9 +135,9 @@ impl Waiter {
         }
     }
 
-    fn resolve(&mut self, last_ids: Outcome) {
+    fn resolve(&mut self, last_ids: Reply) {
         match &last_ids {
-            Outcome::List(ids) if last_ids.shape().is_none() => self.call.resolve(ids),
+            Reply::List(ids) => self.call.resolve(ids),
             _ => self.answer = Some(Answer::Done(last_ids)),
         }
         self.is_up_to_date = true;
@@ -140,8 +145,8 @@ impl Waiter {
 
     /// What the client gets for an attempt that has not returned null. `None` if it goes on
     /// waiting, because a key has changed its type between the wake-up and the attempt.
-    fn final_outcome(&self, outcome: Outcome, queues: &Queues) -> Option<Outcome> {
-        let Some((Shape::Error, [Outcome::Value(error)])) = outcome.shape() else {
+    fn final_outcome(&self, outcome: Reply, queues: &Queues) -> Option<Reply> {
+        let Some(error) = outcome.as_coded_error() else {
             return Some(outcome);
         };
         let is_wrong_type = error.starts_with(b"WRONGTYPE");
@@ -192,14 +197,14 @@ impl Waiter {
         }
         let is_gone = |supply: &Supply| matches!(supply, Supply::NoStream | Supply::NoGroup);
         match (self.supplies(queues).find(is_gone), self.interruption) {
-            (Some(Supply::NoStream), _) if self.is_blocked => done(Outcome::error(STREAM_IS_GONE)),
+            (Some(Supply::NoStream), _) if self.is_blocked => done(Reply::error(STREAM_IS_GONE)),
             // A client that is not blocked yet may only have seen an old state, so it gets the code
             // that a new command would get.
             (Some(_), _) if self.is_blocked || self.was_valid && self.is_up_to_date => {
-                done(Outcome::error(GROUP_IS_GONE))
+                done(Reply::error(GROUP_IS_GONE))
             }
-            (_, Some(Interruption::Timeout)) if self.has_seen_empty => done(Outcome::NULL_LIST),
-            (_, Some(Interruption::Error)) => done(Outcome::error(UNBLOCKED)),
+            (_, Some(Interruption::Timeout)) if self.has_seen_empty => done(Reply::NullList),
+            (_, Some(Interruption::Error)) => done(Reply::error(UNBLOCKED)),
             (_, Some(Interruption::Unhealthy(unhealthy))) => Some(Order::Dismiss(unhealthy)),
             (_, Some(Interruption::Timeout) | None) => None,
         }

@@ -4,7 +4,7 @@
 //! which log indexes a server let a client sleep or made an attempt for it, and `history/waits.rs`
 //! checks those decisions at the end of the run.
 
-use crate::gateway::Answer;
+use crate::gateway::answer::Answer;
 use crate::kv::StateMachine;
 use crate::kv::command::{Action, Outcome, Query, Shape, Statement};
 use crate::server::blocking::Order;
@@ -135,7 +135,10 @@ impl WaitChecker {
                     }
                     continue;
                 }
-                Order::Finish(Answer::Done(outcome)) => Ending::of(outcome),
+                Order::Finish(Answer::Done(outcome)) => Ending::of(&outcome.clone().into()),
+                Order::Finish(Answer::Watched { .. } | Answer::Deferred(_)) => {
+                    unreachable!("a wait ends with a reply")
+                }
                 Order::Finish(Answer::Unknown) => Ending::Unknown,
                 Order::Finish(Answer::Refused(_)) | Order::Dismiss(_) => Ending::Failed,
             };

@@ -159,7 +159,7 @@ impl World {
                 self.trial_reply = Some(reply);
             } else if let Some(number) = wait_of(reply.client) {
                 self.waits.on_answer(number);
-                self.process(host).waiters.answered(reply.client, reply.answer);
+                self.process(host).waiters.answered(reply.client, reply.answer.into());
             } else if reply.client != USERS_CLIENT {
                 self.clients.on_reply((self.now, self.stats.steps), host, reply)?;
             }

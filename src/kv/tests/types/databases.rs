@@ -152,7 +152,11 @@ fn a_read_of_an_overdue_key_is_marked_in_its_database_only() {
         let statement = statement(number, action);
         let query = Query::carrying(&statement);
         let outcome = client.server.machine.query_at(query, clock, REPLY_BYTES_MAX);
-        assert_eq!(outcome.unless_too_old().is_err(), is_marked, "{statement:?}");
+        assert_eq!(
+            matches!(outcome, crate::kv::reply::ReadResult::TooOld(_)),
+            is_marked,
+            "{statement:?}"
+        );
     }
 }
 

@@ -50,9 +50,9 @@ fn large_replies_evict_only_each_other() {
         [("small", Outcome::Done), ("a", large.clone()), ("b", large.clone()), ("c", large)];
     let mut table = OnceTable::default();
     for (index, (name, reply)) in (1..).zip(&replies) {
-        table.record(index, 0, ClusterVersion::V6, (bytes(name), 1), reply);
+        table.record(index, 0, ClusterVersion::V6, (bytes(name), 1), &reply.clone().into());
     }
     let kept: Vec<_> = table.clients().map(|(name, _)| name.clone()).collect();
     assert_eq!(kept, ["b", "c", "small"].map(bytes));
-    assert_eq!(table.lookup(5, 0, &bytes("a"), 1), Some(Outcome::OnceForgotten { last: 1 }));
+    assert_eq!(table.lookup(5, 0, &bytes("a"), 1), Some(Outcome::OnceForgotten { last: 1 }.into()));
 }

@@ -6,7 +6,7 @@ use crate::kv::collections::{Element, Form};
 use crate::kv::command::*;
 use crate::kv::snapshot::RestoreError;
 use crate::kv::snapshot::record::{ByteSlice, CollectionHead, Record};
-use crate::kv::snapshot::reply::Reply;
+use crate::kv::snapshot::reply::ReplyRecord;
 use crate::kv::tests::snapshot::{encoded, items, records, restore, restore_crafted, round_trip};
 use crate::limits::{CACHED_REPLY_DEPTH_MAX, SNAPSHOT_ITEM_BYTES};
 
@@ -151,7 +151,7 @@ fn crafted_databases_and_replies_are_refused() {
     };
     let swapped = |index| Record::Swapped { index };
     let client = || Record::Client { name: ByteSlice(b"c"), last: 1, used_at: 1, used_ms: 0 };
-    let list = || Record::Reply(Reply::List { len: usize::MAX });
+    let list = || Record::Reply(ReplyRecord::List { len: usize::MAX });
     let nested = [vec![client()], vec![list(); CACHED_REPLY_DEPTH_MAX + 1]].concat();
     for (middle, what) in [
         (vec![database(0, 0)], "databases are not in order"),
@@ -162,7 +162,7 @@ fn crafted_databases_and_replies_are_refused() {
         (vec![swapped(1), swapped(1)], "a record is out of order"),
         (vec![client(), database(2, 0)], "a record is out of order"),
         (vec![client(), list()], "a reply lacks items"),
-        (vec![client(), Record::Reply(Reply::Mark(99))], "a reply has an unknown shape"),
+        (vec![client(), Record::Reply(ReplyRecord::Mark(99))], "a reply has an unknown shape"),
         (nested, "a reply is nested too deeply"),
     ] {
         assert_refused(&machine, middle, what);

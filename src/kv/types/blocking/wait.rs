@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use super::{Demand, Pop};
-use crate::kv::command::{AclCategory, Action, Bytes, Call, Outcome};
+use crate::kv::command::{AclCategory, Action, Bytes, Call};
+use crate::kv::reply::Reply;
 use crate::kv::types::stream::StreamRead;
 use crate::kv::types::support::Arguments;
 
@@ -96,10 +97,10 @@ impl BlockingCall {
     }
 
     /// Replaces each `$` with the last id of its stream.
-    pub(crate) fn resolve(&mut self, last_ids: &[Outcome]) {
+    pub(crate) fn resolve(&mut self, last_ids: &[Reply]) {
         let ids = self.ids();
         for (id, last_id) in self.call.arguments[ids].iter_mut().zip(last_ids) {
-            if let (b"$", Outcome::Value(last_id)) = (&id[..], last_id) {
+            if let (b"$", Reply::Value(last_id)) = (&id[..], last_id) {
                 *id = last_id.clone();
             }
         }

@@ -10,7 +10,8 @@
 //!
 //! Applying an update twice changes nothing, so a server may repeat one whose outcome is unknown.
 
-use crate::kv::command::{Action, Bytes, Call, Database, Outcome, Proposal, Statement};
+use crate::kv::command::{Action, Bytes, Call, Database, Proposal, Statement};
+use crate::kv::reply::Reply;
 use crate::kv::store::{Host, Subscribers, Subscription, SubscriptionChange, SubscriptionKind};
 use crate::kv::types::support::{Arguments, Executed, Failure, Writer};
 use crate::limits::{SERVER_SUBSCRIPTIONS_BYTES_MAX, SUBSCRIPTION_OVERHEAD_BYTES};
@@ -146,7 +147,7 @@ pub(super) fn update(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) 
     let change = writer.databases.channels.update(host, |table| update.apply(table, host));
     let change = change.ok_or_else(|| Failure::new("the server has restarted"))??;
     writer.entry.record_subscriptions(change);
-    Ok(Outcome::Done)
+    Ok(Reply::Ok)
 }
 
 fn unsigned(arguments: &mut Arguments<'_>) -> Result<u64, Failure> {
@@ -159,7 +160,7 @@ fn check_capacity(table: &Subscribers, names: &[Bytes]) -> Result<(), Failure> {
     if table.bytes() + bytes <= SERVER_SUBSCRIPTIONS_BYTES_MAX {
         return Ok(());
     }
-    Err(Failure(Outcome::error(&format!(
+    Err(Failure(Reply::error(&format!(
         "TOOBIG the subscriptions at this server would take more than \
          {SERVER_SUBSCRIPTIONS_BYTES_MAX} bytes; subscribe at another server"
     ))))

@@ -2,7 +2,7 @@
 
 use super::words::{self, at_least_zero, entries_reply, id_reply};
 use crate::kv::collections::{Keep, Stream, StreamCounters, StreamId};
-use crate::kv::command::Outcome;
+use crate::kv::reply::Reply;
 use crate::kv::types::support::{Arguments, Class, Executed, Failure, Reader, Writer, integer, is};
 use crate::limits::{STREAM_BLOCK_ENTRIES_MAX, STREAM_ENTRY_BYTES_MAX};
 
@@ -139,7 +139,7 @@ pub(super) fn add(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> 
     let last = match writer.get::<Stream>(key)? {
         Some(stream) => stream.counters().last_id,
         None if may_create => StreamId::MIN,
-        None => return Ok(Outcome::Nothing),
+        None => return Ok(Reply::Nothing),
     };
     let id = id.resolve(last, writer.reader().unix_ms())?;
     let bytes = arguments.rest().iter().fold(0, |sum, it| (it.len() + 4).saturating_add(sum));
@@ -175,8 +175,8 @@ pub(super) fn range(
     }
     arguments.finish()?;
     match reader.get::<Stream>(key)? {
-        None => Ok(Outcome::List(Vec::new())),
-        Some(_) if count == 0 => Ok(Outcome::NULL_LIST),
+        None => Ok(Reply::List(Vec::new())),
+        Some(_) if count == 0 => Ok(Reply::NullList),
         Some(it) if is_reverse => entries_reply(reader.budget, &mut it.reverse_range(ids), count),
         Some(it) => entries_reply(reader.budget, &mut it.range(ids), count),
     }
@@ -231,7 +231,7 @@ pub(super) fn set_id(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) 
             return Err(Failure::syntax());
         }
     }
-    let stream = writer.get::<Stream>(key)?.ok_or(Failure(Outcome::NoSuchKey))?;
+    let stream = writer.get::<Stream>(key)?.ok_or(Failure(Reply::no_such_key()))?;
     let entries_added = entries_added.unwrap_or(stream.counters().entries_added);
     if last_id < stream.top_id() {
         return too_small("ID", "target stream top item");
@@ -246,5 +246,5 @@ pub(super) fn set_id(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) 
         stream.set_counters(StreamCounters { last_id, max_deleted_id, entries_added });
         true
     })?;
-    Ok(Outcome::Done)
+    Ok(Reply::Ok)
 }

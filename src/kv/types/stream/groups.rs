@@ -3,7 +3,7 @@
 use super::words::{self, HELP, SEEK_WORK, Subcommand};
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::{Consumer, Cursor, Group, Stream, StreamId};
-use crate::kv::command::Outcome;
+use crate::kv::reply::Reply;
 use crate::kv::types::support::{Arguments, Class, Executed, Failure, Writer, flag, integer, is};
 
 pub(super) const SUBCOMMANDS: &[Subcommand] = &[
@@ -96,7 +96,7 @@ fn create(writer: &mut Writer<'_, '_>, [key, name]: [&Bytes; 2], start: Start<'_
         word => words::id(word)?,
     };
     if stream.is_some_and(|stream| stream.group(name).is_some()) {
-        return Err(Failure(Outcome::error("BUSYGROUP Consumer Group name already exists")));
+        return Err(Failure(Reply::error("BUSYGROUP Consumer Group name already exists")));
     }
     words::check_name(name)?;
     let cursor = Cursor { last_id, entries_read: start.entries_read };
@@ -104,7 +104,7 @@ fn create(writer: &mut Writer<'_, '_>, [key, name]: [&Bytes; 2], start: Start<'_
         stream.set_group(name, Some(Group::new(cursor)));
         true
     })?;
-    Ok(Outcome::Done)
+    Ok(Reply::Ok)
 }
 
 fn set_id(writer: &mut Writer<'_, '_>, target: [&Bytes; 2], start: Start<'_>) -> Executed {
@@ -117,7 +117,7 @@ fn set_id(writer: &mut Writer<'_, '_>, target: [&Bytes; 2], start: Start<'_>) ->
     let cursor = Cursor { last_id, entries_read: start.entries_read };
     modify(writer, target, &mut |group| group.cursor = cursor)?;
     writer.notify(Class::Stream, "xgroup-setid", target[0]);
-    Ok(Outcome::Done)
+    Ok(Reply::Ok)
 }
 
 fn destroy(writer: &mut Writer<'_, '_>, [key, name]: [&Bytes; 2]) -> Executed {

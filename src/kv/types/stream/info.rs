@@ -5,7 +5,8 @@ use super::words::{self, HELP, Subcommand, charged_list, entries_reply, entry_re
 use super::words::{id_reply, map_reply, number_reply};
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::{Consumer, Group, Stream, StreamEntry, StreamId};
-use crate::kv::command::{Outcome, parse_integer};
+use crate::kv::command::parse_integer;
+use crate::kv::reply::Reply;
 use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, integer, is};
 
 pub(super) const SUBCOMMANDS: &[Subcommand] = &[
@@ -21,13 +22,13 @@ pub(super) const SUBCOMMANDS: &[Subcommand] = &[
 /// The default COUNT of FULL.
 const FULL_COUNT: usize = 10;
 
-type Pairs = Vec<(&'static str, Outcome)>;
+type Pairs = Vec<(&'static str, Reply)>;
 
 pub(super) fn describe(reader: Reader<'_>, all: Arguments<'_>) -> Executed {
     let (mut arguments, budget) = (all, reader.budget);
     let subcommand = words::subcommand(&mut arguments, SUBCOMMANDS)?;
     let Some(key) = arguments.optional() else { return Ok(words::help(SUBCOMMANDS)) };
-    let stream = reader.get::<Stream>(key)?.ok_or(Failure(Outcome::NoSuchKey))?;
+    let stream = reader.get::<Stream>(key)?.ok_or(Failure(Reply::no_such_key()))?;
     match (subcommand, arguments.rest()) {
         ("GROUPS", _) => {
             list(&mut stream.groups().map(|(name, it)| group(budget, stream, name, it)))
@@ -50,11 +51,11 @@ pub(super) fn describe(reader: Reader<'_>, all: Arguments<'_>) -> Executed {
 }
 
 fn list(items: &mut dyn Iterator<Item = Executed>) -> Executed {
-    items.collect::<Result<_, _>>().map(Outcome::List)
+    items.collect::<Result<_, _>>().map(Reply::List)
 }
 
-fn name_pair(name: &Bytes) -> (&'static str, Outcome) {
-    ("name", Outcome::Value(name.clone()))
+fn name_pair(name: &Bytes) -> (&'static str, Reply) {
+    ("name", Reply::Value(name.clone()))
 }
 
 /// What both forms of XINFO STREAM start with. There is no radix tree, but its keys are blocks.
@@ -71,17 +72,17 @@ fn stream_pairs(stream: &Stream) -> Pairs {
     ]
 }
 
-fn cursor_pairs(stream: &Stream, group: &Group) -> [(&'static str, Outcome); 3] {
+fn cursor_pairs(stream: &Stream, group: &Group) -> [(&'static str, Reply); 3] {
     [
         ("last-delivered-id", id_reply(group.cursor.last_id)),
-        ("entries-read", group.cursor.entries_read.map_or(Outcome::Nothing, number_reply)),
-        ("lag", lag(stream, group.cursor).map_or(Outcome::Nothing, Outcome::Integer)),
+        ("entries-read", group.cursor.entries_read.map_or(Reply::Nothing, number_reply)),
+        ("lag", lag(stream, group.cursor).map_or(Reply::Nothing, Reply::Integer)),
     ]
 }
 
 fn summary(budget: &Budget, stream: &Stream) -> Executed {
     let entry = |it: Option<StreamEntry<'_>>| {
-        it.map_or(Ok(Outcome::Nothing), |entry| entry_reply(budget, entry))
+        it.map_or(Ok(Reply::Nothing), |entry| entry_reply(budget, entry))
     };
     let mut pairs = stream_pairs(stream);
     pairs.push(("groups", integer(stream.groups_len())));
@@ -146,7 +147,7 @@ impl Full<'_> {
     fn pending(&self, group: &Group, consumer: Option<&Consumer>) -> Executed {
         list(&mut group.pending_in(StreamId::ALL, consumer).take(self.count).map(|(id, it)| {
             let mut item = vec![id_reply(id)];
-            item.extend(consumer.is_none().then(|| Outcome::Value(Bytes::clone(&it.consumer))));
+            item.extend(consumer.is_none().then(|| Reply::Value(Bytes::clone(&it.consumer))));
             item.extend([it.delivery.at_ms, it.delivery.count].map(number_reply));
             charged_list(self.budget, item)
         }))

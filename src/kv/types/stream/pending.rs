@@ -8,7 +8,8 @@ use super::words::{self, SEEK_WORK, at_least_zero, charged_id, charged_list, fin
 use super::words::{entry_reply, id_reply, number_reply};
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::{Delivery, Group, Stream, StreamEntry, StreamId};
-use crate::kv::command::{Outcome, parse_integer};
+use crate::kv::command::parse_integer;
+use crate::kv::reply::Reply;
 use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, Writer, integer};
 
 /// The default and the highest COUNT of XAUTOCLAIM, and how many entries it examines for each.
@@ -43,7 +44,7 @@ pub(super) fn list(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed
     let (count, ids) = (at_least_zero(arguments.integer()?), words::interval(first, last)?);
     let (_, group) = find_group(reader, target, "")?;
     let consumer = match arguments.optional().map(|name| group.consumer(name)) {
-        Some(None) => return Ok(Outcome::List(Vec::new())),
+        Some(None) => return Ok(Reply::List(Vec::new())),
         consumer => consumer.flatten(),
     };
     let (now_ms, mut items) = (reader.unix_ms(), Vec::new());
@@ -54,29 +55,29 @@ pub(super) fn list(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed
         reader.budget.visit(1)?;
         let idle_ms = now_ms.saturating_sub(pending.delivery.at_ms);
         if idle_ms >= idle_ms_min.max(0).cast_unsigned() {
-            let consumer = Outcome::Value(Bytes::clone(&pending.consumer));
+            let consumer = Reply::Value(Bytes::clone(&pending.consumer));
             let [idle, deliveries] = [idle_ms, pending.delivery.count].map(number_reply);
             items
                 .push(charged_list(reader.budget, vec![id_reply(id), consumer, idle, deliveries])?);
         }
     }
-    Ok(Outcome::List(items))
+    Ok(Reply::List(items))
 }
 
 /// The number of pending entries, their lowest and highest id, and their number for each consumer.
 fn summary(budget: &Budget, group: &Group) -> Executed {
     let Some((lowest, highest)) = group.pending_bounds() else {
-        let nothing = vec![integer(0), Outcome::Nothing, Outcome::Nothing, Outcome::NULL_LIST];
-        return Ok(Outcome::List(nothing));
+        let nothing = vec![integer(0), Reply::Nothing, Reply::Nothing, Reply::NullList];
+        return Ok(Reply::List(nothing));
     };
     budget.visit(group.consumers_len())?;
     let consumers = group.consumers().filter(|it| it.pending_len() > 0).map(|it| {
         let words = [Bytes::clone(&it.name), it.pending_len().to_string().into()];
-        charged_list(budget, words.map(Outcome::Value).into())
+        charged_list(budget, words.map(Reply::Value).into())
     });
-    let consumers = Outcome::List(consumers.collect::<Result<_, _>>()?);
+    let consumers = Reply::List(consumers.collect::<Result<_, _>>()?);
     let len = integer(group.pending_len());
-    Ok(Outcome::List(vec![len, id_reply(lowest), id_reply(highest), consumers]))
+    Ok(Reply::List(vec![len, id_reply(lowest), id_reply(highest), consumers]))
 }
 
 /// The arguments of XCLAIM, of which XAUTOCLAIM has some.
@@ -139,7 +140,7 @@ impl<'a> Claim<'a> {
         group: &mut Group,
         entry: StreamEntry<'_>,
         budget: &Budget,
-    ) -> Result<Option<Outcome>, Failure> {
+    ) -> Result<Option<Reply>, Failure> {
         let deliveries = match group.pending(entry.id).map(|pending| pending.delivery) {
             Some(it) if self.now_ms.saturating_sub(it.at_ms) >= self.idle_ms_min => it.count,
             None if self.is_forced => 1,
@@ -183,7 +184,7 @@ pub(super) fn claim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -
         notify_new_consumer(writer, target, &group);
         modify(writer, target, &mut |it| it.clone_from(&group))?;
     }
-    Ok(Outcome::List(claimed))
+    Ok(Reply::List(claimed))
 }
 
 /// XAUTOCLAIM. Like XCLAIM, it works on a copy of the group.
@@ -212,7 +213,7 @@ pub(super) fn claim_from(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'
         notify_new_consumer(writer, target, &group);
         modify(writer, target, &mut |it| it.clone_from(&group))?;
     }
-    Ok(Outcome::List(vec![id_reply(next), Outcome::List(claimed), Outcome::List(deleted)]))
+    Ok(Reply::List(vec![id_reply(next), Reply::List(claimed), Reply::List(deleted)]))
 }
 
 /// Reads the first id and the options of XAUTOCLAIM. Returns the ids to examine and the count.

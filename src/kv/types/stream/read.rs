@@ -10,7 +10,8 @@ use super::lag;
 use super::words::{self, SEEK_WORK, at_least_zero, charged_id, entries_reply, entry_reply};
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::{Delivery, Group, Stream, StreamId};
-use crate::kv::command::{Call, Outcome, Shape, parse_integer};
+use crate::kv::command::{Call, parse_integer};
+use crate::kv::reply::{Reply, in_pairs};
 use crate::kv::types::Demand;
 use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, Writer, is};
 
@@ -167,11 +168,11 @@ fn id_of_group_read(word: &[u8]) -> Result<Option<StreamId>, Failure> {
 }
 
 fn key_reply(budget: &Budget, key: &Bytes) -> Executed {
-    budget.reply(3, key.len()).map(|()| Outcome::Value(Bytes::from(&key[..])))
+    budget.reply(3, key.len()).map(|()| Reply::Value(Bytes::from(&key[..])))
 }
 
-fn reply(items: Vec<Outcome>) -> Outcome {
-    if items.is_empty() { Outcome::NULL_LIST } else { Shape::Keyed.of(items) }
+fn reply(items: Vec<Reply>) -> Reply {
+    if items.is_empty() { Reply::NullList } else { Reply::Keyed(in_pairs(items)) }
 }
 
 /// XREADGROUP
@@ -198,7 +199,7 @@ pub(super) fn read_group(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>) 
         let (group, has_delivered) = copies.entry(key).or_insert_with(|| (group.clone(), false));
         let entries = visit.deliver(stream, group, history)?;
         *has_delivered |= !entries.is_empty();
-        items.extend([key_reply(reader.budget, key)?, Outcome::List(entries)]);
+        items.extend([key_reply(reader.budget, key)?, Reply::List(entries)]);
     }
     for (key, (group, has_delivered)) in copies {
         super::groups::notify_new_consumer(writer, [key, name], &group);
@@ -224,7 +225,7 @@ impl Visit<'_> {
         stream: &Stream,
         group: &mut Group,
         history: Option<StreamId>,
-    ) -> Result<Vec<Outcome>, Failure> {
+    ) -> Result<Vec<Reply>, Failure> {
         self.budget.visit(SEEK_WORK)?;
         self.budget.create(self.consumer.len())?;
         group.see(self.consumer, self.now_ms);
@@ -234,7 +235,7 @@ impl Visit<'_> {
         }
     }
 
-    fn deliver_new(&self, stream: &Stream, group: &mut Group) -> Result<Vec<Outcome>, Failure> {
+    fn deliver_new(&self, stream: &Stream, group: &mut Group) -> Result<Vec<Reply>, Failure> {
         let mut entries = Vec::new();
         for entry in stream.range(group.cursor.last_id.following()).take(self.read.count_max()) {
             entries.push(entry_reply(self.budget, entry)?);
@@ -254,13 +255,13 @@ impl Visit<'_> {
         stream: &Stream,
         group: &mut Group,
         after_id: StreamId,
-    ) -> Result<Vec<Outcome>, Failure> {
+    ) -> Result<Vec<Reply>, Failure> {
         let (before, mut entries) = (group.clone(), Vec::new());
         let pending = before.pending_in(after_id.following(), before.consumer(self.consumer));
         for (id, pending) in pending.take(self.read.count_max()) {
             self.budget.visit(2 * SEEK_WORK)?;
             let Some(entry) = stream.get(id) else {
-                entries.push(Outcome::List(vec![charged_id(self.budget, id)?, Outcome::NULL_LIST]));
+                entries.push(Reply::List(vec![charged_id(self.budget, id)?, Reply::NullList]));
                 continue;
             };
             entries.push(entry_reply(self.budget, entry)?);
@@ -275,5 +276,5 @@ impl Visit<'_> {
 pub(super) fn last_ids(reader: Reader<'_>, arguments: Arguments<'_>) -> Executed {
     let stream = |key: &Bytes| reader.get::<Stream>(key).ok().flatten();
     let last_id = |key| stream(key).map_or(StreamId::MIN, |stream| stream.counters().last_id);
-    Ok(Outcome::List(arguments.rest().iter().map(last_id).map(words::id_reply).collect()))
+    Ok(Reply::List(arguments.rest().iter().map(last_id).map(words::id_reply).collect()))
 }

@@ -4,7 +4,8 @@ use std::ops::RangeInclusive;
 
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::{Group, Stream, StreamEntry, StreamId};
-use crate::kv::command::{Arity, Outcome, Shape};
+use crate::kv::command::Arity;
+use crate::kv::reply::{Reply, in_pairs};
 use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, is};
 use crate::limits::STREAM_NAME_BYTES_MAX;
 
@@ -75,7 +76,7 @@ pub(super) fn check_name(name: &[u8]) -> Result<(), Failure> {
 
 pub(super) fn check_size(what: &str, bytes: usize, bytes_max: usize) -> Result<(), Failure> {
     (bytes <= bytes_max).then_some(()).ok_or_else(|| {
-        Failure(Outcome::error(&format!(
+        Failure(Reply::error(&format!(
             "TOOBIG {what} has {bytes} bytes, and the limit is {bytes_max}; nothing was executed"
         )))
     })
@@ -96,7 +97,7 @@ pub(super) fn find_group<'a>(
     let found = reader.get::<Stream>(key)?.and_then(|stream| Some((stream, stream.group(name)?)));
     found.ok_or_else(|| {
         let (key, name) = (quoted(key), quoted(name));
-        Failure(Outcome::error(&format!(
+        Failure(Reply::error(&format!(
             "NOGROUP No such key {key} or consumer group {name}{context}"
         )))
     })
@@ -109,9 +110,7 @@ pub(super) fn group_of<'a>(
 ) -> Result<&'a Group, Failure> {
     stream.group(name).ok_or_else(|| {
         let (key, name) = (quoted(key), quoted(name));
-        Failure(Outcome::error(&format!(
-            "NOGROUP No such consumer group {name} for key name {key}"
-        )))
+        Failure(Reply::error(&format!("NOGROUP No such consumer group {name} for key name {key}")))
     })
 }
 
@@ -162,32 +161,32 @@ pub(super) fn invalid_options(arguments: Arguments<'_>) -> Failure {
     ))
 }
 
-pub(super) fn help(table: &[Subcommand]) -> Outcome {
-    Outcome::List(table.iter().flat_map(|it| [it.usage, it.summary].map(Outcome::Text)).collect())
+pub(super) fn help(table: &[Subcommand]) -> Reply {
+    Reply::List(table.iter().flat_map(|it| [it.usage, it.summary].map(Reply::Text)).collect())
 }
 
-pub(super) fn id_reply(id: StreamId) -> Outcome {
-    Outcome::Value(id.to_string().into())
+pub(super) fn id_reply(id: StreamId) -> Reply {
+    Reply::Value(id.to_string().into())
 }
 
-pub(super) fn number_reply(number: u64) -> Outcome {
-    Outcome::Integer(i64::try_from(number).unwrap_or(i64::MAX))
+pub(super) fn number_reply(number: u64) -> Reply {
+    Reply::Integer(i64::try_from(number).unwrap_or(i64::MAX))
 }
 
 /// A list of items that have not been charged for, and of none that have.
-pub(super) fn charged_list(budget: &Budget, items: Vec<Outcome>) -> Executed {
+pub(super) fn charged_list(budget: &Budget, items: Vec<Reply>) -> Executed {
     budget.visit(1)?;
-    budget.reply(items.len(), items.iter().map(Outcome::bytes).sum())?;
-    Ok(Outcome::List(items))
+    budget.reply(items.len(), items.iter().map(Reply::bytes).sum())?;
+    Ok(Reply::List(items))
 }
 
 /// A map with constant names. Values that are lists must have been charged for.
-pub(super) fn map_reply(budget: &Budget, pairs: Vec<(&'static str, Outcome)>) -> Executed {
-    let bytes = |it: &Outcome| if let Outcome::Value(value) = it { value.len() } else { 0 };
+pub(super) fn map_reply(budget: &Budget, pairs: Vec<(&'static str, Reply)>) -> Executed {
+    let bytes = |it: &Reply| if let Reply::Value(value) = it { value.len() } else { 0 };
     budget.visit(pairs.len())?;
     budget.reply(2 * pairs.len(), pairs.iter().map(|(name, it)| name.len() + bytes(it)).sum())?;
-    let items = pairs.into_iter().flat_map(|(name, value)| [Outcome::Value(name.into()), value]);
-    Ok(Shape::Map.of(items))
+    let items = pairs.into_iter().flat_map(|(name, value)| [Reply::Value(name.into()), value]);
+    Ok(Reply::Map(in_pairs(items)))
 }
 
 /// An id, charged for.
@@ -204,7 +203,7 @@ pub(super) fn entry_reply(budget: &Budget, entry: StreamEntry<'_>) -> Executed {
         fields.extend([budget.value(Slice::Packed(name))?, budget.value(Slice::Packed(value))?]);
     }
     budget.reply(2, 0)?;
-    Ok(Outcome::List(vec![charged_id(budget, entry.id)?, Outcome::List(fields)]))
+    Ok(Reply::List(vec![charged_id(budget, entry.id)?, Reply::List(fields)]))
 }
 
 /// Like `entry_reply`, for the first `count` entries.
@@ -215,5 +214,5 @@ pub(super) fn entries_reply(
 ) -> Executed {
     budget.visit(SEEK_WORK)?;
     let replies = entries.take(count).map(|entry| entry_reply(budget, entry));
-    replies.collect::<Result<_, _>>().map(Outcome::List)
+    replies.collect::<Result<_, _>>().map(Reply::List)
 }

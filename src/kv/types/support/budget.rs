@@ -6,7 +6,7 @@ use std::cell::Cell;
 use super::Failure;
 use crate::kv::bytes::Slice;
 use crate::kv::collections::Member;
-use crate::kv::command::Outcome;
+use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::store::Value;
 
 /// What each item of a reply counts in addition to its length.
@@ -68,7 +68,7 @@ impl Budget {
     /// Charges for visiting this many stored elements. A read that runs out of work on the applier
     /// starts again on another thread.
     pub(in crate::kv) fn visit(&self, elements: usize) -> Result<(), Failure> {
-        let failure = || Failure(Outcome::TooMany { keys_max: self.work.max });
+        let failure = || Failure(InvalidRequest::OutOfWork { keys_max: self.work.max }.into());
         self.work.take(elements).then_some(()).ok_or_else(failure)
     }
 
@@ -79,14 +79,18 @@ impl Budget {
 
     /// Charges for items of the reply, which have `bytes` in total.
     pub(in crate::kv) fn reply(&self, items: usize, bytes: usize) -> Result<(), Failure> {
-        let failure = || Failure(Outcome::ReplyTooBig { bytes_max: self.reply_bytes.max });
+        let failure = || Failure(Reply::reply_too_big(self.reply_bytes.max));
         let bytes = items.saturating_mul(ITEM_BYTES).saturating_add(bytes);
         self.reply_bytes.take(bytes).then_some(()).ok_or_else(failure)
     }
 
     /// Charges for a value or an element that a command stores and that is not among its arguments.
     pub(in crate::kv) fn create(&self, bytes: usize) -> Result<(), Failure> {
-        let failure = || Failure(Outcome::TooBig { bytes, bytes_max: self.created_bytes.max });
+        let failure = || {
+            Failure(
+                InvalidRequest::CreatesTooMuch { bytes, bytes_max: self.created_bytes.max }.into(),
+            )
+        };
         self.created_bytes
             .take(bytes.saturating_add(ELEMENT_BYTES))
             .then_some(())
@@ -102,26 +106,23 @@ impl Budget {
     }
 
     /// A stored string as an item of the reply, charged for.
-    pub(in crate::kv) fn value<'a>(
-        &self,
-        value: impl Into<Member<'a>>,
-    ) -> Result<Outcome, Failure> {
+    pub(in crate::kv) fn value<'a>(&self, value: impl Into<Member<'a>>) -> Result<Reply, Failure> {
         let value = value.into();
         self.visit(1)?;
         self.reply(1, value.len())?;
-        Ok(Outcome::Value(value.to_bytes()))
+        Ok(Reply::Value(value.to_bytes()))
     }
 
     /// Like `value`, with `Nothing` for an absent one.
-    pub(in crate::kv) fn optional(&self, value: Option<Slice<'_>>) -> Result<Outcome, Failure> {
-        value.map_or(Ok(Outcome::Nothing), |value| self.value(value))
+    pub(in crate::kv) fn optional(&self, value: Option<Slice<'_>>) -> Result<Reply, Failure> {
+        value.map_or(Ok(Reply::Nothing), |value| self.value(value))
     }
 
     /// Like `value`, for each.
     pub(in crate::kv) fn values<'a>(
         &self,
         values: impl IntoIterator<Item = impl Into<Member<'a>>>,
-    ) -> Result<Vec<Outcome>, Failure> {
+    ) -> Result<Vec<Reply>, Failure> {
         values.into_iter().map(|value| self.value(value)).collect()
     }
 }

@@ -1,22 +1,22 @@
 //! The errors of commands, worded as in Redis because clients compare them.
 
-use crate::kv::command::Outcome;
+use crate::kv::reply::Reply;
 
 /// The result of a command's function.
-pub(in crate::kv) type Executed = Result<Outcome, Failure>;
+pub(in crate::kv) type Executed = Result<Reply, Failure>;
 
 /// The outcome of a command that has changed nothing.
 #[derive(Debug)]
-pub(in crate::kv) struct Failure(pub(in crate::kv) Outcome);
+pub(in crate::kv) struct Failure(pub(in crate::kv) Reply);
 
 impl Failure {
     /// An error with the code `ERR`.
     pub(in crate::kv::types) fn new(message: &str) -> Failure {
-        Failure(Outcome::error(&format!("ERR {message}")))
+        Failure(Reply::error(&format!("ERR {message}")))
     }
 
     pub(in crate::kv::types) fn wrong_type() -> Failure {
-        Failure(Outcome::wrong_type())
+        Failure(Reply::wrong_type())
     }
 
     pub(in crate::kv::types) fn syntax() -> Failure {
@@ -24,7 +24,7 @@ impl Failure {
     }
 
     pub(in crate::kv::types) fn not_integer() -> Failure {
-        Failure(Outcome::NotInteger)
+        Failure(Reply::not_integer())
     }
 
     /// For `i64::MIN` where the sign of a number is an option.
@@ -40,8 +40,8 @@ impl Failure {
     }
 }
 
-impl From<Failure> for Outcome {
-    fn from(failure: Failure) -> Outcome {
+impl From<Failure> for Reply {
+    fn from(failure: Failure) -> Reply {
         failure.0
     }
 }

@@ -30,13 +30,13 @@ pub(super) use spec::{Run, commands};
 
 use std::ops::Deref;
 
-use crate::kv::command::Outcome;
 pub(super) use crate::kv::exec::integer;
+use crate::kv::reply::Reply;
 pub(super) use crate::kv::store::Class;
 
 /// 1 or 0.
-pub(super) fn flag(holds: bool) -> Outcome {
-    Outcome::Integer(i64::from(holds))
+pub(super) fn flag(holds: bool) -> Reply {
+    Reply::Integer(i64::from(holds))
 }
 
 /// About what these elements add to a collection, for [`Budget::create`].

@@ -3,8 +3,8 @@
 use super::{Arguments, Budget, Executed, Failure};
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::Member;
-use crate::kv::command::Outcome;
 use crate::kv::glob::Pattern;
+use crate::kv::reply::Reply;
 
 /// The default of COUNT.
 const COUNT: usize = 10;
@@ -16,7 +16,7 @@ pub(in crate::kv::types) fn cursor(arguments: &mut Arguments<'_>) -> Result<u64,
 }
 
 /// The reply for an absent key.
-pub(in crate::kv::types) fn empty_page() -> Outcome {
+pub(in crate::kv::types) fn empty_page() -> Reply {
     reply(0, Vec::new())
 }
 
@@ -60,6 +60,6 @@ pub(in crate::kv::types) fn page<'a, T>(
     Ok(reply(0, items))
 }
 
-fn reply(cursor: u64, items: Vec<Outcome>) -> Outcome {
-    Outcome::List(vec![Outcome::Value(Bytes::from(cursor.to_string())), Outcome::List(items)])
+fn reply(cursor: u64, items: Vec<Reply>) -> Reply {
+    Reply::List(vec![Reply::Value(Bytes::from(cursor.to_string())), Reply::List(items)])
 }

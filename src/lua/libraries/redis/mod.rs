@@ -12,7 +12,7 @@ use mlua::{Lua, MultiValue, Result, Table, Value};
 use super::arguments::{self, Arguments, as_number, until_zero};
 use super::cost::{self, Buffer};
 use super::{errors, numbers};
-use crate::lua::{Host, Reply, Resp, meter};
+use crate::lua::{Host, Resp, RespValue, meter};
 
 const CONSTANTS: [(&str, i64); 10] = [
     ("LOG_DEBUG", 0),
@@ -91,7 +91,7 @@ impl Library {
         })
     }
 
-    pub(super) fn to_reply(&self, lua: &Lua, result: &Value) -> Result<Reply> {
+    pub(super) fn to_reply(&self, lua: &Lua, result: &Value) -> Result<RespValue> {
         to_reply::convert(lua, result, self.resp.get())
     }
 }
@@ -119,10 +119,10 @@ impl Link<'_> {
             _ => self.words.read(lua, &mut all.into_iter().map(Ok))?,
         };
         let reply = match refusal {
-            Some(text) => Reply::Error(text.into()),
+            Some(text) => RespValue::Error(text.into()),
             None if function.abs() == ACL_CHECK_CMD => {
                 let verdict = self.host.is_permitted(&self.words.slices());
-                verdict.map_or_else(Reply::Error, Reply::Boolean)
+                verdict.map_or_else(RespValue::Error, RespValue::Boolean)
             }
             None => {
                 let reply = self.host.call(&self.words.slices(), self.resp.get());
@@ -130,7 +130,7 @@ impl Link<'_> {
             }
         };
         match reply {
-            Reply::Error(text) if function.abs() != PCALL => Err(errors::reply(text)),
+            RespValue::Error(text) if function.abs() != PCALL => Err(errors::reply(text)),
             reply => from_reply::convert(lua, &reply, self.resp.get()),
         }
     }

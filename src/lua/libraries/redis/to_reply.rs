@@ -8,7 +8,7 @@ use mlua::{Lua, Result, Table, Value};
 use crate::limits::LUA_RESULT_DEPTH_MAX;
 use crate::lua::libraries::arguments::{as_number, until_zero};
 use crate::lua::libraries::{cost, numbers};
-use crate::lua::{Reply, Resp, meter};
+use crate::lua::{Resp, RespValue, meter};
 
 /// The memory of one element of a reply, without its text.
 const ELEMENT_BYTES: usize = 32;
@@ -16,7 +16,7 @@ const ELEMENT_BYTES: usize = 32;
 /// How many fields can give a table a special meaning.
 const TAGS: u64 = 7;
 
-pub(super) fn convert(lua: &Lua, result: &Value, resp: Resp) -> Result<Reply> {
+pub(super) fn convert(lua: &Lua, result: &Value, resp: Resp) -> Result<RespValue> {
     Converter { lua, resp, bytes: 0 }.value(result, 0)
 }
 
@@ -28,42 +28,44 @@ struct Converter<'a> {
 }
 
 impl Converter<'_> {
-    fn value(&mut self, value: &Value, depth: usize) -> Result<Reply> {
+    fn value(&mut self, value: &Value, depth: usize) -> Result<RespValue> {
         self.grow(ELEMENT_BYTES)?;
         Ok(match value {
-            Value::String(text) => Reply::Bulk(self.copy(&text.as_bytes())?),
-            Value::Boolean(boolean) if self.resp == Resp::Three => Reply::Boolean(*boolean),
-            Value::Boolean(true) => Reply::Integer(1),
-            Value::Integer(integer) => Reply::Integer(numbers::to_signed(*integer as f64)),
-            Value::Number(number) => Reply::Integer(numbers::to_signed(*number)),
+            Value::String(text) => RespValue::Bulk(self.copy(&text.as_bytes())?),
+            Value::Boolean(boolean) if self.resp == Resp::Three => RespValue::Boolean(*boolean),
+            Value::Boolean(true) => RespValue::Integer(1),
+            Value::Integer(integer) => RespValue::Integer(numbers::to_signed(*integer as f64)),
+            Value::Number(number) => RespValue::Integer(numbers::to_signed(*number)),
             Value::Table(_) if depth == LUA_RESULT_DEPTH_MAX => {
-                Reply::Error(self.copy(b"ERR reached lua stack limit")?)
+                RespValue::Error(self.copy(b"ERR reached lua stack limit")?)
             }
             Value::Table(table) => match self.tagged_scalar(table)? {
                 Some(reply) => reply,
                 None => self.aggregate(table, depth + 1)?,
             },
-            _ => Reply::Null,
+            _ => RespValue::Null,
         })
     }
 
-    fn tagged_scalar(&mut self, table: &Table) -> Result<Option<Reply>> {
+    fn tagged_scalar(&mut self, table: &Table) -> Result<Option<RespValue>> {
         meter::charge(self.lua, TAGS * cost::VALUE)?;
         meter::count_lookup(self.lua, table.clone(), TAGS)?;
         if let Value::String(text) = table.raw_get("err")? {
             let text = text.as_bytes();
             meter::charge(self.lua, cost::scan(text.len()))?;
             let text = trim_line_ends(until_zero(self.lua, &text)?);
-            return Ok(Some(Reply::Error(self.line(text)?)));
+            return Ok(Some(RespValue::Error(self.line(text)?)));
         }
         if let Value::String(text) = table.raw_get("ok")? {
-            return Ok(Some(Reply::Status(self.line(until_zero(self.lua, &text.as_bytes())?)?)));
+            return Ok(Some(RespValue::Status(
+                self.line(until_zero(self.lua, &text.as_bytes())?)?,
+            )));
         }
         if let Some(double) = as_number(&table.raw_get("double")?) {
-            return Ok(Some(Reply::Double(if double.is_nan() { f64::NAN } else { double })));
+            return Ok(Some(RespValue::Double(if double.is_nan() { f64::NAN } else { double })));
         }
         if let Value::String(digits) = table.raw_get("big_number")? {
-            return Ok(Some(Reply::BigNumber(self.line(&digits.as_bytes())?)));
+            return Ok(Some(RespValue::BigNumber(self.line(&digits.as_bytes())?)));
         }
         if let Value::Table(verbatim) = table.raw_get("verbatim_string")?
             && let Value::String(name) = verbatim.raw_get("format")?
@@ -73,32 +75,32 @@ impl Converter<'_> {
             let name = name.as_bytes();
             let name = name.iter().take_while(|&&byte| byte != 0);
             format.iter_mut().zip(name).for_each(|(slot, &byte)| *slot = byte);
-            return Ok(Some(Reply::Verbatim { format, text: self.copy(&text.as_bytes())? }));
+            return Ok(Some(RespValue::Verbatim { format, text: self.copy(&text.as_bytes())? }));
         }
         Ok(None)
     }
 
-    fn aggregate(&mut self, table: &Table, depth: usize) -> Result<Reply> {
+    fn aggregate(&mut self, table: &Table, depth: usize) -> Result<RespValue> {
         if let Value::Table(map) = table.raw_get("map")? {
             let mut pairs = Vec::new();
             for entry in cost::entries(self.lua, &map)? {
                 let (key, value) = entry?;
                 pairs.push((self.value(&key, depth)?, self.value(&value, depth)?));
             }
-            return Ok(Reply::Map(pairs));
+            return Ok(RespValue::Map(pairs));
         }
         let mut elements = Vec::new();
         if let Value::Table(set) = table.raw_get("set")? {
             for entry in cost::entries(self.lua, &set)? {
                 elements.push(self.value(&entry?.0, depth)?);
             }
-            return Ok(Reply::Set(elements));
+            return Ok(RespValue::Set(elements));
         }
         for element in table.sequence_values() {
             elements.push(self.value(&element?, depth)?);
         }
         meter::count_lookup(self.lua, table.clone(), elements.len() as u64)?;
-        Ok(Reply::Array(elements))
+        Ok(RespValue::Array(elements))
     }
 
     fn grow(&mut self, bytes: usize) -> Result<()> {

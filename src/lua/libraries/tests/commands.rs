@@ -1,15 +1,15 @@
 //! What passes between a script and the server.
 
 use super::{Recorder, result, shown};
-use crate::lua::{Limit, Reply, Resp};
+use crate::lua::{Limit, Resp, RespValue};
 
-fn bulk(text: &str) -> Reply {
-    Reply::Bulk(text.into())
+fn bulk(text: &str) -> RespValue {
+    RespValue::Bulk(text.into())
 }
 
 #[test]
 fn numbers_reach_a_command_without_loss() {
-    let mut host = Recorder::answering(Reply::Null);
+    let mut host = Recorder::answering(RespValue::Null);
     host.run(
         "redis.call('x', 7421703487488001, 1e15, 10/2, 2^62, 1e30, 0.1, -1/3, 1e-7, -1/0, 0/0)",
     );
@@ -33,16 +33,16 @@ fn a_command_takes_as_many_arguments_as_unpack_returns() {
 #[test]
 fn every_type_of_reply_returns_from_a_script_as_it_went_in() {
     let replies = [
-        Reply::Null,
-        Reply::Integer(-7),
-        Reply::Status(b"OK".into()),
-        Reply::Error(b"WRONGTYPE no".into()),
-        Reply::Array(vec![bulk("a\0b"), Reply::Array(Vec::new())]),
-        Reply::Set(vec![bulk("member")]),
-        Reply::Map(vec![(bulk("field"), Reply::Double(1.5))]),
-        Reply::Boolean(false),
-        Reply::BigNumber(b"123".into()),
-        Reply::Verbatim { format: *b"txt", text: b"text".into() },
+        RespValue::Null,
+        RespValue::Integer(-7),
+        RespValue::Status(b"OK".into()),
+        RespValue::Error(b"WRONGTYPE no".into()),
+        RespValue::Array(vec![bulk("a\0b"), RespValue::Array(Vec::new())]),
+        RespValue::Set(vec![bulk("member")]),
+        RespValue::Map(vec![(bulk("field"), RespValue::Double(1.5))]),
+        RespValue::Boolean(false),
+        RespValue::BigNumber(b"123".into()),
+        RespValue::Verbatim { format: *b"txt", text: b"text".into() },
     ];
     for reply in replies {
         let mut host = Recorder::answering(reply.clone());
@@ -60,7 +60,7 @@ fn a_null_is_false_in_resp2_and_nil_in_resp3() {
 
 #[test]
 fn call_raises_an_error_that_pcall_returns() {
-    let mut host = Recorder::answering(Reply::Error(b"WRONGTYPE no".into()));
+    let mut host = Recorder::answering(RespValue::Error(b"WRONGTYPE no".into()));
     assert_eq!(shown(&host.run("redis.call('x') return 1")), "-WRONGTYPE no");
     let script = "return {redis.pcall('x').err, select(2, pcall(redis.call, 'x'))}";
     assert_eq!(shown(&host.run(script)), "['WRONGTYPE no', 'WRONGTYPE no']");
@@ -68,13 +68,13 @@ fn call_raises_an_error_that_pcall_returns() {
 
 #[test]
 fn the_limit_of_the_server_cannot_be_caught() {
-    let mut host = Recorder { reply: Err(Limit::Host), ..Recorder::answering(Reply::Null) };
+    let mut host = Recorder { reply: Err(Limit::Host), ..Recorder::answering(RespValue::Null) };
     assert_eq!(host.run_within(u64::MAX, "pcall(redis.pcall, 'x') return 1"), Err(Limit::Host));
 }
 
 #[test]
 fn log_lines_and_questions_about_rights_reach_the_server() {
-    let mut host = Recorder::answering(Reply::Null);
+    let mut host = Recorder::answering(RespValue::Null);
     let script = "redis.log(redis.LOG_NOTICE, 'a', 1.5, {})
         return {redis.acl_check_cmd('get', 'k'), redis.acl_check_cmd('set', 'k', 1),
           select(2, pcall(redis.acl_check_cmd, 'unknown'))}";

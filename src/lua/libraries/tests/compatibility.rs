@@ -1,7 +1,7 @@
 //! Comparisons with Redis and with the functions that Lua has in C.
 
 use super::{Recorder, escaped, result};
-use crate::lua::Reply;
+use crate::lua::RespValue;
 
 #[test]
 fn results_and_errors_are_those_recorded_from_redis() {
@@ -23,8 +23,8 @@ fn string_and_table_functions_agree_with_those_of_lua_on_random_arguments() {
     let lua = mlua::Lua::new();
     let expected = lua.load(script).set_name("@user_script").call::<Vec<mlua::BString>>(());
     let expected = expected.expect("the script runs in plain Lua");
-    let found = Recorder::answering(Reply::Null).run(script);
-    let Reply::Array(found) = found else { panic!("{}", super::shown(&found)) };
+    let found = Recorder::answering(RespValue::Null).run(script);
+    let RespValue::Array(found) = found else { panic!("{}", super::shown(&found)) };
     assert_eq!(found.len(), expected.len());
     for (found, expected) in found.iter().zip(expected) {
         assert_eq!(super::shown(found), format!("'{}'", escaped(&expected)));

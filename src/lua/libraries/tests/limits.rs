@@ -2,7 +2,7 @@
 
 use super::{Recorder, result};
 use crate::limits::LUA_RESULT_DEPTH_MAX;
-use crate::lua::{Limit, Reply};
+use crate::lua::{Limit, RespValue};
 
 /// Enough for `PRELUDE`, and for the instructions of each script below.
 const STEPS: u64 = 150_000;
@@ -12,13 +12,13 @@ const PRELUDE: &str = "
     for _ = 1, 14 do shared = {shared, shared} end
     local function often(call) for _ = 1, 200 do call() end end ";
 
-fn run(script: &str) -> Result<Reply, Limit> {
-    Recorder::answering(Reply::Null).run_within(STEPS, &format!("{PRELUDE}{script}"))
+fn run(script: &str) -> Result<RespValue, Limit> {
+    Recorder::answering(RespValue::Null).run_within(STEPS, &format!("{PRELUDE}{script}"))
 }
 
 #[test]
 fn work_within_a_library_function_is_charged() {
-    assert_eq!(run("often(function() return long:sub(1, 2) end)"), Ok(Reply::Null));
+    assert_eq!(run("often(function() return long:sub(1, 2) end)"), Ok(RespValue::Null));
     let scripts = [
         "string.find(('a'):rep(16), ('a*'):rep(7) .. 'b')",
         "string.match(long:sub(1, 1000), '.-b')",
@@ -55,8 +55,8 @@ fn work_within_a_library_function_is_charged() {
 #[test]
 fn a_huge_string_is_refused_before_it_is_allocated() {
     assert_eq!(run("return long:rep(2^31 - 1)"), Err(Limit::Memory));
-    assert_eq!(run("return struct.size('c2147483647')"), Ok(Reply::Integer(i32::MAX.into())));
-    assert_eq!(run("return (''):rep(2^31 - 1)"), Ok(Reply::Bulk(Vec::new())));
+    assert_eq!(run("return struct.size('c2147483647')"), Ok(RespValue::Integer(i32::MAX.into())));
+    assert_eq!(run("return (''):rep(2^31 - 1)"), Ok(RespValue::Bulk(Vec::new())));
 }
 
 #[test]

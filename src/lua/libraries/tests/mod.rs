@@ -4,33 +4,33 @@ mod commands;
 mod compatibility;
 mod limits;
 
-use crate::lua::{self, Host, Invocation, Limit, Reply, Resp};
+use crate::lua::{self, Host, Invocation, Limit, Resp, RespValue};
 
 /// Records what a script asks for, and answers every command with `reply`.
 struct Recorder {
-    reply: Result<Reply, Limit>,
+    reply: Result<RespValue, Limit>,
     commands: Vec<(Vec<String>, Resp)>,
     lines: Vec<(u8, String)>,
 }
 
 impl Recorder {
-    fn answering(reply: Reply) -> Self {
+    fn answering(reply: RespValue) -> Self {
         Recorder { reply: Ok(reply), commands: Vec::new(), lines: Vec::new() }
     }
 
-    fn run_within(&mut self, mut steps: u64, text: &str) -> Result<Reply, Limit> {
+    fn run_within(&mut self, mut steps: u64, text: &str) -> Result<RespValue, Limit> {
         let digest = &sha1_smol::Sha1::from(text).digest().bytes();
         let text = text.as_bytes();
         lua::run(&Invocation { digest, text, keys: &[], arguments: &[], seed: 0 }, &mut steps, self)
     }
 
-    fn run(&mut self, text: &str) -> Reply {
+    fn run(&mut self, text: &str) -> RespValue {
         self.run_within(u64::MAX, text).unwrap_or_else(|limit| panic!("{text}: {limit:?}"))
     }
 }
 
 impl Host for Recorder {
-    fn call(&mut self, words: &[&[u8]], resp: Resp) -> Result<Reply, Limit> {
+    fn call(&mut self, words: &[&[u8]], resp: Resp) -> Result<RespValue, Limit> {
         self.commands.push((words.iter().map(|word| escaped(word)).collect(), resp));
         self.reply.clone()
     }
@@ -59,21 +59,23 @@ fn escaped(bytes: &[u8]) -> String {
     bytes.iter().map(escape).collect()
 }
 
-fn shown(reply: &Reply) -> String {
+fn shown(reply: &RespValue) -> String {
     match reply {
-        Reply::Null => "nil".into(),
-        Reply::Integer(integer) => integer.to_string(),
-        Reply::Bulk(bytes) => format!("'{}'", escaped(bytes)),
-        Reply::Status(text) => format!("+{}", escaped(text)),
-        Reply::Error(text) => {
+        RespValue::Null => "nil".into(),
+        RespValue::Integer(integer) => integer.to_string(),
+        RespValue::Bulk(bytes) => format!("'{}'", escaped(bytes)),
+        RespValue::Status(text) => format!("+{}", escaped(text)),
+        RespValue::Error(text) => {
             format!("-{}", escaped(text).split(" script: ").next().unwrap_or_default())
         }
-        Reply::Array(all) => format!("[{}]", all.iter().map(shown).collect::<Vec<_>>().join(", ")),
+        RespValue::Array(all) => {
+            format!("[{}]", all.iter().map(shown).collect::<Vec<_>>().join(", "))
+        }
         other => format!("{other:?}"),
     }
 }
 
 /// The result of a script that needs no server.
 fn result(text: &str) -> String {
-    shown(&Recorder::answering(Reply::Null).run(text))
+    shown(&Recorder::answering(RespValue::Null).run(text))
 }

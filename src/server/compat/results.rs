@@ -1,0 +1,175 @@
+//! The released functions that execute tasks, and their results.
+
+use std::collections::VecDeque;
+
+use crate::gateway::{Answered, ClientId, Slot};
+use crate::kv::command::{Change, Event, Outcome, RequestId};
+use crate::kv::dedup::Sessions;
+use crate::kv::reply::Reply;
+use crate::kv::{ReadClock, StateMachine};
+use crate::raft::types::Timestamp;
+use crate::server::apply::run_tasks;
+use crate::server::divergence::StateHash;
+use crate::server::{ApplyLimits, Server, SnapshotHandoff, StoreStats, Task, executed};
+
+/// The results of executing tasks.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Executed {
+    /// The results for the gateway, in order.
+    pub finished: Vec<Finished>,
+    /// The log index of the snapshot that replaced the state, if one did. The changes up to that
+    /// index are unknown.
+    pub restored_at: Option<u64>,
+    /// The changes to the strings of database 0, in order. After a restore, only those since the
+    /// snapshot.
+    pub changes: Vec<Change>,
+    /// The statistics of the store after the tasks.
+    pub store: StoreStats,
+    /// The latest state hash to compare with peers, if these tasks produced one.
+    pub hash: Option<StateHash>,
+}
+
+/// The result of a task.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Finished {
+    /// The state was replaced by a snapshot's, which includes entries that were never applied here.
+    Restored {
+        /// The requests that the snapshot covers.
+        sessions: Sessions,
+    },
+    /// A command was applied.
+    Applied {
+        /// Its request ID.
+        request: RequestId,
+        /// Its outcome, or `None` if it was ignored as a duplicate.
+        outcome: Option<Outcome>,
+    },
+    /// A query was executed.
+    Answered {
+        /// The client to reply to.
+        client: ClientId,
+        /// The request's position in the client's pipeline.
+        slot: Slot,
+        /// The query's result.
+        outcome: Outcome,
+    },
+}
+
+/// Runs all tasks in order. `now` is the server's [`read_time`](Server::read_time), which
+/// only queries depend on. Unlike in [`execute_at`], they never wait for a correction of the time
+/// of day.
+pub fn execute(
+    machine: &mut StateMachine,
+    tasks: Vec<Task>,
+    now: Timestamp,
+    handoff: &mut impl SnapshotHandoff,
+) -> Executed {
+    execute_at(machine, tasks, ReadClock { now_ms: now.0, correction_index: 0 }, handoff)
+}
+
+/// Like [`execute`], with the server's [`read_clock`](Server::read_clock).
+pub fn execute_at(
+    machine: &mut StateMachine,
+    tasks: Vec<Task>,
+    clock: ReadClock,
+    handoff: &mut impl SnapshotHandoff,
+) -> Executed {
+    let limits = ApplyLimits {
+        outcomes_max: usize::MAX,
+        readers_max: usize::MAX,
+        outcome_bytes_max: usize::MAX,
+        ..ApplyLimits::default()
+    };
+    execute_bounded_at(machine, &mut VecDeque::from(tasks), clock, limits, handoff)
+}
+
+/// Runs tasks in order until a limit is reached, but at least one, and leaves the rest in `tasks`.
+///
+/// A query of a few bytes can have a result of megabytes, so limiting the queries alone would not
+/// limit memory.
+pub fn execute_bounded(
+    machine: &mut StateMachine,
+    tasks: &mut VecDeque<Task>,
+    now: Timestamp,
+    limits: ApplyLimits,
+    handoff: &mut impl SnapshotHandoff,
+) -> Executed {
+    let clock = ReadClock { now_ms: now.0, correction_index: 0 };
+    execute_bounded_at(machine, tasks, clock, limits, handoff)
+}
+
+/// Like [`execute_bounded`], with the server's [`read_clock`](Server::read_clock).
+pub fn execute_bounded_at(
+    machine: &mut StateMachine,
+    tasks: &mut VecDeque<Task>,
+    clock: ReadClock,
+    limits: ApplyLimits,
+    handoff: &mut impl SnapshotHandoff,
+) -> Executed {
+    let (mut executed, events) = execute_with_events(machine, tasks, clock, limits, handoff);
+    executed.changes.extend(events.into_iter().filter_map(Event::into_change));
+    executed
+}
+
+/// Like [`execute_bounded_at`], but returns the events of all types and databases, for FEED, in
+/// place of [`Executed::changes`].
+pub fn execute_with_events(
+    machine: &mut StateMachine,
+    tasks: &mut VecDeque<Task>,
+    clock: ReadClock,
+    limits: ApplyLimits,
+    handoff: &mut impl SnapshotHandoff,
+) -> (Executed, Vec<Event>) {
+    let (executed, events) = run_tasks(machine, tasks, clock, limits, handoff);
+    let executed::Executed { finished, restored_at, store, hash } = executed;
+    let finished = finished.into_iter().map(Finished::from).collect();
+    (Executed { finished, restored_at, changes: Vec::new(), store, hash }, events)
+}
+
+impl From<executed::Finished> for Finished {
+    fn from(finished: executed::Finished) -> Finished {
+        match finished {
+            executed::Finished::Restored { sessions } => Finished::Restored { sessions },
+            executed::Finished::Applied { request, reply } => {
+                Finished::Applied { request, outcome: reply.map(Outcome::from) }
+            }
+            executed::Finished::Answered { client, slot, result } => {
+                Finished::Answered { client, slot, outcome: result.into() }
+            }
+        }
+    }
+}
+
+impl From<Finished> for executed::Finished {
+    fn from(finished: Finished) -> executed::Finished {
+        match finished {
+            Finished::Restored { sessions } => executed::Finished::Restored { sessions },
+            Finished::Applied { request, outcome } => {
+                executed::Finished::Applied { request, reply: outcome.map(Reply::from) }
+            }
+            Finished::Answered { client, slot, outcome } => {
+                executed::Finished::Answered { client, slot, result: outcome.into() }
+            }
+        }
+    }
+}
+
+#[doc(hidden)]
+impl Server {
+    /// Reports the results of tasks from `take_tasks`, in order. The arguments are the fields of
+    /// [`Executed`].
+    pub fn finished(
+        &mut self,
+        finished: Vec<Finished>,
+        store: StoreStats,
+        hash: Option<StateHash>,
+    ) {
+        let finished = finished.into_iter().map(Into::into).collect();
+        self.report_executed(executed::Executed { finished, restored_at: None, store, hash });
+    }
+
+    /// Answers for clients, in order of completion. A client's answers need not be in slot order.
+    pub fn take_answers(&mut self) -> Vec<Answered> {
+        self.drain_answers().into_iter().map(Answered::from).collect()
+    }
+}
