@@ -137,6 +137,8 @@ pub mod transport;
 #[doc(hidden)]
 pub mod bench;
 #[doc(hidden)]
+pub mod cli;
+#[doc(hidden)]
 pub mod connector;
 #[doc(hidden)]
 pub mod dashboard;

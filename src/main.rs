@@ -1,7 +1,5 @@
 //! The `raft-server` binary. The subcommands are in `cli`.
 
-mod cli;
-
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
@@ -9,5 +7,5 @@ fn main() -> ExitCode {
     // and nothing else.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
-    cli::run()
+    raft_server::cli::run()
 }

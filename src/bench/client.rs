@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use mio::net::TcpStream;
 
 use super::stats::Stats;
-use super::wire::{ErrorClass, Protocol, Reply};
+use super::wire::{BorrowedReply, ErrorClass, Protocol};
 use super::workload::{Outcome, Request, Workload};
 use crate::connector::{Rejection, Stream};
 
@@ -166,7 +166,7 @@ impl Client {
                 }
             };
             used += length;
-            if let Reply::Error(error) = reply
+            if let BorrowedReply::Error(error) = reply
                 && let Some(denial) = Rejection::in_reply(error)
             {
                 return Err(Closed::Denied(denial.to_string()));
@@ -254,12 +254,12 @@ fn failure_kind(outcome: Outcome) -> Option<&'static str> {
     }
 }
 
-fn excerpt(reply: Reply<'_>) -> String {
+fn excerpt(reply: BorrowedReply<'_>) -> String {
     let (sign, text) = match reply {
-        Reply::Text(text) => ("+", text),
-        Reply::Error(text) => ("-", text),
-        Reply::Integer(digits) => (":", digits),
-        Reply::Nil => ("_", &b""[..]),
+        BorrowedReply::Text(text) => ("+", text),
+        BorrowedReply::Error(text) => ("-", text),
+        BorrowedReply::Integer(digits) => (":", digits),
+        BorrowedReply::Nil => ("_", &b""[..]),
     };
     let shown = &text[..text.len().min(100)];
     format!("{sign}{}", String::from_utf8_lossy(shown))

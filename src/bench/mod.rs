@@ -6,13 +6,13 @@
 //! same machine often runs the servers, and a thread per client would compete with them for CPU.
 //! For more load, run two processes. Latency runs from creating a request to reading its reply.
 //!
-//! With [`ExtraOptions::rate`] the loop is *open*: requests are due at fixed times, whatever the
+//! With a `rate` the loop is *open*: requests are due at fixed times, whatever the
 //! servers do. One that finds no free client waits, and its latency runs from when it was due. So a
 //! stall shows in the latency of every request that it has held up (no *coordinated omission*).
 //!
 //! - **Failures are counted, not fatal.** A client that loses its connection tries the next server.
 //!   Every request is counted exactly once: done, refused, unknown, invalid or lost. With
-//!   [`Options::outage`], the report also lists the periods in which no write succeeded.
+//!   `outage`, the report also lists the periods in which no write succeeded.
 //! - **Replies are validated.** Every value can be recomputed from its header, so a value that no
 //!   client wrote is detected. Staleness is not; the simulator and the tests check that.
 //! - **It shares no protocol code with the server.** It uses only its [`Commands`], AUTH and, to
@@ -42,7 +42,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 pub use compat::*;
 pub use driver::Progress;
 pub use error::{BenchError, RunError};
-pub use options::{Commands, ExtraOptions, FILL_PIPELINE_MIN, Options, To, Until};
+pub(crate) use options::BenchOptions;
+pub use options::{Commands, FILL_PIPELINE_MIN, To, Until};
 pub use report::Report;
 pub use servers::ADDRESSES_MAX;
 pub use wire::Protocol;
@@ -57,31 +58,8 @@ const DESCRIPTORS_RESERVED: usize = 16;
 
 /// Runs the benchmark, calling `on_progress` once a second. Setting `stop` ends the run early, with
 /// a report of what was measured so far.
-pub fn run(
-    options: &Options,
-    stop: &AtomicBool,
-    on_progress: &mut dyn FnMut(&Progress),
-) -> Result<Report, BenchError> {
-    run_with(options, &Connector::default(), stop, on_progress).map_err(|error| match error {
-        RunError::Denied(trouble) => BenchError::NothingDone { trouble },
-        RunError::Other(error) => error,
-    })
-}
-
-/// Like [`run`], with the TLS settings and the login of `connector`.
-pub fn run_with(
-    options: &Options,
-    connector: &Connector,
-    stop: &AtomicBool,
-    on_progress: &mut dyn FnMut(&Progress),
-) -> Result<Report, RunError> {
-    run_with_extra(options, ExtraOptions::default(), connector, stop, on_progress)
-}
-
-/// Like [`run_with`], with a rate or other commands.
-pub fn run_with_extra(
-    options: &Options,
-    extra: ExtraOptions,
+pub(crate) fn measure(
+    options: &BenchOptions,
     connector: &Connector,
     stop: &AtomicBool,
     on_progress: &mut dyn FnMut(&Progress),
@@ -98,10 +76,10 @@ pub fn run_with_extra(
     };
     servers.with_leader_tracking(|| {
         if options.fill {
-            run_phase(Phase::fill(options, extra))?;
+            run_phase(Phase::fill(options))?;
         }
-        let stats = run_phase(Phase::measure(options, extra))?;
-        Ok(Report::new(options, extra, &stats, stop.load(Ordering::Relaxed)))
+        let stats = run_phase(Phase::measure(options))?;
+        Ok(Report::new(options, &stats, stop.load(Ordering::Relaxed)))
     })
 }
 

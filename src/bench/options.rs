@@ -12,7 +12,7 @@ pub const FILL_PIPELINE_MIN: usize = 16;
 
 /// The workload and the servers it is sent to.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct BenchOptions {
     /// The servers' client addresses, each as host:port.
     pub addresses: Vec<String>,
     /// Number of connections.
@@ -41,12 +41,6 @@ pub struct Options {
     pub outage: bool,
     /// Minimum length of a reported period. The longest one is always reported.
     pub gap: Duration,
-}
-
-/// More parameters. Programs construct [`Options`] by naming its fields, so it gets no new ones.
-#[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
-pub struct ExtraOptions {
     /// Requests per second of an open loop. Without it, the loop is closed.
     pub rate: Option<NonZeroU64>,
     /// The commands that are sent.

@@ -38,7 +38,7 @@ use hdrhistogram::Histogram;
 use serde::Serialize;
 
 use super::gaps::Gap;
-use super::options::{Commands, ExtraOptions, Options, To};
+use super::options::{BenchOptions, Commands, To};
 use super::stats::Stats;
 use super::wire::Protocol;
 
@@ -115,14 +115,10 @@ struct Outage {
 }
 
 impl Report {
-    pub(super) fn new(
-        options: &Options,
-        extra: ExtraOptions,
-        stats: &Stats,
-        interrupted: bool,
-    ) -> Report {
-        let Options { protocol, to, clients, pipeline, reads_percent, keys, value_bytes, .. } =
-            *options;
+    pub(super) fn new(options: &BenchOptions, stats: &Stats, interrupted: bool) -> Report {
+        let BenchOptions {
+            protocol, to, clients, pipeline, reads_percent, keys, value_bytes, ..
+        } = *options;
         let mut all = stats.writes.clone();
         all.add(&stats.reads).expect("both histograms have the same bounds");
         let seconds = stats.elapsed.as_secs_f64();
@@ -135,8 +131,8 @@ impl Report {
             clients,
             pipeline,
             reads_percent,
-            workload: extra.commands,
-            rate: extra.rate,
+            workload: options.commands,
+            rate: options.rate,
             keys,
             value_bytes,
             machine: machine(),
@@ -176,7 +172,7 @@ impl Report {
 }
 
 impl Outage {
-    fn of(options: &Options, stats: &Stats) -> Outage {
+    fn of(options: &BenchOptions, stats: &Stats) -> Outage {
         let report = |gap: &Gap| {
             let since_epoch = (stats.started_wall + gap.start).duration_since(UNIX_EPOCH);
             GapReport {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use crate::connector::resp::{self, NotAReply, Received};
 use crate::connector::{Connector, Rejection, Stream};
 
 /// A server that takes longer than this is not considered the leader.
@@ -73,19 +74,17 @@ impl Server {
 /// Returns the N lines of the reply `*N`. Of any other reply, returns the first line, for the error
 /// message.
 fn read_lines(mut reply: impl BufRead) -> io::Result<Vec<String>> {
-    let mut line = || {
-        let mut bytes = Vec::new();
-        reply.read_until(b'\n', &mut bytes)?;
-        let text = String::from_utf8_lossy(&bytes).trim_end().to_owned();
-        io::Result::Ok((!bytes.is_empty()).then_some(text))
+    let reply = match resp::read(&mut reply) {
+        Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(Vec::new()),
+        Err(error) => NotAReply::of(&error).map(|NotAReply(line)| line.clone()).ok_or(error)?,
+        Ok(Received::Error(error)) => match Rejection::in_reply(error.as_bytes()) {
+            Some(denial) => return Err(denial.into()),
+            None => format!("-{error}"),
+        },
+        Ok(reply) => {
+            let line = |text: Vec<u8>| format!("+{}", String::from_utf8_lossy(&text));
+            return Ok(reply.into_strings().into_iter().map(line).collect());
+        }
     };
-    let Some(first) = line()? else { return Ok(Vec::new()) };
-    if let Some(denial) = first.strip_prefix('-').and_then(|it| Rejection::in_reply(it.as_bytes()))
-    {
-        return Err(denial.into());
-    }
-    let Some(count) = first.strip_prefix('*').and_then(|count| count.parse::<usize>().ok()) else {
-        return Ok(vec![first.chars().take(EXCERPT_CHARS_MAX).collect()]);
-    };
-    (0..count).map_while(|_| line().transpose()).collect()
+    Ok(vec![reply.chars().take(EXCERPT_CHARS_MAX).collect()])
 }

@@ -1,4 +1,6 @@
 //! Encodes requests and parses their replies, in RESP or the line protocol.
+//!
+//! Unlike `connector::resp`, this neither blocks nor allocates: one thread drives every connection.
 
 use serde::Serialize;
 
@@ -13,7 +15,7 @@ pub enum Protocol {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reply<'a> {
+pub enum BorrowedReply<'a> {
     /// `+OK`, or a value.
     Text(&'a [u8]),
     /// The digits of a number.
@@ -127,17 +129,17 @@ impl Protocol {
 
     /// Parses the first reply in `bytes`. Returns its length and the reply, or `None` if it is
     /// incomplete.
-    pub fn reply(self, bytes: &[u8]) -> Result<Option<(usize, Reply<'_>)>, Malformed> {
+    pub fn reply(self, bytes: &[u8]) -> Result<Option<(usize, BorrowedReply<'_>)>, Malformed> {
         let Some(&sign) = bytes.first() else { return Ok(None) };
         let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else { return Ok(None) };
         let line = &bytes[1..end.max(1)];
         let line = line.strip_suffix(b"\r").unwrap_or(line);
         let reply = match sign {
-            b'+' => Reply::Text(line),
-            b'-' => Reply::Error(line),
-            b':' => Reply::Integer(line),
-            b'_' if line.is_empty() => Reply::Nil,
-            b'$' if self == Protocol::Resp && line == b"-1" => Reply::Nil,
+            b'+' => BorrowedReply::Text(line),
+            b'-' => BorrowedReply::Error(line),
+            b':' => BorrowedReply::Integer(line),
+            b'_' if line.is_empty() => BorrowedReply::Nil,
+            b'$' if self == Protocol::Resp && line == b"-1" => BorrowedReply::Nil,
             b'$' if self == Protocol::Resp => return bulk(bytes, line, end + 1),
             _ => return Err(Malformed),
         };
@@ -150,13 +152,13 @@ fn bulk<'a>(
     bytes: &'a [u8],
     length: &[u8],
     start: usize,
-) -> Result<Option<(usize, Reply<'a>)>, Malformed> {
+) -> Result<Option<(usize, BorrowedReply<'a>)>, Malformed> {
     let length = std::str::from_utf8(length).map_err(|_| Malformed)?;
     let length: u32 = length.parse().map_err(|_| Malformed)?;
     let end = start + length as usize;
     match bytes.get(end..end + 2) {
         None => Ok(None),
-        Some(b"\r\n") => Ok(Some((end + 2, Reply::Text(&bytes[start..end])))),
+        Some(b"\r\n") => Ok(Some((end + 2, BorrowedReply::Text(&bytes[start..end])))),
         Some(_) => Err(Malformed),
     }
 }
@@ -178,14 +180,14 @@ mod tests {
 
     #[test]
     fn a_reply_is_parsed_only_when_complete() {
-        let cases: [(Protocol, &[u8], Reply); 7] = [
-            (Protocol::Resp, b"+OK\r\n", Reply::Text(b"OK")),
-            (Protocol::Resp, b"$5\r\na\r\nbc\r\n", Reply::Text(b"a\r\nbc")),
-            (Protocol::Resp, b"$0\r\n\r\n", Reply::Text(b"")),
-            (Protocol::Resp, b"$-1\r\n", Reply::Nil),
-            (Protocol::Resp, b"_\r\n", Reply::Nil),
-            (Protocol::Line, b"-NOLEADER since 3 s\n", Reply::Error(b"NOLEADER since 3 s")),
-            (Protocol::Line, b"_\n", Reply::Nil),
+        let cases: [(Protocol, &[u8], BorrowedReply); 7] = [
+            (Protocol::Resp, b"+OK\r\n", BorrowedReply::Text(b"OK")),
+            (Protocol::Resp, b"$5\r\na\r\nbc\r\n", BorrowedReply::Text(b"a\r\nbc")),
+            (Protocol::Resp, b"$0\r\n\r\n", BorrowedReply::Text(b"")),
+            (Protocol::Resp, b"$-1\r\n", BorrowedReply::Nil),
+            (Protocol::Resp, b"_\r\n", BorrowedReply::Nil),
+            (Protocol::Line, b"-NOLEADER since 3 s\n", BorrowedReply::Error(b"NOLEADER since 3 s")),
+            (Protocol::Line, b"_\n", BorrowedReply::Nil),
         ];
         for (protocol, bytes, reply) in cases {
             for length in 0..bytes.len() {

@@ -7,7 +7,7 @@
 use std::time::Instant;
 
 use super::options::Commands;
-use super::wire::{ErrorClass, Protocol, Reply, push_decimal};
+use super::wire::{BorrowedReply, ErrorClass, Protocol, push_decimal};
 
 /// Number of filler offsets at which a value may start.
 const FILLER_OFFSETS: usize = 1 << 16;
@@ -162,19 +162,21 @@ impl Workload {
         self.protocol.end_set(output);
     }
 
-    pub fn classify(&self, request: &Request, reply: Reply<'_>) -> Outcome {
+    pub fn classify(&self, request: &Request, reply: BorrowedReply<'_>) -> Outcome {
         let returns_value = request.is_read || request.is_pop;
         let returns_count = matches!(self.commands, Commands::Queue | Commands::Hash);
         match reply {
-            Reply::Error(text) => Outcome::Failed(ErrorClass::of(text)),
-            Reply::Text(value) if returns_value && self.is_valid_value(request.key, value) => {
+            BorrowedReply::Error(text) => Outcome::Failed(ErrorClass::of(text)),
+            BorrowedReply::Text(value)
+                if returns_value && self.is_valid_value(request.key, value) =>
+            {
                 Outcome::Done
             }
-            Reply::Nil if request.is_read => Outcome::Absent,
+            BorrowedReply::Nil if request.is_read => Outcome::Absent,
             // It has overtaken its push, which was sent on another connection.
-            Reply::Nil if request.is_pop => Outcome::Done,
-            Reply::Text(b"OK") if !returns_value && !returns_count => Outcome::Done,
-            Reply::Integer(_) if !returns_value && returns_count => Outcome::Done,
+            BorrowedReply::Nil if request.is_pop => Outcome::Done,
+            BorrowedReply::Text(b"OK") if !returns_value && !returns_count => Outcome::Done,
+            BorrowedReply::Integer(_) if !returns_value && returns_count => Outcome::Done,
             _ => Outcome::InvalidReply,
         }
     }
@@ -246,7 +248,8 @@ mod tests {
             let mut value = Vec::new();
             workload.push_value(123, 0xA3F0, &mut value);
             assert_eq!(value.len(), value_bytes);
-            let classify = |value: &[u8]| workload.classify(&read_of(123), Reply::Text(value));
+            let classify =
+                |value: &[u8]| workload.classify(&read_of(123), BorrowedReply::Text(value));
             assert_eq!(classify(&value), Outcome::Done, "{value_bytes}");
             assert_eq!(
                 classify(&value[1..]),
@@ -254,7 +257,7 @@ mod tests {
                 "a byte is lost: {value_bytes}"
             );
             assert_eq!(
-                workload.classify(&read_of(923), Reply::Text(&value)),
+                workload.classify(&read_of(923), BorrowedReply::Text(&value)),
                 Outcome::InvalidReply
             );
             let last = value.len() - 1;
@@ -270,12 +273,18 @@ mod tests {
     #[test]
     fn replies_of_the_wrong_type_are_invalid() {
         let workload = Workload::new(Protocol::Line, 10, 5, 50);
-        assert_eq!(workload.classify(&write_of(1), Reply::Text(b"OK")), Outcome::Done);
-        assert_eq!(workload.classify(&write_of(1), Reply::Text(b"1:a3f")), Outcome::InvalidReply);
-        assert_eq!(workload.classify(&write_of(1), Reply::Nil), Outcome::InvalidReply);
-        assert_eq!(workload.classify(&read_of(1), Reply::Nil), Outcome::Absent);
-        assert_eq!(workload.classify(&read_of(1), Reply::Text(b"OK")), Outcome::InvalidReply);
-        let unknown = Reply::Error(b"UNKNOWN deadline");
+        assert_eq!(workload.classify(&write_of(1), BorrowedReply::Text(b"OK")), Outcome::Done);
+        assert_eq!(
+            workload.classify(&write_of(1), BorrowedReply::Text(b"1:a3f")),
+            Outcome::InvalidReply
+        );
+        assert_eq!(workload.classify(&write_of(1), BorrowedReply::Nil), Outcome::InvalidReply);
+        assert_eq!(workload.classify(&read_of(1), BorrowedReply::Nil), Outcome::Absent);
+        assert_eq!(
+            workload.classify(&read_of(1), BorrowedReply::Text(b"OK")),
+            Outcome::InvalidReply
+        );
+        let unknown = BorrowedReply::Error(b"UNKNOWN deadline");
         assert_eq!(workload.classify(&write_of(1), unknown), Outcome::Failed(ErrorClass::Unknown));
     }
 

@@ -6,12 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use crate::bench::{self, BenchOptions, Commands, Progress, Protocol, RunError, To, Until};
+use crate::config::parse_duration;
 use clap::builder::RangedU64ValueParser;
 use clap::{Args, ValueEnum};
-use raft_server::bench::{
-    self, Commands, ExtraOptions, Options, Progress, Protocol, RunError, To, Until,
-};
-use raft_server::config::parse_duration;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 
@@ -182,17 +180,11 @@ pub fn run(arguments: &BenchArguments) -> Result<i32, Failure> {
             output::note(&progress_line(progress, &options));
         }
     };
-    let report = bench::run_with_extra(
-        &options,
-        extra_options(arguments),
-        &connector,
-        &stop,
-        &mut on_progress,
-    )
-    .map_err(|error| {
-        let code = if matches!(error, RunError::Denied(_)) { DENIED } else { FAILED };
-        Failure::new(code, error.to_string())
-    })?;
+    let report =
+        bench::measure(&options, &connector, &stop, &mut on_progress).map_err(|error| {
+            let code = if matches!(error, RunError::Denied(_)) { DENIED } else { FAILED };
+            Failure::new(code, error.to_string())
+        })?;
     let text = if arguments.json { report.to_json() } else { report.to_string() };
     output::print_lines(&[text])?;
     match report.nonsense() {
@@ -215,19 +207,7 @@ fn stop_on_signal() -> io::Result<Arc<AtomicBool>> {
     Ok(stop)
 }
 
-fn extra_options(arguments: &BenchArguments) -> ExtraOptions {
-    let mut extra = ExtraOptions::default();
-    extra.rate = arguments.rate.and_then(NonZeroU64::new);
-    extra.commands = match arguments.workload {
-        WorkloadArgument::Set => Commands::Set,
-        WorkloadArgument::Queue => Commands::Queue,
-        WorkloadArgument::Hash => Commands::Hash,
-        WorkloadArgument::Script => Commands::Script,
-    };
-    extra
-}
-
-fn options(arguments: &BenchArguments, addresses: Vec<String>) -> Result<Options, Failure> {
+fn options(arguments: &BenchArguments, addresses: Vec<String>) -> Result<BenchOptions, Failure> {
     let outage = arguments.outage;
     let default_time = Duration::from_secs_f64(if outage { SECONDS_OUTAGE } else { SECONDS });
     let (until, warmup) = match arguments.requests {
@@ -251,7 +231,7 @@ fn options(arguments: &BenchArguments, addresses: Vec<String>) -> Result<Options
         return Err(Failure::usage("--seconds 0 measures nothing"));
     }
     let default_timeout = if outage { TIMEOUT_MS_OUTAGE } else { TIMEOUT_MS };
-    Ok(Options {
+    Ok(BenchOptions {
         addresses,
         clients,
         pipeline: arguments.pipeline,
@@ -274,11 +254,18 @@ fn options(arguments: &BenchArguments, addresses: Vec<String>) -> Result<Options
         timeout: Duration::from_millis(arguments.timeout_ms.unwrap_or(default_timeout)),
         outage,
         gap: Duration::from_millis(arguments.gap_ms),
+        rate: arguments.rate.and_then(NonZeroU64::new),
+        commands: match arguments.workload {
+            WorkloadArgument::Set => Commands::Set,
+            WorkloadArgument::Queue => Commands::Queue,
+            WorkloadArgument::Hash => Commands::Hash,
+            WorkloadArgument::Script => Commands::Script,
+        },
     })
 }
 
 /// `    3 s     31743 requests/s, 64 connected`, followed by any failures.
-fn progress_line(progress: &Progress, options: &Options) -> String {
+fn progress_line(progress: &Progress, options: &BenchOptions) -> String {
     let Progress { filling, measuring, elapsed, per_second, failed, connected, gap, silent } =
         progress;
     let phase = match (filling, measuring) {

@@ -1,14 +1,14 @@
 //! A minimal blocking client for a server's client port, shared by the commands that query one.
 //!
-//! Replies in RESP and in the line protocol start with the same type bytes, so one parser reads
-//! both. Errors are phrased to follow the server's address: "host:7001 cannot be reached: …".
+//! Errors are phrased to follow the server's address: "host:7001 cannot be reached: …".
 
-use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
+use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
-use raft_server::connector::{Connector, Rejection, Stream};
-use raft_server::limits::BACKUP_READ_BYTES_MAX;
+use crate::connector::resp::{self, NotAReply, Received};
+use crate::connector::{Connector, Rejection, Stream};
+use crate::limits::BACKUP_READ_BYTES_MAX;
 
 use super::exit;
 
@@ -21,18 +21,6 @@ const REPLY_BYTES_MAX: usize = BACKUP_READ_BYTES_MAX + 1024;
 
 /// How much of an unexpected reply an error message shows.
 const EXCERPT_CHARS_MAX: usize = 200;
-
-/// The reply types that our requests can produce.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reply {
-    Text(String),
-    Integer(i64),
-    Bulk(Vec<u8>),
-    /// Never nested.
-    Array(Vec<Reply>),
-    /// The error code, followed by its message.
-    Error(String),
-}
 
 pub struct Connection {
     stream: BufReader<Stream<TcpStream>>,
@@ -58,16 +46,17 @@ impl Connection {
     }
 
     /// Sends a RESP command and reads its reply. `timeout` applies to each read and write.
-    pub fn call(&mut self, arguments: &[&str], timeout: Duration) -> io::Result<Reply> {
-        let bulk = |argument: &&str| format!("${}\r\n{argument}\r\n", argument.len());
-        let bulks: String = arguments.iter().map(bulk).collect();
-        let request = format!("*{}\r\n{bulks}", arguments.len());
+    pub fn call(&mut self, arguments: &[&str], timeout: Duration) -> io::Result<Received> {
+        let words: Vec<&[u8]> = arguments.iter().map(|it| it.as_bytes()).collect();
+        let mut request = Vec::new();
+        resp::encode(&words, &mut request);
         self.exchange(&request, timeout).map_err(|error| explain(error, timeout))
     }
 
     /// Like [`Connection::call`], in the line protocol.
-    pub fn call_line(&mut self, line: &str, timeout: Duration) -> io::Result<Reply> {
-        self.exchange(&format!("{line}\n"), timeout).map_err(|error| explain(error, timeout))
+    pub fn call_line(&mut self, line: &str, timeout: Duration) -> io::Result<Received> {
+        self.exchange(format!("{line}\n").as_bytes(), timeout)
+            .map_err(|error| explain(error, timeout))
     }
 
     /// The stream itself, with `timeout` for each read and write.
@@ -82,11 +71,11 @@ impl Connection {
         socket.set_write_timeout(Some(timeout))
     }
 
-    fn exchange(&mut self, request: &str, timeout: Duration) -> io::Result<Reply> {
+    fn exchange(&mut self, request: &[u8], timeout: Duration) -> io::Result<Received> {
         self.set_timeout(timeout)?;
-        self.stream.get_mut().write_all(request.as_bytes())?;
-        let reply = read_reply(&mut self.stream.by_ref().take(REPLY_BYTES_MAX as u64), true)?;
-        let Reply::Error(error) = &reply else { return Ok(reply) };
+        self.stream.get_mut().write_all(request)?;
+        let reply = resp::read(&mut self.stream.by_ref().take(REPLY_BYTES_MAX as u64))?;
+        let Received::Error(error) = &reply else { return Ok(reply) };
         Rejection::in_reply(error.as_bytes()).map_or(Ok(reply), |denial| Err(denial.into()))
     }
 }
@@ -114,74 +103,15 @@ pub fn unexpected(reply: &str) -> io::Error {
     io::Error::other(format!("is not a raft-server: it replied {excerpt:?}"))
 }
 
-fn read_reply(input: &mut impl BufRead, allow_array: bool) -> io::Result<Reply> {
-    let line = read_line(input)?;
-    let (kind, rest) = line.split_at_checked(1).ok_or_else(|| unexpected(&line))?;
-    let length = || {
-        let length = rest.parse().ok().filter(|length| *length <= REPLY_BYTES_MAX);
-        length.ok_or_else(|| unexpected(&line))
-    };
-    match kind {
-        "+" => Ok(Reply::Text(rest.to_owned())),
-        "-" => Ok(Reply::Error(rest.to_owned())),
-        ":" => rest.parse().map(Reply::Integer).map_err(|_| unexpected(&line)),
-        "$" => {
-            let mut bytes = vec![0; length()? + 2];
-            input.read_exact(&mut bytes)?;
-            bytes.truncate(bytes.len() - 2); // CR LF
-            Ok(Reply::Bulk(bytes))
-        }
-        "*" if allow_array => {
-            let items = (0..length()?).map(|_| read_reply(input, false));
-            items.collect::<io::Result<_>>().map(Reply::Array)
-        }
-        _ => Err(unexpected(&line)),
-    }
-}
-
-fn read_line(input: &mut impl BufRead) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    input.read_until(b'\n', &mut bytes)?;
-    let text = String::from_utf8_lossy(&bytes);
-    match text.strip_suffix('\n') {
-        Some(line) => Ok(line.strip_suffix('\r').unwrap_or(line).to_owned()),
-        None if text.is_empty() => Err(ErrorKind::UnexpectedEof.into()),
-        None => Err(unexpected(&text)),
-    }
-}
-
 /// The system's message for a read timeout, "resource temporarily unavailable", would mislead.
 fn explain(error: io::Error, timeout: Duration) -> io::Error {
+    if let Some(NotAReply(line)) = NotAReply::of(&error) {
+        return unexpected(line);
+    }
     let cause = match error.kind() {
-        ErrorKind::Other => return error, // a `Rejection`, or from `unexpected`
+        ErrorKind::Other => return error, // a `Rejection`
         ErrorKind::WouldBlock => format!(" within {} s", timeout.as_secs()),
         _ => format!(": {error}"),
     };
     io::Error::new(error.kind(), format!("connected, but no answer{cause}"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn parse(mut bytes: &[u8]) -> Option<Reply> {
-        read_reply(&mut bytes, true).ok()
-    }
-
-    #[test]
-    fn replies_are_parsed_in_both_protocols() {
-        let text = Reply::Text("a".to_owned());
-        assert_eq!(parse(b"*2\n+a\n:1\n"), Some(Reply::Array(vec![text, Reply::Integer(1)])));
-        assert_eq!(parse(b"*0\r\n"), Some(Reply::Array(Vec::new())));
-        assert_eq!(parse(b"$4\r\na\r\nb\r\n"), Some(Reply::Bulk(b"a\r\nb".to_vec())));
-        assert_eq!(parse(b"-LOADING x\r\n"), Some(Reply::Error("LOADING x".to_owned())));
-    }
-
-    #[test]
-    fn truncated_nested_and_oversized_replies_are_rejected() {
-        for bytes in ["", "\n", ":1", ":x\n", "$3\r\nab", "*2\n+a\n", "*1\n*0\n", "$99999999999\n"]
-        {
-            assert_eq!(parse(bytes.as_bytes()), None, "{bytes:?}");
-        }
-    }
 }

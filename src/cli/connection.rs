@@ -10,12 +10,12 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Once};
 
-use clap::Args;
-use raft_server::config::{
-    ClusterFile, ConfigError, Password, Tls, TlsMode, is_standard_stream, read_password,
+use crate::config::{
+    ClusterConfig, ConfigError, Password, Tls, TlsMode, is_standard_stream, read_password,
 };
-use raft_server::connector::{Connector, Login};
-use raft_server::tls;
+use crate::connector::{Connector, Login};
+use crate::tls;
+use clap::Args;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 
@@ -77,7 +77,7 @@ pub struct Target {
     pub addresses: Vec<String>,
     pub connector: Connector,
     /// The file that the addresses are from, unless they were given.
-    pub file: Option<ClusterFile>,
+    pub file: Option<ClusterConfig>,
 }
 
 impl ConnectionArguments {
@@ -103,8 +103,8 @@ impl ConnectionArguments {
     }
 
     /// The file given with `--config`.
-    pub fn named_file(&self) -> Option<Result<ClusterFile, ConfigError>> {
-        self.config.as_deref().map(ClusterFile::load)
+    pub fn named_file(&self) -> Option<Result<ClusterConfig, ConfigError>> {
+        self.config.as_deref().map(ClusterConfig::load)
     }
 
     /// The file named by `--config` or the environment, or else the default file if it exists.
@@ -123,7 +123,7 @@ impl ConnectionArguments {
             let text = "--config and --password-file cannot both be standard input";
             return Err(Failure::usage(text));
         }
-        let file = config.map(ClusterFile::load).transpose()?;
+        let file = config.map(ClusterConfig::load).transpose()?;
         let addresses = match (given, &file) {
             ([], Some(file)) => file.members().into_iter().map(|it| it.client).collect(),
             _ => given.to_vec(),
@@ -136,7 +136,10 @@ impl ConnectionArguments {
         Ok(Target { addresses, connector, file: file.filter(|_| given.is_empty()) })
     }
 
-    fn tls_config(&self, file: Option<&ClusterFile>) -> Result<Option<Arc<ClientConfig>>, Failure> {
+    fn tls_config(
+        &self,
+        file: Option<&ClusterConfig>,
+    ) -> Result<Option<Arc<ClientConfig>>, Failure> {
         let section = file.map(local_tls).transpose()?.flatten();
         let by_flag =
             self.tls || self.cacert.is_some() || self.cert.is_some() || self.sni.is_some();
@@ -158,7 +161,7 @@ impl ConnectionArguments {
         Ok(Some(tls::client_config(&ca_file, identity)?))
     }
 
-    fn login(&self, file: Option<&ClusterFile>) -> Result<Option<Login>, Failure> {
+    fn login(&self, file: Option<&ClusterConfig>) -> Result<Option<Login>, Failure> {
         let user = self.user.as_deref().unwrap_or("default");
         if let Some(path) = &self.password_file {
             return login_from_file(user, path).map(Some);
@@ -201,7 +204,7 @@ fn login_from_file(user: &str, path: &Path) -> Result<Login, Failure> {
 }
 
 /// `[tls]`, for a server whose files are on this host if there is one.
-fn local_tls(file: &ClusterFile) -> Result<Option<Tls>, Failure> {
+fn local_tls(file: &ClusterConfig) -> Result<Option<Tls>, Failure> {
     if file.tls.is_none() {
         return Ok(None);
     }
@@ -210,7 +213,7 @@ fn local_tls(file: &ClusterFile) -> Result<Option<Tls>, Failure> {
 }
 
 fn of_all_servers<T, E>(
-    file: &ClusterFile,
+    file: &ClusterConfig,
     section: impl Fn(u32) -> Result<T, E>,
 ) -> Result<Vec<T>, E> {
     file.servers.iter().map(|server| section(server.id)).collect()

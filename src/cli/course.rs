@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::lab::Rule;
+use crate::lab::course::{self, CourseError, DEBUG, Exercise, Scope};
 use clap::Args;
-use raft_server::lab::Rule;
-use raft_server::lab::course::{self, CourseError, DEBUG, Exercise, Scope};
 
 use super::exit::{FAILED, Failure, OK};
 use super::output::{self, Stdout};

@@ -3,15 +3,15 @@
 use std::io;
 use std::process::ExitCode;
 
-use raft_server::config::ConfigError;
-use raft_server::node::{MajorityLost, ServeError};
-use raft_server::observe::logger;
-use raft_server::state_file::StateFileError;
-use raft_server::storage::directory::DirectoryError;
-use raft_server::storage::journal::JournalError;
-use raft_server::storage::snapshot::SnapshotError;
-use raft_server::tls::TlsError;
-use raft_server::transport::listener::BindError;
+use crate::config::ConfigError;
+use crate::node::{MajorityLost, ServeError};
+use crate::observe::logger;
+use crate::state_file::StateFileError;
+use crate::storage::directory::DirectoryError;
+use crate::storage::journal::JournalError;
+use crate::storage::snapshot::SnapshotError;
+use crate::tls::TlsError;
+use crate::transport::listener::BindError;
 use rustix::io::Errno;
 
 /// Success, including a server stopped by a signal.

@@ -3,8 +3,8 @@
 use std::io;
 use std::path::Path;
 
-use raft_server::storage::directory::{self, DirectoryError, SNAPSHOTS};
-use raft_server::storage::disk::RealDisk;
+use crate::storage::directory::{self, DirectoryError, SNAPSHOTS};
+use crate::storage::disk::RealDisk;
 
 use super::exit::{FAILED, Failure, failure};
 use super::output;

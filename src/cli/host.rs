@@ -3,12 +3,12 @@
 use std::env;
 use std::net::IpAddr;
 
-use raft_server::config::{ClusterFile, Member};
+use crate::config::{ClusterConfig, Member};
 
 use super::exit::Failure;
 
 /// The place of this host in the file.
-pub fn place(file: &ClusterFile) -> Result<u32, Failure> {
+pub fn place(file: &ClusterConfig) -> Result<u32, Failure> {
     place_of(&name(), &file.members()).map_err(|problem| {
         let file = file.path.display();
         Failure::usage(format!("{file}: {problem}; give --id (or RAFT_SERVER_ID)"))

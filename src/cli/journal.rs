@@ -3,14 +3,14 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use crate::config::is_standard_stream;
+use crate::kv::command::encoding;
+use crate::raft::types::{Command, SnapshotId};
+use crate::storage::directory::{self, DirectoryError};
+use crate::storage::disk::RealDisk;
+use crate::storage::journal::dump::{self, Format, Verdict};
+use crate::storage::snapshot::{self, SnapshotError};
 use clap::{Args, Subcommand};
-use raft_server::config::is_standard_stream;
-use raft_server::kv::command::encoding;
-use raft_server::raft::types::{Command, SnapshotId};
-use raft_server::storage::directory::{self, DirectoryError};
-use raft_server::storage::disk::RealDisk;
-use raft_server::storage::journal::dump::{self, Format, Verdict};
-use raft_server::storage::snapshot::{self, SnapshotError};
 use serde::Serialize;
 
 use super::exit::{DAMAGED, Failure, OK, failure, serve_exit_code};

@@ -1,6 +1,6 @@
 //! `raft-server lab`: run the simulator with a deliberate bug and see what breaks.
 //!
-//! The mutants are defined in `raft_server::lab`. They exist only in a binary built with the `lab`
+//! The mutants are defined in `crate::lab`. They exist only in a binary built with the `lab`
 //! feature, and run only in the simulator.
 
 use clap::{Args, Subcommand};
@@ -94,9 +94,9 @@ mod enabled {
     use std::sync::mpsc;
     use std::thread;
 
-    use raft_server::lab::Rule;
-    use raft_server::sim::Options;
-    use raft_server::sim::lab::{self, Hit};
+    use crate::lab::Rule;
+    use crate::sim::Options;
+    use crate::sim::lab::{self, Hit};
 
     use super::super::exit::{FAILED, FALSE, Failure, OK};
     use super::super::output::Stdout;
@@ -124,7 +124,7 @@ mod enabled {
 
     /// Fails if a mutant is active: a real server with one could lose its clients' data.
     pub fn refuse_to_serve() -> Result<(), Failure> {
-        match raft_server::lab::switched_off() {
+        match crate::lab::switched_off() {
             None => Ok(()),
             Some(rule) => {
                 let name = rule.lesson().name;
@@ -260,7 +260,7 @@ mod enabled {
     #[test]
     fn a_server_with_an_active_mutant_refuses_to_serve() {
         assert!(refuse_to_serve().is_ok());
-        let refused = raft_server::lab::without(Rule::VoteWaitsForDisk, refuse_to_serve);
+        let refused = crate::lab::without(Rule::VoteWaitsForDisk, refuse_to_serve);
         assert!(format!("{refused:?}").contains("vote-before-fsync is active"));
     }
 }

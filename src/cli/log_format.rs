@@ -3,8 +3,8 @@
 
 use std::env;
 
-use raft_server::config::LogFormat;
-use raft_server::observe::logger;
+use crate::config::LogFormat;
+use crate::observe::logger;
 
 /// Selects JSON if the command is `serve` and its flag, or else its variable, asks for that.
 pub fn select_early() {

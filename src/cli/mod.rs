@@ -33,11 +33,11 @@ mod values;
 
 use std::process::ExitCode;
 
+use crate::kv::cluster::ClusterVersion;
+use crate::observe::logger;
+use crate::storage::journal::batch::FORMAT_VERSION;
+use crate::transport::handshake::PEER_PROTOCOL_VERSION;
 use clap::{CommandFactory, Parser, Subcommand};
-use raft_server::kv::cluster::ClusterVersion;
-use raft_server::observe::logger;
-use raft_server::storage::journal::batch::FORMAT_VERSION;
-use raft_server::transport::handshake::PEER_PROTOCOL_VERSION;
 
 use exit::Failure;
 use serve::ServerArguments;

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use raft_server::observe::logger;
+use crate::observe::logger;
 use serde::Serialize;
 
 static IS_READER_REQUIRED: AtomicBool = AtomicBool::new(false);

@@ -4,8 +4,8 @@ use std::fs::{self, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::dashboard::Recording;
 use clap::{Args, ValueHint};
-use raft_server::dashboard::Recording;
 
 use super::exit::Failure;
 use super::output;

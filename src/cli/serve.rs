@@ -3,12 +3,12 @@
 use std::env;
 use std::path::{Path, PathBuf};
 
-use clap::Args;
-use raft_server::config::{
-    self, Addresses, ClusterFile, Effective, ExtraOverrides, LogFormat, Origin, Overrides,
+use crate::config::{
+    self, Addresses, ClusterConfig, ConfigOverrides, LogFormat, Origin, ServerConfig,
 };
-use raft_server::node::{self, WhenEmpty};
-use raft_server::storage::directory;
+use crate::node::{self, WhenEmpty};
+use crate::storage::directory;
+use clap::Args;
 
 use super::exit::{self, Failure, OK, failure, serve_exit_code};
 use super::{files, host, output};
@@ -62,7 +62,7 @@ pub struct ServerArguments {
 
 impl ServerArguments {
     /// Merges flags, environment and file. `sample_allowed` accepts the placeholder cluster id.
-    pub fn effective(self, sample_allowed: bool) -> Result<Effective, Failure> {
+    pub fn effective(self, sample_allowed: bool) -> Result<ServerConfig, Failure> {
         self.effective_or(sample_allowed, None)
     }
 
@@ -72,60 +72,70 @@ impl ServerArguments {
         self,
         sample_allowed: bool,
         addresses: Option<Addresses>,
-    ) -> Result<Effective, Failure> {
+    ) -> Result<ServerConfig, Failure> {
         if self.reads_stdin()? {
             output::require_reader();
         }
-        let ServerArguments { config, id, data, client_listen, peer_listen, .. } = self;
-        let flags = Overrides { config, id, data, client_listen, peer_listen };
-        let mut extra_flags = ExtraOverrides::default();
-        (extra_flags.http_listen, extra_flags.log_format) = (self.http_listen, self.log_format);
-        let (environment, extra_environment) = environment()?;
+        let ServerArguments {
+            config,
+            id,
+            data,
+            client_listen,
+            peer_listen,
+            http_listen,
+            log_format,
+        } = self;
+        let flags = ConfigOverrides {
+            config,
+            id,
+            data,
+            client_listen,
+            peer_listen,
+            http_listen,
+            log_format,
+        };
         let unlisted =
             |place, data: &Path| node::cached_addresses(place, data).or(addresses.clone());
-        let mut config = config::effective_with(&flags, &environment, sample_allowed, &unlisted)?;
-        config.apply(&extra_environment, Origin::Environment)?;
-        config.apply(&extra_flags, Origin::Flag)?;
-        Ok(config)
+        Ok(ServerConfig::load(&flags, &environment()?, sample_allowed, &unlisted)?)
     }
 
     /// Takes the place from the host's name, unless a flag or the environment gives it.
     pub fn on_this_host(mut self) -> Result<ServerArguments, Failure> {
-        if self.id.or(environment()?.0.id).is_none() {
+        if self.id.or(environment()?.id).is_none() {
             if self.reads_stdin()? {
                 output::require_reader();
             }
-            self.id = Some(host::place(&ClusterFile::load(&config_path(self.config.clone())?)?)?);
+            self.id = Some(host::place(&ClusterConfig::load(&config_path(self.config.clone())?)?)?);
         }
         Ok(self)
     }
 
     /// Whether the configuration comes from standard input.
     pub fn reads_stdin(&self) -> Result<bool, Failure> {
-        let file = self.config.clone().or(environment()?.0.config);
+        let file = self.config.clone().or(environment()?.config);
         Ok(file.is_some_and(|file| config::is_standard_stream(&file)))
     }
 }
 
 /// The configuration file of a command that concerns all servers.
 pub fn config_path(flag: Option<PathBuf>) -> Result<PathBuf, Failure> {
-    let path = flag.or(environment()?.0.config).unwrap_or_else(|| "cluster.toml".into());
+    let path = flag.or(environment()?.config).unwrap_or_else(|| "cluster.toml".into());
     config::expand_home(&path).map_err(Failure::usage)
 }
 
-fn environment() -> Result<(Overrides, ExtraOverrides), Failure> {
+fn environment() -> Result<ConfigOverrides, Failure> {
     let variables = env::vars_os().map(|(name, value)| {
         (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())
     });
-    Ok(Overrides::all_from_environment(variables)?)
+    Ok(ConfigOverrides::from_environment(variables)?)
 }
 
 /// The settings in force. With a server id, that server's certificates are checked too.
-fn check_config(config: &Effective) -> Result<Vec<String>, Failure> {
-    let config = &node::adopt(config);
+fn check_config(config: &ServerConfig) -> Result<Vec<String>, Failure> {
+    let config = &node::addresses::adopt(config);
     let mut lines = config.to_lines();
     if config.origin("id") != Some(Origin::Default)
-        && let Some(credentials) = node::credentials(config)?
+        && let Some(credentials) = node::lifecycle::reload::credentials(config)?
     {
         let expires = humantime::format_rfc3339_seconds(credentials.certificate().not_after);
         lines.push(format!("# its certificate is valid until {expires}"));
@@ -150,7 +160,7 @@ pub fn run(arguments: ServeArguments) -> Result<i32, Failure> {
 
 /// The settings for `--join`. An empty server needs no block in the file, because the leader tells
 /// it its addresses.
-fn joining(server: ServerArguments) -> Result<Effective, Failure> {
+fn joining(server: ServerArguments) -> Result<ServerConfig, Failure> {
     let unknown = Addresses::new("unknown.invalid:1".into(), "unknown.invalid:2".into(), None);
     let config = server.clone().effective_or(false, Some(unknown.clone()))?;
     let is_initialized = directory::read_identity(&config.data).is_ok();
@@ -162,22 +172,22 @@ fn joining(server: ServerArguments) -> Result<Effective, Failure> {
 }
 
 /// Runs a server until it is stopped or fails.
-pub fn serve(config: &Effective) -> Result<i32, Failure> {
+pub fn serve(config: &ServerConfig) -> Result<i32, Failure> {
     serve_with(config, WhenEmpty::Refuse)
 }
 
-fn serve_with(config: &Effective, when_empty: WhenEmpty) -> Result<i32, Failure> {
+fn serve_with(config: &ServerConfig, when_empty: WhenEmpty) -> Result<i32, Failure> {
     #[cfg(feature = "lab")]
     super::lab::refuse_to_serve()?;
     if config.log.format == LogFormat::Json {
-        raft_server::observe::logger::use_json(); // also for the errors before its logger starts
+        crate::observe::logger::use_json(); // also for the errors before its logger starts
     }
     if when_empty != WhenEmpty::Refuse {
         files::create_parents(&config.data)?;
     }
-    node::serve_with(config, when_empty).map_err(|error| {
+    node::run_server(config, when_empty).map_err(|error| {
         // The server has already logged the error, unless logging is off.
-        let is_logged = log::log_enabled!(target: "raft_server::node", log::Level::Error);
+        let is_logged = log::log_enabled!(target: "crate::node", log::Level::Error);
         let message = if is_logged { String::new() } else { error.to_string() };
         Failure::new(serve_exit_code(&error), message)
     })?;
@@ -186,9 +196,9 @@ fn serve_with(config: &Effective, when_empty: WhenEmpty) -> Result<i32, Failure>
 
 /// Creates the data directory. A server that joins a running cluster starts with an empty
 /// membership, and learns the real one from the log.
-pub fn init(config: &Effective, join: bool) -> Result<i32, Failure> {
+pub fn init(config: &ServerConfig, join: bool) -> Result<i32, Failure> {
     files::create_parents(&config.data)?;
-    let mut expected = node::expected(config);
+    let mut expected = node::lifecycle::options::expected(config);
     if join {
         expected.membership.clear();
     }

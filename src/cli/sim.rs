@@ -2,8 +2,8 @@
 
 use std::time::Instant;
 
+use crate::sim::{self, Kinds, Options, Report};
 use clap::Args;
-use raft_server::sim::{self, Kinds, Options, Report};
 
 use super::exit::{FAILED, Failure, OK};
 use super::output;

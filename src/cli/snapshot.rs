@@ -6,14 +6,14 @@ mod keys;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
+use crate::config::is_standard_stream;
+use crate::kv::roster::{Addresses, Record};
+use crate::kv::snapshot::{RestoreError, UserCount, contents, roster_in};
+use crate::state_file::{self, StateFileError};
+use crate::storage::directory;
+use crate::storage::disk::DiskReader;
+use crate::storage::snapshot::{self, Reader, SnapshotError, Summary, file_name};
 use clap::{Args, Subcommand};
-use raft_server::config::is_standard_stream;
-use raft_server::kv::roster::{Addresses, Record};
-use raft_server::kv::snapshot::{RestoreError, UserCount, contents, roster_in};
-use raft_server::state_file::{self, StateFileError};
-use raft_server::storage::directory;
-use raft_server::storage::disk::DiskReader;
-use raft_server::storage::snapshot::{self, Reader, SnapshotError, Summary, file_name};
 use serde::Serialize;
 
 use self::keys::KeyPrinter;

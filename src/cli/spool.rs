@@ -11,9 +11,9 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use raft_server::config::is_standard_stream;
-use raft_server::storage::disk::{DiskReader, read_from};
-use raft_server::storage::snapshot::{Reader, SnapshotError};
+use crate::config::is_standard_stream;
+use crate::storage::disk::{DiskReader, read_from};
+use crate::storage::snapshot::{Reader, SnapshotError};
 
 use super::exit::{FAILED, Failure, failure};
 

@@ -4,8 +4,8 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::config::{expand_home, parse_bytes, parse_duration};
 use clap::builder::{PathBufValueParser, TypedValueParser};
-use raft_server::config::{expand_home, parse_bytes, parse_duration};
 
 use super::exit::Failure;
 

@@ -37,14 +37,14 @@ impl Dashboard {
 mod tests {
     use std::path::Path;
 
-    use crate::config::ClusterFile;
+    use crate::config::ClusterConfig;
 
     #[test]
     fn hosts_are_names_and_nothing_more() {
         let parse = |host: &str| {
             let server = "[[server]]\nid = 1\nclient = \"a:1\"\npeer = \"a:2\"";
             let text = format!("[cluster]\nid = \"c\"\n[dashboard]\nhosts = [{host:?}]\n{server}");
-            ClusterFile::parse(&text, Path::new("cluster.toml")).map_err(|it| it.to_string())
+            ClusterConfig::parse(&text, Path::new("cluster.toml")).map_err(|it| it.to_string())
         };
         assert_eq!(parse("raft.test").expect("it is valid").dashboard.hosts, ["raft.test"]);
         for host in ["", "*", "*.test", "raft.test:443", "https://raft.test"] {

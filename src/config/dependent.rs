@@ -3,19 +3,19 @@
 //! Some limits must not exceed others: a value must fit in a request, for example. A file that
 //! lowers one limit need not name all that depend on it. A key that the file sets is never changed.
 
-use super::ClusterFile;
+use super::ClusterConfig;
 use crate::limits::{REPLY_BYTES_CEILING, V1_KEY_BYTES_MAX, V1_VALUE_BYTES_MAX};
 
 /// Lowest allowed value of `limits.request_bytes`.
 pub(super) const REQUEST_BYTES_MIN: usize = 4096;
 
-impl ClusterFile {
+impl ClusterConfig {
     /// Must run before validation, which reports the conflicts that remain.
     pub(super) fn adjust_dependent_limits(&mut self) {
         let section = self.raw.get("limits");
         let is_default = |key: &str| section.and_then(|it| it.get(key)).is_none();
         let set = &mut self.limits;
-        let client_memory = Some(self.extra_limits.client_memory_bytes).filter(|bytes| *bytes > 0);
+        let client_memory = Some(set.client_memory_bytes).filter(|bytes| *bytes > 0);
         let capacity_bytes = (set.gateway_bytes.min(set.uncommitted_bytes))
             .min(client_memory.unwrap_or(usize::MAX))
             .max(REQUEST_BYTES_MIN);
@@ -58,16 +58,16 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::config::Limits;
+    use crate::config::LimitsSection;
 
     const MIB: usize = 1024 * 1024;
 
-    fn limits(keys: &str) -> Limits {
+    fn limits(keys: &str) -> LimitsSection {
         let text = format!(
             "[cluster]\nid = 'a'\n[limits]\n{keys}\n\
              [[server]]\nid = 1\nclient = 'h:1'\npeer = 'h:2'"
         );
-        let file = ClusterFile::parse(&text, Path::new("cluster.toml"));
+        let file = ClusterConfig::parse(&text, Path::new("cluster.toml"));
         file.unwrap_or_else(|error| panic!("{keys}: {error}")).limits
     }
 
@@ -78,7 +78,7 @@ mod tests {
         for key in keys.split(' ') {
             limits(&format!("{key}_bytes = 65536"));
         }
-        assert_eq!(limits(""), Limits::default());
+        assert_eq!(limits(""), LimitsSection::default());
         let low = limits("gateway_bytes = '8MiB'");
         let sizes = [low.request_bytes, low.transaction_bytes, low.line_bytes, low.value_bytes];
         assert_eq!(sizes, [8 * MIB; 4]);

@@ -12,9 +12,9 @@ use serde::Serialize;
 use super::paths::{data_directory, expand_home};
 use super::validate::check_address;
 use super::{
-    Addresses, Auth, Backup, ClusterFile, ConfigError, Dashboard, ExtraLimits, ExtraOverrides,
-    ExtraRaft, ExtraServer, Limits, Log, Member, Overrides, PLACEHOLDER_CLUSTER, Redis, Server,
-    Storage, Teaching, Timings, Tls, TlsMode, Tuning,
+    Addresses, Auth, Backup, ClusterConfig, ConfigError, ConfigOverrides, Dashboard, LimitsSection,
+    Log, Member, PLACEHOLDER_CLUSTER, RaftSection, Redis, ServerSection, StorageSection,
+    TeachingSection, Tls, TlsMode, Tuning,
 };
 use crate::naming::{configured_cluster, place};
 
@@ -22,8 +22,7 @@ const DEFAULT_FILE: &str = "cluster.toml";
 
 /// The complete configuration of one server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Effective {
+pub struct ServerConfig {
     /// The path of the cluster file.
     pub file: PathBuf,
     /// `[cluster] id`, or the id of a cluster that was restored with this file.
@@ -43,17 +42,13 @@ pub struct Effective {
     /// The data directory.
     pub data: PathBuf,
     /// `[raft]`.
-    pub raft: Timings,
-    /// The rest of `[raft]`.
-    pub extra_raft: ExtraRaft,
+    pub raft: RaftSection,
     /// `[limits]`.
-    pub limits: Limits,
-    /// The rest of `[limits]`.
-    pub extra_limits: ExtraLimits,
+    pub limits: LimitsSection,
     /// `[storage]`.
-    pub storage: Storage,
+    pub storage: StorageSection,
     /// `[teaching]`.
-    pub teaching: Teaching,
+    pub teaching: TeachingSection,
     /// `[tuning]`.
     pub tuning: Tuning,
     /// `[log]`.
@@ -69,11 +64,11 @@ pub struct Effective {
     /// `[backup]`, with this server's path.
     pub backup: Backup,
     /// The same three sections as they are in the file.
-    as_written: (Option<Tls>, Auth, Backup),
-    /// What the file has in the places that [`Effective::set_server`] has changed.
+    pub(super) as_written: (Option<Tls>, Auth, Backup),
+    /// What the file has in the places that [`ServerConfig::set_server`] has changed.
     pub(super) original_blocks: BTreeMap<u32, Option<Addresses>>,
-    /// The origin of each value, keyed by its name in [`Effective::to_lines`].
-    origins: Vec<(String, Origin)>,
+    /// The origin of each value, keyed by its name in [`ServerConfig::to_lines`].
+    pub(super) origins: Vec<(String, Origin)>,
 }
 
 /// Where a value comes from.
@@ -100,60 +95,60 @@ impl fmt::Display for Origin {
     }
 }
 
-/// Loads the file named by `flags` or `environment` and applies their other overrides to it.
-///
-/// With `sample_allowed`, the placeholder cluster id is accepted and the server id defaults to the
-/// first in the file, so that a file can be checked on its own.
-pub fn effective(
-    flags: &Overrides,
-    environment: &Overrides,
-    sample_allowed: bool,
-) -> Result<Effective, ConfigError> {
-    effective_with(flags, environment, sample_allowed, &|_, _| None)
-}
-
-/// Like [`effective`]. If the file has no block for the server, `unlisted` is asked for its
-/// addresses, given its place and its data directory.
-pub fn effective_with(
-    flags: &Overrides,
-    environment: &Overrides,
-    sample_allowed: bool,
-    unlisted: &dyn Fn(u32, &Path) -> Option<Addresses>,
-) -> Result<Effective, ConfigError> {
-    let (file, _) = choose(&flags.config, &environment.config, None, || DEFAULT_FILE.into());
-    let file = expand_home(&file).map_err(|why| ConfigError::Override(format!("config: {why}")))?;
-    let mut config = ClusterFile::load(&file)?;
-    if !sample_allowed {
-        config.check_not_placeholder()?;
+impl ServerConfig {
+    /// Loads the file named by `flags` or `environment` and applies their other overrides to it.
+    ///
+    /// With `sample_allowed`, the placeholder cluster id is accepted and the server id defaults to
+    /// the first in the file, so that a file can be checked on its own. If the file has no block
+    /// for the server, `unlisted` is asked for its addresses, given its place and data directory.
+    pub fn load(
+        flags: &ConfigOverrides,
+        environment: &ConfigOverrides,
+        sample_allowed: bool,
+        unlisted: &dyn Fn(u32, &Path) -> Option<Addresses>,
+    ) -> Result<ServerConfig, ConfigError> {
+        let (file, _) = choose(&flags.config, &environment.config, None, || DEFAULT_FILE.into());
+        let file =
+            expand_home(&file).map_err(|why| ConfigError::Override(format!("config: {why}")))?;
+        let mut config = ClusterConfig::load(&file)?;
+        if !sample_allowed {
+            config.check_not_placeholder()?;
+        }
+        let first = config.servers.first().map(|server| server.id);
+        let default_id = if sample_allowed { first } else { None };
+        let id = flags
+            .id
+            .or(environment.id)
+            .or(default_id)
+            .ok_or_else(|| ConfigError::NoId { file: file.clone(), known: known_ids(&config) })?;
+        let id = place(id);
+        let is_listed = config.servers.iter().any(|server| server.id == id);
+        if !is_listed
+            && let Ok((data, _)) = data_of(&config, id, flags, environment)
+            && let Some(Addresses { client, peer, http }) = unlisted(id, &data)
+        {
+            config.servers.push(ServerSection {
+                id,
+                client,
+                peer,
+                http,
+                ..ServerSection::default()
+            });
+        }
+        let mut effective = ServerConfig::assemble(&config, id, flags, environment)?;
+        effective.original_blocks.extend((!is_listed).then_some((id, None)));
+        effective.apply(environment, Origin::Environment)?;
+        effective.apply(flags, Origin::Flag)?;
+        Ok(effective)
     }
-    let first = config.servers.first().map(|server| server.id);
-    let default_id = if sample_allowed { first } else { None };
-    let id = flags
-        .id
-        .or(environment.id)
-        .or(default_id)
-        .ok_or_else(|| ConfigError::NoId { file: file.clone(), known: known_ids(&config) })?;
-    let id = place(id);
-    let is_listed = config.servers.iter().any(|server| server.id == id);
-    if !is_listed
-        && let Ok((data, _)) = data_of(&config, id, flags, environment)
-        && let Some(Addresses { client, peer, http }) = unlisted(id, &data)
-    {
-        let (client_listen, peer_listen, data) = (None, None, None);
-        config.servers.push(Server { id, client, peer, client_listen, peer_listen, data });
-        config.extra_servers.insert(id, ExtraServer { http, http_listen: None });
-    }
-    let mut effective = Effective::assemble(&config, id, flags, environment)?;
-    effective.original_blocks.extend((!is_listed).then_some((id, None)));
-    Ok(effective)
 }
 
 /// The data directory of the server in this place.
 fn data_of(
-    config: &ClusterFile,
+    config: &ClusterConfig,
     id: u32,
-    flags: &Overrides,
-    environment: &Overrides,
+    flags: &ConfigOverrides,
+    environment: &ConfigOverrides,
 ) -> Result<(PathBuf, Origin), ConfigError> {
     let in_file = config.servers.iter().find(|it| it.id == id).and_then(|it| it.data.clone());
     let default = || format!("data/server-{id}").into();
@@ -181,18 +176,18 @@ fn choose<T: Clone>(
     flag.or(environment).or(file).unwrap_or_else(|| (default(), Origin::Default))
 }
 
-fn known_ids(config: &ClusterFile) -> String {
+fn known_ids(config: &ClusterConfig) -> String {
     let ids: Vec<String> = config.servers.iter().map(|server| server.id.to_string()).collect();
     format!("server {}", ids.join(", "))
 }
 
-impl Effective {
+impl ServerConfig {
     fn assemble(
-        config: &ClusterFile,
+        config: &ClusterConfig,
         id: u32,
-        flags: &Overrides,
-        environment: &Overrides,
-    ) -> Result<Effective, ConfigError> {
+        flags: &ConfigOverrides,
+        environment: &ConfigOverrides,
+    ) -> Result<ServerConfig, ConfigError> {
         let server = config.servers.iter().find(|server| server.id == id).ok_or_else(|| {
             config.invalid(format!("no [[server]] has id {id}; the file has {}", known_ids(config)))
         })?;
@@ -213,23 +208,20 @@ impl Effective {
             check_address(address).map_err(|why| ConfigError::Override(format!("{key}: {why}")))?;
         }
         let id_origin = choose(&flags.id, &environment.id, None, || id).1;
-        let ExtraServer { http, http_listen } = config.extra_servers[&id].clone();
-        let http_origin = if http_listen.is_some() { Origin::File } else { Origin::Default };
-        let http_of = |id: &u32| Some((*id, config.http_of(*id)?.to_owned()));
-        let mut effective = Effective {
+        let http_origin = if server.http_listen.is_some() { Origin::File } else { Origin::Default };
+        let http_of = |server: &ServerSection| Some((server.id, server.http.clone()?));
+        let mut effective = ServerConfig {
             file: config.path.clone(),
             cluster: config.cluster.id.clone(),
             id,
             members: config.members(),
             client_listen,
             peer_listen,
-            http_listen: http_listen.or(http),
-            http_addresses: config.extra_servers.keys().filter_map(http_of).collect(),
+            http_listen: server.http_listen.clone().or(server.http.clone()),
+            http_addresses: config.servers.iter().filter_map(http_of).collect(),
             data,
             raft: config.raft.clone(),
-            extra_raft: config.extra_raft.clone(),
             limits: config.limits.clone(),
-            extra_limits: config.extra_limits.clone(),
             storage: config.storage.clone(),
             teaching: config.teaching.clone(),
             tuning: config.tuning.clone(),
@@ -259,15 +251,19 @@ impl Effective {
         Ok(effective)
     }
 
-    /// Applies the overrides that [`effective`] does not take, from a flag or the environment.
-    pub fn apply(&mut self, extra: &ExtraOverrides, origin: Origin) -> Result<(), ConfigError> {
-        if let Some(address) = &extra.http_listen {
+    /// Applies the overrides of the HTTP address and of the log format.
+    pub(super) fn apply(
+        &mut self,
+        overrides: &ConfigOverrides,
+        origin: Origin,
+    ) -> Result<(), ConfigError> {
+        if let Some(address) = &overrides.http_listen {
             let invalid = |why| ConfigError::Override(format!("http_listen: {why}"));
             check_address(address).map_err(invalid)?;
             self.http_listen = Some(address.clone());
             self.origins.insert(0, ("http_listen".into(), origin));
         }
-        if let Some(format) = extra.log_format {
+        if let Some(format) = overrides.log_format {
             self.log.format = format;
             self.origins.insert(0, ("log.format".into(), origin));
         }
@@ -344,9 +340,7 @@ impl Effective {
     /// Section, key and value of every setting, grouped by section.
     pub fn settings(&self) -> Vec<(String, String, String)> {
         let mut settings = section_settings("raft", &self.raft);
-        settings.extend(section_settings("raft", &self.extra_raft));
         settings.extend(section_settings("limits", &self.limits));
-        settings.extend(section_settings("limits", &self.extra_limits));
         settings.extend(section_settings("storage", &self.storage));
         settings.extend(section_settings("teaching", &self.teaching));
         settings.extend(section_settings("tuning", &self.tuning));

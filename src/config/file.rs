@@ -1,22 +1,19 @@
 //! Reads and parses `cluster.toml`.
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use serde::Deserialize;
-use toml::Spanned;
-use toml::de::{DeTable, DeValue, Deserializer};
+use toml::de::{DeTable, DeValue};
 
 use super::sections::{
-    Cluster, ExtraLimits, ExtraRaft, Limits, Server, Storage, Teaching, Timings, Tuning,
+    Cluster, LimitsSection, RaftSection, ServerSection, StorageSection, TeachingSection, Tuning,
 };
 use super::text::{self, Problem, with_lookalike};
 use super::{
-    Auth, Backup, ConfigError, Dashboard, ExtraServer, Log, Redis, Tls, is_standard_stream,
-    suggest, values,
+    Auth, Backup, ConfigError, Dashboard, Log, Redis, Tls, is_standard_stream, suggest, values,
 };
 
 /// Thousands of times what a cluster needs. A longer file was given by mistake.
@@ -29,28 +26,21 @@ pub const PLACEHOLDER_CLUSTER: &str = "change-me";
 /// A parsed and validated `cluster.toml`.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct ClusterFile {
+pub struct ClusterConfig {
     /// `[cluster]`: the cluster's identity.
     pub cluster: Cluster,
     /// `[raft]`: heartbeat interval and election timeout.
     #[serde(default)]
-    pub raft: Timings,
-    /// The rest of `[raft]`.
-    #[serde(skip)]
-    pub extra_raft: ExtraRaft,
+    pub raft: RaftSection,
     /// `[limits]`: limits on a server's load.
     #[serde(default)]
-    pub limits: Limits,
-    /// The rest of `[limits]`.
-    #[serde(skip)]
-    pub extra_limits: ExtraLimits,
+    pub limits: LimitsSection,
     /// `[storage]`: the journal and snapshots.
     #[serde(default)]
-    pub storage: Storage,
+    pub storage: StorageSection,
     /// `[teaching]`: classroom features.
     #[serde(default)]
-    pub teaching: Teaching,
+    pub teaching: TeachingSection,
     /// `[tuning]`: optional optimizations.
     #[serde(default)]
     pub tuning: Tuning,
@@ -73,10 +63,7 @@ pub struct ClusterFile {
     pub backup: Backup,
     /// `[[server]]`, one for each member.
     #[serde(default, rename = "server")]
-    pub servers: Vec<Server>,
-    /// The rest of each `[[server]]`, by its id.
-    #[serde(skip)]
-    pub extra_servers: BTreeMap<u32, ExtraServer>,
+    pub servers: Vec<ServerSection>,
     /// The file's own path. Paths in the file are relative to its directory.
     #[serde(skip)]
     pub path: PathBuf,
@@ -96,15 +83,15 @@ pub struct Member {
     pub peer: String,
 }
 
-impl ClusterFile {
+impl ClusterConfig {
     /// Reads and validates the file at `path`, or standard input if that is `-`.
-    pub fn load(path: &Path) -> Result<ClusterFile, ConfigError> {
+    pub fn load(path: &Path) -> Result<ClusterConfig, ConfigError> {
         let bytes = read(path).map_err(|source| ConfigError::Read { file: path.into(), source })?;
-        ClusterFile::parse(&text::decode(&bytes), path)
+        ClusterConfig::parse(&text::decode(&bytes), path)
     }
 
     /// Parses and validates `text`, which was read from `path`.
-    pub fn parse(text: &str, path: &Path) -> Result<ClusterFile, ConfigError> {
+    pub fn parse(text: &str, path: &Path) -> Result<ClusterConfig, ConfigError> {
         let locate = |problem: Problem, text: &str| {
             let before = &text.as_bytes()[..problem.offset.min(text.len())];
             let line = before.iter().filter(|byte| **byte == b'\n').count() + 1;
@@ -119,7 +106,7 @@ impl ClusterFile {
             let problem = "it is empty, or has only comments".to_owned();
             return Err(ConfigError::Invalid { file: path.to_owned(), problem });
         }
-        let mut file = deserialize(&text).map_err(|it| explain(it, &text))?;
+        let mut file: ClusterConfig = toml::from_str(&text).map_err(|it| explain(it, &text))?;
         file.raw = toml::from_str(&text).map_err(|error| explain(error, &text))?;
         file.path = path.to_owned();
         file.adjust_dependent_limits();
@@ -129,61 +116,15 @@ impl ClusterFile {
 
     /// All servers in the file, sorted by id.
     pub fn members(&self) -> Vec<Member> {
-        members(&self.servers)
+        let member = |server: &ServerSection| Member {
+            id: server.id,
+            client: server.client.clone(),
+            peer: server.peer.clone(),
+        };
+        let mut members: Vec<Member> = self.servers.iter().map(member).collect();
+        members.sort_by_key(|member| member.id);
+        members
     }
-}
-
-pub(super) fn members(servers: &[Server]) -> Vec<Member> {
-    let member = |server: &Server| Member {
-        id: server.id,
-        client: server.client.clone(),
-        peer: server.peer.clone(),
-    };
-    let mut members: Vec<Member> = servers.iter().map(member).collect();
-    members.sort_by_key(|member| member.id);
-    members
-}
-
-/// Deserializes the file, dividing the keys of some sections between two structs.
-fn deserialize(text: &str) -> Result<ClusterFile, toml::de::Error> {
-    let mut document = DeTable::parse(text)?;
-    let extra_raft = take_keys(&mut document, "raft", suggest::extra_raft());
-    let extra_limits = take_keys(&mut document, "limits", suggest::extra_limits());
-    let extra_servers = take_extra_servers(document.get_mut())?;
-    let file = ClusterFile::deserialize(Deserializer::from(document))?;
-    Ok(ClusterFile {
-        extra_raft: ExtraRaft::deserialize(Deserializer::from(extra_raft))?,
-        extra_limits: ExtraLimits::deserialize(Deserializer::from(extra_limits))?,
-        extra_servers: file.servers.iter().map(|server| server.id).zip(extra_servers).collect(),
-        ..file
-    })
-}
-
-fn take_keys<'a>(
-    document: &mut Spanned<DeTable<'a>>,
-    section: &str,
-    keys: impl Iterator<Item = &'static str>,
-) -> Spanned<DeTable<'a>> {
-    let mut taken = Spanned::new(document.span(), DeTable::new());
-    if let Some(DeValue::Table(table)) = document.get_mut().get_mut(section).map(Spanned::get_mut) {
-        taken.get_mut().extend(keys.filter_map(|key| table.remove_entry(key)));
-    }
-    taken
-}
-
-fn take_extra_servers(document: &mut DeTable<'_>) -> Result<Vec<ExtraServer>, toml::de::Error> {
-    let Some(DeValue::Array(servers)) = document.get_mut("server").map(Spanned::get_mut) else {
-        return Ok(Vec::new());
-    };
-    let take = |server: &mut Spanned<DeValue<'_>>| {
-        let mut extra = Spanned::new(server.span(), DeTable::new());
-        if let DeValue::Table(keys) = server.get_mut() {
-            let entries = suggest::EXTRA_SERVER_KEYS.map(|key| keys.remove_entry(key));
-            extra.get_mut().extend(entries.into_iter().flatten());
-        }
-        ExtraServer::deserialize(Deserializer::from(extra))
-    };
-    servers.iter_mut().map(take).collect()
 }
 
 /// A running server reads its file again to find new peers. Standard input can be read only once,

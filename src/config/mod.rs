@@ -1,8 +1,8 @@
 //! Configuration: `cluster.toml`, environment variables and flags.
 //!
-//! One file, the [`ClusterFile`], describes the whole cluster and is identical on every host;
-//! `--id` selects the server that a process runs as. The process uses the [`Effective`]
-//! configuration, in which flags override the environment, the environment overrides the file, and
+//! One file, the `ClusterConfig`, describes the whole cluster and is identical on every host;
+//! `--id` selects the server that a process runs as. The process uses a `ServerConfig`,
+//! in which flags override the environment, the environment overrides the file, and
 //! the file overrides the defaults.
 //!
 //! Parsing is strict, because a silently ignored setting is noticed only when it is needed. An
@@ -36,16 +36,19 @@ mod values;
 #[doc(hidden)]
 pub use compat::*;
 pub use dashboard::Dashboard;
-pub use effective::{Effective, Origin, effective, effective_with};
+pub use effective::Origin;
+pub(crate) use effective::ServerConfig;
 pub use error::ConfigError;
-pub use file::{ClusterFile, Member, PLACEHOLDER_CLUSTER};
-pub use operations::{Backup, ExtraServer, Log, LogFormat, Redis};
-pub use overrides::{ENVIRONMENT_PREFIX, ExtraOverrides, Overrides};
+pub(crate) use file::ClusterConfig;
+pub use file::{Member, PLACEHOLDER_CLUSTER};
+pub use operations::{Backup, Log, LogFormat, Redis};
+pub(crate) use overrides::ConfigOverrides;
+pub use overrides::ENVIRONMENT_PREFIX;
 pub use paths::{expand_home, is_standard_stream};
 pub use places::Addresses;
-pub use sections::{
-    Cluster, ExtraLimits, ExtraRaft, Limits, Reads, Server, Storage, Teaching, Timings, Tuning,
-};
+pub use sections::{Cluster, Reads, Tuning};
+pub(crate) use sections::{LimitsSection, RaftSection, ServerSection};
+use sections::{StorageSection, TeachingSection};
 pub use security::{Auth, Password, Tls, TlsMode, read_password};
 pub use units::{parse_bytes, parse_duration, parse_server_id};
 pub use validate::{check_address, check_advertised};

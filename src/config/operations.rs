@@ -1,11 +1,11 @@
-//! The sections `[log]`, `[redis]` and `[backup]`, and a server's HTTP address.
+//! The sections `[log]`, `[redis]` and `[backup]`.
 
 use std::path::PathBuf;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterFile, ConfigError};
+use super::{ClusterConfig, ConfigError};
 use crate::limits::SLOW_ENTRIES_MAX;
 
 /// The name is repeated in every reply of `SENTINEL`.
@@ -65,18 +65,6 @@ pub struct Backup {
     pub keep: usize,
 }
 
-/// More keys of a `[[server]]`. Programs construct [`Server`](super::Server) by naming its fields,
-/// so it gets no new ones.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
-pub struct ExtraServer {
-    /// The address of the probes and metrics; `None` turns them off.
-    pub http: Option<String>,
-    /// The listen address for HTTP, if it differs from `http`.
-    pub http_listen: Option<String>,
-}
-
 impl Default for Log {
     fn default() -> Log {
         Log { format: LogFormat::Text, slow_ms: 100, slow_entries: 128 }
@@ -107,7 +95,7 @@ impl FromStr for LogFormat {
     }
 }
 
-impl ClusterFile {
+impl ClusterConfig {
     /// `[backup]`, with the path that the server in this place uses.
     pub fn backup_of(&self, id: u32) -> Result<Backup, ConfigError> {
         let directory = self.backup.directory.as_ref();
@@ -117,7 +105,7 @@ impl ClusterFile {
 
     /// The advertised HTTP address of the `[[server]]` with this id.
     pub fn http_of(&self, id: u32) -> Option<&str> {
-        self.extra_servers.get(&id)?.http.as_deref()
+        self.servers.iter().find(|server| server.id == id)?.http.as_deref()
     }
 
     pub(super) fn check_operations(&self) -> Result<(), String> {

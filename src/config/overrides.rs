@@ -11,7 +11,7 @@ pub const ENVIRONMENT_PREFIX: &str = "RAFT_SERVER_";
 
 /// Settings that override the file. Each exists as a flag and as an environment variable.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Overrides {
+pub struct ConfigOverrides {
     /// `--config`, `RAFT_SERVER_CONFIG`: the file to read; default `cluster.toml`.
     pub config: Option<PathBuf>,
     /// `--id`, `RAFT_SERVER_ID`: which of the file's servers to run.
@@ -22,36 +22,22 @@ pub struct Overrides {
     pub client_listen: Option<String>,
     /// `--peer-listen`, `RAFT_SERVER_PEER_LISTEN`: the listen address for peers.
     pub peer_listen: Option<String>,
-}
-
-/// More such settings. Programs construct [`Overrides`] by naming its fields, so it gets no new
-/// ones.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ExtraOverrides {
     /// `--http-listen`, `RAFT_SERVER_HTTP_LISTEN`: the listen address for HTTP.
     pub http_listen: Option<String>,
     /// `--log-format`, `RAFT_SERVER_LOG_FORMAT`: the form of log lines.
     pub log_format: Option<LogFormat>,
 }
 
-impl Overrides {
+impl ConfigOverrides {
     /// Reads the variables that start with [`ENVIRONMENT_PREFIX`]. An unknown name or an invalid
     /// value is an error. An empty value, as in `NAME=$UNSET`, is ignored, and so are the variables
     /// that Kubernetes and Docker set for a service named `raft-server` or `raft-server-…`.
     pub fn from_environment(
         variables: impl IntoIterator<Item = (String, String)>,
-    ) -> Result<Overrides, ConfigError> {
-        Overrides::all_from_environment(variables).map(|(overrides, _)| overrides)
-    }
-
-    /// Like [`from_environment`](Self::from_environment), with the [`ExtraOverrides`].
-    pub fn all_from_environment(
-        variables: impl IntoIterator<Item = (String, String)>,
-    ) -> Result<(Overrides, ExtraOverrides), ConfigError> {
+    ) -> Result<ConfigOverrides, ConfigError> {
         const SUFFIXES: [&str; 7] =
             ["CONFIG", "ID", "DATA", "CLIENT_LISTEN", "PEER_LISTEN", "HTTP_LISTEN", "LOG_FORMAT"];
-        let (mut overrides, mut extra) = (Overrides::default(), ExtraOverrides::default());
+        let mut overrides = ConfigOverrides::default();
         for (name, value) in variables {
             let Some(suffix) = name.strip_prefix(ENVIRONMENT_PREFIX) else { continue };
             let value = unquoted(&value).to_owned();
@@ -62,8 +48,8 @@ impl Overrides {
                 "DATA" => overrides.data = Some(value.into()),
                 "CLIENT_LISTEN" => overrides.client_listen = Some(value),
                 "PEER_LISTEN" => overrides.peer_listen = Some(value),
-                "HTTP_LISTEN" => extra.http_listen = Some(value),
-                "LOG_FORMAT" => extra.log_format = Some(parsed(&name, value.parse())?),
+                "HTTP_LISTEN" => overrides.http_listen = Some(value),
+                "LOG_FORMAT" => overrides.log_format = Some(parsed(&name, value.parse())?),
                 _ if is_service_variable(suffix, &value) => {}
                 _ => {
                     let known =
@@ -77,7 +63,7 @@ impl Overrides {
                 }
             }
         }
-        Ok((overrides, extra))
+        Ok(overrides)
     }
 }
 

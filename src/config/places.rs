@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterFile, Effective, Member, Origin, check_address};
+use super::{ClusterConfig, Member, Origin, ServerConfig, check_address};
 use crate::naming::place;
 
 /// The addresses at which others reach a server, each as `host:port`.
@@ -40,7 +40,7 @@ impl Addresses {
     }
 }
 
-impl ClusterFile {
+impl ClusterConfig {
     /// The addresses of each `[[server]]` block, by place.
     pub fn blocks(&self) -> BTreeMap<u32, Addresses> {
         let block = |Member { id, client, peer }| {
@@ -50,9 +50,9 @@ impl ClusterFile {
     }
 }
 
-impl Effective {
+impl ServerConfig {
     /// The configuration of server `id` of `cluster`, which has this server's place.
-    pub fn with_identity(&self, cluster: &str, id: u32) -> Effective {
+    pub fn with_identity(&self, cluster: &str, id: u32) -> ServerConfig {
         assert_eq!(place(id), place(self.id), "paths and certificates belong to the place");
         let mut config = self.clone();
         cluster.clone_into(&mut config.cluster);

@@ -1,4 +1,7 @@
 //! The sections of `cluster.toml` and their defaults.
+//!
+//! A new setting is a field and a default here, an entry in the sample `cluster.toml`, and the code
+//! that uses it. Parsing, units, suggestions and `--check-config` all follow from the field.
 
 use std::path::PathBuf;
 
@@ -18,20 +21,12 @@ pub struct Cluster {
 /// `[raft]`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Timings {
+pub struct RaftSection {
     /// The leader's heartbeat interval, in milliseconds. When idle, the interval may double.
     pub heartbeat_ms: u64,
     /// The range from which election timeouts are drawn, in milliseconds: the first value is
     /// inclusive, the second exclusive (§5.2).
     pub election_ms: [u64; 2],
-}
-
-/// More keys of `[raft]`. Programs construct [`Timings`] by naming its fields, so it gets no new
-/// ones.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
-pub struct ExtraRaft {
     /// How this server confirms reads while it leads.
     pub reads: Reads,
 }
@@ -51,7 +46,7 @@ pub enum Reads {
 /// `[limits]`. [`crate::limits`] explains the defaults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Limits {
+pub struct LimitsSection {
     /// Maximum number of client connections. One beyond it gets an error and is closed.
     pub connections: usize,
     /// Every request gets a reply within this time, in milliseconds.
@@ -90,14 +85,6 @@ pub struct Limits {
     pub feed_history_bytes: usize,
     /// Approximate memory limit for keys and values, in bytes. 0 means a third of all memory.
     pub store_bytes: u64,
-}
-
-/// More keys of `[limits]`. Programs construct [`Limits`] by naming its fields, so it gets no new
-/// ones.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
-pub struct ExtraLimits {
     /// Memory for the requests, transactions and replies of all connections together, in bytes.
     /// 0 means an eighth of all memory, up to a default.
     pub client_memory_bytes: usize,
@@ -106,11 +93,11 @@ pub struct ExtraLimits {
 /// `[storage]`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Storage {
+pub struct StorageSection {
     /// Size in bytes at which the journal (the write-ahead log) starts a new segment.
     pub segment_bytes: u64,
     /// Take a snapshot when the log has grown by this many bytes. See also
-    /// [`Storage::log_bytes_max`].
+    /// [`StorageSection::log_bytes_max`].
     pub snapshot_bytes: u64,
     /// Take a snapshot when the log has grown by this many entries.
     pub snapshot_entries: u64,
@@ -127,7 +114,7 @@ pub struct Storage {
 /// `[teaching]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Teaching {
+pub struct TeachingSection {
     /// Enables fault injection with the FAULT command.
     pub faults: bool,
 }
@@ -143,9 +130,9 @@ pub struct Tuning {
 }
 
 /// One `[[server]]`.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Server {
+pub struct ServerSection {
     /// The server's [place](crate::naming): 1 to 255.
     pub id: u32,
     /// The address that clients connect to: `host:port`, resolved again for each connection.
@@ -158,17 +145,21 @@ pub struct Server {
     pub peer_listen: Option<String>,
     /// The data directory, relative to the file's directory. Default: `data/server-<id>`.
     pub data: Option<PathBuf>,
+    /// The address of the probes and metrics; `None` turns them off.
+    pub http: Option<String>,
+    /// The listen address for HTTP, if it differs from `http`.
+    pub http_listen: Option<String>,
 }
 
-impl Default for Timings {
-    fn default() -> Timings {
-        Timings { heartbeat_ms: 50, election_ms: [300, 500] }
+impl Default for RaftSection {
+    fn default() -> RaftSection {
+        RaftSection { heartbeat_ms: 50, election_ms: [300, 500], reads: Reads::default() }
     }
 }
 
-impl Default for Limits {
-    fn default() -> Limits {
-        Limits {
+impl Default for LimitsSection {
+    fn default() -> LimitsSection {
+        LimitsSection {
             connections: limits::CONNECTIONS_MAX,
             request_deadline_ms: limits::REQUEST_DEADLINE_MS,
             request_arrival_ms: limits::REQUEST_ARRIVAL_SECONDS_MAX * 1000,
@@ -187,13 +178,14 @@ impl Default for Limits {
             uncommitted_bytes: limits::UNCOMMITTED_BYTES_MAX,
             feed_history_bytes: limits::CHANGE_BUFFER_BYTES_MAX,
             store_bytes: 0,
+            client_memory_bytes: 0,
         }
     }
 }
 
-impl Default for Storage {
-    fn default() -> Storage {
-        Storage {
+impl Default for StorageSection {
+    fn default() -> StorageSection {
+        StorageSection {
             segment_bytes: limits::SEGMENT_BYTES,
             snapshot_bytes: limits::SNAPSHOT_LOG_BYTES,
             snapshot_entries: limits::SNAPSHOT_LOG_ENTRIES,
@@ -210,7 +202,7 @@ impl Default for Tuning {
     }
 }
 
-impl Storage {
+impl StorageSection {
     /// Bytes of log that trigger a snapshot: `snapshot_bytes`, capped at half the quota. Without
     /// the cap, the snapshot could come due only when the quota is nearly used up.
     pub fn log_bytes_max(&self) -> u64 {

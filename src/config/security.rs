@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterFile, ConfigError, is_standard_stream, paths, text};
+use super::{ClusterConfig, ConfigError, is_standard_stream, paths, text};
 use crate::limits;
 use crate::naming::place;
 
@@ -82,7 +82,7 @@ impl Default for Auth {
     }
 }
 
-impl ClusterFile {
+impl ClusterConfig {
     /// `[tls]`, or its defaults, with the paths that this server uses.
     pub fn tls_of(&self, id: u32) -> Result<Tls, ConfigError> {
         let tls = self.tls.clone().unwrap_or_default();

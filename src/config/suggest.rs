@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use serde::Serialize;
 
 use super::{
-    Auth, Backup, Dashboard, ExtraLimits, ExtraRaft, Limits, Log, Redis, Storage, Teaching,
-    Timings, Tls, Tuning,
+    Auth, Backup, Dashboard, LimitsSection, Log, RaftSection, Redis, StorageSection,
+    TeachingSection, Tls, Tuning,
 };
 
 /// The known word with the smallest edit distance to `word`, if it is close enough to be a typo.
@@ -21,15 +21,11 @@ static DEFAULTS: LazyLock<toml::Table> = LazyLock::new(|| {
     fn table(section: impl Serialize) -> toml::Value {
         toml::Value::try_from(section).expect("every section serializes to a TOML table")
     }
-    let mut limits = table(Limits::default());
-    limits.as_table_mut().expect("it is a section").extend(EXTRA_LIMITS.clone());
-    let mut raft = table(Timings::default());
-    raft.as_table_mut().expect("it is a section").extend(EXTRA_RAFT.clone());
     let sections = [
-        ("raft", raft),
-        ("limits", limits),
-        ("storage", table(Storage::default())),
-        ("teaching", table(Teaching::default())),
+        ("raft", table(RaftSection::default())),
+        ("limits", table(LimitsSection::default())),
+        ("storage", table(StorageSection::default())),
+        ("teaching", table(TeachingSection::default())),
         ("tuning", table(Tuning::default())),
         ("log", table(Log::default())),
         ("redis", table(Redis::default())),
@@ -41,29 +37,8 @@ static DEFAULTS: LazyLock<toml::Table> = LazyLock::new(|| {
     sections.into_iter().map(|(name, section)| (name.to_owned(), section)).collect()
 });
 
-static EXTRA_LIMITS: LazyLock<toml::Table> = LazyLock::new(|| {
-    toml::Table::try_from(ExtraLimits::default()).expect("every section serializes to a TOML table")
-});
-
-static EXTRA_RAFT: LazyLock<toml::Table> = LazyLock::new(|| {
-    toml::Table::try_from(ExtraRaft::default()).expect("every section serializes to a TOML table")
-});
-
-/// The keys of `[raft]` that belong to [`ExtraRaft`].
-pub(super) fn extra_raft() -> impl Iterator<Item = &'static str> {
-    EXTRA_RAFT.keys().map(String::as_str)
-}
-
-/// The keys of `[limits]` that belong to [`ExtraLimits`].
-pub(super) fn extra_limits() -> impl Iterator<Item = &'static str> {
-    EXTRA_LIMITS.keys().map(String::as_str)
-}
-
 const SERVER_KEYS: [&str; 7] =
     ["client", "peer", "http", "client_listen", "peer_listen", "http_listen", "data"];
-
-/// The keys of a `[[server]]` that belong to [`ExtraServer`](super::ExtraServer).
-pub(super) const EXTRA_SERVER_KEYS: [&str; 2] = ["http", "http_listen"];
 
 pub(super) fn is_section(name: &str) -> bool {
     name == "cluster" || DEFAULTS.contains_key(name)
@@ -96,16 +71,6 @@ fn all_keys() -> Vec<(&'static str, String)> {
 
 /// Explains a key that is not among the `valid` ones of the section that it is in.
 pub(super) fn unknown_key(key: &str, valid: &[&str]) -> String {
-    let mut valid = valid.to_vec();
-    if valid.first().is_some_and(|key| is_setting("limits", key)) {
-        for key in extra_limits() {
-            valid.push(key);
-        }
-    }
-    if valid.contains(&"peer_listen") {
-        valid.extend(EXTRA_SERVER_KEYS);
-    }
-    let valid = valid.as_slice();
     let all = all_keys();
     let section_of = |key: &str| all.iter().find(|(known, _)| *known == key).map(|(_, it)| it);
     if let Some(section) = section_of(key) {

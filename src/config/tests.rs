@@ -8,8 +8,8 @@ use super::*;
 pub(super) const SAMPLE: &str = include_str!("../../cluster.toml");
 const SERVER: &str = "[[server]]\nid = 1\nclient = \"localhost:7001\"\npeer = \"[::1]:7101\"\n";
 
-pub(super) fn parse(text: &str) -> Result<ClusterFile, ConfigError> {
-    ClusterFile::parse(text, Path::new("/etc/raft/cluster.toml"))
+pub(super) fn parse(text: &str) -> Result<ClusterConfig, ConfigError> {
+    ClusterConfig::parse(text, Path::new("/etc/raft/cluster.toml"))
 }
 
 pub(super) fn problem(text: &str) -> String {
@@ -31,18 +31,26 @@ fn file_with(text: &str) -> (tempfile::TempDir, PathBuf) {
     (directory, file)
 }
 
-fn overrides(config: &Path, id: u32) -> Overrides {
-    Overrides { config: Some(config.to_owned()), id: Some(id), ..Overrides::default() }
+fn effective(
+    flags: &ConfigOverrides,
+    environment: &ConfigOverrides,
+    sample_allowed: bool,
+) -> Result<ServerConfig, ConfigError> {
+    ServerConfig::load(flags, environment, sample_allowed, &|_, _| None)
+}
+
+fn overrides(config: &Path, id: u32) -> ConfigOverrides {
+    ConfigOverrides { config: Some(config.to_owned()), id: Some(id), ..ConfigOverrides::default() }
 }
 
 /// The sample is the reference for the settings, so it must list each with its default.
 #[test]
 fn the_sample_states_every_default() {
     let sample = parse(SAMPLE).expect("the sample is valid");
-    assert_eq!(sample.raft, Timings::default());
-    assert_eq!(sample.limits, Limits::default());
-    assert_eq!(sample.storage, Storage::default());
-    assert_eq!(sample.teaching, Teaching::default());
+    assert_eq!(sample.raft, RaftSection::default());
+    assert_eq!(sample.limits, LimitsSection::default());
+    assert_eq!(sample.storage, StorageSection::default());
+    assert_eq!(sample.teaching, TeachingSection::default());
     assert_eq!(sample.tuning, Tuning::default());
     assert_eq!((&sample.tls, &sample.auth), (&None, &Auth::default()));
     let settings = SAMPLE.replace("\n# ", "\n## ").replace("\n#", "\n");
@@ -52,7 +60,7 @@ fn the_sample_states_every_default() {
     assert_eq!(sample.servers.len(), 3);
 
     let (_directory, file) = file_with(SAMPLE);
-    let shown = effective(&overrides(&file, 1), &Overrides::default(), true).expect("valid");
+    let shown = effective(&overrides(&file, 1), &ConfigOverrides::default(), true).expect("valid");
     for line in shown.to_lines() {
         let left_out = line.ends_with("# default") && !line.starts_with('#');
         assert!(!left_out, "the sample leaves this out: {line}");
@@ -62,7 +70,7 @@ fn the_sample_states_every_default() {
 #[test]
 fn the_placeholder_cluster_id_is_rejected() {
     let (_directory, file) = file_with(SAMPLE);
-    let refused = effective(&overrides(&file, 1), &Overrides::default(), false);
+    let refused = effective(&overrides(&file, 1), &ConfigOverrides::default(), false);
     assert!(refused.expect_err("the placeholder").to_string().contains("change-me"));
 }
 
@@ -121,7 +129,7 @@ fn unworkable_values_are_rejected() {
 fn the_log_takes_at_most_half_of_the_quota() {
     let storage = |text: &str| {
         let (_directory, file) = file_with(&with(text));
-        effective(&overrides(&file, 1), &Overrides::default(), false).expect("valid").storage
+        effective(&overrides(&file, 1), &ConfigOverrides::default(), false).expect("valid").storage
     };
     let mib = 1024 * 1024;
     assert_eq!(storage("").log_bytes_max(), 128 * mib);
@@ -134,7 +142,7 @@ fn the_log_takes_at_most_half_of_the_quota() {
 fn flags_override_the_environment_which_overrides_the_file() {
     let text = format!("{}data = \"in-file\"\n", with("raft.heartbeat_ms = 40"));
     let (directory, file) = file_with(&text);
-    let nothing = Overrides::default();
+    let nothing = ConfigOverrides::default();
     let flags = overrides(&file, 1);
 
     let from_file = effective(&flags, &nothing, false).expect("valid");
@@ -145,12 +153,12 @@ fn flags_override_the_environment_which_overrides_the_file() {
 
     let variables = [("RAFT_SERVER_DATA", "from-environment"), ("HOME", "/root")];
     let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
-    let environment = Overrides::from_environment(variables).expect("known names");
+    let environment = ConfigOverrides::from_environment(variables).expect("known names");
     let from_environment = effective(&flags, &environment, false).expect("valid");
     assert_eq!(from_environment.data, Path::new("from-environment"));
     assert_eq!(from_environment.origin("data"), Some(Origin::Environment));
 
-    let flags = Overrides { data: Some("from-flag".into()), ..flags };
+    let flags = ConfigOverrides { data: Some("from-flag".into()), ..flags };
     let from_flag = effective(&flags, &environment, false).expect("valid");
     assert_eq!(from_flag.data, Path::new("from-flag"));
     assert_eq!(from_flag.origin("data"), Some(Origin::Flag));
@@ -159,7 +167,7 @@ fn flags_override_the_environment_which_overrides_the_file() {
 #[test]
 fn the_default_data_directory_is_beside_the_file() {
     let (directory, file) = file_with(&with(""));
-    let found = effective(&overrides(&file, 1), &Overrides::default(), false).expect("valid");
+    let found = effective(&overrides(&file, 1), &ConfigOverrides::default(), false).expect("valid");
     assert_eq!(found.data, directory.path().join("data/server-1"));
     assert_eq!(found.client_listen, "localhost:7001");
     assert_eq!(found.member().peer, "[::1]:7101");
@@ -168,21 +176,24 @@ fn the_default_data_directory_is_beside_the_file() {
 #[test]
 fn an_unknown_variable_with_our_prefix_is_refused() {
     let variables = [("RAFT_SERVER_DATTA".to_owned(), "x".to_owned())];
-    let refused = Overrides::from_environment(variables).expect_err("unknown").to_string();
+    let refused = ConfigOverrides::from_environment(variables).expect_err("unknown").to_string();
     assert!(refused.contains("did you mean RAFT_SERVER_DATA?"), "{refused}");
     let variables = [("RAFT_SERVER_ID".to_owned(), "one".to_owned())];
-    assert!(Overrides::from_environment(variables).is_err());
+    assert!(ConfigOverrides::from_environment(variables).is_err());
     let variables = [("RAFT_SERVER_DATA".to_owned(), String::new())];
     assert!(
-        Overrides::from_environment(variables).expect("an empty value is ignored").data.is_none()
+        ConfigOverrides::from_environment(variables)
+            .expect("an empty value is ignored")
+            .data
+            .is_none()
     );
 }
 
 #[test]
 fn a_missing_or_unknown_server_id_is_rejected() {
     let (_directory, file) = file_with(&with(""));
-    let nothing = Overrides::default();
-    let flags = Overrides { id: None, ..overrides(&file, 1) };
+    let nothing = ConfigOverrides::default();
+    let flags = ConfigOverrides { id: None, ..overrides(&file, 1) };
     let refused = effective(&flags, &nothing, false).expect_err("no id").to_string();
     assert!(refused.contains("give --id") && refused.contains("server 1"), "{refused}");
     let refused = effective(&overrides(&file, 9), &nothing, false).expect_err("no such id");
@@ -193,7 +204,7 @@ fn a_missing_or_unknown_server_id_is_rejected() {
 #[test]
 fn the_printed_configuration_reads_back() {
     let (_directory, file) = file_with(&with("raft.heartbeat_ms = 40"));
-    let shown = effective(&overrides(&file, 1), &Overrides::default(), false).expect("valid");
+    let shown = effective(&overrides(&file, 1), &ConfigOverrides::default(), false).expect("valid");
     let again = parse(&shown.to_lines().join("\n")).expect("it is a cluster.toml");
     assert_eq!(again.raft, shown.raft);
     assert_eq!(again.limits, shown.limits);
@@ -202,14 +213,15 @@ fn the_printed_configuration_reads_back() {
 }
 
 #[test]
-fn an_extra_limit_is_read_like_any_other_key_of_its_section() {
+fn the_client_memory_limit_is_read_like_any_other_key_of_its_section() {
     let text = with("[limits]\nconnections = 9\nclient_memory_bytes = \"64MiB\"");
     let (_directory, file) = file_with(&text);
-    let found = effective(&overrides(&file, 1), &Overrides::default(), false).expect("it is valid");
-    assert_eq!((found.limits.connections, found.extra_limits.client_memory_bytes), (9, 64 << 20));
+    let found =
+        effective(&overrides(&file, 1), &ConfigOverrides::default(), false).expect("it is valid");
+    assert_eq!((found.limits.connections, found.limits.client_memory_bytes), (9, 64 << 20));
     assert_eq!(found.origin("limits.client_memory_bytes"), Some(Origin::File));
     let again = parse(&found.to_lines().join("\n")).expect("it is a cluster.toml");
-    assert_eq!(again.extra_limits, found.extra_limits);
+    assert_eq!(again.limits, found.limits);
     for (setting, expected) in [
         ("[limits]\nclient_memory_bytes = 5", "one full request"),
         ("[limits]\nclient_memory_bytes = true", "`client_memory_bytes`: invalid type"),
@@ -228,7 +240,8 @@ fn fast_paths_are_on_unless_the_file_turns_them_off() {
         ("tuning.fast_paths = false", false, "fast_paths = false # file"),
     ] {
         let (_directory, file) = file_with(&with(text));
-        let found = effective(&overrides(&file, 1), &Overrides::default(), false).expect("valid");
+        let found =
+            effective(&overrides(&file, 1), &ConfigOverrides::default(), false).expect("valid");
         assert_eq!(found.tuning.fast_paths, is_on);
         assert!(found.to_lines().contains(&line.to_owned()));
         let setting = ("tuning".to_owned(), "fast_paths".to_owned(), is_on.to_string());

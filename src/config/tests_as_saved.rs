@@ -7,12 +7,12 @@ use super::paths::resolve;
 use super::tests::{SAMPLE, parse, problem, with};
 use super::*;
 
-fn load(bytes: &[u8]) -> Result<ClusterFile, String> {
+fn load(bytes: &[u8]) -> Result<ClusterConfig, String> {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let path = directory.path().join("cluster.toml");
     fs::write(&path, bytes).expect("a file");
-    let file = ClusterFile::load(&path).map_err(|error| error.to_string())?;
-    Ok(ClusterFile { path: PathBuf::new(), ..file })
+    let file = ClusterConfig::load(&path).map_err(|error| error.to_string())?;
+    Ok(ClusterConfig { path: PathBuf::new(), ..file })
 }
 
 fn utf16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
@@ -161,7 +161,7 @@ fn a_tilde_is_the_home_directory_unless_data_is_stored_under_that_name() {
 fn service_variables_are_ignored_but_mistakes_are_not() {
     let read = |variable: &str| {
         let (name, value) = variable.split_once('=').expect("NAME=value");
-        Overrides::from_environment([(format!("RAFT_SERVER_{name}"), value.to_owned())]).ok()
+        ConfigOverrides::from_environment([(format!("RAFT_SERVER_{name}"), value.to_owned())]).ok()
     };
     for service in ["", "PEER_", "0_", "DATA_", "EU_WEST_"] {
         for variable in [
@@ -175,7 +175,7 @@ fn service_variables_are_ignored_but_mistakes_are_not() {
             "NAME=/web/raft-server",
             "ENV_RAFT_SERVER_ID=3",
         ] {
-            assert_eq!(read(&format!("{service}{variable}")), Some(Overrides::default()));
+            assert_eq!(read(&format!("{service}{variable}")), Some(ConfigOverrides::default()));
         }
     }
     for mistake in ["PORT=7001", "CLIENT_PORT=7001", "NAME=n1", "DATA_DIR=/data", "ID=n0"] {

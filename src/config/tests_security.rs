@@ -5,12 +5,12 @@ use std::path::Path;
 
 use super::*;
 
-fn parse(sections: &str) -> Result<ClusterFile, String> {
+fn parse(sections: &str) -> Result<ClusterConfig, String> {
     let text = format!(
         "[cluster]\nid = \"c\"\n{sections}\n\
          [[server]]\nid = 2\nclient = \"a:1\"\npeer = \"a:2\"\n"
     );
-    ClusterFile::parse(&text, Path::new("/etc/raft/cluster.toml")).map_err(|it| it.to_string())
+    ClusterConfig::parse(&text, Path::new("/etc/raft/cluster.toml")).map_err(|it| it.to_string())
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use super::dependent::REQUEST_BYTES_MIN;
 use super::text::with_lookalike;
-use super::{ClusterFile, ConfigError, ExtraServer, PLACEHOLDER_CLUSTER, Server};
+use super::{ClusterConfig, ConfigError, PLACEHOLDER_CLUSTER, ServerSection};
 use crate::limits::{self, CLUSTER_ID_BYTES_MAX, TICK_MS};
 
 /// Timings above a minute indicate a wrong unit rather than a slow network.
@@ -21,7 +21,7 @@ const SEGMENT_BYTES_MIN: u64 = 4096;
 /// With less, a pipeline would wait for its client after every few replies.
 const UNREAD_BYTES_MIN: u64 = limits::REPLY_BYTES_FLOOR as u64;
 
-impl ClusterFile {
+impl ClusterConfig {
     /// Rejects a configuration that cannot work, with a one-line message that says what to do.
     pub(super) fn validate(&self) -> Result<(), ConfigError> {
         check_cluster_id(&self.cluster.id)
@@ -110,7 +110,7 @@ impl ClusterFile {
         at_least("[limits] unread_reply_bytes", unread, UNREAD_BYTES_MIN, "a few replies")?;
         at_least("[limits] gateway_bytes", gateway, one_request, "one full request")?;
         at_least("[limits] uncommitted_bytes", uncommitted, one_request, "one full request")?;
-        if let memory @ 1.. = self.extra_limits.client_memory_bytes as u64 {
+        if let memory @ 1.. = set.client_memory_bytes as u64 {
             at_least("[limits] client_memory_bytes", memory, one_request, "one full request")?;
         }
         self.check_request_limits()
@@ -181,7 +181,7 @@ impl ClusterFile {
             if ids.insert(id, ()).is_some() {
                 return Err(format!("server id {id} is given twice"));
             }
-            let ports = ports(server, &self.extra_servers[&id]);
+            let ports = ports(server);
             check_ports(id, &ports)?;
             for Port { key, advertised, .. } in ports {
                 let Some(address) = advertised else { continue };
@@ -222,11 +222,11 @@ struct Port<'a> {
     listen: Option<&'a String>,
 }
 
-fn ports<'a>(server: &'a Server, extra: &'a ExtraServer) -> [Port<'a>; 3] {
+fn ports(server: &ServerSection) -> [Port<'_>; 3] {
     [
         ("client", "clients", Some(&server.client), &server.client_listen),
         ("peer", "peers", Some(&server.peer), &server.peer_listen),
-        ("http", "HTTP", extra.http.as_ref(), &extra.http_listen),
+        ("http", "HTTP", server.http.as_ref(), &server.http_listen),
     ]
     .map(|(key, users, advertised, listen)| Port {
         key,

@@ -4,6 +4,7 @@
 //! works on both. Messages are phrased to follow the server's address.
 
 mod rejection;
+pub(crate) mod resp;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -53,10 +54,8 @@ impl Login {
     /// In RESP, so that any bytes can be sent. The form with a user name also succeeds on a cluster
     /// that has no password.
     fn request(&self) -> Vec<u8> {
-        let mut request = b"*3\r\n".to_vec();
-        for word in [b"AUTH", self.user.as_bytes(), self.password.as_bytes()] {
-            request.extend([format!("${}\r\n", word.len()).as_bytes(), word, b"\r\n"].concat());
-        }
+        let mut request = Vec::new();
+        resp::encode(&[b"AUTH", self.user.as_bytes(), self.password.as_bytes()], &mut request);
         request
     }
 }

@@ -21,7 +21,7 @@ use super::lifecycle::startup_gate::StartupGate;
 use super::shared::spawn;
 use super::threads::client_acceptor;
 use super::threads::client_handshaker::{Handshaker, Handshakes, Policy};
-use crate::config::{self, Effective, TlsMode};
+use crate::config::{self, ServerConfig, TlsMode};
 use crate::limits::CLIENT_HANDSHAKES_MAX;
 use crate::tls::TlsCredentials;
 use crate::transport::listener::Listener;
@@ -37,7 +37,7 @@ impl ClientPort {
     /// Starts the threads. Connections are held until [`open`](Self::open).
     pub fn start(
         listener: Listener,
-        config: &Effective,
+        config: &ServerConfig,
         credentials: Option<&Arc<TlsCredentials>>,
         budget: Budget,
         progress: Progress,

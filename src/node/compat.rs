@@ -1,6 +1,32 @@
 //! Names from release 0.1.0 that programs may still import.
 
+#![allow(missing_docs)]
+
 pub use super::error::ShutdownReason as Ending;
+use super::{ServeError, WhenEmpty};
+use crate::config::Effective;
+use crate::storage::directory::ExpectedIdentity;
+use crate::tls::{TlsCredentials, TlsError};
+
+pub fn serve(config: &Effective) -> Result<(), ServeError> {
+    serve_with(config, WhenEmpty::Refuse)
+}
+
+pub fn serve_with(config: &Effective, when_empty: WhenEmpty) -> Result<(), ServeError> {
+    super::run_server(&config.current(), when_empty)
+}
+
+pub fn adopt(config: &Effective) -> Effective {
+    Effective::of(super::addresses::adopt(&config.current()))
+}
+
+pub fn expected(config: &Effective) -> ExpectedIdentity {
+    super::lifecycle::options::expected(&config.current())
+}
+
+pub fn credentials(config: &Effective) -> Result<Option<TlsCredentials>, TlsError> {
+    super::lifecycle::reload::credentials(&config.current())
+}
 
 /// Moved into the manual.
 #[deprecated(note = "the page is `docs::performance`")]

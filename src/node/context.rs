@@ -26,14 +26,14 @@ use super::shared::replay_time::ReplayTime;
 use super::shared::snapshot_files::SnapshotFiles;
 use super::shared::snapshot_handoff::SharedHandoff;
 use super::shared::waiters::SharedWaiters;
-use crate::config::Effective;
+use crate::config::ServerConfig;
 use crate::kv::StateMachine;
 use crate::tls::TlsCredentials;
 
 /// One running server.
 pub struct Node {
     /// The settings.
-    pub config: Effective,
+    pub config: ServerConfig,
     /// When the server began to serve.
     pub started: Instant,
     /// The certificates, if either port uses TLS.

@@ -16,7 +16,7 @@ use super::shared::faults::crash::Marker;
 use super::shared::peers::peer_tls;
 use super::shared::pending_handshakes::PendingHandshakes;
 use super::threads::crashed_acceptor::CrashedAcceptor;
-use crate::config::Effective;
+use crate::config::ServerConfig;
 use crate::tls::TlsCredentials;
 use crate::transport::handshake::inquiry::Party;
 use crate::transport::listener::Listener;
@@ -24,7 +24,7 @@ use crate::transport::listener::Listener;
 /// If this program was started by FAULT CRASH, waits for the restart. Takes and returns the
 /// listeners for clients and for peers, and returns the faults that hold.
 pub fn wait_for_restart(
-    config: &Effective,
+    config: &ServerConfig,
     (clients, mut peers): (Listener, Listener),
     credentials: Option<&Arc<TlsCredentials>>,
     budget: Budget,

@@ -12,7 +12,7 @@ use super::lifecycle::listen;
 use super::lifecycle::progress::Progress;
 use super::shared::spawn;
 use super::threads::{client_acceptor, http_acceptor};
-use crate::config::{Effective, TlsMode};
+use crate::config::{ServerConfig, TlsMode};
 use crate::tls::TlsCredentials;
 
 /// The HTTP port, if the server has one.
@@ -21,7 +21,7 @@ pub struct HttpPort(Option<Arc<Routes>>);
 impl HttpPort {
     /// Binds the port and starts its acceptor. The client port is bound to `client_address`.
     pub fn start(
-        config: &Effective,
+        config: &ServerConfig,
         client_address: SocketAddr,
         credentials: Option<&Arc<TlsCredentials>>,
         budget: Budget,

@@ -35,7 +35,7 @@
 //! the client threads and writers while many connections are open. `[tuning] fast_paths = false`
 //! turns both off. The [architecture](crate::docs::architecture) page lists every thread and lock.
 
-mod addresses;
+pub(crate) mod addresses;
 mod apply;
 mod auth;
 mod blocking;
@@ -53,7 +53,7 @@ mod fast_path;
 mod http;
 mod http_port;
 mod inquiries;
-mod lifecycle;
+pub(crate) mod lifecycle;
 mod metrics;
 mod scheduled_backups;
 mod shared;
@@ -66,15 +66,13 @@ use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-pub use self::addresses::{adopt, cached_addresses};
+pub use self::addresses::cached_addresses;
 pub use self::auth::reset::request_password_reset;
 pub use self::bootstrap::WhenEmpty;
 pub use self::client::Scripts;
 #[doc(hidden)]
 pub use self::compat::*;
 pub use self::error::{MajorityLost, ServeError, ShutdownReason};
-pub use self::lifecycle::options::expected;
-pub use self::lifecycle::reload::credentials;
 pub use self::shared::faults::crash::allow_crash_fault;
 
 use self::client_port::ClientPort;
@@ -83,20 +81,17 @@ use self::lifecycle::descriptors::Budget;
 use self::lifecycle::progress::Progress;
 use self::lifecycle::{listen, recovery, reload, service_manager, shutdown};
 use self::shared::spawn;
-use crate::config::{Effective, LogFormat};
+use crate::config::{LogFormat, ServerConfig};
 use crate::observe::logger::{self, Logger};
 use crate::raft::types::ServerId;
 
 /// Runs a server until a signal stops it (`Ok`) or it cannot continue. Its last log line gives the
 /// reason. Call this once per process: it installs the logger and the signal handlers.
-pub fn serve(config: &Effective) -> Result<(), ServeError> {
-    serve_with(config, WhenEmpty::Refuse)
-}
-
-/// Like [`serve`], with a choice of what an empty data directory means. If the cluster admits the
-/// server at other addresses than it has bound, the program is executed again with its arguments.
-pub fn serve_with(config: &Effective, when_empty: WhenEmpty) -> Result<(), ServeError> {
-    let config = &lifecycle::options::fit_to_memory(adopt(config));
+///
+/// If the cluster admits the server at other addresses than it has bound, the program is executed
+/// again with its arguments.
+pub(crate) fn run_server(config: &ServerConfig, when_empty: WhenEmpty) -> Result<(), ServeError> {
+    let config = &lifecycle::options::fit_to_memory(addresses::adopt(config));
     let logger = start_logger(config)?;
     let result = run(config, when_empty, &logger);
     logger.silence_other_threads();
@@ -108,7 +103,7 @@ pub fn serve_with(config: &Effective, when_empty: WhenEmpty) -> Result<(), Serve
     result
 }
 
-fn run(config: &Effective, when_empty: WhenEmpty, logger: &Logger) -> Result<(), ServeError> {
+fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<(), ServeError> {
     let (shutdown_sender, shutdown_reasons) = crossbeam_channel::bounded(4);
     let is_starting = Arc::new(AtomicBool::new(true));
     shutdown::exit_on_panic(logger.clone());
@@ -170,7 +165,7 @@ fn run(config: &Effective, when_empty: WhenEmpty, logger: &Logger) -> Result<(),
     }
 }
 
-fn start_logger(config: &Effective) -> Result<Logger, ServeError> {
+fn start_logger(config: &ServerConfig) -> Result<Logger, ServeError> {
     if config.log.format == LogFormat::Json {
         logger::use_json();
     }

@@ -40,7 +40,7 @@ use super::threads::{
     applier, backup_writer, client_memory, client_timer, default_password, discovery,
     password_hasher, reclaimer, sampler, subscription_reporter, ticker,
 };
-use crate::config::{Effective, Reads};
+use crate::config::{Reads, ServerConfig};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::store::Host;
 use crate::limits::ATTEMPT_QUEUE_MAX;
@@ -54,7 +54,7 @@ const GARBAGE_QUEUE_MAX: usize = 4096;
 
 /// Starts all fixed threads. The acceptors start the threads of each connection later.
 pub fn start_threads(
-    config: &Effective,
+    config: &ServerConfig,
     state: RecoveredState,
     storage: Storage,
     peer_listener: Listener,
@@ -140,13 +140,13 @@ fn start(
     spawn(name, move || body(node))
 }
 
-fn create_poller(config: &Effective) -> Result<Option<(Poller, PollQueue)>, ServeError> {
+fn create_poller(config: &ServerConfig) -> Result<Option<(Poller, PollQueue)>, ServeError> {
     let poller = config.tuning.fast_paths.then(Poller::new).transpose();
     poller.map_err(|source| ServeError::System { doing: "creating the poller", source })
 }
 
 fn create_auth(
-    config: &Effective,
+    config: &ServerConfig,
     state: &RecoveredState,
     attempts: Sender<Attempt>,
     reset_check: Notifier,
@@ -160,7 +160,7 @@ fn create_auth(
 }
 
 fn build_node(
-    config: &Effective,
+    config: &ServerConfig,
     state: RecoveredState,
     channels: Channels,
     poller: Option<PollQueue>,
@@ -178,7 +178,7 @@ fn build_node(
         faults,
     } = state;
     server.support_version(ClusterVersion::LATEST);
-    if config.extra_raft.reads == Reads::Lease {
+    if config.raft.reads == Reads::Lease {
         server.enable_lease_reads();
     }
     server.observe_cluster(state_machine.cluster());

@@ -5,6 +5,7 @@ mod connections;
 mod open_loop;
 
 use std::io;
+use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -13,7 +14,7 @@ use mio::{Events, Poll};
 use crate::bench::client::{Client, Shared, State};
 use crate::bench::error::{BenchError, RunError, STALL_TIMEOUT};
 use crate::bench::gaps::Gap;
-use crate::bench::options::{ExtraOptions, FILL_PIPELINE_MIN, Options, Until};
+use crate::bench::options::{BenchOptions, FILL_PIPELINE_MIN, Until};
 use crate::bench::schedule::Schedule;
 use crate::bench::servers::{Leadership, Servers};
 use crate::bench::stats::Stats;
@@ -41,31 +42,31 @@ pub struct Phase {
     pipeline: usize,
     reads_percent: u64,
     is_fill: bool,
-    extra: ExtraOptions,
+    rate: Option<NonZeroU64>,
 }
 
 impl Phase {
     /// Writes every key once.
-    pub fn fill(options: &Options, extra: ExtraOptions) -> Phase {
+    pub fn fill(options: &BenchOptions) -> Phase {
         Phase {
             until: Until::Requests(options.keys),
             warmup: Duration::ZERO,
             pipeline: options.pipeline.max(FILL_PIPELINE_MIN),
             reads_percent: 0,
             is_fill: true,
-            extra: ExtraOptions { rate: None, ..extra },
+            rate: None,
         }
     }
 
     /// Runs the workload that the options describe.
-    pub fn measure(options: &Options, extra: ExtraOptions) -> Phase {
+    pub fn measure(options: &BenchOptions) -> Phase {
         Phase {
             until: options.until,
             warmup: options.warmup,
             pipeline: options.pipeline,
             reads_percent: options.reads_percent,
             is_fill: false,
-            extra,
+            rate: options.rate,
         }
     }
 }
@@ -85,9 +86,9 @@ pub struct Progress {
     pub failed: u64,
     /// Clients that are connected.
     pub connected: usize,
-    /// The longest write outage since the last report, if one reached [`Options::gap`].
+    /// The longest write outage since the last report, if one reached `gap`.
     pub gap: Option<Gap>,
-    /// The length of the current write outage, if it has reached [`Options::gap`].
+    /// The length of the current write outage, if it has reached `gap`.
     pub silent: Option<Duration>,
 }
 
@@ -95,7 +96,7 @@ pub struct Progress {
 pub struct Driver<'a> {
     phase: Phase,
     servers: &'a Servers,
-    options: &'a Options,
+    options: &'a BenchOptions,
     stop: &'a AtomicBool,
     clients: Vec<Client>,
     shared: Shared,
@@ -120,14 +121,14 @@ pub struct Driver<'a> {
 
 impl<'a> Driver<'a> {
     pub fn new(
-        options: &'a Options,
+        options: &'a BenchOptions,
         phase: Phase,
         servers: &'a Servers,
         stop: &'a AtomicBool,
     ) -> Result<Driver<'a>, BenchError> {
-        let Options { protocol, keys, value_bytes, clients, .. } = *options;
+        let BenchOptions { protocol, keys, value_bytes, clients, .. } = *options;
         let mut workload = Workload::new(protocol, keys, value_bytes, phase.reads_percent)
-            .with_commands(phase.extra.commands);
+            .with_commands(options.commands);
         if let Until::Requests(requests) = phase.until {
             workload = workload.with_budget(requests);
         }
@@ -140,7 +141,7 @@ impl<'a> Driver<'a> {
             stats: Stats::new(now, options.gap),
             protocol,
             pipeline: phase.pipeline,
-            is_open_loop: phase.extra.rate.is_some(),
+            is_open_loop: phase.rate.is_some(),
             buffer: vec![0; READ_BYTES_MAX],
         };
         Ok(Driver {
@@ -220,7 +221,7 @@ impl<'a> Driver<'a> {
     fn begin(&mut self) {
         (self.is_preparing, self.start) = (false, Instant::now());
         self.reset_stats(self.start);
-        self.schedule = self.phase.extra.rate.map(|rate| Schedule::new(rate, self.start));
+        self.schedule = self.phase.rate.map(|rate| Schedule::new(rate, self.start));
         for index in 0..self.clients.len() {
             if matches!(self.clients[index].state, State::Connected(_)) {
                 self.on_ready(index);

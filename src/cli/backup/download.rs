@@ -3,15 +3,16 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use raft_server::connector::Connector;
-use raft_server::limits::{BACKUP_READ_BYTES_MAX, BACKUP_WAIT_MS_MAX};
-use raft_server::state_file::{self, StateFileError};
-use raft_server::storage::snapshot::{Header, SnapshotError};
+use crate::connector::Connector;
+use crate::limits::{BACKUP_READ_BYTES_MAX, BACKUP_WAIT_MS_MAX};
+use crate::state_file::{self, StateFileError};
+use crate::storage::snapshot::{Header, SnapshotError};
 
-use crate::cli::client::{self, Connection, Reply};
+use crate::cli::client::{self, Connection};
 use crate::cli::exit::{DAMAGED, FAILED, Failure, REFUSED, USAGE, failure};
 use crate::cli::output;
 use crate::cli::spool::Spool;
+use crate::connector::resp::Received;
 
 /// Longer than the server's own request deadline, so that its error reply arrives first.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -51,11 +52,11 @@ pub fn download(
     while offset < announced.bytes {
         let request = ["BACKUP", "READ", &index, &offset.to_string(), &count];
         match server.call(&request, REPLY_TIMEOUT)? {
-            Reply::Bulk(bytes) if !bytes.is_empty() => {
+            Received::Bulk(bytes) if !bytes.is_empty() => {
                 file.append(offset, &bytes)?;
                 offset += bytes.len() as u64;
             }
-            Reply::Bulk(_) => return Err(server_error(DAMAGED, "sent a truncated snapshot")),
+            Received::Bulk(_) => return Err(server_error(DAMAGED, "sent a truncated snapshot")),
             other => return Err(unexpected(&other)),
         }
     }
@@ -67,17 +68,17 @@ pub fn download(
 fn begin(server: &mut Connection, address: &str) -> Result<Announced, DownloadError> {
     // LASTINDEX is linearizable: no write acknowledged earlier has a higher index.
     let index = match server.call(&["LASTINDEX"], REPLY_TIMEOUT)? {
-        Reply::Integer(index) => index.to_string(),
+        Received::Integer(index) => index.to_string(),
         other => return Err(unexpected(&other)),
     };
     let timeout = REPLY_TIMEOUT + Duration::from_millis(BACKUP_WAIT_MS_MAX);
     let start = Instant::now();
     loop {
         let reply = server.call(&["BACKUP", "BEGIN", &index], timeout)?;
-        let Reply::Array(items) = &reply else { return Err(unexpected(&reply)) };
+        let Received::Array(items) = &reply else { return Err(unexpected(&reply)) };
         match items[..] {
             [] => output::note(&format!("raft-server: {address} is still writing its snapshot")),
-            [Reply::Integer(index), Reply::Integer(term), Reply::Integer(bytes)] => {
+            [Received::Integer(index), Received::Integer(term), Received::Integer(bytes)] => {
                 let [index, term, bytes] =
                     [index, term, bytes].map(|number| u64::try_from(number).unwrap_or_default());
                 return Ok(Announced { index, term, bytes });
@@ -109,8 +110,8 @@ fn server_error(code: i32, text: impl Into<String>) -> DownloadError {
     DownloadError::Server { code, text: text.into() }
 }
 
-fn unexpected(reply: &Reply) -> DownloadError {
-    let Reply::Error(error) = reply else {
+fn unexpected(reply: &Received) -> DownloadError {
+    let Received::Error(error) = reply else {
         return client::unexpected(&format!("{reply:?}")).into();
     };
     match error.split(' ').next() {

@@ -12,10 +12,10 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use crate::config::is_standard_stream;
+use crate::connector::Connector;
+use crate::storage::snapshot::Header;
 use clap::Args;
-use raft_server::config::is_standard_stream;
-use raft_server::connector::Connector;
-use raft_server::storage::snapshot::Header;
 use serde::Serialize;
 
 use super::connection::{ConnectionArguments, Target};

@@ -5,8 +5,8 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
-use raft_server::storage::disk::{Disk, RealDisk};
-use raft_server::storage::snapshot::SnapshotError;
+use crate::storage::disk::{Disk, RealDisk};
+use crate::storage::snapshot::SnapshotError;
 
 use crate::cli::exit::{FAILED, Failure, failure};
 use crate::cli::spool::Spool;

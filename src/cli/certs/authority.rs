@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::path::Path;
 
-use raft_server::tls::issue::{self, Authority, IssueError};
-use raft_server::tls::{TlsError, pem};
+use crate::tls::issue::{self, Authority, IssueError};
+use crate::tls::{TlsError, pem};
 
 use super::certificate::Certificate;
 use super::files::{self, TempFile};

@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
-use raft_server::config::{ClusterFile, Server, TlsMode};
-use raft_server::connector;
-use raft_server::naming::{PLACE_MAX, place};
-use raft_server::tls::{PeerName, TlsError, pem};
+use crate::config::{ClusterConfig, ServerSection, TlsMode};
+use crate::connector;
+use crate::naming::{PLACE_MAX, place};
+use crate::tls::{PeerName, TlsError, pem};
 use rustls::pki_types::DnsName;
 
 use super::certificate::Certificate;
@@ -49,7 +49,7 @@ pub enum Role {
 }
 
 impl Layout {
-    pub fn new(file: &ClusterFile, arguments: &CertsArguments) -> Result<Layout, Failure> {
+    pub fn new(file: &ClusterConfig, arguments: &CertsArguments) -> Result<Layout, Failure> {
         let ids: BTreeSet<u32> = arguments.id.iter().map(|id| place(*id)).collect();
         let (mut holders, mut other_files, mut ca_files) =
             (Vec::new(), Vec::new(), BTreeSet::new());
@@ -143,7 +143,7 @@ impl Layout {
 
 /// A server's CA file, certificate and key.
 fn files_of(
-    file: &ClusterFile,
+    file: &ClusterConfig,
     id: u32,
     arguments: &CertsArguments,
 ) -> Result<[PathBuf; 3], Failure> {
@@ -167,7 +167,11 @@ impl Holder {
 }
 
 impl Role {
-    fn of_server(file: &ClusterFile, server: &Server, further: &[String]) -> Result<Role, Failure> {
+    fn of_server(
+        file: &ClusterConfig,
+        server: &ServerSection,
+        further: &[String],
+    ) -> Result<Role, Failure> {
         let mut hosts = Vec::new();
         let addresses = [&server.client, &server.peer].into_iter().chain(&server.client_listen);
         for address in addresses.map(String::as_str).chain(file.http_of(server.id)) {
@@ -188,7 +192,7 @@ impl Role {
     /// A server that has no block in the file. Once it has a certificate it is treated like the
     /// others, or a rotation of the CA would lock it out.
     fn of_unlisted(
-        file: &ClusterFile,
+        file: &ClusterConfig,
         id: u32,
         cert_file: &Path,
         arguments: &CertsArguments,

@@ -21,8 +21,8 @@ mod rotation;
 
 use std::path::PathBuf;
 
+use crate::config::{ClusterConfig, parse_server_id};
 use clap::Args;
-use raft_server::config::{ClusterFile, parse_server_id};
 
 use super::exit::{self, Failure};
 use super::{output, serve, values};
@@ -82,7 +82,7 @@ pub struct CertsArguments {
 
 pub fn run(arguments: &CertsArguments) -> Result<i32, Failure> {
     let path = serve::config_path(arguments.config.clone())?;
-    let file = ClusterFile::load(&path)?;
+    let file = ClusterConfig::load(&path)?;
     file.check_not_placeholder()?;
     let layout = Layout::new(&file, arguments)?;
     let _lock = files::lock(layout.directory())?;

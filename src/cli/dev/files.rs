@@ -6,8 +6,8 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use raft_server::config::{self, Effective, Overrides};
-use raft_server::storage::directory::{lock_holder, random_id};
+use crate::config::{ConfigOverrides, ServerConfig};
+use crate::storage::directory::{lock_holder, random_id};
 
 use super::console::Console;
 use super::{Cluster, DevArguments, failed};
@@ -65,11 +65,11 @@ fn check_unused(cluster: &Cluster) -> Result<(), Failure> {
     Ok(())
 }
 
-fn read_settings(file: Option<PathBuf>) -> Result<Option<Effective>, Failure> {
+fn read_settings(file: Option<PathBuf>) -> Result<Option<ServerConfig>, Failure> {
     let file = file.or_else(|| Some(PathBuf::from("cluster.toml")).filter(|it| it.exists()));
     let load = |file| {
-        let flags = Overrides { config: Some(file), ..Overrides::default() };
-        config::effective(&flags, &Overrides::default(), true)
+        let flags = ConfigOverrides { config: Some(file), ..ConfigOverrides::default() };
+        ServerConfig::load(&flags, &ConfigOverrides::default(), true, &|_, _| None)
     };
     Ok(file.map(load).transpose()?)
 }
@@ -80,7 +80,7 @@ fn has_tls(text: &str) -> bool {
 
 fn choose_security(
     cluster: &mut Cluster,
-    settings: Option<&Effective>,
+    settings: Option<&ServerConfig>,
     was_secure: bool,
     console: &Console,
 ) {
@@ -137,11 +137,12 @@ fn cluster_id(old_text: &str) -> Result<String, Failure> {
     }
 }
 
-fn cluster_file(cluster: &Cluster, id: &str, settings: Option<&Effective>) -> String {
-    let mut settings = settings.map(Effective::settings).unwrap_or_default();
+fn cluster_file(cluster: &Cluster, id: &str, settings: Option<&ServerConfig>) -> String {
+    let mut settings = settings.map(ServerConfig::settings).unwrap_or_default();
     settings.retain(|(_, key, _)| !OWN_KEYS.contains(&key.as_str()));
     let own = [
         (cluster.is_teaching, "teaching", "faults", "true"),
+        (cluster.is_teaching, "tuning", "fast_paths", "false"),
         (cluster.is_secure, "tls", "clients", "\"required\""),
         (cluster.is_secure, "auth", "password_file", "\"password\""),
     ];

@@ -24,8 +24,8 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 use std::{env, io};
 
+use crate::config::ENVIRONMENT_PREFIX;
 use clap::Args;
-use raft_server::config::ENVIRONMENT_PREFIX;
 
 use super::exit::{self, Failure};
 use super::values;
@@ -52,7 +52,8 @@ pub struct DevArguments {
     /// Start with an empty cluster: remove the data of earlier runs
     #[arg(long)]
     clean: bool,
-    /// Enable the FAULT command, which injects partitions, pauses and slow disks
+    /// Run exactly the threads of the tour, and enable the FAULT command, which injects
+    /// partitions, pauses and slow disks
     #[arg(long)]
     teaching: bool,
     /// Server I listens for clients on port P+I, for peers on P+100+I, and for HTTP on P+200+I

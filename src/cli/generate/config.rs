@@ -3,9 +3,9 @@
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 
+use crate::config::{ClusterConfig, PLACEHOLDER_CLUSTER};
+use crate::storage::directory::random_id;
 use clap::Args;
-use raft_server::config::{ClusterFile, PLACEHOLDER_CLUSTER};
-use raft_server::storage::directory::random_id;
 
 use super::quoted;
 use crate::cli::exit::{Failure, failure};
@@ -99,7 +99,7 @@ pub(super) fn server(id: usize, host: &str, port_offset: usize) -> String {
 
 /// Passes on only a file that `serve` accepts.
 pub(super) fn checked(text: String) -> Result<String, Failure> {
-    let parsed = ClusterFile::parse(&text, Path::new("the generated cluster.toml"));
+    let parsed = ClusterConfig::parse(&text, Path::new("the generated cluster.toml"));
     match parsed.and_then(|file| file.check_not_placeholder()) {
         Ok(()) => Ok(text),
         Err(error) => Err(Failure::usage(error.to_string())),

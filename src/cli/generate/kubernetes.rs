@@ -1,7 +1,7 @@
 //! `raft-server generate kubernetes`.
 
+use crate::config::parse_bytes;
 use clap::Args;
-use raft_server::config::parse_bytes;
 
 use super::{config, fill, parse_reference, quoted};
 use crate::cli::exit::Failure;

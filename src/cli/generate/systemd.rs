@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::{env, path};
 
+use crate::config::parse_server_id;
 use clap::Args;
-use raft_server::config::parse_server_id;
 
 use super::fill;
 use crate::cli::exit::{FAILED, Failure};

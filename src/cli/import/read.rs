@@ -1,7 +1,8 @@
 //! Reads keys from Redis or from the cluster, in a form that can be compared.
 
-use super::link::{Interruption, Link, Pipeline, Reply};
+use super::link::{Interruption, Link, Pipeline};
 use super::stream::{self, Command, Unread};
+use crate::connector::resp::Received;
 
 /// A collection up to this length is read with one command, and a longer one in parts of it.
 const PART_ELEMENTS: i64 = 1000;
@@ -104,7 +105,7 @@ pub fn keys(link: &mut Link, keys: &[Vec<u8>]) -> Result<Vec<Found>, Interruptio
     for ((key, kind, found), length) in present.into_iter().zip(link.exchange(&lengths)?) {
         if *kind == STREAM {
             found.fill_stream(stream::read(link, key))?;
-        } else if matches!(length, Reply::Integer(length) if length > PART_ELEMENTS) {
+        } else if matches!(length, Received::Integer(length) if length > PART_ELEMENTS) {
             found.fill(in_parts(link, key, kind)?);
         } else {
             reads.push(&[&[kind.read[0], key], &kind.read[1..]].concat());
@@ -131,25 +132,27 @@ fn types_and_deadlines(link: &mut Link, keys: &[Vec<u8>]) -> Result<Vec<Found>, 
         pipeline.push(&[b"TYPE", key]);
         pipeline.push(&[command, key]);
     }
-    let describe = |replies: &[Reply; 2]| match replies {
-        [Reply::Bytes(name), _] if name == b"none" => Found::Absent,
-        [_, Reply::Integer(-2)] => Found::Absent,
-        [Reply::Bytes(name), Reply::Integer(ms)] => {
+    let describe = |replies: &[Received; 2]| match replies {
+        [Received::Text(name), _] if name == "none" => Found::Absent,
+        [_, Received::Integer(-2)] => Found::Absent,
+        [Received::Text(name), Received::Integer(ms)] => {
             let deadline_ms = (*ms >= 0).then(|| ms.saturating_add(origin_ms));
-            match TYPES.iter().find(|kind| kind.name.as_bytes() == name) {
+            match TYPES.iter().find(|kind| kind.name == name) {
                 Some(kind) => {
                     Found::Key(Contents { kind, strings: vec![], commands: vec![], deadline_ms })
                 }
-                None => Found::Unreadable(format!("type {} is not supported", name.escape_ascii())),
+                None => {
+                    Found::Unreadable(format!("type {} is not supported", name.escape_default()))
+                }
             }
         }
-        _ => Found::Unreadable(replies.iter().find_map(Reply::error).unwrap_or("?").to_owned()),
+        _ => Found::Unreadable(replies.iter().find_map(Received::error).unwrap_or("?").to_owned()),
     };
     Ok(link.exchange(&pipeline)?.as_chunks().0.iter().map(describe).collect())
 }
 
 /// Reads a large collection without blocking the server. Parts shrink if the elements are long.
-fn in_parts(link: &mut Link, key: &[u8], kind: &Type) -> Result<Reply, Interruption> {
+fn in_parts(link: &mut Link, key: &[u8], kind: &Type) -> Result<Received, Interruption> {
     let (mut all, mut cursor, mut count) = (Vec::new(), b"0".to_vec(), PART_ELEMENTS);
     loop {
         let stop = all.len() as i64 + count - 1;
@@ -170,9 +173,9 @@ fn in_parts(link: &mut Link, key: &[u8], kind: &Type) -> Result<Reply, Interrupt
                     }
                     None => (part.len() as i64) < count,
                 };
-                all.extend(part.map(Reply::Bytes));
+                all.extend(part.map(Received::Bulk));
                 if is_last {
-                    return Ok(Reply::Array(all));
+                    return Ok(Received::Array(all));
                 }
             }
         }
@@ -185,7 +188,7 @@ impl Found {
     }
 
     /// Adds the value to a key whose type is known. The key may have changed since.
-    fn fill(&mut self, reply: Reply) {
+    fn fill(&mut self, reply: Received) {
         let Found::Key(contents) = self else { return };
         if let Some(error) = reply.error() {
             return *self = Found::Unreadable(error.to_owned());

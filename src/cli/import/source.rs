@@ -2,17 +2,18 @@
 
 use std::path::PathBuf;
 
+use crate::config::read_password;
+use crate::connector::Connector;
+use crate::limits::DATABASES;
+use crate::tls;
 use clap::Args;
-use raft_server::config::read_password;
-use raft_server::connector::Connector;
-use raft_server::limits::DATABASES;
-use raft_server::tls;
 
-use super::link::{Link, Reply};
+use super::link::Link;
 use super::report::Report;
 use crate::cli::connection::system_ca_file;
 use crate::cli::exit::{DENIED, Failure};
 use crate::cli::{output, values};
+use crate::connector::resp::Received;
 
 const DEFAULT_PORT: u16 = 6379;
 
@@ -130,7 +131,7 @@ pub fn databases(
     // Best effort, because a user who may only read keys may not run these.
     let info = link.call(&[b"INFO"])?.into_strings().concat();
     let info = String::from_utf8_lossy(&info);
-    if matches!(link.call(&[b"FUNCTION", b"LIST"])?, Reply::Array(it) if !it.is_empty()) {
+    if matches!(link.call(&[b"FUNCTION", b"LIST"])?, Received::Array(it) if !it.is_empty()) {
         report.omit(None, None, "Redis Functions are not supported");
     }
     if info.contains("cluster_enabled:1") {
@@ -166,10 +167,10 @@ pub fn databases(
             None => {}
         }
         match link.require(&[b"DBSIZE"])? {
-            Reply::Integer(keys @ 1..) if number < DATABASES as u64 => {
+            Received::Integer(keys @ 1..) if number < DATABASES as u64 => {
                 databases.push((number, keys.unsigned_abs()));
             }
-            Reply::Integer(keys @ 1..) => {
+            Received::Integer(keys @ 1..) => {
                 let text = format!("{keys} keys: the cluster has only {DATABASES} databases");
                 report.omit(Some(number), None, &text);
             }

@@ -6,7 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::link::{Interruption, Link, Reply};
+use super::link::{Interruption, Link};
+use crate::connector::resp::Received;
 
 /// The entries or pending entries that are read with one command.
 const PAGE_ITEMS: usize = 1000;
@@ -141,7 +142,7 @@ fn read_pages(
     }
 }
 
-fn call(link: &mut Link, words: &[&[u8]]) -> Result<Reply, Unread> {
+fn call(link: &mut Link, words: &[&[u8]]) -> Result<Received, Unread> {
     let reply = link.call(words).map_err(Unread::Interrupted)?;
     reply.error().map(str::to_owned).map_or(Ok(reply), |error| Err(Unread::Refused(error)))
 }
@@ -150,10 +151,10 @@ fn call(link: &mut Link, words: &[&[u8]]) -> Result<Reply, Unread> {
 struct Fields(BTreeMap<Vec<u8>, Vec<u8>>);
 
 impl Fields {
-    fn of(reply: Reply) -> Fields {
+    fn of(reply: Received) -> Fields {
         let (mut items, mut fields) = (items(reply).into_iter(), BTreeMap::new());
-        while let (Some(Reply::Bytes(name)), Some(value)) = (items.next(), items.next()) {
-            fields.extend(strings(value).pop().map(|value| (name, value)));
+        while let (Some(name), Some(value)) = (items.next(), items.next()) {
+            fields.extend(strings(name).pop().zip(strings(value).pop()));
         }
         Fields(fields)
     }
@@ -163,15 +164,15 @@ impl Fields {
     }
 }
 
-fn items(reply: Reply) -> Vec<Reply> {
-    if let Reply::Array(items) = reply { items } else { Vec::new() }
+fn items(reply: Received) -> Vec<Received> {
+    if let Received::Array(items) = reply { items } else { Vec::new() }
 }
 
-/// Like [`Reply::into_strings`], with integers as text.
-fn strings(reply: Reply) -> Vec<Vec<u8>> {
+/// Like [`Received::into_strings`], with integers as text.
+fn strings(reply: Received) -> Vec<Vec<u8>> {
     match reply {
-        Reply::Integer(number) => vec![number.to_string().into_bytes()],
-        Reply::Array(items) => items.into_iter().flat_map(strings).collect(),
+        Received::Integer(number) => vec![number.to_string().into_bytes()],
+        Received::Array(items) => items.into_iter().flat_map(strings).collect(),
         reply => reply.into_strings(),
     }
 }

@@ -1,9 +1,10 @@
 //! Writes keys to the cluster. Each appears at once, complete and with its deadline, and writing it
 //! twice does no harm.
 
-use super::link::{Interruption, Link, Pipeline, Reply};
+use super::link::{Interruption, Link, Pipeline};
 use super::read::{Contents, STREAM, STRING};
 use super::stream::Command;
+use crate::connector::resp::Received;
 
 /// About the largest command or transaction, unless one element is larger.
 const PART_BYTES: usize = 256 * 1024;
@@ -129,7 +130,7 @@ fn push_deadline(pipeline: &mut Pipeline, key: &[u8], contents: &Contents) {
 
 /// Returns the first error. A full cluster ends the import, because it would refuse every key.
 fn execute(link: &mut Link, pipeline: &Pipeline) -> Result<Option<String>, Interruption> {
-    match link.exchange(pipeline)?.iter().find_map(Reply::error) {
+    match link.exchange(pipeline)?.iter().find_map(Received::error) {
         Some(error) if error.starts_with("NOSPACE") => Err(link.refusal("a write", error)),
         error => Ok(error.map(str::to_owned)),
     }

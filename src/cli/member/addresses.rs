@@ -2,10 +2,10 @@
 
 use std::net::{SocketAddr, ToSocketAddrs};
 
+use crate::config::{self, check_advertised};
+use crate::kv::roster::Addresses;
+use crate::protocol::introspect::{MemberReport, MembersReport};
 use clap::Args;
-use raft_server::config::{self, check_advertised};
-use raft_server::kv::roster::Addresses;
-use raft_server::protocol::introspect::{MemberReport, MembersReport};
 
 use crate::cli::exit::Failure;
 

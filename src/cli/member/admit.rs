@@ -5,17 +5,18 @@
 
 use std::time::{Duration, Instant};
 
-use raft_server::kv::roster::Addresses;
-use raft_server::naming::PLACE_MAX;
-use raft_server::protocol::introspect::{MemberReport, MemberState, MembersReport};
+use crate::kv::roster::Addresses;
+use crate::naming::PLACE_MAX;
+use crate::protocol::introspect::{MemberReport, MemberState, MembersReport};
 
 use super::addresses::{self, AddressArguments};
 use super::cluster::{Answer, Cluster};
 use super::name::Name;
 use super::view::{Liveness, View, names};
 use super::{Context, Wait};
-use crate::cli::client::{self, Reply};
+use crate::cli::client::{self};
 use crate::cli::exit::{FAILED, Failure};
+use crate::connector::resp::Received;
 
 /// A server that is running connects within this time after its admission.
 const APPEARANCE: Duration = Duration::from_secs(4);
@@ -146,7 +147,7 @@ fn admit(
     words.extend(new.into_iter().flat_map(addresses::to_words));
     loop {
         match cluster.request(&view, &words)? {
-            Answer::Done(Reply::Integer(id)) if let Ok(id) = u32::try_from(id) => return Ok(id),
+            Answer::Done(Received::Integer(id)) if let Ok(id) = u32::try_from(id) => return Ok(id),
             Answer::Done(other) => {
                 let error = client::unexpected(&format!("{other:?}"));
                 return Err(Failure::new(FAILED, format!("the leader {error}")));

@@ -4,18 +4,19 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use raft_server::config::{ClusterFile, PLACEHOLDER_CLUSTER};
-use raft_server::connector::Rejection;
-use raft_server::naming;
-use raft_server::protocol::WAITING;
-use raft_server::protocol::introspect::MembersReport;
+use crate::config::{ClusterConfig, PLACEHOLDER_CLUSTER};
+use crate::connector::Rejection;
+use crate::naming;
+use crate::protocol::WAITING;
+use crate::protocol::introspect::MembersReport;
 
 use super::servers::{self, Link, Server, Servers};
 use super::view::View;
-use crate::cli::client::{self, Reply};
+use crate::cli::client::{self};
 use crate::cli::connection::Target;
 use crate::cli::exit::{CONFIG, DENIED, FAILED, FALSE, Failure, REFUSED};
 use crate::cli::output;
+use crate::connector::resp::Received;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(40);
 
@@ -34,7 +35,7 @@ const NOT_LOCAL: &str = "this cluster has no password, so its servers take chang
 
 /// The leader's answer to a request.
 pub enum Answer {
-    Done(Reply),
+    Done(Received),
     /// Repeat the request. The text says why.
     Waiting(String),
 }
@@ -42,7 +43,7 @@ pub enum Answer {
 pub struct Cluster {
     pub servers: Servers,
     /// The file that the addresses are from.
-    file: Option<ClusterFile>,
+    file: Option<ClusterConfig>,
     timeout: Duration,
     started: Instant,
     /// The latest leader's term, and when it was first seen.
@@ -153,12 +154,12 @@ impl Cluster {
                     server.link = None; // its reply may still arrive
                     Answer::Waiting(format!("{address} {error}"))
                 }
-                Ok(Reply::Error(ref error)) => match error.split_once(' ') {
+                Ok(Received::Error(ref error)) => match error.split_once(' ') {
                     Some(("ERR", why)) => return Err(self.refusal(why)),
                     Some(("UNKNOWN", _)) => Answer::Waiting(error.clone()),
                     _ => return Ok(Answer::Waiting(error.clone())),
                 },
-                Ok(Reply::Bulk(ref text))
+                Ok(Received::Bulk(ref text))
                     if let Some(step) = text.strip_prefix(WAITING.as_bytes()) =>
                 {
                     Answer::Waiting(String::from_utf8_lossy(step).into_owned())
@@ -240,7 +241,7 @@ impl Cluster {
         let server = self.servers.all.iter_mut().find(|server| server.address == address)?;
         match server.link.as_mut()?.connection.call(&["RAFT", "MEMBERS", "RELAY"], REQUEST_TIMEOUT)
         {
-            Ok(Reply::Bulk(json)) => {
+            Ok(Received::Bulk(json)) => {
                 let report = servers::parse_report(&json).ok();
                 return report.filter(MembersReport::is_from_leader).map(|it| (it, asked_at));
             }

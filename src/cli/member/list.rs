@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use raft_server::config::ClusterFile;
-use raft_server::protocol::introspect::{MemberReport, MemberState, MembersReport};
+use crate::config::ClusterConfig;
+use crate::protocol::introspect::{MemberReport, MemberState, MembersReport};
 
 use super::cluster::Cluster;
 use super::view::View;
@@ -13,10 +13,10 @@ use crate::cli::output;
 /// After this long without the leader's report, another server's is shown.
 const LEADER_WAIT: Duration = Duration::from_millis(1500);
 
-pub fn run(cluster: &mut Cluster, file: Option<&ClusterFile>, json: bool) -> Result<(), Failure> {
+pub fn run(cluster: &mut Cluster, file: Option<&ClusterConfig>, json: bool) -> Result<(), Failure> {
     let mut report = find_report(cluster)?;
     // An older server does not report all addresses.
-    let blocks = file.map(ClusterFile::blocks).unwrap_or_default();
+    let blocks = file.map(ClusterConfig::blocks).unwrap_or_default();
     for member in report.members.iter_mut().filter(|member| member.peer.is_none()) {
         let block = blocks.get(&member.place);
         let answered_at = cluster.address_of(member.id).map(str::to_owned);

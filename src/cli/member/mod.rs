@@ -17,10 +17,10 @@ mod view;
 use std::path::Path;
 use std::time::Duration;
 
+use crate::config::{ClusterConfig, is_standard_stream, parse_duration};
+use crate::kv::roster::Addresses;
+use crate::naming::configured_cluster;
 use clap::{Args, Subcommand};
-use raft_server::config::{ClusterFile, is_standard_stream, parse_duration};
-use raft_server::kv::roster::Addresses;
-use raft_server::naming::configured_cluster;
 
 use self::addresses::AddressArguments;
 use self::cluster::Cluster;
@@ -154,7 +154,7 @@ enum Wait {
 struct Context {
     cluster: Cluster,
     /// For its `[[server]]` blocks.
-    file: Option<ClusterFile>,
+    file: Option<ClusterConfig>,
     wait: Wait,
 }
 
@@ -208,7 +208,7 @@ impl Context {
         if self.file.is_none()
             && let Some(path) = connection.config_path()?
         {
-            let (file, report) = (ClusterFile::load(&path)?, self.cluster.view()?.report);
+            let (file, report) = (ClusterConfig::load(&path)?, self.cluster.view()?.report);
             self.file =
                 Some(file).filter(|it| it.cluster.id == configured_cluster(&report.cluster));
         }

@@ -1,8 +1,8 @@
 //! How the command line names a server.
 
-use raft_server::config::parse_server_id;
-use raft_server::naming;
-use raft_server::protocol::introspect::{MemberReport, MembersReport};
+use crate::config::parse_server_id;
+use crate::naming;
+use crate::protocol::introspect::{MemberReport, MembersReport};
 
 use super::view::names;
 use crate::cli::exit::{FALSE, Failure};

@@ -1,6 +1,6 @@
 //! `member remove`.
 
-use raft_server::protocol::introspect::{MemberReport, MemberState};
+use crate::protocol::introspect::{MemberReport, MemberState};
 
 use super::cluster::{Answer, Cluster};
 use super::name::Name;

@@ -8,12 +8,13 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use raft_server::connector::{Connector, Rejection};
-use raft_server::naming::PLACE_MAX;
-use raft_server::protocol::introspect::MembersReport;
+use crate::connector::{Connector, Rejection};
+use crate::naming::PLACE_MAX;
+use crate::protocol::introspect::MembersReport;
 
-use crate::cli::client::{self, Connection, Reply};
+use crate::cli::client::{self, Connection};
 use crate::cli::status::probe::{self, REPLY_TIMEOUT};
+use crate::connector::resp::Received;
 
 /// How long a round waits. A later answer counts for a later round.
 const ROUND: Duration = Duration::from_millis(300);
@@ -149,11 +150,11 @@ pub fn parse_report(json: &[u8]) -> io::Result<MembersReport> {
 fn ask(mut connection: Connection, address: &str) -> io::Result<Link> {
     let asked_at = Instant::now();
     let report = match connection.call(&["RAFT", "MEMBERS"], REPLY_TIMEOUT) {
-        Ok(Reply::Bulk(json)) => parse_report(&json)?,
-        Ok(Reply::Error(error)) if error.starts_with("ERR") => {
+        Ok(Received::Bulk(json)) => parse_report(&json)?,
+        Ok(Received::Error(error)) if error.starts_with("ERR") => {
             ask_status(&mut connection, address)?
         }
-        Ok(Reply::Error(error)) => return Err(Rejection::Refused(error).into()),
+        Ok(Received::Error(error)) => return Err(Rejection::Refused(error).into()),
         Ok(other) => return Err(client::unexpected(&format!("{other:?}"))),
         // A user who is no administrator may still have the right to STATUS.
         Err(error) if error.to_string().contains("NOPERM") => ask_status(&mut connection, address)?,
@@ -171,7 +172,8 @@ fn ask_status(connection: &mut Connection, address: &str) -> io::Result<MembersR
     // nothing even if the server had become the leader meanwhile.
     let own = status.server.to_string();
     if let Some(leader) = status.leader.filter(|leader| !addresses.contains_key(leader))
-        && let Ok(Reply::Error(error)) = connection.call(&["RAFT", "TRANSFER", &own], REPLY_TIMEOUT)
+        && let Ok(Received::Error(error)) =
+            connection.call(&["RAFT", "TRANSFER", &own], REPLY_TIMEOUT)
         && let Some(address) = error.strip_prefix("MOVED 0 ")
     {
         addresses.insert(leader, address.to_owned());

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use raft_server::protocol::introspect::{MemberReport, MemberState};
+use crate::protocol::introspect::{MemberReport, MemberState};
 
 use super::cluster::{Answer, Cluster};
 use super::name::Name;

@@ -1,6 +1,6 @@
 //! `member update`.
 
-use raft_server::protocol::introspect::{MemberReport, MemberState};
+use crate::protocol::introspect::{MemberReport, MemberState};
 
 use super::Context;
 use super::addresses::{self, AddressArguments};

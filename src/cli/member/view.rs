@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use raft_server::limits::TICK_MS;
-use raft_server::protocol::introspect::{MemberReport, MembersReport};
+use crate::limits::TICK_MS;
+use crate::protocol::introspect::{MemberReport, MembersReport};
 
 /// For a leader that does not report its own.
 const ELECTION_TIMEOUT_MS: u64 = 1000;

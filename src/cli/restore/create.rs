@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
-use raft_server::config::Effective;
-use raft_server::kv::restore_index;
-use raft_server::node::ServeError;
-use raft_server::raft::types::{EntryId, Index, SnapshotId};
-use raft_server::state_file;
-use raft_server::storage::directory::{self, ExpectedIdentity, Origin, SNAPSHOTS};
-use raft_server::storage::disk::RealDisk;
-use raft_server::storage::snapshot::{self, Header};
+use crate::config::ServerConfig;
+use crate::kv::restore_index;
+use crate::node::ServeError;
+use crate::raft::types::{EntryId, Index, SnapshotId};
+use crate::state_file;
+use crate::storage::directory::{self, ExpectedIdentity, Origin, SNAPSHOTS};
+use crate::storage::disk::RealDisk;
+use crate::storage::snapshot::{self, Header};
 
 use super::source::Source;
 use crate::cli::exit::{Failure, failure};
@@ -40,7 +40,7 @@ pub fn create(
 }
 
 /// Says what has been restored. `next` is what to do about the other servers.
-pub fn confirm(config: &Effective, cluster: &str, source: &Source, last: Index, next: &str) {
+pub fn confirm(config: &ServerConfig, cluster: &str, source: &Source, last: Index, next: &str) {
     let Source { header, state, .. } = source;
     let from = &header.cluster_id;
     output::confirm(&format!(

@@ -9,9 +9,9 @@ mod source;
 
 use std::path::{Path, PathBuf};
 
+use crate::config::{ServerConfig, is_standard_stream};
+use crate::node;
 use clap::Args;
-use raft_server::config::{Effective, is_standard_stream};
-use raft_server::node;
 
 use super::exit::{CONFIG, Failure, OK};
 use super::serve::{self, ServerArguments};
@@ -60,10 +60,11 @@ pub fn run(arguments: RestoreArguments) -> Result<i32, Failure> {
     if serve { serve::serve(&config) } else { Ok(OK) }
 }
 
-fn into_empty_directory(path: &Path, config: &Effective) -> Result<(), Failure> {
+fn into_empty_directory(path: &Path, config: &ServerConfig) -> Result<(), Failure> {
     let mut source = source::read(path, &|from| check_is_new(from, path, config))?;
     files::create_parents(&config.data)?;
-    let last = create::create(&config.data, &node::expected(config), &mut source)?;
+    let last =
+        create::create(&config.data, &node::lifecycle::options::expected(config), &mut source)?;
     let kind = if source.is_directory { "directory" } else { "file" };
     let next = format!("restore all other servers from the same {kind}");
     create::confirm(config, &config.cluster, &source, last, &next);
@@ -71,7 +72,7 @@ fn into_empty_directory(path: &Path, config: &Effective) -> Result<(), Failure> 
 }
 
 /// Servers of two clusters with the same id would accept each other as peers.
-fn check_is_new(from: &str, source: &Path, config: &Effective) -> Result<(), Failure> {
+fn check_is_new(from: &str, source: &Path, config: &ServerConfig) -> Result<(), Failure> {
     if from != config.cluster {
         return Ok(());
     }

@@ -6,15 +6,13 @@
 
 use std::path::Path;
 
-use raft_server::config::Effective;
-use raft_server::limits::{RESTORE_NAME_BYTES_MAX, RESTORED_CLUSTER_ID_BYTES_MAX};
-use raft_server::naming::{self, RESTORE_SEPARATOR};
-use raft_server::node;
-use raft_server::raft::types::Index;
-use raft_server::storage::directory::{
-    self, DirectoryError, ExpectedIdentity, Identity, Replacement,
-};
-use raft_server::storage::snapshot::Header;
+use crate::config::ServerConfig;
+use crate::limits::{RESTORE_NAME_BYTES_MAX, RESTORED_CLUSTER_ID_BYTES_MAX};
+use crate::naming::{self, RESTORE_SEPARATOR};
+use crate::node;
+use crate::raft::types::Index;
+use crate::storage::directory::{self, DirectoryError, ExpectedIdentity, Identity, Replacement};
+use crate::storage::snapshot::Header;
 
 use super::create::{confirm, create};
 use super::source::{self, Source};
@@ -39,7 +37,7 @@ pub fn name(text: &str) -> Result<String, String> {
 
 pub fn run(
     path: &Path,
-    config: &Effective,
+    config: &ServerConfig,
     name: Option<String>,
     is_alone: bool,
 ) -> Result<(), Failure> {
@@ -58,7 +56,7 @@ pub fn run(
     let mut source = source::read(path, &|_| Ok(()))?;
     check_owner(config, &source.header)?;
     let is_named = name.is_some();
-    let mut expected = node::expected(config);
+    let mut expected = node::lifecycle::options::expected(config);
     expected.cluster_id = new_id(config, name, is_alone, &source.header)?;
     if is_alone {
         expected.membership = vec![expected.server_id];
@@ -107,7 +105,7 @@ fn replace(
 }
 
 fn new_id(
-    config: &Effective,
+    config: &ServerConfig,
     name: Option<String>,
     is_alone: bool,
     source: &Header,
@@ -130,7 +128,7 @@ fn new_id(
 }
 
 /// Refuses the directory of another place or of an unrelated cluster. A damaged one is replaced.
-fn check_owner(config: &Effective, source: &Header) -> Result<(), Failure> {
+fn check_owner(config: &ServerConfig, source: &Header) -> Result<(), Failure> {
     let Ok(owner) = directory::read_identity(&config.data) else { return Ok(()) };
     let related = [&config.cluster, naming::configured_cluster(&source.cluster_id)];
     let (what, recorded, configured) = if naming::place(owner.server_id.0) != config.id {
@@ -146,7 +144,7 @@ fn check_owner(config: &Effective, source: &Header) -> Result<(), Failure> {
 }
 
 /// What an operator may keep on the server's volume, and expects to find there afterwards.
-fn operators_files<'a>(source: &'a Path, config: &'a Effective) -> Vec<&'a Path> {
+fn operators_files<'a>(source: &'a Path, config: &'a ServerConfig) -> Vec<&'a Path> {
     let tls = config.tls.iter().flat_map(|tls| [&tls.ca_file, &tls.cert_file, &tls.key_file]);
     let files = tls.chain(&config.auth.password_file).chain(&config.backup.directory);
     files.chain([&config.file]).map(AsRef::as_ref).chain([source]).collect()

@@ -2,16 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
-use raft_server::config::is_standard_stream;
-use raft_server::kv::StateMachine;
-use raft_server::raft::types::{Entry, Payload, SnapshotId};
-use raft_server::state_file;
-use raft_server::storage::directory::{
-    self, DIRECTORY_FORMAT_MAX, DirectoryError, JOURNAL, SNAPSHOTS,
-};
-use raft_server::storage::disk::RealDisk;
-use raft_server::storage::journal::recovery;
-use raft_server::storage::snapshot::{self, Header, SnapshotFile};
+use crate::config::is_standard_stream;
+use crate::kv::StateMachine;
+use crate::raft::types::{Entry, Payload, SnapshotId};
+use crate::state_file;
+use crate::storage::directory::{self, DIRECTORY_FORMAT_MAX, DirectoryError, JOURNAL, SNAPSHOTS};
+use crate::storage::disk::RealDisk;
+use crate::storage::journal::recovery;
+use crate::storage::snapshot::{self, Header, SnapshotFile};
 
 use crate::cli::exit::{DAMAGED, FAILED, Failure, failure};
 use crate::cli::spool::Spool;

@@ -5,7 +5,7 @@
 
 use std::io::{self, Write};
 
-use raft_server::kv::snapshot::{
+use crate::kv::snapshot::{
     CollectionKey, Content, Delivery, Element, Pair, StreamEntry, StreamId, StreamPart,
 };
 use serde_json::Value;
@@ -135,7 +135,6 @@ impl KeyPrinter {
                     ids.into_iter().chain([("entries_added", it.entries_added.into())]).collect(),
                 )
             }
-            _ => return Ok(()),
         };
         if self.json {
             let facts = facts.iter().map(|(fact, value)| format!(r#""{fact}":{value}"#));

@@ -4,9 +4,9 @@
 
 use std::collections::BTreeSet;
 
-use raft_server::config::ClusterFile;
-use raft_server::connector::Connector;
-use raft_server::naming;
+use crate::config::ClusterConfig;
+use crate::connector::Connector;
+use crate::naming;
 
 use super::probe::Probe;
 
@@ -15,7 +15,7 @@ const ROUNDS_MAX: usize = 3;
 
 /// Queries the current members, in the order of their places. If no server answers, these are the
 /// servers in the file.
-pub fn probe(file: &ClusterFile, connector: &Connector) -> Vec<Probe> {
+pub fn probe(file: &ClusterConfig, connector: &Connector) -> Vec<Probe> {
     let listed = file.members();
     let mut probes = Probe::of_all(listed.iter().map(|it| it.client.as_str()), connector);
     for _ in 1..ROUNDS_MAX {
@@ -38,7 +38,7 @@ pub fn probe(file: &ClusterFile, connector: &Connector) -> Vec<Probe> {
 }
 
 /// The id and the client address of each member, according to the best informed server.
-fn members(file: &ClusterFile, probes: &[Probe]) -> Vec<(u32, String)> {
+fn members(file: &ClusterConfig, probes: &[Probe]) -> Vec<(u32, String)> {
     let answers = || probes.iter().filter_map(|it| Some((it, it.report.as_ref()?)));
     let best = answers().filter(|(_, report)| report.votes).max_by_key(|(probe, report)| {
         let is_ours = naming::configured_cluster(&report.cluster) == file.cluster.id;

@@ -50,7 +50,7 @@ pub struct StatusArguments {
 
 /// Accepts `30`, `30s` or `2m`.
 fn seconds(text: &str) -> Result<u64, String> {
-    raft_server::config::parse_duration(text, Duration::from_secs(1))
+    crate::config::parse_duration(text, Duration::from_secs(1))
 }
 
 pub fn run(arguments: &StatusArguments) -> Result<i32, Failure> {

@@ -3,12 +3,13 @@
 use std::time::Duration;
 use std::{io, thread};
 
-use raft_server::connector::{Connector, Rejection};
-use raft_server::protocol::introspect::{RoleName, StatusDetails, StatusReport};
+use crate::connector::{Connector, Rejection};
+use crate::protocol::introspect::{RoleName, StatusDetails, StatusReport};
 use serde::Serialize;
 
-use crate::cli::client::{self, Connection, Reply};
+use crate::cli::client::{self, Connection};
 use crate::cli::exit;
+use crate::connector::resp::Received;
 
 /// A server that takes longer counts as unreachable.
 pub const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -91,8 +92,8 @@ pub fn confirm_all<'a>(
     let confirm = |address: &str| {
         let read = || Connection::open(address, connector)?.call_line("LASTINDEX", timeout);
         let problem = match read() {
-            Ok(Reply::Integer(_)) => return Ok(()),
-            Ok(Reply::Error(error)) => error,
+            Ok(Received::Integer(_)) => return Ok(()),
+            Ok(Received::Error(error)) => error,
             Ok(other) => client::unexpected(&format!("{other:?}")).to_string(),
             Err(error) if Rejection::is_denial(&error) => {
                 return Err(Unready::Denied(format!("{address} {error}")));
@@ -118,14 +119,14 @@ fn in_parallel<'a, T: Send>(
 
 /// Sends STATUS.
 pub fn query(connection: &mut Connection) -> io::Result<(StatusReport, StatusDetails)> {
-    let unexpected = |reply: Reply| client::unexpected(&format!("{reply:?}"));
+    let unexpected = |reply: Received| client::unexpected(&format!("{reply:?}"));
     let items = match connection.call_line("STATUS", REPLY_TIMEOUT)? {
-        Reply::Array(items) => items,
-        Reply::Error(error) => return Err(Rejection::Refused(error).into()),
+        Received::Array(items) => items,
+        Received::Error(error) => return Err(Rejection::Refused(error).into()),
         other => return Err(unexpected(other)),
     };
     let lines = items.into_iter().map(|item| match item {
-        Reply::Text(line) => Ok(line),
+        Received::Text(line) => Ok(line),
         other => Err(unexpected(other)),
     });
     let lines = lines.collect::<io::Result<Vec<String>>>()?;

@@ -8,8 +8,8 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use raft_server::connector::Connector;
-use raft_server::protocol::introspect::{PeerState, RoleName, StatusReport};
+use crate::connector::Connector;
+use crate::protocol::introspect::{PeerState, RoleName, StatusReport};
 
 use super::probe::{self, Probe, Unready};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use raft_server::protocol::introspect::{PeerReport, StatusDetails, StatusReport};
+use crate::protocol::introspect::{PeerReport, StatusDetails, StatusReport};
 
 use super::probe::Probe;
 

@@ -1,8 +1,8 @@
 use std::io::{Read, Write};
 use std::net::TcpListener;
 
-use raft_server::connector::Connector;
-use raft_server::protocol::introspect::{StatusDetails, StatusReport};
+use crate::connector::Connector;
+use crate::protocol::introspect::{StatusDetails, StatusReport};
 
 use super::*;
 

@@ -9,7 +9,7 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{Addresses, Effective};
+use crate::config::{Addresses, ServerConfig};
 use crate::storage::directory::{ADDRESSES, ADDRESSES_NEW};
 use crate::storage::disk::RealDisk;
 use crate::storage::disk::replace::replace;
@@ -48,7 +48,7 @@ struct Stored {
 
 impl Cache {
     /// The cache of the server that `config` describes; empty if it has none.
-    pub(crate) fn load(config: &Effective) -> io::Result<Cache> {
+    pub(crate) fn load(config: &ServerConfig) -> io::Result<Cache> {
         match read(&config.data) {
             Ok(stored) if stored.owner == owner(config) => Ok(stored.cache),
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -62,7 +62,7 @@ impl Cache {
     }
 
     /// Replaces the file, durably.
-    pub(crate) fn store(&self, config: &Effective) -> io::Result<()> {
+    pub(crate) fn store(&self, config: &ServerConfig) -> io::Result<()> {
         let owner = owner(config);
         let stored = Stored { crc32: checksum(&owner, self)?, owner, cache: self.clone() };
         let bytes = serde_json::to_vec_pretty(&stored)?;
@@ -78,7 +78,7 @@ fn read(data: &Path) -> io::Result<Stored> {
     Ok(stored)
 }
 
-fn owner(config: &Effective) -> (String, u32) {
+fn owner(config: &ServerConfig) -> (String, u32) {
     (config.cluster.clone(), config.id)
 }
 

@@ -18,7 +18,7 @@ use std::path::Path;
 
 pub(crate) use self::book::{AddressBook, Listing};
 pub(crate) use self::cache::Cache;
-use crate::config::{Addresses, Effective};
+use crate::config::{Addresses, ServerConfig};
 use crate::naming::{configured_cluster, place};
 use crate::storage::directory::read_identity;
 
@@ -26,7 +26,7 @@ use crate::storage::directory::read_identity;
 ///
 /// It is returned unchanged if the directory is missing, or belongs to another place or cluster.
 /// Opening the directory reports that.
-pub fn adopt(config: &Effective) -> Effective {
+pub fn adopt(config: &ServerConfig) -> ServerConfig {
     let Ok(identity) = read_identity(&config.data) else { return config.clone() };
     let id = identity.server_id.0;
     if place(id) != place(config.id)
@@ -52,7 +52,7 @@ pub fn cached_addresses(place: u32, data: &Path) -> Option<Addresses> {
 /// Durably writes the address cache of the server that `config` describes. Its data directory must
 /// exist, but need not be initialized yet.
 pub(crate) fn write_cache(
-    config: &Effective,
+    config: &ServerConfig,
     listings: impl IntoIterator<Item = Listing>,
 ) -> io::Result<()> {
     let mut book = AddressBook::new(config.blocks(), Cache::default());

@@ -6,7 +6,7 @@ use std::fs;
 use tempfile::TempDir;
 
 use super::*;
-use crate::config::{self, Overrides};
+use crate::config::{self, ConfigOverrides};
 use crate::raft::types::ServerId;
 use crate::storage::directory::{self, ADDRESSES, ExpectedIdentity};
 
@@ -88,14 +88,18 @@ const FILE: &str = r#"
 "#;
 
 /// Joins `blue~x` as `server`, which is pinned to the host `pinned`, and configures its place.
-fn joined(server: u32) -> (TempDir, Effective) {
+fn joined(server: u32) -> (TempDir, ServerConfig) {
     let root = tempfile::tempdir().expect("a temporary directory");
     let (file, data) = (root.path().join("cluster.toml"), root.path().join("data"));
     fs::write(&file, FILE).expect("a writable directory");
-    let flags =
-        Overrides { config: Some(file), id: Some(server), data: Some(data), ..Default::default() };
+    let flags = ConfigOverrides {
+        config: Some(file),
+        id: Some(server),
+        data: Some(data),
+        ..Default::default()
+    };
     let load = |unlisted: &dyn Fn(u32, &Path) -> Option<Addresses>| {
-        config::effective_with(&flags, &Overrides::default(), false, unlisted).expect("valid")
+        ServerConfig::load(&flags, &ConfigOverrides::default(), false, unlisted).expect("valid")
     };
     let first = load(&|_, _| Some(at("placeholder"))).with_identity("blue~x", server);
     let (cluster_id, server_id) = (first.cluster.clone(), ServerId(server));
@@ -118,7 +122,7 @@ fn a_server_takes_its_ids_and_its_pinned_addresses_from_its_directory() {
         assert_eq!(adopted.blocks().into_keys().collect::<Vec<_>>(), [2, 3]);
         assert_eq!(adopt(&adopted), adopted);
         let printed = adopted.to_lines().join("\n");
-        config::ClusterFile::parse(&printed, &config.file).expect("a valid file");
+        config::ClusterConfig::parse(&printed, &config.file).expect("a valid file");
     }
 }
 

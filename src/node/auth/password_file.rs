@@ -4,7 +4,7 @@
 //! decide, and a file that is missing or different does not keep a server from starting.
 
 use super::password::{self, Digest, Parameters};
-use crate::config::{self, ConfigError, Effective};
+use crate::config::{self, ConfigError, ServerConfig};
 use crate::kv::users::{PasswordHash, Users};
 
 /// What a server has made of its password file.
@@ -20,7 +20,7 @@ pub enum PasswordFile {
 
 impl PasswordFile {
     /// Reads the file and computes the slow hash. `users` are those of the recovered log.
-    pub fn load(config: &Effective, users: &Users) -> Result<PasswordFile, ConfigError> {
+    pub fn load(config: &ServerConfig, users: &Users) -> Result<PasswordFile, ConfigError> {
         let Some(file) = &config.auth.password_file else { return Ok(PasswordFile::None) };
         match config::read_password(file) {
             Ok(password) => {

@@ -22,7 +22,7 @@ use super::lifecycle::descriptors::Budget;
 use super::lifecycle::progress::Progress;
 use super::lifecycle::{host_names, options, recovery, shutdown};
 use super::shared::peers::peer_tls;
-use crate::config::{self, Addresses, Effective};
+use crate::config::{self, Addresses, ServerConfig};
 use crate::kv::roster::{Record, State};
 use crate::naming;
 use crate::observe::logger::{self, Logger};
@@ -47,7 +47,7 @@ pub enum WhenEmpty {
 
 /// A locked data directory, and the settings with which to bind the ports.
 pub struct Start {
-    pub config: Effective,
+    pub config: ServerConfig,
     directory: Directory,
 }
 
@@ -65,11 +65,11 @@ struct EmptyServer {
 
 /// Opens and locks the data directory, and returns once the ports can be bound.
 pub fn open(
-    config: &Effective,
+    config: &ServerConfig,
     when_empty: WhenEmpty,
     credentials: Option<&Arc<TlsCredentials>>,
 ) -> Result<Start, ServeError> {
-    let initialized = |config: Effective| -> Result<Start, ServeError> {
+    let initialized = |config: ServerConfig| -> Result<Start, ServeError> {
         Ok(Start { directory: Directory::Initialized(recovery::open_directory(&config)?), config })
     };
     let mode = match when_empty {
@@ -111,7 +111,7 @@ impl Start {
         budget: Budget,
         progress: &Progress,
         logger: &Logger,
-    ) -> Result<(Effective, DataDirectory, Listener), ServeError> {
+    ) -> Result<(ServerConfig, DataDirectory, Listener), ServeError> {
         let mut server = match self.directory {
             Directory::Initialized(directory) => return Ok((self.config, directory, listener)),
             Directory::Empty(server) => server,
@@ -130,10 +130,10 @@ impl Start {
 
 /// Initializes the directory, and returns the settings that follow from it.
 fn initialize(
-    config: &Effective,
+    config: &ServerConfig,
     directory: EmptyDirectory,
     conclusion: Conclusion,
-) -> Result<(Effective, DataDirectory), ServeError> {
+) -> Result<(ServerConfig, DataDirectory), ServeError> {
     let directory = match conclusion {
         Conclusion::Found(record) => {
             let mut expected = options::expected(config);
@@ -171,7 +171,7 @@ fn listing(record: Record) -> Listing {
 
 /// Starts the program again in this process, because the cluster knows this server by other
 /// addresses than the ones it has bound. Returns only if that fails.
-fn restart(config: &Effective, logger: &Logger) -> ServeError {
+fn restart(config: &ServerConfig, logger: &Logger) -> ServeError {
     log::info!("the cluster has other addresses for this server: restarting to listen on them");
     logger.flush(shutdown::LOG_FLUSH_TIMEOUT);
     let source = match env::current_exe() {

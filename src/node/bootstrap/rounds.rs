@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::EmptyServer;
-use crate::config::Effective;
+use crate::config::ServerConfig;
 use crate::kv::roster::{Addresses, Record};
 use crate::limits::{INQUIRY_PAUSE_MS_MAX, INQUIRY_PAUSE_MS_MIN, WAIT_REMINDER_MS};
 use crate::node::error::{MajorityLost, ServeError};
@@ -35,7 +35,7 @@ pub(super) enum Conclusion {
 
 /// Answers on the peer `port` in the meantime, if it is bound, and returns its listener.
 pub(super) fn run(
-    config: &Effective,
+    config: &ServerConfig,
     server: &mut EmptyServer,
     port: Option<(Listener, Budget)>,
     progress: &Progress,
@@ -60,7 +60,7 @@ pub(super) fn run(
     Ok((conclusion, acceptor.map(|thread| thread.join().expect("a panic ends the process"))))
 }
 
-fn setup(config: &Effective, server: &EmptyServer) -> Setup {
+fn setup(config: &ServerConfig, server: &EmptyServer) -> Setup {
     let blocks = config.blocks().into_iter();
     let file = blocks
         .map(|(place, it)| (place, Addresses { client: it.client, peer: it.peer, http: it.http }));

@@ -6,7 +6,7 @@
 //! large value alive.
 
 use super::read_window::{returns_old_value, values_max};
-use crate::config::Limits;
+use crate::config::LimitsSection;
 use crate::kv::command::{Action, Command, Proposal, Query};
 use crate::limits::USUAL_REQUEST_BYTES_MAX;
 use crate::protocol::session::{Incoming, Step};
@@ -26,7 +26,7 @@ pub struct Estimator {
 
 impl Estimator {
     /// The estimator for a new connection.
-    pub fn new(limits: &Limits) -> Estimator {
+    pub fn new(limits: &LimitsSection) -> Estimator {
         Estimator { value_bytes: limits.value_bytes.min(VALUE_BYTES), derived_values: 0 }
     }
 

@@ -15,7 +15,7 @@ use super::own_requests::OwnRequests;
 use super::request_stats::RequestStats;
 use super::settings::RuntimeSettings;
 use super::{AppliedVersion, Client, ClientSocket, Connection, MemoryBudget, Scripts};
-use crate::config::Limits;
+use crate::config::LimitsSection;
 use crate::gateway::{Answered, ClientId};
 use crate::limits::CONNECTIONS_FOR_OPERATORS;
 use crate::node::auth::Auth;
@@ -30,7 +30,7 @@ pub struct Clients {
     own_requests: OwnRequests,
     own_logins: OwnLogins,
     connections_max: usize,
-    limits: Limits,
+    limits: LimitsSection,
     memory: Arc<MemoryBudget>,
     scripts: Arc<Scripts>,
     version: AppliedVersion,
@@ -57,7 +57,11 @@ impl Table {
 
 impl Clients {
     /// An empty table. `connections_max` may be lower than configured, for lack of descriptors.
-    pub fn new(limits: Limits, connections_max: usize, memory: Arc<MemoryBudget>) -> Clients {
+    pub fn new(
+        limits: LimitsSection,
+        connections_max: usize,
+        memory: Arc<MemoryBudget>,
+    ) -> Clients {
         Clients {
             settings: Arc::default(),
             table: RwLock::default(),
@@ -252,7 +256,7 @@ impl Clients {
     }
 }
 
-fn protocol_limits(limits: &Limits) -> protocol::Limits {
+fn protocol_limits(limits: &LimitsSection) -> protocol::Limits {
     protocol::Limits {
         line_bytes: limits.line_bytes,
         key_bytes: limits.key_bytes,

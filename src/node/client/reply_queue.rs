@@ -15,7 +15,7 @@ use super::meter::{Arrival, RequestMeter};
 use super::output::{Output, OutputBuffer};
 use super::read_window::ReadWindow;
 use super::request_stats::RequestOutcome;
-use crate::config::Limits;
+use crate::config::LimitsSection;
 use crate::gateway::Slot;
 use crate::kv::command::Bytes;
 use crate::protocol::acl::KeyFilter;
@@ -121,7 +121,7 @@ impl Response {
 
 impl ReplyQueue {
     /// An empty queue.
-    pub fn new(limits: &Limits, budget: &Arc<MemoryBudget>) -> ReplyQueue {
+    pub fn new(limits: &LimitsSection, budget: &Arc<MemoryBudget>) -> ReplyQueue {
         ReplyQueue {
             first_slot: 0,
             places: VecDeque::new(),
@@ -408,7 +408,7 @@ mod tests {
     use super::*;
     use crate::kv::command::Bytes;
 
-    fn queue(limits: &Limits) -> ReplyQueue {
+    fn queue(limits: &LimitsSection) -> ReplyQueue {
         ReplyQueue::new(limits, &MemoryBudget::unlimited())
     }
 
@@ -425,7 +425,7 @@ mod tests {
 
     #[test]
     fn replies_leave_in_the_order_of_their_requests() {
-        let mut queue = queue(&Limits::default());
+        let mut queue = queue(&LimitsSection::default());
         let [first, second] = [(); 2].map(|()| reserve(&mut queue, false));
         queue.complete(second, Reply::Integer(2));
         assert_eq!(take_output(&mut queue), "");
@@ -436,7 +436,7 @@ mod tests {
     /// A list that answers a single request, as for MGET, is not split.
     #[test]
     fn each_merged_request_gets_its_own_reply() {
-        let mut queue = queue(&Limits::default());
+        let mut queue = queue(&LimitsSection::default());
         for is_merged in [false, true, false, true, true, false, false] {
             reserve(&mut queue, is_merged);
         }
@@ -452,7 +452,7 @@ mod tests {
 
     #[test]
     fn unread_replies_stop_the_parsing_until_they_are_sent() {
-        let mut queue = queue(&Limits { unread_reply_bytes: 5, ..Limits::default() });
+        let mut queue = queue(&LimitsSection { unread_reply_bytes: 5, ..LimitsSection::default() });
         for _ in 0..2 {
             assert!(queue.has_capacity());
             let slot = reserve(&mut queue, false);
@@ -466,7 +466,7 @@ mod tests {
     #[test]
     fn a_reply_is_charged_while_it_waits_for_an_earlier_one() {
         let budget = MemoryBudget::unlimited();
-        let mut queue = ReplyQueue::new(&Limits::default(), &budget);
+        let mut queue = ReplyQueue::new(&LimitsSection::default(), &budget);
         let [first, second, _] = [false, false, true].map(|it| reserve(&mut queue, it));
         let replies =
             vec![Reply::Lines(vec!["x".repeat(50_000)]), Reply::Value(vec![1; 70_000].into())];
@@ -480,7 +480,7 @@ mod tests {
 
     #[test]
     fn an_idle_connection_keeps_little_memory() {
-        let mut queue = queue(&Limits::default());
+        let mut queue = queue(&LimitsSection::default());
         let slots: Vec<Slot> = (0..1000).map(|_| reserve(&mut queue, false)).collect();
         let reply = Reply::Value(Bytes::from(vec![b'x'; 1000]));
         slots.into_iter().for_each(|slot| queue.complete(slot, reply.clone()));

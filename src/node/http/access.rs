@@ -7,7 +7,7 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine};
 
 use super::{Request, Response};
-use crate::config::{Effective, TlsMode};
+use crate::config::{ServerConfig, TlsMode};
 use crate::kv::users::DEFAULT_USER;
 use crate::node::client::LoginVerdict;
 use crate::node::context::Node;
@@ -35,7 +35,7 @@ pub struct Policy {
 }
 
 impl Policy {
-    pub fn of(config: &Effective) -> Policy {
+    pub fn of(config: &ServerConfig) -> Policy {
         let needs_certificate = config.tls.as_ref().is_some_and(|tls| tls.client_certificates);
         Policy { needs_tls: config.client_tls() == TlsMode::Required, needs_certificate }
     }

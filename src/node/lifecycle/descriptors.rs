@@ -5,7 +5,7 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::config::{Effective, TlsMode};
+use crate::config::{ServerConfig, TlsMode};
 use crate::limits::{BACKUPS_MAX, CLIENT_HANDSHAKES_MAX, RECYCLED_SEGMENTS_MAX};
 
 /// Maximum number of HTTP connections. Each has a thread. A low `ulimit -n` lowers it.
@@ -55,7 +55,7 @@ pub struct Budget {
 
 impl Budget {
     /// Raises the soft limit to the hard limit, and divides it.
-    pub fn new(config: &Effective) -> Budget {
+    pub fn new(config: &ServerConfig) -> Budget {
         let (clients_wanted, peers) = (config.limits.connections, config.members.len() - 1);
         let has_client_tls = config.client_tls() != TlsMode::Off;
         let hard = getrlimit(Resource::Nofile).maximum;

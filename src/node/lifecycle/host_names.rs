@@ -5,22 +5,22 @@ use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::config::Effective;
+use crate::config::ServerConfig;
 use crate::limits::{INQUIRY_PAUSE_MS_MAX, WAIT_REMINDER_MS};
 
 /// The configured listen addresses.
-pub fn listen_addresses(config: &Effective) -> Vec<&String> {
+pub fn listen_addresses(config: &ServerConfig) -> Vec<&String> {
     [&config.client_listen, &config.peer_listen].into_iter().chain(&config.http_listen).collect()
 }
 
 /// Whether all listen addresses are this host's.
-pub fn are_local(config: &Effective) -> bool {
+pub fn are_local(config: &ServerConfig) -> bool {
     listen_addresses(config).into_iter().all(|address| check_local(address).is_ok())
 }
 
 /// Returns once every name among the listen addresses stands for this host. A wrong IP address does
 /// not get better, and is left for binding to report.
-pub fn wait_until_local(config: &Effective) {
+pub fn wait_until_local(config: &ServerConfig) {
     let mut reminder_due = Instant::now();
     for name in listen_addresses(config).into_iter().filter(|it| it.parse::<SocketAddr>().is_err())
     {

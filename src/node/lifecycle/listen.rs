@@ -2,12 +2,12 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use crate::config::{Effective, TlsMode};
+use crate::config::{ServerConfig, TlsMode};
 use crate::node::error::ServeError;
 use crate::transport::listener::Listener;
 
 /// Returns the listeners for clients and for peers.
-pub fn bind(config: &Effective) -> Result<(Listener, Listener), ServeError> {
+pub fn bind(config: &ServerConfig) -> Result<(Listener, Listener), ServeError> {
     let clients = Listener::bind(&config.client_listen)?;
     let peers = Listener::bind(&config.peer_listen)?;
     log_address("client", &config.client_listen, &clients)?;
@@ -16,7 +16,7 @@ pub fn bind(config: &Effective) -> Result<(Listener, Listener), ServeError> {
 }
 
 /// Returns the listener for HTTP, if the server has an address for it.
-pub fn bind_http(config: &Effective) -> Result<Option<Listener>, ServeError> {
+pub fn bind_http(config: &ServerConfig) -> Result<Option<Listener>, ServeError> {
     let Some(configured) = &config.http_listen else { return Ok(None) };
     let listener = Listener::bind(configured)?;
     log_address("http", configured, &listener)?;
@@ -30,7 +30,11 @@ pub fn addresses(clients: &Listener, peers: &Listener) -> Result<[SocketAddr; 2]
 
 /// Warns about each port that other hosts can reach, unless it is protected. Whether clients need
 /// a password is known only after recovery.
-pub fn warn_if_unprotected(config: &Effective, addresses: [SocketAddr; 2], needs_password: bool) {
+pub fn warn_if_unprotected(
+    config: &ServerConfig,
+    addresses: [SocketAddr; 2],
+    needs_password: bool,
+) {
     let has_certificates = config.tls.as_ref().is_some_and(|tls| tls.client_certificates);
     let exposures = [
         client_exposure(config.client_tls(), needs_password || has_certificates),

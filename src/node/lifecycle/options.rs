@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::cgroup;
-use crate::config::{Effective, Limits, Member, Origin};
+use crate::config::{LimitsSection, Member, Origin, ServerConfig};
 use crate::limits::{self, TICK_MS};
 use crate::node::disk_monitor::DiskMonitor;
 use crate::raft::types::ServerId;
@@ -26,11 +26,11 @@ const CLIENT_MEMORY_SHARE: u64 = 8;
 const REQUEST_MEMORY_SHARE: u64 = 5;
 
 /// Lowers the default limits on requests where a single one could exhaust the memory.
-pub fn fit_to_memory(mut config: Effective) -> Effective {
+pub fn fit_to_memory(mut config: ServerConfig) -> ServerConfig {
     let bytes_max = default_request_bytes_max(memory_bytes(&config));
     let is_default = |key| config.origin(&format!("limits.{key}_bytes")) == Some(Origin::Default);
     let defaults = ["request", "transaction", "line", "value"].map(is_default);
-    let Limits { request_bytes, transaction_bytes, line_bytes, value_bytes, .. } =
+    let LimitsSection { request_bytes, transaction_bytes, line_bytes, value_bytes, .. } =
         &mut config.limits;
     let sizes = [request_bytes, transaction_bytes, line_bytes, value_bytes];
     for (bytes, _) in sizes.into_iter().zip(defaults).filter(|(_, is_default)| *is_default) {
@@ -45,7 +45,7 @@ fn default_request_bytes_max(memory_bytes: u64) -> usize {
 }
 
 /// The identity that the data directory must have according to the configuration.
-pub fn expected(config: &Effective) -> ExpectedIdentity {
+pub fn expected(config: &ServerConfig) -> ExpectedIdentity {
     let membership = config.blocks().into_keys().map(ServerId).collect();
     ExpectedIdentity {
         cluster_id: config.cluster.clone(),
@@ -55,7 +55,7 @@ pub fn expected(config: &Effective) -> ExpectedIdentity {
 }
 
 /// The options of the Raft core and of the gateway.
-pub fn server_options(config: &Effective) -> (raft::Options, gateway::Options) {
+pub fn server_options(config: &ServerConfig) -> (raft::Options, gateway::Options) {
     let ticks = |ms: u64| u32::try_from(ms.div_ceil(TICK_MS)).expect("timeouts were validated");
     let memory_bytes = memory_bytes(config);
     let raft_options = raft::Options {
@@ -80,7 +80,7 @@ pub fn server_options(config: &Effective) -> (raft::Options, gateway::Options) {
 }
 
 /// The monitor for this server's data directory.
-pub fn disk_monitor(config: &Effective, recycled_max: usize, urgency: Urgency) -> DiskMonitor {
+pub fn disk_monitor(config: &ServerConfig, recycled_max: usize, urgency: Urgency) -> DiskMonitor {
     let (quota_bytes, segment_bytes) = (config.storage.quota_bytes, config.storage.segment_bytes);
     let request_bytes = config.limits.request_bytes.max(config.limits.transaction_bytes);
     // Space for a larger entry is reserved when one arrives.
@@ -98,7 +98,7 @@ pub fn disk_monitor(config: &Effective, recycled_max: usize, urgency: Urgency) -
 
 /// A restart reads the whole log after the snapshot into memory, so in a small container the log
 /// must stay shorter than configured.
-fn snapshot_options(config: &Effective, memory_bytes: u64) -> raft::SnapshotOptions {
+fn snapshot_options(config: &ServerConfig, memory_bytes: u64) -> raft::SnapshotOptions {
     let storage = &config.storage;
     let tail_bytes = storage.log_tail_bytes.min(memory_bytes / 32);
     raft::SnapshotOptions {
@@ -117,14 +117,14 @@ fn snapshot_options(config: &Effective, memory_bytes: u64) -> raft::SnapshotOpti
 }
 
 /// The memory budget of all client connections.
-pub fn client_memory_bytes(config: &Effective) -> usize {
-    match config.extra_limits.client_memory_bytes {
+pub fn client_memory_bytes(config: &ServerConfig) -> usize {
+    match config.limits.client_memory_bytes {
         0 => default_client_memory_bytes(&config.limits, memory_bytes(config)),
         configured => configured,
     }
 }
 
-fn default_client_memory_bytes(limits: &Limits, memory_bytes: u64) -> usize {
+fn default_client_memory_bytes(limits: &LimitsSection, memory_bytes: u64) -> usize {
     let share = usize::try_from(memory_bytes / CLIENT_MEMORY_SHARE).unwrap_or(usize::MAX);
     // A few of the largest requests or replies fit at once. On a small machine they take turns.
     let largest = limits.request_bytes.max(limits.reply_bytes);
@@ -145,7 +145,7 @@ fn store_bytes_max(configured: u64, memory_bytes: u64) -> u64 {
 
 /// This server's share of the machine's memory, or of its cgroup's limit; `u64::MAX` if unknown.
 /// Servers whose peer addresses have the same host share equally.
-fn memory_bytes(config: &Effective) -> u64 {
+fn memory_bytes(config: &ServerConfig) -> u64 {
     let host = |member: &Member| member.peer.rsplit_once(':').map(|(host, _)| host.to_owned());
     let own_host = host(config.member());
     let servers = config.members.iter().filter(|member| host(member) == own_host).count() as u64;
@@ -168,11 +168,22 @@ mod tests {
 
     #[test]
     fn the_default_client_memory_follows_the_machine_and_the_largest_reply() {
-        let mib = |limits: &Limits, memory: u64| default_client_memory_bytes(limits, memory) >> 20;
+        let mib =
+            |limits: &LimitsSection, memory: u64| default_client_memory_bytes(limits, memory) >> 20;
         let memories = [16 << 20, 256 << 20, 64 << 30, u64::MAX];
-        assert_eq!(memories.map(|memory| mib(&Limits::default(), memory)), [4, 32, 256, 256]);
-        assert_eq!(mib(&Limits { reply_bytes: 128 << 20, ..Limits::default() }, 64 << 30), 512);
-        let low = Limits { request_bytes: 1 << 20, reply_bytes: 1 << 20, ..Limits::default() };
+        assert_eq!(
+            memories.map(|memory| mib(&LimitsSection::default(), memory)),
+            [4, 32, 256, 256]
+        );
+        assert_eq!(
+            mib(&LimitsSection { reply_bytes: 128 << 20, ..LimitsSection::default() }, 64 << 30),
+            512
+        );
+        let low = LimitsSection {
+            request_bytes: 1 << 20,
+            reply_bytes: 1 << 20,
+            ..LimitsSection::default()
+        };
         assert_eq!(mib(&low, 64 << 30), 128);
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use super::options;
 use super::progress::Progress;
-use crate::config::Effective;
+use crate::config::ServerConfig;
 use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::snapshot::RestoreError;
@@ -71,7 +71,7 @@ pub struct Storage {
 }
 
 /// Opens and locks the data directory.
-pub fn open_directory(config: &Effective) -> Result<DataDirectory, DirectoryError> {
+pub fn open_directory(config: &ServerConfig) -> Result<DataDirectory, DirectoryError> {
     wait_for_lock(|| DataDirectory::open(&config.data, &options::expected(config)))
 }
 
@@ -93,7 +93,7 @@ pub fn wait_for_lock<T>(open: impl Fn() -> Result<T, DirectoryError>) -> Result<
 
 /// Reads the data directory. This starts a new incarnation of the server.
 pub fn recover(
-    config: &Effective,
+    config: &ServerConfig,
     directory: &DataDirectory,
     progress: &Progress,
     faults: Arc<Faults>,
@@ -153,7 +153,7 @@ pub fn recover(
 }
 
 fn open_snapshots(
-    config: &Effective,
+    config: &ServerConfig,
     directory: &DataDirectory,
     urgency: Urgency,
 ) -> Result<(Snapshots<RealDisk>, Option<SnapshotFile<RealDisk>>), ServeError> {
@@ -168,7 +168,7 @@ fn open_snapshots(
 }
 
 fn load_state(
-    config: &Effective,
+    config: &ServerConfig,
     newest: Option<&SnapshotFile<RealDisk>>,
 ) -> Result<StateMachine, ServeError> {
     let Some(file) = newest else { return Ok(StateMachine::default()) };
@@ -187,7 +187,7 @@ fn load_state(
 /// The log may have passed through an unsupported version on its way to the directory's. Opening
 /// the journal writes to it, so this is a dry run. `open_journal` reports any corruption.
 fn check_log_versions(
-    config: &Effective,
+    config: &ServerConfig,
     directory: &DataDirectory,
     snapshot: SnapshotId,
 ) -> Result<(), DirectoryError> {
@@ -197,7 +197,7 @@ fn check_log_versions(
 }
 
 fn open_journal(
-    config: &Effective,
+    config: &ServerConfig,
     directory: &DataDirectory,
     run_id: u64,
     snapshot: SnapshotId,
@@ -231,7 +231,7 @@ fn open_journal(
 
 /// `members` is empty for a server that joins an existing cluster.
 fn build_server(
-    config: &Effective,
+    config: &ServerConfig,
     members: &[ServerId],
     log: recovery::Recovered,
     snapshot_bytes: u64,
@@ -255,7 +255,7 @@ fn build_server(
 /// Gives the server its recorded clock offset. A backup comes without one, so a freshly restored
 /// server assumes that its wall clock agrees with that of the backup's leader.
 fn open_clock(
-    config: &Effective,
+    config: &ServerConfig,
     directory: &DataDirectory,
     server: &mut Server,
     state_machine: &StateMachine,
@@ -282,7 +282,7 @@ fn warn_of_unknown_files(directory: &str, names: &[String]) {
 
 /// The log decides who votes. Differences in `cluster.toml` are only logged: following the file
 /// would change the meaning of a majority on one server at a time.
-fn log_membership(config: &Effective, members: &Membership) {
+fn log_membership(config: &ServerConfig, members: &Membership) {
     if !members.contains(ServerId(config.id)) {
         log::info!("this server has no vote until the leader has added it");
     }

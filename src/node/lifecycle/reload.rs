@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use crossbeam_channel::{Receiver, select};
 
-use crate::config::{Effective, TlsMode};
+use crate::config::{ServerConfig, TlsMode};
 use crate::limits::CERTIFICATE_WARNING_DAYS;
 use crate::naming::{configured_cluster, place};
 use crate::node::context::Node;
@@ -19,7 +19,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(6 * 3600);
 
 /// Reads and checks the server's certificates. `None` if neither port uses TLS.
-pub fn credentials(config: &Effective) -> Result<Option<TlsCredentials>, TlsError> {
+pub fn credentials(config: &ServerConfig) -> Result<Option<TlsCredentials>, TlsError> {
     let is_used = [config.client_tls(), config.peer_tls()] != [TlsMode::Off; 2];
     let Some(tls) = config.tls.as_ref().filter(|_| is_used) else { return Ok(None) };
     let name = PeerName::new(configured_cluster(&config.cluster), place(config.id));
@@ -37,7 +37,7 @@ fn advise_if_missing(mut error: TlsError) -> TlsError {
 }
 
 /// The first load. A server with unusable certificates does not start.
-pub fn load(config: &Effective) -> Result<Option<Arc<TlsCredentials>>, ServeError> {
+pub fn load(config: &ServerConfig) -> Result<Option<Arc<TlsCredentials>>, ServeError> {
     let credentials = credentials(config).map_err(|error| ServeError::System {
         doing: "loading the certificates",
         source: io::Error::other(error),

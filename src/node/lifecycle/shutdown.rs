@@ -191,7 +191,7 @@ mod tests {
     use crossbeam_channel::bounded;
 
     use super::*;
-    use crate::config::Limits;
+    use crate::config::LimitsSection;
     use crate::gateway::{ClientId, Request, Slot};
     use crate::kv::command::Query;
     use crate::node::client::MemoryBudget;
@@ -206,7 +206,7 @@ mod tests {
         let (shutdown, reasons) = bounded(1);
         shutdown.send(ShutdownReason::Disk(JournalError::Poisoned)).expect("the channel is empty");
         let start = Instant::now();
-        let clients = Clients::new(Limits::default(), 1, MemoryBudget::unlimited());
+        let clients = Clients::new(LimitsSection::default(), 1, MemoryBudget::unlimited());
         let result = stop_gracefully(&harness.server, &clients, &reasons);
         assert!(matches!(result, Err(ServeError::Journal(JournalError::Poisoned))));
         assert!(start.elapsed() < SHUTDOWN_TIMEOUT);

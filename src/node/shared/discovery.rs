@@ -25,7 +25,7 @@ use super::log_sampler::LogSampler;
 use super::notifier::{Notifier, Wakeups, notifier};
 use super::peers::Peers;
 use super::server::SharedServer;
-use crate::config::{Addresses, ClusterFile, Effective};
+use crate::config::{Addresses, ClusterConfig, ServerConfig};
 use crate::kv::cluster::IdUse;
 use crate::kv::roster::{self, Roster};
 use crate::naming::{configured_cluster, place};
@@ -47,7 +47,7 @@ pub type StartSender =
 
 /// Adds and removes peers.
 pub struct Discovery {
-    config: Effective,
+    config: ServerConfig,
     server: Arc<SharedServer>,
     links: Arc<Links>,
     peers: Arc<Peers>,
@@ -107,7 +107,7 @@ impl View {
 impl Discovery {
     /// There are no links until the first `refresh`.
     pub fn new(
-        config: &Effective,
+        config: &ServerConfig,
         server: Arc<SharedServer>,
         links: Arc<Links>,
         peers: Arc<Peers>,
@@ -190,7 +190,7 @@ impl Discovery {
     fn read_file(&self) -> Result<BTreeSet<u32>, String> {
         let reading = self.reading.try_lock_for(LOCK_TIMEOUT);
         let _reading = reading.ok_or("reading cluster.toml is taking too long")?;
-        let file = ClusterFile::load(&self.config.file).map_err(|error| error.to_string())?;
+        let file = ClusterConfig::load(&self.config.file).map_err(|error| error.to_string())?;
         if file.cluster.id != configured_cluster(&self.config.cluster) {
             let path = self.config.file.display();
             return Err(format!("{path} now belongs to cluster {:?}", file.cluster.id));

@@ -10,7 +10,7 @@ use parking_lot::{Mutex, RwLock};
 use super::founding::Founding;
 use super::links::Links;
 use super::server::SharedServer;
-use crate::config::{Addresses, Effective, Member, TlsMode};
+use crate::config::{Addresses, Member, ServerConfig, TlsMode};
 use crate::kv::cluster::{ClusterVersion, IdUse};
 use crate::naming::place;
 use crate::node::addresses::{AddressBook, Cache};
@@ -47,7 +47,7 @@ pub struct Peers {
 impl Peers {
     /// Reads the address cache. `identity` is this server's own.
     pub fn new(
-        config: &Effective,
+        config: &ServerConfig,
         identity: Identity,
         known: KnownPeers,
         founding: Founding,
@@ -236,7 +236,10 @@ impl PeerHistory for Peers {
 }
 
 /// The settings for TLS between servers; `None` if it is off.
-pub fn peer_tls(config: &Effective, credentials: Option<&Arc<TlsCredentials>>) -> Option<PeerTls> {
+pub fn peer_tls(
+    config: &ServerConfig,
+    credentials: Option<&Arc<TlsCredentials>>,
+) -> Option<PeerTls> {
     let tls = config.tls.as_ref().filter(|tls| tls.peers != TlsMode::Off)?;
     Some(PeerTls {
         credentials: Arc::clone(credentials.expect("they are loaded if a port uses TLS")),

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use thiserror::Error;
 
-use crate::config::Timings;
+use crate::config::RaftSection;
 use crate::limits::TICK_MS;
 use crate::raft::types::Index;
 use crate::raft::{Raft, RoleName};
@@ -150,7 +150,7 @@ struct State {
 
 impl Readiness {
     /// The timeout allows for missing the leader, a split vote, and the election after it.
-    pub fn new(timings: &Timings) -> Readiness {
+    pub fn new(timings: &RaftSection) -> Readiness {
         let [min_ms, max_ms] = timings.election_ms;
         let timeout = Duration::from_millis(READINESS_TIMEOUT_MS_MIN.max(2 * max_ms + min_ms));
         let (tracker, verdict) = (Tracker::default(), Err(Unready::NoLeader));
@@ -262,7 +262,7 @@ mod tests {
 
     #[test]
     fn a_server_that_cannot_tick_is_not_live_and_afterwards_needs_a_new_contact() {
-        let readiness = Readiness::new(&Timings::default());
+        let readiness = Readiness::new(&RaftSection::default());
         let long_ago = Instant::now() - Duration::from_millis(LIVENESS_TIMEOUT_MS + 1);
         readiness.tick(&CAUGHT_UP, long_ago);
         assert!(matches!(readiness.check_live(), Err(Unready::Stalled(_))));

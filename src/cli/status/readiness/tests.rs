@@ -1,4 +1,4 @@
-use raft_server::protocol::introspect::{PeerReport, StatusDetails};
+use crate::protocol::introspect::{PeerReport, StatusDetails};
 
 use super::*;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::{Connection, Phase};
-use crate::config::Limits;
+use crate::config::LimitsSection;
 use crate::gateway::{ClientId, Slot};
 use crate::kv::command::Outcome;
 use crate::limits::deadline_extension_ms;
@@ -61,7 +61,7 @@ pub(super) struct Memory {
 }
 
 impl Memory {
-    pub(super) fn new(budget: &Arc<MemoryBudget>, id: ClientId, limits: &Limits) -> Memory {
+    pub(super) fn new(budget: &Arc<MemoryBudget>, id: ClientId, limits: &LimitsSection) -> Memory {
         Memory {
             account: Account::new(budget, id),
             estimator: Estimator::new(limits),

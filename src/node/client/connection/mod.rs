@@ -49,7 +49,7 @@ use super::memory_usage::PendingUsages;
 use super::meter::RequestMeter;
 use super::reply_queue::{Place, ReplyQueue, Response};
 use super::settings::RuntimeSettings;
-use crate::config::Limits;
+use crate::config::LimitsSection;
 use crate::gateway::{self, Answer, ClientId, Slot};
 use crate::kv::DeferredQuery;
 use crate::kv::command::{Bytes, Database, Outcome};
@@ -173,7 +173,7 @@ impl Connection {
     pub fn new(
         id: ClientId,
         session: Session,
-        limits: &Limits,
+        limits: &LimitsSection,
         budget: &Arc<MemoryBudget>,
     ) -> Connection {
         Connection {

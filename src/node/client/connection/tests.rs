@@ -22,7 +22,7 @@ struct Driver {
 }
 
 impl Driver {
-    fn new(limits: &Limits) -> Driver {
+    fn new(limits: &LimitsSection) -> Driver {
         let scripts = Arc::new(Scripts::default());
         let session = Session::new(1, "test".to_owned(), protocol::Limits::default(), scripts);
         let connection = Connection::new(ClientId(1), session, limits, &MemoryBudget::unlimited());
@@ -49,7 +49,7 @@ impl Driver {
 }
 
 fn driver() -> Driver {
-    Driver::new(&Limits::default())
+    Driver::new(&LimitsSection::default())
 }
 
 #[test]
@@ -61,7 +61,8 @@ fn only_adjacent_sets_and_gets_are_merged() {
 
 #[test]
 fn a_full_pipeline_stops_the_parsing_until_a_reply_arrives() {
-    let mut driver = Driver::new(&Limits { pipeline_commands: 2, ..Limits::default() });
+    let mut driver =
+        Driver::new(&LimitsSection { pipeline_commands: 2, ..LimitsSection::default() });
     assert_eq!(driver.receive("INCR n\nINCR n\nINCR n\n"), Action::Wait);
     assert_eq!(driver.slots(), [0, 1]);
     driver.answer(0, 1);
@@ -150,7 +151,8 @@ fn a_connection_is_not_closed_while_its_command_runs() {
 /// A long query holds an old version of the store, which a client must not be able to keep alive.
 #[test]
 fn a_long_query_does_not_wait_for_the_client_to_read() {
-    let mut driver = Driver::new(&Limits { unread_reply_bytes: 0, ..Limits::default() });
+    let mut driver =
+        Driver::new(&LimitsSection { unread_reply_bytes: 0, ..LimitsSection::default() });
     driver.receive("INCR n\nINCR n\nKEYS *\n");
     driver.answer(0, 1);
     driver.answer(1, 2);

@@ -37,7 +37,7 @@ use self::logins::Logins;
 use self::relay::Admit;
 use self::sites::Sites;
 use super::{Caller, Policy, Registration, Request, Response};
-use crate::config::Effective;
+use crate::config::ServerConfig;
 use crate::dashboard::assets;
 use crate::node::context::Node;
 use crate::node::dashboard::cluster_json;
@@ -48,7 +48,7 @@ const MARKER_FIELD: &str = "X-Raft-Dashboard";
 
 /// Answers the dashboard's requests.
 pub struct Dashboard {
-    config: Effective,
+    config: ServerConfig,
     policy: Policy,
     /// The address that the client port is bound to.
     client_ip: IpAddr,
@@ -65,7 +65,7 @@ pub struct Call<'a> {
 }
 
 impl Dashboard {
-    pub fn new(config: &Effective, client_ip: IpAddr, admit: Admit) -> Dashboard {
+    pub fn new(config: &ServerConfig, client_ip: IpAddr, admit: Admit) -> Dashboard {
         let (policy, console) = (Policy::of(config), Console::new(admit));
         Dashboard { config: config.clone(), policy, client_ip, logins: Logins::default(), console }
     }

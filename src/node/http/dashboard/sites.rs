@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use crate::config::{Addresses, Effective, Member};
+use crate::config::{Addresses, Member, ServerConfig};
 use crate::naming::place;
 use crate::node::http::{Caller, Request, Response};
 use crate::node::shared::peers::Peers;
@@ -35,7 +35,7 @@ struct Authority {
 
 /// The addresses of all servers, by id. `peers` know those that have been added, replaced or moved,
 /// but exist only once this server runs.
-pub fn members(config: &Effective, peers: Option<&Peers>) -> BTreeMap<u32, Addresses> {
+pub fn members(config: &ServerConfig, peers: Option<&Peers>) -> BTreeMap<u32, Addresses> {
     let Some(peers) = peers else {
         let addresses = |Member { id, client, peer }: Member| {
             (id, Addresses::new(client, peer, config.http_addresses.get(&place(id)).cloned()))
@@ -47,7 +47,7 @@ pub fn members(config: &Effective, peers: Option<&Peers>) -> BTreeMap<u32, Addre
 }
 
 impl Sites {
-    pub fn of(config: &Effective, peers: Option<&Peers>) -> Sites {
+    pub fn of(config: &ServerConfig, peers: Option<&Peers>) -> Sites {
         let members: Vec<Addresses> = members(config, peers).into_values().collect();
         let parse = |address: &String| Authority::parse(address, 80);
         let addresses =

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::recall::Recall;
 use super::{FaultState, Faults};
-use crate::config::Effective;
+use crate::config::ServerConfig;
 use crate::limits::FAULT_OUTAGE_MS_MAX;
 use crate::protocol::{Fault, FaultAction};
 use crate::raft::types::ServerId;
@@ -47,7 +47,7 @@ pub fn allow_crash_fault() {
 }
 
 /// Says why this process could not be started again, as a predicate.
-pub fn check_possible(config: &Effective) -> Result<(), &'static str> {
+pub fn check_possible(config: &ServerConfig) -> Result<(), &'static str> {
     match PROGRAM.get() {
         None => Err("cannot crash: it was not started by `raft-server serve`"),
         Some(program) if !program.is_file() => Err("cannot crash: its executable has been removed"),
@@ -71,7 +71,7 @@ pub struct Marker {
 
 impl Marker {
     /// The marker of the crash that has started this program, if one has.
-    pub fn from_environment(config: &Effective) -> Option<Marker> {
+    pub fn from_environment(config: &ServerConfig) -> Option<Marker> {
         PROGRAM.get().filter(|_| config.teaching.faults)?;
         serde_json::from_str(&env::var(MARKER_VARIABLE).ok()?).ok()
     }

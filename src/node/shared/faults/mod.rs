@@ -26,7 +26,7 @@ use parking_lot::{Condvar, Mutex, RwLock};
 use self::crash::Life;
 use self::recall::Recall;
 pub use self::state::FaultState;
-use crate::config::Timings;
+use crate::config::RaftSection;
 use crate::limits::{FAULT_OUTAGE_MS_MAX, TICK_MS};
 use crate::protocol::{Fault, FaultAction};
 use crate::raft::types::ServerId;
@@ -68,7 +68,7 @@ struct Inner {
 
 impl Faults {
     /// No faults, on a server with these timeouts.
-    pub fn new(timings: &Timings) -> Faults {
+    pub fn new(timings: &RaftSection) -> Faults {
         let share = Duration::from_micros(timings.election_ms[0] * 1000 / MESSAGES_PER_TIMEOUT_MIN);
         let slow_message_time = share.min(Duration::from_millis(SLOW_MESSAGE_MS_MAX));
         Faults { slow_message_time, ..Faults::default() }

@@ -62,7 +62,7 @@ fn messages_are_dropped_at_the_requested_rate_until_healed() {
 
 #[test]
 fn slow_motion_outlasts_a_heal_but_not_a_shutdown() {
-    let faults = Faults::new(&Timings::default());
+    let faults = Faults::new(&RaftSection::default());
     let times_ms = || (faults.tick_length().as_millis(), faults.message_delay().as_millis());
     inject(&faults, &FaultAction::Delay { ms: 7 }, 1);
     assert_eq!(times_ms(), (10, 7));

@@ -69,7 +69,8 @@ fn a_later_segment_is_refused_and_the_retry_is_served() {
 
 #[test]
 fn requests_that_were_not_parsed_yet_are_refused() {
-    let mut driver = Driver::new(&Limits { pipeline_commands: 1, ..Limits::default() });
+    let mut driver =
+        Driver::new(&LimitsSection { pipeline_commands: 1, ..LimitsSection::default() });
     assert_eq!(driver.receive("GET a\nINCR n\nGET a STALE\nWAITINDEX 1 1\n"), Action::Wait);
     driver.refuse(0);
     assert!(driver.pause());
@@ -150,7 +151,8 @@ fn a_client_that_never_pauses_gets_its_replies_and_is_disconnected() {
 
 #[test]
 fn replies_are_not_withheld_when_they_stop_the_parsing_or_the_input_has_ended() {
-    let mut driver = Driver::new(&Limits { unread_reply_bytes: 0, ..Limits::default() });
+    let mut driver =
+        Driver::new(&LimitsSection { unread_reply_bytes: 0, ..LimitsSection::default() });
     driver.receive("INCR n\n");
     driver.refuse(0);
     assert_eq!(driver.receive("INCR n\nINCR n\n"), Action::Wait);

@@ -1,11 +1,10 @@
-//! Names from earlier releases.
-#![allow(deprecated, missing_docs)]
+//! The file as release 0.1.0 has it.
 
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
-use super::{
+use crate::config::{
     Cluster, ClusterFile, ConfigError, Limits, Member, Server, Storage, Teaching, Timings,
 };
 
@@ -27,7 +26,8 @@ pub struct Config {
 
 impl From<ClusterFile> for Config {
     fn from(file: ClusterFile) -> Config {
-        let ClusterFile { cluster, raft, limits, storage, teaching, servers, path, raw, .. } = file;
+        let raw = file.raw();
+        let ClusterFile { cluster, raft, limits, storage, teaching, servers, path, .. } = file;
         Config { cluster, raft, limits, storage, teaching, servers, file: path, present: raw }
     }
 }
