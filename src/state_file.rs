@@ -7,9 +7,10 @@ use std::path::Path;
 
 use thiserror::Error;
 
+use crate::kv::StateMachine;
 use crate::kv::cluster::Control;
+use crate::kv::request::encoding;
 use crate::kv::snapshot::{self, Restore, RestoreError};
-use crate::kv::{StateMachine, encoding};
 use crate::raft::types::{Entry, Payload, ServerId, SnapshotId};
 use crate::storage::directory::{DirectoryError, unreleased_version};
 use crate::storage::disk::{Disk, DiskReader};

@@ -1,7 +1,8 @@
 //! Admission control: a request that cannot succeed is refused on arrival, before it has any
 //! effect.
 
-use super::{Footprint, Gateway, Refusal, Request};
+use super::request::{Footprint, RequestKind};
+use super::{Gateway, Refusal};
 use crate::raft::types::Index;
 
 impl Gateway {
@@ -29,8 +30,8 @@ impl Gateway {
     }
 
     /// The reason to refuse a request however few others are pending, if there is one.
-    pub(super) fn refusal(&self, request: &Request, footprint: Footprint) -> Option<Refusal> {
-        let needs_leader = matches!(request, Request::Write(_) | Request::Read(_));
+    pub(super) fn refusal(&self, request: &RequestKind, footprint: Footprint) -> Option<Refusal> {
+        let needs_leader = matches!(request, RequestKind::Write(_) | RequestKind::Read(_));
         if self.stopping {
             Some(Refusal::Stopping)
         } else if self.leader_wait_expired && needs_leader {

@@ -9,8 +9,9 @@ use std::collections::VecDeque;
 
 use super::answer::Answer;
 use super::connection::Stage;
-use super::{ClientId, Footprint, Gateway, Refusal, Request, Slot, is_large};
-use crate::kv::encoding::growth::Growth;
+use super::request::{Footprint, RequestKind};
+use super::{ClientId, Gateway, Refusal, Slot, is_large};
+use crate::kv::request::Growth;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Backpressure {
@@ -93,7 +94,7 @@ impl Gateway {
         &mut self,
         client: ClientId,
         slot: Slot,
-        request: Request,
+        request: RequestKind,
         footprint: Footprint,
     ) {
         self.pending_requests += 1;
@@ -129,7 +130,7 @@ impl Gateway {
     }
 
     /// Ends a request's wait. The reasons to refuse it may have changed since it arrived.
-    fn admit(&mut self, client: ClientId, slot: Slot, request: Request) {
+    fn admit(&mut self, client: ClientId, slot: Slot, request: RequestKind) {
         let pending = self.connections[&client].pending.get(slot);
         let pending = pending.expect("a waiting request is pending");
         let (footprint, refusal) = (pending.footprint, self.refusal(&request, pending.footprint));

@@ -1,10 +1,13 @@
-//! Former public names.
+//! Released types and methods, as adapters over the current ones.
+#![allow(missing_docs)]
 
 use super::message::ReadRequestId;
-use super::{ClientId, Gateway, PendingRead, Refusal, Slot, answer};
-use crate::kv::command::{Outcome, RequestId};
+use super::request::{self, RequestKind};
+use super::{ClientId, Gateway, Refusal, Slot, answer};
+use crate::kv::command::{Outcome, Query, RequestId};
 use crate::kv::reply::ReadResult;
-use crate::raft::types::{Entry, ServerId};
+use crate::kv::request::{Cost, encoding};
+use crate::raft::types::{Command, Entry, Index, ServerId};
 
 pub(super) mod message {
     pub use crate::gateway::message::{
@@ -67,8 +70,90 @@ impl From<answer::Answered> for Answered {
     }
 }
 
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Request {
+    Write(Command),
+    Read(Query),
+    StaleRead(Query),
+    Wait { index: Index, ticks: u64 },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PendingRead {
+    pub client: ClientId,
+    pub slot: Slot,
+    pub query: Query,
+}
+
+impl From<Request> for request::Request {
+    fn from(request: Request) -> request::Request {
+        match request {
+            Request::Write(command) => {
+                let proposal = encoding::decode_untagged(&command.0);
+                let cost = proposal.as_ref().map(Cost::of).unwrap_or_default();
+                request::Request { kind: RequestKind::Write(command), cost }
+            }
+            Request::Read(query) => request::Request::read(query.into()),
+            Request::StaleRead(query) => request::Request::stale_read(query.into()),
+            Request::Wait { index, ticks } => request::Request::wait(index, ticks),
+        }
+    }
+}
+
+impl From<request::Request> for Request {
+    fn from(request: request::Request) -> Request {
+        match request.kind {
+            RequestKind::Write(command) => Request::Write(command),
+            RequestKind::Read(statement) => Request::Read(statement.into()),
+            RequestKind::StaleRead(statement) => Request::StaleRead(statement.into()),
+            RequestKind::Wait { index, ticks } => Request::Wait { index, ticks },
+        }
+    }
+}
+
+impl From<PendingRead> for request::PendingRead {
+    fn from(PendingRead { client, slot, query }: PendingRead) -> request::PendingRead {
+        request::PendingRead { client, slot, statement: query.into() }
+    }
+}
+
+impl From<request::PendingRead> for PendingRead {
+    fn from(read: request::PendingRead) -> PendingRead {
+        PendingRead { client: read.client, slot: read.slot, query: read.statement.into() }
+    }
+}
+
 #[doc(hidden)]
 impl Gateway {
+    /// Refuses or accepts each request on its own, and never lets one wait for capacity.
+    pub fn submit(&mut self, client: ClientId, slot: Slot, request: Request) {
+        let request = request::Request::from(request);
+        let (footprint, request) = (request.footprint(), request.kind);
+        let is_full = || (!self.has_capacity(footprint.bytes)).then(|| self.too_much_pending());
+        match self.refusal(&request, footprint).or_else(is_full) {
+            Some(refusal) => {
+                self.answers.push(answer::Answered {
+                    client,
+                    slot,
+                    answer: answer::Answer::Refused(refusal),
+                });
+            }
+            None => self.accept(client, slot, request, footprint),
+        }
+    }
+
+    pub fn submit_pipelined(&mut self, client: ClientId, slot: Slot, request: Request) {
+        self.submit_request(client, slot, request.into());
+    }
+
+    pub fn take_queries(&mut self, applied: Index) -> Vec<PendingRead> {
+        self.take_ready_reads(applied).into_iter().map(Into::into).collect()
+    }
+
+    pub fn take_piggybacked_reads(&mut self, entry: &Entry) -> Vec<PendingRead> {
+        self.take_reads_after(entry).into_iter().map(Into::into).collect()
+    }
+
     /// Takes the answers produced since the last call.
     pub fn take_answers(&mut self) -> Vec<Answered> {
         self.drain_answers().into_iter().map(Answered::from).collect()

@@ -4,18 +4,20 @@
 use std::collections::VecDeque;
 
 use super::answer::{Answer, Answered};
+use super::request::{Footprint, RequestKind};
 use super::sequence_map::{IDLE_CAPACITY, SequenceMap};
-use super::{ClientId, Footprint, Gateway, Refusal, Request, Slot, large};
-use crate::kv::command::{Query, ReadClock};
+use super::{ClientId, Gateway, Refusal, Slot, large};
+use crate::kv::command::ReadClock;
+use crate::kv::request::Statement;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Connection {
     /// Requests that wait for capacity, in order. They follow those in `queue`.
-    pub(super) waiting: VecDeque<(Slot, Request)>,
+    pub(super) waiting: VecDeque<(Slot, RequestKind)>,
     /// The connection is in line for capacity.
     pub(super) has_turn: bool,
     /// Requests that are admitted but not started, in order.
-    queue: VecDeque<(Slot, Request)>,
+    queue: VecDeque<(Slot, RequestKind)>,
     /// All requests that are accepted and not answered. Deadlines increase with slots.
     pub(super) pending: SequenceMap<Slot, PendingRequest>,
     /// The number of pending writes that have started.
@@ -26,13 +28,13 @@ pub(super) struct Connection {
     waits_started: usize,
     /// The sequence number of the last write started, or 0.
     last_write: u64,
-    /// Those of `reads_started` that have not been released for execution, in order. A read's query
+    /// Those of `reads_started` that have not been released for execution, in order. A read's statement
     /// is here once it waits only for earlier requests of this connection.
-    pub(super) unreleased_reads: VecDeque<(Slot, Option<Query>)>,
+    pub(super) unreleased_reads: VecDeque<(Slot, Option<Statement>)>,
     /// Copies of the reads that were released before an earlier one was answered, in order. They
     /// must execute again if that one does.
-    pub(super) released_reads: VecDeque<(Slot, Query)>,
-    /// The client uses `Gateway::submit_pipelined`.
+    pub(super) released_reads: VecDeque<(Slot, Statement)>,
+    /// False only for a client of the released `Gateway::submit`.
     pub(super) is_pipelined: bool,
     /// The refusal that extends to the rest of the current pipeline.
     pub(super) refusal: Option<Refusal>,
@@ -82,7 +84,7 @@ pub(super) struct Completion {
     has_queue: bool,
     /// Reads that piggybacked on this write. The write was never applied here, so they have no
     /// position in the log at which to execute.
-    orphaned_reads: Vec<(Slot, Query)>,
+    orphaned_reads: Vec<(Slot, Statement)>,
 }
 
 impl Connection {
@@ -105,12 +107,12 @@ impl Connection {
     /// A write waits until the earlier reads are answered. Requests after a WAITINDEX wait for it,
     /// because they must see the entry that it waits for. A read can start despite earlier writes:
     /// it waits for them, and for earlier reads, just before it executes.
-    fn may_start(&self, request: &Request) -> bool {
+    fn may_start(&self, request: &RequestKind) -> bool {
         match request {
-            Request::Wait { .. } => true,
+            RequestKind::Wait { .. } => true,
             _ if self.waits_started > 0 => false,
-            Request::Write(_) => self.reads_started == 0,
-            Request::Read(_) | Request::StaleRead(_) => true,
+            RequestKind::Write(_) => self.reads_started == 0,
+            RequestKind::Read(_) | RequestKind::StaleRead(_) => true,
         }
     }
 
@@ -135,26 +137,11 @@ fn remove_slot<T>(queue: &mut VecDeque<(Slot, T)>, slot: Slot) {
 }
 
 impl Gateway {
-    /// Accepts a client's next request, or refuses it at once. A client's slots must increase.
-    ///
-    /// Each request is refused or not on its own. For a client that would send a whole pipeline
-    /// again after one refusal, use [`submit_pipelined`](Self::submit_pipelined).
-    pub fn submit(&mut self, client: ClientId, slot: Slot, request: Request) {
-        let footprint = Footprint::of(&request);
-        let is_full = || (!self.has_capacity(footprint.bytes)).then(|| self.too_much_pending());
-        match self.refusal(&request, footprint).or_else(is_full) {
-            Some(refusal) => {
-                self.answers.push(Answered { client, slot, answer: Answer::Refused(refusal) });
-            }
-            None => self.accept(client, slot, request, footprint),
-        }
-    }
-
     pub(super) fn accept(
         &mut self,
         client: ClientId,
         slot: Slot,
-        request: Request,
+        request: RequestKind,
         footprint: Footprint,
     ) {
         self.pending_requests += 1;
@@ -164,7 +151,7 @@ impl Gateway {
         self.start_or_queue(client, slot, request);
     }
 
-    pub(super) fn start_or_queue(&mut self, client: ClientId, slot: Slot, request: Request) {
+    pub(super) fn start_or_queue(&mut self, client: ClientId, slot: Slot, request: RequestKind) {
         let connection = self.connections.get_mut(&client).expect("the request is pending");
         if connection.queue.is_empty() && connection.may_start(&request) {
             self.start(client, slot, request);
@@ -207,35 +194,35 @@ impl Gateway {
         }
     }
 
-    fn start(&mut self, client: ClientId, slot: Slot, request: Request) {
+    fn start(&mut self, client: ClientId, slot: Slot, request: RequestKind) {
         let connection = self.connections.get_mut(&client).expect("submit adds the connection");
         let pending = connection.pending.get_mut(slot).expect("only accepted requests start");
         pending.stage = match request {
-            Request::Write(command) => {
+            RequestKind::Write(command) => {
                 let origin = (self.id, self.incarnation);
                 connection.last_write = self.writes.start(origin, client, slot, command);
                 Stage::Write(connection.last_write)
             }
-            Request::Read(query) => {
+            RequestKind::Read(statement) => {
                 // Piggybacking must not let this read overtake an earlier one.
                 let piggybacked = match connection.reads_started {
-                    0 => self.writes.piggyback(connection.last_write, slot, query),
-                    _ => Err(query),
+                    0 => self.writes.piggyback(connection.last_write, slot, statement),
+                    _ => Err(statement),
                 };
                 match piggybacked {
                     Ok(()) => Stage::PiggybackedRead,
-                    Err(query) => {
-                        self.reads.start(client, slot, query);
+                    Err(statement) => {
+                        self.reads.start(client, slot, statement);
                         Stage::Read
                     }
                 }
             }
-            Request::StaleRead(query) => {
+            RequestKind::StaleRead(statement) => {
                 pending.is_stale = true;
-                self.reads.start_stale(client, slot, query);
+                self.reads.start_stale(client, slot, statement);
                 Stage::Read
             }
-            Request::Wait { index, ticks } => {
+            RequestKind::Wait { index, ticks } => {
                 // Leave half of the deadline to the requests queued behind it.
                 let latest = pending.accepted_at + self.options.deadline_ticks / 2;
                 let until = self.now.saturating_add(ticks).min(latest).max(self.now);

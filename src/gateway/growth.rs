@@ -6,8 +6,8 @@
 //! can add. One that does not fit in the *window* waits (`backpressure`) until earlier ones have
 //! been applied. By then the store may be full, and the write is refused.
 
-use super::{Gateway, Request};
-use crate::kv::encoding::growth::Growth;
+use super::Gateway;
+use crate::kv::request::Growth;
 
 /// The window is this fraction of the remaining space, because other servers admit writes too.
 const REMAINING_SPACE_DIVISOR: u64 = 8;
@@ -18,16 +18,6 @@ const LIMIT_DIVISOR: u64 = 64;
 
 /// The smallest window, so that writes are still batched under a tiny limit.
 const WINDOW_BYTES_MIN: u64 = 64 * 1024;
-
-impl Request {
-    /// An estimate of the most that the request can add to the memory of the store.
-    pub(super) fn growth(&self) -> Growth {
-        match self {
-            Request::Write(command) => Growth::of(&command.0),
-            Request::Read(_) | Request::StaleRead(_) | Request::Wait { .. } => Growth::NONE,
-        }
-    }
-}
 
 impl Gateway {
     /// Whether a request with this `growth` need not wait. A write on its own always

@@ -1,9 +1,8 @@
 //! The gateway's inputs and outputs: requests, refusals and options.
 
 use super::Space;
-use crate::kv::command::Query;
 use crate::limits;
-use crate::raft::types::{Command, Index, ServerId};
+use crate::raft::types::ServerId;
 
 /// Identifies a client connection. Unique until the server restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -17,51 +16,6 @@ impl From<Slot> for u64 {
     fn from(slot: Slot) -> u64 {
         slot.0
     }
-}
-
-/// A client request to the store.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Request {
-    /// A write, or a change to the users, encoded by `kv::encoding`. The gateway fills in its
-    /// request ID.
-    Write(Command),
-    /// A linearizable read.
-    Read(Query),
-    /// A read of the local state, however old. It is the only read that is not linearizable, but it
-    /// never sees an older state than an earlier request of its connection.
-    StaleRead(Query),
-    /// WAITINDEX: returns this server's applied index once that reaches `index`, or after a timeout
-    /// of at most half the deadline.
-    Wait {
-        /// The index to wait for.
-        index: Index,
-        /// The timeout.
-        ticks: u64,
-    },
-}
-
-impl Request {
-    /// The size that counts toward `Options::pending_bytes_max`.
-    pub(super) fn bytes(&self) -> usize {
-        const BOOKKEEPING_BYTES: usize = 128;
-        BOOKKEEPING_BYTES
-            + match self {
-                Request::Write(command) => command.len(),
-                Request::Read(query) | Request::StaleRead(query) => query.bytes(),
-                Request::Wait { .. } => 0,
-            }
-    }
-}
-
-/// A query and the request it belongs to.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PendingRead {
-    /// The client to reply to.
-    pub client: ClientId,
-    /// The request's position in the client's pipeline.
-    pub slot: Slot,
-    /// The query.
-    pub query: Query,
 }
 
 /// Why a request was refused.

@@ -9,9 +9,10 @@
 //!   is admitted, and small requests of other connections can use the last quarter meanwhile.
 //! - A large write that would not fit on the disk is refused on arrival.
 
-use super::{ClientId, Gateway, Refusal, Request};
-use crate::kv::encoding;
-use crate::kv::encoding::growth::Growth;
+use super::request::Footprint;
+use super::{ClientId, Gateway, Refusal};
+use crate::kv::request::Growth;
+use crate::kv::request::encoding;
 use crate::limits::{TICK_MS, USUAL_REQUEST_BYTES_MAX, deadline_extension_ms};
 use crate::raft::types::{Entry, Payload};
 
@@ -28,22 +29,6 @@ pub(crate) fn is_large(bytes: usize) -> bool {
 
 pub(super) fn extension_ticks(bytes: usize) -> u64 {
     deadline_extension_ms(bytes) / TICK_MS
-}
-
-/// The sizes of a request. Finding them may take a pass over it, so a caller can do that before it
-/// takes a lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Footprint {
-    /// See [`Request::bytes`].
-    pub(super) bytes: usize,
-    /// See [`Request::growth`]. There is none unless the request needs space.
-    pub(super) growth: Growth,
-}
-
-impl Footprint {
-    pub(crate) fn of(request: &Request) -> Footprint {
-        Footprint { bytes: request.bytes(), growth: request.growth() }
-    }
 }
 
 impl Gateway {

@@ -6,7 +6,7 @@ use thiserror::Error;
 use super::Space;
 #[doc(hidden)]
 pub use super::compat::message::*;
-use crate::kv::encoding::{self, DecodeError};
+use crate::kv::request::encoding::{self, DecodeError};
 use crate::raft::types::{Command, Index, NUMBER_MAX, ServerId, Term, Timestamp};
 
 /// Identifies a ReadIndex request among those of one server.
@@ -161,7 +161,7 @@ fn check_command(
     incarnation: u64,
     command: &Command,
 ) -> Result<(), MalformedGatewayMessage> {
-    let request = encoding::check(&command.0)?;
+    let request = encoding::check_shared(&command.0)?;
     if (request.server, request.incarnation) != (from.0, incarnation) {
         let (server, incarnation) = (request.server, request.incarnation);
         return Err(MalformedGatewayMessage::NotItsOwn { from, server, incarnation });

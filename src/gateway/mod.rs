@@ -11,7 +11,8 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `interface` | requests, answers and options |
+//! | `request` | a request and its cost |
+//! | `interface` | answers and options |
 //! | `admission` | which requests are refused on arrival |
 //! | `backpressure` | waiting for capacity, in turns |
 //! | `connection` | the order of one connection's requests |
@@ -64,6 +65,7 @@ pub mod message;
 mod overdue;
 mod pipeline;
 mod reads;
+pub(crate) mod request;
 mod sequence_map;
 mod space;
 mod writes;
@@ -71,17 +73,17 @@ mod writes;
 use std::collections::BTreeMap;
 
 use self::backpressure::Backpressure;
-pub use self::compat::{Answer, Answered};
+pub use self::compat::{Answer, Answered, PendingRead, Request};
 use self::connection::Connection;
 use self::inbox::Inbox;
-pub use self::interface::{ClientId, Options, PendingRead, Refusal, Request, Slot};
-pub(crate) use self::large::{Footprint, is_large};
+pub use self::interface::{ClientId, Options, Refusal, Slot};
+pub(crate) use self::large::is_large;
 use self::message::GatewayMessage;
 use self::reads::Reads;
 use self::space::ClusterSpace;
 pub use self::space::{Level, Space};
 use self::writes::Writes;
-use crate::kv::encoding::growth::Growth;
+use crate::kv::request::Growth;
 use crate::raft::types::{Index, ServerId, Term};
 
 /// The pending client requests of one server.

@@ -10,7 +10,8 @@
 
 use super::answer::Answer;
 use super::connection::Stage;
-use super::{ClientId, Gateway, PendingRead, Refusal, Slot};
+use super::request::PendingRead;
+use super::{ClientId, Gateway, Refusal, Slot};
 use crate::kv::command::ReadClock;
 use crate::kv::reply::{ReadResult, TooOld};
 use crate::raft::types::Index;
@@ -74,7 +75,7 @@ impl Gateway {
             });
         }
         self.hold_back_from(client, slot);
-        let read = PendingRead { client, slot, query: too_old.query };
+        let read = PendingRead { client, slot, statement: too_old.statement };
         self.reads.wait_for(Index(too_old.applied_index).next(), read, until);
         None
     }
@@ -82,10 +83,12 @@ impl Gateway {
     /// Marks the read in `slot` and the later ones of its connection as not released.
     fn hold_back_from(&mut self, client: ClientId, slot: Slot) {
         let connection = self.connections.get_mut(&client).expect("the read is pending");
-        while let Some((later, query)) = connection.released_reads.pop_back_if(|it| it.0 >= slot) {
+        while let Some((later, statement)) =
+            connection.released_reads.pop_back_if(|it| it.0 >= slot)
+        {
             if later != slot {
                 connection.unreleased_reads.push_front((later, None));
-                let read = PendingRead { client, slot: later, query };
+                let read = PendingRead { client, slot: later, statement };
                 self.reads.superseded.insert((client, later), read);
             }
         }

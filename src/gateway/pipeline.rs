@@ -9,7 +9,8 @@
 
 use super::answer::{Answer, Answered};
 use super::connection::Stage;
-use super::{ClientId, Footprint, Gateway, Refusal, Request, Slot};
+use super::request::{Footprint, Request};
+use super::{ClientId, Gateway, Refusal, Slot};
 
 impl Refusal {
     /// Whether the same request may succeed a moment later. A lack of space lasts until somebody
@@ -20,29 +21,14 @@ impl Refusal {
 }
 
 impl Gateway {
-    /// Like [`submit`](Self::submit), for a client that may send requests before it has read the
-    /// answers to earlier ones. The differences are:
+    /// Accepts a client's next request, or refuses it at once. A client's slots must increase.
     ///
     /// - After a refusal other than for lack of space, the client's later requests are refused too,
     ///   until [`end_pipeline`](Self::end_pipeline).
     /// - A request beyond `Options::pending_bytes_max` waits for capacity. The caller must bound
     ///   the total size of its unanswered requests.
-    /// - A WAITINDEX never returns before an earlier request, so its index is never older.
-    ///
-    /// Do not use both methods for one client.
-    pub fn submit_pipelined(&mut self, client: ClientId, slot: Slot, request: Request) {
-        let footprint = Footprint::of(&request);
-        self.submit_measured(client, slot, request, footprint);
-    }
-
-    /// Like [`submit_pipelined`](Self::submit_pipelined), but does not look into the request.
-    pub(crate) fn submit_measured(
-        &mut self,
-        client: ClientId,
-        slot: Slot,
-        request: Request,
-        footprint: Footprint,
-    ) {
+    pub(crate) fn submit_request(&mut self, client: ClientId, slot: Slot, request: Request) {
+        let (footprint, request) = (request.footprint(), request.kind);
         let Footprint { bytes, growth } = footprint;
         let refusal = self.refusal(&request, footprint).or_else(|| self.size_refusal(bytes));
         let connection = self.connections.entry(client).or_default();

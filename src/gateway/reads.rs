@@ -16,9 +16,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::connection::{Connection, Stage};
 use super::message::{GatewayMessage, ReadRequestId};
-use super::{ClientId, Gateway, PendingRead, Slot};
-use crate::kv::command::{Query, ReadClock};
+use super::request::PendingRead;
+use super::{ClientId, Gateway, Slot};
+use crate::kv::command::ReadClock;
 use crate::kv::reply::ReadResult;
+use crate::kv::request::{Action, Query, Statement};
 use crate::raft::types::{Index, ServerId};
 
 /// The reads that have started and not been handed to the state machine.
@@ -57,21 +59,29 @@ pub(super) struct Reads {
 }
 
 impl Reads {
-    pub(super) fn start(&mut self, client: ClientId, slot: Slot, query: Query) {
-        let read = PendingRead { client, slot, query };
+    pub(super) fn start(&mut self, client: ClientId, slot: Slot, statement: Statement) {
+        let read = PendingRead { client, slot, statement };
         self.unsent.push(read);
     }
 
     /// A stale read needs no read index. It still goes through `confirmed`, so that it waits for
     /// the earlier requests of its connection.
-    pub(super) fn start_stale(&mut self, client: ClientId, slot: Slot, query: Query) {
-        let read = PendingRead { client, slot, query };
+    pub(super) fn start_stale(&mut self, client: ClientId, slot: Slot, statement: Statement) {
+        let read = PendingRead { client, slot, statement };
         self.confirmed.entry(Index::ZERO).or_default().push(read);
     }
 
     /// Starts a WAITINDEX: a read of the applied index that waits for `index` until tick `until`.
     pub(super) fn start_wait(&mut self, client: ClientId, slot: Slot, index: Index, until: u64) {
-        self.wait_for(index, PendingRead { client, slot, query: Query::AppliedIndex }, until);
+        self.wait_for(
+            index,
+            PendingRead {
+                client,
+                slot,
+                statement: Statement::in_first(Action::Query(Query::AppliedIndex)),
+            },
+            until,
+        );
     }
 
     /// Executes a read once `index` is applied, or at tick `until`.
@@ -156,13 +166,13 @@ impl Reads {
         if connection.writes_started > 0 {
             return;
         }
-        while let Some((slot, Some(query))) =
-            connection.unreleased_reads.pop_front_if(|(_, query)| query.is_some())
+        while let Some((slot, Some(statement))) =
+            connection.unreleased_reads.pop_front_if(|(_, statement)| statement.is_some())
         {
             if connection.reads_executing() > 1 {
-                connection.released_reads.push_back((slot, query.clone()));
+                connection.released_reads.push_back((slot, statement.clone()));
             }
-            self.ready.push(PendingRead { client, slot, query });
+            self.ready.push(PendingRead { client, slot, statement });
         }
     }
 
@@ -240,14 +250,14 @@ impl Gateway {
         }
     }
 
-    /// Whether `take_queries(applied)` has reads to release.
+    /// Whether `take_ready_reads(applied)` has reads to release.
     pub fn has_queries(&self, applied: Index) -> bool {
         let confirmed = self.reads.confirmed.first_key_value();
         !self.reads.ready.is_empty() || confirmed.is_some_and(|(&index, _)| index <= applied)
     }
 
     /// Takes the reads that may execute on a state machine that has applied index `applied`.
-    pub fn take_queries(&mut self, applied: Index) -> Vec<PendingRead> {
+    pub(crate) fn take_ready_reads(&mut self, applied: Index) -> Vec<PendingRead> {
         if applied > self.reads.applied {
             (self.reads.applied, self.reads.applied_at) = (applied, self.now);
         }
@@ -304,7 +314,7 @@ impl Gateway {
             reads.remove(position);
             self.reads.ready.push(read);
         } else {
-            reads[position].1 = Some(read.query);
+            reads[position].1 = Some(read.statement);
         }
         self.reads.release(client, connection);
     }

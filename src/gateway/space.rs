@@ -18,8 +18,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::message::GatewayMessage;
-use super::{Footprint, Gateway, Refusal, Request};
-use crate::kv::encoding::growth::Growth;
+use super::request::{Footprint, RequestKind};
+use super::{Gateway, Refusal};
+use crate::kv::request::Growth;
 use crate::raft::types::ServerId;
 
 /// How much disk space a server has left, in increasing order.
@@ -156,8 +157,12 @@ impl Gateway {
     }
 
     /// The reason to refuse this request for lack of disk space or memory, if there is one.
-    pub(super) fn space_refusal(&self, request: &Request, footprint: Footprint) -> Option<Refusal> {
-        let Request::Write(_) = request else { return None };
+    pub(super) fn space_refusal(
+        &self,
+        request: &RequestKind,
+        footprint: Footprint,
+    ) -> Option<Refusal> {
+        let RequestKind::Write(_) = request else { return None };
         let grows_store = footprint.growth != Growth::NONE;
         if self.store_is_full() && grows_store {
             let (used_bytes, limit_bytes) = (self.space.store_bytes, self.options.store_bytes_max);

@@ -10,11 +10,13 @@
 
 use super::answer::Answer;
 use super::message::GatewayMessage;
+use super::request::PendingRead;
 use super::sequence_map::SequenceMap;
-use super::{ClientId, Gateway, PendingRead, Slot, large};
-use crate::kv::command::{Query, RequestId};
-use crate::kv::encoding;
+use super::{ClientId, Gateway, Slot, large};
+use crate::kv::command::RequestId;
 use crate::kv::reply::Reply;
+use crate::kv::request::Statement;
+use crate::kv::request::encoding;
 use crate::raft::types::{Command, Entry, Payload, ServerId};
 
 /// After a refusal, large writes wait for this fraction of their deadline's extension.
@@ -52,7 +54,7 @@ struct PendingWrite {
     /// It has timed out after it was sent. See [`Writes::abandon`].
     abandoned: bool,
     /// The reads that piggyback on it.
-    reads: Vec<(Slot, Query)>,
+    reads: Vec<(Slot, Statement)>,
 }
 
 impl Writes {
@@ -78,7 +80,7 @@ impl Writes {
 
     /// Removes a write that has been answered, and returns the reads that still piggyback on it. An
     /// abandoned write stays until no older write is pending.
-    pub(super) fn finish(&mut self, sequence: u64) -> Vec<(Slot, Query)> {
+    pub(super) fn finish(&mut self, sequence: u64) -> Vec<(Slot, Statement)> {
         let reads = self.take_reads(sequence);
         if self.started.get(sequence).is_some_and(|write| !write.abandoned) {
             self.discard(sequence);
@@ -109,24 +111,24 @@ impl Writes {
         }
     }
 
-    /// Attaches a read to a write that has not been sent, or else returns the query. A write that
+    /// Attaches a read to a write that has not been sent, or else returns the statement. A write that
     /// has been sent may precede, in the log, other writes that completed before the read arrived.
     pub(super) fn piggyback(
         &mut self,
         sequence: u64,
         slot: Slot,
-        query: Query,
-    ) -> Result<(), Query> {
-        let Some(write) = self.started.get_mut(sequence) else { return Err(query) };
+        statement: Statement,
+    ) -> Result<(), Statement> {
+        let Some(write) = self.started.get_mut(sequence) else { return Err(statement) };
         if write.sent {
-            return Err(query);
+            return Err(statement);
         }
         self.with_reads += usize::from(write.reads.is_empty());
-        write.reads.push((slot, query));
+        write.reads.push((slot, statement));
         Ok(())
     }
 
-    pub(super) fn take_reads(&mut self, sequence: u64) -> Vec<(Slot, Query)> {
+    pub(super) fn take_reads(&mut self, sequence: u64) -> Vec<(Slot, Statement)> {
         let Some(write) = self.started.get_mut(sequence) else { return Vec::new() };
         self.with_reads -= usize::from(!write.reads.is_empty());
         std::mem::take(&mut write.reads)
@@ -255,7 +257,7 @@ impl Gateway {
     }
 
     /// Takes the reads that must execute right after this entry, which is about to be applied.
-    pub fn take_piggybacked_reads(&mut self, entry: &Entry) -> Vec<PendingRead> {
+    pub(crate) fn take_reads_after(&mut self, entry: &Entry) -> Vec<PendingRead> {
         let Payload::Command(command) = &entry.payload else { return Vec::new() };
         if self.writes.with_reads == 0 {
             return Vec::new();
@@ -269,7 +271,7 @@ impl Gateway {
         let connection = self.connections.get(&client);
         reads
             .filter(|(slot, _)| connection.is_some_and(|it| it.pending.get(*slot).is_some()))
-            .map(|(slot, query)| PendingRead { client, slot, query })
+            .map(|(slot, statement)| PendingRead { client, slot, statement })
             .collect()
     }
 

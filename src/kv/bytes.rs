@@ -144,6 +144,23 @@ impl fmt::Debug for Bytes {
     }
 }
 
+/// Parses an integer in canonical form, exactly as the server would print it. `007`, `+7`, ` 7` and
+/// `-0` are rejected: otherwise INCR would rewrite bytes that the client never meant as a number.
+pub fn parse_integer(bytes: &[u8]) -> Option<i64> {
+    let (sign, digits) = match bytes {
+        b"0" => return Some(0),
+        [b'-', digits @ ..] => (-1, digits),
+        digits => (1, digits),
+    };
+    // Accumulate with the sign, because `i64::MIN` has no positive counterpart.
+    let add = |number: i64, digit: &u8| {
+        let digit = digit.is_ascii_digit().then(|| i64::from(digit - b'0'))?;
+        number.checked_mul(10)?.checked_add(sign * digit)
+    };
+    digits.first().filter(|first| **first != b'0')?;
+    digits.iter().try_fold(0, add)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

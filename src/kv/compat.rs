@@ -79,7 +79,7 @@ impl StateMachine {
 
     /// Runs a query against the state at `applied_index`.
     pub fn query(&mut self, query: &Query, now_ms: u64, reply_bytes_max: usize) -> Outcome {
-        self.query_now(query, now_ms, reply_bytes_max).into()
+        self.read_as_is(&query.clone().into(), now_ms, reply_bytes_max).into()
     }
 
     #[deprecated(note = "use `apply_noop`")]

@@ -4,8 +4,9 @@
 //! has one [`Budget`] for the work that it does, the bytes that it creates and the size of its
 //! reply. A statement is charged before it changes anything.
 
-use super::command::{Action, Command, Query, QueryContext, SetReply, Statement};
+use super::command::{QueryContext, SetReply};
 use super::reply::{InvalidRequest, Reply};
+use super::request::{Action, Command, Query, Statement};
 use super::store::{Databases, EntryContext, Store, Value};
 use super::types::{Budget, Random};
 use crate::limits::{

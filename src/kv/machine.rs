@@ -3,14 +3,15 @@
 use byteview::ByteView;
 
 use super::cluster::{ClusterState, ClusterVersion, Control};
-use super::command::{Change, Database, Event, Notifications, RequestId, encoding};
+use super::command::{Change, Database, Event, Notifications, RequestId};
 use super::dedup::{OnceTable, Sessions};
 use super::digest::{Digest, Kind, Sum};
-use super::reply::Reply;
+use super::request::encoding::{self, EntryBody, Header};
 use super::scripting::ScriptLog;
 use super::store::{Channels, Databases, EntryContext, ScriptTable, Store};
 use super::user_entries::{self, apply_user_change};
 use super::users::{Users, UsersError};
+use crate::kv::reply::Reply;
 use crate::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX, RESTORE_INDEX_GAP};
 
 /// The replicated state: equal on all servers after the same entries.
@@ -52,30 +53,24 @@ impl StateMachine {
         command: &ByteView,
         events: &mut Vec<Event>,
     ) -> Applied {
-        if let Some(control) = encoding::decode_control(command) {
-            self.apply_leader_entry(index, timestamp_ms, Some(&control), events);
-            let request = RequestId { server: 0, incarnation: 0, serial: 0 };
-            return Applied { request, reply: None };
-        }
+        let (header, proposal) = match expect_decoded(index, encoding::decode(command)) {
+            EntryBody::Proposal(header, proposal) => (header, proposal),
+            EntryBody::Control(control) => {
+                self.apply_leader_entry(index, timestamp_ms, Some(&control), events);
+                let request = RequestId { server: 0, incarnation: 0, serial: 0 };
+                return Applied { request, reply: None };
+            }
+            EntryBody::UserChange(Header { request, low_water_mark, revision }, change) => {
+                let entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
+                let is_new = self.sessions.admit(request, low_water_mark);
+                let at = (index, timestamp_ms);
+                let apply =
+                    || apply_user_change(&mut self.users, entry.version, at, revision, change);
+                return Applied { request, reply: is_new.then(apply) };
+            }
+        };
+        let Header { request, low_water_mark, revision } = header;
         let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
-        let revision = encoding::revision(command);
-        if encoding::is_user_change(command) {
-            let (request, low_water_mark, change) =
-                expect_decoded(index, encoding::decode_user_change(command));
-            let is_new = self.sessions.admit(request, low_water_mark);
-            let apply = || {
-                apply_user_change(
-                    &mut self.users,
-                    entry.version,
-                    (index, timestamp_ms),
-                    revision,
-                    change,
-                )
-            };
-            return Applied { request, reply: is_new.then(apply) };
-        }
-        let (request, low_water_mark, proposal) =
-            expect_decoded(index, encoding::decode_proposal(command));
         let is_new = self.sessions.admit(request, low_water_mark);
         let reply = is_new.then(|| {
             if !self.users.allows_write(revision, timestamp_ms) {

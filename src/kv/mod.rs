@@ -25,9 +25,10 @@
 //! | `rights` | whether a user may run a command |
 //! | `syntax` | turns the words of a data command into an action |
 //! | [`types`] | the commands of each data type: syntax and execution |
-//! | `exec` | what each [`Command`](command::Command) and [`Query`](command::Query) does |
+//! | `exec` | what each `Command` and `Query` does |
 //! | `reply` | what a request gets back |
-//! | [`command`] | commands and queries, and their encoding in the log |
+//! | [`command`] | the released names of requests and replies |
+//! | `request` | statements and proposals, their cost, and their encoding in the log |
 //! | [`cluster`] | the cluster version, and entries that the leader appends by itself |
 //! | [`roster`] | the server in each place, and its addresses |
 //! | [`users`] | users, their rights, and the entries that change them |
@@ -49,6 +50,7 @@ pub(crate) mod machine;
 mod memory;
 mod reads;
 pub(crate) mod reply;
+pub(crate) mod request;
 mod restore_index;
 pub(crate) mod rights;
 pub mod roster;
@@ -67,10 +69,10 @@ mod writes;
 #[cfg(test)]
 mod tests;
 
-pub use command::encoding::{DecodeError, check};
 pub use command::{DeferredQuery, ReadClock, encoding};
 #[doc(hidden)]
 pub use compat::*;
 pub use exec::glob;
 pub use machine::StateMachine;
+pub use request::encoding::{DecodeError, check};
 pub use restore_index::restore_index;

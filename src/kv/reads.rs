@@ -5,57 +5,43 @@
 //! it is returned with a copy-on-write view of its database, for another thread to run.
 
 use super::cluster::ClusterVersion;
-use super::command::{
-    Action, Call, Database, KeySubset, Query, QueryContext, ReadClock, Statement,
-};
+use super::command::{Call, Database, KeySubset, QueryContext, ReadClock};
 use super::digest::mix;
 use super::exec::Read;
 use super::machine::StateMachine;
 use super::reply::{ReadResult, Reply, SlowQuery};
+use super::request::{Action, Query, Statement};
 use super::store::{Databases, Store};
 use super::types::{Budget, Random};
 use crate::limits::{DEFERRED_WORK_MAX, QUERY_WORK_MAX};
 
 impl StateMachine {
-    /// Runs a query against the state at `applied_index`. The caller must ensure that this is
-    /// recent enough (diss. §6.4). `now_ms` is the caller's estimate of log time and affects only
-    /// what TTL returns. `reply_bytes_max` limits the size of the keys and values in the reply.
-    pub(crate) fn query_now(
+    /// Runs a statement that only reads, and marks an outcome that depends on an entry still to
+    /// come. The caller must ensure that the state is recent enough (diss. §6.4). `reply_bytes_max`
+    /// limits the size of the keys and values in the outcome.
+    pub(crate) fn read(
         &mut self,
-        query: &Query,
-        now_ms: u64,
-        reply_bytes_max: usize,
-    ) -> ReadResult {
-        let carried = query.carried();
-        let (database, read) = unwrap(query, carried.as_ref());
-        self.run_read(database, read, now_ms, reply_bytes_max)
-    }
-
-    /// Like `query_now`, but marks a result that depends on an entry still to come.
-    pub(crate) fn query_at(
-        &mut self,
-        query: Query,
+        statement: Statement,
         clock: ReadClock,
         reply_bytes_max: usize,
     ) -> ReadResult {
-        let carried = query.carried();
-        let (database, read) = unwrap(&query, carried.as_ref());
-        let outcome = self.run_read(database, read, clock.now_ms, reply_bytes_max);
-        let store = self.databases.get(database);
-        match store.staleness(read, &outcome, clock, self.applied_index) {
+        let outcome = self.read_as_is(&statement, clock.now_ms, reply_bytes_max);
+        let store = self.databases.get(statement.database);
+        match store.staleness(Read::of(&statement.action), &outcome, clock, self.applied_index) {
             None => outcome,
-            Some(staleness) => staleness.mark(query, outcome),
+            Some(staleness) => staleness.mark(statement, outcome),
         }
     }
 
-    /// Runs a fast read and defers a slow one.
-    fn run_read(
+    /// Runs a fast read and defers a slow one, however old the state is. `now_ms` is the caller's
+    /// estimate of log time, and affects only what TTL and TIME return.
+    pub(crate) fn read_as_is(
         &mut self,
-        database: Database,
-        read: Read<'_>,
+        statement: &Statement,
         now_ms: u64,
         reply_bytes_max: usize,
     ) -> ReadResult {
+        let (database, read) = (statement.database, Read::of(&statement.action));
         let context = QueryContext {
             applied_index: self.applied_index,
             now_ms,
@@ -87,15 +73,6 @@ impl StateMachine {
         let seed = seed ^ mix(self.databases.next_read() ^ now_ms << 20);
         let context = QueryContext { work_left: DEFERRED_WORK_MAX, ..context };
         ReadResult::Slow(Box::new(SlowQuery { store, databases, action, context, seed }))
-    }
-}
-
-/// What a query stands for: the statement that it carries, or else itself in database 0.
-fn unwrap<'a>(query: &'a Query, carried: Option<&'a Statement>) -> (Database, Read<'a>) {
-    match carried {
-        Some(Statement { database, action: Action::Query(it) }) => (*database, Read::Query(it)),
-        Some(Statement { database, action: Action::Call(it) }) => (*database, Read::Call(it)),
-        _ => (Database::FIRST, Read::Query(query)),
     }
 }
 
@@ -141,10 +118,10 @@ impl SlowQuery {
     }
 
     /// Runs a SCAN, KEYS or RANDOMKEY on a subset of the keys, in place of the KEYS that was
-    /// deferred, on its view. `listing` may carry a statement, whose database is ignored.
-    pub(crate) fn list(&self, listing: &Query, subset: &KeySubset<'_>) -> Reply {
+    /// deferred, on its view.
+    pub(crate) fn list(&self, listing: &Action, subset: &KeySubset<'_>) -> Reply {
         let SlowQuery { store, context, seed, .. } = self;
-        match unwrap(listing, listing.carried().as_ref()).1 {
+        match Read::of(listing) {
             Read::Query(query) => context.bounded(store.list(query, subset, &mut context.clone())),
             Read::Call(call) => evaluate(call, store, Some(subset), context, *seed),
         }

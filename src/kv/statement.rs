@@ -1,8 +1,9 @@
 //! Runs one statement, whichever kind it is: a command, a query or a call.
 
 use super::cluster::ClusterVersion;
-use super::command::{Action, Command, Database, QueryContext, Statement};
+use super::command::{Database, QueryContext};
 use super::reply::Reply;
+use super::request::{Action, Command, Statement};
 use super::store::{Databases, EntryContext, Store};
 use super::types::{Budget, Random};
 

@@ -1,10 +1,10 @@
 //! Applies the entries that change users: for the state machine, and ahead of it after a restart.
 
 use super::cluster::{ClusterVersion, Control};
-use super::command::encoding;
 use super::dedup::Sessions;
-use super::reply::Reply;
+use super::request::encoding::{self, EntryBody};
 use super::users::{UserChange, Users, UsersError};
+use crate::kv::reply::Reply;
 
 /// Executes a change that is not a duplicate. `revision` is that of the user who asked for it.
 pub(super) fn apply_user_change(
@@ -42,7 +42,7 @@ pub(super) fn replay<'a>(
         } else if let Ok(request) = encoding::request_id(command)
             && sessions.admit(request, encoding::low_water_mark(command))
             && encoding::is_user_change(command)
-            && let Ok((_, _, change)) = encoding::decode_user_change(command)
+            && let Ok(EntryBody::UserChange(_, change)) = encoding::decode(&command.into())
         {
             apply_user_change(
                 &mut users,

@@ -1,12 +1,14 @@
 //! Executes the proposal in a log entry: one statement, a transaction, or a statement under ONCE.
 
 use super::cluster::ClusterVersion;
-use super::command::{Action, Bytes, Command, Proposal, Statement};
+use super::command::Bytes;
 use super::execution::{Exceeded, Execution};
 use super::machine::StateMachine;
-use super::reply::Reply;
+use super::request::encoding::legacy;
+use super::request::{Action, Command, Proposal, Statement};
 use super::scripting::{self, Scripting};
 use super::store::{Databases, EntryContext};
+use crate::kv::reply::Reply;
 
 impl StateMachine {
     /// `revision` is that of the user who has sent the proposal.
@@ -16,7 +18,7 @@ impl StateMachine {
         revision: u64,
         mut proposal: Proposal,
     ) -> Reply {
-        if entry.version < ClusterVersion::V6 && !proposal.is_write() {
+        if entry.version < ClusterVersion::V6 && !legacy::can_express(&proposal) {
             return Reply::error("ERR this command needs cluster version 6");
         }
         if let Err(refusal) = scripting::restore_texts(&self.databases.scripts, &mut proposal) {

@@ -28,7 +28,8 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
         let (mut machine, mut handoff) = (node.state_machine.lock(), &node.snapshot_handoff);
         let earlier_expirations = machine.expirations();
         let (executed, mut events) =
-            server::execute_with_events(&mut machine, &mut tasks, clock, bounds, &mut handoff);
+            server::apply::run_tasks(&mut machine, &mut tasks, clock, bounds, &mut handoff);
+        let executed = crate::server::Executed::from(executed);
         let cluster = machine.cluster().clone();
         let (applied_index, memory_bytes) = (machine.applied_index(), machine.memory_bytes());
         let (users, channels) = (machine.users().clone(), machine.channels().clone());

@@ -93,7 +93,7 @@ fn carry_out(node: &Node, waiters: &mut Waiters, answers: &mut Vec<Answered>) ->
     }
     if !requests.is_empty() {
         // Not the fast path, which could execute a batch and so come back here.
-        node.server.update(|server| server.submit_pipelined(requests));
+        node.server.update(|server| server.submit_requests(requests));
     }
     ended
 }

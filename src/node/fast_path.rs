@@ -19,7 +19,8 @@ use super::client::{Client, ClientSocket, wake_all};
 use super::context::Node;
 use super::shared::{ApplyBatch, SharedServer, links::Link};
 use crate::raft::types::ServerId;
-use crate::server::{Server, Task};
+use crate::server::Server;
+use crate::server::task::Task;
 use crate::transport::frame::Frame;
 use crate::transport::link::Sent;
 

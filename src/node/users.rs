@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use super::client::{Connection, wake_all};
 use super::context::Node;
-use crate::gateway::{Answer, Request};
-use crate::kv::command::Query;
-use crate::kv::encoding;
+use crate::gateway::Answer;
+use crate::gateway::request::{Request, RequestKind};
+use crate::kv::request::{Action, Query, Statement};
 use crate::kv::users::{UserChange, Users, UsersError};
 use crate::limits::V1_ENTRY_BYTES_MAX;
-use crate::raft::types::{Command, Index};
+use crate::raft::types::Index;
 use crate::server::Server;
 
 /// How long the reply to a change of the users waits for the other servers to apply it.
@@ -42,7 +42,8 @@ pub fn publish(node: &Node, users: Users, applied_index: Index) {
 
 /// Makes a linearizable read. If it is done, the users in force include every earlier change.
 pub fn catch_up(node: &Node, timeout: Duration) -> Answer {
-    node.clients.own_requests().execute(&node.server, Request::Read(Query::AppliedIndex), timeout)
+    let read = Request::read(Statement::in_first(Action::Query(Query::AppliedIndex)));
+    node.clients.own_requests().execute(&node.server, read, timeout)
 }
 
 /// Whether a request could succeed now. One that waits for a leader would delay a shutdown.
@@ -59,12 +60,11 @@ pub fn gateway_timeout(node: &Node) -> Duration {
 
 /// Submits a change that was authorized under `revision`. The cluster version must allow it.
 pub fn submit(node: &Node, change: &UserChange, revision: u64) -> Answer {
-    let command = Command(encoding::encode_user_change(change, revision));
+    let request = Request::user_change(change, revision);
     // Far more than a user's rules may take, and more than an old member can be sent.
-    if command.len() > V1_ENTRY_BYTES_MAX {
+    if matches!(&request.kind, RequestKind::Write(it) if it.len() > V1_ENTRY_BYTES_MAX) {
         return Answer::Done(UsersError::UserTooBig.into());
     }
-    let request = Request::Write(command);
     node.clients.own_requests().execute(&node.server, request, gateway_timeout(node))
 }
 

@@ -5,10 +5,12 @@ use std::{iter, mem};
 
 use super::divergence::StateHash;
 use super::executed::{Executed, Finished};
-use super::{SnapshotHandoff, StoreStats, Task};
-use crate::gateway::PendingRead;
+use super::task::Task;
+use super::{SnapshotHandoff, StoreStats};
+use crate::gateway::request::PendingRead;
 use crate::kv::command::Event;
-use crate::kv::{ReadClock, StateMachine, encoding};
+use crate::kv::request::encoding;
+use crate::kv::{ReadClock, StateMachine};
 use crate::limits::{self, STATE_HASH_EVERY_MS};
 use crate::raft::types::{Entry, Index, Payload};
 
@@ -88,10 +90,10 @@ pub(crate) fn run_tasks(
                 None
             }
             Task::Apply(entry) => apply(machine, entry, &mut executed, &mut events),
-            Task::Query(PendingRead { client, slot, query }) => {
+            Task::Query(PendingRead { client, slot, statement }) => {
                 readers += usize::from(last_reader.replace(client) != Some(client));
-                answers += query.requests() - 1;
-                let result = machine.query_at(query, clock, limits.reply_bytes_max);
+                answers += statement.requests() - 1;
+                let result = machine.read(statement, clock, limits.reply_bytes_max);
                 Some(Finished::Answered { client, slot, result })
             }
         };
@@ -147,7 +149,7 @@ fn apply(
 mod tests {
     use super::*;
     use crate::raft::types::{EntryId, Term, Timestamp};
-    use crate::server::{LocalHandoff, execute};
+    use crate::server::{LocalHandoff, Task, execute};
 
     /// The indexes do not depend on how entries are batched, so servers can compare their hashes.
     #[test]

@@ -2,13 +2,17 @@
 
 mod results;
 
+mod tasks;
+
 pub use self::results::*;
+pub use self::tasks::*;
+
 use super::Server;
 use super::clock::LogClock;
 use super::divergence::{Divergence, StateHash};
 pub use super::{
     ApplyLimits as AnswerBounds, LocalHandoff as Shelf, SnapshotHandoff as SnapshotShelf,
-    StoreStats as StoreFacts, execute_bounded as execute_some,
+    StoreStats as StoreFacts,
 };
 use crate::raft::Refused;
 use crate::raft::quorum::Membership;

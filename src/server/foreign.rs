@@ -10,7 +10,7 @@
 
 use super::Server;
 use crate::kv::command::RequestId;
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::raft::types::{Entry, Index, Payload, Term};
 
 /// Finds the entries that precede all writes of this incarnation.

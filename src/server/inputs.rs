@@ -2,7 +2,8 @@
 
 use super::executed::{Executed, Finished};
 use super::{Messages, Server};
-use crate::gateway::{ClientId, Footprint, Request, Slot};
+use crate::gateway::request::Request;
+use crate::gateway::{ClientId, Slot};
 use crate::raft::durability::WriteTicket;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{ServerId, SnapshotId};
@@ -103,33 +104,12 @@ impl Server {
     /// Submits a batch of requests from any number of clients. Each client's slots must increase.
     /// `drain_answers` returns exactly one answer for each request by the gateway's deadline,
     /// unless its client hangs up first.
-    pub fn submit(&mut self, requests: impl IntoIterator<Item = (ClientId, Slot, Request)>) {
-        for (client, slot, request) in requests {
-            self.gateway.submit(client, slot, request);
-        }
-        self.relay();
-    }
-
-    /// Like [`submit`](Self::submit), for clients that pipeline their requests. See
-    /// [`crate::gateway::Gateway::submit_pipelined`].
-    pub fn submit_pipelined(
+    pub(crate) fn submit_requests(
         &mut self,
         requests: impl IntoIterator<Item = (ClientId, Slot, Request)>,
     ) {
         for (client, slot, request) in requests {
-            self.gateway.submit_pipelined(client, slot, request);
-        }
-        self.relay();
-    }
-
-    /// Like [`submit_pipelined`](Self::submit_pipelined), in time that does not depend on the size
-    /// of the requests.
-    pub(crate) fn submit_measured(
-        &mut self,
-        requests: impl Iterator<Item = ((ClientId, Slot, Request), Footprint)>,
-    ) {
-        for ((client, slot, request), footprint) in requests {
-            self.gateway.submit_measured(client, slot, request, footprint);
+            self.gateway.submit_request(client, slot, request);
         }
         self.relay();
     }

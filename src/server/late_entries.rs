@@ -12,8 +12,7 @@
 //! - The amount shrinks as the leader's timestamps advance, faster than real clocks drift apart.
 
 use super::Server;
-use crate::kv::command::{Action, Command, Expiry};
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::raft::log::Log;
 use crate::raft::types::{EntryId, Index, Payload, Timestamp};
 
@@ -22,6 +21,9 @@ const LATE_MS_MIN: u64 = 20;
 
 /// The amount shrinks by 1 ms for this many milliseconds between two timestamps.
 const DRIFT_DIVISOR: u64 = 16;
+
+/// A longer command is not decoded, and counts as one that may set a deadline.
+const DECODED_BYTES_MAX: usize = 256 * 1024;
 
 /// How late the last entry in the log is known to have arrived.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,34 +70,9 @@ fn adds_no_deadline(log: &Log, previous: EntryId) -> bool {
 /// Whether applying an entry can create a deadline. Moving one to another key does not count.
 pub(crate) fn may_set_deadline(payload: &Payload) -> bool {
     let Payload::Command(bytes) = payload else { return false };
-    if encoding::decode_control(&bytes.0).is_some() || encoding::is_user_change(&bytes.0) {
-        return false;
+    if bytes.len() > DECODED_BYTES_MAX {
+        return !encoding::is_user_change(&bytes.0);
     }
-    encoding::may_have_action(&bytes.0, |action| match action {
-        Action::Command(command) => has_deadline(command),
-        Action::Query(_) => false,
-        Action::Call(call) => call.name() == "SET",
-        Action::Script(_) => true,
-    })
-}
-
-fn has_deadline(command: &Command) -> bool {
-    match command {
-        Command::Set { expiry, .. } | Command::GetAndExpire { expiry, .. } => {
-            matches!(expiry, Expiry::Set(_))
-        }
-        Command::Expire { .. } => true,
-        Command::Delete { .. }
-        | Command::DeleteIfEqual { .. }
-        | Command::GetAndDelete { .. }
-        | Command::Append { .. }
-        | Command::CompareAndSet { .. }
-        | Command::Increment { .. }
-        | Command::SetMany { .. }
-        | Command::Persist { .. }
-        | Command::Flush
-        | Command::SetRange { .. }
-        | Command::Rename { .. }
-        | Command::Copy { .. } => false,
-    }
+    let proposal = encoding::decode_untagged(&bytes.0);
+    proposal.is_some_and(|it| it.statements().iter().any(|it| it.action.may_set_deadline()))
 }

@@ -25,7 +25,7 @@
 
 use super::Server;
 use crate::kv::cluster::{ClusterVersion, Control};
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::limits::{LEASE_IDLE_MS, LEASE_MS, LEASE_RENEWAL_MS, LEASE_WAIT_MS};
 use crate::raft::Recovered;
 use crate::raft::message::Message;

@@ -2,7 +2,8 @@
 //! worker, so batches grow with the load.
 
 use super::divergence::{Difference, StateHash};
-use super::{Messages, Server, Task};
+use super::task::Task;
+use super::{Messages, Server};
 use crate::gateway::answer::Answered;
 use crate::gateway::message::GatewayMessage;
 use crate::raft::durability::Write;
@@ -87,7 +88,7 @@ impl Server {
 
     /// For the applier: up to `bytes_max` of committed entries but at least one, and the reads that
     /// may execute after them. The tasks must run in order.
-    pub fn take_tasks(&mut self, bytes_max: usize) -> Vec<Task> {
+    pub(crate) fn take_apply_tasks(&mut self, bytes_max: usize) -> Vec<Task> {
         let applies = self.raft.take_applies(bytes_max);
         let mut tasks = Vec::with_capacity(applies.len());
         // An entry after a snapshot may duplicate a write in the snapshot. A read that piggybacks
@@ -100,7 +101,7 @@ impl Server {
                     self.gateway.extend_while_applying(&entry);
                     let reads = match self.note_if_foreign(&entry) || is_restored {
                         true => Vec::new(),
-                        false => self.gateway.take_piggybacked_reads(&entry),
+                        false => self.gateway.take_reads_after(&entry),
                     };
                     tasks.push(Task::Apply(entry));
                     tasks.extend(reads.into_iter().map(Task::Query));
@@ -110,7 +111,7 @@ impl Server {
             }
         }
         // All entries up to `last_applied` are in this batch or an earlier one.
-        let queries = self.gateway.take_queries(self.raft.last_applied());
+        let queries = self.gateway.take_ready_reads(self.raft.last_applied());
         tasks.extend(queries.into_iter().map(Task::Query));
         tasks
     }

@@ -5,7 +5,7 @@ use super::append_queue::{Blocked, Forward};
 use super::divergence::StateHash;
 use crate::gateway::is_large;
 use crate::gateway::message::GatewayMessage;
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::raft::types::{Command, ServerId};
 use crate::raft::{ReadId, ReadOutcome};
 

@@ -2,7 +2,7 @@
 
 use super::Server;
 use crate::kv::StateMachine;
-use crate::kv::encoding::growth::MEMORY_KEY_BYTES;
+use crate::kv::request::MEMORY_KEY_BYTES;
 use crate::raft::types::Timestamp;
 
 /// An upper bound on the per-key overhead in a snapshot.

@@ -1,13 +1,13 @@
 //! The tasks that a server gives to the applier.
 
-use crate::gateway::{ClientId, PendingRead};
-use crate::kv::command::Query;
-use crate::kv::encoding;
+use crate::gateway::ClientId;
+use crate::gateway::request::PendingRead;
+use crate::kv::request::{Action, Query, SHORT_BYTES_MAX, encoding};
 use crate::raft::types::{Entry, Payload, SnapshotId};
 
 /// A task for the state machine. Tasks must run in the order in which they were taken.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Task {
+pub(crate) enum Task {
     /// Replace the state with that of this installed snapshot.
     Restore(SnapshotId),
     /// Take a copy-on-write view of the current state, to be written as this snapshot.
@@ -28,9 +28,11 @@ impl Task {
     }
 
     /// The key, if the task is a GET.
-    pub fn key_to_get(&self) -> Option<&[u8]> {
+    pub(crate) fn key_to_get(&self) -> Option<&[u8]> {
         match self {
-            Task::Query(PendingRead { query: Query::Get { key }, .. }) => Some(key),
+            Task::Query(read) if let Action::Query(Query::Get { key }) = &read.statement.action => {
+                Some(key)
+            }
             _ => None,
         }
     }
@@ -44,14 +46,15 @@ impl Task {
     }
 
     /// Whether the task is sure to cost about as little as a key lookup.
-    pub fn is_short(&self) -> bool {
+    pub(crate) fn is_short(&self) -> bool {
         match self {
             Task::Restore(_) | Task::Freeze(_) => false,
             Task::Apply(Entry { payload: Payload::Command(command), .. }) => {
-                encoding::is_short(&command.0)
+                command.len() <= SHORT_BYTES_MAX
+                    && encoding::decode_untagged(&command.0).is_some_and(|it| it.is_short())
             }
             Task::Apply(_) => true,
-            Task::Query(read) => read.query.is_short(),
+            Task::Query(read) => read.statement.is_short(),
         }
     }
 }

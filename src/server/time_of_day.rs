@@ -12,8 +12,9 @@
 
 use super::Server;
 use crate::gateway::message::GatewayMessage;
+use crate::kv::ReadClock;
 use crate::kv::cluster::{ClusterVersion, Control};
-use crate::kv::{ReadClock, encoding};
+use crate::kv::request::encoding;
 use crate::limits::TIME_OF_DAY_TOLERANCE_MS;
 use crate::raft::Refused;
 use crate::raft::log::Log;

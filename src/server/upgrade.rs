@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Server;
 use crate::kv::cluster::{ClusterState, ClusterVersion, Control};
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::raft::Refused;
 use crate::raft::log::Log;
 use crate::raft::message::Message;

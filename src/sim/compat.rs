@@ -2,13 +2,12 @@
 
 use super::base::{CheckResult, HostId, Micros, Random, Trace};
 use super::check::{DurableState, ReferenceModel, SafetyChecker};
-use super::plan::{ClientProfile, Plan};
-use super::workload::Clients;
+use super::linearizability::{Action, Operation};
+use super::plan::Plan;
 use super::world::{Directory, Disk, Network, World};
 use super::{Options, Report};
-use crate::gateway::Answered;
 use crate::kv::StateMachine;
-use crate::kv::command::RequestId;
+use crate::kv::command::{Bytes, Command, Outcome, Query, RequestId, Write};
 use crate::raft::message::Message;
 use crate::raft::types::EntryId;
 use crate::raft::{Raft, Recovered};
@@ -31,11 +30,7 @@ pub mod chronicle {
 }
 
 #[doc(hidden)]
-pub mod clients {
-    pub use crate::sim::workload::{
-        ClientAction as Action, ClientRequest as Asked, Clients, Counts, HistoryEntry as Recorded,
-    };
-}
+pub mod clients;
 
 #[doc(hidden)]
 pub mod disk {
@@ -124,37 +119,6 @@ impl Plan {
     }
 }
 
-impl Clients {
-    #[deprecated(note = "use `host_of`")]
-    #[doc(hidden)]
-    pub fn place_of(&self, who: u16, now: Micros, habits: &ClientProfile) -> Option<HostId> {
-        self.host_of(who, now, habits)
-    }
-
-    #[deprecated(note = "use `on_reply`")]
-    #[doc(hidden)]
-    pub fn answered(
-        &mut self,
-        when: (Micros, u64),
-        place: HostId,
-        answered: Answered,
-    ) -> CheckResult {
-        self.on_reply(when, place, answered)
-    }
-
-    #[deprecated(note = "use `remaining_requests_max`")]
-    #[doc(hidden)]
-    pub fn requests_to_come(&self, habits: &ClientProfile) -> u64 {
-        self.remaining_requests_max(habits)
-    }
-
-    #[deprecated(note = "use `is_idle`")]
-    #[doc(hidden)]
-    pub fn nobody_waits(&self) -> bool {
-        self.is_idle()
-    }
-}
-
 impl DurableState {
     #[deprecated(note = "use `recovered_from`")]
     #[doc(hidden)]
@@ -212,7 +176,36 @@ impl SafetyChecker {
     }
 }
 
+impl Action {
+    #[doc(hidden)]
+    pub fn of_command(command: &Command) -> Vec<(Bytes, Action)> {
+        Action::per_key(&command.clone().into())
+    }
+}
+
+impl Operation {
+    #[doc(hidden)]
+    pub fn of_command(
+        client: u64,
+        command: &Command,
+        interval: (u64, Option<u64>),
+        outcome: Option<&Outcome>,
+    ) -> Vec<Operation> {
+        Operation::per_key(client, &command.clone().into(), interval, outcome)
+    }
+}
+
 impl ReferenceModel {
+    #[doc(hidden)]
+    pub fn execute(&mut self, write: &Write) -> Outcome {
+        self.execute_like(&write.clone().into(), &Outcome::Nothing)
+    }
+
+    #[doc(hidden)]
+    pub fn answer(&self, query: &Query, index: u64) -> Outcome {
+        self.answer_like(&query.clone().into(), index, &Outcome::Nothing)
+    }
+
     #[deprecated(note = "use `append`")]
     #[doc(hidden)]
     pub fn entry(&mut self, stamp_ms: u64) {

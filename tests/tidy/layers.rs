@@ -11,11 +11,15 @@ const LAYERS: [(&str, &[&str]); 23] = [
     ("raft", &[]),
     ("lua", &[]),
     ("kv", &["lua"]),
-    ("gateway", &["raft::types", "kv::command", "kv::encoding", "kv::reply"]),
+    (
+        "gateway",
+        &["raft::types", "kv::command", "kv::reply", "kv::request", "kv::users::UserChange"],
+    ),
     (
         "protocol",
         &[
             "kv::command",
+            "kv::request",
             "kv::cluster::ClusterVersion",
             "kv::reply",
             "kv::rights",

@@ -29,7 +29,7 @@ pub(super) use keys::Detached;
 pub(super) use overdue::Read;
 pub(super) use scan::{PageCharge, collect_page};
 
-use super::command::Command;
+use super::request::Command;
 use super::store::{EntryContext, Store};
 use crate::kv::reply::Reply;
 

@@ -9,8 +9,9 @@
 use super::glob;
 use crate::kv::bytes::Slice;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, Call, DeadlineFormat, Query, QueryContext, ReadClock};
+use crate::kv::command::{Bytes, Call, DeadlineFormat, QueryContext, ReadClock};
 use crate::kv::reply::{ReadResult, Reply, TooOld};
+use crate::kv::request::{Action, Query, Statement};
 use crate::kv::store::{Store, is_time_of_day};
 use crate::limits::{OVERDUE_KEYS_MAX, OVERDUE_MS, OVERDUE_WORK_MAX};
 
@@ -19,6 +20,16 @@ use crate::limits::{OVERDUE_KEYS_MAX, OVERDUE_MS, OVERDUE_WORK_MAX};
 pub(in crate::kv) enum Read<'a> {
     Query(&'a Query),
     Call(&'a Call),
+}
+
+impl Read<'_> {
+    pub(in crate::kv) fn of(action: &Action) -> Read<'_> {
+        match action {
+            Action::Query(query) => Read::Query(query),
+            Action::Call(call) => Read::Call(call),
+            Action::Command(_) | Action::Script(_) => unreachable!("a write goes through the log"),
+        }
+    }
 }
 
 /// Why a state is too old for a read. See [`TooOld`] for the fields.
@@ -32,9 +43,9 @@ pub(in crate::kv) struct Staleness {
 
 impl Staleness {
     /// Wraps the outcome. Only the gateway knows whether the read must be linearizable.
-    pub(in crate::kv) fn mark(self, query: Query, result: ReadResult) -> ReadResult {
+    pub(in crate::kv) fn mark(self, statement: Statement, result: ReadResult) -> ReadResult {
         let too_old = TooOld {
-            query,
+            statement,
             result,
             clock: self.clock,
             applied_index: self.applied_index,
@@ -58,7 +69,7 @@ impl Store {
         let is_overdue = self.reads_overdue_key(read, outcome, clock.now_ms);
         let lacks_correction =
             applied_index < clock.correction_index && self.reads_time_of_day(read, outcome);
-        let is_time = matches!(read, Read::Query(query) if query.is_time());
+        let is_time = matches!(read, Read::Query(Query::Time));
         let lacks_time_of_day = is_time && self.clock().offset_ms.is_none();
         (is_overdue || lacks_correction || lacks_time_of_day).then(|| Staleness {
             clock,
@@ -81,7 +92,7 @@ impl Store {
                 key,
                 format: DeadlineFormat::UnixSeconds | DeadlineFormat::UnixMilliseconds,
             }) => self.find(key).is_some_and(|found| found.deadline_ms.is_some()),
-            Read::Query(query) if query.is_time() => true,
+            Read::Query(Query::Time) => true,
             _ => self.reads_any(read, outcome, self.due_by_time_of_day(), is_time_of_day),
         }
     }
@@ -118,7 +129,7 @@ impl Store {
             | Query::GetMany { keys }
             | Query::GetEach { keys }
             | Query::Watch { keys } => keys.iter().any(is_affected),
-            Query::Range { .. } if query.is_time() => false,
+            Query::Time => false,
             Query::Range { from, to, .. } => {
                 scans(&|key| *key >= **from && to.as_ref().is_none_or(|to| *key < **to))
                     && self.may_return(query, outcome, &is_affected)

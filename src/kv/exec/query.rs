@@ -4,8 +4,9 @@ use std::convert::identity;
 
 use super::strings::get;
 use super::{integer, scan};
-use crate::kv::command::{Query, QueryContext, RangeLimit};
+use crate::kv::command::QueryContext;
 use crate::kv::reply::Reply;
+use crate::kv::request::Query;
 use crate::kv::store::Store;
 use crate::limits::QUERY_WORK_MAX;
 
@@ -37,7 +38,7 @@ impl Store {
             }
             // A RANGE applies the reply limit itself, but not to the cursor, or a pair that just
             // fits could never be paged past.
-            Query::Range { .. } => {
+            Query::Range { .. } | Query::Time => {
                 return Some(self.evaluate(query, &mut context.clone())).filter(is_complete);
             }
             _ => self.evaluate(query, &mut context.clone()),
@@ -64,10 +65,8 @@ impl Store {
             Query::GetEach { keys } => {
                 Reply::List(keys.iter().map(|key| get(self.find(key))).collect())
             }
-            Query::Range { .. } if query.is_time() => self.time(context.now_ms),
-            Query::Range { from, to, pairs_max } => {
-                self.range(from, to.as_ref(), RangeLimit::of(*pairs_max), context)
-            }
+            Query::Time => self.time(context.now_ms),
+            Query::Range { from, to, limit } => self.range(from, to.as_ref(), *limit, context),
             Query::Scan { cursor, pattern, count } => {
                 scan::page(self.keys_from(*cursor), pattern.as_ref(), *count, context)
             }

@@ -4,9 +4,9 @@
 //! without a cursor is complete or an error, and a page says in its cursor whether more may follow.
 
 use crate::kv::bytes::Slice;
-use crate::kv::command::range::cursor_after;
 use crate::kv::command::{Bytes, QueryContext, RangeLimit};
 use crate::kv::reply::Reply;
+use crate::kv::request::range::cursor_after;
 use crate::kv::store::{Store, Value};
 use crate::limits::{RANGE_BYTES_MAX, RANGE_PAIRS_MAX, TRANSACTION_WORK_MAX};
 
@@ -61,15 +61,18 @@ impl Store {
         &self,
         from: &Bytes,
         to: Option<&Bytes>,
-        pairs_max: usize,
+        limit: RangeLimit,
         context: &mut QueryContext,
     ) -> (Reply, usize) {
-        let mut collected =
-            self.collect(from, to, pairs_max.min(RANGE_PAIRS_MAX), RANGE_BYTES_MAX, context);
+        let pairs_max = match limit {
+            RangeLimit::First(pairs) => pairs.min(RANGE_PAIRS_MAX),
+            RangeLimit::All | RangeLimit::Page(_) => RANGE_PAIRS_MAX,
+        };
+        let mut collected = self.collect(from, to, pairs_max, RANGE_BYTES_MAX, context);
         if collected.cut == Some(Cut::Work) {
             return (Reply::too_many_keys(TRANSACTION_WORK_MAX), 0);
         }
-        let (bytes, limit) = (collected.bytes(), RangeLimit::of(pairs_max));
+        let bytes = collected.bytes();
         collected.truncate(limit.returned_max());
         (collected.into_outcome(limit), bytes)
     }

@@ -4,8 +4,9 @@
 //! depends on them. Any number may have to be skipped, so this runs only on a deferred view.
 
 use super::{glob, scan};
-use crate::kv::command::{KeySubset, Query, QueryContext};
+use crate::kv::command::{KeySubset, QueryContext};
 use crate::kv::reply::Reply;
+use crate::kv::request::Query;
 use crate::kv::store::Store;
 
 impl Store {

@@ -1,7 +1,8 @@
 //! The result of a read outside the log, which is not always a reply yet.
 
 use super::Reply;
-use crate::kv::command::{Action, Query, QueryContext, ReadClock};
+use crate::kv::command::{QueryContext, ReadClock};
+use crate::kv::request::{Action, Statement};
 use crate::kv::store::{Databases, Store};
 use crate::limits::OVERDUE_MS;
 
@@ -37,7 +38,7 @@ pub(crate) struct SlowQuery {
 /// The execution of a query on a state that is too old for a linearizable read.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct TooOld {
-    pub(crate) query: Query,
+    pub(crate) statement: Statement,
     /// The result on that state. It may be a slow query that has yet to run.
     pub(crate) result: ReadResult,
     /// The clock at the execution.

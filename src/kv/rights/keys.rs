@@ -5,8 +5,9 @@
 
 use super::target::{Target, command_target, query_target};
 use super::{Denied, Permissions};
-use crate::kv::command::{Action, Bytes, Call, KeyAccess, Query, ScriptAction};
+use crate::kv::command::{Bytes, Call, KeyAccess, ScriptAction};
 use crate::kv::exec::glob;
+use crate::kv::request::{Action, Query};
 use crate::kv::syntax::{Keys, after_prefix};
 
 impl Permissions {

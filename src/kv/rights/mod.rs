@@ -17,8 +17,9 @@ mod target;
 pub(crate) use keys::lists_keys;
 pub(crate) use target::{Target, command_target, query_target};
 
-use super::command::{AclCategory, Action, Bytes};
+use super::command::{AclCategory, Bytes};
 use super::exec::glob;
+use super::request::Action;
 use super::syntax::{Parsed, is};
 use super::users::{CommandRule, Commands, User};
 use patterns::KeyPatterns;

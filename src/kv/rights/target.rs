@@ -2,7 +2,8 @@
 //!
 //! The matches have no wildcard, so a new command does not compile until its keys are listed.
 
-use crate::kv::command::{Bytes, Command, Condition, Query, SetReply};
+use crate::kv::command::{Bytes, Condition, SetReply};
+use crate::kv::request::{Command, Query};
 
 /// The keys that a request refers to.
 pub(crate) enum Target<'a> {
@@ -56,7 +57,7 @@ pub(crate) fn query_target(query: &Query) -> Target<'_> {
         | Query::GetMany { keys }
         | Query::Watch { keys }
         | Query::GetEach { keys } => Target::Keys(keys),
-        Query::Range { .. } if query.is_time() => Target::Nothing,
+        Query::Time => Target::Nothing,
         Query::Range { from, to, .. } => Target::Range(from, to.as_ref()),
         Query::Scan { .. } | Query::Keys { .. } => Target::Listing,
         Query::Count | Query::AppliedIndex | Query::Echo { .. } | Query::Acknowledge => {

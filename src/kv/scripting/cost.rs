@@ -5,8 +5,8 @@
 //! are slow to handle. The numbers are part of the log format.
 
 use crate::kv::collections::Form;
-use crate::kv::command::Action;
 use crate::kv::execution::{Exceeded, Execution};
+use crate::kv::request::Action;
 use crate::kv::store::{Store, Value};
 use crate::kv::syntax::Parsed;
 

@@ -9,11 +9,10 @@ use std::mem;
 
 use super::flags::Flags;
 use super::{OUT_OF_MEMORY, ScriptLog, convert, cost};
-use crate::kv::command::{
-    AclCategory, Action, Bytes, Database, ScriptLimits, Statement, parse_integer,
-};
+use crate::kv::command::{AclCategory, Bytes, Database, ScriptLimits, parse_integer};
 use crate::kv::execution::{Exceeded, Execution};
 use crate::kv::reply::Reply;
+use crate::kv::request::{Action, Statement};
 use crate::kv::rights::{Denied, Permissions, Target, command_target, query_target};
 use crate::kv::store::{Checkpoint, Databases, EntryContext};
 use crate::kv::syntax::{self, ParseError, Parsed, Sizes, SyntaxError, is};

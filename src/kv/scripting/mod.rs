@@ -28,11 +28,12 @@ use std::cell::OnceCell;
 
 pub(super) use self::log::ScriptLog;
 use super::command::{
-    Action, Bytes, Database, Proposal, ScriptAction, ScriptCall, ScriptDigest, ScriptSource,
-    Statement, digest_from_hex, digest_to_hex,
+    Bytes, Database, ScriptAction, ScriptCall, ScriptDigest, ScriptSource, digest_from_hex,
+    digest_to_hex,
 };
 use super::execution::{Exceeded, Execution};
 use super::reply::{Refused, Reply};
+use super::request::{Action, Proposal, Statement};
 use super::rights::Permissions;
 use super::store::{Databases, EntryContext, ScriptTable};
 use super::users::Users;

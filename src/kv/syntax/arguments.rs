@@ -2,7 +2,8 @@
 
 use super::error::{SyntaxError, excerpt};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Action, Bytes, Call, parse_integer};
+use crate::kv::command::{Bytes, Call, parse_integer};
+use crate::kv::request::Action;
 
 /// The limits on arguments. They are settings of the server that accepts a request, so an entry
 /// whose commands are parsed when it is applied must carry them.

@@ -32,7 +32,8 @@ pub(crate) use row::{Keys, Parse, Row, Section};
 pub(crate) use table::ROWS;
 
 use super::cluster::ClusterVersion;
-use super::command::{AclCategory, Action, Arity, Bytes, Call};
+use super::command::{AclCategory, Arity, Bytes, Call};
+use super::request::Action;
 use super::types::{LISTED, NameIndex, TABLE};
 
 /// The commands of version 6 that act on a connection or on one server, whose reply differs

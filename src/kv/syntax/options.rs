@@ -7,9 +7,8 @@
 use super::arguments::{Arguments, is};
 use super::error::{SyntaxError, excerpt};
 use super::strings::{read, write};
-use crate::kv::command::{
-    Action, Bytes, Command, Condition, Deadline, ExpireCondition, Expiry, Query, SetReply,
-};
+use crate::kv::command::{Bytes, Condition, Deadline, ExpireCondition, Expiry, SetReply};
+use crate::kv::request::{Action, Command, Query};
 
 /// A larger relative time could overflow `i64` when added to a timestamp. (2^43 ms after 1970 is
 /// the year 2248.)

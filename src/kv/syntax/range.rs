@@ -3,8 +3,9 @@
 use super::arguments::{Arguments, is};
 use super::error::SyntaxError;
 use super::strings::read;
-use crate::kv::command::range::cursor_start;
-use crate::kv::command::{Action, Bytes, Query, RangeLimit, parse_integer};
+use crate::kv::command::{Bytes, RangeLimit, parse_integer};
+use crate::kv::request::range::cursor_start;
+use crate::kv::request::{Action, Query};
 use crate::limits::RANGE_PAIRS_MAX;
 
 /// RANGE from [to] [LIMIT n] [CURSOR cursor]
@@ -47,7 +48,7 @@ fn with_options(
         (None, Some(pairs)) => (from, RangeLimit::First(pairs)),
         (None, None) => (from, RangeLimit::All),
     };
-    read(Query::Range { from, to, pairs_max: limit.pairs_max() })
+    read(Query::Range { from, to, limit })
 }
 
 fn limit(command: &str, word: &[u8]) -> Result<usize, SyntaxError> {

@@ -2,7 +2,8 @@
 
 use super::arguments::Arguments;
 use super::error::SyntaxError;
-use crate::kv::command::{AclCategory, Action, Arity, KeyAccess};
+use crate::kv::command::{AclCategory, Arity, KeyAccess};
+use crate::kv::request::Action;
 use crate::kv::types::Spec;
 
 /// Parses the arguments of a command, whose number has been checked.

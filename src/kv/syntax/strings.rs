@@ -7,7 +7,8 @@
 use super::arguments::{Arguments, is};
 use super::error::{SyntaxError, excerpt};
 use super::options::{cursor, pairs, refuse_digest};
-use crate::kv::command::{Action, Arity, Bytes, Command, DeadlineFormat, Query, parse_integer};
+use crate::kv::command::{Arity, Bytes, DeadlineFormat, parse_integer};
+use crate::kv::request::{Action, Command, Query};
 use crate::limits::SCAN_COUNT_MAX;
 
 /// The default COUNT of SCAN.

@@ -10,7 +10,8 @@ use super::row::Keys::{All, Filtered, FromTo, Keyless, Named, Range};
 use super::row::{Row, Section};
 use super::{options, range, strings};
 use crate::kv::command::KeyAccess::{Read, ReadAndWrite, ReadOrWrite, Write};
-use crate::kv::command::{AclCategory, Arity, Command, DeadlineFormat, Query};
+use crate::kv::command::{AclCategory, Arity, DeadlineFormat};
+use crate::kv::request::{Command, Query};
 
 macro_rules! rows {
     ($($name:literal $usage:literal, $arity:expr, $section:ident, $writes:literal, $parse:expr,
@@ -181,7 +182,7 @@ pub(crate) const ROWS: &[Row] = rows! {
         Arity::at_least(1), Expiry, true, options::get_and_expire,
         [Write String Fast] Named(ReadAndWrite),
         "returns the key's value and changes its expiry";
-    "TIME" "", Arity::exactly(0), Expiry, false, |_| strings::read(Query::time()),
+    "TIME" "", Arity::exactly(0), Expiry, false, |_| strings::read(Query::Time),
         [Fast] Keyless,
         "returns the leader's time of day: Unix seconds, and microseconds";
 

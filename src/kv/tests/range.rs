@@ -1,7 +1,7 @@
 //! RANGE and PREFIX: a reply that a limit has cut short never looks like a complete one.
 
 use super::*;
-use crate::kv::command::range::cursor_start;
+use crate::kv::request::range::cursor_start;
 use crate::limits::{
     QUERY_WORK_MAX, RANGE_BYTES_MAX, RANGE_PAIRS_MAX, TRANSACTION_WORK_MAX, UNPAGED_RANGE_PAIRS_MAX,
 };

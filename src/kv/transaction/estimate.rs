@@ -4,7 +4,8 @@
 //! sum of these bounds, over all keys whose contents a statement handles, bounds the reply. If it
 //! is within that limit, then it is within the limits on work and on created bytes too.
 
-use crate::kv::command::{Action, Bytes, Command, Cost, Query, Statement};
+use crate::kv::command::Bytes;
+use crate::kv::request::{Action, Command, Complexity, Query, Statement};
 use crate::kv::store::Databases;
 use crate::kv::types::Budget;
 use crate::limits::ENTRY_REPLY_BYTES_MAX;
@@ -12,10 +13,10 @@ use crate::limits::ENTRY_REPLY_BYTES_MAX;
 /// Whether the statements might have to be rolled back.
 pub(in crate::kv) fn may_exceed_budget(databases: &Databases, statements: &[Statement]) -> bool {
     // A GET whose value does not fit in the reply fails alone.
-    let may_fail = |Statement { action, .. }: &Statement| match action.cost() {
-        Cost::Arguments => false,
-        Cost::Element => matches!(action, Action::Call(_)),
-        Cost::Linear | Cost::Unbounded => true,
+    let may_fail = |Statement { action, .. }: &Statement| match action.complexity() {
+        Complexity::Arguments => false,
+        Complexity::Element => matches!(action, Action::Call(_)),
+        Complexity::Linear | Complexity::Unbounded => true,
     };
     if !statements.iter().any(may_fail) {
         return false;
@@ -33,10 +34,10 @@ pub(in crate::kv) fn may_exceed_budget(databases: &Databases, statements: &[Stat
             Action::Query(Query::Echo { .. }) => total_bytes += statement.bytes(),
             _ => {}
         }
-        let (keys, uses) = match action.cost() {
-            Cost::Arguments => continue,
-            Cost::Element | Cost::Linear => handled_keys(action),
-            Cost::Unbounded => return true,
+        let (keys, uses) = match action.complexity() {
+            Complexity::Arguments => continue,
+            Complexity::Element | Complexity::Linear => handled_keys(action),
+            Complexity::Unbounded => return true,
         };
         let store = databases.get(statement.database);
         // As in RENAME and LMOVE, a write to several keys may move data between them.

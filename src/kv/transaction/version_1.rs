@@ -1,8 +1,9 @@
 //! Transactions at cluster version 1. Old entries must replay with the same outcomes, so these
 //! rules never change. Such a transaction has no budget, only limits on its queries and its reply.
 
-use crate::kv::command::{Operation, Query, QueryContext, Statement};
+use crate::kv::command::QueryContext;
 use crate::kv::reply::{InvalidRequest, Reply};
+use crate::kv::request::{Action, Query, Statement};
 use crate::kv::store::{EntryContext, Store};
 use crate::limits::{TRANSACTION_WORK_MAX, V1_REPLY_BYTES_MAX};
 
@@ -23,21 +24,26 @@ impl Store {
             QueryContext { applied_index, now_ms, work_left, reply_bytes_max, version };
         let mut bytes_left = reply_bytes_max;
         let mut outcomes = Vec::with_capacity(statements.len());
-        for operation in statements.into_iter().filter_map(Statement::into_operation) {
+        for statement in statements {
             let mut reply_bytes = None;
-            let outcome = match operation {
+            let outcome = match statement.action {
                 // Check before executing, because GETDEL deletes the only copy of the value.
-                Operation::Command(command) if self.returned_bytes(&command) > bytes_left => {
+                Action::Command(command) if self.returned_bytes(&command) > bytes_left => {
                     Reply::reply_too_big(reply_bytes_max)
                 }
-                Operation::Command(command) => self.execute(entry, command),
-                Operation::Query(ref query @ Query::Range { ref from, ref to, pairs_max }) => {
+                Action::Command(command) => self.execute(entry, command),
+                Action::Query(Query::Range { from, to, limit }) => {
                     let (outcome, bytes) =
-                        self.range_at_version_1(from, to.as_ref(), pairs_max, &mut context);
+                        self.range_at_version_1(&from, to.as_ref(), limit, &mut context);
                     reply_bytes = Some(bytes);
-                    if query.is_time() { InvalidRequest::NoTimeOfDay.into() } else { outcome }
+                    outcome
                 }
-                Operation::Query(query) => self.evaluate(&query, &mut context),
+                Action::Query(Query::Time) => {
+                    reply_bytes = Some(0);
+                    InvalidRequest::NoTimeOfDay.into()
+                }
+                Action::Query(query) => self.evaluate(&query, &mut context),
+                Action::Call(_) | Action::Script(_) => unreachable!("the entry was refused"),
             };
             // The outcome only references its values, so nothing large has been allocated yet.
             outcomes.push(match bytes_left.checked_sub(reply_bytes.unwrap_or(outcome.bytes())) {

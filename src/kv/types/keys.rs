@@ -4,9 +4,10 @@ use super::support::{
     Arguments, Class, Executed, Failure, Reader, Spec, Writer, commands, flag, integer, is, scan,
 };
 use crate::kv::bytes::{Bytes, Slice};
-use crate::kv::command::{Command, Condition, Database, Deadline, Expiry, SetReply, parse_integer};
+use crate::kv::command::{Condition, Database, Deadline, Expiry, SetReply, parse_integer};
 use crate::kv::exec::{Detached, PageCharge, collect_page};
 use crate::kv::reply::Reply;
+use crate::kv::request::Command;
 use crate::kv::store::Value;
 use crate::limits::{RANDOM_KEY_TRIES_MAX, SCAN_COUNT_MAX};
 

@@ -7,7 +7,7 @@
 //! command in a table `since` that version, and choose between old and new results by
 //! `entry.version`.
 //!
-//! A cheap command takes the fast paths once it is listed in `command/cost.rs`.
+//! A cheap command takes the fast paths once it is listed in `request/cost.rs`.
 //!
 //! Every function follows the same rules:
 //!

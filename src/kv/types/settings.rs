@@ -1,8 +1,9 @@
 //! The settings that are part of the replicated state.
 
 use super::support::{Arguments, Executed, Failure, Spec, Writer, commands};
-use crate::kv::command::{Action, Call, Database, Notifications, Proposal, Statement};
+use crate::kv::command::{Call, Database, Notifications};
 use crate::kv::reply::Reply;
+use crate::kv::request::{Action, Proposal, Statement};
 
 /// A server proposes this for its client's CONFIG SET, after it has checked the user's rights.
 pub(super) const FORMS: &[Spec] = commands! {

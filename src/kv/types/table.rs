@@ -28,7 +28,7 @@ const COMMANDS: &[&[Spec]] = &[
 ];
 
 /// Commands that the protocol parses, and turns into a call only in the forms that
-/// [`Command`](crate::kv::command::Command) and [`Query`](crate::kv::command::Query) lack.
+/// `Command` and `Query` lack.
 const FORMS: &[&[Spec]] =
     &[string::FORMS, keys::FORMS, settings::FORMS, channels::FORMS, stream::FORMS];
 

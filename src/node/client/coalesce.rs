@@ -3,10 +3,9 @@
 //! Merged SETs are one log entry, and merged GETs one query. The reply queue splits the answer
 //! again, so the client sees no difference.
 
-use crate::gateway::Request;
-use crate::kv::command::{Action, Database, Proposal, Query, Statement};
-use crate::kv::encoding;
-use crate::raft::types::Command;
+use crate::gateway::request::Request;
+use crate::kv::command::Database;
+use crate::kv::request::{Action, Proposal, Query, Statement};
 
 /// A request for the gateway that later ones may still be merged into. It is encoded only when
 /// nothing more can be.
@@ -38,19 +37,10 @@ impl Unsubmitted {
     /// The request as the gateway takes it. `revision` is that of the user who has authorized it.
     pub fn encode(self, revision: u64) -> Request {
         match self {
-            Unsubmitted::Write(proposal) => {
-                Request::Write(Command(encoding::encode_proposal(proposal, revision)))
-            }
-            Unsubmitted::Read(statement) => Request::Read(into_query(statement)),
-            Unsubmitted::StaleRead(statement) => Request::StaleRead(into_query(statement)),
+            Unsubmitted::Write(proposal) => Request::write(&proposal, revision),
+            Unsubmitted::Read(statement) => Request::read(statement),
+            Unsubmitted::StaleRead(statement) => Request::stale_read(statement),
             Unsubmitted::Other(request) => request,
         }
-    }
-}
-
-fn into_query(statement: Statement) -> Query {
-    match statement {
-        Statement { database: Database::FIRST, action: Action::Query(query) } => query,
-        statement => Query::carrying(&statement),
     }
 }

@@ -5,9 +5,8 @@
 //! creates: in `SETRANGE k 0 x`, `GET k`, repeated, each reply keeps another copy of a possibly
 //! large value alive.
 
-use super::read_window::{returns_old_value, values_max};
 use crate::config::LimitsSection;
-use crate::kv::command::{Action, Command, Proposal, Query};
+use crate::kv::request::{Cost, Proposal};
 use crate::limits::USUAL_REQUEST_BYTES_MAX;
 use crate::protocol::session::{Incoming, Step};
 use crate::protocol::types::request::ClientRequest;
@@ -40,14 +39,10 @@ impl Estimator {
         let bytes = match request {
             ClientRequest::Write(_) | ClientRequest::Read(_) | ClientRequest::StaleRead(_) => {
                 if let ClientRequest::Write(proposal @ Proposal::Transaction { .. }) = request {
-                    incoming.bytes += proposal.bytes();
+                    incoming.bytes += Cost::of(proposal).bytes;
                 }
-                let estimates = request.statements().iter().map(|it| match &it.action {
-                    Action::Command(command) => self.command(command),
-                    Action::Query(query) => self.query(query),
-                    Action::Call(call) => call.waiting_bytes(),
-                    Action::Script(_) => 0,
-                });
+                let estimates =
+                    request.statements().iter().map(|it| self.charge(Cost::of_statement(it)));
                 estimates.fold(0, usize::saturating_add)
             }
             ClientRequest::Server(command) => command.reply_bytes(),
@@ -56,17 +51,9 @@ impl Estimator {
         bytes.min(REPLY_BYTES)
     }
 
-    fn command(&mut self, command: &Command) -> usize {
-        if returns_old_value(command) {
-            return self.returned_values(1);
-        }
-        let bytes = command.allocation_bytes();
-        self.derived_values += usize::from(bytes > 0);
-        bytes
-    }
-
-    fn query(&mut self, query: &Query) -> usize {
-        query.reply_bytes_max().saturating_add(self.returned_values(values_max(query)))
+    fn charge(&mut self, cost: Cost) -> usize {
+        self.derived_values += cost.values_derived;
+        cost.memory_bytes.saturating_add(self.returned_values(cost.values_returned))
     }
 
     /// The memory of the derived values that a reply with `values` values may keep alive.

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use crate::gateway::{Answer, Slot};
-use crate::kv::command::{Bytes, Outcome, Query};
-use crate::kv::encoding::growth::MEMORY_KEY_BYTES;
+use crate::kv::command::{Bytes, Outcome};
+use crate::kv::request::{MEMORY_KEY_BYTES, Query};
 use crate::protocol::UsageStep;
 
 /// A connection's unanswered requests that include a MEMORY USAGE.

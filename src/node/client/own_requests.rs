@@ -9,7 +9,8 @@ use std::time::Duration;
 use crossbeam_channel::{Sender, bounded};
 use parking_lot::Mutex;
 
-use crate::gateway::{Answer, ClientId, Request, Slot};
+use crate::gateway::request::Request;
+use crate::gateway::{Answer, ClientId, Slot};
 use crate::node::shared::SharedServer;
 
 /// The requests whose threads wait for an answer.
@@ -26,7 +27,7 @@ impl OwnRequests {
         let id = ClientId(u64::MAX - self.started.fetch_add(1, Ordering::Relaxed));
         let (sender, answers) = bounded(1);
         self.waiting.lock().insert(id, sender);
-        server.update(|server| server.submit_pipelined([(id, Slot(0), request)]));
+        server.update(|server| server.submit_requests([(id, Slot(0), request)]));
         let answer = answers.recv_timeout(timeout).unwrap_or(Answer::Unknown);
         self.waiting.lock().remove(&id);
         server.update(|server| server.hang_up(id));

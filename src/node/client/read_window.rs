@@ -6,7 +6,8 @@
 //! shrinks it at once.
 
 use super::memory::MemoryBudget;
-use crate::kv::command::{Action, Command, Query, SetReply};
+use crate::kv::command::SetReply;
+use crate::kv::request::{Action, Command, Query};
 use crate::protocol::types::request::ClientRequest;
 
 /// The window of a new connection.
@@ -65,7 +66,7 @@ pub fn values_max(query: &Query) -> usize {
     match query {
         Query::Get { .. } | Query::GetVersioned { .. } => 1,
         Query::GetMany { keys } => keys.len(),
-        Query::Range { pairs_max, .. } => *pairs_max,
+        Query::Range { limit, .. } => limit.returned_max(),
         _ => 0,
     }
 }

@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicU16, AtomicU64, Ordering::Relaxed};
 use parking_lot::Mutex;
 
 use super::applied_scripts::AppliedScripts;
-use crate::kv::command::{Notifications, Proposal};
+use crate::kv::command::Notifications;
+use crate::kv::request::Proposal;
 
 /// Shared by all connections. The settings last until the server restarts.
 #[derive(Default)]

@@ -4,7 +4,7 @@ use super::info::{info, memory_stats};
 use super::status::{status, status_lines};
 use super::why::Facts;
 use super::{clients, replicas, settings, slow_log};
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::protocol::introspect::explain;

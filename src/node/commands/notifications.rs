@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use super::version;
-use crate::gateway::{Answer, Request};
+use crate::gateway::Answer;
+use crate::gateway::request::Request;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Notifications, Outcome, encoding};
+use crate::kv::command::{Notifications, Outcome};
 use crate::limits::AUTHENTICATION_READ_MS_MAX;
 use crate::node::client::{Client, to_reply};
 use crate::node::context::Node;
 use crate::node::users;
 use crate::protocol::Reply;
-use crate::raft::types::Command;
 
 /// The setting after a linearizable read. If that fails it is this server's own, because CONFIG GET
 /// must also work without a majority.
@@ -42,7 +42,7 @@ pub(super) fn set(node: &Node, client: &Client, setting: Notifications) -> Resul
         )));
     }
     let revision = client.with_connection(|connection| connection.authorized_revision())?;
-    let request = Request::Write(Command(encoding::encode_proposal(setting.proposal(), revision)));
+    let request = Request::write(&setting.proposal(), revision);
     match node.clients.own_requests().execute(&node.server, request, users::gateway_timeout(node)) {
         Answer::Done(Outcome::Done) => Ok(()),
         answer => Err(to_reply(answer)),

@@ -6,13 +6,11 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::gateway::Request;
-use crate::kv::command::Write;
-use crate::kv::encoding;
+use crate::gateway::request::Request;
+use crate::kv::request::Proposal;
 use crate::limits::STATE_HASH_EVERY_MS;
 use crate::node::context::Node;
 use crate::protocol::Reply;
-use crate::raft::types::Command;
 use crate::server::{Server, Unhealthy};
 
 /// The interval between checks doubles from 1 ms up to this.
@@ -50,8 +48,8 @@ pub fn wait(node: &Node, wanted: usize, on_disk: Option<bool>, wait_ms: u64) -> 
 /// A follower learns how far another follower is only from its state hashes. Those are sent after
 /// the first entry of each period, so an idle log needs one more entry.
 fn append_empty_entry(node: &Node, deadline: Instant) {
-    let empty = Write::Transaction { watches: Vec::new(), operations: Vec::new() };
-    let request = Request::Write(Command(encoding::encode(&empty)));
+    let empty = Proposal::Transaction { watches: Vec::new(), statements: Vec::new() };
+    let request = Request::write(&empty, 0);
     let timeout = deadline.saturating_duration_since(Instant::now());
     node.clients.own_requests().execute(&node.server, request, timeout);
 }

@@ -1,8 +1,9 @@
 use std::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::gateway::{ClientId, PendingRead, Slot};
-use crate::kv::command::Query;
+use crate::gateway::request::PendingRead;
+use crate::gateway::{ClientId, Slot};
+use crate::kv::request::{Action, Query, Statement};
 use crate::node::shared::testing::{Harness, persist_all, server};
 use crate::raft::types::{Entry, EntryId, HardState, Index, Payload, SnapshotId, Term, Timestamp};
 use crate::raft::{Recovered, SnapshotOptions};
@@ -19,7 +20,13 @@ fn only_a_few_short_tasks_are_executed_inline() {
         |task: &Task, count| ApplyBatch { tasks: vec![task.clone(); count], ..Default::default() };
     let entry =
         Task::Apply(Entry { id: EntryId::ZERO, stamp: Timestamp(0), payload: Payload::Noop });
-    let read = |query| Task::Query(PendingRead { client: ClientId(1), slot: Slot(0), query });
+    let read = |query| {
+        Task::Query(PendingRead {
+            client: ClientId(1),
+            slot: Slot(0),
+            statement: Statement::in_first(Action::Query(query)),
+        })
+    };
     assert!(is_small(&batch(&entry, INLINE_ENTRIES_MAX)));
     assert!(!is_small(&batch(&entry, INLINE_ENTRIES_MAX + 1)));
     assert!(is_small(&batch(&read(Query::AppliedIndex), INLINE_TASKS_MAX)));

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 
 use super::server::SharedServer;
 use crate::kv::cluster::Control;
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::limits::FOUNDING_DELAY_MS;
 use crate::raft::types::{Index, Payload, ServerId};
 use crate::server::Server;

@@ -25,7 +25,8 @@ use crate::node::error::{Diverged, ShutdownReason};
 use crate::observe::events::log_event_with;
 use crate::raft::types::{Index, ServerId};
 use crate::server::divergence::{Difference, StateHash};
-use crate::server::{Exclusion, Executed, Server, Task};
+use crate::server::task::Task;
+use crate::server::{Exclusion, Executed, Server};
 
 /// The server behind its mutex, and the channels to the threads that work for it.
 pub struct SharedServer {
@@ -286,7 +287,8 @@ impl State {
             return None;
         }
         let has_tasks = self.server.has_tasks();
-        let tasks = if has_tasks { self.server.take_tasks(APPLY_BYTES_MAX) } else { Vec::new() };
+        let tasks =
+            if has_tasks { self.server.take_apply_tasks(APPLY_BYTES_MAX) } else { Vec::new() };
         let answers = self.take_answers();
         self.is_applying = !tasks.is_empty() || !answers.is_empty();
         self.is_applying.then(|| ApplyBatch {
@@ -315,8 +317,7 @@ mod tests {
     use super::*;
     use crate::gateway::message::GatewayMessage;
     use crate::gateway::{ClientId, Request, Slot};
-    use crate::kv::command::{Command as Write, Query};
-    use crate::kv::encoding;
+    use crate::kv::command::{Command as Write, Query, encoding};
     use crate::node::shared::testing::{Harness, leader_of_one};
     use crate::raft::types::Command;
     use crate::server::{Messages, StoreStats};

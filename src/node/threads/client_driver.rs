@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
-use crate::gateway::Footprint;
 use crate::node::auth::Attempt;
 use crate::node::auth::password::Digest;
 use crate::node::client::{
@@ -137,9 +136,7 @@ fn authenticate(node: &Node, client: &Client, credentials: LoginRequest, now: In
 /// Submits requests to the server, with one lock for all of them.
 pub fn submit(node: &Node, requests: &mut Vec<Submission>) {
     if !requests.is_empty() {
-        // Measuring may decode a request, which is too slow for a large one under the mutex.
-        let footprints: Vec<_> = requests.iter().map(|(_, _, it)| Footprint::of(it)).collect();
-        fast_path::update(node, |it| it.submit_measured(requests.drain(..).zip(footprints)));
+        fast_path::update(node, |it| it.submit_requests(requests.drain(..)));
     }
 }
 

@@ -13,14 +13,14 @@
 use std::thread;
 use std::time::Duration;
 
-use crate::gateway::{Answer, ClientId, Request};
+use crate::gateway::request::Request;
+use crate::gateway::{Answer, ClientId};
 use crate::kv::command::Outcome;
-use crate::kv::encoding;
 use crate::kv::store::Host;
 use crate::kv::types::SubscriptionUpdate;
 use crate::node::context::Node;
 use crate::node::users;
-use crate::raft::types::{Command, ServerId};
+use crate::raft::types::ServerId;
 use crate::server::Contact;
 
 /// How often the table is compared with the cluster, and a failed update is repeated.
@@ -65,8 +65,8 @@ fn propose(node: &Node, host: Host, update: SubscriptionUpdate) -> bool {
     }
     // The revision of any user is valid, and `default` always exists.
     let revision = node.auth.directory.current().users.default_user().revision();
-    let command = Command(encoding::encode_proposal(update.into_proposal(host), revision));
+    let request = Request::write(&update.into_proposal(host), revision);
     let (requests, timeout) = (node.clients.own_requests(), users::gateway_timeout(node));
-    let answer = requests.execute(&node.server, Request::Write(command), timeout);
+    let answer = requests.execute(&node.server, request, timeout);
     matches!(answer, Answer::Done(Outcome::Done))
 }

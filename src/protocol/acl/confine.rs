@@ -11,7 +11,8 @@
 use std::sync::Arc;
 
 use super::rights::Rights;
-use crate::kv::command::{Action, Bytes, DeferredQuery, KeySubset, Outcome, Proposal, Query};
+use crate::kv::command::{Bytes, DeferredQuery, KeySubset, Outcome};
+use crate::kv::request::{Action, Proposal, Query};
 use crate::kv::rights::lists_keys;
 use crate::kv::users::DEFAULT_USER;
 use crate::protocol::commands::permission::KeyAccess;
@@ -24,7 +25,7 @@ const SCOPE_MARK: &[u8] = b"\xffuser:";
 #[derive(Clone, Debug)]
 pub struct KeyFilter {
     rights: Arc<Rights>,
-    listing: Arc<Query>,
+    listing: Arc<Action>,
 }
 
 /// Adapts a request that has passed its checks. If this returns a filter,
@@ -42,11 +43,8 @@ pub(in crate::protocol) fn confine(
             if is_listing(&statement.action)
                 && !rights.permissions.keys.allows_all(KeyAccess::Read) =>
         {
-            let listing = match &statement.action {
-                Action::Query(query) => query.clone(),
-                _ => Query::carrying(statement),
-            };
-            statement.action = Action::Query(Query::Keys { pattern: "*".into() });
+            let all_keys = Action::Query(Query::Keys { pattern: "*".into() });
+            let listing = std::mem::replace(&mut statement.action, all_keys);
             Some(KeyFilter { rights: Arc::clone(rights), listing: Arc::new(listing) })
         }
         _ => None,

@@ -1,7 +1,8 @@
 //! Connection commands, WATCH and ONCE.
 
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, Database, Proposal, parse_integer};
+use crate::kv::command::{Bytes, Database, parse_integer};
+use crate::kv::request::Proposal;
 use crate::kv::types::BlockingCall;
 use crate::kv::users::DEFAULT_USER;
 use crate::limits::CONNECTION_NAME_BYTES_MAX;

@@ -3,7 +3,8 @@
 
 use super::arguments::{Arguments, is};
 use super::{Invocation, help};
-use crate::kv::command::{Action, Command, Database, Proposal, Query, Statement};
+use crate::kv::command::Database;
+use crate::kv::request::{Action, Command, Proposal, Query, Statement};
 use crate::kv::syntax::Parse;
 use crate::kv::types::subcommand_arity;
 use crate::protocol::types::{Arity, ClientRequest, InvalidRequest};

@@ -9,7 +9,7 @@
 //!
 //! A command that Redis has is in the same categories as there, and needs the same access.
 
-use crate::kv::command::Query;
+use crate::kv::request::Query;
 use crate::protocol::types::{Arity, ClientRequest};
 
 use super::permission::AclCategory;

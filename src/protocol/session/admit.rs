@@ -6,7 +6,8 @@
 
 use super::queueing::QueuedScripts;
 use super::{Session, Step};
-use crate::kv::command::{Bytes, Database, Proposal};
+use crate::kv::command::{Bytes, Database};
+use crate::kv::request::Proposal;
 use crate::protocol::acl::{self, KeyFilter};
 use crate::protocol::commands::{self, CommandId, Context, Invocation};
 use crate::protocol::types::{ClientRequest, InvalidRequest};

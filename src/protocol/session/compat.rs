@@ -217,9 +217,11 @@ impl From<request::ClientRequest> for ClientRequest {
             statement => ClientRequest::Evaluate { statement, is_stale },
         };
         match request {
-            New::Write(proposal) => proposal.into_write().map_or_else(Self::Propose, Self::Write),
-            New::Read(statement) => read(statement, false),
-            New::StaleRead(statement) => read(statement, true),
+            New::Write(proposal) => {
+                Proposal::from(proposal).into_write().map_or_else(Self::Propose, Self::Write)
+            }
+            New::Read(statement) => read(statement.into(), false),
+            New::StaleRead(statement) => read(statement.into(), true),
             New::Watch { database, keys } => Self::Watch { database, keys },
             New::MemoryUsage { database, key } => Self::MemoryUsage { database, key },
             New::WaitIndex { index, wait_ms } => Self::WaitIndex { index, wait_ms },

@@ -2,7 +2,8 @@
 //! requests, and any command while the session is in a special state.
 
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Action, Bytes, Database, Query, Statement};
+use crate::kv::command::{Bytes, Database};
+use crate::kv::request::{Action, Query, Statement};
 use crate::protocol::commands::{CommandId, Hello, Invocation, SessionCommand, help};
 use crate::protocol::types::{ClientRequest, Introspection, InvalidRequest, Reply, ServerCommand};
 use crate::protocol::wire::{Decoded, DecodedKind, Framing, Protocol};

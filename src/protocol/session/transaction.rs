@@ -6,7 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::kv::command::{Action, Bytes, Database, Proposal, Query, Statement, Watch};
+use crate::kv::command::{Bytes, Database, Watch};
+use crate::kv::request::{Action, Proposal, Query, Statement};
 use crate::protocol::commands::SessionCommand::{LoadScript, Select};
 use crate::protocol::commands::permission::CommandId;
 use crate::protocol::commands::{Invocation, ScriptKind};

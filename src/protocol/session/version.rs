@@ -13,7 +13,8 @@ use super::subscriptions::is_for_sentinel;
 use super::transaction::Transaction;
 use super::{Incoming, Session, Step};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Action, Bytes, Command, Database, Statement};
+use crate::kv::command::{Bytes, Database};
+use crate::kv::request::{Action, Command, Cost, Statement};
 use crate::limits::V1_ENTRY_BYTES_MAX;
 use crate::protocol::commands::{
     self, CommandId, Context, Invocation, SessionCommand, SubscriptionKind,
@@ -142,9 +143,9 @@ impl Session {
                         ..
                     },
                 ] if *offset < self.limits.value_bytes as u64 && !value.is_empty() => {
-                    proposal.bytes().max(*offset as usize + value.len())
+                    Cost::of(proposal).bytes.max(*offset as usize + value.len())
                 }
-                _ => proposal.bytes(),
+                _ => Cost::of(proposal).bytes,
             },
             _ if is_exec(invocation) && self.transaction.is_open() => {
                 self.transaction.entry_bytes()

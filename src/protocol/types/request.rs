@@ -3,8 +3,9 @@
 //! A new command about the server is a variant of [`Introspection`] or [`AdminCommand`] here, a row
 //! with its parser in `protocol::commands`, and a match arm in `node::commands`.
 
-use crate::kv::command::{Action, Bytes, Database, Notifications, Proposal, Query, Statement};
+use crate::kv::command::{Bytes, Database, Notifications};
 use crate::kv::glob::Pattern;
+use crate::kv::request::{Action, Proposal, Query, Statement};
 use crate::limits::{BACKUP_READ_BYTES_MAX, USUAL_REQUEST_BYTES_MAX};
 
 use super::acl::{AclCommand, Secret};
@@ -234,7 +235,7 @@ impl ClientRequest {
     pub(crate) fn move_to(&mut self, selected: Database) {
         match self {
             ClientRequest::Read(Statement { action: Action::Query(query), .. })
-                if *query == Query::AppliedIndex || query.is_time() => {}
+                if matches!(query, Query::AppliedIndex | Query::Time) => {}
             ClientRequest::Write(
                 Proposal::Single(Statement { database, .. })
                 | Proposal::Once { statement: Statement { database, .. }, .. },

@@ -50,12 +50,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::queues::{Queues, Ticket};
 use self::waiter::{Interruption, Waiter};
 use super::Unhealthy;
+use crate::gateway::ClientId;
 use crate::gateway::answer::Answer;
-use crate::gateway::{ClientId, Request};
-use crate::kv::command::{Action, Call, Database, Event, Proposal, Query, Statement};
+use crate::gateway::request::Request;
+use crate::kv::StateMachine;
+use crate::kv::command::{Call, Database, Event};
+use crate::kv::request::{Action, Proposal, Query, Statement};
 use crate::kv::types::BlockingCall;
-use crate::kv::{StateMachine, encoding};
-use crate::raft::types::Command;
 
 /// What the driver must do for a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -106,15 +107,13 @@ impl WaiterRequest {
 
     /// The request as the gateway takes it. `revision` is that of the user who has authorized it.
     pub(crate) fn encode(self, revision: u64) -> Request {
-        let query = match self.statement.action {
-            Action::Call(ref call) if call.writes() => {
-                let proposal = Proposal::Single(self.statement);
-                return Request::Write(Command(encoding::encode_proposal(proposal, revision)));
+        match &self.statement.action {
+            Action::Call(call) if call.writes() => {
+                Request::write(&Proposal::Single(self.statement), revision)
             }
-            Action::Query(query) => query,
-            _ => Query::carrying(&self.statement),
-        };
-        if self.is_stale { Request::StaleRead(query) } else { Request::Read(query) }
+            _ if self.is_stale => Request::stale_read(self.statement),
+            _ => Request::read(self.statement),
+        }
     }
 }
 

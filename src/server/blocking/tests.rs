@@ -2,9 +2,12 @@ use std::collections::VecDeque;
 
 use super::*;
 use crate::gateway::Refusal;
+use crate::gateway::request::RequestKind;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::command::RequestId;
 use crate::kv::reply::Reply;
+use crate::kv::request::encoding;
+use crate::raft::types::Command;
 
 /// One server's waiters and state machine. Submitted requests wait until the test runs them.
 struct Harness {
@@ -59,18 +62,18 @@ impl Harness {
     }
 
     fn execute(&mut self, request: WaiterRequest) -> Answer {
-        match request.encode(0) {
-            Request::Write(Command(mut command)) => {
+        match request.encode(0).kind {
+            RequestKind::Write(Command(mut command)) => {
                 let index = self.machine.applied_index() + 1;
                 let id = RequestId { server: 1, incarnation: 1, serial: index };
                 encoding::tag(&mut command, id, index);
                 let applied = self.machine.apply_command(index, 0, &command, &mut self.events);
                 Answer::Done(applied.reply.expect("a new request"))
             }
-            Request::Read(query) | Request::StaleRead(query) => {
-                self.machine.query_now(&query, 0, usize::MAX).into()
+            RequestKind::Read(query) | RequestKind::StaleRead(query) => {
+                self.machine.read_as_is(&query, 0, usize::MAX).into()
             }
-            Request::Wait { .. } => unreachable!("no waiter sends it"),
+            RequestKind::Wait { .. } => unreachable!("no waiter sends it"),
         }
     }
 

@@ -120,10 +120,17 @@ pub fn execute_with_events(
     limits: ApplyLimits,
     handoff: &mut impl SnapshotHandoff,
 ) -> (Executed, Vec<Event>) {
-    let (executed, events) = run_tasks(machine, tasks, clock, limits, handoff);
-    let executed::Executed { finished, restored_at, store, hash } = executed;
-    let finished = finished.into_iter().map(Finished::from).collect();
-    (Executed { finished, restored_at, changes: Vec::new(), store, hash }, events)
+    let mut current = tasks.iter().cloned().map(Into::into).collect();
+    let (executed, events) = run_tasks(machine, &mut current, clock, limits, handoff);
+    tasks.drain(..tasks.len() - current.len());
+    (executed.into(), events)
+}
+
+impl From<executed::Executed> for Executed {
+    fn from(executed::Executed { finished, restored_at, store, hash }: executed::Executed) -> Self {
+        let finished = finished.into_iter().map(Finished::from).collect();
+        Executed { finished, restored_at, changes: Vec::new(), store, hash }
+    }
 }
 
 impl From<executed::Finished> for Finished {

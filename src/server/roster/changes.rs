@@ -3,7 +3,7 @@
 use super::admit::is_transient;
 use super::{AdmissionError, AdmissionStep};
 use crate::kv::cluster::{ClusterVersion, Control};
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::kv::roster::{Addresses, RosterChange};
 use crate::naming;
 use crate::raft::Refused;

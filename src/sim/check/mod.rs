@@ -48,6 +48,8 @@ pub(super) use safety::check_no_divergence;
 pub(super) use server::{ServerChecker, check_forwarded, check_well_formed, forwarded_requests};
 pub(super) use true_time::TrueTimeChecker;
 pub(super) use users::{UsersChecker, check_recovered_users};
+#[cfg(test)]
+pub(super) use version::is_plain;
 pub(super) use version::version_of_proposal;
 pub(super) use view::{ClusterView, ServerView};
 #[cfg(test)]

@@ -20,7 +20,7 @@ use super::DurableState;
 use crate::gateway::Gateway;
 use crate::kv::StateMachine;
 use crate::kv::command::RequestId;
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::raft::message::Message;
 use crate::raft::types::{Entry, EntryId, HardState, Index, Payload, ServerId, Term};
 use crate::raft::{Raft, Recovered};

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use super::ClusterView;
 use crate::kv::cluster::Control;
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::limits::TIME_OF_DAY_TOLERANCE_MS;
 use crate::raft::Raft;
 use crate::raft::types::{Entry, EntryId, Payload, Term};

@@ -12,10 +12,12 @@ use std::collections::BTreeMap;
 use byteview::ByteView;
 
 use super::{SafetyChecker, version_of_proposal};
+use crate::kv::StateMachine;
 use crate::kv::cluster::{ClusterVersion, Control};
-use crate::kv::command::{Bytes, Command, Outcome, Write};
+use crate::kv::command::{Bytes, Outcome};
+use crate::kv::request::encoding::EntryBody;
+use crate::kv::request::{Action, Command, Proposal, encoding};
 use crate::kv::users::{DEFAULT_USER, Rule, UserChange, Users, UsersError};
-use crate::kv::{StateMachine, encoding};
 use crate::raft::types::Payload;
 use crate::server::Server;
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
@@ -97,17 +99,23 @@ impl Model {
     }
 
     fn follow(&mut self, index: u64, command: &[u8], is_refused: bool) -> CheckResult {
-        let change = encoding::decode_user_change(command).ok().map(|(_, _, change)| change);
-        let sender = match (&change, encoding::decode(command)) {
-            (Some(UserChange::Set { rules, .. }), _)
-                if let [.., Rule::Channels(it)] = &rules[..] =>
-            {
-                self.judge(it, Rights::may_change_users)
+        let (sender, change) = match encoding::decode(&command.into()) {
+            Ok(EntryBody::UserChange(_, change)) => {
+                let sender = match &change {
+                    UserChange::Set { rules, .. } if let [.., Rule::Channels(it)] = &rules[..] => {
+                        self.judge(it, Rights::may_change_users)
+                    }
+                    _ => None,
+                };
+                (sender, Some(change))
             }
-            (_, Ok((_, _, Write::Command(Command::Set { key, value, .. })))) => {
-                self.judge(&value, |rights| rights.may_set(&key))
-            }
-            _ => None,
+            Ok(EntryBody::Proposal(_, Proposal::Single(statement))) => match statement.action {
+                Action::Command(Command::Set { key, value, .. }) => {
+                    (self.judge(&value, |rights| rights.may_set(&key)), None)
+                }
+                _ => (None, None),
+            },
+            _ => (None, None),
         };
         let text = || encoding::describe(command).expect("the servers decoded it");
         // A request without a claim is from `default`, which never loses a right.

@@ -6,10 +6,21 @@
 use byteview::ByteView;
 
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::encoding;
+use crate::kv::command::Database;
+use crate::kv::request::{Action, Proposal, Statement, encoding};
 
 /// The lowest version whose binary can decode this command, not counting its user.
 pub(crate) fn version_of_proposal(command: &ByteView) -> ClusterVersion {
-    let Ok((.., proposal)) = encoding::decode_proposal(command) else { return ClusterVersion::V1 };
-    if proposal.into_write().is_err() { ClusterVersion::V6 } else { ClusterVersion::V1 }
+    let Some(proposal) = encoding::decode_untagged(command) else { return ClusterVersion::V1 };
+    if is_plain(&proposal) { ClusterVersion::V1 } else { ClusterVersion::V6 }
+}
+
+/// Whether a proposal has only commands and queries, and only in database 0.
+pub(crate) fn is_plain(proposal: &Proposal) -> bool {
+    let watches_other = matches!(proposal, Proposal::Transaction { watches, .. }
+        if watches.iter().any(|(database, _)| *database != Database::FIRST));
+    let is_plain = |it: &Statement| {
+        it.database == Database::FIRST && matches!(it.action, Action::Command(_) | Action::Query(_))
+    };
+    !watches_other && proposal.statements().iter().all(is_plain)
 }

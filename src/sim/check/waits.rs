@@ -6,10 +6,11 @@
 
 use crate::gateway::answer::Answer;
 use crate::kv::StateMachine;
-use crate::kv::command::{Action, Outcome, Query, Shape, Statement};
+use crate::kv::command::{Outcome, Shape};
+use crate::kv::request::{Action, Query, Statement};
 use crate::server::blocking::Order;
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, ensure, id_of};
-use crate::sim::workload::{BlockingPop, query_of};
+use crate::sim::workload::BlockingPop;
 
 /// A timeout is rounded up twice: when it is parsed, and because a clock has whole milliseconds.
 const ROUNDING_MS: u64 = 2;
@@ -202,6 +203,7 @@ impl WaitChecker {
 /// Whether a new client's attempt may be one that only fetches an error, and so needs no turn.
 fn may_fail(pop: &BlockingPop, state: &StateMachine) -> bool {
     let action = Action::Query(Query::Type { key: pop.keys[0].clone() });
-    let query = query_of(Statement { database: pop.statement.database, action });
-    pop.group.is_some() || state.clone().query(&query, 0, usize::MAX) != Outcome::Text(pop.kind)
+    let read = Statement { database: pop.statement.database, action };
+    pop.group.is_some()
+        || Outcome::from(state.clone().read_as_is(&read, 0, usize::MAX)) != Outcome::Text(pop.kind)
 }

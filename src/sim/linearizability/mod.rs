@@ -40,7 +40,7 @@
 //!
 //! # Limits
 //!
-//! Multi-key commands are checked key by key ([`Operation::of_command`]), so a non-atomic MSET goes
+//! Multi-key commands are checked key by key, so a non-atomic MSET goes
 //! unnoticed here. The problem is NP-complete: a search that exceeds its bound returns
 //! [`Verdict::Undecided`], never a guess.
 
@@ -52,7 +52,8 @@ use std::collections::BTreeMap;
 
 pub use register::Action;
 
-use crate::kv::command::{Bytes, Command, Outcome};
+use crate::kv::command::{Bytes, Outcome};
+use crate::kv::request::Command;
 use search::{Search, SearchResult};
 
 /// The default bound on memoized configurations per key. Each takes about 50 bytes, and a correct
@@ -83,14 +84,14 @@ impl Operation {
     ///
     /// A DEL of several keys returns a sum, so its parts have a result only if the sum determines
     /// it.
-    pub fn of_command(
+    pub(crate) fn per_key(
         client: u64,
         command: &Command,
         (call, ret): (u64, Option<u64>),
         outcome: Option<&Outcome>,
     ) -> Vec<Operation> {
         let mut actions: BTreeMap<Bytes, Action> = BTreeMap::new();
-        for (key, action) in Action::of_command(command) {
+        for (key, action) in Action::per_key(command) {
             // If a key is repeated, the last action wins, which is right for MSET and DEL.
             actions.insert(key, action);
         }

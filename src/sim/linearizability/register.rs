@@ -1,7 +1,8 @@
 //! The sequential specification of one key. It shares no code with `kv`, so a bug in the store
 //! shows up as a result that no order explains.
 
-use crate::kv::command::{Bytes, Command, Condition, Outcome};
+use crate::kv::command::{Bytes, Condition, Outcome};
+use crate::kv::request::Command;
 use crate::limits::V1_VALUE_BYTES_MAX;
 
 /// An operation on one key.
@@ -49,7 +50,7 @@ pub enum Action {
 
 impl Action {
     /// Splits a command into one action per key, in the command's order.
-    pub fn of_command(command: &Command) -> Vec<(Bytes, Action)> {
+    pub(crate) fn per_key(command: &Command) -> Vec<(Bytes, Action)> {
         let set =
             |value: &Bytes| Action::Set { value: value.clone(), condition: Condition::Always };
         match command {

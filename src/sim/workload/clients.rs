@@ -5,8 +5,10 @@ use std::collections::VecDeque;
 use super::pipelines::{CurrentPipeline, Pipelines};
 use super::stateful::ClientState;
 use super::{ClientProfile, ClientRequest, Counts, HistoryEntry, TypedProfile, plain};
-use crate::gateway::{Answer, Answered, ClientId, Request, Slot};
-use crate::kv::command::{Proposal, ScriptDigest};
+use crate::gateway::request::Request;
+use crate::gateway::{Answer, Answered, ClientId, Slot};
+use crate::kv::command::ScriptDigest;
+use crate::kv::request::Proposal;
 use crate::sim::base::{
     CheckResult, HOSTS_MAX, HostId, HostSet, Micros, PerTenThousand, Random, Violation, ensure,
     stream,
@@ -30,7 +32,7 @@ const IGNORES_VERSION: PerTenThousand = 200;
 
 /// All clients of a run.
 #[derive(Debug)]
-pub struct Clients {
+pub(crate) struct Clients {
     random: Random,
     clients: Vec<Client>,
     connections: u64,
@@ -88,7 +90,7 @@ struct InFlight {
 
 /// What a client does next.
 #[derive(Debug)]
-pub enum ClientAction {
+pub(crate) enum ClientAction {
     /// Nothing.
     Wait,
     /// Closes its connection to this incarnation of this host.
@@ -208,7 +210,7 @@ impl Clients {
             let request = match random.chance(self.typed.share).then_some(&self.typed) {
                 Some(typed) if has_version => client.state.draw(random, op_id, Some(typed)),
                 Some(typed) if !self.limited && random.chance(IGNORES_VERSION) => {
-                    ClientRequest::proposing(Proposal::Single(typed.write_with_id(random, op_id)))
+                    ClientRequest::Write(Proposal::Single(typed.write_with_id(random, op_id)))
                 }
                 _ if random.chance(beyond_plain) => client.state.draw(random, op_id, None),
                 _ => plain::draw(random, profile, reads, op_id),

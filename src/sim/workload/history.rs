@@ -2,13 +2,10 @@
 
 use std::fmt;
 
-use crate::gateway::Request;
-use crate::kv::command::{
-    Action, Bytes, Call, Command, Database, Operation, Outcome, Proposal, Query, ScriptAction,
-    ScriptDigest, ScriptSource, Shape, Statement, Write,
-};
-use crate::kv::encoding;
-use crate::raft::types::{self, Index};
+use crate::gateway::request::Request;
+use crate::kv::command::{Bytes, Call, Outcome, ScriptAction, ScriptDigest, ScriptSource, Shape};
+use crate::kv::request::{Action, Command, Proposal, Query, Statement};
+use crate::raft::types::Index;
 
 /// A call's limit on the length of a string is this plus its operation id. No run comes near it.
 pub(super) const CALL_ID_BASE: u64 = 1 << 20;
@@ -18,13 +15,13 @@ pub(crate) const WAIT_IDS: usize = 1 << 24;
 
 /// A request of a simulated client.
 #[derive(Clone)]
-pub enum ClientRequest {
+pub(crate) enum ClientRequest {
     /// A write.
-    Write(Write),
+    Write(Proposal),
     /// A linearizable read.
-    Read(Query),
+    Read(Statement),
     /// A read that may return stale data.
-    Stale(Query),
+    Stale(Statement),
     /// WAITINDEX: returns the applied index once it reaches `index`, or after a timeout.
     Wait {
         /// The index to wait for.
@@ -36,7 +33,7 @@ pub enum ClientRequest {
 
 /// One request and its outcome. Times are step numbers, so they are totally ordered.
 #[derive(Clone, Debug)]
-pub struct HistoryEntry {
+pub(crate) struct HistoryEntry {
     /// The client.
     pub client: u64,
     /// The connection on which the request was sent.
@@ -64,37 +61,20 @@ pub struct Counts {
     pub unknown: u64,
 }
 
-/// This enum cannot get new variants. So a proposal that no [`Write`] can express is kept as the
-/// message of a transaction's only step, and a reading statement as [`Query::carrying`] wraps it.
 impl ClientRequest {
-    pub(super) fn proposing(proposal: Proposal) -> ClientRequest {
-        ClientRequest::Write(proposal.into_write().unwrap_or_else(|proposal| {
-            let bytes = postcard::to_stdvec(&proposal).expect("writing to memory cannot fail");
-            let step = Operation::Query(Query::Echo { message: Some(bytes.into()) });
-            Write::Transaction { watches: Vec::new(), operations: vec![step] }
-        }))
-    }
-
     /// What the request proposes, if it is a write.
-    pub(crate) fn proposal(&self) -> Option<Proposal> {
-        let ClientRequest::Write(write) = self else { return None };
-        Some(wrapped_proposal(write).unwrap_or_else(|| write.clone().into()))
+    pub(crate) fn proposal(&self) -> Option<&Proposal> {
+        let ClientRequest::Write(proposal) = self else { return None };
+        Some(proposal)
     }
 
     /// Like a real server, this leaves out the text of an EVAL if the script is `known` there.
     pub(super) fn to_gateway(&self, known: &[ScriptDigest]) -> Request {
-        match self {
-            ClientRequest::Write(write) => {
-                Request::Write(types::Command(match wrapped_proposal(write) {
-                    Some(proposal) => encoding::encode_proposal(without_texts(proposal, known), 0),
-                    None => encoding::encode(write),
-                }))
-            }
-            ClientRequest::Read(query) => Request::Read(query.clone()),
-            ClientRequest::Stale(query) => Request::StaleRead(query.clone()),
-            ClientRequest::Wait { index, ticks } => {
-                Request::Wait { index: Index(*index), ticks: *ticks }
-            }
+        match self.clone() {
+            ClientRequest::Write(proposal) => Request::write(&without_texts(proposal, known), 0),
+            ClientRequest::Read(statement) => Request::read(statement),
+            ClientRequest::Stale(statement) => Request::stale_read(statement),
+            ClientRequest::Wait { index, ticks } => Request::wait(Index(index), ticks),
         }
     }
 }
@@ -117,59 +97,22 @@ pub(crate) fn is_not_executed(outcome: &Outcome) -> bool {
     }
 }
 
-fn wrapped_proposal(write: &Write) -> Option<Proposal> {
-    let Write::Transaction { operations, .. } = write else { return None };
-    let [Operation::Query(Query::Echo { message })] = &operations[..] else { return None };
-    postcard::from_bytes(message.as_ref()?).ok()
-}
-
 /// The request as a client would type it.
 impl fmt::Display for ClientRequest {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ClientRequest::Write(write) => match wrapped_proposal(write) {
-                Some(proposal) => proposal.fmt(out),
-                None => write.fmt(out),
-            },
-            ClientRequest::Read(query) => query.fmt(out),
-            ClientRequest::Stale(query) => write!(out, "STALE {query}"),
+            ClientRequest::Write(proposal) => proposal.fmt(out),
+            ClientRequest::Read(statement) => statement.fmt(out),
+            ClientRequest::Stale(statement) => write!(out, "STALE {statement}"),
             ClientRequest::Wait { index, .. } => write!(out, "WAITINDEX {index}"),
         }
     }
 }
 
-/// Shows what is wrapped as text.
 impl fmt::Debug for ClientRequest {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ClientRequest::Write(it) if wrapped_proposal(it).is_none() => {
-                write!(out, "Write({it:?})")
-            }
-            ClientRequest::Read(it) if it.carried().is_none() => write!(out, "Read({it:?})"),
-            ClientRequest::Stale(it) if it.carried().is_none() => write!(out, "Stale({it:?})"),
-            ClientRequest::Wait { index, ticks } => {
-                write!(out, "Wait {{ index: {index}, ticks: {ticks} }}")
-            }
-            _ => write!(out, "`{self}`"),
-        }
+        write!(out, "`{self}`")
     }
-}
-
-/// The query with which a server sends this statement to its gateway.
-pub(crate) fn query_of(statement: Statement) -> Query {
-    match statement {
-        Statement { database: Database::FIRST, action: Action::Query(query) } => query,
-        statement => Query::carrying(&statement),
-    }
-}
-
-/// The inverse of [`query_of`].
-pub(crate) fn statement_of(query: &Query) -> Statement {
-    query.carried().unwrap_or_else(|| in_first(Action::Query(query.clone())))
-}
-
-pub(super) fn in_first(action: Action) -> Statement {
-    Statement { database: Database::FIRST, action }
 }
 
 /// The call with the words of `line`, which embeds `op_id`.

@@ -22,10 +22,11 @@ mod stateful;
 mod typed;
 mod users;
 
-pub use clients::{ClientAction, Clients};
-pub use history::{ClientRequest, Counts, HistoryEntry};
+pub(super) use clients::{ClientAction, Clients};
+pub use history::Counts;
 pub(super) use history::{
-    WAIT_IDS, call_with_id, is_not_executed, op_id_of, op_id_of_command, query_of, statement_of,
+    ClientRequest, HistoryEntry, WAIT_IDS, call_with_id, is_not_executed, op_id_of,
+    op_id_of_command,
 };
 pub(super) use pipelines::Pipelines;
 pub use profile::ClientProfile;

@@ -1,7 +1,8 @@
 //! Plain requests: single commands without expiry, which the linearizability checker can model.
 
 use super::{ClientProfile, ClientRequest};
-use crate::kv::command::{Bytes, Command, Condition, Query, Write};
+use crate::kv::command::{Bytes, Condition};
+use crate::kv::request::{Action, Command, Proposal, Query, Statement};
 use crate::sim::base::{PerTenThousand, Random};
 
 /// The clients move to a fresh set of keys after this many requests. Each unknown outcome doubles
@@ -19,18 +20,19 @@ pub(super) fn draw(
     let key_of = |number: u64| Bytes::from(format!("k{number}.{epoch}").into_bytes());
     let key = key_of(random.below(profile.keys));
     if random.chance(reads) {
-        return ClientRequest::Read(match random.below(10) {
+        let query = match random.below(10) {
             0 => Query::Exists { keys: vec![key] },
             1 => Query::Length { key },
             _ => Query::Get { key },
-        });
+        };
+        return ClientRequest::Read(Statement::in_first(Action::Query(query)));
     }
     let mut value = format!("{op_id}.").into_bytes();
     if random.chance(1_000) {
         value.resize(profile.value_bytes_max.max(value.len()), b'x');
     }
     let value = Bytes::from(value);
-    ClientRequest::Write(Write::Command(match random.below(12) {
+    let command = match random.below(12) {
         0..5 => Command::set(key, value, Condition::Always),
         5 => Command::set(key, value, Condition::IfAbsent),
         6 | 7 => Command::Append {
@@ -54,5 +56,6 @@ pub(super) fn draw(
             let other = key_of(random.below(profile.keys));
             Command::SetMany { pairs: vec![(key, value.clone()), (other, value)], if_absent: false }
         }
-    }))
+    };
+    ClientRequest::Write(Proposal::Single(Statement::in_first(Action::Command(command))))
 }

@@ -6,13 +6,14 @@
 //! Some take several requests. A client sends the result of WATCH along with EXEC, and retries a
 //! ONCE sequence number, possibly on another server, until it learns the outcome.
 
-use super::history::{in_first, is_not_executed, query_of, statement_of};
+use super::history::is_not_executed;
 use super::{ClientRequest, TypedProfile};
 use crate::gateway::Answer;
 use crate::kv::command::{
-    Action, Bytes, Command, Condition, Database, Deadline, DeadlineFormat, ExpireCondition, Expiry,
-    Outcome, Proposal, Query, SetReply, Statement, Watch,
+    Bytes, Condition, Database, Deadline, DeadlineFormat, ExpireCondition, Expiry, Outcome,
+    RangeLimit, SetReply, Watch,
 };
+use crate::kv::request::{Action, Command, Proposal, Query, Statement};
 use crate::sim::base::Random;
 
 /// If set, the statements of a request are typed ones.
@@ -74,33 +75,33 @@ impl ClientState {
         if matches!(self.watch, WatchState::Active(_)) && random.chance(3_000) {
             let seen = std::mem::replace(&mut self.watch, WatchState::Idle);
             let WatchState::Active(watches) = seen else { unreachable!("matched above") };
-            return ClientRequest::proposing(self.transaction(random, op_id, watches, typed));
+            return ClientRequest::Write(self.transaction(random, op_id, watches, typed));
         }
         match random.below(20) {
-            0..5 => ClientRequest::Read(query_of(self.read(random, typed))),
-            5..7 => ClientRequest::Stale(query_of(self.read(random, typed))),
+            0..5 => ClientRequest::Read(self.read(random, typed)),
+            5..7 => ClientRequest::Stale(self.read(random, typed)),
             7 => ClientRequest::Wait {
                 index: self.index + random.below(20),
                 ticks: random.between(1, 20),
             },
-            8..12 => ClientRequest::proposing(Proposal::Single(match typed {
+            8..12 => ClientRequest::Write(Proposal::Single(match typed {
                 Some(typed) => typed.write_with_id(random, op_id),
-                None => in_first(Action::Command(self.command_with_id(random, op_id))),
+                None => Statement::in_first(Action::Command(self.command_with_id(random, op_id))),
             })),
-            12..14 => ClientRequest::proposing(self.transaction(random, op_id, Vec::new(), typed)),
+            12..14 => ClientRequest::Write(self.transaction(random, op_id, Vec::new(), typed)),
             14..17 if matches!(self.watch, WatchState::Idle) => {
                 self.watch = WatchState::Pending(op_id);
                 ClientRequest::Read(match typed {
-                    Some(typed) => query_of(typed.watch(random)),
-                    None => Query::Watch {
+                    Some(typed) => typed.watch(random),
+                    None => Statement::in_first(Action::Query(Query::Watch {
                         keys: (0..=random.position(2)).map(|_| string_key(random)).collect(),
-                    },
+                    })),
                 })
             }
             17..20 if self.once.in_flight.is_none() => {
-                ClientRequest::proposing(self.once(random, op_id, typed))
+                ClientRequest::Write(self.once(random, op_id, typed))
             }
-            _ => ClientRequest::Read(query_of(self.read(random, typed))),
+            _ => ClientRequest::Read(self.read(random, typed)),
         }
     }
 
@@ -118,8 +119,8 @@ impl ClientState {
         if matches!(self.watch, WatchState::Pending(in_flight) if in_flight == op_id) {
             self.watch = WatchState::Idle;
         }
-        let (ClientRequest::Read(query), Some(outcome)) = (request, outcome) else { return };
-        let Statement { database, action: Action::Query(query) } = statement_of(query) else {
+        let (ClientRequest::Read(read), Some(outcome)) = (request, outcome) else { return };
+        let Statement { database, action: Action::Query(query) } = read.clone() else {
             return;
         };
         match (query, outcome) {
@@ -153,14 +154,14 @@ impl ClientState {
     fn read(&self, random: &mut Random, typed: Typed) -> Statement {
         match typed {
             Some(typed) => typed.read(random),
-            None => in_first(Action::Query(self.query(random))),
+            None => Statement::in_first(Action::Query(self.query(random))),
         }
     }
 
     fn write(&self, random: &mut Random, op_id: usize, typed: Typed) -> Statement {
         match typed {
             Some(typed) => typed.write(random, op_id),
-            None => in_first(Action::Command(self.command(random, op_id))),
+            None => Statement::in_first(Action::Command(self.command(random, op_id))),
         }
     }
 
@@ -176,7 +177,11 @@ impl ClientState {
                 let keys = (0..KEYS).map(key_number).collect();
                 if random.chance(5_000) { Query::GetMany { keys } } else { Query::GetEach { keys } }
             }
-            _ => Query::Range { from: Bytes::from("t"), to: Some(Bytes::from("u")), pairs_max: 4 },
+            _ => Query::Range {
+                from: Bytes::from("t"),
+                to: Some(Bytes::from("u")),
+                limit: RangeLimit::First(4),
+            },
         }
     }
 
@@ -261,10 +266,10 @@ impl ClientState {
         typed: Typed,
     ) -> Proposal {
         let marker = Query::Exists { keys: vec![Bytes::from(format!("{op_id}."))] };
-        let mut statements = vec![in_first(Action::Query(marker))];
+        let mut statements = vec![Statement::in_first(Action::Query(marker))];
         for _ in 0..=random.below(4) {
             statements.push(match random.below(8) {
-                0 => in_first(Action::Query(Query::Count)),
+                0 => Statement::in_first(Action::Query(Query::Count)),
                 1 | 2 => self.read(random, typed),
                 _ => self.write(random, op_id, typed),
             });
@@ -292,7 +297,8 @@ impl ClientState {
     /// ONCE with the command first sent under `sequence`, or a dummy if there was none.
     fn resend(&mut self, sequence: u64, op_id: usize) -> Proposal {
         let at = usize::try_from(sequence - 1).expect("it indexes a Vec");
-        let dummy = || in_first(Action::Command(Command::Delete { keys: vec![key_number(0)] }));
+        let dummy =
+            || Statement::in_first(Action::Command(Command::Delete { keys: vec![key_number(0)] }));
         let statement = self.once.commands.get(at).cloned().unwrap_or_else(dummy);
         // The next number would execute without being recorded in `commands`, so skip it.
         let sequence = if at == self.once.commands.len() { sequence + 1 } else { sequence };

@@ -6,11 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use byteview::ByteView;
-
-use crate::kv::command::{Bytes, Command, Condition};
+use crate::gateway::request::Request;
+use crate::kv::StateMachine;
+use crate::kv::command::{Bytes, Condition};
+use crate::kv::request::{Action, Command, Proposal, Statement};
 use crate::kv::users::{Commands, KeyPattern, PasswordHash, Rule, User, UserChange};
-use crate::kv::{StateMachine, encoding};
 use crate::sim::base::{PerTenThousand, Random, stream};
 
 /// `default` keeps its rights, because all other clients use them.
@@ -89,7 +89,7 @@ impl UserRequests {
     }
 
     /// The command, if any, that a server with this state receives in this tick.
-    pub(crate) fn next(&mut self, state: &StateMachine, has_version: bool) -> Option<ByteView> {
+    pub(crate) fn next(&mut self, state: &StateMachine, has_version: bool) -> Option<Request> {
         if !self.random.chance(self.rate) || !(has_version || self.random.chance(IGNORES_VERSION)) {
             return None;
         }
@@ -100,13 +100,14 @@ impl UserRequests {
         let claim = Claim::encode(name, state.applied_index());
         Some(match self.random.below(4) {
             0 | 1 if rights.may_set(&key) => {
-                encoding::encode_as(&Command::set(key, claim, Condition::Always).into(), revision)
+                let set = Action::Command(Command::set(key, claim, Condition::Always));
+                Request::write(&Proposal::Single(Statement::in_first(set)), revision)
             }
             2 if rights.may_change_users() => {
                 let change = self.set_user(key, [Rule::ResetChannels, Rule::Channels(claim)]);
-                encoding::encode_user_change(&change, revision)
+                Request::user_change(&change, revision)
             }
-            _ => encoding::encode_user_change(&self.change_as_default(key), 0),
+            _ => Request::user_change(&self.change_as_default(key), 0),
         })
     }
 

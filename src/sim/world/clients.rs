@@ -2,7 +2,8 @@
 
 use super::queue::Event;
 use super::{World, describe};
-use crate::gateway::{ClientId, Request, Slot};
+use crate::gateway::request::Request;
+use crate::gateway::{ClientId, Slot};
 use crate::kv::cluster::ClusterVersion;
 use crate::sim::base::{
     CheckResult, HOSTS_MAX, HostId, HostSet, Micros, PerTenThousand, Violation, id_of,
@@ -42,7 +43,7 @@ impl World {
                 add_to_batch(&mut batch, connection, requests);
                 self.add_other_clients(client, host, &mut batch)?;
                 self.advance_clock(host);
-                self.server(host).submit_pipelined(batch);
+                self.server(host).submit_requests(batch);
                 self.finish_step(host)
             }
         }

@@ -2,10 +2,11 @@
 
 use byteview::ByteView;
 
+use crate::gateway::Slot;
 use crate::gateway::message::GatewayMessage;
-use crate::gateway::{Request, Slot};
+use crate::gateway::request::{Request, RequestKind};
 use crate::kv::command::RequestId;
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::raft::durability::Write;
 use crate::raft::message::Message;
 use crate::raft::types::HardState;
@@ -25,16 +26,16 @@ pub(super) fn write(write: &Write) -> String {
 }
 
 pub(super) fn requests(requests: &[(Slot, Request)]) -> String {
-    let text = |(_, request): &(Slot, Request)| match request {
-        Request::Write(command) => {
+    let text = |(_, request): &(Slot, Request)| match &request.kind {
+        RequestKind::Write(command) => {
             // A command can be decoded only once it has a request id, so give it a dummy.
             let mut tagged = ByteView::new(&command.0);
             encoding::tag(&mut tagged, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
             encoding::describe(&tagged).expect("the workload encoded it")
         }
-        Request::Read(query) => query.to_string(),
-        Request::StaleRead(query) => format!("STALE {query}"),
-        Request::Wait { index, ticks } => format!("WAITINDEX {index} ticks={ticks}"),
+        RequestKind::Read(query) => query.to_string(),
+        RequestKind::StaleRead(query) => format!("STALE {query}"),
+        RequestKind::Wait { index, ticks } => format!("WAITINDEX {index} ticks={ticks}"),
     };
     requests.iter().map(text).collect::<Vec<String>>().join(" · ")
 }

@@ -2,9 +2,11 @@
 
 use super::queue::Event;
 use super::{World, describe};
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::raft::types::{Entry, Index, Payload};
-use crate::server::{ApplyLimits, Finished, Task, execute_with_events};
+use crate::server::apply::run_tasks;
+use crate::server::task::Task;
+use crate::server::{ApplyLimits, Finished};
 use crate::sim::base::{CheckResult, HostId, TICK, id_of};
 use crate::sim::check::{check_forwarded, check_well_formed, forwarded_requests};
 
@@ -72,8 +74,8 @@ impl World {
         let applied_before = process.state.applied_index();
         let clock = process.server.read_clock();
         let (state, handoff) = (&mut process.state, &mut process.handoff);
-        let (executed, events) =
-            execute_with_events(state, &mut tasks.into(), clock, whole_batch(), handoff);
+        let (executed, events) = run_tasks(state, &mut tasks.into(), clock, whole_batch(), handoff);
+        let executed = crate::server::Executed::from(executed);
         if !process.waiters.is_empty() {
             process.waiters.observe(&process.state, &events, executed.restored_at.is_some());
         }

@@ -13,7 +13,7 @@ use super::World;
 use super::host::Process;
 use super::queue::Event;
 use crate::kv::cluster::{ClusterVersion, Control};
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::raft::message::Message;
 use crate::raft::types::{Entry, Payload};
 use crate::server::Messages;

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 
 use super::*;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Action, Outcome, Proposal, Shape, Statement};
+use crate::kv::command::{Outcome, Shape};
+use crate::kv::request::{Action, Proposal, Statement};
 use crate::sim::check::Ending;
+use crate::sim::check::is_plain;
 use crate::sim::nemesis::Kinds;
 use crate::sim::workload::{Emphasis, TypedProfile};
 
@@ -87,7 +89,7 @@ fn the_default_seeds_use_every_type_in_every_way() {
         for entry in &world.clients.history {
             let Some(outcome) = &entry.outcome else { continue };
             collect_words(outcome, &mut seen);
-            let typed = entry.asked.proposal().and_then(|it| it.into_write().err());
+            let typed = entry.asked.proposal().filter(|it| !is_plain(it));
             let situation = match (typed, outcome) {
                 (Some(Proposal::Transaction { .. }), Outcome::Aborted) => "abort",
                 (Some(Proposal::Once { .. }), Outcome::List(_)) => "once",

@@ -3,18 +3,18 @@
 //! They need an idle cluster, or a client that only reads, so they start from the recovered one.
 
 use super::World;
-use crate::gateway::{Answer, ClientId, Request, Slot};
+use crate::gateway::request::Request;
+use crate::gateway::{Answer, ClientId, Slot};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{
-    Action, Bytes, Command, Condition, Database, Deadline, DeadlineFormat, ExpireCondition, Expiry,
-    Outcome, Proposal, Query, SetReply, Statement,
+    Bytes, Condition, Database, Deadline, DeadlineFormat, ExpireCondition, Expiry, Outcome,
+    SetReply,
 };
-use crate::kv::encoding;
+use crate::kv::request::{Action, Command, Proposal, Query, Statement};
 use crate::limits::OVERDUE_MS;
-use crate::raft::types;
 use crate::sim::base::{CheckResult, HostId, Micros, Random, Violation, ensure, id_of, stream};
 use crate::sim::nemesis::CrashKind;
-use crate::sim::workload::{Emphasis, call_with_id, query_of};
+use crate::sim::workload::{Emphasis, call_with_id};
 
 /// The connection of the trials' own client, whose requests are not part of the history.
 pub(super) const TRIAL_CLIENT: ClientId = ClientId(u64::MAX);
@@ -63,7 +63,7 @@ impl World {
         let pause = if reader == leader { 0 } else { 60_000 };
         let resumes_at = self.host(reader).frozen_until.max(self.now + pause);
         self.host_mut(reader).frozen_until = resumes_at;
-        let take = Request::Write(types::Command(encoding::encode_proposal(lock.take, 0)));
+        let take = Request::write(&lock.take, 0);
         if self.call(leader, take)?.is_none() {
             return Ok(());
         }
@@ -71,7 +71,7 @@ impl World {
         self.run_until(resumes_at)?;
 
         let left_ms_max = ends_by.saturating_sub(self.now) / 1000 + ROUNDING_MS;
-        let left = self.call(reader, Request::Read(lock.time_left))?;
+        let left = self.call(reader, Request::read(lock.time_left))?;
         let overstates = matches!(left, Some(Outcome::Integer(ms)) if ms > left_ms_max as i64);
         // An election may lose the time that the last entry took to arrive.
         ensure(!overstates || self.view().highest_term() != term, "PTTL never overstates", || {
@@ -82,7 +82,7 @@ impl World {
         self.hosts.iter_mut().for_each(|host| host.disk.hangs_until = overdue_at + 100_000);
         self.run_until(overdue_at)?;
         let is_read =
-            matches!(self.call(reader, Request::Read(lock.holder))?, Some(Outcome::Value(_)));
+            matches!(self.call(reader, Request::read(lock.holder))?, Some(Outcome::Value(_)));
         ensure(
             !is_read || self.view().highest_term() != term,
             "No read returns an overdue key",
@@ -94,7 +94,8 @@ impl World {
     fn call(&mut self, host: HostId, request: Request) -> Result<Option<Outcome>, Violation> {
         let (slot, gives_up_at) = (Slot(self.stats.steps), self.now + self.plan.clients.timeout());
         self.advance_clock(host);
-        self.server(host).submit([(TRIAL_CLIENT, slot, request)]);
+        self.server(host).end_pipeline(TRIAL_CLIENT);
+        self.server(host).submit_requests([(TRIAL_CLIENT, slot, request)]);
         self.finish_step(host)?;
         while self.now < gives_up_at {
             match self.trial_reply.take_if(|reply| reply.slot == slot).map(|reply| reply.answer) {
@@ -110,8 +111,8 @@ impl World {
 /// The requests for a lock: a string, or at cluster version 6 a hash in another database.
 struct Lock {
     take: Proposal,
-    time_left: Query,
-    holder: Query,
+    time_left: Statement,
+    holder: Statement,
 }
 
 impl Lock {
@@ -132,7 +133,7 @@ impl Lock {
             let set = Command::Set { key, value, condition, expiry: Expiry::Set(deadline), answer };
             (Proposal::Single(statement(Action::Command(set))), get)
         };
-        let [time_left, holder] = [Action::Query(ttl), holder].map(statement).map(query_of);
+        let [time_left, holder] = [Action::Query(ttl), holder].map(statement);
         Lock { take, time_left, holder }
     }
 }

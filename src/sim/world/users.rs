@@ -1,8 +1,7 @@
 //! Carries the requests of users to the servers.
 
 use super::{World, describe};
-use crate::gateway::{ClientId, Request, Slot};
-use crate::raft::types::Command;
+use crate::gateway::{ClientId, Slot};
 use crate::sim::base::{HostId, id_of};
 
 /// The connection of those requests. They are checked in the log, and are not part of the history.
@@ -16,10 +15,11 @@ impl World {
         }
         let process = self.hosts[usize::from(host)].running();
         let has_version = process.server.check_users_supported().is_ok();
-        let Some(command) = self.user_requests.next(&process.state, has_version) else { return };
-        let request = [(Slot(self.stats.steps), Request::Write(Command(command)))];
+        let Some(request) = self.user_requests.next(&process.state, has_version) else { return };
+        let request = [(Slot(self.stats.steps), request)];
         self.trace(|| format!("a user sends to {}: {}", id_of(host), describe::requests(&request)));
         self.record_requests(None, host, &request);
-        self.server(host).submit(request.map(|(slot, request)| (USERS_CLIENT, slot, request)));
+        self.server(host).end_pipeline(USERS_CLIENT);
+        self.server(host).submit_requests(request.map(|(slot, it)| (USERS_CLIENT, slot, it)));
     }
 }

@@ -132,7 +132,7 @@ impl World {
     }
 
     fn take_tasks(&mut self, host: HostId, reported: bool) -> Result<bool, Violation> {
-        let tasks = self.server(host).take_tasks(APPLY_BYTES_MAX);
+        let tasks = self.server(host).take_apply_tasks(APPLY_BYTES_MAX);
         if tasks.is_empty() {
             // The reported work may have been confirmed reads, which the take passed to the
             // gateway. Then it must not be reported again.

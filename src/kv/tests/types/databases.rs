@@ -150,8 +150,7 @@ fn a_read_of_an_overdue_key_is_marked_in_its_database_only() {
         (0, call("HGET h f"), false),
     ] {
         let statement = statement(number, action);
-        let query = Query::carrying(&statement);
-        let outcome = client.server.machine.query_at(query, clock, REPLY_BYTES_MAX);
+        let outcome = client.server.machine.read(statement.clone().into(), clock, REPLY_BYTES_MAX);
         assert_eq!(
             matches!(outcome, crate::kv::reply::ReadResult::TooOld(_)),
             is_marked,

@@ -3,8 +3,8 @@
 use byteview::ByteView;
 
 use super::Client;
-use crate::kv::command::encoding::growth::Growth;
 use crate::kv::command::*;
+use crate::kv::request::{self, Cost};
 use crate::kv::tests::bytes;
 use crate::limits::{ARGUMENTS_CEILING, ENTRY_CREATED_BYTES_MAX};
 
@@ -53,17 +53,18 @@ fn an_entry_tells_whether_it_is_short_and_whether_it_needs_space() {
         for (number, proposal) in proposals(line).into_iter().enumerate() {
             let entry = tagged(proposal.clone(), 300 * (line.len() as u64 % 2));
             assert_eq!(encoding::check(&entry), Ok(REQUEST));
-            assert_eq!(encoding::decode_proposal(&entry), Ok((REQUEST, 4, proposal)));
-            assert_eq!(encoding::is_short(&entry), is_short && number == 0, "{line}");
+            assert_eq!(encoding::decode_proposal(&entry), Ok((REQUEST, 4, proposal.clone())));
+            let proposal = request::Proposal::from(proposal);
+            assert_eq!(proposal.is_short(), is_short && number == 0, "{line}");
             assert_eq!(encoding::needs_space(&entry), needs_space, "{line}");
-            assert_eq!(Growth::of(&entry) != Growth::NONE, needs_space, "{line}");
+            assert_eq!(Cost::of(&proposal).needs_space(), needs_space, "{line}");
             for length in 0..entry.len().min(100) {
                 assert!(encoding::check(&entry[..length]).is_err());
                 assert!(encoding::decode_proposal(&entry.slice(..length)).is_err());
             }
         }
     }
-    let is_short = |line| Query::carrying(&Client::new().statement(line)).is_short();
+    let is_short = |line| request::Statement::from(Client::new().statement(line)).is_short();
     assert_eq!(["9 GET k", "HGET k f", "ZSCORE k m"].map(is_short), [true; 3]);
     assert_eq!(["9 KEYS *", "HGETALL k", "SRANDMEMBER k 9"].map(is_short), [false; 3]);
 }
@@ -84,7 +85,7 @@ fn a_short_write_that_can_create_much_counts_with_that() {
     ];
     for (line, store_bytes, expected) in cases {
         for proposal in proposals(line) {
-            let bytes = Growth::of(&tagged(proposal, 0)).bytes_in(store_bytes);
+            let bytes = Cost::of(&proposal.into()).growth.bytes_in(store_bytes);
             assert!((expected..expected + 2000).contains(&bytes), "{line}: {bytes}");
         }
     }

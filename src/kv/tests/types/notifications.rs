@@ -15,13 +15,13 @@ fn setting(letters: &str) -> Notifications {
 impl Client {
     fn notifying(letters: &str) -> Client {
         let mut client = Client::new();
-        assert_eq!(client.propose(setting(letters).proposal()), Outcome::Done);
+        assert_eq!(client.propose(setting(letters).proposal().into()), Outcome::Done);
         client
     }
 
     /// Runs a command line, and takes the messages since the last as `channel message`.
     fn messages(&mut self, line: &str) -> Vec<String> {
-        let action = parsed(line).expect(line).action;
+        let action = parsed(line).expect(line).action.into();
         self.propose(Proposal::Single(Statement { database: self.database, action }));
         self.take_messages()
     }
@@ -139,6 +139,6 @@ fn the_setting_is_replicated_state_from_version_6() {
     on.check_events("SET k v => set:k");
 
     let mut old = Client { server: Server::default(), ..off };
-    assert!(render(&old.propose(setting("EA").proposal())).contains("version 6"));
+    assert!(render(&old.propose(setting("EA").proposal().into())).contains("version 6"));
     old.check_events("SET k v =>");
 }

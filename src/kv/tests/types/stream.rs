@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::{Client, check, unescape};
 use crate::kv::cluster::Control;
 use crate::kv::command::*;
+use crate::kv::request::Cost;
 use crate::kv::snapshot::StreamPart;
 use crate::kv::snapshot::record::Record;
 use crate::kv::tests::snapshot::{encoded, items, records, restore_crafted, round_trip};
@@ -139,10 +140,8 @@ fn a_backlog_can_be_worked_off_in_a_full_store() {
     ] {
         for line in lines.split(", ") {
             let action = client.action(&line.split(' ').map(unescape).collect::<Vec<_>>());
-            assert_eq!(action.needs_space(), needs_space, "{line}");
-            let single = Proposal::Single(Statement { database: Database::FIRST, action });
-            let growth = encoding::growth::Growth::of(&encoding::encode_proposal(single, 0));
-            assert_eq!(growth != encoding::growth::Growth::NONE, needs_space, "{line}");
+            let cost = Cost::of_statement(&Statement { database: Database::FIRST, action }.into());
+            assert_eq!(cost.needs_space(), needs_space, "{line}");
         }
     }
 }

@@ -3,8 +3,9 @@
 use std::ops::Range;
 
 use super::{Demand, Pop};
-use crate::kv::command::{AclCategory, Action, Bytes, Call};
+use crate::kv::command::{AclCategory, Bytes, Call};
 use crate::kv::reply::Reply;
+use crate::kv::request::Action;
 use crate::kv::types::stream::StreamRead;
 use crate::kv::types::support::Arguments;
 

@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 use super::arguments::{self, ArgumentQueue};
 use super::{Activity, SlowEntry};
-use crate::kv::command::{Action, Bytes, Query};
+use crate::kv::command::Bytes;
+use crate::kv::request::{Action, Query};
 use crate::protocol::commands::CommandId;
 use crate::protocol::session::Step;
 use crate::protocol::types::request::ClientRequest;

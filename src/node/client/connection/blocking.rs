@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use super::{Action, Blocked, Connection, Phase};
 use crate::gateway::{Answer, Slot};
-use crate::kv::command::{self, Database, Outcome, Proposal, Shape, Statement};
+use crate::kv::command::{Database, Outcome, Shape};
+use crate::kv::request::{self, Proposal, Statement};
 use crate::kv::types::BlockingCall;
 use crate::node::client::reply_queue::{Place, Response};
 use crate::protocol::types::request::ClientRequest;
@@ -112,7 +113,7 @@ impl Connection {
         };
         let authorized = match self.pipeline_refusal() {
             Some(refusal) => Err(refusal),
-            None => self.authorize(&command::Action::Call(call.call().clone())),
+            None => self.authorize(&request::Action::Call(call.call().clone())),
         };
         Some(match authorized {
             Ok(revision) => Action::Join(Box::new(WaitRequest { slot, database, call, revision })),
@@ -135,8 +136,8 @@ impl Connection {
 
     /// A wait can outlast any number of changes to its user. It has nothing in flight here, so it
     /// moves to the current revision if the user still has the rights for `action`.
-    fn authorize(&mut self, action: &command::Action) -> Result<u64, Reply> {
-        if matches!(action, command::Action::Query(_)) {
+    fn authorize(&mut self, action: &request::Action) -> Result<u64, Reply> {
+        if matches!(action, request::Action::Query(_)) {
             return Ok(0); // its outcome is never shown
         }
         if self.access.is_revoked {

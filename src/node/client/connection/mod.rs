@@ -63,7 +63,7 @@ const LINGER: Duration = Duration::from_secs(1);
 const LINGER_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// A request as [`Server::submit_pipelined`](crate::server::Server::submit_pipelined) takes it.
-pub type Submission = (ClientId, Slot, gateway::Request);
+pub type Submission = (ClientId, Slot, gateway::request::Request);
 
 /// What the driver must do next.
 #[derive(Debug, PartialEq, Eq)]

@@ -7,8 +7,10 @@ use super::blocking::blocking_call;
 use super::feed::Feed;
 use super::memory::Next;
 use super::{Action, Blocked, Connection, LoginRequest, Phase, Submission};
-use crate::gateway::{Request, Slot};
-use crate::kv::command::{Database, Proposal, Query};
+use crate::gateway::Slot;
+use crate::gateway::request::Request;
+use crate::kv::command::Database;
+use crate::kv::request::{Proposal, Query};
 use crate::limits::TICK_MS;
 use crate::node::client::activity::is_lookup;
 use crate::node::client::coalesce::Unsubmitted;
@@ -211,7 +213,7 @@ impl Connection {
             }
             ClientRequest::WaitIndex { index, wait_ms } => {
                 let (index, ticks) = (Index(index), wait_ms.div_ceil(TICK_MS));
-                self.submit(Unsubmitted::Other(Request::Wait { index, ticks }), place, turn);
+                self.submit(Unsubmitted::Other(Request::wait(index, ticks)), place, turn);
             }
             ClientRequest::Server(command) => {
                 if let ServerCommand::Feed { prefix, .. } = &command {

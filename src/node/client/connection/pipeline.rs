@@ -16,7 +16,8 @@ use std::time::{Duration, Instant};
 
 use super::{Action, Connection, Phase};
 use crate::gateway::{Answer, Slot};
-use crate::kv::command::{Database, Proposal, Watch};
+use crate::kv::command::{Database, Watch};
+use crate::kv::request::Proposal;
 use crate::limits::{REFUSED_PIPELINE_MS_MAX, REFUSED_PIPELINE_PAUSE_MS};
 use crate::protocol::session::Step;
 use crate::protocol::types::request::{ClientRequest, ServerCommand};

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use super::*;
 use crate::kv::StateMachine;
-use crate::kv::command::{Change, Query};
+use crate::kv::command::Change;
+use crate::kv::request::{self, Query, Statement};
 use crate::node::client::Scripts;
 use crate::node::shared::change_buffer::{Gone, Page};
 use crate::protocol::{self, Introspection};
@@ -157,7 +158,8 @@ fn a_long_query_does_not_wait_for_the_client_to_read() {
     driver.answer(0, 1);
     driver.answer(1, 2);
     let query = Query::Keys { pattern: Bytes::from("*") };
-    let outcome = StateMachine::default().query(&query, 0, 1000);
+    let read = Statement::in_first(request::Action::Query(query));
+    let outcome = StateMachine::default().read_as_is(&read, 0, 1000).into();
     driver.connection.complete(Slot(2), Answer::Done(outcome));
     assert!(driver.connection.needs_query_thread());
     assert!(!driver.connection.needs_query_thread(), "one thread is enough");

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 
 use crate::dashboard::{EntrySummary, ServerState};
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::raft::types::{Entry, EntryId, Index};
 use crate::server::Server;
 

@@ -19,7 +19,8 @@ use std::sync::LazyLock;
 
 use sha1_smol::Sha1;
 
-use crate::kv::command::{Command, Condition, SetReply};
+use crate::kv::command::{Condition, SetReply};
+use crate::kv::request::Command;
 use crate::protocol::types::{Arity, InvalidRequest, Reply, excerpt};
 
 use crate::kv::syntax::positive_expiry;

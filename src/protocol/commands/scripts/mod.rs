@@ -9,7 +9,8 @@ use super::arguments::{Arguments, is};
 use super::inspection::check_arity;
 use super::{Invocation, data, help};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Action, Arity, Bytes, ScriptAction, ScriptCall, digest_from_hex};
+use crate::kv::command::{Arity, Bytes, ScriptAction, ScriptCall, digest_from_hex};
+use crate::kv::request::Action;
 use crate::limits::SCRIPT_TEXT_BYTES_MAX;
 use crate::protocol::types::InvalidRequest;
 

@@ -5,10 +5,11 @@
 //! clients repeat every ONCE that they know was executed.
 
 use super::HistoryChecker;
+use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Outcome, Proposal, RequestId};
+use crate::kv::command::{Outcome, RequestId};
+use crate::kv::request::{Proposal, encoding};
 use crate::kv::snapshot::{self, Restore};
-use crate::kv::{StateMachine, encoding};
 use crate::limits::ONCE_IDLE_MS_MAX;
 use crate::raft::types::Payload;
 use crate::sim::base::{CheckResult, ensure};
@@ -25,7 +26,7 @@ impl HistoryChecker<'_> {
             return Ok(());
         }
         for (serial, write) in (1..).zip(executed) {
-            let mut command = encoding::encode_proposal(write.clone(), 0);
+            let mut command = encoding::encode(&write, 0);
             let request = RequestId { server: u32::MAX, incarnation: 1, serial };
             encoding::tag(&mut command, request, serial);
             let (index, now_ms) = (machine.applied_index() + 1, machine.clock_ms());
@@ -60,7 +61,7 @@ impl HistoryChecker<'_> {
 
 /// The request, if it is a ONCE whose reply shows that it was executed.
 fn executed_once(entry: &HistoryEntry) -> Option<Proposal> {
-    let write = entry.asked.proposal().filter(|it| matches!(it, Proposal::Once { .. }))?;
+    let write = entry.asked.proposal().filter(|it| matches!(it, Proposal::Once { .. }))?.clone();
     let outcome = entry.outcome.as_ref()?;
     let is_rejected = matches!(outcome, Outcome::OnceUnknownClient | Outcome::OnceGap { .. });
     (!is_rejected && !is_not_executed(outcome)).then_some(write)

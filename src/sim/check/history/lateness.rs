@@ -5,11 +5,12 @@
 
 use super::HistoryChecker;
 use super::replay::Replay;
-use crate::kv::command::{Action, DeadlineFormat, Outcome, Query, Statement};
+use crate::kv::command::{DeadlineFormat, Outcome};
+use crate::kv::request::{Action, Query, Statement};
 use crate::limits::OVERDUE_MS;
 use crate::sim::base::{CheckResult, ensure};
 use crate::sim::check::TrueTimeChecker;
-use crate::sim::workload::{ClientRequest, statement_of};
+use crate::sim::workload::ClientRequest;
 
 impl HistoryChecker<'_> {
     pub(super) fn check_lateness(&self, replay: &Replay, time: &TrueTimeChecker) -> CheckResult {
@@ -20,7 +21,7 @@ impl HistoryChecker<'_> {
                 continue;
             };
             let Some(floor_ms) = time.log_time_floor_ms(entry.call, ret) else { continue };
-            let Statement { database, action } = statement_of(query);
+            let Statement { database, action } = query.clone();
             let overdue = |key| ("No read returns an overdue key", key, -i128::from(OVERDUE_MS));
             let (property, key, left_ms_min) = match (&action, reply) {
                 (

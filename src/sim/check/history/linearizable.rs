@@ -1,7 +1,8 @@
 //! Translates the plain requests of a history for the linearizability checker.
 
 use super::HistoryChecker;
-use crate::kv::command::{Command, Query, Write};
+use crate::kv::command::Database;
+use crate::kv::request::{self, Command, Proposal, Query, Statement};
 use crate::sim::base::Violation;
 use crate::sim::linearizability::{self, Action, Operation, Verdict};
 use crate::sim::workload::{ClientRequest, HistoryEntry, is_stateful_key, op_id_of_command};
@@ -69,7 +70,10 @@ impl HistoryChecker<'_> {
         let mut operations = Vec::with_capacity(history.len());
         for entry in history.iter().filter(|entry| !entry.refused) {
             match &entry.asked {
-                ClientRequest::Write(Write::Command(command)) => {
+                ClientRequest::Write(Proposal::Single(Statement {
+                    database: Database::FIRST,
+                    action: request::Action::Command(command),
+                })) => {
                     let Some(interval) = self.interval(entry, command, timing) else { continue };
                     // The second key of a DEL only carries the operation id.
                     let command = match command {
@@ -77,15 +81,13 @@ impl HistoryChecker<'_> {
                         other => other,
                     };
                     let outcome = entry.outcome.as_ref();
-                    operations.extend(Operation::of_command(
-                        entry.client,
-                        command,
-                        interval,
-                        outcome,
-                    ));
+                    operations.extend(Operation::per_key(entry.client, command, interval, outcome));
                 }
-                ClientRequest::Read(query) => operations.extend(read(entry, query, timing)),
-                ClientRequest::Write(_) | ClientRequest::Stale(_) | ClientRequest::Wait { .. } => {}
+                ClientRequest::Read(Statement {
+                    database: Database::FIRST,
+                    action: request::Action::Query(query),
+                }) => operations.extend(read(entry, query, timing)),
+                _ => {}
             }
         }
         operations.retain(|operation| !is_stateful_key(&operation.key));

@@ -26,7 +26,7 @@ pub use model::ReferenceModel;
 pub(crate) use offender::Offender;
 
 use super::SafetyChecker;
-use crate::kv::encoding;
+use crate::kv::request::encoding::{self, EntryBody};
 use crate::raft::types::{Index, Payload};
 use crate::sim::base::{CheckResult, ensure};
 use crate::sim::workload::{HistoryEntry, op_id_of};
@@ -46,8 +46,10 @@ impl<'a> HistoryChecker<'a> {
         let mut executed = BTreeMap::new();
         for entry in log.committed() {
             let Payload::Command(bytes) = &entry.payload else { continue };
-            let Ok((request, _, write)) = encoding::decode_proposal(&bytes.0) else { continue };
-            let executed_here = log.executed_at(&request) == Some(entry.id.index.0);
+            let Ok(EntryBody::Proposal(header, write)) = encoding::decode(&bytes.0) else {
+                continue;
+            };
+            let executed_here = log.executed_at(&header.request) == Some(entry.id.index.0);
             if executed_here && let Some(op_id) = op_id_of(&write) {
                 executed.insert(op_id, entry.id.index);
             }
@@ -59,7 +61,7 @@ impl<'a> HistoryChecker<'a> {
     pub(crate) fn check_outcomes(&self) -> CheckResult {
         let mut last_index_by_connection: BTreeMap<u64, Index> = BTreeMap::new();
         for (op_id, entry) in self.history.iter().enumerate() {
-            if entry.asked.proposal().as_ref().and_then(op_id_of).is_none() {
+            if entry.asked.proposal().and_then(op_id_of).is_none() {
                 continue;
             }
             let index = self.executed.get(&op_id);

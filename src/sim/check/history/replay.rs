@@ -20,15 +20,16 @@ use byteview::ByteView;
 
 use super::states::check_state;
 use super::{HistoryChecker, ReferenceModel};
+use crate::kv::StateMachine;
 use crate::kv::cluster::Control;
-use crate::kv::command::{Action, Bytes, DeadlineFormat, Outcome, Proposal, Query};
-use crate::kv::{StateMachine, encoding};
+use crate::kv::command::{Bytes, DeadlineFormat, Outcome};
+use crate::kv::request::{Action, Proposal, Query, Statement, encoding};
 use crate::raft::types::{Index, Payload};
 use crate::sim::base::{CheckResult, HostId, Violation, ensure};
 use crate::sim::check::{
     OutcomeChecker, SafetyChecker, TrueTimeChecker, UsersChecker, WaitChecker,
 };
-use crate::sim::workload::{ClientRequest, HistoryEntry, WAIT_IDS, op_id_of, statement_of};
+use crate::sim::workload::{ClientRequest, HistoryEntry, WAIT_IDS, op_id_of};
 
 /// The results of executing the committed log on the model.
 pub(super) struct Replay {
@@ -83,7 +84,7 @@ impl HistoryChecker<'_> {
                 ClientRequest::Write(_) => {
                     match replay.find_entry(op_id, asked, outcome, (since, until)) {
                         Ok(index) => *own = index,
-                        Err(expected) => fail(property_of(asked.proposal().as_ref()), expected)?,
+                        Err(expected) => fail(property_of(asked.proposal()), expected)?,
                     }
                 }
                 ClientRequest::Read(query) => {
@@ -174,7 +175,7 @@ impl Replay {
         if !is_new || is_revoked || encoding::is_user_change(bytes) {
             return;
         }
-        let (_, _, write) = encoding::decode_proposal(bytes).expect("the servers decoded it");
+        let write = encoding::decode_untagged(bytes).expect("the servers decoded it");
         let outcome = self.model.execute_like(&write, seen.unwrap_or(&Outcome::Nothing));
         if let Some(seen) = seen.filter(|_| self.undelivered.is_ok()) {
             self.undelivered = ensure(*seen == outcome, property_of(Some(&write)), || {
@@ -208,7 +209,7 @@ impl Replay {
     ) -> Result<u64, String> {
         let attempts = match write.proposal() {
             Some(Proposal::Once { client, sequence, .. }) => {
-                self.once.get(&(client, sequence)).map(Vec::as_slice)
+                self.once.get(&(client.clone(), *sequence)).map(Vec::as_slice)
             }
             _ => self.writes.get(&op_id).map(std::slice::from_ref),
         };
@@ -225,9 +226,8 @@ impl Replay {
     }
 
     /// Whether a state machine that has applied `index` may return `reply`.
-    pub(super) fn allows(&self, query: &Query, index: u64, reply: &Outcome) -> bool {
-        let statement = statement_of(query);
-        let outcome = self.model.answer_like(&statement, index, reply);
+    pub(super) fn allows(&self, statement: &Statement, index: u64, reply: &Outcome) -> bool {
+        let outcome = self.model.answer_like(statement, index, reply);
         let counts_down = matches!(
             statement.action,
             Action::Query(Query::TimeToLive { format: DeadlineFormat::Milliseconds, .. })
@@ -242,8 +242,8 @@ impl Replay {
     }
 
     /// Describes the correct replies at both ends of the range.
-    fn expected_range(&self, query: &Query, since: u64, until: u64) -> String {
-        let at = |index| self.model.answer(query, index);
+    fn expected_range(&self, read: &Statement, since: u64, until: u64) -> String {
+        let at = |index| self.model.answer_like(read, index, &Outcome::Nothing);
         format!("the model returns {:?} at index {since} and {:?} at {until}", at(since), at(until))
     }
 }

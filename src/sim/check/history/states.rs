@@ -5,9 +5,10 @@
 
 use super::ReferenceModel;
 use crate::kv::StateMachine;
-use crate::kv::command::{Action, Bytes, Database, Outcome, Query, Statement};
+use crate::kv::command::{Bytes, Database, Outcome};
+use crate::kv::request::{Action, Query, Statement};
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
-use crate::sim::workload::{GROUPS, call_with_id, query_of};
+use crate::sim::workload::{GROUPS, call_with_id};
 
 pub(super) fn check_state(
     model: &ReferenceModel,
@@ -21,7 +22,7 @@ pub(super) fn check_state(
     for database in (0..).map_while(Database::new) {
         let mut compare = |action| {
             let statement = Statement { database, action };
-            let found = state.query(&query_of(statement.clone()), 0, usize::MAX);
+            let found = Outcome::from(state.read_as_is(&statement, 0, usize::MAX));
             let expected = model.answer_like(&statement, index, &found);
             let property = "Every server has the keys of its log";
             let detail = || {

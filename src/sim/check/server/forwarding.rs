@@ -8,7 +8,7 @@
 
 use crate::gateway::message::GatewayMessage;
 use crate::kv::command::RequestId;
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::raft::types::Term;
 use crate::server::Server;
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, ensure};

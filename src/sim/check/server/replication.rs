@@ -11,7 +11,7 @@
 //! A message that is queued for a peer counts as sent.
 
 use crate::gateway::message::GatewayMessage;
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::raft::event::Event;
 use crate::raft::message::{HeartbeatSeq, Message};
 use crate::raft::types::{Index, Payload, ServerId, Term};

@@ -21,10 +21,8 @@ use std::collections::VecDeque;
 
 use super::history::call_with_id;
 use super::stateful::string_key;
-use crate::kv::command::{
-    Action, Bytes, Command, Condition, Database, Deadline, DeadlineFormat, ExpireCondition, Query,
-    Statement,
-};
+use crate::kv::command::{Bytes, Condition, Database, Deadline, DeadlineFormat, ExpireCondition};
+use crate::kv::request::{Action, Command, Query, Statement};
 use crate::sim::base::{PerTenThousand, Random, stream};
 
 const RUNS_ABOUT_JOBS: PerTenThousand = 2_000;

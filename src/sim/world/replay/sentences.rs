@@ -2,7 +2,7 @@
 
 use crate::gateway::{Answer, Refusal};
 use crate::kv::command::{Outcome, Shape};
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::raft::types::ServerId;
 use crate::sim::base::{HostId, HostSet, hosts_in};
 use crate::sim::nemesis::{CrashKind, FaultKind, Outage};

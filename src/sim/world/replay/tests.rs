@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::dashboard::EntrySummary;
-use crate::kv::command::{Outcome, Query};
+use crate::kv::command::{Database, Outcome};
+use crate::kv::request::{Action, Query};
 use crate::raft::types::Index;
 use crate::sim::base::Trace;
 use crate::sim::nemesis::Kinds;
@@ -107,7 +108,9 @@ fn the_messages_that_arrive_are_those_of_the_trace() {
 fn a_recording_ends_with_the_read_that_is_not_linearizable() {
     let mut world = run(7, 2000..2000);
     let is_get = |asked: &_| match asked {
-        ClientRequest::Read(Query::Get { key }) => !is_stateful_key(key),
+        ClientRequest::Read(read) if let Action::Query(Query::Get { key }) = &read.action => {
+            read.database == Database::FIRST && !is_stateful_key(key)
+        }
         _ => false,
     };
     let history = &mut world.clients.history;

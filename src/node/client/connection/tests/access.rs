@@ -3,7 +3,7 @@
 mod restart;
 
 use super::*;
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 use crate::kv::users::{Commands, PasswordHash, Rule, UserChange, Users, UsersError};
 use crate::limits::{
     CONNECTION_FAILURES_MAX, UNAUTHENTICATED_REPLY_BYTES_MAX, UNAUTHENTICATED_REQUESTS_MAX,
@@ -95,8 +95,8 @@ impl Server {
 impl Driver {
     /// The revision of each write submitted, and `None` for each read.
     fn revisions(&self) -> Vec<Option<u64>> {
-        let revision = |(_, _, request): &Submission| match request {
-            gateway::Request::Write(command) => Some(encoding::revision(&command.0)),
+        let revision = |(_, _, request): &Submission| match &request.kind {
+            gateway::request::RequestKind::Write(command) => Some(encoding::revision(&command.0)),
             _ => None,
         };
         self.requests.iter().map(revision).collect()

@@ -3,7 +3,7 @@
 use super::*;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::RequestId;
-use crate::kv::encoding;
+use crate::kv::request::encoding;
 
 fn upgraded() -> Driver {
     let driver = driver();
@@ -24,12 +24,14 @@ impl Driver {
 
     /// The database of each statement of the last write.
     fn databases(&self) -> Vec<u8> {
-        let Some((_, _, gateway::Request::Write(command))) = self.requests.last() else {
+        let Some(gateway::request::RequestKind::Write(command)) =
+            self.requests.last().map(|it| &it.2.kind)
+        else {
             panic!("the last request is no write: {:?}", self.requests)
         };
         let mut command = byteview::ByteView::new(&command.0);
         encoding::tag(&mut command, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
-        let (_, _, proposal) = encoding::decode_proposal(&command).expect("a valid entry");
+        let proposal = encoding::decode_untagged(&command).expect("a valid entry");
         proposal.statements().iter().map(|it| it.database.number()).collect()
     }
 }

@@ -3,8 +3,8 @@
 use super::super::pipeline::{PAUSE, WITHHOLD_MAX};
 use super::*;
 use crate::gateway::Refusal;
-use crate::kv::command::{RequestId, Write};
-use crate::kv::encoding;
+use crate::kv::command::RequestId;
+use crate::kv::request::{Proposal, encoding};
 
 impl Driver {
     pub(super) fn refuse(&mut self, slot: u64) {
@@ -35,15 +35,18 @@ impl Driver {
 
     /// The indexes at which the last submitted transaction watches its keys.
     pub(super) fn watched_at(&self) -> Vec<u64> {
-        let Some((_, _, gateway::Request::Write(command))) = self.requests.last() else {
+        let Some(gateway::request::RequestKind::Write(command)) =
+            self.requests.last().map(|it| &it.2.kind)
+        else {
             panic!("the last request is no write: {:?}", self.requests)
         };
         let mut command = byteview::ByteView::new(&command.0);
         encoding::tag(&mut command, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
-        let Ok((_, _, Write::Transaction { watches, .. })) = encoding::decode(&command) else {
+        let Some(Proposal::Transaction { watches, .. }) = encoding::decode_untagged(&command)
+        else {
             panic!("the last write is no transaction")
         };
-        watches.iter().map(|watch| watch.seen_at).collect()
+        watches.iter().map(|(_, watch)| watch.seen_at).collect()
     }
 }
 

@@ -40,12 +40,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::timeline::{Due, Timeline};
-use crate::kv::command::{
-    Action, Bytes, Database, Outcome, Proposal, Query, RequestId, Statement, Watch, Write,
-};
+use crate::kv::command::{Bytes, Database, Outcome, RequestId, Watch};
+use crate::kv::request::{Action, Proposal, Statement};
 use crate::limits::ONCE_REPLIES_MAX;
 use crate::sim::check::outcomes::Messages;
-use crate::sim::workload::{is_not_executed, statement_of};
+use crate::sim::workload::is_not_executed;
 use choice::{error_like, is_error, item};
 use queries::View;
 
@@ -128,13 +127,8 @@ impl ReferenceModel {
         (incarnation, serial) >= *mark && self.executed.insert(request)
     }
 
-    /// Executes the last entry's write.
-    pub fn execute(&mut self, write: &Write) -> Outcome {
-        self.execute_like(&write.clone().into(), &Outcome::Nothing)
-    }
-
     /// Executes the last entry's proposal, if possible with the choices of the outcome `seen`.
-    pub(super) fn execute_like(&mut self, proposal: &Proposal, seen: &Outcome) -> Outcome {
+    pub(in crate::sim) fn execute_like(&mut self, proposal: &Proposal, seen: &Outcome) -> Outcome {
         if let Some(refusal) = self.refusal_for_lost_text(proposal, seen) {
             return refusal;
         }
@@ -158,13 +152,13 @@ impl ReferenceModel {
         }
     }
 
-    /// The result of `query` on the state at `index`.
-    pub fn answer(&self, query: &Query, index: u64) -> Outcome {
-        self.answer_like(&statement_of(query), index, &Outcome::Nothing)
-    }
-
     /// The result of a statement that only reads, if possible with the choices of `seen`.
-    pub(super) fn answer_like(&self, statement: &Statement, index: u64, seen: &Outcome) -> Outcome {
+    pub(in crate::sim) fn answer_like(
+        &self,
+        statement: &Statement,
+        index: u64,
+        seen: &Outcome,
+    ) -> Outcome {
         let view = self.view(statement.database, index);
         match &statement.action {
             Action::Query(query) => view.query(query),

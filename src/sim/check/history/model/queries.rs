@@ -2,8 +2,9 @@
 
 use super::super::timeline::Due;
 use super::{Record, ReferenceModel, Value, count, integer, value_of};
-use crate::kv::command::{Bytes, Database, DeadlineFormat, Outcome, Query};
+use crate::kv::command::{Bytes, Database, DeadlineFormat, Outcome};
 use crate::kv::glob;
+use crate::kv::request::Query;
 
 /// One database, as it was after the entry at `index`.
 #[derive(Clone, Copy)]
@@ -88,10 +89,11 @@ impl<'a> View<'a> {
                 let each = |key: &Bytes| self.query(&Query::Get { key: key.clone() });
                 Outcome::List(keys.iter().map(each).collect())
             }
-            Query::Range { from, to, pairs_max } => {
+            Query::Range { from, to, limit } => {
                 let range = self.all_keys().skip_while(|key| *key < from);
                 let range = range.take_while(|key| to.as_ref().is_none_or(|to| *key < to));
-                let pairs = range.filter_map(|key| Some((key, string(key)?))).take(*pairs_max);
+                let pairs =
+                    range.filter_map(|key| Some((key, string(key)?))).take(limit.returned_max());
                 let both =
                     |(key, record): (&Bytes, &Record)| [key.clone(), record.string().clone()];
                 Outcome::List(pairs.flat_map(both).map(Outcome::Value).collect())

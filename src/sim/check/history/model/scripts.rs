@@ -6,10 +6,8 @@ use super::super::timeline::Due;
 use super::calls::Typed;
 use super::choice::{error_like, item};
 use super::{ReferenceModel, Value, count, flag};
-use crate::kv::command::{
-    Action, Bytes, Outcome, Proposal, ScriptAction, ScriptCall, ScriptSource, Statement,
-    digest_to_hex,
-};
+use crate::kv::command::{Bytes, Outcome, ScriptAction, ScriptCall, ScriptSource, digest_to_hex};
+use crate::kv::request::{Action, Proposal, Statement};
 use crate::limits::REMOVED_SCRIPT_KEPT_MS;
 use crate::sim::workload::{Script, call_with_id};
 

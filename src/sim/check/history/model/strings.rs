@@ -1,7 +1,8 @@
 //! The model's commands on strings.
 
 use super::{ReferenceModel, Value, count, flag, value_of};
-use crate::kv::command::{Bytes, Command, Condition, Deadline, Expiry, Outcome, SetReply};
+use crate::kv::command::{Bytes, Condition, Deadline, Expiry, Outcome, SetReply};
+use crate::kv::request::Command;
 
 impl ReferenceModel {
     pub(super) fn command(&mut self, command: &Command) -> Outcome {

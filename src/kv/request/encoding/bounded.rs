@@ -4,26 +4,38 @@
 use postcard::de_flavors::{Flavor, Slice};
 use serde::de::DeserializeOwned;
 
-use super::inspect::Actions;
-use super::{DecodeError, body};
+use crate::kv::request::Statement;
 use crate::limits::ARGUMENTS_CEILING;
 
 /// No configuration lets a client send as many: a transaction may also watch keys.
 const STRINGS_MAX: usize = 2 * ARGUMENTS_CEILING;
 
-/// Decodes all that follows the header and the revision.
-pub(super) fn decode_body<T: DeserializeOwned>(command: &[u8]) -> Result<T, DecodeError> {
-    if command.len() > ARGUMENTS_CEILING
-        && Actions::of(command).is_none_or(|actions| actions.count > ARGUMENTS_CEILING)
-    {
-        return Err(DecodeError::Command);
+/// Decodes the parts of a proposal, one after another.
+pub(super) struct Decoder<'a>(postcard::Deserializer<'a, Counting<'a>>);
+
+impl<'a> Decoder<'a> {
+    /// Fails unless `decode` takes all of `bytes`.
+    pub(super) fn decode_all<T>(
+        bytes: &'a [u8],
+        decode: impl FnOnce(&mut Decoder<'a>) -> Option<T>,
+    ) -> Option<T> {
+        let input = Counting { input: Slice::new(bytes), strings_left: STRINGS_MAX };
+        let mut decoder = Decoder(postcard::Deserializer::from_flavor(input));
+        let decoded = decode(&mut decoder)?;
+        matches!(decoder.0.finalize(), Ok([])).then_some(decoded)
     }
-    let input = Counting { input: Slice::new(body(command)), strings_left: STRINGS_MAX };
-    let mut decoder = postcard::Deserializer::from_flavor(input);
-    match (T::deserialize(&mut decoder), decoder.finalize()) {
-        (Ok(decoded), Ok([])) => Ok(decoded),
-        // Ignoring trailing bytes would silently drop something that the writer meant.
-        _ => Err(DecodeError::Command),
+
+    pub(super) fn take<T: DeserializeOwned>(&mut self) -> Option<T> {
+        T::deserialize(&mut self.0).ok()
+    }
+
+    /// The steps of a transaction.
+    pub(super) fn steps(
+        &mut self,
+        step: fn(&mut Decoder<'a>) -> Option<Statement>,
+    ) -> Option<Vec<Statement>> {
+        let count = self.take::<usize>().filter(|count| *count <= ARGUMENTS_CEILING)?;
+        (0..count).map(|_| step(self)).collect()
     }
 }
 

@@ -1,10 +1,7 @@
 //! The three forms of RANGE and PREFIX, and the cursor of the paged one.
 
-use super::Bytes;
-use crate::limits::{RANGE_PAIRS_MAX, UNPAGED_RANGE_PAIRS_MAX};
-
-/// The `pairs_max` of a page is this plus its size.
-const PAGE_BASE: usize = 1 << 30;
+use crate::kv::bytes::Bytes;
+use crate::limits::UNPAGED_RANGE_PAIRS_MAX;
 
 /// The cursor that starts an iteration, and that is returned when it is complete, as with SCAN.
 const END_CURSOR: &str = "0";
@@ -12,11 +9,8 @@ const END_CURSOR: &str = "0";
 /// Every other cursor is this, followed by the last key visited in hexadecimal.
 const CURSOR_PREFIX: &str = "k";
 
-/// What the `pairs_max` of a [`Query::Range`](super::Query::Range) requests.
-///
-/// The form is encoded in that number because a transaction puts its queries into the log, where
-/// servers of every version must be able to decode them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// How many pairs a RANGE or PREFIX returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum RangeLimit {
     /// The first `n` pairs. Fewer are returned only if there are no more.
@@ -28,24 +22,6 @@ pub enum RangeLimit {
 }
 
 impl RangeLimit {
-    /// Decodes a `pairs_max`.
-    pub fn of(pairs_max: usize) -> RangeLimit {
-        match pairs_max.checked_sub(PAGE_BASE) {
-            Some(pairs @ 1..=RANGE_PAIRS_MAX) => RangeLimit::Page(pairs),
-            _ if pairs_max <= UNPAGED_RANGE_PAIRS_MAX => RangeLimit::First(pairs_max),
-            _ => RangeLimit::All,
-        }
-    }
-
-    /// Encodes the limit as a `pairs_max`.
-    pub fn pairs_max(self) -> usize {
-        match self {
-            RangeLimit::First(pairs) if pairs <= UNPAGED_RANGE_PAIRS_MAX => pairs,
-            RangeLimit::First(_) | RangeLimit::All => usize::MAX,
-            RangeLimit::Page(pairs) => PAGE_BASE + pairs.clamp(1, RANGE_PAIRS_MAX),
-        }
-    }
-
     /// The most pairs that the reply can hold.
     pub(crate) fn returned_max(self) -> usize {
         match self {

@@ -1,42 +1,92 @@
-//! Formats commands and queries as one short line each, for log dumps and transcripts.
+//! Formats requests as one short line each, for log dumps and transcripts.
 
-mod proposal;
 mod users;
 
 use std::fmt;
 
 use super::{
-    Bytes, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Operation, Query,
-    RangeLimit, SetReply, Write,
+    Action, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Proposal, Query,
+    RangeLimit, ScriptAction, ScriptSource, SetReply, Statement, digest_to_hex,
 };
+use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 
 /// Longer keys and values are truncated.
 const SHOWN_BYTES_MAX: usize = 32;
 
-/// For example `SET color "dark blue" NX`. Long keys and values are truncated, so the text cannot
-/// always be parsed back.
-impl fmt::Display for Write {
+/// For example `[9] LPUSH jobs a`, where 9 is the database. Long keys and values are truncated, so
+/// the text cannot always be parsed back.
+impl fmt::Display for Proposal {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Write::Command(command) => command.fmt(formatter),
-            Write::Transaction { watches, operations } => {
-                for watch in watches {
+            Proposal::Single(statement) => statement.fmt(formatter),
+            Proposal::Transaction { watches, statements } => {
+                for (database, watch) in watches.iter().take(SHOWN_ITEMS_MAX) {
+                    show_database(formatter, *database)?;
                     write!(formatter, "WATCH {}@{}; ", Shown(&watch.key), watch.seen_at)?;
                 }
-                formatter.write_str("MULTI")?;
-                for operation in operations.iter().take(SHOWN_ITEMS_MAX) {
-                    match operation {
-                        Operation::Command(command) => write!(formatter, "; {command}")?,
-                        Operation::Query(query) => write!(formatter, "; {query}")?,
-                    }
+                if watches.len() > SHOWN_ITEMS_MAX {
+                    write!(formatter, "…(+{}); ", watches.len() - SHOWN_ITEMS_MAX)?;
                 }
-                let hidden = operations.len().saturating_sub(SHOWN_ITEMS_MAX);
+                formatter.write_str("MULTI")?;
+                for statement in statements.iter().take(SHOWN_ITEMS_MAX) {
+                    write!(formatter, "; {statement}")?;
+                }
+                let hidden = statements.len().saturating_sub(SHOWN_ITEMS_MAX);
                 if hidden > 0 { write!(formatter, "; …(+{hidden})") } else { Ok(()) }
             }
-            Write::Once { client, sequence, command } => {
-                write!(formatter, "ONCE {} {sequence} {command}", Shown(client))
+            Proposal::Once { client, sequence, statement } => {
+                write!(formatter, "ONCE {} {sequence} {statement}", Shown(client))
             }
         }
+    }
+}
+
+impl fmt::Display for Statement {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        show_database(formatter, self.database)?;
+        match &self.action {
+            Action::Command(Command::Flush) if self.database != Database::FIRST => {
+                formatter.write_str("FLUSHDB")
+            }
+            Action::Command(command) => command.fmt(formatter),
+            Action::Query(query) => query.fmt(formatter),
+            Action::Call(call) => {
+                formatter.write_str(call.name())?;
+                show_all(formatter, call.arguments().iter())
+            }
+            Action::Script(action) => action.fmt(formatter),
+        }
+    }
+}
+
+/// An EVAL shows the digest in place of a text that is not in the entry.
+impl fmt::Display for ScriptAction {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ScriptAction::Run(call) => {
+                write!(formatter, "{} ", call.name())?;
+                match &call.source {
+                    ScriptSource::Text(text) => Shown(text).fmt(formatter)?,
+                    _ => formatter.write_str(&digest_to_hex(&call.digest))?,
+                }
+                write!(formatter, " {}", call.keys.len())?;
+                show_all(formatter, call.keys.iter().chain(&call.arguments))
+            }
+            ScriptAction::Load { text, .. } => write!(formatter, "SCRIPT LOAD {}", Shown(text)),
+            ScriptAction::Exists { names } => {
+                formatter.write_str("SCRIPT EXISTS")?;
+                show_all(formatter, names.iter())
+            }
+            ScriptAction::Flush => formatter.write_str("SCRIPT FLUSH"),
+        }
+    }
+}
+
+fn show_database(formatter: &mut fmt::Formatter<'_>, database: Database) -> fmt::Result {
+    match database.number() {
+        0 => Ok(()),
+        number => write!(formatter, "[{number}] "),
     }
 }
 
@@ -143,12 +193,11 @@ impl fmt::Display for Query {
             Query::Length { key } => write!(formatter, "STRLEN {}", Shown(key)),
             Query::GetEach { keys } => many(formatter, "GET", keys),
             Query::GetMany { keys } => many(formatter, "MGET", keys),
-            Query::Range { .. } if self.is_time() => formatter.write_str("TIME"),
-            Query::Range { .. } if let Some(statement) = self.carried() => statement.fmt(formatter),
-            Query::Range { from, to, pairs_max } => {
+            Query::Time => formatter.write_str("TIME"),
+            Query::Range { from, to, limit } => {
                 write!(formatter, "RANGE {}", Shown(from))?;
                 to.iter().try_for_each(|to| write!(formatter, " {}", Shown(to)))?;
-                match RangeLimit::of(*pairs_max) {
+                match limit {
                     RangeLimit::All => Ok(()),
                     RangeLimit::First(pairs) => write!(formatter, " LIMIT {pairs}"),
                     RangeLimit::Page(pairs) => write!(formatter, " LIMIT {pairs} CURSOR 0"),

@@ -1,23 +1,11 @@
-//! Requests that go through the log.
+//! The commands on strings and keys, in the parsed form that the log holds.
 //!
 //! Postcard encodes variants and fields by position, so their order is part of the log format. Add
 //! new variants at the end.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Bytes, Query};
-
-/// Identifies a write uniquely, so that the state machine executes it at most once no matter how
-/// often it is sent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct RequestId {
-    /// The server whose gateway accepted the request (the number of its `ServerId`).
-    pub server: u32,
-    /// The server's incarnation: a durable counter incremented at each start.
-    pub incarnation: u64,
-    /// The sequence number of the write within the incarnation, starting at 1.
-    pub serial: u64,
-}
+use crate::kv::bytes::Bytes;
 
 /// The condition under which a SET takes effect.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -89,49 +77,21 @@ pub enum SetReply {
 
 /// A command that changes the store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Command {
+pub(crate) enum Command {
     /// SET key value [NX|XX|IFEQ old|IFVER n] [GET] [EX|PX|EXAT|PXAT n|KEEPTTL] → see [`SetReply`].
-    Set {
-        /// The key.
-        key: Bytes,
-        /// Its new value.
-        value: Bytes,
-        /// When the SET takes effect.
-        condition: Condition,
-        /// What happens to its deadline.
-        expiry: Expiry,
-        /// The form of the reply.
-        answer: SetReply,
-    },
+    Set { key: Bytes, value: Bytes, condition: Condition, expiry: Expiry, answer: SetReply },
     /// DEL key… → `Integer`: how many existed.
-    Delete {
-        /// The keys.
-        keys: Vec<Bytes>,
-    },
+    Delete { keys: Vec<Bytes> },
     /// DELEX key IFEQ old → `Integer`: 1 deleted, 0 not equal or absent.
-    DeleteIfEqual {
-        /// The key.
-        key: Bytes,
-        /// The expected value.
-        old: Bytes,
-    },
+    DeleteIfEqual { key: Bytes, old: Bytes },
     /// GETDEL key → the deleted `Value`, or `Nothing`.
-    GetAndDelete {
-        /// The key.
-        key: Bytes,
-    },
+    GetAndDelete { key: Bytes },
     /// GETEX key PERSIST|EX|PX|EXAT|PXAT n → `Value` or `Nothing`.
-    GetAndExpire {
-        /// The key.
-        key: Bytes,
-        /// What happens to its deadline.
-        expiry: Expiry,
-    },
+    GetAndExpire { key: Bytes, expiry: Expiry },
     /// APPEND key value → `Integer`: the new length in bytes, or `TooBig`. Keeps the deadline.
     Append {
         /// The key; an absent one counts as empty.
         key: Bytes,
-        /// The bytes to append.
         value: Bytes,
         /// Maximum length of the resulting value. The accepting server puts its own setting here,
         /// so that every server applies the same limit.
@@ -139,20 +99,12 @@ pub enum Command {
     },
     /// CAS key old new → `Integer(1)` done, `Integer(0)` not equal, `Nothing` no such key. Keeps
     /// the deadline.
-    CompareAndSet {
-        /// The key.
-        key: Bytes,
-        /// The expected value.
-        old: Bytes,
-        /// The new value.
-        new: Bytes,
-    },
+    CompareAndSet { key: Bytes, old: Bytes, new: Bytes },
     /// INCR, DECR, INCRBY, DECRBY → `Integer`: the new value, or `NotInteger`, or `Overflow`. Keeps
     /// the deadline.
     Increment {
         /// The key; an absent one counts as 0.
         key: Bytes,
-        /// The amount to add.
         delta: i64,
     },
     /// MSET key value… → `Done`; MSETNX → `Integer(1)`, or `Integer(0)` if any of the keys exists.
@@ -164,19 +116,9 @@ pub enum Command {
     },
     /// EXPIRE, PEXPIRE, EXPIREAT, PEXPIREAT → `Integer`: 1 if set, 0 if the key is absent or the
     /// condition does not hold. A deadline in the past deletes the key.
-    Expire {
-        /// The key.
-        key: Bytes,
-        /// The new deadline.
-        deadline: Deadline,
-        /// When the command takes effect.
-        condition: ExpireCondition,
-    },
+    Expire { key: Bytes, deadline: Deadline, condition: ExpireCondition },
     /// PERSIST → `Integer`: 1 if the key had a deadline, else 0.
-    Persist {
-        /// The key.
-        key: Bytes,
-    },
+    Persist { key: Bytes },
     /// FLUSHALL → `Done`: deletes every key; or `TooMany`.
     Flush,
     /// SETRANGE key offset value → `Integer`: the new length in bytes, or `TooBig`. Keeps the
@@ -194,9 +136,7 @@ pub enum Command {
     /// RENAME key newkey → `Done`; RENAMENX → `Integer(1)`, or `Integer(0)` if the new key exists.
     /// Both → `NoSuchKey` if the key is absent. The deadline moves with the value.
     Rename {
-        /// The key.
         key: Bytes,
-        /// Its new name.
         new_key: Bytes,
         /// RENAMENX: only if the new key does not exist yet.
         if_absent: bool,
@@ -204,7 +144,6 @@ pub enum Command {
     /// COPY key newkey [REPLACE] → `Integer(1)`, or `Integer(0)` if there is no such key or the new
     /// one exists. The deadline is copied, too.
     Copy {
-        /// The key.
         key: Bytes,
         /// The destination, which must differ from `key`.
         new_key: Bytes,
@@ -213,72 +152,9 @@ pub enum Command {
     },
 }
 
-/// A key that a transaction depends on, as observed by WATCH.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Watch {
-    /// The key.
-    pub key: Bytes,
-    /// The applied index when WATCH ran.
-    pub seen_at: u64,
-    /// Whether the key existed then.
-    pub existed: bool,
-}
-
-/// One step of a transaction.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Operation {
-    /// A command.
-    Command(Command),
-    /// A query, which sees the effects of the preceding steps.
-    Query(Query),
-}
-
-/// The payload of one log entry.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Write {
-    /// One command.
-    Command(Command),
-    /// MULTI … EXEC → `List` of the operations' outcomes. `Aborted` if a watched key was written,
-    /// deleted or has expired since WATCH, or if WATCH is too old to tell.
-    ///
-    /// The operations run in isolation, and a failing one does not roll back the others. An
-    /// operation whose outcome does not fit in the reply is not executed: `ReplyTooBig`. From
-    /// cluster version 6 on, a transaction that would exceed its budget is not
-    /// executed at all: `TooBig`.
-    Transaction {
-        /// The watched keys.
-        watches: Vec<Watch>,
-        /// The steps, in order.
-        operations: Vec<Operation>,
-    },
-    /// ONCE client sequence command → the command's outcome, or the cached one if this sequence
-    /// number was already executed.
-    Once {
-        /// The name that the client chose for itself.
-        client: Bytes,
-        /// The client's sequence number, starting at 1.
-        sequence: u64,
-        /// The command to execute.
-        command: Command,
-    },
-}
-
-impl From<Command> for Write {
-    fn from(command: Command) -> Write {
-        Write::Command(command)
-    }
-}
-
-impl Write {
-    /// Builds a ONCE write.
-    pub fn once(client: Bytes, sequence: u64, command: Command) -> Write {
-        Write::Once { client, sequence, command }
-    }
-}
-
 impl Command {
     /// SET key value with a condition and no other option.
-    pub fn set(key: Bytes, value: Bytes, condition: Condition) -> Command {
+    pub(crate) fn set(key: Bytes, value: Bytes, condition: Condition) -> Command {
         let (expiry, answer) = (Expiry::Never, SetReply::Done);
         Command::Set { key, value, condition, expiry, answer }
     }

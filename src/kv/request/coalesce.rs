@@ -6,7 +6,8 @@
 
 use std::slice;
 
-use super::{Action, Bytes, Command, Condition, Expiry, Query, SetReply, Statement, Write};
+use super::{Action, Command, Condition, Expiry, Query, SetReply, Statement};
+use crate::kv::bytes::Bytes;
 
 /// Maximum number of keys in a coalesced batch.
 pub const COALESCED_KEYS_MAX: usize = 32;
@@ -16,7 +17,16 @@ pub const COALESCED_KEYS_MAX: usize = 32;
 const BYTES_MAX: usize = 16 * 1024;
 
 impl Statement {
-    /// Like [`Write::coalesce`] and [`Query::coalesce`], within one database.
+    /// The number of client requests that a read stands for.
+    pub(crate) fn requests(&self) -> usize {
+        match &self.action {
+            Action::Query(Query::GetEach { keys }) => keys.len(),
+            _ => 1,
+        }
+    }
+
+    /// Merges the client's next statement into this one. Returns `false`, and changes nothing, if
+    /// the two cannot be merged.
     pub(crate) fn coalesce(&mut self, next: &Statement) -> bool {
         match (&mut self.action, &next.action) {
             _ if self.database != next.database => false,
@@ -27,18 +37,8 @@ impl Statement {
     }
 }
 
-impl Write {
-    /// Merges the client's next write into this one. Returns `false`, and changes nothing, if the
-    /// two cannot be merged.
-    ///
-    /// A batch writes each key at most once, because FEED reports one change per key and entry.
-    pub fn coalesce(&mut self, next: &Write) -> bool {
-        let (Write::Command(batch), Write::Command(next)) = (self, next) else { return false };
-        batch.coalesce(next)
-    }
-}
-
 impl Command {
+    /// A batch writes each key at most once, because FEED reports one change per key and entry.
     fn coalesce(&mut self, next: &Command) -> bool {
         let Some(next) = plain_pair(next) else { return false };
         if let Some(first) = plain_pair(self)
@@ -58,9 +58,7 @@ impl Command {
 }
 
 impl Query {
-    /// Merges the client's next query into this one. Returns `false`, and changes nothing, if the
-    /// two cannot be merged.
-    pub fn coalesce(&mut self, next: &Query) -> bool {
+    fn coalesce(&mut self, next: &Query) -> bool {
         let Query::Get { key: next } = next else { return false };
         match self {
             Query::Get { key } => {

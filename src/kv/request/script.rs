@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 use sha1_smol::Sha1;
 
-use super::Bytes;
+use crate::kv::bytes::Bytes;
 use crate::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
 /// The SHA-1 of a script's text, by which clients name it.

@@ -1,0 +1,232 @@
+//! The released request types and their methods, as adapters over `kv::request`.
+#![allow(missing_docs)]
+
+pub mod encoding;
+mod requests;
+
+use std::fmt;
+
+use super::{Bytes, Condition, Database, RangeLimit};
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::request::cost::OVERHEAD_BYTES;
+use crate::kv::request::encoding::legacy;
+use crate::kv::request::{self, Cost};
+
+pub use super::SetReply as SetAnswer;
+pub use crate::kv::reply::compat::{DeferredQuery, Outcome, Shape};
+pub use requests::{Action, Command, Operation, Proposal, Query, Statement, Write};
+
+pub mod coalesce {
+    pub use crate::kv::request::coalesce::COALESCED_KEYS_MAX;
+}
+
+/// Starts the lower bound of a range that carries a statement.
+const STATEMENT_MARK: u8 = 0xff;
+
+impl Write {
+    pub fn once(client: Bytes, sequence: u64, command: Command) -> Write {
+        Write::Once { client, sequence, command }
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.cost().bytes + if matches!(self, Write::Command(_)) { OVERHEAD_BYTES } else { 0 }
+    }
+
+    pub fn needs_space(&self) -> bool {
+        self.cost().needs_space()
+    }
+
+    pub fn allocation_bytes(&self) -> usize {
+        self.cost().memory_bytes
+    }
+
+    pub fn coalesce(&mut self, next: &Write) -> bool {
+        let (Write::Command(batch), Write::Command(next)) = (self, next) else { return false };
+        let mut merged = batch.statement();
+        let is_merged = merged.coalesce(&next.statement());
+        if let request::Action::Command(merged) = merged.action {
+            *batch = merged.into();
+        }
+        is_merged
+    }
+
+    fn cost(&self) -> Cost {
+        Cost::of(&self.clone().into())
+    }
+}
+
+impl Command {
+    pub fn set(key: Bytes, value: Bytes, condition: Condition) -> Command {
+        request::Command::set(key, value, condition).into()
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.statement().bytes()
+    }
+
+    fn statement(&self) -> request::Statement {
+        request::Statement::in_first(request::Action::Command(self.clone().into()))
+    }
+}
+
+impl Query {
+    pub fn time() -> Query {
+        request::Query::Time.into()
+    }
+
+    pub fn is_time(&self) -> bool {
+        *self == Query::time()
+    }
+
+    pub fn carrying(statement: &Statement) -> Query {
+        let bytes = postcard::to_extend(statement, vec![STATEMENT_MARK]);
+        let from = bytes.expect("writing to memory cannot fail").into();
+        Query::Range { from, to: Some(Bytes::default()), pairs_max: 0 }
+    }
+
+    pub fn carried(&self) -> Option<Statement> {
+        let Query::Range { from, to: Some(to), pairs_max: 0 } = self else { return None };
+        postcard::from_bytes(from.strip_prefix(&[STATEMENT_MARK]).filter(|_| to.is_empty())?).ok()
+    }
+
+    pub fn requests(&self) -> usize {
+        self.statement().requests()
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.statement().bytes()
+    }
+
+    pub fn reply_bytes_max(&self) -> usize {
+        Cost::of_statement(&self.statement()).memory_bytes
+    }
+
+    pub fn coalesce(&mut self, next: &Query) -> bool {
+        let mut merged = self.statement();
+        let is_merged = merged.coalesce(&next.statement());
+        if is_merged {
+            *self = merged.into();
+        }
+        is_merged
+    }
+
+    fn statement(&self) -> request::Statement {
+        request::Statement::in_first(request::Action::Query(self.clone().into()))
+    }
+}
+
+impl RangeLimit {
+    #[doc(hidden)]
+    pub fn of(pairs_max: usize) -> RangeLimit {
+        legacy::range_limit::from_number(pairs_max)
+    }
+
+    #[doc(hidden)]
+    pub fn pairs_max(self) -> usize {
+        legacy::range_limit::to_number(self)
+    }
+}
+
+impl Action {
+    pub fn since(&self) -> ClusterVersion {
+        request::Action::from(self.clone()).since()
+    }
+}
+
+impl Statement {
+    pub fn bytes(&self) -> usize {
+        request::Statement::from(self.clone()).bytes()
+    }
+
+    fn into_operation(self) -> Option<Operation> {
+        match self.action {
+            Action::Command(command) => Some(Operation::Command(command)),
+            Action::Query(query) => Some(Operation::Query(query)),
+            Action::Call(_) | Action::Script(_) => None,
+        }
+    }
+}
+
+impl Proposal {
+    pub fn statements(&self) -> &[Statement] {
+        match self {
+            Proposal::Single(statement) | Proposal::Once { statement, .. } => {
+                std::slice::from_ref(statement)
+            }
+            Proposal::Transaction { statements, .. } => statements,
+        }
+    }
+
+    pub fn bytes(&self) -> usize {
+        Cost::of(&self.clone().into()).bytes
+    }
+
+    #[allow(clippy::result_large_err)] // the proposal itself, which is no larger than a write
+    pub fn into_write(self) -> Result<Write, Proposal> {
+        use Action::Command as Plain;
+        const FIRST: Database = Database::FIRST;
+        let is_write = legacy::can_express(&self.clone().into());
+        match self {
+            Proposal::Single(Statement { database: FIRST, action: Plain(command) }) => {
+                Ok(Write::Command(command))
+            }
+            Proposal::Once {
+                client,
+                sequence,
+                statement: Statement { database: FIRST, action: Plain(command) },
+            } => Ok(Write::Once { client, sequence, command }),
+            Proposal::Transaction { watches, statements } if is_write => {
+                let operations = statements.into_iter().filter_map(Statement::into_operation);
+                let watches = watches.into_iter().map(|(_, watch)| watch).collect();
+                Ok(Write::Transaction { watches, operations: operations.collect() })
+            }
+            proposal => Err(proposal),
+        }
+    }
+}
+
+macro_rules! display_as {
+    ($($old:ident $new:ident),*) => {$(
+        impl fmt::Display for $old {
+            fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+                request::$new::from(self.clone()).fmt(formatter)
+            }
+        }
+    )*};
+}
+
+display_as!(Write Proposal, Proposal Proposal, Statement Statement, Command Command, Query Statement);
+
+impl Write {
+    #[deprecated(note = "use `needs_space`")]
+    #[doc(hidden)]
+    pub fn needs_room(&self) -> bool {
+        self.needs_space()
+    }
+
+    #[deprecated(note = "use `allocation_bytes`")]
+    #[doc(hidden)]
+    pub fn made_bytes(&self) -> usize {
+        self.allocation_bytes()
+    }
+
+    #[deprecated(note = "use `coalesce`")]
+    #[doc(hidden)]
+    pub fn join(&mut self, next: &Write) -> bool {
+        self.coalesce(next)
+    }
+}
+
+impl Query {
+    #[deprecated(note = "use `reply_bytes_max`")]
+    #[doc(hidden)]
+    pub fn answer_bytes_max(&self) -> usize {
+        self.reply_bytes_max()
+    }
+
+    #[deprecated(note = "use `coalesce`")]
+    #[doc(hidden)]
+    pub fn join(&mut self, next: &Query) -> bool {
+        self.coalesce(next)
+    }
+}

@@ -1,0 +1,487 @@
+//! What a request needs, as far as its text tells: memory, space in the store, and a version.
+//!
+//! A request's [`Cost`] is worked out once, when the request is admitted, and travels with it.
+
+use std::ops::{Add, AddAssign, SubAssign};
+
+use super::{
+    Action, Call, Command, Condition, Expiry, Proposal, Query, ScriptAction, ScriptSource,
+    SetReply, Statement,
+};
+use crate::kv::bytes::{Bytes, parse_integer};
+use crate::kv::cluster::ClusterVersion;
+use crate::limits::{
+    ENTRY_CREATED_BYTES_MAX, SCAN_KEYS_MAX, SMALL_SCRIPT_ARGUMENT_BYTES_MAX, V1_KEY_BYTES_MAX,
+    V1_REPLY_BYTES_MAX, V1_VALUE_BYTES_MAX,
+};
+
+/// Estimated fixed size of a command or query, excluding its keys and values.
+pub(in crate::kv) const OVERHEAD_BYTES: usize = 64;
+
+/// Estimated overhead of each item in a list: its handle and its length.
+const ITEM_BYTES: usize = 40;
+
+/// Estimated size of a value derived from an existing one. With the default limits a client can
+/// have 128 such commands in flight.
+const DERIVED_VALUE_BYTES: usize = 128 * 1024;
+
+/// The per-key overhead in memory, rounded up: the header of the key's row, its entries in four
+/// indexes, and allocator rounding.
+pub(crate) const MEMORY_KEY_BYTES: u64 = 100;
+
+/// The approximate overhead in memory of each argument that a call adds to a large collection.
+const MEMORY_ARGUMENT_BYTES: u64 = 48;
+
+/// The size of the largest statement that can be short.
+pub(crate) const SHORT_BYTES_MAX: usize = 8192;
+
+const CREATED_BYTES_MAX: u64 = ENTRY_CREATED_BYTES_MAX as u64;
+
+/// A copy counts at least this much, because its source may be written through another server.
+const COPY_BYTES_MIN: u64 = 4 * 1024 * 1024;
+
+/// What a request needs. The cost of a transaction or a coalesced batch is the sum of its parts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Cost {
+    /// The size that is charged against byte limits.
+    pub(crate) bytes: usize,
+    /// What it can add to the store, apart from its own text.
+    pub(crate) growth: Growth,
+    /// The first cluster version that has all of its commands.
+    pub(crate) since: ClusterVersion,
+    /// An estimate of the memory that its execution, its reply or its wait allocates.
+    pub(crate) memory_bytes: usize,
+    /// The number of values that it makes from stored ones, as SETRANGE does.
+    pub(crate) values_derived: usize,
+    /// The most stored strings that its reply refers to, and so keeps alive.
+    pub(crate) values_returned: usize,
+}
+
+impl Cost {
+    pub(crate) fn of(proposal: &Proposal) -> Cost {
+        let envelope_bytes = match proposal {
+            Proposal::Single(statement) => return Cost::of_statement(statement),
+            Proposal::Transaction { watches, .. } => {
+                watches.iter().map(|(_, watch)| OVERHEAD_BYTES + watch.key.len()).sum()
+            }
+            Proposal::Once { client, .. } => client.len(),
+        };
+        let mut cost = Cost { bytes: OVERHEAD_BYTES + envelope_bytes, ..Cost::default() };
+        for statement in proposal.statements() {
+            cost += Cost::of_statement(statement);
+        }
+        cost.growth.bytes = cost.growth.bytes.min(CREATED_BYTES_MAX);
+        cost
+    }
+
+    pub(crate) fn of_statement(statement: &Statement) -> Cost {
+        let action = &statement.action;
+        let (memory_bytes, values_derived, values_returned) = match action {
+            // An estimate, not a bound: most values are shorter and some are longer.
+            Action::Command(command) if command.derives_value() => (DERIVED_VALUE_BYTES, 1, 0),
+            Action::Command(command) => (0, 0, usize::from(command.returns_old_value())),
+            Action::Query(query) => (query.reply_bytes_max(), 0, query.values_max()),
+            Action::Call(call) => (call.waiting_bytes(), 0, 0),
+            Action::Script(_) => (0, 0, 0),
+        };
+        let (bytes, growth, since) = (statement.bytes(), action.growth(), action.since());
+        Cost { bytes, growth, since, memory_bytes, values_derived, values_returned }
+    }
+
+    /// Whether the request may grow the store. One that cannot is accepted when space is short.
+    pub(crate) fn needs_space(&self) -> bool {
+        self.growth != Growth::NONE
+    }
+}
+
+impl AddAssign for Cost {
+    fn add_assign(&mut self, other: Cost) {
+        self.bytes += other.bytes;
+        self.growth += other.growth;
+        self.since = self.since.max(other.since);
+        self.memory_bytes = self.memory_bytes.saturating_add(other.memory_bytes);
+        self.values_derived += other.values_derived;
+        self.values_returned = self.values_returned.saturating_add(other.values_returned);
+    }
+}
+
+/// An estimate of the most that some writes can add to the memory of the store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Growth {
+    /// What their text tells.
+    bytes: u64,
+    /// The number of values that they make from stored ones, as COPY and SUNIONSTORE do.
+    copies: u64,
+}
+
+impl Growth {
+    pub(crate) const NONE: Growth = Growth { bytes: 0, copies: 0 };
+
+    /// Adds the text of the write, which the store may keep. No growth stays none.
+    pub(crate) fn with_text(self, text_bytes: usize) -> Growth {
+        if self.bytes == 0 {
+            self
+        } else {
+            Growth { bytes: self.bytes + text_bytes as u64, ..self }
+        }
+    }
+
+    /// The growth in bytes of a store that takes `store_bytes`. No value in it is larger than that.
+    pub(crate) fn bytes_in(self, store_bytes: u64) -> u64 {
+        let copy_bytes = store_bytes.saturating_add(self.bytes);
+        self.bytes + self.copies * copy_bytes.clamp(COPY_BYTES_MIN, CREATED_BYTES_MAX)
+    }
+
+    pub(crate) fn keys(keys: u64, more_bytes: u64) -> Growth {
+        Growth { bytes: keys * MEMORY_KEY_BYTES + more_bytes.min(CREATED_BYTES_MAX), copies: 0 }
+    }
+
+    fn copy() -> Growth {
+        Growth { bytes: MEMORY_KEY_BYTES, copies: 1 }
+    }
+
+    fn of_call(call: &Call) -> Growth {
+        let arguments = call.arguments();
+        let has = |word: &str| arguments.iter().any(|it| it.eq_ignore_ascii_case(word.as_bytes()));
+        match call.name() {
+            // Any number may be an offset: in bits or, after `#`, in fields of up to 8 bytes.
+            "SETBIT" | "BITFIELD" => {
+                let offsets = arguments[1..].iter().map(|it| match it.strip_prefix(b"#") {
+                    Some(fields) => parse_integer(fields).unwrap_or(0).saturating_mul(8),
+                    None => parse_integer(it).unwrap_or(0) / 8,
+                });
+                let bytes = offsets.max().unwrap_or(0).max(0).unsigned_abs();
+                Growth::keys(1, bytes.min(call.value_bytes_max))
+            }
+            "INCRBYFLOAT" | "HINCRBYFLOAT" | "MOVE" => Growth::keys(1, 0),
+            "SORT" if !has("STORE") => Growth::keys(1, 0),
+            // Each GET can repeat one stored value for every element.
+            "SORT" if has("GET") => Growth::keys(1, CREATED_BYTES_MAX),
+            name if Complexity::of_call(name, arguments.len()) == Complexity::Unbounded => {
+                Growth::copy()
+            }
+            _ => Growth::keys(1, arguments.len() as u64 * MEMORY_ARGUMENT_BYTES),
+        }
+    }
+}
+
+impl Add for Growth {
+    type Output = Growth;
+
+    fn add(self, other: Growth) -> Growth {
+        Growth { bytes: self.bytes + other.bytes, copies: self.copies + other.copies }
+    }
+}
+
+impl AddAssign for Growth {
+    fn add_assign(&mut self, other: Growth) {
+        *self = *self + other;
+    }
+}
+
+impl SubAssign for Growth {
+    fn sub_assign(&mut self, other: Growth) {
+        *self = Growth { bytes: self.bytes - other.bytes, copies: self.copies - other.copies };
+    }
+}
+
+/// What bounds the work of an action, its reply and the bytes that it creates. This decides whether
+/// the action may run on any thread, and whether a transaction must be prepared to roll back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Complexity {
+    /// Its arguments do. It may look up keys and elements, but returns no stored data.
+    Arguments,
+    /// The same, but it may return a stored string or element for each argument.
+    Element,
+    /// The size of the keys that it names does. It may move data, but makes no second copy.
+    Linear,
+    /// Only its budget does.
+    Unbounded,
+}
+
+impl Complexity {
+    /// For a call with this many arguments after its name. Unbounded is always a safe answer.
+    pub(crate) fn of_call(name: &str, arguments: usize) -> Complexity {
+        match name {
+            "HSET" | "HMSET" | "HSETNX" | "HDEL" | "HEXISTS" | "HLEN" | "HSTRLEN" | "HINCRBY"
+            | "LPUSH" | "RPUSH" | "LPUSHX" | "RPUSHX" | "LLEN" | "LSET" | "SADD" | "SREM"
+            | "SCARD" | "SISMEMBER" | "SMISMEMBER" | "SMOVE" | "ZADD" | "ZINCRBY" | "ZREM"
+            | "ZCARD" | "ZSCORE" | "ZMSCORE" | "ZRANK" | "ZREVRANK" | "ZCOUNT" | "ZLEXCOUNT"
+            | "GETBIT" | "DELEX" => Complexity::Arguments,
+            // A trim removes no more blocks than earlier calls have paid for.
+            "XADD" | "XLEN" | "XDEL" | "XSETID" | "XACK" | "XLASTIDS" => Complexity::Arguments,
+            "XTRIM" | "XGROUP" => Complexity::Linear,
+            "LPOP" | "RPOP" | "SPOP" | "ZPOPMIN" | "ZPOPMAX" | "SRANDMEMBER" if arguments == 1 => {
+                Complexity::Element
+            }
+            "HGET" | "HMGET" | "LINDEX" | "LMOVE" | "RPOPLPUSH" | "SET" => Complexity::Element,
+            "BLPOP" | "BRPOP" | "BLMOVE" | "BRPOPLPUSH" | "BZPOPMIN" | "BZPOPMAX" => {
+                Complexity::Element
+            }
+            "HGETALL" | "HKEYS" | "HVALS" | "LPOP" | "RPOP" | "LRANGE" | "LREM" | "LTRIM"
+            | "LINSERT" | "SPOP" | "SMEMBERS" | "ZPOPMIN" | "ZPOPMAX" | "ZRANGE" | "ZREVRANGE"
+            | "ZRANGEBYSCORE" | "ZREVRANGEBYSCORE" | "ZRANGEBYLEX" | "ZREVRANGEBYLEX"
+            | "ZREMRANGEBYRANK" | "ZREMRANGEBYSCORE" | "ZREMRANGEBYLEX" => Complexity::Linear,
+            _ => Complexity::Unbounded,
+        }
+    }
+}
+
+impl Proposal {
+    /// See [`Statement::is_short`].
+    pub(crate) fn is_short(&self) -> bool {
+        matches!(self, Proposal::Single(statement) if statement.is_short())
+    }
+}
+
+impl Statement {
+    /// Whether the statement is sure to take about as long as a few key lookups.
+    pub(crate) fn is_short(&self) -> bool {
+        let is_lookup = match &self.action {
+            Action::Command(Command::Flush) => false,
+            Action::Query(query) => matches!(
+                query,
+                Query::Get { .. }
+                    | Query::GetEach { .. }
+                    | Query::Type { .. }
+                    | Query::AppliedIndex
+            ),
+            action => action.complexity() <= Complexity::Element,
+        };
+        is_lookup && self.bytes() <= SHORT_BYTES_MAX
+    }
+
+    /// The size charged against byte limits.
+    pub(crate) fn bytes(&self) -> usize {
+        match &self.action {
+            Action::Command(command) => command.bytes(),
+            Action::Query(query) => query.bytes(),
+            Action::Call(call) => OVERHEAD_BYTES + list_bytes(&call.arguments),
+            Action::Script(action) => action.bytes(),
+        }
+    }
+}
+
+impl Action {
+    /// The lowest cluster version whose servers know this action.
+    pub(crate) fn since(&self) -> ClusterVersion {
+        match self {
+            Action::Command(_) | Action::Query(_) => ClusterVersion::V1,
+            Action::Call(call) => call.spec().since,
+            Action::Script(_) => ClusterVersion::V6,
+        }
+    }
+
+    pub(in crate::kv) fn complexity(&self) -> Complexity {
+        match self {
+            Action::Command(command) => match command {
+                _ if command.returns_old_value() => Complexity::Element,
+                Command::Append { .. } | Command::SetRange { .. } | Command::Rename { .. } => {
+                    Complexity::Linear
+                }
+                Command::Copy { .. } => Complexity::Unbounded,
+                _ => Complexity::Arguments,
+            },
+            Action::Query(query) => match query {
+                Query::Get { .. }
+                | Query::GetVersioned { .. }
+                | Query::GetMany { .. }
+                | Query::GetEach { .. } => Complexity::Element,
+                Query::GetRange { .. } => Complexity::Linear,
+                Query::Range { .. } | Query::Scan { .. } | Query::Keys { .. } => {
+                    Complexity::Unbounded
+                }
+                _ => Complexity::Arguments,
+            },
+            Action::Call(call) => Complexity::of_call(call.name(), call.arguments.len()),
+            Action::Script(_) => Complexity::Unbounded,
+        }
+    }
+
+    /// Whether the action can create a deadline. Moving one to another key does not count.
+    pub(crate) fn may_set_deadline(&self) -> bool {
+        match self {
+            Action::Command(Command::Set { expiry, .. } | Command::GetAndExpire { expiry, .. }) => {
+                matches!(expiry, Expiry::Set(_))
+            }
+            Action::Command(command) => matches!(command, Command::Expire { .. }),
+            Action::Query(_) => false,
+            Action::Call(call) => call.name() == "SET",
+            Action::Script(_) => true,
+        }
+    }
+
+    /// See [`Cost::needs_space`].
+    pub(crate) fn needs_space(&self) -> bool {
+        match self {
+            Action::Command(command) => command.needs_space(),
+            Action::Query(_) => false,
+            Action::Call(call) => call.may_grow(),
+            // A script is undone if it grows a full store, and the table of scripts is bounded.
+            Action::Script(ScriptAction::Run(call)) => {
+                let words = call.keys.iter().chain(&call.arguments);
+                words.map(|word| word.len()).sum::<usize>() > SMALL_SCRIPT_ARGUMENT_BYTES_MAX
+            }
+            Action::Script(_) => false,
+        }
+    }
+
+    fn growth(&self) -> Growth {
+        match self {
+            _ if !self.needs_space() => Growth::NONE,
+            Action::Command(Command::SetMany { pairs, .. }) => {
+                Growth::keys(pairs.len().max(1) as u64, 0)
+            }
+            Action::Command(Command::SetRange { offset, value_bytes_max, .. }) => {
+                Growth::keys(1, *offset.min(value_bytes_max))
+            }
+            Action::Command(Command::Copy { .. }) => Growth::copy(),
+            Action::Call(call) => Growth::of_call(call),
+            _ => Growth::keys(1, 0),
+        }
+    }
+}
+
+impl Command {
+    /// The size charged against byte limits.
+    pub(crate) fn bytes(&self) -> usize {
+        OVERHEAD_BYTES
+            + match self {
+                Command::Set { key, value, condition, .. } => {
+                    let old = match condition {
+                        Condition::IfEqual(old) => old.len(),
+                        _ => 0,
+                    };
+                    key.len() + value.len() + old
+                }
+                Command::Delete { keys } => list_bytes(keys),
+                Command::Append { key, value, .. } | Command::SetRange { key, value, .. } => {
+                    key.len() + value.len()
+                }
+                Command::Rename { key, new_key, .. } | Command::Copy { key, new_key, .. } => {
+                    key.len() + new_key.len()
+                }
+                Command::CompareAndSet { key, old, new } => key.len() + old.len() + new.len(),
+                Command::DeleteIfEqual { key, old } => key.len() + old.len(),
+                Command::Increment { key, .. }
+                | Command::GetAndDelete { key }
+                | Command::GetAndExpire { key, .. }
+                | Command::Expire { key, .. }
+                | Command::Persist { key } => key.len(),
+                Command::SetMany { pairs, .. } => {
+                    pairs.iter().map(|(key, value)| 2 * ITEM_BYTES + key.len() + value.len()).sum()
+                }
+                Command::Flush => 0,
+            }
+    }
+
+    fn needs_space(&self) -> bool {
+        match self {
+            // This is how a lock holder renews its lease, which must work when space is short. Lock
+            // tokens are small; a large value would use up the log space that deletions need.
+            Command::Set { value, condition: Condition::IfEqual(old), .. } => {
+                value != old || value.len() > V1_KEY_BYTES_MAX
+            }
+            Command::Set { .. }
+            | Command::Append { .. }
+            | Command::CompareAndSet { .. }
+            | Command::Increment { .. }
+            | Command::SetRange { .. }
+            | Command::Copy { .. }
+            | Command::Rename { .. }
+            | Command::SetMany { .. } => true,
+            Command::Delete { .. }
+            | Command::DeleteIfEqual { .. }
+            | Command::GetAndDelete { .. }
+            | Command::GetAndExpire { .. }
+            | Command::Expire { .. }
+            | Command::Persist { .. }
+            | Command::Flush => false,
+        }
+    }
+
+    /// Whether the command allocates a new value from a stored one. RENAME rehashes the value.
+    fn derives_value(&self) -> bool {
+        use Command::{Append, Copy, Rename, SetRange};
+        matches!(self, Append { .. } | SetRange { .. } | Copy { .. } | Rename { .. })
+    }
+
+    fn returns_old_value(&self) -> bool {
+        matches!(
+            self,
+            Command::GetAndDelete { .. }
+                | Command::GetAndExpire { .. }
+                | Command::Set { answer: SetReply::Old, .. }
+        )
+    }
+}
+
+impl Query {
+    fn bytes(&self) -> usize {
+        OVERHEAD_BYTES
+            + match self {
+                Query::Get { key }
+                | Query::GetVersioned { key }
+                | Query::GetRange { key, .. }
+                | Query::Type { key }
+                | Query::Length { key }
+                | Query::TimeToLive { key, .. } => key.len(),
+                Query::Exists { keys }
+                | Query::GetMany { keys }
+                | Query::GetEach { keys }
+                | Query::Watch { keys } => list_bytes(keys),
+                Query::Range { from, to, .. } => from.len() + to.as_ref().map_or(0, |to| to.len()),
+                Query::Scan { pattern, .. } => pattern.as_ref().map_or(0, |glob| glob.len()),
+                Query::Keys { pattern } => pattern.len(),
+                Query::Echo { message } => message.as_ref().map_or(0, |message| message.len()),
+                Query::Count | Query::AppliedIndex | Query::Acknowledge | Query::Time => 0,
+            }
+    }
+
+    /// An upper bound on the memory that the outcome allocates. It is 0 for small outcomes and for
+    /// those that only reference values in the store.
+    fn reply_bytes_max(&self) -> usize {
+        match self {
+            Query::GetRange { start, end, .. } => {
+                let is_known = (*start < 0) == (*end < 0);
+                let bytes = end.saturating_sub(*start).saturating_add(1).max(0);
+                let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+                if is_known { bytes.min(V1_VALUE_BYTES_MAX) } else { V1_VALUE_BYTES_MAX }
+            }
+            Query::Keys { .. } => V1_REPLY_BYTES_MAX,
+            Query::Range { limit, .. } => limit.returned_max() * 2 * ITEM_BYTES,
+            Query::Scan { count, .. } => count.min(&SCAN_KEYS_MAX) * 2 * ITEM_BYTES,
+            Query::GetMany { keys } => keys.len() * 2 * ITEM_BYTES,
+            _ => 0,
+        }
+    }
+
+    /// The most stored values that the reply contains.
+    fn values_max(&self) -> usize {
+        match self {
+            Query::Get { .. } | Query::GetVersioned { .. } => 1,
+            Query::GetMany { keys } => keys.len(),
+            Query::Range { limit, .. } => limit.returned_max(),
+            _ => 0,
+        }
+    }
+}
+
+impl ScriptAction {
+    fn bytes(&self) -> usize {
+        2 * OVERHEAD_BYTES
+            + match self {
+                ScriptAction::Run(call) => {
+                    let text = if let ScriptSource::Text(it) = &call.source { it.len() } else { 0 };
+                    text + list_bytes(&call.keys) + list_bytes(&call.arguments)
+                }
+                ScriptAction::Load { text, .. } => text.len(),
+                ScriptAction::Exists { names } => list_bytes(names),
+                ScriptAction::Flush => 0,
+            }
+    }
+}
+
+fn list_bytes(keys: &[Bytes]) -> usize {
+    keys.iter().map(|key| ITEM_BYTES + key.len()).sum()
+}

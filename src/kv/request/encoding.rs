@@ -1,0 +1,362 @@
+//! The bytes of a log entry: a fixed-size header, then a body that postcard encodes.
+//!
+//! ```text
+//! offset  0  server           u32, little-endian
+//!         4  incarnation      u64
+//!        12  sequence number  u64
+//!        20  low-water mark   u64: the lowest sequence number the gateway is waiting for
+//!        28  0x7e revision    of the user who sent the request; left out if it is 0
+//!            0x00 Command     one command in database 0, or
+//!            0x7c Proposal    any other write, or
+//!            0x7d UserChange
+//! ```
+//!
+//! The header has a fixed layout because it is filled in later. The thread that reads from a client
+//! does the expensive encoding before it takes the lock. The sequence number is assigned under the
+//! lock, where only 28 bytes are written. A resent command keeps its request id, but its low-water
+//! mark may have risen.
+//!
+//! A [`Control`] entry belongs to no request. Its header is all zeros, and is followed by the byte
+//! `0x7f` and the `Control`. No gateway can forward such a command, because [`check`] rejects it.
+
+mod bounded;
+pub(in crate::kv) mod legacy;
+#[cfg(test)]
+mod tests;
+
+use byteview::ByteView;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use thiserror::Error;
+
+use self::bounded::Decoder;
+use super::{Action, Command, Proposal, RequestId, Statement};
+use crate::kv::bytes::Bytes;
+use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::database::Database;
+use crate::kv::users::UserChange;
+use crate::limits::ARGUMENTS_CEILING;
+
+/// Length of the header.
+pub const HEADER_BYTES: usize = 28;
+
+const COMMAND_TAG: u8 = 0x00;
+const PROPOSAL_TAG: u8 = 0x7c;
+const USER_CHANGE_TAG: u8 = 0x7d;
+const REVISION_TAG: u8 = 0x7e;
+const CONTROL_TAG: u8 = 0x7f;
+
+/// The numbers that postcard gives to the variants of [`Proposal`].
+const SINGLE: u8 = 0;
+const TRANSACTION: u8 = 1;
+const ONCE: u8 = 2;
+
+/// The numbers of `Action::Command`, `Command::Set` and `Command::SetMany`.
+const COMMAND: u8 = 0;
+const SET: u8 = 0;
+const SET_MANY: u8 = 8;
+
+/// A log entry's command, decoded.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum EntryBody {
+    /// The leader has appended it on its own behalf.
+    Control(Control),
+    UserChange(Header, UserChange),
+    Proposal(Header, Proposal),
+}
+
+/// Who has sent a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Header {
+    pub(crate) request: RequestId,
+    pub(crate) low_water_mark: u64,
+    /// The [revision](crate::kv::users) of the user under which the request was authorized.
+    pub(crate) revision: u64,
+}
+
+/// Why bytes could not be decoded as a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+pub enum DecodeError {
+    /// The input is shorter than the header.
+    #[error("a command of {bytes} bytes is shorter than its {HEADER_BYTES}-byte header")]
+    Short {
+        /// The length of the input.
+        bytes: usize,
+    },
+    /// The header was never filled in, or holds numbers that no gateway writes.
+    #[error("invalid command header: sequence number {serial} with low-water mark {floor}")]
+    Header {
+        /// The sequence number in the header.
+        serial: u64,
+        /// The low-water mark in the header.
+        floor: u64,
+    },
+    /// The body is not a command, or was written by an incompatible version.
+    #[error("the bytes after the header are not a command that this version knows")]
+    Command,
+}
+
+/// Encodes a write that was authorized under this revision of its user. The header is left zero for
+/// [`tag`] to fill in.
+pub(crate) fn encode(proposal: &Proposal, revision: u64) -> ByteView {
+    match proposal {
+        Proposal::Single(Statement { database: Database::FIRST, action: Action::Command(it) }) => {
+            encode_body(revision, &(COMMAND_TAG, it))
+        }
+        _ => legacy::encode(proposal, revision)
+            .unwrap_or_else(|| encode_body(revision, &(PROPOSAL_TAG, proposal))),
+    }
+}
+
+/// Encodes a change to the users that was authorized under this revision of the requesting user.
+/// The revision has no effect unless the change [is from a client](UserChange::is_from_client).
+pub fn encode_user_change(change: &UserChange, revision: u64) -> ByteView {
+    encode_body(revision, &(USER_CHANGE_TAG, change))
+}
+
+/// Encodes a control entry for the log.
+pub fn encode_control(control: &Control) -> ByteView {
+    encode_body(0, &(CONTROL_TAG, control))
+}
+
+fn encode_body(revision: u64, body: &impl Serialize) -> ByteView {
+    let mut prefix = [0; 11];
+    let prefix: &[u8] = match revision {
+        0 => &[],
+        _ => postcard::to_slice(&(REVISION_TAG, revision), &mut prefix).expect("a u64 fits"),
+    };
+    let start = HEADER_BYTES + prefix.len();
+    let size = postcard::experimental::serialized_size(body).expect("measuring cannot fail");
+    // Allocate the exact size, because the bytes stay in memory as long as the log entry.
+    let mut bytes = ByteView::with_size(start + size);
+    let mut buffer = bytes.get_mut().expect("the buffer is not shared yet");
+    buffer[HEADER_BYTES..start].copy_from_slice(prefix);
+    postcard::to_slice(body, &mut buffer[start..]).expect("the buffer has the measured size");
+    drop(buffer);
+    bytes
+}
+
+/// Fills in the header of an encoded command.
+///
+/// # Panics
+///
+/// If the command's memory is shared, if the sequence number is 0, or if the low-water mark exceeds
+/// it. A gateway is still waiting for any request that it tags.
+pub fn tag(command: &mut ByteView, request: RequestId, low_water_mark: u64) {
+    let mut bytes = command.get_mut().expect("the buffer is not shared yet");
+    assert!(bytes.len() >= HEADER_BYTES, "an encoded command has a header");
+    assert!(request.serial > 0, "sequence numbers start at 1; 0 marks an untagged command");
+    assert!(low_water_mark <= request.serial, "a gateway waits for the request that it tags");
+
+    bytes[0..4].copy_from_slice(&request.server.to_le_bytes());
+    bytes[4..12].copy_from_slice(&request.incarnation.to_le_bytes());
+    bytes[12..20].copy_from_slice(&request.serial.to_le_bytes());
+    bytes[20..28].copy_from_slice(&low_water_mark.to_le_bytes());
+}
+
+/// Raises the low-water mark of a tagged command. Clones of the command are unaffected.
+pub fn raise_low_water_mark(command: &mut ByteView, low_water_mark: u64) {
+    let (request, _) = decode_header(command).expect("the command is tagged");
+    *command = ByteView::new(command);
+    tag(command, request, low_water_mark);
+}
+
+/// The low-water mark of a tagged command.
+pub fn low_water_mark(command: &[u8]) -> u64 {
+    decode_header(command).expect("the command is tagged").1
+}
+
+/// Decodes the command of a log entry. The keys and values of an MSET share the entry's memory, and
+/// so do those of a SET whose value makes up most of the entry.
+pub(crate) fn decode(command: &ByteView) -> Result<EntryBody, DecodeError> {
+    let (request, low_water_mark) = match decode_header(command) {
+        Ok(header) => header,
+        Err(error) => return decode_control(command).map(EntryBody::Control).ok_or(error),
+    };
+    let (revision, body) = split_revision(command);
+    let header = Header { request, low_water_mark, revision };
+    let decoded = match body {
+        [USER_CHANGE_TAG, change @ ..] => {
+            decode_exactly(change).map(|change| EntryBody::UserChange(header, change))
+        }
+        _ => decode_proposal(command, body).map(|proposal| EntryBody::Proposal(header, proposal)),
+    };
+    decoded.ok_or(DecodeError::Command)
+}
+
+/// `body` is a suffix of `command`.
+fn decode_proposal(command: &ByteView, body: &[u8]) -> Option<Proposal> {
+    let single = |database, command| {
+        Some(Proposal::Single(Statement { database, action: Action::Command(command) }))
+    };
+    match body {
+        [COMMAND_TAG, fields @ ..] => single(Database::FIRST, decode_command(command, fields)?),
+        [PROPOSAL_TAG, SINGLE, database, COMMAND, fields @ ..] => {
+            single(Database::try_from(*database).ok()?, decode_command(command, fields)?)
+        }
+        [PROPOSAL_TAG, variant, fields @ ..] => Decoder::decode_all(fields, |it| match *variant {
+            SINGLE => it.take().map(Proposal::Single),
+            TRANSACTION => {
+                let watches = it.take()?;
+                Some(Proposal::Transaction { watches, statements: it.steps(Decoder::take)? })
+            }
+            ONCE => {
+                let (client, sequence, statement) = it.take()?;
+                Some(Proposal::Once { client, sequence, statement })
+            }
+            _ => None,
+        }),
+        _ => legacy::decode(body),
+    }
+}
+
+fn decode_command(command: &ByteView, fields: &[u8]) -> Option<Command> {
+    match fields {
+        [SET, fields @ ..] => decode_set(command, fields),
+        [SET_MANY, fields @ ..] => decode_set_many(command, fields),
+        _ => Decoder::decode_all(fields, Decoder::take),
+    }
+}
+
+fn decode_set(command: &ByteView, fields: &[u8]) -> Option<Command> {
+    let (key, fields) = shared_bytes(command, fields)?;
+    let (value, fields) = shared_bytes(command, fields)?;
+    let (condition, expiry, answer) = decode_exactly(fields)?;
+    // A shared value in the change buffer keeps the whole command alive, and the frame that it
+    // arrived in. So share only if the value makes up most of the command.
+    let is_most = value.len() >= command.len() / 2;
+    let own = |bytes: Bytes| if is_most { bytes } else { Bytes::from(&bytes[..]) };
+    let (key, value) = (own(key), own(value));
+    Some(Command::Set { key, value, condition, expiry, answer })
+}
+
+fn decode_set_many(command: &ByteView, fields: &[u8]) -> Option<Command> {
+    let (count, mut fields) = postcard::take_from_bytes::<usize>(fields).ok()?;
+    if count > ARGUMENTS_CEILING {
+        return None;
+    }
+    let mut pairs = Vec::with_capacity(count.min(fields.len() / 2)); // a pair has two lengths
+    for _ in 0..count {
+        let (key, rest) = shared_bytes(command, fields)?;
+        let (value, rest) = shared_bytes(command, rest)?;
+        pairs.push((key, value));
+        fields = rest;
+    }
+    Some(Command::SetMany { pairs, if_absent: decode_exactly(fields)? })
+}
+
+/// Splits a byte string off `fields`, a suffix of `command`, without copying it.
+fn shared_bytes<'a>(command: &ByteView, fields: &'a [u8]) -> Option<(Bytes, &'a [u8])> {
+    let (field, rest) = postcard::take_from_bytes::<&[u8]>(fields).ok()?;
+    let end = command.len() - rest.len();
+    Some((command.slice(end - field.len()..end).into(), rest))
+}
+
+/// Ignoring trailing bytes would silently drop something that the writer meant.
+fn decode_exactly<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    let (decoded, []) = postcard::take_from_bytes(bytes).ok()? else { return None };
+    Some(decoded)
+}
+
+/// Decodes what [`encode_control`] wrote. Returns `None` for anything else.
+pub fn decode_control(bytes: &[u8]) -> Option<Control> {
+    let (header, body) = bytes.split_at_checked(HEADER_BYTES)?;
+    decode_exactly(body.strip_prefix(&[CONTROL_TAG]).filter(|_| header == [0; HEADER_BYTES])?)
+}
+
+/// Checks that a gateway's command can be decoded, and returns the request id. A leader checks
+/// every forwarded command before proposing it, because an undecodable entry stops every server.
+pub fn check(bytes: &[u8]) -> Result<RequestId, DecodeError> {
+    check_shared(&ByteView::new(bytes))
+}
+
+/// Like [`check`], without a copy.
+pub(crate) fn check_shared(command: &ByteView) -> Result<RequestId, DecodeError> {
+    let request = request_id(command)?;
+    decode(command).map(|_| request)
+}
+
+/// A gateway's command as one short line without secrets, for log dumps.
+pub fn describe(bytes: &[u8]) -> Result<String, DecodeError> {
+    let (header, text) = match decode(&ByteView::new(bytes))? {
+        EntryBody::Control(_) => return Err(DecodeError::Header { serial: 0, floor: 0 }),
+        EntryBody::UserChange(header, change) => (header, change.to_string()),
+        EntryBody::Proposal(header, proposal) => (header, proposal.to_string()),
+    };
+    Ok(match header.revision {
+        0 => text,
+        revision => format!("{text} (user revision {revision})"),
+    })
+}
+
+/// The lowest cluster version at which a gateway's command may be in the log.
+pub fn version_needed(bytes: &[u8]) -> ClusterVersion {
+    let is_proposal = bytes.get(HEADER_BYTES) == Some(&PROPOSAL_TAG);
+    let has_users = matches!(bytes.get(HEADER_BYTES), Some(&(REVISION_TAG | USER_CHANGE_TAG)));
+    // A session measures a write without its header and its revision.
+    let is_too_large = bytes.len() > crate::limits::V1_ENTRY_BYTES_MAX + 1024;
+    if is_too_large || has_users || is_proposal {
+        return ClusterVersion::V6;
+    }
+    ClusterVersion::V1
+}
+
+/// The write in a command whose header may not be filled in yet.
+pub(crate) fn decode_untagged(command: &ByteView) -> Option<Proposal> {
+    decode_proposal(command, split_revision(command).1)
+}
+
+/// The key of an encoded command, if it is a SET in database 0.
+pub(in crate::kv) fn key_of_set(command: &[u8]) -> Option<&[u8]> {
+    let fields = split_revision(command).1.strip_prefix(&[COMMAND_TAG, SET])?;
+    postcard::take_from_bytes(fields).ok().map(|(key, _)| key)
+}
+
+/// Splits what follows the header into the revision and the write or change. A malformed revision
+/// stays in the second part, which then fails to decode.
+fn split_revision(bytes: &[u8]) -> (u64, &[u8]) {
+    let body = bytes.get(HEADER_BYTES..).unwrap_or_default();
+    match body {
+        [REVISION_TAG, rest @ ..] => {
+            postcard::take_from_bytes(rest).ok().filter(|(it, _)| *it > 0).unwrap_or((0, body))
+        }
+        _ => (0, body),
+    }
+}
+
+/// The revision under which an encoded command was authorized.
+pub fn revision(bytes: &[u8]) -> u64 {
+    split_revision(bytes).0
+}
+
+/// Whether an encoded command is a change to the users. Does not decode it.
+pub fn is_user_change(bytes: &[u8]) -> bool {
+    split_revision(bytes).1.first() == Some(&USER_CHANGE_TAG)
+}
+
+/// The request id of an encoded command. Reads only the header.
+pub fn request_id(bytes: &[u8]) -> Result<RequestId, DecodeError> {
+    decode_header(bytes).map(|(request, _)| request)
+}
+
+fn decode_header(bytes: &[u8]) -> Result<(RequestId, u64), DecodeError> {
+    if bytes.len() < HEADER_BYTES {
+        return Err(DecodeError::Short { bytes: bytes.len() });
+    }
+    let u64_at = |offset: usize| {
+        let field = bytes[offset..offset + 8].try_into().expect("the slice is 8 bytes long");
+        u64::from_le_bytes(field)
+    };
+    let server = u32::from_le_bytes(bytes[0..4].try_into().expect("the slice is 4 bytes long"));
+    let request = RequestId { server, incarnation: u64_at(4), serial: u64_at(12) };
+    let low_water_mark = u64_at(20);
+
+    // The session table adds one to sequence numbers, so `u64::MAX` is not a valid one.
+    let is_valid =
+        request.serial > 0 && request.serial < u64::MAX && low_water_mark <= request.serial;
+    if is_valid {
+        Ok((request, low_water_mark))
+    } else {
+        Err(DecodeError::Header { serial: request.serial, floor: low_water_mark })
+    }
+}

@@ -1,0 +1,150 @@
+//! What a client asks of the store, from the parsed command through the log to the state machine.
+//!
+//! A [`Statement`] is one command in one database. A read is a statement that runs on one server. A
+//! write is a [`Proposal`], which becomes one log entry: a statement, a transaction, or a statement
+//! under ONCE. This module only defines them; [`StateMachine`](super::StateMachine) executes them.
+//!
+//! The reply to a write depends only on the write, the state and the constants in
+//! [`limits`](crate::limits). If it depended on a server's settings or clock, servers would
+//! diverge. Time is always *log time*: the timestamps that leaders put on entries, in milliseconds.
+//!
+//! | file | content |
+//! |---|---|
+//! | `command`, `query`, `range` | the commands on strings and keys, which are parsed in advance |
+//! | `script` | EVAL and SCRIPT |
+//! | `cost` | what a request needs, worked out once when it is admitted |
+//! | `coalesce` | merging pipelined SETs or GETs |
+//! | `encoding` | the bytes of a log entry |
+//! | `render` | a request as one line of text |
+
+pub(crate) mod coalesce;
+mod command;
+pub(super) mod cost;
+pub(crate) mod encoding;
+mod query;
+pub(crate) mod range;
+mod render;
+mod script;
+
+use serde::{Deserialize, Serialize};
+
+use super::bytes::Bytes;
+use super::database::Database;
+
+pub(crate) use command::Command;
+pub use command::{Condition, Deadline, ExpireCondition, Expiry, SetReply};
+pub(crate) use cost::{Complexity, Cost, Growth, MEMORY_KEY_BYTES, SHORT_BYTES_MAX};
+pub use query::DeadlineFormat;
+pub(crate) use query::{KeySubset, Query};
+pub use range::RangeLimit;
+pub use script::{ScriptAction, ScriptCall, ScriptDigest};
+pub(crate) use script::{ScriptLimits, ScriptSource, digest_from_hex, digest_to_hex};
+
+/// A write: the payload of one log entry.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
+pub(crate) enum Proposal {
+    Single(Statement),
+    /// MULTI … EXEC: the statements run in order and in isolation, unless a watched key has changed.
+    Transaction {
+        watches: Vec<(Database, Watch)>,
+        statements: Vec<Statement>,
+    },
+    /// ONCE client sequence command: a repeated sequence number gets the cached reply.
+    Once {
+        /// The name that the client chose for itself.
+        client: Bytes,
+        /// The client's sequence number, starting at 1.
+        sequence: u64,
+        statement: Statement,
+    },
+}
+
+/// An action in one database.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Statement {
+    pub(crate) database: Database,
+    pub(crate) action: Action,
+}
+
+/// What a statement does. Postcard encodes variants by position, so add new ones at the end.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum Action {
+    /// A write to strings or keys.
+    Command(Command),
+    /// A read of strings or keys.
+    Query(#[serde(with = "encoding::legacy::query")] Query),
+    /// Any other command, whether it reads or writes.
+    Call(Call),
+    /// EVAL or SCRIPT.
+    Script(ScriptAction),
+}
+
+/// A command by its name and arguments, as the client sent them.
+///
+/// The name is in the table of [`types`](crate::kv::types), and the number of arguments fits it.
+/// All other syntax is checked when the call is executed, as in Redis.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Call {
+    /// The position of the command in the table. Only its name is stored or sent.
+    pub(in crate::kv) row: usize,
+    pub(in crate::kv) arguments: Vec<Bytes>,
+    /// Maximum length of a string that the call lengthens. The accepting server puts its own
+    /// setting here, so that every server applies the same limit.
+    pub(in crate::kv) value_bytes_max: u64,
+}
+
+/// A key that a transaction depends on, as observed by WATCH.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Watch {
+    /// The key.
+    pub key: Bytes,
+    /// The applied index when WATCH ran.
+    pub seen_at: u64,
+    /// Whether the key existed then.
+    pub existed: bool,
+}
+
+/// Identifies a write uniquely, so that the state machine executes it at most once no matter how
+/// often it is sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct RequestId {
+    /// The server whose gateway accepted the request (the number of its `ServerId`).
+    pub server: u32,
+    /// The server's incarnation: a durable counter incremented at each start.
+    pub incarnation: u64,
+    /// The sequence number of the write within the incarnation, starting at 1.
+    pub serial: u64,
+}
+
+impl Proposal {
+    /// Its statements, in order.
+    pub(crate) fn statements(&self) -> &[Statement] {
+        match self {
+            Proposal::Single(statement) | Proposal::Once { statement, .. } => {
+                std::slice::from_ref(statement)
+            }
+            Proposal::Transaction { statements, .. } => statements,
+        }
+    }
+
+    /// Its calls of scripts, in order.
+    pub(crate) fn script_calls(&mut self) -> impl Iterator<Item = &mut ScriptCall> {
+        let statements = match self {
+            Proposal::Single(statement) | Proposal::Once { statement, .. } => {
+                std::slice::from_mut(statement)
+            }
+            Proposal::Transaction { statements, .. } => statements,
+        };
+        statements.iter_mut().filter_map(|statement| match &mut statement.action {
+            Action::Script(ScriptAction::Run(call)) => Some(&mut **call),
+            _ => None,
+        })
+    }
+}
+
+impl Statement {
+    /// An action in database 0.
+    pub(crate) fn in_first(action: Action) -> Statement {
+        Statement { database: Database::FIRST, action }
+    }
+}

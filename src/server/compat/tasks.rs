@@ -1,0 +1,71 @@
+//! The released `Task`, and the functions that take or return released requests.
+#![allow(missing_docs)]
+
+use crate::gateway::{ClientId, PendingRead, Request, Slot};
+use crate::kv::command::Query;
+use crate::raft::types::{Entry, SnapshotId};
+use crate::server::{Server, task};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Task {
+    Restore(SnapshotId),
+    Freeze(SnapshotId),
+    Apply(Entry),
+    Query(PendingRead),
+}
+
+impl Task {
+    pub fn key_to_get(&self) -> Option<&[u8]> {
+        match self {
+            Task::Query(PendingRead { query: Query::Get { key }, .. }) => Some(key),
+            _ => None,
+        }
+    }
+
+    pub fn is_short(&self) -> bool {
+        task::Task::from(self.clone()).is_short()
+    }
+}
+
+impl From<Task> for task::Task {
+    fn from(task: Task) -> task::Task {
+        match task {
+            Task::Restore(snapshot) => task::Task::Restore(snapshot),
+            Task::Freeze(snapshot) => task::Task::Freeze(snapshot),
+            Task::Apply(entry) => task::Task::Apply(entry),
+            Task::Query(read) => task::Task::Query(read.into()),
+        }
+    }
+}
+
+impl From<task::Task> for Task {
+    fn from(task: task::Task) -> Task {
+        match task {
+            task::Task::Restore(snapshot) => Task::Restore(snapshot),
+            task::Task::Freeze(snapshot) => Task::Freeze(snapshot),
+            task::Task::Apply(entry) => Task::Apply(entry),
+            task::Task::Query(read) => Task::Query(read.into()),
+        }
+    }
+}
+
+#[doc(hidden)]
+impl Server {
+    pub fn submit(&mut self, requests: impl IntoIterator<Item = (ClientId, Slot, Request)>) {
+        for (client, slot, request) in requests {
+            self.gateway.submit(client, slot, request);
+        }
+        self.submit_requests([]);
+    }
+
+    pub fn submit_pipelined(
+        &mut self,
+        requests: impl IntoIterator<Item = (ClientId, Slot, Request)>,
+    ) {
+        self.submit_requests(requests.into_iter().map(|(id, slot, it)| (id, slot, it.into())));
+    }
+
+    pub fn take_tasks(&mut self, bytes_max: usize) -> Vec<Task> {
+        self.take_apply_tasks(bytes_max).into_iter().map(Into::into).collect()
+    }
+}
