@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::gateway::message::GatewayMessage;
+use crate::gateway::message::PeerMessage;
 use crate::raft::message::{AppendEntries, AppendEntriesReply, Message, RequestVote};
 
 /// A message between servers, without the contents of its entries.
@@ -49,24 +49,24 @@ impl MessageSummary {
     }
 
     /// Summarizes a forwarded write or a ReadIndex message. The gateways' others are not shown.
-    pub fn of_gateway(message: &GatewayMessage) -> Option<MessageSummary> {
-        if message.as_log_time().is_some() || message.as_correction().is_some() {
-            return None;
-        }
+    pub(crate) fn of_gateway(message: &PeerMessage) -> Option<MessageSummary> {
         let refusal =
             |kind| MessageSummary { is_refusal: true, ..Self::new(kind, "refused".into()) };
         Some(match message {
-            GatewayMessage::Forward { commands, .. } => {
+            PeerMessage::Forward { commands, .. } => {
                 let text = format!("writes={}", commands.len());
                 MessageSummary { entries: commands.len(), ..Self::new("Forward", text) }
             }
-            GatewayMessage::ForwardRefused { .. } => refusal("ForwardReply"),
-            GatewayMessage::ReadQuestion { .. } => Self::new("ReadIndex", String::new()),
-            GatewayMessage::ReadAnswer { read_index, .. } => {
+            PeerMessage::ForwardRefused { .. } => refusal("ForwardReply"),
+            PeerMessage::ReadQuestion { .. } => Self::new("ReadIndex", String::new()),
+            PeerMessage::ReadAnswer { read_index, .. } => {
                 Self::new("ReadIndexReply", format!("index={read_index}"))
             }
-            GatewayMessage::ReadRefused { .. } => refusal("ReadIndexReply"),
-            GatewayMessage::StateHash { .. } | GatewayMessage::Space(_) => return None,
+            PeerMessage::ReadRefused { .. } => refusal("ReadIndexReply"),
+            PeerMessage::StateHash { .. }
+            | PeerMessage::Space(_)
+            | PeerMessage::LogTime { .. }
+            | PeerMessage::TimeCorrection { .. } => return None,
         })
     }
 

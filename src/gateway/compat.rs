@@ -2,6 +2,7 @@
 #![allow(missing_docs)]
 
 use super::message::ReadRequestId;
+use super::message::legacy::GatewayMessage;
 use super::request::{self, RequestKind};
 use super::{ClientId, Gateway, Refusal, Slot, answer};
 use crate::kv::command::{Outcome, Query, RequestId};
@@ -10,9 +11,20 @@ use crate::kv::request::{Cost, encoding};
 use crate::raft::types::{Command, Entry, Index, ServerId};
 
 pub(super) mod message {
+    pub use crate::gateway::message::legacy::GatewayMessage;
+    use crate::gateway::message::{MalformedGatewayMessage, PeerMessage};
     pub use crate::gateway::message::{
         MalformedGatewayMessage as MalformedForGateway, ReadRequestId as QuestionId,
     };
+    use crate::raft::types::ServerId;
+
+    #[doc(hidden)]
+    impl GatewayMessage {
+        /// Must succeed before the message is passed to `Server::step`.
+        pub fn check_shape(&self, from: ServerId) -> Result<(), MalformedGatewayMessage> {
+            PeerMessage::from(self.clone()).check_shape(from)
+        }
+    }
 }
 
 /// The result of a request. See the [module documentation](super) for what each kind guarantees.
@@ -125,6 +137,10 @@ impl From<request::PendingRead> for PendingRead {
 
 #[doc(hidden)]
 impl Gateway {
+    pub fn take_messages(&mut self, to: ServerId) -> Vec<GatewayMessage> {
+        self.take_outgoing(to).into_iter().map(Into::into).collect()
+    }
+
     /// Refuses or accepts each request on its own, and never lets one wait for capacity.
     pub fn submit(&mut self, client: ClientId, slot: Slot, request: Request) {
         let request = request::Request::from(request);

@@ -5,7 +5,7 @@
 //! duplicated or reordered. The sender recovers from a gap by starting a new attempt.
 
 use super::Gateway;
-use super::message::GatewayMessage;
+use super::message::PeerMessage;
 use crate::kv::command::RequestId;
 use crate::raft::types::ServerId;
 
@@ -68,6 +68,6 @@ impl Gateway {
         if let Some(inbox) = self.inboxes.get_mut(&to) {
             inbox.refused = true;
         }
-        self.send(to, GatewayMessage::ForwardRefused { incarnation, attempt });
+        self.send(to, PeerMessage::ForwardRefused { incarnation, attempt });
     }
 }

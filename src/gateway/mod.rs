@@ -78,7 +78,7 @@ use self::connection::Connection;
 use self::inbox::Inbox;
 pub use self::interface::{ClientId, Options, Refusal, Slot};
 pub(crate) use self::large::is_large;
-use self::message::GatewayMessage;
+use self::message::PeerMessage;
 use self::reads::Reads;
 use self::space::ClusterSpace;
 pub use self::space::{Level, Space};
@@ -128,7 +128,7 @@ pub struct Gateway {
     /// This server's disk usage, and how many more bytes its journal can get.
     disk_headroom: Option<(Space, u64)>,
     /// Queued messages for peers. Forwards and ReadIndex requests are built on demand instead.
-    outbox: BTreeMap<ServerId, Vec<GatewayMessage>>,
+    outbox: BTreeMap<ServerId, Vec<PeerMessage>>,
     answers: Vec<answer::Answered>,
 }
 
@@ -262,7 +262,17 @@ impl Gateway {
         self.leader.is_some_and(|(leader, _)| leader == self.id)
     }
 
-    /// Whether `take_messages(to)` would return anything.
+    /// Whether this server leads, and has writes that its core has not appended.
+    pub(crate) fn has_writes_to_propose(&self) -> bool {
+        self.is_leader() && self.writes.has_unsent()
+    }
+
+    /// Whether this server leads, and has reads that need a ReadIndex request.
+    pub(crate) fn has_reads_to_confirm(&self) -> bool {
+        self.is_leader() && self.reads.has_unsent()
+    }
+
+    /// Whether there are messages for `to`.
     pub fn has_messages(&self, to: ServerId) -> bool {
         self.outbox.contains_key(&to)
             || (self.follows(to) && (self.writes.has_unsent() || self.reads.has_unsent()))
@@ -270,7 +280,7 @@ impl Gateway {
 
     /// Takes the messages for `to`'s gateway. If `to` is the leader, they include one ReadIndex
     /// request for all waiting reads, and writes up to `Options::forward_bytes_max`.
-    pub fn take_messages(&mut self, to: ServerId) -> Vec<GatewayMessage> {
+    pub(crate) fn take_outgoing(&mut self, to: ServerId) -> Vec<PeerMessage> {
         let mut messages = self.outbox.remove(&to).unwrap_or_default();
         // The leader counts a ReadIndex request as a heartbeat ack (`raft::read_index`), so it may
         // go only to the leader of our current term.
@@ -286,7 +296,7 @@ impl Gateway {
         !self.is_leader() && self.leader.is_some_and(|(leader, _)| leader == server)
     }
 
-    fn send(&mut self, to: ServerId, message: GatewayMessage) {
+    fn send(&mut self, to: ServerId, message: PeerMessage) {
         self.outbox.entry(to).or_default().push(message);
     }
 

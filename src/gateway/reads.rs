@@ -15,7 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::connection::{Connection, Stage};
-use super::message::{GatewayMessage, ReadRequestId};
+use super::message::{PeerMessage, ReadRequestId};
 use super::request::PendingRead;
 use super::{ClientId, Gateway, Slot};
 use crate::kv::command::ReadClock;
@@ -209,7 +209,7 @@ impl Gateway {
         match self.reads.requesters.remove(&number) {
             // A peer's request may have been sent long ago, so it does not confirm our own reads.
             Some((requester, question)) => {
-                self.send(requester, GatewayMessage::ReadAnswer { question, read_index });
+                self.send(requester, PeerMessage::ReadAnswer { question, read_index });
             }
             None => self.confirm(number, read_index),
         }
@@ -218,17 +218,17 @@ impl Gateway {
     /// The local core could not confirm a ReadIndex request, because it is not the leader.
     pub fn read_failed(&mut self, number: u64) {
         if let Some((requester, question)) = self.reads.requesters.remove(&number) {
-            self.send(requester, GatewayMessage::ReadRefused { question });
+            self.send(requester, PeerMessage::ReadRefused { question });
         }
         if let Some(reads) = self.reads.in_flight.remove(&number) {
             self.reads.unsent.extend(reads);
         }
     }
 
-    pub(super) fn take_read_request(&mut self) -> Option<GatewayMessage> {
+    pub(super) fn take_read_request(&mut self) -> Option<PeerMessage> {
         let serial = self.reads.start_request()?;
         let question = ReadRequestId { incarnation: self.incarnation, serial };
-        Some(GatewayMessage::ReadQuestion { question })
+        Some(PeerMessage::ReadQuestion { question })
     }
 
     /// Handles the leader's reply to a ReadIndex request. Every incarnation reuses the same

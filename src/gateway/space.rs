@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::message::GatewayMessage;
+use super::message::PeerMessage;
 use super::request::{Footprint, RequestKind};
 use super::{Gateway, Refusal};
 use crate::kv::request::Growth;
@@ -151,8 +151,8 @@ impl Gateway {
         self.space.reported_at = self.now;
         for &peer in &self.space.listeners {
             let queued = self.outbox.entry(peer).or_default();
-            queued.retain(|message| !matches!(message, GatewayMessage::Space(_)));
-            queued.push(GatewayMessage::Space(self.space.own));
+            queued.retain(|message| !matches!(message, PeerMessage::Space(_)));
+            queued.push(PeerMessage::Space(self.space.own));
         }
     }
 

@@ -9,7 +9,7 @@
 //! The state machine executes nothing below the mark, and so need not remember those requests.
 
 use super::answer::Answer;
-use super::message::GatewayMessage;
+use super::message::PeerMessage;
 use super::request::PendingRead;
 use super::sequence_map::SequenceMap;
 use super::{ClientId, Gateway, Slot, large};
@@ -225,7 +225,7 @@ impl Gateway {
     }
 
     /// Builds the next message of the current attempt.
-    pub(super) fn take_forward(&mut self) -> Option<GatewayMessage> {
+    pub(super) fn take_forward(&mut self) -> Option<PeerMessage> {
         let mut commands = Vec::new();
         let mut bytes = 0;
         while let Some((sequence, command)) = self.writes.next_unsent() {
@@ -242,7 +242,7 @@ impl Gateway {
         let part = self.writes.part;
         self.writes.part += 1;
         let (incarnation, attempt) = (self.incarnation, self.writes.attempt);
-        Some(GatewayMessage::Forward { incarnation, attempt, part, commands })
+        Some(PeerMessage::Forward { incarnation, attempt, part, commands })
     }
 
     /// The leader did not append all of an attempt. Some of the writes may be in a log all the

@@ -21,7 +21,6 @@ use super::shared::{ApplyBatch, SharedServer, links::Link};
 use crate::raft::types::ServerId;
 use crate::server::Server;
 use crate::server::task::Task;
-use crate::transport::frame::Frame;
 use crate::transport::link::Sent;
 
 /// The largest batch that the calling thread executes. With more, that thread would be kept too
@@ -70,14 +69,13 @@ fn try_send(server: &SharedServer, link: &Link, peer: ServerId) -> bool {
         // A snapshot chunk must be read from disk, which can block.
         let needs_disk = server.raft().has_snapshot_chunk(peer);
         let fragments = server.accepts_fragments(peer);
-        (!needs_disk).then(|| (server.take_messages(peer), server.has_messages(peer), fragments))
+        (!needs_disk).then(|| (server.take_outgoing(peer), server.has_messages(peer), fragments))
     });
-    let Some((messages, has_more, accepts_fragments)) = taken else { return false };
-    let mut frame = Frame { raft: messages.raft, gateway: messages.gateway };
+    let Some((mut messages, has_more, accepts_fragments)) = taken else { return false };
     if accepts_fragments {
-        link.hold_back_large(&mut frame);
+        link.hold_back_large(&mut messages);
     }
-    let is_sent = frame.is_empty() || matches!(link.send(&frame), Sent::All);
+    let is_sent = messages.is_empty() || matches!(link.send_batch(&messages), Sent::All);
     is_sent && !has_more && !link.has_fragments()
 }
 

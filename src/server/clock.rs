@@ -11,7 +11,7 @@
 //! - never decreases, whichever server leads;
 //! - is the same on all servers, however far apart their wall clocks are;
 //! - continues while there is no leader. If the next leader has restarted meanwhile, the election
-//!   decides how much time has passed (`downtime.rs`).
+//!   decides how much time has passed (`ext/time/downtime.rs`).
 //!
 //! An estimate is only as good as the last entry is recent. So the leader appends an entry with
 //! only a timestamp:
@@ -22,7 +22,7 @@
 //!   and would set log time back if it became leader.
 //!
 //! A cluster's first entry is stamped from a wall clock, so log time starts out as the time of day.
-//! From then on, `time_of_day.rs` keeps track of the difference.
+//! From then on, `ext/time/time_of_day.rs` keeps track of the difference.
 //!
 //! # Which "now"
 //!
@@ -41,13 +41,15 @@
 //! On a leader that has appended its no-op, all five are equal. "Lower" holds up to the drift of a
 //! monotonic clock since the last deadline was set.
 
-use crate::raft::types::Timestamp;
+use super::Server;
+use crate::kv::ReadClock;
+use crate::raft::types::{Index, Timestamp};
 
 /// One server's estimate of the log time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogClock {
     /// The timestamp of the last entry in the log.
-    last_timestamp: Timestamp,
+    pub(super) last_timestamp: Timestamp,
     /// The timestamp to count from: `last_timestamp`, or that of a later entry that was discarded.
     counted_from: Timestamp,
     /// The monotonic time at which that entry was stored.
@@ -97,6 +99,84 @@ impl LogClock {
     /// The time since the last entry was stored.
     pub fn idle_ms(&self) -> u64 {
         self.now_ms - self.stored_at_ms
+    }
+}
+
+impl Server {
+    /// Starts the log time of a new cluster at `unix_ms`, the wall-clock time. Has no effect unless
+    /// the log is empty.
+    pub fn init_log_time(&mut self, unix_ms: u64) {
+        if self.raft.log().last_index() == Index::ZERO {
+            self.clock = LogClock::new(Timestamp(unix_ms));
+        }
+    }
+
+    /// Reports the monotonic clock, in milliseconds from any fixed origin.
+    ///
+    /// Call this before every input that may append an entry, not only at ticks. After a process
+    /// pause, the first input can be a `SET … PX 500` that waited in a socket. With a timestamp
+    /// from before the pause, its key would expire at the next tick.
+    pub fn set_time(&mut self, now_ms: u64) {
+        self.advance_clock(now_ms);
+    }
+
+    pub(super) fn advance_clock(&mut self, now_ms: u64) {
+        self.clock.advance(now_ms);
+        if self.leases.may_postpone_candidacy {
+            self.postpone_candidacy_during_lease(); // ext::lease
+        }
+        self.publish_log_time();
+    }
+
+    /// Must run as part of the input that changed the log. The clock counts from the moment it sees
+    /// a timestamp, so any delay would be lost from log time.
+    pub(super) fn observe_log(&mut self) {
+        let last_entry = self.raft.log().last();
+        if last_entry == self.last_entry {
+            return;
+        }
+        let (previous, before) = (self.last_entry, self.clock.clone());
+        self.last_entry = last_entry;
+        if last_entry.index > Index::ZERO {
+            self.clock.observe(self.raft.last_timestamp());
+        }
+        // Neither holds when a leader appends an entry, unless it has just been elected.
+        if self.clock.now() != before.now() || self.time.may_be_behind {
+            self.observe_clock_jump(previous, &before); // ext::time
+        }
+    }
+
+    /// Gives the core the timestamp for the entries that it appends from now on.
+    pub(super) fn publish_log_time(&mut self) {
+        let mut timestamp = self.clock.now();
+        if self.time.may_be_behind {
+            timestamp = self.time.next_timestamp(self.read_clocks(), &self.raft); // ext::time
+        }
+        self.raft.set_log_time(timestamp);
+    }
+
+    /// This server's estimate of the current log time.
+    pub fn log_time(&self) -> Timestamp {
+        self.clock.now()
+    }
+
+    /// The log time to execute queries at. After a ReadIndex request, it is no earlier than the
+    /// leader's log time when the read arrived.
+    pub fn read_time(&self) -> Timestamp {
+        match self.raft.is_leader() {
+            true => self.clock.now(),
+            false => self.time.read_time(self.clock.now(), self.raft.log()), // ext::time
+        }
+    }
+
+    /// The clock to execute queries with: [`read_time`](Self::read_time), and the leader's latest
+    /// correction of the time of day.
+    pub fn read_clock(&self) -> ReadClock {
+        // A later leader may have overwritten the entry.
+        let correction =
+            self.time.correction.filter(|(term, _)| *term >= self.raft.log().last().term);
+        let correction_index = correction.map_or(0, |(_, index)| index.0);
+        ReadClock { now_ms: self.read_time().0, correction_index }
     }
 }
 

@@ -14,12 +14,40 @@ pub use super::{
     ApplyLimits as AnswerBounds, LocalHandoff as Shelf, SnapshotHandoff as SnapshotShelf,
     StoreStats as StoreFacts,
 };
+use crate::gateway::message::{GatewayMessage, MessageBatch};
 use crate::raft::Refused;
+use crate::raft::message::Message;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{ServerId, SnapshotId, Timestamp};
 
+/// The messages that one server sends another in one frame.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Messages {
+    /// The core's messages, which are processed first.
+    pub raft: Vec<Message>,
+    /// The gateway's messages.
+    pub gateway: Vec<GatewayMessage>,
+}
+
+impl Messages {
+    /// Whether there is nothing to send.
+    pub fn is_empty(&self) -> bool {
+        self.raft.is_empty() && self.gateway.is_empty()
+    }
+}
+
 #[doc(hidden)]
 impl Server {
+    pub fn step(&mut self, from: ServerId, Messages { raft, gateway }: Messages) {
+        let gateway = gateway.into_iter().map(Into::into).collect();
+        self.receive(from, MessageBatch { raft, gateway });
+    }
+
+    pub fn take_messages(&mut self, to: ServerId) -> Messages {
+        let MessageBatch { raft, gateway } = self.take_outgoing(to);
+        Messages { raft, gateway: gateway.into_iter().map(Into::into).collect() }
+    }
+
     #[deprecated(note = "use `init_log_time`")]
     pub fn begin_log_time(&mut self, unix_ms: u64) {
         self.init_log_time(unix_ms)

@@ -1,7 +1,10 @@
 //! The inputs of a [`Server`]: time, messages, client requests, and reports of finished work.
 
+use super::Server;
+use super::divergence::StateHash;
 use super::executed::{Executed, Finished};
-use super::{Messages, Server};
+use super::write::Forward;
+use crate::gateway::message::{MessageBatch, PeerMessage};
 use crate::gateway::request::Request;
 use crate::gateway::{ClientId, Slot};
 use crate::raft::durability::WriteTicket;
@@ -10,13 +13,34 @@ use crate::raft::types::{ServerId, SnapshotId};
 use crate::raft::{ConnectionId, Refused, SnapshotTransferId};
 
 impl Server {
-    /// Reports the monotonic clock, in milliseconds from any fixed origin.
+    /// Passes the leader and the commit index to the gateway. On the leader, also passes the
+    /// gateway's writes and ReadIndex requests to the core, and the core's replies for peers back
+    /// to the gateway. Neither the core nor the gateway knows about the other.
     ///
-    /// Call this before every input that may append an entry, not only at ticks. After a process
-    /// pause, the first input can be a `SET … PX 500` that waited in a socket. With a timestamp
-    /// from before the pause, its key would expire at the next tick.
-    pub fn set_time(&mut self, now_ms: u64) {
-        self.advance_clock(now_ms);
+    /// Runs after every input that can change any of these, so none of them needs its own wake-up.
+    pub(super) fn relay(&mut self) {
+        self.observe_log();
+        let leadership = (self.raft.leader(), self.raft.current_term());
+        if leadership != self.leadership {
+            (self.leadership, self.is_upkeep_due) = (leadership, true);
+            self.gateway.observe_leader(leadership.0, leadership.1);
+        }
+        self.gateway.observe_commit(self.raft.commit_index(), self.raft.leader_commit());
+        if self.is_upkeep_due {
+            self.upkeep(); // ext
+        }
+        if !self.large_writes.queue.is_empty() {
+            self.propose_in_turns(); // ext::large_writes
+        } else if self.gateway.has_writes_to_propose() {
+            self.propose_own_or_queue();
+        }
+        if self.gateway.has_reads_to_confirm() {
+            self.confirm_own_reads();
+        }
+        while let Some(done) = self.raft.take_remote_read() {
+            self.read_done(&done);
+        }
+        self.observe_log();
     }
 
     /// Advances time by one tick, the unit of all timeouts. `now_ms` is as for `set_time`.
@@ -28,45 +52,70 @@ impl Server {
             self.clock.observe_discard(self.raft.last_timestamp()); // the disk is full
         }
         self.gateway.tick();
+        self.is_upkeep_due = true;
         self.relay();
-        self.renew_lease_if_due();
-        self.propose_timestamp_if_due();
-        self.transfer_leadership_if_full();
-        self.tick_roster();
-        self.health.tick(&self.raft);
+        self.tick_extensions(); // ext
     }
 
     /// Processes a peer's messages. Each must have passed its `check_shape`.
-    pub fn step(&mut self, from: ServerId, incoming: Messages) {
-        if self.is_suspended {
-            return;
+    pub(crate) fn receive(&mut self, from: ServerId, incoming: MessageBatch) {
+        if self.exclusion.is_suspended {
+            return; // ext::exclusion
         }
-        // A peer has rejoined only once it sends a message. A rejected peer keeps reconnecting.
-        let has_rejoined = self.newly_connected.remove(&from) || self.raft.is_silent(from);
-        self.observe_sign_of_life(from);
-        self.observe_log_time_in(&incoming);
+        let has_rejoined = self.time.has_rejoined(&self.raft, from); // ext::time
+        self.observe_log_time_in(&incoming); // ext::time
+        self.observe_sign_of_life(from); // ext::roster
         for mut message in incoming.raft {
-            self.delay_ack_of_large_entry(&mut message);
-            self.observe_versions_in(&message);
-            self.observe_leases_in(&message);
-            self.observe_leader_contact(&message);
+            self.large_writes.delay_ack(&mut message, &self.raft, &self.clock); // ext::large_writes
+            self.observe_versions_in(&message); // ext::upgrade
+            self.observe_leases_in(&message); // ext::lease
+            self.exclusion.observe(&message, &self.raft); // ext::exclusion
             self.raft.step(from, message);
         }
-        self.timestamp_due |= has_rejoined && self.raft.is_leader() && !self.raft.is_silent(from);
+        if has_rejoined && self.raft.is_leader() && !self.raft.is_silent(from) {
+            self.time.is_timestamp_due = true; // ext::time
+        }
         // The gateway must see a leader change before it handles the peer gateway's messages.
         self.relay();
-        for message in incoming.gateway {
-            self.step_gateway(from, message);
+        if !incoming.gateway.is_empty() {
+            incoming.gateway.into_iter().for_each(|message| self.handle_message(from, message));
+            self.relay();
         }
-        self.relay();
+    }
+
+    fn handle_message(&mut self, from: ServerId, message: PeerMessage) {
+        match message {
+            PeerMessage::Forward { incarnation, attempt, part, commands } => {
+                if self.gateway.accepts_forward(from, incarnation, attempt, part) {
+                    self.handle_forward(Forward { from, incarnation, attempt, commands });
+                }
+            }
+            PeerMessage::ForwardRefused { incarnation, attempt } => {
+                self.gateway.handle_forward_refused(from, incarnation, attempt);
+            }
+            PeerMessage::ReadQuestion { question } => self.handle_read_request(from, question),
+            PeerMessage::ReadAnswer { question, read_index } => {
+                self.gateway.handle_read_answer(question, read_index);
+            }
+            PeerMessage::ReadRefused { question } => self.gateway.handle_read_refused(question),
+            // ext::divergence
+            PeerMessage::StateHash { index, hash } => {
+                let (id, state) = (self.raft.id(), StateHash { index, hash });
+                self.divergence.record_peer(id, from, state, self.raft.membership());
+            }
+            PeerMessage::Space(space) => self.handle_space(from, space), // ext::space
+            // ext::time
+            PeerMessage::TimeCorrection { term, index } => self.time.note_correction(term, index),
+            PeerMessage::LogTime { .. } => {} // it was needed before the core's messages
+        }
     }
 
     /// `peer` has opened a connection to us. Connections may be reported out of order: the highest
     /// ID is the newest.
     pub fn connected(&mut self, peer: ServerId, connection: ConnectionId) {
         self.raft.connected(peer, connection);
-        self.observe_sign_of_life(peer);
-        self.newly_connected.insert(peer);
+        self.observe_sign_of_life(peer); // ext::roster
+        self.time.newly_connected.insert(peer); // ext::time
         self.gateway.link_renewed(peer); // replies may have been lost with the old connection
         self.relay();
     }
@@ -90,7 +139,7 @@ impl Server {
     /// See [`crate::raft::Raft::part_arrived`].
     pub fn part_arrived(&mut self, peer: ServerId) {
         self.raft.part_arrived(peer);
-        self.observe_sign_of_life(peer);
+        self.observe_sign_of_life(peer); // ext::roster
         self.relay();
     }
 
@@ -127,7 +176,7 @@ impl Server {
     /// Refuses all further requests, because the server is shutting down.
     pub fn stop(&mut self) {
         self.gateway.stop();
-        self.health.is_stopping = true;
+        self.health.is_stopping = true; // ext::health
     }
 
     /// The write with this ticket (see `take_write`) has been synced, and now counts as durable.
@@ -136,12 +185,19 @@ impl Server {
         self.relay();
     }
 
+    /// See [`crate::raft::Raft::set_free_space`].
+    pub fn set_free_space(&mut self, bytes: u64) {
+        self.raft.set_free_space(bytes);
+        self.relay();
+    }
+
     /// Reports the results of tasks from `take_tasks`, in order.
     pub(crate) fn report_executed(&mut self, Executed { finished, store, hash, .. }: Executed) {
         self.store = store;
         self.gateway.set_store_bytes(self.store_memory_bytes());
+        // ext::time, ext::divergence
         if let Some(state) = hash {
-            self.time_of_day.reported_index = state.index;
+            self.time.reported_index = state.index;
             self.divergence.record_own(self.raft.id(), state, self.raft.membership());
         }
         self.gateway.observe_read_clock(self.read_clock());
@@ -150,7 +206,9 @@ impl Server {
                 Finished::Restored { sessions } => {
                     self.gateway.restored(|request| sessions.contains(request));
                 }
-                Finished::Applied { request, .. } if self.take_if_foreign(request) => {}
+                // ext::foreign
+                Finished::Applied { request, .. }
+                    if self.foreign.in_flight > 0 && self.foreign.take(request) => {}
                 Finished::Applied { request, reply } => self.gateway.write_applied(request, reply),
                 Finished::Answered { client, slot, result } => {
                     self.gateway.read_executed(client, slot, result);
@@ -205,7 +263,7 @@ impl Server {
 
     /// See [`crate::raft::Raft::transfer_leadership`].
     pub fn transfer_leadership(&mut self, to: Option<ServerId>) -> Result<ServerId, Refused> {
-        self.end_lease();
+        self.end_lease(); // ext::lease
         self.raft.transfer_leadership(to)
     }
 

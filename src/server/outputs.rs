@@ -3,20 +3,21 @@
 
 use super::divergence::{Difference, StateHash};
 use super::task::Task;
-use super::{Messages, Server};
+use super::{Server, StoreStats};
+use crate::gateway::Gateway;
 use crate::gateway::answer::Answered;
-use crate::gateway::message::GatewayMessage;
+use crate::gateway::message::{MessageBatch, PeerMessage};
 use crate::raft::durability::Write;
 use crate::raft::event::Event;
 use crate::raft::types::ServerId;
-use crate::raft::{Apply, SnapshotWork};
+use crate::raft::{Apply, Raft, SnapshotWork};
 
 /// Which `take_*` methods have something to return. Each flag stays set until all of it is taken.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Work {
     /// `take_write`.
     pub write: bool,
-    /// `take_messages` to these peers.
+    /// Messages to these peers.
     pub send: Vec<ServerId>,
     /// `take_tasks`.
     pub apply: bool,
@@ -27,6 +28,21 @@ pub struct Work {
 }
 
 impl Server {
+    /// The Raft core.
+    pub fn raft(&self) -> &Raft {
+        &self.raft
+    }
+
+    /// The gateway.
+    pub fn gateway(&self) -> &Gateway {
+        &self.gateway
+    }
+
+    /// The applier's last report on the store.
+    pub fn store(&self) -> StoreStats {
+        self.store
+    }
+
     /// Which outputs are ready.
     pub fn work(&self) -> Work {
         Work {
@@ -44,40 +60,47 @@ impl Server {
         self.raft.take_write(bytes_max)
     }
 
-    /// Whether `take_messages(to)` would return anything.
-    pub fn has_messages(&self, to: ServerId) -> bool {
-        (self.raft.has_messages(to) || self.has_gateway_messages(to)) && !self.is_too_old(to)
+    /// This server's wall clock minus log time, if the one on disk must be replaced, which is rare.
+    /// Call it after each `take_write`, and make the result durable before that write. Also call it
+    /// after the last `persisted`, and now and then while idle.
+    pub fn take_clock_offset(&mut self) -> Option<i64> {
+        if self.time.may_need_clock_offset { self.next_clock_offset() } else { None } // ext::time
     }
 
-    fn has_gateway_messages(&self, to: ServerId) -> bool {
-        self.gateway.has_messages(to) || self.is_hash_due(to)
+    /// Whether there are messages for `to`.
+    pub fn has_messages(&self, to: ServerId) -> bool {
+        (self.raft.has_messages(to) || self.gateway.has_messages(to) || self.is_hash_due(to))
+            && !self.is_too_old(to) // ext::upgrade
     }
 
     /// Whether our state hash is due to `to`. It is not if `to` has since left the cluster.
     fn is_hash_due(&self, to: ServerId) -> bool {
-        self.divergence.has_for(to) && self.raft.knows(to)
+        self.divergence.has_for(to) && self.raft.knows(to) // ext::divergence
     }
 
     /// For a peer sender: the messages that are due, up to the size limits in the options. Call it
     /// until the result is empty.
-    pub fn take_messages(&mut self, to: ServerId) -> Messages {
+    pub(crate) fn take_outgoing(&mut self, to: ServerId) -> MessageBatch {
         if self.is_too_old(to) {
-            return Messages::default();
+            return MessageBatch::default(); // ext::upgrade
         }
-        let mut gateway = self.gateway.take_messages(to);
-        self.attach_correction(&mut gateway);
+        let mut gateway = self.gateway.take_outgoing(to);
+        self.time.attach_correction(&mut gateway, self.raft.current_term()); // ext::time
         for message in &gateway {
-            if let GatewayMessage::ReadAnswer { read_index, .. } = message {
-                self.raft.await_commit(to, *read_index);
+            // The peer's reads wait until it learns that this index is committed.
+            if let PeerMessage::ReadAnswer { read_index: index, .. }
+            | PeerMessage::TimeCorrection { index, .. } = message
+            {
+                self.raft.await_commit(to, *index);
             }
         }
         if self.is_hash_due(to)
             && let Some(StateHash { index, hash }) = self.divergence.take_for(to)
         {
-            gateway.push(GatewayMessage::StateHash { index, hash });
+            gateway.push(PeerMessage::StateHash { index, hash });
         }
-        let mut messages = Messages { raft: self.raft.take_messages(to), gateway };
-        self.attach_log_time(&mut messages);
+        let mut messages = MessageBatch { raft: self.raft.take_messages(to), gateway };
+        self.attach_log_time(&mut messages); // ext::time
         messages
     }
 
@@ -99,7 +122,9 @@ impl Server {
                 Apply::Restore(snapshot) => tasks.push(Task::Restore(snapshot)),
                 Apply::Entry(entry) => {
                     self.gateway.extend_while_applying(&entry);
-                    let reads = match self.note_if_foreign(&entry) || is_restored {
+                    // ext::foreign
+                    let is_foreign = self.foreign.is_possible && self.foreign.note(&entry);
+                    let reads = match is_foreign || is_restored {
                         true => Vec::new(),
                         false => self.gateway.take_reads_after(&entry),
                     };
@@ -124,6 +149,12 @@ impl Server {
     /// Answers for clients, in order of completion. A client's answers need not be in slot order.
     pub(crate) fn drain_answers(&mut self) -> Vec<Answered> {
         self.gateway.drain_answers()
+    }
+
+    /// Whether `take_difference` or `exclusion` may return something, which is rare.
+    pub(crate) fn may_have_trouble(&self) -> bool {
+        let exclusion = &self.exclusion;
+        self.divergence.found.is_some() || exclusion.has_removal_notice || exclusion.is_suspended
     }
 
     /// Whether `take_difference` would return anything.

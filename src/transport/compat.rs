@@ -2,7 +2,14 @@
 
 #![allow(missing_docs)]
 
+use std::io::Read;
 use std::time::Duration;
+
+use self::frame_names::Frame;
+use super::frame::{FrameError, FrameReader};
+use super::link::{LinkGuard, Sent};
+use super::listener::{Inbound, ReceiveError};
+use crate::gateway::message::MessageBatch;
 
 pub mod hello {
     pub use crate::transport::handshake::{
@@ -20,6 +27,20 @@ pub(super) mod dial_names {
     };
 }
 
+/// Re-exported by `frame`.
+pub(super) mod frame_names {
+    use serde::{Deserialize, Serialize};
+
+    use crate::gateway::message::GatewayMessage;
+    use crate::raft::message::Message;
+
+    #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+    pub struct Frame {
+        pub raft: Vec<Message>,
+        pub gateway: Vec<GatewayMessage>,
+    }
+}
+
 /// Re-exported by `link`.
 pub(super) mod link_names {
     pub use crate::transport::link::LinkGuard as OpenWire;
@@ -35,5 +56,53 @@ impl super::dial::Backoff {
     #[deprecated(note = "use `next_delay`")]
     pub fn next_pause(&mut self) -> Duration {
         self.next_delay()
+    }
+}
+
+impl Frame {
+    pub fn is_empty(&self) -> bool {
+        self.raft.is_empty() && self.gateway.is_empty()
+    }
+
+    pub fn encode(&self, buffer: &mut Vec<u8>) {
+        self.to_batch().encode(buffer);
+    }
+
+    fn to_batch(&self) -> MessageBatch {
+        let gateway = self.gateway.iter().cloned().map(Into::into).collect();
+        MessageBatch { raft: self.raft.clone(), gateway }
+    }
+
+    fn of(MessageBatch { raft, gateway }: MessageBatch) -> Frame {
+        Frame { raft, gateway: gateway.into_iter().map(Into::into).collect() }
+    }
+}
+
+#[doc(hidden)]
+impl FrameReader {
+    pub fn next_frame(&mut self) -> Result<Option<Frame>, FrameError> {
+        Ok(self.next_batch()?.map(Frame::of))
+    }
+}
+
+#[doc(hidden)]
+impl LinkGuard<'_> {
+    pub fn send(&mut self, frame: &Frame) -> Sent {
+        self.send_batch(&frame.to_batch())
+    }
+
+    pub fn send_blocking(&mut self, frame: &Frame) -> Sent {
+        self.send_batch_blocking(&frame.to_batch())
+    }
+}
+
+#[doc(hidden)]
+impl Inbound {
+    pub fn receive(&mut self) -> Result<Option<Frame>, ReceiveError> {
+        Ok(self.receive_with(|mut stream, buffer| stream.read(buffer))?.map(Frame::of))
+    }
+
+    pub fn receive_nonblocking(&mut self) -> Result<Option<Frame>, ReceiveError> {
+        Ok(self.receive_with(super::socket::receive_nonblocking)?.map(Frame::of))
     }
 }

@@ -1,11 +1,11 @@
 //! The framing of messages between servers.
 //!
 //! A frame is `length u32 | payload CRC u32 | CRC of these eight bytes u32 | payload`. Numbers are
-//! little-endian and the payload is postcard. The header has its own CRC because a corrupt length
-//! would otherwise be noticed only after up to 16 MiB of further traffic (S57).
+//! little-endian, and the payload is a batch of messages in postcard. The header has its own CRC
+//! because a corrupt length would otherwise be noticed only after up to 16 MiB of traffic (S57).
 //!
-//! Since protocol version 7, the payload may instead be an empty [`Frame`] followed by a `Notice`.
-//! Between servers that support cluster version 6, it may also be an empty `Frame` followed by
+//! Since protocol version 7, the payload may instead be an empty batch followed by a `Notice`.
+//! Between servers that support cluster version 6, it may also be an empty batch followed by
 //! the byte `0x40` and a `Fragment` of a large command.
 //!
 //! Frame boundaries carry no meaning: one frame's messages may be delivered in two, or two frames'
@@ -16,8 +16,10 @@ use std::io::{self, Read};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+#[doc(hidden)]
+pub use super::compat::frame_names::*;
 use super::fragments::{Fragment, Reassembly};
-use crate::gateway::message::GatewayMessage;
+use crate::gateway::message::MessageBatch;
 use crate::limits::{FRAME_BYTES_MAX, LINK_IDLE_BYTES_MAX};
 use crate::raft::message::{Malformed, Message};
 use crate::raft::types::EntryId;
@@ -30,15 +32,6 @@ const FRAGMENT_TAG: u8 = 0x40;
 /// The initial size of the read buffer. It grows with the bytes that arrive, never with the length
 /// that a header claims.
 const READ_BYTES: usize = 64 * 1024;
-
-/// A batch of messages from one server to another. The Raft messages are processed first.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Frame {
-    /// Messages for the receiver's core.
-    pub raft: Vec<Message>,
-    /// Messages for the receiver's gateway.
-    pub gateway: Vec<GatewayMessage>,
-}
 
 /// Traffic that is for neither the core nor the gateway. Add variants at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,7 +57,7 @@ impl Notice {
 
     /// Appends a frame that holds only this notice.
     pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {
-        let payload = postcard::to_stdvec(&(Frame::default(), self));
+        let payload = postcard::to_stdvec(&(MessageBatch::default(), self));
         let payload = payload.expect("writing to memory cannot fail");
         let mut header = [0; HEADER_BYTES];
         write_header(&mut header, &payload);
@@ -77,7 +70,7 @@ impl Fragment<'_> {
     pub(super) fn encode(&self, buffer: &mut Vec<u8>) {
         let start = buffer.len();
         buffer.extend_from_slice(&[0; HEADER_BYTES]);
-        let payload = (Frame::default(), FRAGMENT_TAG, self.total_bytes, self.offset);
+        let payload = (MessageBatch::default(), FRAGMENT_TAG, self.total_bytes, self.offset);
         postcard::to_io(&payload, &mut *buffer).expect("writing to memory cannot fail");
         buffer.extend_from_slice(self.bytes);
         let (header, payload) = buffer[start..].split_at_mut(HEADER_BYTES);
@@ -99,16 +92,11 @@ fn write_header(header: &mut [u8], payload: &[u8]) {
     header[8..].copy_from_slice(&check.to_le_bytes());
 }
 
-impl Frame {
-    /// Whether there is nothing to send.
-    pub fn is_empty(&self) -> bool {
-        self.raft.is_empty() && self.gateway.is_empty()
-    }
-
+impl MessageBatch {
     /// Appends the encoded frame to `buffer`; an empty frame appends nothing, and an oversized one
     /// is split. A single message always fits (S56): the limits on AppendEntries and forwarded
     /// commands are far below the frame limit, and a large command is sent in fragments.
-    pub fn encode(&self, buffer: &mut Vec<u8>) {
+    pub(super) fn encode(&self, buffer: &mut Vec<u8>) {
         if self.is_empty() {
             return;
         }
@@ -128,15 +116,15 @@ impl Frame {
     }
 
     /// Splits the messages into two frames. The first is empty only if there is a single message.
-    fn split(&self) -> (Frame, Frame) {
+    fn split(&self) -> (MessageBatch, MessageBatch) {
         if !self.raft.is_empty() && !self.gateway.is_empty() {
-            let raft = Frame { raft: self.raft.clone(), gateway: Vec::new() };
-            return (raft, Frame { raft: Vec::new(), gateway: self.gateway.clone() });
+            let raft = MessageBatch { raft: self.raft.clone(), gateway: Vec::new() };
+            return (raft, MessageBatch { raft: Vec::new(), gateway: self.gateway.clone() });
         }
         let (raft, raft_rest) = self.raft.split_at(self.raft.len() / 2);
         let (gateway, gateway_rest) = self.gateway.split_at(self.gateway.len() / 2);
-        let first = Frame { raft: raft.to_vec(), gateway: gateway.to_vec() };
-        (first, Frame { raft: raft_rest.to_vec(), gateway: gateway_rest.to_vec() })
+        let first = MessageBatch { raft: raft.to_vec(), gateway: gateway.to_vec() };
+        (first, MessageBatch { raft: raft_rest.to_vec(), gateway: gateway_rest.to_vec() })
     }
 }
 
@@ -173,8 +161,8 @@ pub struct FrameReader {
 }
 
 impl FrameReader {
-    /// Reads once. `Ok(0)` is the end of the stream. Call it only after `next_frame` has returned
-    /// `None`, which keeps the buffer below twice the largest frame.
+    /// Reads once. `Ok(0)` is the end of the stream. Call it only after all complete frames
+    /// have been taken, which keeps the buffer below twice the largest frame.
     pub fn read_from(&mut self, source: &mut impl Read) -> io::Result<usize> {
         if self.start > 0 {
             self.buffer.copy_within(self.start..self.end, 0);
@@ -193,7 +181,7 @@ impl FrameReader {
     }
 
     /// Decodes the next frame, if all of it has arrived.
-    pub fn next_frame(&mut self) -> Result<Option<Frame>, FrameError> {
+    pub(super) fn next_batch(&mut self) -> Result<Option<MessageBatch>, FrameError> {
         let received = &self.buffer[self.start..self.end];
         let Some((header, rest)) = received.split_at_checked(HEADER_BYTES) else { return Ok(None) };
         if read_u32(&header[8..]) != crc32fast::hash(&header[..8]) {
@@ -209,7 +197,7 @@ impl FrameReader {
         }
         // The decoder does not trust element counts: a claimed 2^60 fails at the end of the
         // payload instead of exhausting memory.
-        let Ok((mut frame, rest)) = postcard::take_from_bytes::<Frame>(payload) else {
+        let Ok((mut frame, rest)) = postcard::take_from_bytes::<MessageBatch>(payload) else {
             return Err(FrameError::Undecodable(length));
         };
         let is_valid = if rest.is_empty() {
@@ -261,7 +249,7 @@ mod tests {
 
             let mut reader = FrameReader::default();
             reader.read_from(&mut &bytes[..]).expect("reading from memory cannot fail");
-            assert_eq!(reader.next_frame(), Ok(Some(Frame::default())));
+            assert_eq!(reader.next_batch(), Ok(Some(MessageBatch::default())));
             assert_eq!(reader.notice, Some(notice));
         }
     }

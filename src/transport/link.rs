@@ -18,9 +18,10 @@ use super::channel::Channel;
 pub use super::compat::link_names::*;
 use super::dial::Dialled;
 use super::fragments::FragmentQueue;
-use super::frame::{Frame, Notice};
+use super::frame::Notice;
 use super::secure::TlsSession;
 use super::socket;
+use crate::gateway::message::MessageBatch;
 use crate::limits::{LINK_IDLE_BYTES_MAX, LINK_SEND_MS_MAX};
 
 const SEND_TIMEOUT: Duration = Duration::from_millis(LINK_SEND_MS_MAX);
@@ -110,20 +111,20 @@ impl LinkGuard<'_> {
     }
 
     /// Sends what the socket accepts without waiting. Requires that there is no remainder.
-    pub fn send(&mut self, frame: &Frame) -> Sent {
+    pub(crate) fn send_batch(&mut self, frame: &MessageBatch) -> Sent {
         self.encode(frame);
         self.state.write(socket::send_nonblocking)
     }
 
     /// Sends, waiting for the socket up to a timeout. Requires that there is no remainder.
-    pub fn send_blocking(&mut self, frame: &Frame) -> Sent {
+    pub(crate) fn send_batch_blocking(&mut self, frame: &MessageBatch) -> Sent {
         self.encode(frame);
         self.finish_blocking()
     }
 
     /// Takes the large commands out of `frame`, and the messages that must not pass them. The
     /// sender thread sends those with `send_fragment`. The peer must support cluster version 6.
-    pub(crate) fn hold_back_large(&mut self, frame: &mut Frame) {
+    pub(crate) fn hold_back_large(&mut self, frame: &mut MessageBatch) {
         self.state.fragments.hold_back(frame);
     }
 
@@ -132,7 +133,7 @@ impl LinkGuard<'_> {
         !self.state.fragments.is_empty()
     }
 
-    /// Like `send_blocking`, for the next part of what has been held back.
+    /// Like `send_batch_blocking`, for the next part of what has been held back.
     pub(crate) fn send_fragment(&mut self) -> Sent {
         assert!(!self.has_remainder(), "a remainder is sent before the next frame");
         let State { stream, bytes, fragments, .. } = &mut *self.state;
@@ -143,7 +144,7 @@ impl LinkGuard<'_> {
         self.finish_blocking()
     }
 
-    /// Like `send_blocking`, for a notice.
+    /// Like `send_batch_blocking`, for a notice.
     pub(crate) fn send_notice(&mut self, notice: Notice) -> Sent {
         assert!(!self.has_remainder(), "a remainder is sent before the next frame");
         notice.encode(&mut self.state.bytes);
@@ -156,7 +157,7 @@ impl LinkGuard<'_> {
         self.state.write(|stream, bytes| socket::send_blocking(stream, bytes, SEND_TIMEOUT))
     }
 
-    fn encode(&mut self, frame: &Frame) {
+    fn encode(&mut self, frame: &MessageBatch) {
         assert!(!self.has_remainder(), "a remainder is sent before the next frame");
         frame.encode(&mut self.state.bytes);
     }

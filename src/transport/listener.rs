@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use thiserror::Error;
 
 use super::channel::{Channel, Reader};
-use super::frame::{Frame, FrameError, FrameReader, Notice};
+use super::frame::{FrameError, FrameReader, Notice};
 use super::handshake::inquiry::{self, Party, Request};
 use super::handshake::wire::{self, Packet};
 use super::handshake::{
@@ -25,6 +25,7 @@ use super::handshake::{
 };
 use super::secure::{self, PeerTls, TlsSession};
 use super::socket;
+use crate::gateway::message::MessageBatch;
 use crate::limits::ACCEPT_BACKOFF_MS;
 use crate::raft::types::ServerId;
 
@@ -345,22 +346,12 @@ impl Opening {
 }
 
 impl Inbound {
-    /// Blocks until bytes arrive, and returns all complete frames merged into one; `None` if no
-    /// frame is complete yet.
-    pub fn receive(&mut self) -> Result<Option<Frame>, ReceiveError> {
-        self.receive_with(|mut stream, buffer| stream.read(buffer))
-    }
-
-    /// Like `receive`, but never blocks.
-    pub fn receive_nonblocking(&mut self) -> Result<Option<Frame>, ReceiveError> {
-        self.receive_with(socket::receive_nonblocking)
-    }
-
-    /// Like `receive`, but returns `None` if no byte arrives within the timeout.
+    /// Blocks until bytes arrive, and returns the messages of all complete frames, or `Ok(None)` if
+    /// no frame is complete yet. Returns `None` if no byte arrives within the timeout.
     pub(crate) fn receive_within(
         &mut self,
         timeout: Option<Duration>,
-    ) -> Option<Result<Option<Frame>, ReceiveError>> {
+    ) -> Option<Result<Option<MessageBatch>, ReceiveError>> {
         let timeout = timeout.map(|it| it.max(Duration::from_millis(1))); // zero is not allowed
         if timeout != self.read_timeout && self.stream.set_read_timeout(timeout).is_ok() {
             self.read_timeout = timeout;
@@ -387,10 +378,10 @@ impl Inbound {
         self.reader.notice.take()
     }
 
-    fn receive_with(
+    pub(super) fn receive_with(
         &mut self,
         receive: impl Fn(&TcpStream, &mut [u8]) -> io::Result<usize>,
-    ) -> Result<Option<Frame>, ReceiveError> {
+    ) -> Result<Option<MessageBatch>, ReceiveError> {
         let channel = Channel { socket: &self.stream, session: self.session.as_ref() };
         match self.reader.read_from(&mut Reader(channel, receive)) {
             Ok(0) => return Err(ReceiveError::Closed),
@@ -400,8 +391,8 @@ impl Inbound {
                 _ => return Err(error.into()),
             },
         }
-        let mut merged = Frame::default();
-        while let Some(frame) = self.reader.next_frame()? {
+        let mut merged = MessageBatch::default();
+        while let Some(frame) = self.reader.next_batch()? {
             merged.raft.extend(frame.raft);
             merged.gateway.extend(frame.gateway);
         }

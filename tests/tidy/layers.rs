@@ -13,7 +13,14 @@ const LAYERS: [(&str, &[&str]); 23] = [
     ("kv", &["lua"]),
     (
         "gateway",
-        &["raft::types", "kv::command", "kv::reply", "kv::request", "kv::users::UserChange"],
+        &[
+            "raft::message::Message",
+            "raft::types",
+            "kv::command",
+            "kv::reply",
+            "kv::request",
+            "kv::users::UserChange",
+        ],
     ),
     (
         "protocol",

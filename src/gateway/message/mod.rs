@@ -1,4 +1,7 @@
-//! Messages between gateways: forwarded writes, ReadIndex requests, state hashes and disk usage.
+//! What servers send each other besides Raft's messages: forwarded writes, ReadIndex requests, log
+//! time, state hashes and disk usage.
+
+pub(super) mod legacy;
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -7,6 +10,7 @@ use super::Space;
 #[doc(hidden)]
 pub use super::compat::message::*;
 use crate::kv::request::encoding::{self, DecodeError};
+use crate::raft::message::Message;
 use crate::raft::types::{Command, Index, NUMBER_MAX, ServerId, Term, Timestamp};
 
 /// Identifies a ReadIndex request among those of one server.
@@ -18,10 +22,25 @@ pub struct ReadRequestId {
     pub serial: u64,
 }
 
-/// A message from one server's gateway to another's. It shares a frame with Raft's messages, and is
-/// processed after them.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum GatewayMessage {
+/// The messages that one server sends another at once. The transport makes a frame of them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct MessageBatch {
+    /// The core's messages, which are processed first.
+    pub(crate) raft: Vec<Message>,
+    /// All others.
+    pub(crate) gateway: Vec<PeerMessage>,
+}
+
+impl MessageBatch {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.raft.is_empty() && self.gateway.is_empty()
+    }
+}
+
+/// A message to another server that is not for its Raft core.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "legacy::GatewayMessage", into = "legacy::GatewayMessage")]
+pub(crate) enum PeerMessage {
     /// Writes for the leader to append. The leader accepts part `n` of an attempt only after part
     /// `n - 1`, and no part after one that it has refused. So one gateway's writes enter the log in
     /// order.
@@ -71,6 +90,11 @@ pub enum GatewayMessage {
     },
     /// The sender's disk usage.
     Space(Space),
+    /// The sender's estimate of log time. It accompanies a vote or a read index.
+    LogTime { term: Term, time: Timestamp },
+    /// The index of the leader's latest correction of the time of day. It accompanies a lower read
+    /// index.
+    TimeCorrection { term: Term, index: Index },
 }
 
 /// Why a gateway message from the network is invalid.
@@ -94,62 +118,30 @@ pub enum MalformedGatewayMessage {
     IndexTooLarge(Index),
 }
 
-/// Incarnations count from 1, so no server makes a request with this one.
-const LOG_TIME_INCARNATION: u64 = 0;
-
-/// No server is started this often.
-const CORRECTION_INCARNATION: u64 = u64::MAX;
-
-impl GatewayMessage {
-    /// The sender's term and its estimate of log time, which accompany a vote or a read index.
-    ///
-    /// This enum cannot get new variants, so the message has the form of a reply to a request that
-    /// nobody has made. Every gateway ignores such a reply.
-    pub(crate) fn log_time(term: Term, time: Timestamp) -> GatewayMessage {
-        let question = ReadRequestId { incarnation: LOG_TIME_INCARNATION, serial: time.0 };
-        GatewayMessage::ReadAnswer { question, read_index: Index(term.0) }
-    }
-
-    /// The arguments of [`log_time`](Self::log_time), if that made this message.
-    pub(crate) fn as_log_time(&self) -> Option<(Term, Timestamp)> {
-        let GatewayMessage::ReadAnswer { question, read_index } = self else { return None };
-        let is_log_time = question.incarnation == LOG_TIME_INCARNATION;
-        is_log_time.then_some((Term(read_index.0), Timestamp(question.serial)))
-    }
-
-    /// The leader's term and the index of its latest correction of the time of day, which accompany
-    /// a lower read index. The message has the same form as [`log_time`](Self::log_time).
-    pub(crate) fn correction(term: Term, index: Index) -> GatewayMessage {
-        let question = ReadRequestId { incarnation: CORRECTION_INCARNATION, serial: term.0 };
-        GatewayMessage::ReadAnswer { question, read_index: index }
-    }
-
-    /// The arguments of [`correction`](Self::correction), if that made this message.
-    pub(crate) fn as_correction(&self) -> Option<(Term, Index)> {
-        let GatewayMessage::ReadAnswer { question, read_index } = self else { return None };
-        let is_correction = question.incarnation == CORRECTION_INCARNATION;
-        is_correction.then_some((Term(question.serial), *read_index))
-    }
-
+impl PeerMessage {
     /// Whether this message forwards a [large](super::large) write, which is always sent alone.
     pub(crate) fn has_large_write(&self) -> bool {
-        matches!(self, GatewayMessage::Forward { commands, .. }
+        matches!(self, PeerMessage::Forward { commands, .. }
             if commands.first().is_some_and(|command| super::is_large(command.len())))
     }
 
     /// Validates everything that does not depend on the receiver's state, so that a peer's bytes
     /// never reach the state machine unchecked. Must succeed before the message is passed to
-    /// `Server::step`.
-    pub fn check_shape(&self, from: ServerId) -> Result<(), MalformedGatewayMessage> {
+    /// `Server::receive`.
+    pub(crate) fn check_shape(&self, from: ServerId) -> Result<(), MalformedGatewayMessage> {
         match self {
-            GatewayMessage::Forward { incarnation, commands, .. } => {
+            PeerMessage::Forward { incarnation, commands, .. } => {
                 commands.iter().try_for_each(|command| check_command(from, *incarnation, command))
             }
-            GatewayMessage::ReadAnswer { read_index: index, .. }
-            | GatewayMessage::StateHash { index, .. }
+            PeerMessage::ReadAnswer { read_index: index, .. }
+            | PeerMessage::TimeCorrection { index, .. }
+            | PeerMessage::StateHash { index, .. }
                 if index.0 > NUMBER_MAX =>
             {
                 Err(MalformedGatewayMessage::IndexTooLarge(*index))
+            }
+            PeerMessage::LogTime { term, .. } if term.0 > NUMBER_MAX => {
+                Err(MalformedGatewayMessage::IndexTooLarge(Index(term.0)))
             }
             _ => Ok(()),
         }

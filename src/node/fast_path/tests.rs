@@ -47,9 +47,9 @@ fn leader_with_pending_chunk() -> Server {
     for now_ms in 1..1000 {
         leader.tick(now_ms);
         persist_all(&mut leader);
-        follower.step(ServerId(1), leader.take_messages(PEER));
+        follower.receive(ServerId(1), leader.take_outgoing(PEER));
         persist_all(&mut follower);
-        leader.step(PEER, follower.take_messages(ServerId(1)));
+        leader.receive(PEER, follower.take_outgoing(ServerId(1)));
         if leader.raft().has_snapshot_chunk(PEER) {
             return leader;
         }

@@ -171,7 +171,7 @@ impl SharedServer {
         self.is_excluded.load(Ordering::Relaxed).then(|| self.read(Server::exclusion))?
     }
 
-    /// Takes an output (`take_write`, `take_messages`). That creates no work for other threads, so
+    /// Takes an output (`take_write`, `take_outgoing`). That creates no work for other threads, so
     /// none is woken.
     pub fn take<R>(&self, output: impl FnOnce(&mut Server) -> R) -> R {
         output(&mut self.state.lock().server)
@@ -306,7 +306,7 @@ impl State {
     }
 
     fn take_difference(&mut self) -> Option<Difference> {
-        let difference = self.server.take_difference();
+        let difference = self.server.may_have_trouble().then(|| self.server.take_difference())?;
         self.has_diverged |= matches!(difference, Some(Difference::Ours { .. }));
         difference
     }
@@ -315,12 +315,12 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::gateway::message::GatewayMessage;
+    use crate::gateway::message::{MessageBatch, PeerMessage};
     use crate::gateway::{ClientId, Request, Slot};
     use crate::kv::command::{Command as Write, Query, encoding};
     use crate::node::shared::testing::{Harness, leader_of_one};
     use crate::raft::types::Command;
-    use crate::server::{Messages, StoreStats};
+    use crate::server::StoreStats;
 
     /// Submits a write that the gateway refuses at once.
     fn submit_oversized_write(server: &mut Server) {
@@ -368,8 +368,8 @@ mod tests {
             server.finished(Vec::new(), StoreStats::default(), Some(StateHash { index, hash: 1 }));
             submit_oversized_write(server);
             for (peer, hash) in [2, 3].into_iter().zip(peer_hashes) {
-                let gateway = vec![GatewayMessage::StateHash { index, hash }];
-                server.step(ServerId(peer), Messages { gateway, ..Messages::default() });
+                let gateway = vec![PeerMessage::StateHash { index, hash }];
+                server.receive(ServerId(peer), MessageBatch { gateway, raft: Vec::new() });
             }
         });
         harness.server.update(submit_oversized_write);

@@ -8,15 +8,15 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use self::delay::DelayQueue;
-use crate::gateway::message::{GatewayMessage, MalformedGatewayMessage};
+use crate::gateway::message::{MalformedGatewayMessage, MessageBatch, PeerMessage};
 use crate::node::context::Node;
 use crate::node::fast_path;
 use crate::node::shared::links::Link;
 use crate::node::shared::presence::Presence;
 use crate::raft::message::Message;
 use crate::raft::types::ServerId;
-use crate::server::{Messages, RemovalNotice};
-use crate::transport::frame::{Frame, Notice};
+use crate::server::RemovalNotice;
+use crate::transport::frame::Notice;
 use crate::transport::listener::{Inbound, ReceiveError};
 
 /// While inputs are held back, a change of the delay is noticed within this time.
@@ -27,7 +27,7 @@ const REPLACED: &str = "it has been replaced";
 
 /// What the server is told.
 enum Input {
-    Frame(Frame),
+    Frame(MessageBatch),
     /// Part of a frame, or a fragment. It counts as a heartbeat, since real ones queue behind it.
     Part,
     Removal(RemovalNotice),
@@ -83,7 +83,7 @@ impl Receiver<'_> {
     /// The inputs that one read has brought, except those that a fault drops.
     fn accept(
         &mut self,
-        received: Result<Option<Frame>, ReceiveError>,
+        received: Result<Option<MessageBatch>, ReceiveError>,
         delay: Duration,
     ) -> [Option<Input>; 2] {
         if self.link.is_removed() {
@@ -131,7 +131,12 @@ impl Receiver<'_> {
         }
     }
 
-    fn accept_frame(&mut self, frame: Frame, delay: Duration, is_lost: bool) -> Option<Input> {
+    fn accept_frame(
+        &mut self,
+        frame: MessageBatch,
+        delay: Duration,
+        is_lost: bool,
+    ) -> Option<Input> {
         let (node, peer) = (self.node, self.inbound.peer.server);
         // The first frame shows that the peer has accepted this server too.
         if !self.is_recorded
@@ -153,10 +158,10 @@ impl Receiver<'_> {
 
     /// Checking a large forwarded command means decoding it. Another thread does that, while this
     /// one stands in for the heartbeat acks that wait in the socket.
-    fn check(&self, messages: &[GatewayMessage]) -> Result<(), MalformedGatewayMessage> {
+    fn check(&self, messages: &[PeerMessage]) -> Result<(), MalformedGatewayMessage> {
         let (node, peer) = (self.node, self.inbound.peer.server);
         let check = || messages.iter().try_for_each(|message| message.check_shape(peer));
-        if !messages.iter().any(GatewayMessage::has_large_write) {
+        if !messages.iter().any(PeerMessage::has_large_write) {
             return check();
         }
         let (done, result) = crossbeam_channel::bounded(1);
@@ -192,8 +197,7 @@ fn deliver(node: &Node, link: &Link, peer: ServerId, input: Input) -> Result<(),
             if node.peers.founding().delays_election() {
                 frame.raft.retain(|message| !matches!(message, Message::PreVoteReply(_)));
             }
-            let messages = Messages { raft: frame.raft, gateway: frame.gateway };
-            fast_path::update(node, |server| server.step(peer, messages));
+            fast_path::update(node, |server| server.receive(peer, frame));
         }
         Input::Part => node.server.update(|server| server.part_arrived(peer)),
         Input::Removal(notice) => node.server.update(|it| it.step_removal_notice(peer, notice)),

@@ -13,6 +13,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use self::outage::{Outage, is_refusal};
+use crate::gateway::message::MessageBatch;
 use crate::limits::REMOVAL_NOTICE_EVERY_MS;
 use crate::node::shared::SharedServer;
 use crate::node::shared::links::{Link, Links};
@@ -23,7 +24,7 @@ use crate::raft::types::ServerId;
 use crate::transport::dial::{
     Backoff, CONNECT_TIMEOUT, DialError, Dialled, LONG_TIMEOUT_EVERY, connect_timeout,
 };
-use crate::transport::frame::{Frame, Notice};
+use crate::transport::frame::Notice;
 use crate::transport::link::{LinkGuard, Sent};
 use crate::transport::secure::TlsSession;
 
@@ -118,7 +119,7 @@ impl PeerSender {
         let mut is_up = !link.has_remainder() || finish(&mut link, Sent::Rest);
         while is_up {
             if let Some(frame) = self.next_frame(&mut link) {
-                let sent = link.send_blocking(&frame);
+                let sent = link.send_batch_blocking(&frame);
                 is_up = finish(&mut link, sent);
             } else if !link.has_fragments() {
                 break;
@@ -163,17 +164,16 @@ impl PeerSender {
         Some(Notice::Removed { committed: notice.committed })
     }
 
-    fn next_frame(&self, link: &mut LinkGuard<'_>) -> Option<Frame> {
+    fn next_frame(&self, link: &mut LinkGuard<'_>) -> Option<MessageBatch> {
         let peer = self.peer;
         let (mut messages, accepts_fragments) = self.server.take(|it| {
-            it.has_messages(peer).then(|| (it.take_messages(peer), it.accepts_fragments(peer)))
+            it.has_messages(peer).then(|| (it.take_outgoing(peer), it.accepts_fragments(peer)))
         })?;
         self.snapshot_files.read_chunks(&mut messages.raft);
-        let mut frame = Frame { raft: messages.raft, gateway: messages.gateway };
         if accepts_fragments {
-            link.hold_back_large(&mut frame);
+            link.hold_back_large(&mut messages);
         }
-        Some(frame)
+        Some(messages)
     }
 
     /// Dials with exponential backoff until the peer accepts; `None` once the link is removed.

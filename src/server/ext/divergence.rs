@@ -58,7 +58,7 @@ pub struct Divergence {
     /// Our latest hash, which is still to be sent to the peers in `unsent`.
     newest: Option<StateHash>,
     unsent: Vec<ServerId>,
-    found: Option<Difference>,
+    pub(in crate::server) found: Option<Difference>,
 }
 
 impl Divergence {
@@ -93,7 +93,7 @@ impl Divergence {
     }
 
     /// An index that `server` is known to have applied.
-    pub(super) fn last_index_of(&self, server: ServerId) -> Index {
+    pub(in crate::server) fn last_index_of(&self, server: ServerId) -> Index {
         self.last_indexes.get(&server).copied().unwrap_or(Index::ZERO)
     }
 

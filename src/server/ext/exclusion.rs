@@ -8,9 +8,10 @@
 //! A notice affects only what the server tells its clients. Its Raft core carries on, so a notice
 //! that has become outdated cannot cost the cluster a vote, and the server can be added again.
 
-use super::Server;
+use crate::raft::Raft;
 use crate::raft::message::Message;
 use crate::raft::types::{EntryId, ServerId, Term};
+use crate::server::Server;
 
 /// Tells a server that it is not a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,10 +48,31 @@ impl Exclusion {
     }
 }
 
+/// What a server has been told about its membership.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::server) struct ExclusionState {
+    /// A member has sent a [`RemovalNotice`], and no leader has sent entries since.
+    pub(in crate::server) has_removal_notice: bool,
+    /// See [`Exclusion::ClusterExists`].
+    pub(in crate::server) is_suspended: bool,
+}
+
+impl ExclusionState {
+    /// A leader replicates only to members, so its messages supersede a notice.
+    pub(in crate::server) fn observe(&mut self, message: &Message, raft: &Raft) {
+        if self.has_removal_notice
+            && matches!(message, Message::AppendEntries(_) | Message::InstallSnapshot(_))
+            && message.term() >= raft.current_term()
+        {
+            self.has_removal_notice = false;
+        }
+    }
+}
+
 impl Server {
     /// Why this server must turn its clients away, if it must.
     pub fn exclusion(&self) -> Option<Exclusion> {
-        if self.is_suspended {
+        if self.exclusion.is_suspended {
             return Some(Exclusion::ClusterExists);
         }
         self.is_removed().then_some(Exclusion::Removed)
@@ -58,13 +80,13 @@ impl Server {
 
     /// Whether this server has learned of its removal, and no leader has contacted it since.
     pub fn is_removed(&self) -> bool {
-        self.has_removal_notice && !self.raft.is_leader()
+        self.exclusion.has_removal_notice && !self.raft.is_leader()
     }
 
     /// While it is suspended, a server ignores its peers' messages, and so is part of no majority.
     /// See [`Exclusion::ClusterExists`].
     pub fn set_suspended(&mut self, is_suspended: bool) {
-        self.is_suspended = is_suspended;
+        self.exclusion.is_suspended = is_suspended;
     }
 
     /// The notice for `peer`, if it is not a member. Send it periodically; it may be lost.
@@ -89,16 +111,6 @@ impl Server {
         let has_other_leader = self.raft.leader().is_some_and(|leader| leader != from);
         let awaits_first_add =
             self.raft.membership().is_unknown() && self.raft.current_term() == Term(0);
-        self.has_removal_notice |= !is_outdated && !has_other_leader && !awaits_first_add;
-    }
-
-    /// A leader replicates only to members, so its messages supersede a notice.
-    pub(super) fn observe_leader_contact(&mut self, message: &Message) {
-        if self.has_removal_notice
-            && matches!(message, Message::AppendEntries(_) | Message::InstallSnapshot(_))
-            && message.term() >= self.raft.current_term()
-        {
-            self.has_removal_notice = false;
-        }
+        self.exclusion.has_removal_notice |= !is_outdated && !has_other_leader && !awaits_first_add;
     }
 }

@@ -9,9 +9,9 @@
 
 use thiserror::Error;
 
-use super::{Exclusion, Server};
 use crate::raft::types::Index;
 use crate::raft::{Raft, Role};
+use crate::server::{Exclusion, Server};
 
 /// The timeout is at least this many election timeouts: one to miss the leader, one for an election
 /// that splits the vote, and one for the next.
@@ -50,8 +50,8 @@ impl Unhealthy {
 
 /// For how long a server has been out of contact or behind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Health {
-    pub(super) is_stopping: bool,
+pub(in crate::server) struct Health {
+    pub(in crate::server) is_stopping: bool,
     /// Ticks since the server last led, or heard from a leader.
     silent_ticks: u64,
     /// A sample of the leader's commit index. The next is taken once this one has been applied.
@@ -64,7 +64,7 @@ pub(super) struct Health {
 
 impl Health {
     /// Call after the core's tick.
-    pub(super) fn tick(&mut self, raft: &Raft) {
+    pub(in crate::server) fn tick(&mut self, raft: &Raft) {
         let silent_ticks = self.silent_ticks + 1;
         self.silent_ticks = match raft.role() {
             Role::Leader(_) => 0, // without a majority it would have stepped down

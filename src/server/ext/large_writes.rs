@@ -1,103 +1,147 @@
-//! Makes writes take turns at the leader while a large one is involved.
+//! What the leader does about large writes.
+//!
+//! # Taking turns
 //!
 //! The core appends a large write only when its backlog is nearly empty and disk space has been
 //! reserved for it. Refusing it until then has two drawbacks: a follower would send all of it
 //! again, and a steady stream of small writes would keep it out forever. So the leader keeps it in
 //! a queue, and later writes wait behind it. Without large writes the queue stays empty.
+//!
+//! # Time for the disk
+//!
+//! A leader steps down if a majority has had for a second what it is still writing
+//! (`raft::ext::stalled_disk`). A sound disk can be that much slower than the others with an entry
+//! of 64 MiB. So for a limited time, acknowledgements count only up to the entry before it. To the
+//! core that is the same as a delayed reply.
 
 use std::collections::VecDeque;
 
-use super::Server;
 use crate::gateway::is_large;
-use crate::raft::Refused;
+use crate::limits::deadline_extension_ms;
 use crate::raft::durability::WRITE_OVERHEAD_BYTES;
-use crate::raft::types::{Command, Entry, ServerId, Term};
+use crate::raft::message::Message;
+use crate::raft::types::{Command, Entry, EntryId, ServerId, Term, Timestamp};
+use crate::raft::{Raft, Refused};
+use crate::server::Server;
+use crate::server::clock::LogClock;
+use crate::server::write::{Blocked, Forward};
 
 /// Maximum number of messages with one peer's writes that a leader keeps until it can append them.
 const QUEUED_FORWARDS_MAX: usize = 1024;
 
-/// The writes that wait to be appended in the current term.
+/// The disk gets this fraction of the extension of the write's deadline: 1 s for 16 MiB.
+const WRITE_TIME_DIVISOR: u64 = 8;
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct AppendQueue {
+pub(in crate::server) struct LargeWrites {
+    /// The writes that wait to be appended in `term`.
+    pub(in crate::server) queue: VecDeque<Turn>,
     term: Term,
-    turns: VecDeque<Turn>,
+    /// The last large entry that this server has appended as leader, and the log time by which it
+    /// should be on the disk.
+    last: Option<(EntryId, Timestamp)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Turn {
+pub(in crate::server) enum Turn {
     /// The unsent writes of this server's gateway.
     Own,
     Forwarded(Forward),
 }
 
-/// A `Forward` message that the gateway has accepted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Forward {
-    pub(super) from: ServerId,
-    pub(super) incarnation: u64,
-    pub(super) attempt: u64,
-    pub(super) commands: Vec<Command>,
-}
+impl LargeWrites {
+    /// Gateways send their writes again to the next leader.
+    pub(super) fn observe_leader(&mut self, raft: &Raft) {
+        if self.term != raft.current_term() || !raft.is_leader() {
+            (self.term, self.queue) = (raft.current_term(), VecDeque::new());
+        }
+    }
 
-/// The first write of several that could not be appended.
-pub(super) struct Blocked {
-    pub(super) bytes: usize,
-    /// `None` if the write needs a higher cluster version.
-    pub(super) refusal: Option<Refused>,
-}
+    pub(in crate::server) fn appended(&mut self, id: EntryId, bytes: usize, clock: &LogClock) {
+        let write_ms = deadline_extension_ms(bytes) / WRITE_TIME_DIVISOR;
+        self.last = Some((id, Timestamp(clock.now().0.saturating_add(write_ms))));
+    }
 
-impl AppendQueue {
+    /// Lowers an acknowledgement of a large entry that this server is still writing.
+    pub(in crate::server) fn delay_ack(
+        &self,
+        message: &mut Message,
+        raft: &Raft,
+        clock: &LogClock,
+    ) {
+        if let Some((id, due)) = self.last
+            && id.term == raft.current_term()
+            && let Message::AppendEntriesReply(reply) = message
+            && raft.durable().index() < id.index
+            && clock.now() < due
+        {
+            reply.match_index = reply.match_index.min(id.index.previous());
+        }
+    }
+
+    /// Whether a large entry of this term is still to be applied.
+    fn has_backlog(&self, raft: &Raft) -> bool {
+        self.last
+            .is_some_and(|(id, _)| id.term == raft.current_term() && id.index > raft.last_applied())
+    }
+
+    pub(in crate::server) fn push(&mut self, forward: Forward) {
+        self.queue.push_back(Turn::Forwarded(forward));
+    }
+
     fn forwards_of(&self, peer: ServerId) -> impl Iterator<Item = &Forward> {
-        self.turns.iter().filter_map(move |turn| match turn {
+        self.queue.iter().filter_map(move |turn| match turn {
             Turn::Forwarded(forward) if forward.from == peer => Some(forward),
             _ => None,
         })
     }
 
-    fn drop_forwards_of(&mut self, peer: ServerId) {
-        self.turns.retain(|turn| !matches!(turn, Turn::Forwarded(it) if it.from == peer));
+    pub(in crate::server) fn drop_forwards_of(&mut self, peer: ServerId) {
+        self.queue.retain(|turn| !matches!(turn, Turn::Forwarded(it) if it.from == peer));
     }
 }
 
 impl Server {
-    /// Appends forwarded writes, queues them, or refuses them.
-    pub(super) fn handle_forward(&mut self, forward: Forward) {
+    /// Drops the queued writes that `forward` supersedes. Returns whether others still wait.
+    pub(in crate::server) fn must_queue(&mut self, forward: &Forward) -> bool {
         let attempt = |it: &Forward| (it.incarnation, it.attempt);
-        let oldest = self.append_queue.forwards_of(forward.from).next().map(attempt);
-        if oldest.is_some_and(|oldest| oldest != attempt(&forward)) {
-            self.append_queue.drop_forwards_of(forward.from); // the peer sends them again
+        let oldest = self.large_writes.forwards_of(forward.from).next().map(attempt);
+        if oldest.is_some_and(|oldest| oldest != attempt(forward)) {
+            self.large_writes.drop_forwards_of(forward.from); // the peer sends them again
         }
-        let may_wait = if self.append_queue.turns.is_empty() {
-            let Err(blocked) = self.propose_forwarded(&forward) else { return };
-            (is_large(blocked.bytes) || self.has_large_backlog()) && self.will_pass(&blocked)
-        } else {
-            self.has_space_in_queue(forward.from)
-        };
-        match may_wait {
-            true => self.append_queue.turns.push_back(Turn::Forwarded(forward)),
+        !self.large_writes.queue.is_empty()
+    }
+
+    pub(in crate::server) fn queue_behind_others(&mut self, forward: Forward) {
+        match self.has_space_in_queue(forward.from) {
+            true => self.large_writes.push(forward),
             false => self.refuse_attempt(&forward),
         }
     }
 
-    /// Appends this server's own writes and the queued ones, as far as the core accepts them.
-    pub(super) fn propose_waiting_writes(&mut self) {
-        let term = self.raft.current_term();
-        if self.append_queue.term != term || !self.raft.is_leader() {
-            // Gateways send their writes again to the next leader.
-            self.append_queue = AppendQueue { term, turns: VecDeque::new() };
+    /// Whether a forwarded write that the core has refused should start a queue.
+    pub(in crate::server) fn is_worth_queueing(&self, blocked: &Blocked) -> bool {
+        (is_large(blocked.bytes) || self.large_writes.has_backlog(&self.raft))
+            && self.will_pass(blocked)
+    }
+
+    pub(in crate::server) fn queue_own_if_large(&mut self, blocked: &Blocked) {
+        if is_large(blocked.bytes) && self.will_pass(blocked) {
+            self.large_writes.queue.push_back(Turn::Own);
         }
-        while let Some(turn) = self.append_queue.turns.pop_front() {
+    }
+
+    /// Appends the queued writes and then this server's own, as far as the core accepts them.
+    pub(in crate::server) fn propose_in_turns(&mut self) {
+        while let Some(turn) = self.large_writes.queue.pop_front() {
             if !self.take_turn(turn) {
                 break;
             }
         }
-        let turns = &self.append_queue.turns;
-        let must_wait = match turns.is_empty() {
-            true => self.propose_own().is_err_and(|it| is_large(it.bytes) && self.will_pass(&it)),
-            false => !turns.contains(&Turn::Own),
-        };
-        if must_wait {
-            self.append_queue.turns.push_back(Turn::Own);
+        if self.large_writes.queue.is_empty() {
+            self.propose_own_or_queue();
+        } else if !self.large_writes.queue.contains(&Turn::Own) {
+            self.large_writes.queue.push_back(Turn::Own);
         }
     }
 
@@ -115,7 +159,7 @@ impl Server {
             // Having appended something, it lets the others go first.
             Turn::Own if !will_pass || self.raft.log().last_index() > last_index => {}
             turn => {
-                self.append_queue.turns.push_front(turn);
+                self.large_writes.queue.push_front(turn);
                 return false;
             }
         }
@@ -136,15 +180,10 @@ impl Server {
 
     /// A gateway admits one write of any size, and others up to its limit.
     fn has_space_in_queue(&self, peer: ServerId) -> bool {
-        let forwards = || self.append_queue.forwards_of(peer);
+        let forwards = || self.large_writes.forwards_of(peer);
         let sizes = || forwards().flat_map(|it| &it.commands).map(Command::len);
         let other_bytes = sizes().sum::<usize>() - sizes().max().unwrap_or(0);
         forwards().count() < QUEUED_FORWARDS_MAX
             && other_bytes <= self.gateway.options().pending_bytes_max
-    }
-
-    fn refuse_attempt(&mut self, forward: &Forward) {
-        self.append_queue.drop_forwards_of(forward.from);
-        self.gateway.refuse_forward(forward.from, forward.incarnation, forward.attempt);
     }
 }

@@ -23,13 +23,13 @@
 //! | the leader is paused | the clock runs on, and is read after each request has arrived |
 //! | settings differ | every server waits, whether or not it would take a lease itself |
 
-use super::Server;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::request::encoding;
 use crate::limits::{LEASE_IDLE_MS, LEASE_MS, LEASE_RENEWAL_MS, LEASE_WAIT_MS};
-use crate::raft::Recovered;
 use crate::raft::message::Message;
-use crate::raft::types::{Entry, EntryId, Index, Payload};
+use crate::raft::types::{Entry, EntryId, Payload};
+use crate::raft::{Raft, Recovered};
+use crate::server::Server;
 
 /// A lease that this server has appended as leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,38 +38,83 @@ struct Lease {
     appended_at_ms: u64,
 }
 
-/// The leader's side. All times are from the monotonic clock.
+/// The leases of this server, and its wait for those of others. Times are monotonic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct OwnLeases {
-    is_enabled: bool,
+pub(in crate::server) struct Leases {
+    /// This server takes leases while it leads.
+    pub(in crate::server) is_enabled: bool,
     last_read_at_ms: Option<u64>,
     /// The newest lease, and the one before it, which is in use until the newest commits.
     newest: [Option<Lease>; 2],
     /// The number of ReadIndex requests that a lease has confirmed.
     confirmed: u64,
-}
 
-/// Every server's side: the wait for the leases of others.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct LeaseWait {
+    /// The wait has not ended, or the clock has not been read since the start.
+    pub(in crate::server) may_postpone_candidacy: bool,
     /// The last entry that the wait accounts for. Earlier ones are ignored, because a delayed
     /// `EndLease` must not end the wait for a later lease.
-    covers: EntryId,
+    wait_covers: EntryId,
     /// The server does not campaign before this time.
-    until_ms: u64,
+    wait_until_ms: u64,
     /// Whether the recovered log has a lease. It is `None` once the clock has been read.
     has_recovered_lease: Option<bool>,
 }
 
-impl LeaseWait {
-    pub(super) fn at_start(recovered: &Recovered) -> LeaseWait {
+impl Leases {
+    pub(in crate::server) fn at_start(recovered: &Recovered) -> Leases {
         let is_lease = |entry| control_of(entry) == Some(Control::TakeLease);
-        LeaseWait {
-            covers: recovered.entries.last().map_or(recovered.snapshot.last, |entry| entry.id),
-            until_ms: 0,
+        Leases {
+            may_postpone_candidacy: true,
+            wait_covers: recovered.entries.last().map_or(recovered.snapshot.last, |entry| entry.id),
             has_recovered_lease: Some(recovered.entries.iter().any(is_lease)),
+            ..Leases::default()
         }
     }
+
+    /// Whether a ReadIndex request that arrives now may use the commit index, without heartbeats.
+    pub(in crate::server) fn confirm(&mut self, raft: &Raft, now_ms: u64) -> bool {
+        self.last_read_at_ms = Some(now_ms);
+        let is_held = self.held_at(raft, now_ms).is_some();
+        self.confirmed += u64::from(is_held);
+        is_held
+    }
+
+    fn held_at(&self, raft: &Raft, now_ms: u64) -> Option<&Lease> {
+        self.newest.iter().flatten().find(|lease| {
+            lease.is_current(raft)
+                && lease.entry.index <= raft.commit_index()
+                && now_ms.saturating_sub(lease.appended_at_ms) < LEASE_MS
+        })
+    }
+
+    /// A lease costs a write, so it is renewed only while there are reads. A sole voter needs none.
+    pub(super) fn is_wanted(&self, raft: &Raft, now_ms: u64) -> bool {
+        self.last_read_at_ms.is_some_and(|at| now_ms - at < LEASE_IDLE_MS)
+            && raft.is_leader()
+            && has_other_voters(raft)
+    }
+
+    fn is_renewal_due(&self, raft: &Raft, now_ms: u64) -> bool {
+        let is_too_soon = self.newest[0].is_some_and(|lease| {
+            let is_pending = lease.entry.index > raft.commit_index();
+            let is_recent = now_ms - lease.appended_at_ms < LEASE_RENEWAL_MS;
+            lease.is_current(raft) && (is_pending || is_recent)
+        });
+        self.is_wanted(raft, now_ms) && !is_too_soon
+    }
+}
+
+impl Lease {
+    /// Once this server's snapshot covers the entry, a follower could get it without seeing it.
+    fn is_current(&self, raft: &Raft) -> bool {
+        raft.is_leader()
+            && self.entry.term == raft.current_term()
+            && self.entry.index > raft.snapshots().newest().last.index
+    }
+}
+
+fn has_other_voters(raft: &Raft) -> bool {
+    raft.membership().peers_of(raft.id()).next().is_some()
 }
 
 fn control_of(entry: &Entry) -> Option<Control> {
@@ -82,85 +127,44 @@ impl Server {
     /// Makes this server take leases while it leads, from cluster version 6 on. The caller must
     /// then call `set_time` after a request or message has arrived, and before it passes it in.
     pub fn enable_lease_reads(&mut self) {
-        self.own_leases.is_enabled = true;
+        self.leases.is_enabled = true;
     }
 
     /// How many batches of reads a lease has confirmed.
     pub fn lease_confirmations(&self) -> u64 {
-        self.own_leases.confirmed
+        self.leases.confirmed
     }
 
     /// The entry of the lease that this server would hold if its clock read `now_ms`.
     pub(crate) fn lease_at(&self, now_ms: u64) -> Option<EntryId> {
-        let held = self.own_leases.newest.iter().flatten().find(|lease| {
-            self.is_current(lease)
-                && lease.entry.index <= self.raft.commit_index()
-                && now_ms.saturating_sub(lease.appended_at_ms) < LEASE_MS
-        });
-        held.map(|lease| lease.entry)
-    }
-
-    /// Once this server's snapshot covers the entry, a follower could get it without seeing it.
-    fn is_current(&self, lease: &Lease) -> bool {
-        self.raft.is_leader()
-            && lease.entry.term == self.raft.current_term()
-            && lease.entry.index > self.raft.snapshots().newest().last.index
-    }
-
-    /// The read index for a ReadIndex request that arrives now, if it needs no heartbeats.
-    pub(super) fn read_index_by_lease(&mut self) -> Option<Index> {
-        let now_ms = self.clock.monotonic_ms();
-        self.own_leases.last_read_at_ms = Some(now_ms);
-        self.lease_at(now_ms).map(|_| {
-            self.own_leases.confirmed += 1;
-            self.raft.commit_index()
-        })
-    }
-
-    /// A lease costs a write, so it is renewed only while there are reads. A sole voter needs none.
-    pub(super) fn wants_lease(&self) -> bool {
-        let now_ms = self.clock.monotonic_ms();
-        self.own_leases.is_enabled
-            && self.own_leases.last_read_at_ms.is_some_and(|at| now_ms - at < LEASE_IDLE_MS)
-            && self.raft.is_leader()
-            && self.has_other_voters()
+        self.leases.held_at(&self.raft, now_ms).map(|lease| lease.entry)
     }
 
     /// Servers that are short of space keep what is left for deletions.
-    pub(super) fn renew_lease_if_due(&mut self) {
+    pub(in crate::server) fn renew_lease_if_due(&mut self) {
         let now_ms = self.clock.monotonic_ms();
-        let is_too_soon = self.own_leases.newest[0].is_some_and(|lease| {
-            let is_pending = lease.entry.index > self.raft.commit_index();
-            let is_recent = now_ms - lease.appended_at_ms < LEASE_RENEWAL_MS;
-            self.is_current(&lease) && (is_pending || is_recent)
-        });
-        if self.wants_lease()
-            && !is_too_soon
+        if self.leases.is_renewal_due(&self.raft, now_ms)
             && self.log_has_version(ClusterVersion::V6)
             && self.gateway.all_have_space()
             && let Ok(entry) = self.propose_control(&Control::TakeLease)
         {
             let lease = Lease { entry, appended_at_ms: now_ms };
-            self.own_leases.newest = [Some(lease), self.own_leases.newest[0]];
+            self.leases.newest = [Some(lease), self.leases.newest[0]];
             self.relay();
         }
     }
 
     /// Runs before a transfer. The successor gets the whole log before it is told to campaign, so
     /// it sees that the lease has ended. If the entry cannot be appended, the successor waits.
-    pub(super) fn end_lease(&mut self) {
+    pub(in crate::server) fn end_lease(&mut self) {
         let term = self.raft.current_term();
-        if self.own_leases.newest[0].is_some_and(|lease| lease.entry.term == term)
+        if self.leases.newest[0].is_some_and(|lease| lease.entry.term == term)
             && self.gateway.all_have_space()
             && self.propose_control(&Control::EndLease).is_ok()
         {
-            self.own_leases.newest = [None; 2];
+            self.leases.newest = [None; 2];
             self.relay();
         }
-    }
-
-    fn has_other_voters(&self) -> bool {
-        self.raft.membership().peers_of(self.raft.id()).next().is_some()
     }
 }
 
@@ -168,7 +172,7 @@ impl Server {
 impl Server {
     /// Looks for leases, also in entries that the core will reject. An entry supersedes those with
     /// lower ids, which are older leases of the same leader, or ones that it has waited for.
-    pub(super) fn observe_leases_in(&mut self, message: &Message) {
+    pub(in crate::server) fn observe_leases_in(&mut self, message: &Message) {
         let Message::AppendEntries(request) = message else { return };
         for entry in &request.entries {
             let wait_ms = match control_of(entry) {
@@ -176,24 +180,25 @@ impl Server {
                 Some(Control::EndLease) => 0,
                 _ => continue,
             };
-            if entry.id > self.lease_wait.covers {
-                self.lease_wait.covers = entry.id;
-                self.lease_wait.until_ms = self.clock.monotonic_ms() + wait_ms;
+            if entry.id > self.leases.wait_covers {
+                self.leases.wait_covers = entry.id;
+                self.leases.wait_until_ms = self.clock.monotonic_ms() + wait_ms;
                 self.postpone_candidacy_during_lease();
             }
         }
     }
 
     /// Runs whenever the clock or the wait has changed.
-    pub(super) fn postpone_candidacy_during_lease(&mut self) {
+    pub(in crate::server) fn postpone_candidacy_during_lease(&mut self) {
         let now_ms = self.clock.monotonic_ms();
         // A sole voter has led since its last peer was removed, so no other server has a lease.
-        if let Some(is_in_log) = self.lease_wait.has_recovered_lease.take()
+        if let Some(is_in_log) = self.leases.has_recovered_lease.take()
             && (is_in_log || self.cluster.has_had_lease)
-            && self.has_other_voters()
+            && has_other_voters(&self.raft)
         {
-            self.lease_wait.until_ms = now_ms + LEASE_WAIT_MS;
+            self.leases.wait_until_ms = now_ms + LEASE_WAIT_MS;
         }
-        self.raft.postpone_candidacy(now_ms < self.lease_wait.until_ms);
+        self.leases.may_postpone_candidacy = now_ms < self.leases.wait_until_ms;
+        self.raft.postpone_candidacy(self.leases.may_postpone_candidacy);
     }
 }

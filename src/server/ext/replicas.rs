@@ -1,7 +1,7 @@
 //! What a server knows about the other copies of a committed entry.
 
-use super::Server;
 use crate::raft::types::{Index, ServerId};
+use crate::server::Server;
 
 impl Server {
     /// How many other voters are known to hold the entry at `index`, which must be committed. With

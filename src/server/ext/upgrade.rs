@@ -17,19 +17,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Server;
 use crate::kv::cluster::{ClusterState, ClusterVersion, Control};
 use crate::kv::request::encoding;
 use crate::raft::Refused;
 use crate::raft::log::Log;
 use crate::raft::message::Message;
 use crate::raft::types::{Command, Entry, EntryId, Payload, ServerId};
+use crate::server::Server;
 
 /// What a server knows about cluster versions, other than the applied one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Versions {
+pub(in crate::server) struct Versions {
     /// The highest that this server supports.
-    supported: ClusterVersion,
+    pub(super) supported: ClusterVersion,
     /// The highest in any entry or snapshot that this server has seen.
     required: ClusterVersion,
     /// The entries seen that raise the version to `required`. Several leaders may each have
@@ -40,7 +40,7 @@ pub(super) struct Versions {
 }
 
 impl Versions {
-    pub(super) fn observe_entries(&mut self, entries: &[Entry]) {
+    pub(in crate::server) fn observe_entries(&mut self, entries: &[Entry]) {
         for entry in entries {
             if let Payload::Command(command) = &entry.payload
                 && let Some(Control::RaiseVersion(version)) = encoding::decode_control(&command.0)
@@ -71,6 +71,7 @@ impl Server {
     /// `observe_cluster`.
     pub fn support_version(&mut self, version: ClusterVersion) {
         self.versions.supported = version;
+        self.is_upkeep_due = true;
     }
 
     /// Reports the highest version that `peer` supports. Call it after every handshake, in either
@@ -80,10 +81,11 @@ impl Server {
     }
 
     /// Reports the state machine's [`ClusterState`]: at the start, before the first `set_time` or
-    /// `tick`, and then before each `finished`.
+    /// `tick`, and then before each `finished` that may have changed it.
     pub fn observe_cluster(&mut self, cluster: &ClusterState) {
         if self.cluster != *cluster {
             self.cluster = cluster.clone();
+            self.is_upkeep_due = true;
             self.versions.required = self.versions.required.max(cluster.version());
         }
     }
@@ -133,7 +135,7 @@ impl Server {
 
     /// Whether the log has the version that a gateway's command needs. At the latest version the
     /// command is not decoded.
-    pub(super) fn log_allows(&self, command: &Command) -> bool {
+    pub(in crate::server) fn log_allows(&self, command: &Command) -> bool {
         self.log_has_version(ClusterVersion::LATEST)
             || self.log_has_version(encoding::version_needed(&command.0))
     }
@@ -148,12 +150,15 @@ impl Server {
     }
 
     /// On the leader, appends a control entry. Check `log_has_version` first.
-    pub(super) fn propose_control(&mut self, control: &Control) -> Result<EntryId, Refused> {
+    pub(in crate::server) fn propose_control(
+        &mut self,
+        control: &Control,
+    ) -> Result<EntryId, Refused> {
         self.raft.propose(Command(encoding::encode_control(control)))
     }
 
     /// Looks for an entry that raises the version, unless it cannot rise any further.
-    pub(super) fn observe_versions_in(&mut self, message: &Message) {
+    pub(in crate::server) fn observe_versions_in(&mut self, message: &Message) {
         if self.cluster.version() < self.versions.supported
             && let Message::AppendEntries(request) = message
         {
@@ -163,7 +168,7 @@ impl Server {
     }
 
     /// Like a timestamp entry, this one would block reads if a majority of the disks were full.
-    pub(super) fn raise_version_if_supported(&mut self) {
+    pub(in crate::server) fn raise_version_if_supported(&mut self) {
         if self.log_has_version(self.versions.supported) || !self.raft.is_leader() {
             return;
         }

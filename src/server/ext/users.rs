@@ -4,10 +4,10 @@
 //! date. Revisions make that safe for linearizable requests. The methods here shorten the time for
 //! which it is out of date: after a restart, and after a change that another server has accepted.
 
-use super::Server;
 use crate::kv::StateMachine;
 use crate::kv::users::Users;
 use crate::raft::types::{EntryId, Index, Payload};
+use crate::server::Server;
 
 /// The users at the end of the log that a server has recovered.
 ///

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::gateway::message::{GatewayMessage, ReadRequestId};
+use crate::gateway::message::{PeerMessage, ReadRequestId};
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
 
 /// Matches ReadIndex replies with their requests.
@@ -18,15 +18,15 @@ impl ReadIndexChecker {
     pub(crate) fn on_send(
         &mut self,
         (from, to): (HostId, HostId),
-        message: &GatewayMessage,
+        message: &PeerMessage,
         committed: usize,
     ) -> CheckResult {
         match *message {
-            GatewayMessage::ReadQuestion { question } => {
+            PeerMessage::ReadQuestion { question } => {
                 self.committed_at_request.insert((from, question), committed);
                 Ok(())
             }
-            GatewayMessage::ReadAnswer { question, read_index } => {
+            PeerMessage::ReadAnswer { question, read_index } => {
                 let required = self.committed_at_request.remove(&(to, question)).unwrap_or(0);
                 let covers = read_index.0 >= required as u64;
                 ensure(covers, "A read index covers all earlier commits", || {

@@ -8,7 +8,7 @@
 //! - A server has just restarted and sends its first gateway requests. It receives the replies to
 //!   its previous incarnation, whose requests were also numbered from 1.
 
-use crate::server::Messages;
+use crate::gateway::message::MessageBatch;
 use crate::sim::base::{HOSTS_MAX, HostId, Random};
 
 /// Copies held at once. Beyond this, a new copy replaces a random one.
@@ -25,7 +25,7 @@ const REPLAYS_MAX: u32 = 8;
 pub(crate) struct Duplicate {
     pub(crate) from: HostId,
     pub(crate) to: HostId,
-    pub(crate) content: Messages,
+    pub(crate) content: MessageBatch,
 }
 
 /// The copies that are being held back.

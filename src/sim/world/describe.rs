@@ -3,14 +3,13 @@
 use byteview::ByteView;
 
 use crate::gateway::Slot;
-use crate::gateway::message::GatewayMessage;
+use crate::gateway::message::{MessageBatch, PeerMessage};
 use crate::gateway::request::{Request, RequestKind};
 use crate::kv::command::RequestId;
 use crate::kv::request::encoding;
 use crate::raft::durability::Write;
 use crate::raft::message::Message;
 use crate::raft::types::HardState;
-use crate::server::Messages;
 
 pub(super) fn write(write: &Write) -> String {
     let mut parts = Vec::new();
@@ -40,7 +39,7 @@ pub(super) fn requests(requests: &[(Slot, Request)]) -> String {
     requests.iter().map(text).collect::<Vec<String>>().join(" · ")
 }
 
-pub(super) fn messages(batch: &Messages) -> String {
+pub(super) fn messages(batch: &MessageBatch) -> String {
     let raft = batch.raft.iter().map(raft_message);
     let gateway = batch.gateway.iter().map(gateway_message);
     raft.chain(gateway).collect::<Vec<String>>().join(" · ")
@@ -85,9 +84,9 @@ fn raft_message(message: &Message) -> String {
     }
 }
 
-fn gateway_message(message: &GatewayMessage) -> String {
+fn gateway_message(message: &PeerMessage) -> String {
     match message {
-        GatewayMessage::Forward { attempt, part, commands, .. } => {
+        PeerMessage::Forward { attempt, part, commands, .. } => {
             format!("Forward attempt={attempt} part={part} +{}", commands.len())
         }
         other => format!("{other:?}"),

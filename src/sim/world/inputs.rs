@@ -55,7 +55,7 @@ impl World {
         let process = self.hosts[usize::from(to)].running();
         let expected =
             process.checker.before_receive(process.server.raft(), sender, &batch, &self.plan.raft);
-        process.server.step(sender, batch);
+        process.server.receive(sender, batch);
         expected.check(process.server.raft())?;
         self.finish_step(to)?;
         let (Some(sender), Some(receiver)) = (&self.host(from).process, &self.host(to).process)

@@ -6,8 +6,8 @@
 //! or reordered. Real servers use the first kind. Raft is safe on the second, which finds more
 //! bugs.
 
+use crate::gateway::message::MessageBatch;
 use crate::raft::message::Message;
-use crate::server::Messages;
 use crate::sim::base::{HOSTS_MAX, HostId, HostSet, Micros, Random, stream};
 use crate::sim::nemesis::{DelayedDuplicates, Duplicate};
 use crate::sim::plan::NetworkProfile;
@@ -49,7 +49,7 @@ pub struct Packet {
     /// The connection it travels on.
     pub connection: u32,
     /// The messages.
-    pub content: Messages,
+    pub(crate) content: MessageBatch,
 }
 
 impl Network {
@@ -117,12 +117,12 @@ impl Network {
 
     /// Sends a batch. Calls `deliver` with the arrival time and number of each packet that is not
     /// lost. Panics if there is no connection.
-    pub fn send(
+    pub(crate) fn send(
         &mut self,
         now: Micros,
         profile: &NetworkProfile,
         (from, to): (HostId, HostId),
-        content: Messages,
+        content: MessageBatch,
         mut deliver: impl FnMut(Micros, u32),
     ) -> Sent {
         let connection = self.connection(from, to).expect("messages are sent on connections");
@@ -193,7 +193,7 @@ impl Network {
         self.duplicates.forget(host);
         for packet in self.packets.iter_mut().flatten() {
             if packet.from == host || packet.to == host {
-                packet.content = Messages::default();
+                packet.content = MessageBatch::default();
             }
         }
     }
@@ -263,10 +263,12 @@ pub enum Sent {
 }
 
 /// Splits a batch into single messages.
-fn split(batch: Messages) -> impl Iterator<Item = Messages> {
+fn split(batch: MessageBatch) -> impl Iterator<Item = MessageBatch> {
     let raft =
-        batch.raft.into_iter().map(|message| Messages { raft: vec![message], gateway: vec![] });
-    let gateway =
-        batch.gateway.into_iter().map(|message| Messages { raft: vec![], gateway: vec![message] });
+        batch.raft.into_iter().map(|message| MessageBatch { raft: vec![message], gateway: vec![] });
+    let gateway = batch
+        .gateway
+        .into_iter()
+        .map(|message| MessageBatch { raft: vec![], gateway: vec![message] });
     raft.chain(gateway)
 }

@@ -12,11 +12,11 @@
 use super::World;
 use super::host::Process;
 use super::queue::Event;
+use crate::gateway::message::MessageBatch;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::request::encoding;
 use crate::raft::message::Message;
 use crate::raft::types::{Entry, Payload};
-use crate::server::Messages;
 use crate::sim::base::{
     CheckResult, HOSTS_MAX, HostId, HostSet, Random, ensure, host_of, id_of, stream,
 };
@@ -145,7 +145,7 @@ impl World {
     }
 
     /// Checks that an old server gets no entry that it cannot execute.
-    pub(super) fn check_supported(&self, to: HostId, batch: &Messages) -> CheckResult {
+    pub(super) fn check_supported(&self, to: HostId, batch: &MessageBatch) -> CheckResult {
         let supported = self.rollout.binary(to).version;
         if supported == NEW {
             return Ok(());

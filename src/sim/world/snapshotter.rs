@@ -8,12 +8,12 @@ use super::files::Directory;
 use super::host::Process;
 use super::queue::Event;
 use super::{CLUSTER, World};
+use crate::gateway::message::MessageBatch;
 use crate::kv::StateMachine;
 use crate::raft::message::Message;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Bytes, SnapshotId};
 use crate::raft::{SnapshotTransferId, SnapshotWork};
-use crate::server::Messages;
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
 use crate::state_file::{self, StateFileError};
 use crate::storage::snapshot::{Receiver, SnapshotError, SnapshotFile, Snapshots};
@@ -44,7 +44,7 @@ impl Snapshotter {
     }
 
     /// Reads the data of every InstallSnapshot in `outgoing` from its file.
-    pub(super) fn read_chunks(&self, outgoing: &mut Messages) {
+    pub(super) fn read_chunks(&self, outgoing: &mut MessageBatch) {
         for message in &mut outgoing.raft {
             let Message::InstallSnapshot(chunk) = message else { continue };
             let mut files = self.files.iter();

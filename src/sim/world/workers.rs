@@ -13,9 +13,9 @@ use super::network::Sent;
 use super::queue::{Event, Worker};
 use super::time_trials::TRIAL_CLIENT;
 use super::users::USERS_CLIENT;
+use crate::gateway::message::MessageBatch;
 use crate::limits::APPLY_BYTES_MAX;
 use crate::raft::message::Message;
-use crate::server::Messages;
 use crate::sim::base::{CheckResult, HostId, Violation, ensure, host_of, id_of};
 use crate::sim::check::bounds;
 use crate::sim::nemesis::Trigger;
@@ -172,7 +172,7 @@ impl World {
         let peer = self.id(to);
         let process = self.process(host);
         process.socket_free_at[usize::from(to)] = socket_free_at;
-        let mut batch = process.server.take_messages(peer);
+        let mut batch = process.server.take_outgoing(peer);
         if batch.is_empty() {
             return Ok(false);
         }
@@ -195,7 +195,7 @@ impl World {
     }
 
     /// Shows a batch to the checkers, and to the fault injector, just before it is sent.
-    fn check_outgoing(&mut self, host: HostId, to: HostId, batch: &Messages) -> CheckResult {
+    fn check_outgoing(&mut self, host: HostId, to: HostId, batch: &MessageBatch) -> CheckResult {
         let peer = self.id(to);
         let machine = &mut self.hosts[usize::from(host)];
         let process = machine.process.as_mut().expect("the server is running");

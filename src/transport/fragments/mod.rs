@@ -19,8 +19,7 @@ mod tests;
 
 pub(super) use self::queue::FragmentQueue;
 pub(super) use self::reassembly::Reassembly;
-use super::frame::Frame;
-use crate::gateway::message::GatewayMessage;
+use crate::gateway::message::{MessageBatch, PeerMessage};
 use crate::raft::message::Message;
 use crate::raft::types::{Command, Entry, Payload};
 
@@ -37,13 +36,13 @@ impl Fragment<'_> {
 }
 
 /// The command in a frame that has one message with one command.
-fn sole_command(frame: &mut Frame) -> Option<&mut Command> {
+fn sole_command(frame: &mut MessageBatch) -> Option<&mut Command> {
     match (&mut frame.raft[..], &mut frame.gateway[..]) {
         ([Message::AppendEntries(request)], []) => match &mut request.entries[..] {
             [Entry { payload: Payload::Command(command), .. }] => Some(command),
             _ => None,
         },
-        ([], [GatewayMessage::Forward { commands, .. }]) => match &mut commands[..] {
+        ([], [PeerMessage::Forward { commands, .. }]) => match &mut commands[..] {
             [command] => Some(command),
             _ => None,
         },

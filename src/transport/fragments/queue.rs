@@ -14,17 +14,16 @@
 use std::collections::VecDeque;
 
 use super::{Fragment, sole_command};
-use crate::gateway::message::GatewayMessage;
+use crate::gateway::message::{MessageBatch, PeerMessage};
 use crate::limits::{FRAGMENT_BYTES, UNFRAGMENTED_BYTES_MAX};
 use crate::raft::message::{AppendEntries, Message};
 use crate::raft::types::{Command, Payload};
-use crate::transport::frame::Frame;
 
 /// The messages that wait on one connection.
 #[derive(Debug, Default)]
 pub(in crate::transport) struct FragmentQueue {
     /// Frames of one message each: only `AppendEntries`, or only `Forward`.
-    waiting: VecDeque<Frame>,
+    waiting: VecDeque<MessageBatch>,
     /// How much of the first frame's command has been sent.
     sent_bytes: usize,
     /// The receiver holds part of a command that has been dropped here.
@@ -38,7 +37,7 @@ impl FragmentQueue {
     }
 
     /// Takes the messages that must wait out of `frame`. What remains is to be sent at once.
-    pub(in crate::transport) fn hold_back(&mut self, frame: &mut Frame) {
+    pub(in crate::transport) fn hold_back(&mut self, frame: &mut MessageBatch) {
         for message in &mut frame.raft {
             if let Message::AppendEntries(request) = message {
                 self.hold_back_entries(request);
@@ -67,18 +66,19 @@ impl FragmentQueue {
             let prev = oldest.map_or(request.prev, |oldest| oldest.prev);
             let heartbeat = AppendEntries { prev, entries: Vec::new(), ..*request };
             let raft = vec![Message::AppendEntries(std::mem::replace(request, heartbeat))];
-            self.waiting.push_back(Frame { raft, gateway: Vec::new() });
+            self.waiting.push_back(MessageBatch { raft, gateway: Vec::new() });
         }
     }
 
-    fn holds_back_forward(&mut self, message: &GatewayMessage) -> bool {
-        let GatewayMessage::Forward { part, commands, .. } = message else { return false };
+    fn holds_back_forward(&mut self, message: &PeerMessage) -> bool {
+        let PeerMessage::Forward { part, commands, .. } = message else { return false };
         if *part == 0 {
             self.clear();
         }
         let must_wait = !self.waiting.is_empty() || commands.first().is_some_and(needs_fragments);
         if must_wait {
-            self.waiting.push_back(Frame { raft: Vec::new(), gateway: vec![message.clone()] });
+            self.waiting
+                .push_back(MessageBatch { raft: Vec::new(), gateway: vec![message.clone()] });
         }
         must_wait
     }
@@ -113,6 +113,6 @@ fn needs_fragments(command: &Command) -> bool {
     command.len() > UNFRAGMENTED_BYTES_MAX
 }
 
-fn append_entries(frame: &Frame) -> Option<&AppendEntries> {
+fn append_entries(frame: &MessageBatch) -> Option<&AppendEntries> {
     if let [Message::AppendEntries(request)] = &frame.raft[..] { Some(request) } else { None }
 }

@@ -5,8 +5,8 @@ use std::fmt;
 use byteview::{Builder, ByteView};
 
 use super::{Fragment, sole_command};
+use crate::gateway::message::MessageBatch;
 use crate::limits::COMMAND_BYTES_MAX;
-use crate::transport::frame::Frame;
 
 /// The command whose fragments are arriving on one connection.
 #[derive(Default)]
@@ -38,7 +38,7 @@ impl Reassembly {
 
     /// Puts a command that has just become complete into `frame`. Returns `false` if the frame has
     /// no place for it.
-    pub(in crate::transport) fn complete(&mut self, frame: &mut Frame) -> bool {
+    pub(in crate::transport) fn complete(&mut self, frame: &mut MessageBatch) -> bool {
         let Some(command) = self.command.take_if(|it| it.len() == self.received_bytes) else {
             return true;
         };

@@ -13,14 +13,14 @@ struct Connection {
 
 impl Connection {
     /// Returns the frames that arrive at once.
-    fn send(&mut self, frame: &Frame) -> Vec<Frame> {
+    fn send(&mut self, frame: &MessageBatch) -> Vec<MessageBatch> {
         let (mut frame, mut bytes) = (frame.clone(), Vec::new());
         self.queue.hold_back(&mut frame);
         frame.encode(&mut bytes);
         self.receive(&bytes).expect("the frame is valid")
     }
 
-    fn send_waiting(&mut self, steps: usize) -> Vec<Frame> {
+    fn send_waiting(&mut self, steps: usize) -> Vec<MessageBatch> {
         let mut bytes = Vec::new();
         for _ in 0..steps {
             let start = bytes.len();
@@ -30,10 +30,10 @@ impl Connection {
         self.receive(&bytes).expect("the frames are valid")
     }
 
-    fn receive(&mut self, mut bytes: &[u8]) -> Result<Vec<Frame>, FrameError> {
+    fn receive(&mut self, mut bytes: &[u8]) -> Result<Vec<MessageBatch>, FrameError> {
         let mut frames = Vec::new();
         while self.reader.read_from(&mut bytes).expect("reading from memory cannot fail") > 0 {
-            while let Some(frame) = self.reader.next_frame()? {
+            while let Some(frame) = self.reader.next_batch()? {
                 frames.extend((!frame.is_empty()).then_some(frame));
             }
         }
@@ -50,7 +50,7 @@ fn small() -> Command {
     Command::from(&b"small"[..])
 }
 
-fn append(prev: u64, command: Option<Command>, round: u64) -> Frame {
+fn append(prev: u64, command: Option<Command>, round: u64) -> MessageBatch {
     let id = |index| EntryId::new(Term(1), Index(index));
     let entry = |it| Entry { id: id(prev + 1), stamp: Timestamp(0), payload: Payload::Command(it) };
     let request = AppendEntries {
@@ -60,20 +60,20 @@ fn append(prev: u64, command: Option<Command>, round: u64) -> Frame {
         leader_commit: Index(round),
         round: HeartbeatSeq(round),
     };
-    Frame { raft: vec![Message::AppendEntries(request)], gateway: Vec::new() }
+    MessageBatch { raft: vec![Message::AppendEntries(request)], gateway: Vec::new() }
 }
 
-fn forward(attempt: u64, part: u64, command: Command) -> Frame {
-    let forward =
-        GatewayMessage::Forward { incarnation: 1, attempt, part, commands: vec![command] };
-    Frame { raft: Vec::new(), gateway: vec![forward] }
+fn forward(attempt: u64, part: u64, command: Command) -> MessageBatch {
+    let forward = PeerMessage::Forward { incarnation: 1, attempt, part, commands: vec![command] };
+    MessageBatch { raft: Vec::new(), gateway: vec![forward] }
 }
 
 #[test]
 fn heartbeats_pass_a_large_entry_with_a_prev_that_the_follower_has() {
     let mut connection = Connection::default();
     let sent = [(5, Some(large())), (6, None), (6, Some(small())), (7, None), (7, None)];
-    let sent: Vec<Frame> = sent.into_iter().zip(1..).map(|(it, n)| append(it.0, it.1, n)).collect();
+    let sent: Vec<MessageBatch> =
+        sent.into_iter().zip(1..).map(|(it, n)| append(it.0, it.1, n)).collect();
     for (frame, round) in sent.iter().zip(1..) {
         assert!(connection.send(frame) == [append(5, None, round)], "round {round}");
         assert!(connection.send_waiting(2).is_empty());
@@ -88,8 +88,8 @@ fn forwarded_writes_stay_in_order_while_other_messages_pass() {
     let sent = [forward(1, 0, large()), forward(1, 1, small()), forward(1, 2, large())];
     assert!(sent.iter().all(|frame| connection.send(frame).is_empty()));
     assert!(connection.send_waiting(2).is_empty());
-    let hash = GatewayMessage::StateHash { index: Index(1), hash: 2 };
-    let other = Frame { raft: Vec::new(), gateway: vec![hash] };
+    let hash = PeerMessage::StateHash { index: Index(1), hash: 2 };
+    let other = MessageBatch { raft: Vec::new(), gateway: vec![hash] };
     assert_eq!(connection.send(&other), [other]);
     assert!(connection.send_waiting(100) == sent);
 }
@@ -112,7 +112,7 @@ fn starting_over_drops_the_waiting_messages() {
 
 #[test]
 fn fragments_that_do_not_fit_together_end_the_connection() {
-    let result = |fragments: &[(usize, usize, &[u8])], frame: Frame| {
+    let result = |fragments: &[(usize, usize, &[u8])], frame: MessageBatch| {
         let mut buffer = Vec::new();
         for &(total_bytes, offset, bytes) in fragments {
             Fragment { total_bytes, offset, bytes }.encode(&mut buffer);
@@ -125,10 +125,10 @@ fn fragments_that_do_not_fit_together_end_the_connection() {
     assert!(result(&whole, forward(1, 0, small())).is_err());
     assert!(result(&whole, append(1, None, 1)).is_err());
     for second in [(5, 3, &b"l"[..]), (6, 2, b"all"), (5, 2, b"alls"), (5, usize::MAX, b"a")] {
-        assert!(result(&[whole[0], second], Frame::default()).is_err(), "{second:?}");
+        assert!(result(&[whole[0], second], MessageBatch::default()).is_err(), "{second:?}");
     }
     for first in [whole[1], (COMMAND_BYTES_MAX + 1, 0, b"a"), (0, 0, b"a")] {
-        assert!(result(&[first], Frame::default()).is_err(), "{first:?}");
+        assert!(result(&[first], MessageBatch::default()).is_err(), "{first:?}");
     }
 }
 

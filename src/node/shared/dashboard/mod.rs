@@ -24,7 +24,7 @@ use self::mirror::Mirror;
 use self::report::{Sample, unix_time_ms};
 use self::timeline::Timeline;
 use crate::dashboard::Narration;
-use crate::gateway::message::GatewayMessage;
+use crate::gateway::message::PeerMessage;
 use crate::raft::message::Message;
 use crate::raft::types::ServerId;
 use crate::server::Server;
@@ -56,7 +56,7 @@ impl Dashboard {
         &self,
         from: ServerId,
         raft: &[Message],
-        gateway: &[GatewayMessage],
+        gateway: &[PeerMessage],
         delay: Duration,
         is_lost: bool,
     ) {

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use super::report::{self, Position, ReportedEvent, ReportedMessage, unix_time_ms};
 use crate::dashboard::{MessageSummary, Narration};
-use crate::gateway::message::GatewayMessage;
+use crate::gateway::message::PeerMessage;
 use crate::raft::Raft;
 use crate::raft::event::Event;
 use crate::raft::message::Message;
@@ -139,7 +139,7 @@ impl Timeline {
         &self,
         from: ServerId,
         raft: &[Message],
-        gateway: &[GatewayMessage],
+        gateway: &[PeerMessage],
         delay: Duration,
         is_lost: bool,
     ) {
@@ -242,7 +242,7 @@ mod tests {
     /// Receives `count` ReadIndex requests from a peer, and commits as often.
     fn serve(dashboard: &Dashboard, from: u32, count: usize) {
         let question = ReadRequestId { incarnation: 1, serial: 1 };
-        let requests = vec![GatewayMessage::ReadQuestion { question }; count];
+        let requests = vec![PeerMessage::ReadQuestion { question }; count];
         dashboard.record_messages(ServerId(from), &[], &requests, Duration::ZERO, false);
         (0..count).for_each(|_| record(&dashboard.timeline, Event::Committed { index: Index(1) }));
     }

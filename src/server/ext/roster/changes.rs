@@ -22,6 +22,7 @@ impl Server {
         {
             return Err(Refused::ChangeUnderWay);
         }
+        self.is_upkeep_due = true;
         self.raft.add_server(server)
     }
 

@@ -9,9 +9,9 @@
 
 use std::collections::BTreeMap;
 
-use super::Server;
 use crate::kv::cluster::{ClusterVersion, Control, IdUse};
 use crate::raft::types::{ServerId, Term};
+use crate::server::Server;
 
 /// The data directories that this server and its peers have reported.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,20 +34,21 @@ impl Server {
     /// Reports the id of this server's data directory, or of a peer's from its handshake, and
     /// whether that directory holds any log entries.
     pub fn report_directory(&mut self, server: ServerId, directory: u64, has_log: bool) {
-        let reported = &mut self.directories.reported;
+        let reported = &mut self.places.directories.reported;
         let new = Directory { id: directory, has_log, proposed_in: None };
         let known = reported.entry(server).or_insert(new);
         *known = match known.id == directory {
             true => Directory { has_log: has_log || known.has_log, ..*known },
             false => new,
         };
-        self.directories.may_be_unrecorded = true;
+        self.places.directories.may_be_unrecorded = true;
+        self.is_upkeep_due = true;
         self.report_used_id(server);
     }
 
     /// The data directory with which `server` has last connected.
     pub(super) fn reported_directory(&self, server: ServerId) -> Option<u64> {
-        self.directories.reported.get(&server).map(|directory| directory.id)
+        self.places.directories.reported.get(&server).map(|directory| directory.id)
     }
 
     /// Whether the cluster knows `server` by another data directory than this one.
@@ -58,7 +59,7 @@ impl Server {
     /// Whether `server` must not be added: it has been a member, and has not connected with the
     /// data directory that it had then, or its place has been given to a later server.
     pub fn is_retired(&self, server: ServerId) -> bool {
-        let reported = self.directories.reported.get(&server);
+        let reported = self.places.directories.reported.get(&server);
         let is_original = match self.cluster.id_use(server.0) {
             IdUse::Unused => true,
             IdUse::Directory(known) => reported.is_some_and(|it| it.id == known),
@@ -68,25 +69,30 @@ impl Server {
         (is_replaced || !is_original) && !self.raft.membership().contains(server)
     }
 
+    /// Whether `record_directories` may have something to do on the leader.
+    pub(in crate::server) fn has_directory_work(&self) -> bool {
+        self.raft.learner().is_some() || self.places.directories.may_be_unrecorded
+    }
+
     /// On the leader, appends an entry for the members whose directories are not recorded yet.
-    pub(super) fn record_directories(&mut self) {
+    pub(in crate::server) fn record_directories(&mut self) {
         // The learner may have been added before the entry that retires its id was applied here.
         if let Some(learner) = self.raft.learner()
             && self.is_retired(learner)
         {
             self.raft.remove_server(learner).expect("a leader can always drop its learner");
         }
-        if !self.directories.may_be_unrecorded || !self.raft.is_leader() {
+        if !self.places.directories.may_be_unrecorded || !self.raft.is_leader() {
             return;
         }
         let term = Some(self.raft.current_term());
         let mut due = Vec::new();
-        self.directories.may_be_unrecorded = false;
-        for (&server, directory) in &mut self.directories.reported {
+        self.places.directories.may_be_unrecorded = false;
+        for (&server, directory) in &mut self.places.directories.reported {
             if matches!(self.cluster.id_use(server.0), IdUse::Directory(_)) {
                 continue;
             }
-            self.directories.may_be_unrecorded = true;
+            self.places.directories.may_be_unrecorded = true;
             if self.raft.membership().contains(server) || self.raft.learner() == Some(server) {
                 directory.has_log = true;
                 due.extend((directory.proposed_in != term).then_some((server.0, directory.id)));
@@ -98,7 +104,7 @@ impl Server {
             && self.propose_control(&Control::RecordDirectories(due.clone())).is_ok()
         {
             for (server, _) in due {
-                let entry = self.directories.reported.entry(ServerId(server));
+                let entry = self.places.directories.reported.entry(ServerId(server));
                 entry.and_modify(|directory| directory.proposed_in = term);
             }
         }

@@ -24,6 +24,7 @@
 mod admit;
 mod changes;
 mod contact;
+mod directories;
 mod reconcile;
 mod request;
 
@@ -31,17 +32,18 @@ use std::collections::BTreeMap;
 
 pub use self::contact::Contact;
 use self::contact::Joiner;
+use self::directories::Directories;
 pub use self::request::{Admission, AdmissionError, AdmissionStep};
-use super::Server;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::roster::{Addresses, Roster, RosterChange};
 use crate::naming;
 use crate::raft::Refused;
 use crate::raft::types::{Index, ServerId, Term};
+use crate::server::Server;
 
 /// What a server knows about places beside the replicated roster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Places {
+pub(in crate::server) struct Places {
     /// The addresses in this server's own file, by place.
     configured: BTreeMap<u32, Addresses>,
     /// The highest id that is known to have been used, by place. Below cluster version 6, a removed
@@ -50,6 +52,7 @@ pub(super) struct Places {
     /// The state machine's applied index when it last reported the roster.
     applied_index: Index,
     leadership: Leadership,
+    directories: Directories,
 }
 
 /// Reset in every term in which this server leads.
@@ -101,7 +104,7 @@ impl Server {
 
     /// Must run before a new leader decides anything. Any entry that it has inherited may change
     /// the roster.
-    pub(super) fn observe_leadership(&mut self) {
+    pub(in crate::server) fn observe_leadership(&mut self) {
         let term = self.raft.current_term();
         if self.places.leadership.term != term && self.raft.is_leader() {
             let last_change_index = self.raft.log().last_index();

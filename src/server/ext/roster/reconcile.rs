@@ -112,6 +112,7 @@ impl Server {
     fn start_next_learner(&mut self) {
         let None = self.raft.learner() else { return };
         let Some(server) = self.next_learner() else { return };
+        self.is_upkeep_due = true;
         // A server made with `init --join` has not claimed its id, and another directory may be
         // doing so. It gets no entries until the log has decided between them.
         let _ = match (self.cluster.id_use(server.0), self.reported_directory(server)) {

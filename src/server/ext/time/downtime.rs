@@ -1,4 +1,4 @@
-//! Counts the time for which servers were down toward [log time](super::clock).
+//! Counts the time for which servers were down toward [log time](crate::server::clock).
 //!
 //! A monotonic clock does not survive a restart. Until a restarted server stores a new entry, it
 //! can tell how old its last one is only by its wall clock: log time is that clock minus the
@@ -9,102 +9,99 @@
 //! its own included. A voter that kept running estimates by its monotonic clock. Log time can thus
 //! get ahead only if a whole majority has restarted, and all of its clocks have stepped forward.
 
-use super::{Messages, Server};
-use crate::gateway::message::GatewayMessage;
+use super::{Clocks, Time};
+use crate::gateway::message::{MessageBatch, PeerMessage};
 use crate::limits::TIME_OF_DAY_TOLERANCE_MS;
-use crate::raft::log::Log;
+use crate::raft::Raft;
 use crate::raft::message::{Message, RequestVoteReply};
-use crate::raft::types::{EntryId, Term, Timestamp};
+use crate::raft::types::{Term, Timestamp};
+use crate::server::Server;
 
 /// What a server keeps from its start until its log changes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Restart {
-    /// The last entry of the recovered log.
-    pub(super) last: EntryId,
     /// The latest term in which this server received votes, and the least by which a voter's
     /// estimate was ahead of this server's log clock.
     votes: Option<(Term, u64)>,
 }
 
-impl Restart {
-    pub(super) fn new(log: &Log) -> Restart {
-        Restart { last: log.last(), votes: None }
-    }
-}
-
-impl Server {
+impl Time {
     /// The timestamp for an entry appended now, or for the no-op if this server is elected.
-    pub(super) fn next_timestamp(&self) -> Timestamp {
-        self.running_estimate().max(self.agreed_estimate())
+    pub(in crate::server) fn next_timestamp(&self, now: Clocks, raft: &Raft) -> Timestamp {
+        self.running_estimate(now).max(self.agreed_estimate(now, raft))
     }
 
     /// The log clock, plus as much downtime as this server and all its voters have measured.
-    fn agreed_estimate(&self) -> Timestamp {
-        let Some(restart) = &self.restart else { return self.clock.now() };
+    fn agreed_estimate(&self, now: Clocks, raft: &Raft) -> Timestamp {
+        let Some(restart) = &self.restart else { return now.log };
         let downtime_ms = match restart.votes {
-            Some((term, ms)) if term == self.raft.current_term() => self.downtime_ms().min(ms),
-            _ if self.raft.membership().has_majority(|it| it == self.raft.id()) => {
-                self.downtime_ms()
-            }
+            Some((term, ms)) if term == raft.current_term() => self.downtime_ms(now).min(ms),
+            _ if raft.membership().has_majority(|it| it == raft.id()) => self.downtime_ms(now),
             _ => 0,
         };
-        Timestamp(self.clock.now().0.saturating_add(downtime_ms))
+        Timestamp(now.log.0.saturating_add(downtime_ms))
     }
 
     /// The best lower bound on log time that the monotonic clock alone provides.
-    pub(super) fn running_estimate(&self) -> Timestamp {
-        Timestamp(self.clock.now().0.saturating_add(self.lateness.late_ms))
+    pub(super) fn running_estimate(&self, now: Clocks) -> Timestamp {
+        Timestamp(now.log.0.saturating_add(self.late_ms))
     }
 
     /// This server's estimate of log time, including its downtime.
-    fn own_estimate(&self) -> Timestamp {
-        Timestamp(self.running_estimate().0.saturating_add(self.downtime_ms()))
+    fn own_estimate(&self, now: Clocks) -> Timestamp {
+        Timestamp(self.running_estimate(now).0.saturating_add(self.downtime_ms(now)))
     }
 
     /// The time that the log clock has missed, according to the wall clock.
-    fn downtime_ms(&self) -> u64 {
+    fn downtime_ms(&self, now: Clocks) -> u64 {
         let by_wall_clock = || {
             let recorded = self.restart.as_ref().and(self.recorded_offset)?;
-            self.wall_clock_ms()?.checked_sub_signed(recorded.offset_ms)
+            now.wall_ms?.checked_sub_signed(recorded.offset_ms)
         };
         // Rounding must not make a key expire early.
         let earliest_ms = by_wall_clock().unwrap_or(0).saturating_sub(TIME_OF_DAY_TOLERANCE_MS);
-        earliest_ms.saturating_sub(self.clock.now().0)
-    }
-
-    /// Adds this server's estimate of log time to a vote or a read index.
-    pub(super) fn attach_log_time(&self, outgoing: &mut Messages) {
-        let is_read_index = |it: &_| matches!(it, GatewayMessage::ReadAnswer { .. });
-        let is_wanted = outgoing.gateway.iter().any(is_read_index) || vote_in(outgoing).is_some();
-        if is_wanted && self.wall_clock_ms().is_some() {
-            let time = self.own_estimate();
-            outgoing.gateway.push(GatewayMessage::log_time(self.raft.current_term(), time));
-        }
-    }
-
-    /// Must run before the core sees the messages, because a vote may make it append its no-op.
-    pub(super) fn observe_log_time_in(&mut self, incoming: &Messages) {
-        let sent = incoming.gateway.iter().find_map(GatewayMessage::as_log_time);
-        match (vote_in(incoming), sent) {
-            (Some(term), _) if term == self.raft.current_term() => {
-                let ahead_ms = sent.map_or(0, |(_, it)| it.0.saturating_sub(self.clock.now().0));
-                self.count_vote(term, ahead_ms);
-            }
-            (None, Some((term, time))) => self.observe_leader_time(term, time),
-            _ => {}
-        }
+        earliest_ms.saturating_sub(now.log.0)
     }
 
     fn count_vote(&mut self, term: Term, ahead_ms: u64) {
         let Some(restart) = &mut self.restart else { return };
         let earlier = restart.votes.filter(|(voted_in, _)| *voted_in == term);
         restart.votes = Some((term, earlier.map_or(ahead_ms, |(_, ms)| ms.min(ahead_ms))));
-        self.publish_log_time();
+    }
+}
+
+impl Server {
+    /// Adds this server's estimate of log time to a vote or a read index.
+    pub(in crate::server) fn attach_log_time(&self, outgoing: &mut MessageBatch) {
+        let is_read_index = |it: &_| matches!(it, PeerMessage::ReadAnswer { .. });
+        if (outgoing.gateway.iter().any(is_read_index) || vote_in(outgoing).is_some())
+            && let now @ Clocks { wall_ms: Some(_), .. } = self.read_clocks()
+        {
+            let (term, time) = (self.raft.current_term(), self.time.own_estimate(now));
+            outgoing.gateway.push(PeerMessage::LogTime { term, time });
+        }
+    }
+
+    /// Must run before the core sees the messages, because a vote may make it append its no-op.
+    pub(in crate::server) fn observe_log_time_in(&mut self, incoming: &MessageBatch) {
+        let sent = incoming.gateway.iter().find_map(|message| match *message {
+            PeerMessage::LogTime { term, time } => Some((term, time)),
+            _ => None,
+        });
+        match (vote_in(incoming), sent) {
+            (Some(term), _) if term == self.raft.current_term() => {
+                let ahead_ms = sent.map_or(0, |(_, it)| it.0.saturating_sub(self.clock.now().0));
+                self.time.count_vote(term, ahead_ms);
+                self.publish_log_time();
+            }
+            (None, Some(_)) => self.time.leader_time = self.time.leader_time.max(sent),
+            _ => {}
+        }
     }
 }
 
 /// The term of the last vote that these messages grant.
-fn vote_in(messages: &Messages) -> Option<Term> {
+fn vote_in(messages: &MessageBatch) -> Option<Term> {
     messages.raft.iter().rev().find_map(|message| match *message {
         Message::RequestVoteReply(RequestVoteReply { term, granted: true }) => Some(term),
         _ => None,

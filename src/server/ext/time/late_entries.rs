@@ -1,4 +1,4 @@
-//! Keeps an entry that arrives late from setting [log time](super::clock) back at a failover.
+//! Keeps an entry that arrives late from setting log time back at a failover.
 //!
 //! A follower's log clock counts from the moment it stores an entry. If that entry waited in a
 //! socket for seconds, and the follower is elected, every key would get those seconds back. So the
@@ -11,10 +11,12 @@
 //!   therefore never counts against that key.
 //! - The amount shrinks as the leader's timestamps advance, faster than real clocks drift apart.
 
-use super::Server;
+use super::Time;
 use crate::kv::request::encoding;
+use crate::raft::Raft;
 use crate::raft::log::Log;
 use crate::raft::types::{EntryId, Index, Payload, Timestamp};
+use crate::server::clock::LogClock;
 
 /// Shorter delays are ignored, so that a follower does not decode entries for ordinary jitter.
 const LATE_MS_MIN: u64 = 20;
@@ -25,36 +27,22 @@ const DRIFT_DIVISOR: u64 = 16;
 /// A longer command is not decoded, and counts as one that may set a deadline.
 const DECODED_BYTES_MAX: usize = 256 * 1024;
 
-/// How late the last entry in the log is known to have arrived.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Lateness {
-    last: EntryId,
-    timestamp: Timestamp,
-    pub(super) late_ms: u64,
-}
-
-impl Lateness {
-    pub(super) fn new(log: &Log) -> Lateness {
-        Lateness { last: log.last(), timestamp: log.last_timestamp(), late_ms: 0 }
-    }
-}
-
-impl Server {
-    /// Call after the log clock has observed the log. `before` is what it read until then.
-    pub(super) fn observe_lateness(&mut self, before: Timestamp) {
-        let log = self.raft.log();
-        if log.last() == self.lateness.last {
-            return;
-        }
-        let previous = std::mem::replace(&mut self.lateness, Lateness::new(log));
-        let gap_ms = log.last_timestamp().0.saturating_sub(previous.timestamp.0);
-        let late_ms = (before.0.saturating_add(previous.late_ms))
-            .saturating_sub(self.clock.now().0)
+impl Time {
+    /// Call after the log clock has observed the entries after `previous`, and reads `now`.
+    pub(super) fn observe_lateness(
+        &mut self,
+        raft: &Raft,
+        previous: EntryId,
+        before: &LogClock,
+        now: Timestamp,
+    ) {
+        let gap_ms = raft.last_timestamp().0.saturating_sub(before.last_timestamp.0);
+        let late_ms = (before.now().0.saturating_add(self.late_ms))
+            .saturating_sub(now.0)
             .saturating_sub(gap_ms.div_ceil(DRIFT_DIVISOR));
-        if late_ms >= LATE_MS_MIN && !self.raft.is_leader() && adds_no_deadline(log, previous.last)
-        {
-            self.lateness.late_ms = late_ms;
-        }
+        let counts =
+            late_ms >= LATE_MS_MIN && !raft.is_leader() && adds_no_deadline(raft.log(), previous);
+        self.late_ms = if counts { late_ms } else { 0 };
     }
 }
 

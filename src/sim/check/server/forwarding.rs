@@ -6,7 +6,7 @@
 //! - A request that a leader considers appended is in its log for as long as a gateway waits for
 //!   it. The leader skips such a request when it is resent, so otherwise it would never execute.
 
-use crate::gateway::message::GatewayMessage;
+use crate::gateway::message::PeerMessage;
 use crate::kv::command::RequestId;
 use crate::kv::request::encoding;
 use crate::raft::types::Term;
@@ -25,13 +25,8 @@ pub(crate) struct ForwardingChecker {
 
 impl ForwardingChecker {
     /// Checks a message that the gateway sends while its server is in `term`.
-    pub(crate) fn on_send(
-        &mut self,
-        to: HostId,
-        message: &GatewayMessage,
-        term: Term,
-    ) -> CheckResult {
-        let GatewayMessage::Forward { incarnation, attempt, part, .. } = message else {
+    pub(crate) fn on_send(&mut self, to: HostId, message: &PeerMessage, term: Term) -> CheckResult {
+        let PeerMessage::Forward { incarnation, attempt, part, .. } = message else {
             return Ok(());
         };
         ensure(
@@ -45,9 +40,9 @@ impl ForwardingChecker {
         })
     }
 
-    pub(crate) fn on_receive(&mut self, messages: &[GatewayMessage]) {
+    pub(crate) fn on_receive(&mut self, messages: &[PeerMessage]) {
         for message in messages {
-            if let GatewayMessage::ForwardRefused { incarnation, attempt } = *message {
+            if let PeerMessage::ForwardRefused { incarnation, attempt } = *message {
                 self.refused = self.refused.max((incarnation, attempt));
             }
         }
@@ -60,9 +55,9 @@ impl ForwardingChecker {
 }
 
 /// The requests that these messages forward.
-pub(crate) fn forwarded_requests(messages: &[GatewayMessage]) -> Vec<RequestId> {
+pub(crate) fn forwarded_requests(messages: &[PeerMessage]) -> Vec<RequestId> {
     let commands = messages.iter().filter_map(|message| match message {
-        GatewayMessage::Forward { commands, .. } => Some(commands),
+        PeerMessage::Forward { commands, .. } => Some(commands),
         _ => None,
     });
     let requests = commands.flatten().map(|command| encoding::request_id(&command.0));

@@ -16,10 +16,11 @@ mod timestamps;
 
 pub(crate) use forwarding::{check_forwarded, forwarded_requests};
 
+use crate::gateway::message::MessageBatch;
 use crate::raft::event::Event;
 use crate::raft::types::ServerId;
 use crate::raft::{Options, Raft};
-use crate::server::{Messages, Server};
+use crate::server::Server;
 use crate::sim::base::{CheckResult, Violation, ensure, host_of};
 use connection::ConnectionChecker;
 use election::{ElectionChecker, ExpectedTerm};
@@ -96,7 +97,7 @@ impl ServerChecker {
         &mut self,
         raft: &Raft,
         from: ServerId,
-        batch: &Messages,
+        batch: &MessageBatch,
         options: &Options,
     ) -> Expected {
         let host = host_of(from);
@@ -150,7 +151,7 @@ impl Expected {
 }
 
 /// Checks that a batch passes the validation that a real receiver applies.
-pub(crate) fn check_well_formed(from: ServerId, batch: &Messages) -> CheckResult {
+pub(crate) fn check_well_formed(from: ServerId, batch: &MessageBatch) -> CheckResult {
     let property = "Servers send well-formed messages";
     for message in &batch.raft {
         ensure(message.check_shape().is_ok(), property, || format!("{message:?}"))?;

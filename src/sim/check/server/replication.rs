@@ -10,7 +10,7 @@
 //!
 //! A message that is queued for a peer counts as sent.
 
-use crate::gateway::message::GatewayMessage;
+use crate::gateway::message::PeerMessage;
 use crate::kv::request::encoding;
 use crate::raft::event::Event;
 use crate::raft::message::{HeartbeatSeq, Message};
@@ -119,14 +119,16 @@ impl ReplicationChecker {
     pub(crate) fn on_gateway_send(
         &self,
         to: HostId,
-        message: &GatewayMessage,
+        message: &PeerMessage,
         raft: &Raft,
     ) -> CheckResult {
         match message {
-            _ if message.as_log_time().is_some() => Ok(()),
-            GatewayMessage::ReadAnswer { read_index, .. } if raft.is_leader() => {
-                // A correction of the time of day has the same form, and may have yet to commit.
-                let committed = raft.commit_index().min(*read_index);
+            PeerMessage::ReadAnswer { read_index: index, .. }
+            | PeerMessage::TimeCorrection { index, .. }
+                if raft.is_leader() =>
+            {
+                // A correction of the time of day may have yet to commit.
+                let committed = raft.commit_index().min(*index);
                 self.check_commit_sent(committed, raft, |peer| host_of(peer) == to)
             }
             _ => Ok(()),

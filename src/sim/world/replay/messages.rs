@@ -2,13 +2,13 @@
 
 use super::capture;
 use crate::dashboard::MessageSummary;
-use crate::server::Messages;
+use crate::gateway::message::MessageBatch;
 use crate::sim::base::HostId;
 use crate::sim::world::World;
 
 impl World {
     /// What a replay shows of a batch. Empty unless the run is being recorded.
-    pub(in crate::sim::world) fn summarize(&self, batch: &Messages) -> Vec<MessageSummary> {
+    pub(in crate::sim::world) fn summarize(&self, batch: &MessageBatch) -> Vec<MessageSummary> {
         if !self.is_recording {
             return Vec::new();
         }

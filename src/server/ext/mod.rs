@@ -1,0 +1,80 @@
+//! What a server does besides passing requests between its gateway and its core.
+//!
+//! | module | job |
+//! |---|---|
+//! | `time` | keeps log time across restarts and failovers, and replicates the time of day |
+//! | `lease` | lets a leader answer reads without a round trip |
+//! | `upgrade` | raises the cluster version, and keeps old peers out |
+//! | `roster` | adds and replaces servers, and binds their ids to data directories |
+//! | `space` | refuses writes and transfers leadership when disks are full |
+//! | `large_writes` | makes writes take turns while a large one is involved |
+//! | `foreign` | tells this server's entries from those of an earlier server with its id |
+//! | `exclusion` | notices that this server is not a member |
+//! | `health` | notices that this server is cut off or behind |
+//! | `divergence` | compares state hashes |
+//! | `users`, `replicas` | answer the driver's questions about users and copies of an entry |
+//!
+//! No extension runs for an ordinary request. They run at a tick, and in `upkeep`. Whatever changes
+//! a fact that `upkeep` depends on must set `is_upkeep_due`, so that the extensions' entries
+//! precede the next write.
+
+pub mod divergence;
+pub(super) mod exclusion;
+pub(super) mod foreign;
+pub(super) mod health;
+pub(super) mod large_writes;
+pub(super) mod lease;
+mod replicas;
+pub(super) mod roster;
+pub(super) mod space;
+pub(super) mod time;
+pub(super) mod upgrade;
+pub(super) mod users;
+
+use super::Server;
+
+impl Server {
+    /// Reacts to a tick, or to a change of the leader, the members, the cluster state, the disks or
+    /// the wall clock. While something is left to do, it runs again after the next input.
+    pub(super) fn upkeep(&mut self) {
+        self.publish_log_time();
+        self.observe_space();
+        self.foreign.observe_leader(&self.raft);
+        self.large_writes.observe_leader(&self.raft);
+        self.observe_leadership();
+        self.raise_version_if_supported();
+        self.record_directories();
+        self.correct_time_of_day();
+        self.time.may_need_clock_offset = true;
+        self.is_upkeep_due = !self.gateway.all_have_space()
+            || self.raft.is_leader()
+                && (!self.log_has_version(self.versions.supported)
+                    || self.has_directory_work()
+                    || self.offset_due_ms().is_some());
+    }
+
+    /// Runs after the core's tick.
+    pub(super) fn tick_extensions(&mut self) {
+        self.renew_lease_if_due();
+        self.propose_timestamp_if_due();
+        self.space.transfer_leadership_if_full(&mut self.raft, &self.gateway);
+        self.tick_roster();
+        self.health.tick(&self.raft);
+    }
+
+    /// The number of ticks until one may have an effect, where 1 means the next tick. The caller
+    /// may deliver the earlier ticks late, but must do so before any other input. Any input
+    /// invalidates the result.
+    pub fn ticks_until_due(&self, tick_ms: u64) -> u32 {
+        if !self.gateway.is_idle() || self.raft.is_leader() && self.offset_due_ms().is_some() {
+            return 1;
+        }
+        if self.has_roster_work() || self.leases.is_wanted(&self.raft, self.clock.monotonic_ms()) {
+            return 1;
+        }
+        let until_timestamp =
+            if self.raft.is_leader() { self.ms_until_timestamp() } else { u64::MAX };
+        let until_timestamp = u32::try_from(until_timestamp / tick_ms).unwrap_or(u32::MAX);
+        self.raft.ticks_until_due().min(until_timestamp).max(1)
+    }
+}
