@@ -1,5 +1,5 @@
 //! Reads that found the state too old: they need an entry that expires a key or corrects the time
-//! of day, and that has not been applied (`kv/exec/overdue.rs`).
+//! of day, and that has not been applied (`kv/overdue.rs`).
 //!
 //! After a pause or on a slow disk that entry is on its way, so a linearizable read executes again
 //! after each further one. It needs only what was due at its first execution. Otherwise it would

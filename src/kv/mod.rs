@@ -23,9 +23,9 @@
 //! | [`dedup`] | detection of retried requests (§8) |
 //! | `statement` | runs one command, query or call in its database |
 //! | `rights` | whether a user may run a command |
-//! | `syntax` | turns the words of a data command into an action |
+//! | `overdue` | detects the reads that the state is too old for |
 //! | [`types`] | the commands of each data type: syntax and execution |
-//! | `exec` | what each `Command` and `Query` does |
+//! | [`glob`] | the patterns of KEYS, SCAN and users' rights |
 //! | `reply` | what a request gets back |
 //! | [`command`] | the released names of requests and replies |
 //! | `request` | statements and proposals, their cost, and their encoding in the log |
@@ -44,10 +44,11 @@ mod compat;
 mod database;
 pub mod dedup;
 mod digest;
-mod exec;
 mod execution;
+pub mod glob;
 pub(crate) mod machine;
 mod memory;
+mod overdue;
 mod reads;
 pub(crate) mod reply;
 pub(crate) mod request;
@@ -58,7 +59,6 @@ mod scripting;
 pub mod snapshot;
 mod statement;
 pub mod store;
-pub(crate) mod syntax;
 mod transaction;
 pub mod types;
 mod user_entries;
@@ -72,7 +72,6 @@ mod tests;
 pub use command::{DeferredQuery, ReadClock, encoding};
 #[doc(hidden)]
 pub use compat::*;
-pub use exec::glob;
 pub use machine::StateMachine;
 pub use request::encoding::{DecodeError, check};
 pub use restore_index::restore_index;

@@ -7,8 +7,8 @@
 use super::cluster::ClusterVersion;
 use super::command::{Call, Database, KeySubset, QueryContext, ReadClock};
 use super::digest::mix;
-use super::exec::Read;
 use super::machine::StateMachine;
+use super::overdue::Read;
 use super::reply::{ReadResult, Reply, SlowQuery};
 use super::request::{Action, Query, Statement};
 use super::store::{Databases, Store};

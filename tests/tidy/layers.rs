@@ -30,7 +30,6 @@ const LAYERS: [(&str, &[&str]); 23] = [
             "kv::cluster::ClusterVersion",
             "kv::reply",
             "kv::rights",
-            "kv::syntax",
             "kv::glob",
             "kv::types",
             "kv::roster::Addresses",

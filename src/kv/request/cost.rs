@@ -157,9 +157,7 @@ impl Growth {
             "SORT" if !has("STORE") => Growth::keys(1, 0),
             // Each GET can repeat one stored value for every element.
             "SORT" if has("GET") => Growth::keys(1, CREATED_BYTES_MAX),
-            name if Complexity::of_call(name, arguments.len()) == Complexity::Unbounded => {
-                Growth::copy()
-            }
+            _ if call.spec().complexity(arguments.len()) == Complexity::Unbounded => Growth::copy(),
             _ => Growth::keys(1, arguments.len() as u64 * MEMORY_ARGUMENT_BYTES),
         }
     }
@@ -197,34 +195,6 @@ pub(crate) enum Complexity {
     Linear,
     /// Only its budget does.
     Unbounded,
-}
-
-impl Complexity {
-    /// For a call with this many arguments after its name. Unbounded is always a safe answer.
-    pub(crate) fn of_call(name: &str, arguments: usize) -> Complexity {
-        match name {
-            "HSET" | "HMSET" | "HSETNX" | "HDEL" | "HEXISTS" | "HLEN" | "HSTRLEN" | "HINCRBY"
-            | "LPUSH" | "RPUSH" | "LPUSHX" | "RPUSHX" | "LLEN" | "LSET" | "SADD" | "SREM"
-            | "SCARD" | "SISMEMBER" | "SMISMEMBER" | "SMOVE" | "ZADD" | "ZINCRBY" | "ZREM"
-            | "ZCARD" | "ZSCORE" | "ZMSCORE" | "ZRANK" | "ZREVRANK" | "ZCOUNT" | "ZLEXCOUNT"
-            | "GETBIT" | "DELEX" => Complexity::Arguments,
-            // A trim removes no more blocks than earlier calls have paid for.
-            "XADD" | "XLEN" | "XDEL" | "XSETID" | "XACK" | "XLASTIDS" => Complexity::Arguments,
-            "XTRIM" | "XGROUP" => Complexity::Linear,
-            "LPOP" | "RPOP" | "SPOP" | "ZPOPMIN" | "ZPOPMAX" | "SRANDMEMBER" if arguments == 1 => {
-                Complexity::Element
-            }
-            "HGET" | "HMGET" | "LINDEX" | "LMOVE" | "RPOPLPUSH" | "SET" => Complexity::Element,
-            "BLPOP" | "BRPOP" | "BLMOVE" | "BRPOPLPUSH" | "BZPOPMIN" | "BZPOPMAX" => {
-                Complexity::Element
-            }
-            "HGETALL" | "HKEYS" | "HVALS" | "LPOP" | "RPOP" | "LRANGE" | "LREM" | "LTRIM"
-            | "LINSERT" | "SPOP" | "SMEMBERS" | "ZPOPMIN" | "ZPOPMAX" | "ZRANGE" | "ZREVRANGE"
-            | "ZRANGEBYSCORE" | "ZREVRANGEBYSCORE" | "ZRANGEBYLEX" | "ZREVRANGEBYLEX"
-            | "ZREMRANGEBYRANK" | "ZREMRANGEBYSCORE" | "ZREMRANGEBYLEX" => Complexity::Linear,
-            _ => Complexity::Unbounded,
-        }
-    }
 }
 
 impl Proposal {
@@ -293,7 +263,7 @@ impl Action {
                 }
                 _ => Complexity::Arguments,
             },
-            Action::Call(call) => Complexity::of_call(call.name(), call.arguments.len()),
+            Action::Call(call) => call.spec().complexity(call.arguments.len()),
             Action::Script(_) => Complexity::Unbounded,
         }
     }

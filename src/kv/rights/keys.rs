@@ -6,9 +6,9 @@
 use super::target::{Target, command_target, query_target};
 use super::{Denied, Permissions};
 use crate::kv::command::{Bytes, Call, KeyAccess, ScriptAction};
-use crate::kv::exec::glob;
+use crate::kv::glob;
 use crate::kv::request::{Action, Query};
-use crate::kv::syntax::{Keys, after_prefix};
+use crate::kv::types::{Keys, after_prefix};
 
 impl Permissions {
     /// `is_logged` says that the action is a step of a transaction or a script.
@@ -49,13 +49,13 @@ impl Permissions {
     /// do not name, and need access to all keys.
     fn check_call(&self, needed: Keys, call: &Call, is_logged: bool) -> Result<(), Denied> {
         call.keys().try_for_each(|(key, access)| self.check_each([key], access))?;
-        if let ("PUBLISH" | "SPUBLISH", [channel, ..]) = (call.name(), call.arguments())
+        if let (Keys::Channel, [channel, ..]) = (needed, call.arguments())
             && !self.allows_channel(channel)
         {
             return Err(Denied::Channel(channel.clone()));
         }
         match access_to_all_keys(needed, call) {
-            Some(access) if !self.keys.allows_all(access) => match lists_keys(call) {
+            Some(access) if !self.keys.allows_all(access) => match call.lists_keys() {
                 true if is_logged => Err(Denied::Listing),
                 true => Ok(()),
                 false => Err(Denied::AllKeys),
@@ -68,14 +68,14 @@ impl Permissions {
         match (needed, target) {
             (Keys::Keyless, Target::Nothing) | (Keys::Filtered, Target::Listing) => Ok(()),
             (Keys::Inner, _) => Ok(()),
-            (Keys::Named(access), Target::Keys(keys)) => self.check_each(keys, access),
-            (Keys::Named(access), Target::Inspected(key)) => {
+            (Keys::Listed(&[(_, access)]), Target::Keys(keys)) => self.check_each(keys, access),
+            (Keys::Listed(&[(_, access)]), Target::Inspected(key)) => {
                 self.check_each([key], access.and_read())
             }
-            (Keys::Named(access), Target::Pairs(pairs)) => {
+            (Keys::Listed(&[(_, access)]), Target::Pairs(pairs)) => {
                 self.check_each(pairs.iter().map(|(key, _)| key), access)
             }
-            (Keys::FromTo(source, destination), Target::FromTo(from, to)) => {
+            (Keys::Listed(&[(_, source), (_, destination)]), Target::FromTo(from, to)) => {
                 self.check_each([from], source).and_then(|()| self.check_each([to], destination))
             }
             (Keys::Script, Target::Keys(keys)) => self.check_each(keys, KeyAccess::ReadAndWrite),
@@ -108,18 +108,13 @@ impl Permissions {
     }
 }
 
-/// Whether the call returns only names of keys, and can skip those that its user cannot read.
-pub(crate) fn lists_keys(call: &Call) -> bool {
-    matches!(call.name(), "SCAN" | "RANDOMKEY")
-}
-
-/// A call whose row lists no key needs all, so that a forgotten case is denied.
 fn access_to_all_keys(needed: Keys, call: &Call) -> Option<KeyAccess> {
+    let lists_no_key = call.spec().keys.listed().is_empty();
     match needed {
-        Keys::Keyless => None,
+        Keys::Keyless | Keys::Channel => None,
         Keys::All(access) => Some(access),
-        _ if call.spec().keys.is_empty() && call.writes() => Some(KeyAccess::ReadAndWrite),
-        _ if call.spec().keys.is_empty() || call.has_key_pattern() => Some(KeyAccess::Read),
+        _ if lists_no_key && call.writes() => Some(KeyAccess::ReadAndWrite),
+        _ if lists_no_key || call.has_key_pattern() => Some(KeyAccess::Read),
         _ => None,
     }
 }

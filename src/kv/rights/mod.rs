@@ -14,13 +14,12 @@ mod keys;
 mod patterns;
 mod target;
 
-pub(crate) use keys::lists_keys;
 pub(crate) use target::{Target, command_target, query_target};
 
 use super::command::{AclCategory, Bytes};
-use super::exec::glob;
+use super::glob;
 use super::request::Action;
-use super::syntax::{Parsed, is};
+use super::types::{Spec, is};
 use super::users::{CommandRule, Commands, User};
 use patterns::KeyPatterns;
 
@@ -68,17 +67,20 @@ impl Permissions {
         (!is_unrestricted).then(|| Permissions::of(user))
     }
 
-    /// Checks a command of a script.
-    pub(crate) fn check(&self, parsed: &Parsed) -> Result<(), Denied> {
-        // Only a call has subcommands, and a rule can name only those that exist.
-        let subcommand = match &parsed.action {
-            Action::Call(call) => call.arguments().first().map(|word| &**word),
-            _ => None,
+    /// Checks a command of a script, which has been parsed into `action`.
+    pub(crate) fn check(&self, spec: &Spec, action: &Action) -> Result<(), Denied> {
+        // Only a call has subcommands, and a rule can name only those that exist. The row of the
+        // call has their categories, which that of OBJECT lacks.
+        let (subcommand, categories) = match action {
+            Action::Call(call) => {
+                (call.arguments().first().map(|word| &**word), call.spec().categories)
+            }
+            _ => (None, spec.categories),
         };
-        if !self.may_run(parsed.name, subcommand, parsed.categories) {
+        if !self.may_run(spec.name, subcommand, categories) {
             return Err(Denied::Command);
         }
-        self.check_action(parsed.keys, &parsed.action, true)
+        self.check_action(spec.keys, action, true)
     }
 
     /// The last rule that covers the command decides. A rule that names a command or category of a

@@ -5,8 +5,8 @@
 //! PREFIX, RANGE or FEED could return is readable. Other patterns only answer for single keys.
 
 use crate::kv::command::{Bytes, KeyAccess};
-use crate::kv::exec::glob;
-use crate::kv::syntax::after_prefix;
+use crate::kv::glob;
+use crate::kv::types::after_prefix;
 use crate::kv::users::KeyPattern;
 
 /// A user's key patterns, compiled.

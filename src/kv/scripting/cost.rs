@@ -4,11 +4,11 @@
 //! them and its request is limited. A script repeats them for nothing, so it pays for those that
 //! are slow to handle. The numbers are part of the log format.
 
+use super::parse::ScriptCommand;
 use crate::kv::collections::Form;
 use crate::kv::execution::{Exceeded, Execution};
 use crate::kv::request::Action;
 use crate::kv::store::{Store, Value};
-use crate::kv::syntax::Parsed;
 
 /// A packed collection is searched linearly. This many of its elements count as one visit.
 const PACKED_ELEMENTS_PER_VISIT: usize = 32;
@@ -29,7 +29,7 @@ const NEW_STREAM_BYTES: usize = 2048;
 pub(super) fn charge(
     execution: &Execution,
     store: &Store,
-    parsed: &Parsed,
+    parsed: &ScriptCommand,
     bytes: usize,
 ) -> Result<(), Exceeded> {
     let (value, other_arguments) = match &parsed.action {
@@ -39,7 +39,7 @@ pub(super) fn charge(
         }
         _ => (None, 0),
     };
-    let work = match (parsed.name, value) {
+    let work = match (parsed.spec.name, value) {
         ("INCRBYFLOAT" | "HINCRBYFLOAT", _) => FLOAT_WORK,
         ("KEYS" | "SCAN" | "HSCAN" | "SSCAN" | "ZSCAN", _) => bytes / PATTERN_BYTES_PER_VISIT,
         ("XDEL", _) => other_arguments * DELETED_ID_WORK,

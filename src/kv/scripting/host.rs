@@ -8,6 +8,7 @@
 use std::mem;
 
 use super::flags::Flags;
+use super::parse::{ParseError, ScriptCommand, parse};
 use super::{OUT_OF_MEMORY, ScriptLog, convert, cost};
 use crate::kv::command::{AclCategory, Bytes, Database, ScriptLimits, parse_integer};
 use crate::kv::execution::{Exceeded, Execution};
@@ -15,8 +16,7 @@ use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Statement};
 use crate::kv::rights::{Denied, Permissions, Target, command_target, query_target};
 use crate::kv::store::{Checkpoint, Databases, EntryContext};
-use crate::kv::syntax::{self, ParseError, Parsed, Sizes, SyntaxError, is};
-use crate::kv::types::StreamRead;
+use crate::kv::types::{ParseLimits, StreamRead, SyntaxError, is};
 use crate::kv::users::User;
 use crate::lua::{Host, Limit, Resp, RespValue};
 
@@ -25,10 +25,6 @@ const COMMAND_WORK: usize = 8;
 
 /// The same for a write that may affect a whole database.
 const DATABASE_WORK: usize = 256;
-
-/// The commands that need space, but only move what is stored.
-const MOVES: &[&str] =
-    &["LMOVE", "BLMOVE", "RPOPLPUSH", "BRPOPLPUSH", "SMOVE", "XREADGROUP", "XCLAIM", "XAUTOCLAIM"];
 
 const WRONG_ARITY: &str = "ERR Wrong number of args calling Redis command from script";
 
@@ -156,12 +152,12 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         let database = self.progress.database.unwrap_or(self.caller.database);
         let store = self.databases.get(database);
         // A client's MEMORY USAGE differs between servers, and a script could store it.
-        if let ("MEMORY", Action::Call(call)) = (parsed.name, &parsed.action) {
+        if let ("MEMORY", Action::Call(call)) = (parsed.spec.name, &parsed.action) {
             let bytes = call.keys().find_map(|(key, _)| store.nominal_bytes_of(key));
             return Ok(bytes.map_or(Reply::Nothing, |it| Reply::Integer(it.cast_signed())));
         }
         cost::charge(self.execution, store, &parsed, bytes)?;
-        if parsed.writes {
+        if parsed.spec.writes {
             self.admit_write(&parsed)?;
             if parsed.action.needs_space() {
                 self.execution.charge_created(words.len(), bytes)?;
@@ -173,28 +169,30 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         }
         let statement = Statement { database, action: parsed.action };
         let mut outcome = self.execution.run_for_script(self.databases, self.entry, statement)?;
-        if parsed.name == "TIME" {
+        if parsed.spec.name == "TIME" {
             outcome.make_time_unique(&mut self.databases.script_time_us);
         }
         Ok(outcome)
     }
 
-    fn parse(&self, words: &[&[u8]]) -> Result<Parsed, ParseError> {
+    fn parse(&self, words: &[&[u8]]) -> Result<ScriptCommand, ParseError> {
         let ScriptLimits { key_bytes_max, value_bytes_max, .. } = self.caller.limits;
         let [key_bytes, value_bytes] =
             [key_bytes_max, value_bytes_max].map(|it| it.min(u32::MAX.into()) as usize);
-        let words = words.iter().map(|word| Bytes::from(*word)).collect();
-        syntax::parse(words, Sizes { key_bytes, value_bytes }, self.entry.version)
+        let words: Vec<_> = words.iter().map(|word| Bytes::from(*word)).collect();
+        parse(&words, ParseLimits { key_bytes, value_bytes, cluster_version: self.entry.version })
     }
 
-    fn check_rights(&self, parsed: &Parsed) -> Result<(), Stop> {
+    fn check_rights(&self, parsed: &ScriptCommand) -> Result<(), Stop> {
         let Some(permissions) = self.caller.permissions else { return Ok(()) };
         self.charge_for_rights(parsed)?;
-        permissions.check(parsed).map_err(|denied| Stop::Error(denial(&denied)))
+        permissions
+            .check(parsed.spec, &parsed.action)
+            .map_err(|denied| Stop::Error(denial(&denied)))
     }
 
     /// Each key and channel may be matched against each of the user's patterns.
-    fn charge_for_rights(&self, parsed: &Parsed) -> Result<(), Exceeded> {
+    fn charge_for_rights(&self, parsed: &ScriptCommand) -> Result<(), Exceeded> {
         let user = self.caller.user;
         let patterns = user.key_patterns().len() + user.channel_patterns().len();
         let mut bytes = 0;
@@ -207,29 +205,31 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
     }
 
     /// As in Redis, a script that has written is not stopped halfway by `maxmemory`.
-    fn admit_write(&mut self, parsed: &Parsed) -> Result<(), Stop> {
+    fn admit_write(&mut self, parsed: &ScriptCommand) -> Result<(), Stop> {
         let Caller { flags, limits, .. } = self.caller;
         if flags.no_writes {
             return Err(Stop::Error(
                 "ERR Write commands are not allowed from read-only scripts.".into(),
             ));
         }
-        if self.progress.is_consumer.is_none() && parsed.categories.contains(&AclCategory::Write) {
+        if self.progress.is_consumer.is_none()
+            && parsed.spec.categories.contains(&AclCategory::Write)
+        {
             let needs_space = parsed.action.needs_space();
             if needs_space && limits.is_at_max_memory && !flags.allow_oom {
                 return Err(Stop::Error(OUT_OF_MEMORY.into()));
             }
-            self.progress.is_consumer = Some(!needs_space || MOVES.contains(&parsed.name));
+            self.progress.is_consumer = Some(!needs_space || parsed.spec.moves_data);
         }
         Ok(())
     }
 
     /// Saves what a write may change. A message changes nothing but the entry's events.
-    fn save(&mut self, database: Database, parsed: &Parsed) -> Result<(), Exceeded> {
+    fn save(&mut self, database: Database, parsed: &ScriptCommand) -> Result<(), Exceeded> {
         let checkpoint = &mut self.progress.checkpoint;
         let mut save_key = |key: &Bytes| checkpoint.save_key(self.databases, database, key);
-        let is_message = !parsed.categories.contains(&AclCategory::Write);
-        let may_leave_database = matches!(parsed.name, "MOVE" | "COPY");
+        let is_message = !parsed.spec.categories.contains(&AclCategory::Write);
+        let may_leave_database = parsed.spec.crosses_databases;
         if !is_message && (may_leave_database || !for_each_key(&parsed.action, &mut save_key)) {
             self.execution.charge_work(DATABASE_WORK, 0)?;
             checkpoint.save_all(self.databases);

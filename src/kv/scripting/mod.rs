@@ -21,6 +21,7 @@ mod cost;
 mod flags;
 mod host;
 mod log;
+pub(super) mod parse;
 #[cfg(test)]
 mod tests;
 

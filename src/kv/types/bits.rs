@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::support::{
-    Arguments, Class, Executed, Failure, Reader, Spec, Writer, commands, flag, integer, is,
+    Arguments, Class, Executed, Failure, Reader, Row, Writer, commands, flag, integer, is,
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::command::parse_integer;
@@ -14,13 +14,13 @@ use crate::kv::reply::Reply;
 /// Maximum offset of a bit in a string, as in Redis. A write is also bound by the value limit.
 const BIT_OFFSET_MAX: u64 = (1 << 32) - 1;
 
-pub(super) const COMMANDS: &[Spec] = commands! {
-    since V6;
+pub(super) const COMMANDS: &[Row] = commands! {
+    since V6 in Bitmap;
     "SETBIT" "key offset bit", exactly(3), Grow(set),
         [Write Bitmap Slow] [At(0): ReadAndWrite],
         "sets one bit of the value and returns its old state";
     "GETBIT" "key offset", exactly(2), Read(get),
-        [Read Bitmap Fast] [At(0): Read],
+        [Read Bitmap Fast] [At(0): Read] Arguments,
         "returns one bit of the value";
     "BITCOUNT" "key [start end] [BYTE|BIT]", at_least(1), Read(count),
         [Read Bitmap Slow] [At(0): Read],

@@ -8,33 +8,37 @@ mod subscriptions;
 use std::collections::BTreeSet;
 
 pub(crate) use self::subscriptions::{SubscriptionEdit, SubscriptionUpdate};
-use super::support::{Arguments, Budget, Executed, Failure, Spec, Writer, commands, is};
+use super::support::{Arguments, Budget, Executed, Failure, Row, Writer, commands, integer, is};
 use crate::kv::command::Bytes;
-use crate::kv::exec::{glob, integer};
+use crate::kv::glob;
 use crate::kv::reply::Reply;
 use crate::kv::store::{Databases, Effect, SubscriptionKind};
 use crate::limits::MESSAGE_OVERHEAD_BYTES;
 
-pub(super) const COMMANDS: &[Spec] = commands! {
-    since V6;
+pub(super) const COMMANDS: &[Row] = commands! {
+    since V6 in Data;
     "PUBLISH" "channel message", exactly(2), Shrink(publish),
-        [PubSub Fast] [],
+        [PubSub Fast] [Channel],
         "sends the message to the subscribers on all servers, and returns their number";
     "SPUBLISH" "channel message", exactly(2), Shrink(publish_to_shard),
-        [PubSub Fast] [],
+        [PubSub Fast] [Channel],
         "like PUBLISH, for the subscribers of SSUBSCRIBE";
     "PUBSUB" "CHANNELS|NUMSUB|NUMPAT|SHARDCHANNELS|SHARDNUMSUB|HELP [argument ...]",
         at_least(1), Inspect(pubsub),
-        [PubSub Slow] [],
-        "describes the subscriptions on all servers";
-};
+        [PubSub Slow] [Keyless],
+        "describes the subscriptions on all servers",
+        "CHANNELS" at_least(0) [PubSub Slow],
+        "NUMSUB" at_least(0) [PubSub Slow],
+        "NUMPAT" at_least(0) [PubSub Slow],
+        "SHARDCHANNELS" at_least(0) [PubSub Slow],
+        "SHARDNUMSUB" at_least(0) [PubSub Slow],
+        "HELP" at_least(0) [Slow];
 
-/// No client can send it: the protocol has no command with this name.
-pub(super) const FORMS: &[Spec] = commands! {
-    since V6;
+    // What a server proposes when its subscriptions change.
+    since V6 in Log;
     "SUBSCRIPTIONS" "server incarnation ADD|REMOVE|CLEAR|CLOSE|ABSENT|PRESENT|FORGET \
         [client number CHANNEL|PATTERN|SHARD name ...]", at_least(3), Shrink(subscriptions::update),
-        [PubSub Slow] [],
+        [PubSub Slow] [Keyless],
         "records a change to the subscriptions of a server";
 };
 

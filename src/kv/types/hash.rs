@@ -3,54 +3,54 @@
 use super::support::float::Extended;
 use super::support::random::Sample;
 use super::support::{
-    Arguments, Executed, Failure, Reader, Spec, Writer, commands, flag, integer, scan,
+    Arguments, Executed, Failure, Reader, Row, Writer, commands, flag, integer, scan,
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::Hash;
 use crate::kv::command::parse_integer;
 use crate::kv::reply::{Reply, in_pairs};
 
-pub(super) const COMMANDS: &[Spec] = commands! {
-    since V6;
+pub(super) const COMMANDS: &[Row] = commands! {
+    since V6 in Hash;
     "HSET" "key field value [field value ...]", at_least(3), Grow(set),
-        [Write Hash Fast] [At(0): Write],
+        [Write Hash Fast] [At(0): Write] Arguments,
         "sets the fields and returns how many are new";
     "HMSET" "key field value [field value ...]", at_least(3),
         Grow(|writer, arguments| set(writer, arguments).map(|_| Reply::Ok)),
-        [Write Hash Fast] [At(0): Write],
+        [Write Hash Fast] [At(0): Write] Arguments,
         "like HSET, but returns OK";
     "HSETNX" "key field value", exactly(3), Grow(set_if_absent),
-        [Write Hash Fast] [At(0): Write],
+        [Write Hash Fast] [At(0): Write] Arguments,
         "sets the field if it does not exist: 1 if set, otherwise 0";
     "HGET" "key field", exactly(2), Read(get),
-        [Read Hash Fast] [At(0): Read],
+        [Read Hash Fast] [At(0): Read] Element,
         "returns the field's value, or _ if there is none";
     "HMGET" "key field [field ...]", at_least(2), Read(get_many),
-        [Read Hash Fast] [At(0): Read],
+        [Read Hash Fast] [At(0): Read] Element,
         "returns the values of the fields, with _ for each missing field";
     "HGETALL" "key", exactly(1), Read(get_all),
-        [Read Hash Slow] [At(0): Read],
+        [Read Hash Slow] [At(0): Read] Linear,
         "returns every field, each followed by its value";
     "HKEYS" "key", exactly(1), Read(|reader, arguments| list(reader, arguments, |it| it.0)),
-        [Read Hash Slow] [At(0): Read],
+        [Read Hash Slow] [At(0): Read] Linear,
         "returns every field";
     "HVALS" "key", exactly(1), Read(|reader, arguments| list(reader, arguments, |it| it.1)),
-        [Read Hash Slow] [At(0): Read],
+        [Read Hash Slow] [At(0): Read] Linear,
         "returns the value of every field";
     "HDEL" "key field [field ...]", at_least(2), Shrink(delete),
-        [Write Hash Fast] [At(0): Write],
+        [Write Hash Fast] [At(0): Write] Arguments,
         "deletes the fields and returns how many existed";
     "HEXISTS" "key field", exactly(2), Read(exists),
-        [Read Hash Fast] [At(0): ReadOrWrite],
+        [Read Hash Fast] [At(0): ReadOrWrite] Arguments,
         "returns 1 if the field exists, otherwise 0";
     "HLEN" "key", exactly(1), Read(length),
-        [Read Hash Fast] [At(0): ReadOrWrite],
+        [Read Hash Fast] [At(0): ReadOrWrite] Arguments,
         "returns the number of fields";
     "HSTRLEN" "key field", exactly(2), Read(value_length),
-        [Read Hash Fast] [At(0): ReadOrWrite],
+        [Read Hash Fast] [At(0): ReadOrWrite] Arguments,
         "returns the length of the field's value in bytes, or 0 if there is none";
     "HINCRBY" "key field increment", exactly(3), Grow(increment),
-        [Write Hash Fast] [At(0): ReadAndWrite],
+        [Write Hash Fast] [At(0): ReadAndWrite] Arguments,
         "adds to the field's integer value and returns the result";
     "HINCRBYFLOAT" "key field increment", exactly(3), Grow(increment_by_float),
         [Write Hash Fast] [At(0): ReadAndWrite],
@@ -66,7 +66,7 @@ pub(super) const COMMANDS: &[Spec] = commands! {
 fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let key = arguments.word()?;
     let (pairs, []) = arguments.rest().as_chunks::<2>() else {
-        return Err(Failure::arity(arguments.command));
+        return Err(Failure::arity(arguments.command()));
     };
     let mut added = 0;
     writer.update_as("hset", key, |hash: &mut Hash| {
@@ -139,7 +139,7 @@ fn increment(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execu
     let current = value_of(writer.reader(), key, field)?.map_or(Some(0), |it| parse_integer(&it));
     let current = current.ok_or_else(|| Failure::new("hash value is not an integer"))?;
     let sum = current.checked_add(delta).ok_or(Failure(Reply::overflow()))?;
-    set_field(writer, arguments.command, key, field, sum.to_string().as_bytes())?;
+    set_field(writer, arguments.command(), key, field, sum.to_string().as_bytes())?;
     Ok(Reply::Integer(sum))
 }
 
@@ -155,7 +155,7 @@ fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>)
     };
     let current = value_of(writer.reader(), key, field)?.map(parse).transpose()?;
     let sum = delta.add_to(current, writer.budget)?;
-    set_field(writer, arguments.command, key, field, &sum)?;
+    set_field(writer, arguments.command(), key, field, &sum)?;
     Ok(Reply::Value(sum))
 }
 

@@ -3,67 +3,67 @@
 use std::ops::Range;
 
 use super::support::{
-    Arguments, Budget, Class, Executed, Failure, Reader, Spec, Writer, commands, index_range,
+    Arguments, Budget, Class, Executed, Failure, Reader, Row, Writer, commands, index_range,
     integer,
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::List;
 use crate::kv::reply::Reply;
 
-pub(super) const COMMANDS: &[Spec] = commands! {
-    since V6;
+pub(super) const COMMANDS: &[Row] = commands! {
+    since V6 in List;
     "LPUSH" "key element [element ...]", at_least(2), Grow(|w, a| push(w, a, End::Left)),
-        [Write List Fast] [At(0): Write],
+        [Write List Fast] [At(0): Write] Arguments,
         "adds the elements at the left and returns the new length";
     "RPUSH" "key element [element ...]", at_least(2), Grow(|w, a| push(w, a, End::Right)),
-        [Write List Fast] [At(0): Write],
+        [Write List Fast] [At(0): Write] Arguments,
         "adds the elements at the right and returns the new length";
     "LPUSHX" "key element [element ...]", at_least(2),
         Grow(|w, a| push_if_present(w, a, End::Left)),
-        [Write List Fast] [At(0): Write],
+        [Write List Fast] [At(0): Write] Arguments,
         "like LPUSH, but only if the list exists";
     "RPUSHX" "key element [element ...]", at_least(2),
         Grow(|w, a| push_if_present(w, a, End::Right)),
-        [Write List Fast] [At(0): Write],
+        [Write List Fast] [At(0): Write] Arguments,
         "like RPUSH, but only if the list exists";
     "LPOP" "key [count]", at_least(1), Shrink(|w, a| pop(w, a, End::Left)),
-        [Write List Fast] [At(0): ReadAndWrite],
+        [Write List Fast] [At(0): ReadAndWrite] Element or Linear,
         "removes and returns the leftmost element, or that many";
     "RPOP" "key [count]", at_least(1), Shrink(|w, a| pop(w, a, End::Right)),
-        [Write List Fast] [At(0): ReadAndWrite],
+        [Write List Fast] [At(0): ReadAndWrite] Element or Linear,
         "removes and returns the rightmost element, or that many";
     "LMPOP" "numkeys key [key ...] LEFT|RIGHT [COUNT count]", at_least(3), Shrink(pop_first),
         [Write List Slow] [Counted(0): ReadAndWrite],
         "pops from the first list that exists, and returns its key and the elements";
     "LMOVE" "key newkey LEFT|RIGHT LEFT|RIGHT", exactly(4), Grow(move_element),
-        [Write List Slow] [At(0): ReadAndWrite, At(1): Write],
+        [Write List Slow] [At(0): ReadAndWrite, At(1): Write] Element + moves_data,
         "pops an element from one list, pushes it onto another, and returns it";
     "RPOPLPUSH" "key newkey", exactly(2), Grow(move_right_to_left),
-        [Write List Slow] [At(0): ReadAndWrite, At(1): Write],
+        [Write List Slow] [At(0): ReadAndWrite, At(1): Write] Element + moves_data,
         "the same as LMOVE key newkey RIGHT LEFT";
     "LLEN" "key", exactly(1), Read(length),
-        [Read List Fast] [At(0): ReadOrWrite],
+        [Read List Fast] [At(0): ReadOrWrite] Arguments,
         "returns the number of elements";
     "LINDEX" "key index", exactly(2), Read(get),
-        [Read List Slow] [At(0): Read],
+        [Read List Slow] [At(0): Read] Element,
         "returns the element at the index, or _ if there is none";
     "LRANGE" "key start stop", exactly(3), Read(get_range),
-        [Read List Slow] [At(0): Read],
+        [Read List Slow] [At(0): Read] Linear,
         "returns the elements from start to stop; -1 is the last";
     "LPOS" "key element [RANK rank] [COUNT count] [MAXLEN n]", at_least(2), Read(find),
         [Read List Slow] [At(0): Read],
         "returns the index of the element, or those of several occurrences";
     "LSET" "key index element", exactly(3), Grow(set),
-        [Write List Slow] [At(0): Write],
+        [Write List Slow] [At(0): Write] Arguments,
         "replaces the element at the index";
     "LINSERT" "key BEFORE|AFTER pivot element", exactly(4), Grow(insert),
-        [Write List Slow] [At(0): Write],
+        [Write List Slow] [At(0): Write] Linear,
         "inserts next to the pivot and returns the new length, or -1 without a pivot";
     "LREM" "key count element", exactly(3), Shrink(remove),
-        [Write List Slow] [At(0): Write],
+        [Write List Slow] [At(0): Write] Linear,
         "removes count occurrences, from the right if negative, or all if 0";
     "LTRIM" "key start stop", exactly(3), Shrink(trim),
-        [Write List Slow] [At(0): Write],
+        [Write List Slow] [At(0): Write] Linear,
         "keeps only the elements from start to stop";
 };
 
@@ -148,7 +148,7 @@ fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, end: End) -> E
             let count = arguments.count(0, "value is out of range, must be positive")?;
             Ok(take(writer, key, end, count)?.map_or(Reply::NullList, Reply::List))
         }
-        _ => Err(Failure::arity(arguments.command)),
+        _ => Err(Failure::arity(arguments.command())),
     }
 }
 

@@ -1,13 +1,21 @@
-//! The commands of the data types. Each type has one file, with a table and a function per command
-//! that reads the arguments and executes it. To add a command, add both to its type's file.
+//! The commands on data. Each type has one file, with a row and a function for each command. To add
+//! a command, add both to its type's file.
 //!
-//! The log holds such a command as a [`Call`](super::command::Call): its name and arguments. Its
-//! syntax and its rules are therefore part of the log format. A new command or option, or a new
-//! result for an old one, needs a new cluster version: raise `ClusterVersion::LATEST`, put a new
-//! command in a table `since` that version, and choose between old and new results by
-//! `entry.version`.
+//! | file | content |
+//! |---|---|
+//! | `string`, `bits`, `hash`, `list`, `set`, `sorted_set`, `stream` | the data types |
+//! | `keys`, `expiry`, `scan`, `range`, `sort` | the commands on keys of any type |
+//! | `blocking`, `channels`, `settings` | pops that wait, PUBLISH, and replicated settings |
+//! | `table` | all rows, and their index by name |
+//! | `execute` | from an action to its function |
+//! | `support` | the row, the argument cursor, the budget and the errors |
 //!
-//! A cheap command takes the fast paths once it is listed in `request/cost.rs`.
+//! The log holds a command as a [`Call`](super::command::Call): its name and arguments. Only those
+//! of cluster version 1 are parsed first. A script's commands are parsed while its entry is
+//! applied. **The syntax, the rules, the error texts and the ACL categories of every command are
+//! therefore part of the log format.** A new command or option, or a new result for an old one,
+//! needs a new cluster version: raise `ClusterVersion::LATEST`, put a new row `since` that version,
+//! and choose between old and new results by `entry.version`.
 //!
 //! Every function follows the same rules:
 //!
@@ -20,10 +28,13 @@
 mod bits;
 mod blocking;
 mod channels;
+mod execute;
+mod expiry;
 mod hash;
 mod keys;
 mod list;
-mod name_index;
+mod range;
+mod scan;
 mod set;
 mod settings;
 mod sort;
@@ -38,10 +49,16 @@ pub(crate) use blocking::{BlockingCall, Demand, Supply};
 pub(crate) use channels::{
     SENTINEL_CHANNELS, SubscriptionEdit, SubscriptionUpdate, is_sentinel_channel,
 };
-pub(crate) use name_index::NameIndex;
+pub(crate) use expiry::positive_expiry;
+pub(crate) use keys::sampled_key;
+pub(crate) use range::after_prefix;
 pub(super) use stream::StreamRead;
-pub(crate) use stream::subcommand_arity;
+#[doc(hidden)]
+pub use support::excerpt;
 pub(super) use support::float::{format_double, parse_double};
+pub(crate) use support::{
+    Arguments, Keys, ParseLimits, Positions, Row, Run, Section, Spec, Subcommand, SyntaxError,
+    commands, is,
+};
 pub(super) use support::{Budget, Random};
-pub(crate) use support::{Positions, Spec};
-pub(crate) use table::{LISTED, TABLE};
+pub(crate) use table::{TABLE, find, form, parse};

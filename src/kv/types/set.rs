@@ -2,41 +2,41 @@
 
 use super::support::random::Sample;
 use super::support::{
-    Arguments, Budget, Executed, Failure, Reader, Spec, Writer, commands, flag, integer, scan,
+    Arguments, Budget, Executed, Failure, Reader, Row, Writer, commands, flag, integer, scan,
     stored_bytes,
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::{Member, Set};
 use crate::kv::reply::Reply;
 
-pub(super) const COMMANDS: &[Spec] = commands! {
-    since V6;
+pub(super) const COMMANDS: &[Row] = commands! {
+    since V6 in Set;
     "SADD" "key member [member ...]", at_least(2), Grow(add),
-        [Write Set Fast] [At(0): Write],
+        [Write Set Fast] [At(0): Write] Arguments,
         "adds the members and returns how many are new";
     "SREM" "key member [member ...]", at_least(2), Shrink(remove),
-        [Write Set Fast] [At(0): Write],
+        [Write Set Fast] [At(0): Write] Arguments,
         "removes the members and returns how many existed";
     "SPOP" "key [count]", at_least(1), Shrink(pop),
-        [Write Set Fast] [At(0): ReadAndWrite],
+        [Write Set Fast] [At(0): ReadAndWrite] Element or Linear,
         "removes and returns a random member, or that many";
     "SMOVE" "key newkey member", exactly(3), Grow(move_member),
-        [Write Set Fast] [At(0): ReadAndWrite, At(1): Write],
+        [Write Set Fast] [At(0): ReadAndWrite, At(1): Write] Arguments + moves_data,
         "moves the member to another set: 1 if it existed, otherwise 0";
     "SCARD" "key", exactly(1), Read(length),
-        [Read Set Fast] [At(0): ReadOrWrite],
+        [Read Set Fast] [At(0): ReadOrWrite] Arguments,
         "returns the number of members";
     "SISMEMBER" "key member", exactly(2), Read(contains),
-        [Read Set Fast] [At(0): ReadOrWrite],
+        [Read Set Fast] [At(0): ReadOrWrite] Arguments,
         "returns 1 if the member exists, otherwise 0";
     "SMISMEMBER" "key member [member ...]", at_least(2), Read(contains_each),
-        [Read Set Fast] [At(0): Read],
+        [Read Set Fast] [At(0): Read] Arguments,
         "like SISMEMBER, for each member";
     "SMEMBERS" "key", exactly(1), Read(|r, a| combine(r, a, intersection)),
-        [Read Set Slow] [At(0): Read],
+        [Read Set Slow] [At(0): Read] Linear,
         "returns every member";
     "SRANDMEMBER" "key [count]", at_least(1), Read(random_members),
-        [Read Set Slow] [At(0): Read],
+        [Read Set Slow] [At(0): Read] Element or Unbounded,
         "returns random members; a negative count allows repetitions";
     "SSCAN" "key cursor [MATCH glob] [COUNT n]", at_least(2), Read(scan),
         [Read Set Slow] [At(0): Read],
@@ -79,7 +79,7 @@ fn change_each(
 ) -> Executed {
     let (key, members) = (arguments.word()?, arguments.rest());
     let mut changed = 0;
-    writer.update_as(arguments.command, key, |set: &mut Set| {
+    writer.update_as(arguments.command(), key, |set: &mut Set| {
         changed = members.iter().filter(|member| change(set, member)).count();
         changed > 0
     })?;
@@ -189,7 +189,7 @@ fn store(
     writer.budget.create(stored_bytes(&members))?;
     let mut set = Set::default();
     let len = members.iter().filter(|member| set.insert(member)).count();
-    writer.replace_as(arguments.command, destination, set.into());
+    writer.replace_as(arguments.command(), destination, set.into());
     Ok(integer(len))
 }
 

@@ -1,13 +1,13 @@
 //! The settings that are part of the replicated state.
 
-use super::support::{Arguments, Executed, Failure, Spec, Writer, commands};
+use super::support::{Arguments, Executed, Failure, Row, Writer, commands};
 use crate::kv::command::{Call, Database, Notifications};
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Proposal, Statement};
 
 /// A server proposes this for its client's CONFIG SET, after it has checked the user's rights.
-pub(super) const FORMS: &[Spec] = commands! {
-    since V6;
+pub(super) const COMMANDS: &[Row] = commands! {
+    since V6 in Log;
     "CONFIG" "SET NOTIFY-KEYSPACE-EVENTS KEA|Ex", exactly(3), Shrink(set),
         [Admin Slow Dangerous] [],
         "chooses the keyspace notifications of later entries";

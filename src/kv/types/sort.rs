@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use super::support::float::parse_double;
 use super::support::{
-    Arguments, Executed, Failure, Reader, Spec, Writer, commands, integer, is, stored_bytes,
+    Arguments, Executed, Failure, Reader, Row, Writer, commands, integer, is, stored_bytes,
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::{Collection, List, Member};
@@ -16,15 +16,16 @@ use crate::kv::command::Call;
 use crate::kv::reply::Reply;
 use crate::kv::store::{Store, Value};
 
-pub(super) const COMMANDS: &[Spec] = commands! {
-    since V6;
+pub(super) const COMMANDS: &[Row] = commands! {
+    since V6 in Data;
     "SORT" "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA] \
         [STORE newkey]", at_least(1), Grow(sort),
-        [Write Set SortedSet List Slow Dangerous] [At(0): Read, Found(destination): Write],
+        [Write Set SortedSet List Slow Dangerous] [At(0): Read, Found(destination): Write]
+        + has_keys_in_options,
         "returns or stores the elements of a list, set or sorted set in order";
     "SORT_RO" "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA]",
         at_least(1), Read(sort_read_only),
-        [Read Set SortedSet List Slow Dangerous] [At(0): Read],
+        [Read Set SortedSet List Slow Dangerous] [At(0): Read] + has_keys_in_options,
         "like SORT, but cannot store, and does not go through the log";
 };
 

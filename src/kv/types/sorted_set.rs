@@ -8,7 +8,7 @@ use std::ops::Range;
 use super::support::float::{format_double, parse_double};
 use super::support::random::Sample;
 use super::support::{
-    Arguments, Budget, Class, Executed, Failure, Reader, Spec, Writer, commands, integer, is, scan,
+    Arguments, Budget, Class, Executed, Failure, Reader, Row, Writer, commands, integer, is, scan,
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::SortedSet;
@@ -17,32 +17,32 @@ use algebra::Operator::{Difference, Intersection, Union};
 use algebra::{Aggregate, Operator, Scored, Source};
 use interval::{By, Interval, reverse_if};
 
-pub(super) const COMMANDS: &[Spec] = commands! {
-    since V6;
+pub(super) const COMMANDS: &[Row] = commands! {
+    since V6 in SortedSet;
     "ZADD" "key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]", at_least(3),
         Grow(|writer, arguments| add(writer, arguments, AddOptions::default())),
-        [Write SortedSet Fast] [At(0): Write],
+        [Write SortedSet Fast] [At(0): Write] Arguments,
         "sets the scores of the members and returns how many are new";
     "ZINCRBY" "key increment member", exactly(3), Grow(increment),
-        [Write SortedSet Fast] [At(0): ReadAndWrite],
+        [Write SortedSet Fast] [At(0): ReadAndWrite] Arguments,
         "adds to the member's score and returns the result";
     "ZREM" "key member [member ...]", at_least(2), Shrink(remove),
-        [Write SortedSet Fast] [At(0): Write],
+        [Write SortedSet Fast] [At(0): Write] Arguments,
         "removes the members and returns how many existed";
     "ZCARD" "key", exactly(1), Read(length),
-        [Read SortedSet Fast] [At(0): ReadOrWrite],
+        [Read SortedSet Fast] [At(0): ReadOrWrite] Arguments,
         "returns the number of members";
     "ZSCORE" "key member", exactly(2), Read(score),
-        [Read SortedSet Fast] [At(0): Read],
+        [Read SortedSet Fast] [At(0): Read] Arguments,
         "returns the member's score, or _ if there is none";
     "ZMSCORE" "key member [member ...]", at_least(2), Read(scores),
-        [Read SortedSet Fast] [At(0): Read],
+        [Read SortedSet Fast] [At(0): Read] Arguments,
         "returns the scores of the members, with _ for each missing member";
     "ZRANK" "key member [WITHSCORE]", between(2, 3), Read(|it, words| rank(it, words, false)),
-        [Read SortedSet Fast] [At(0): Read],
+        [Read SortedSet Fast] [At(0): Read] Arguments,
         "returns the member's position, counted from 0 at the lowest score";
     "ZREVRANK" "key member [WITHSCORE]", between(2, 3), Read(|it, words| rank(it, words, true)),
-        [Read SortedSet Fast] [At(0): Read],
+        [Read SortedSet Fast] [At(0): Read] Arguments,
         "returns the member's position, counted from 0 at the highest score";
     "ZRANDMEMBER" "key [count] [WITHSCORES]", at_least(1), Read(random_members),
         [Read SortedSet Slow] [At(0): Read],
@@ -53,56 +53,56 @@ pub(super) const COMMANDS: &[Spec] = commands! {
 
     "ZRANGE" "key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]", at_least(3),
         Read(|it, words| range(it, words, None)),
-        [Read SortedSet Slow] [At(0): Read],
+        [Read SortedSet Slow] [At(0): Read] Linear,
         "returns the members in a range of ranks, scores or names";
     "ZREVRANGE" "key start stop [WITHSCORES]", at_least(3),
         Read(|it, words| range(it, words, Some((By::Rank, true)))),
-        [Read SortedSet Slow] [At(0): Read],
+        [Read SortedSet Slow] [At(0): Read] Linear,
         "like ZRANGE with REV";
     "ZRANGEBYSCORE" "key min max [WITHSCORES] [LIMIT offset count]", at_least(3),
         Read(|it, words| range(it, words, Some((By::Score, false)))),
-        [Read SortedSet Slow] [At(0): Read],
+        [Read SortedSet Slow] [At(0): Read] Linear,
         "like ZRANGE with BYSCORE";
     "ZREVRANGEBYSCORE" "key max min [WITHSCORES] [LIMIT offset count]", at_least(3),
         Read(|it, words| range(it, words, Some((By::Score, true)))),
-        [Read SortedSet Slow] [At(0): Read],
+        [Read SortedSet Slow] [At(0): Read] Linear,
         "like ZRANGE with BYSCORE and REV";
     "ZRANGEBYLEX" "key min max [LIMIT offset count]", at_least(3),
         Read(|it, words| range(it, words, Some((By::Lex, false)))),
-        [Read SortedSet Slow] [At(0): Read],
+        [Read SortedSet Slow] [At(0): Read] Linear,
         "like ZRANGE with BYLEX";
     "ZREVRANGEBYLEX" "key max min [LIMIT offset count]", at_least(3),
         Read(|it, words| range(it, words, Some((By::Lex, true)))),
-        [Read SortedSet Slow] [At(0): Read],
+        [Read SortedSet Slow] [At(0): Read] Linear,
         "like ZRANGE with BYLEX and REV";
     "ZRANGESTORE" "destination key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count]",
         at_least(4), Grow(store_range),
         [Write SortedSet Slow] [At(0): Write, At(1): Read],
         "stores the members that ZRANGE would return, and returns their number";
     "ZCOUNT" "key min max", exactly(3), Read(|it, words| count(it, words, By::Score)),
-        [Read SortedSet Fast] [At(0): Read],
+        [Read SortedSet Fast] [At(0): Read] Arguments,
         "returns the number of members in a range of scores";
     "ZLEXCOUNT" "key min max", exactly(3), Read(|it, words| count(it, words, By::Lex)),
-        [Read SortedSet Fast] [At(0): Read],
+        [Read SortedSet Fast] [At(0): Read] Arguments,
         "returns the number of members in a range of names";
     "ZREMRANGEBYRANK" "key start stop", exactly(3),
         Shrink(|it, words| remove_range(it, words, By::Rank)),
-        [Write SortedSet Slow] [At(0): Write],
+        [Write SortedSet Slow] [At(0): Write] Linear,
         "removes the members in a range of ranks and returns their number";
     "ZREMRANGEBYSCORE" "key min max", exactly(3),
         Shrink(|it, words| remove_range(it, words, By::Score)),
-        [Write SortedSet Slow] [At(0): Write],
+        [Write SortedSet Slow] [At(0): Write] Linear,
         "removes the members in a range of scores and returns their number";
     "ZREMRANGEBYLEX" "key min max", exactly(3),
         Shrink(|it, words| remove_range(it, words, By::Lex)),
-        [Write SortedSet Slow] [At(0): Write],
+        [Write SortedSet Slow] [At(0): Write] Linear,
         "removes the members in a range of names and returns their number";
 
     "ZPOPMIN" "key [count]", at_least(1), Shrink(|it, words| pop(it, words, false)),
-        [Write SortedSet Fast] [At(0): ReadAndWrite],
+        [Write SortedSet Fast] [At(0): ReadAndWrite] Element or Linear,
         "removes and returns the members with the lowest scores";
     "ZPOPMAX" "key [count]", at_least(1), Shrink(|it, words| pop(it, words, true)),
-        [Write SortedSet Fast] [At(0): ReadAndWrite],
+        [Write SortedSet Fast] [At(0): ReadAndWrite] Element or Linear,
         "removes and returns the members with the highest scores";
     "ZMPOP" "numkeys key [key ...] MIN|MAX [COUNT n]", at_least(3), Shrink(pop_first),
         [Write SortedSet Slow] [Counted(0): ReadAndWrite],
@@ -381,7 +381,7 @@ fn store_range(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Exe
         Some(set) => collect(writer.budget, &mut set.range(selection.ranks(set)))?,
         None => SortedSet::default(),
     };
-    Ok(store(writer, arguments.command, destination, result))
+    Ok(store(writer, arguments.command(), destination, result))
 }
 
 fn count(reader: Reader<'_>, mut arguments: Arguments<'_>, by: By) -> Executed {
@@ -396,11 +396,11 @@ fn remove_range(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, by: B
     let Some(set) = writer.get::<SortedSet>(key)? else { return Ok(integer(0)) };
     let ranks = interval.ranks(set, false);
     if ranks.len() == set.len() {
-        writer.notify(Class::SortedSet, arguments.command, key);
+        writer.notify(Class::SortedSet, arguments.command(), key);
         writer.delete(key);
     } else {
         writer.budget.visit(ranks.len())?;
-        remove_ranks(writer, arguments.command, key, &ranks)?;
+        remove_ranks(writer, arguments.command(), key, &ranks)?;
     }
     Ok(integer(ranks.len()))
 }
@@ -494,7 +494,7 @@ fn combination<'a>(
     purpose: Use,
 ) -> Result<(Vec<Scored<'a>>, bool), Failure> {
     let Ok(keys @ 1..) = usize::try_from(arguments.integer()?) else {
-        let name = arguments.command.to_ascii_lowercase();
+        let name = arguments.command().to_ascii_lowercase();
         return Err(Failure::new(&format!("at least 1 input key is needed for '{name}' command")));
     };
     let sources = arguments.words(keys)?.iter().map(|key| Source::at(reader, key));
@@ -540,7 +540,7 @@ fn store_combined(
     let destination = arguments.word()?;
     let (members, _) = combination(writer.reader(), arguments, operator, Use::Store)?;
     let result = collect(writer.budget, &mut members.into_iter())?;
-    Ok(store(writer, arguments.command, destination, result))
+    Ok(store(writer, arguments.command(), destination, result))
 }
 
 fn count_common(reader: Reader<'_>, arguments: Arguments<'_>) -> Executed {

@@ -18,21 +18,20 @@ mod pending;
 mod read;
 pub(super) mod words;
 
-pub(super) use groups::may_grow as xgroup_may_grow;
 pub(super) use lag::undelivered;
 pub(in crate::kv) use read::StreamRead;
 
-use super::support::{Spec, commands, is};
-use crate::kv::command::Arity;
+use super::support::{Row, commands};
 
-pub(super) const COMMANDS: &[Spec] = commands! {
-    since V6;
+pub(super) const COMMANDS: &[Row] = commands! {
+    since V6 in Stream;
+    // Its trim removes no more blocks than earlier calls have paid for.
     "XADD" "key [NOMKSTREAM] [MAXLEN|MINID] [=|~] [threshold] [LIMIT n] id field value \
         [field value ...]", at_least(4), Grow(entries::add),
-        [Write Stream Fast] [At(0): Write],
+        [Write Stream Fast] [At(0): Write] Arguments,
         "appends an entry and returns its id; the id * is chosen from the time";
     "XLEN" "key", exactly(1), Read(entries::length),
-        [Read Stream Fast] [At(0): ReadOrWrite],
+        [Read Stream Fast] [At(0): ReadOrWrite] Arguments,
         "returns the number of entries";
     "XRANGE" "key first last [COUNT n]", at_least(3),
         Read(|reader, arguments| entries::range(reader, arguments, false)),
@@ -43,28 +42,36 @@ pub(super) const COMMANDS: &[Spec] = commands! {
         [Read Stream Slow] [At(0): Read],
         "like XRANGE, but newest first";
     "XDEL" "key id [id ...]", at_least(2), Shrink(entries::delete),
-        [Write Stream Fast] [At(0): Write],
+        [Write Stream Fast] [At(0): Write] Arguments,
         "deletes the entries and returns how many existed";
     "XTRIM" "key MAXLEN|MINID [=|~] threshold [LIMIT n]", at_least(3), Shrink(entries::trim),
-        [Write Stream Slow] [At(0): Write],
+        [Write Stream Slow] [At(0): Write] Linear,
         "deletes the oldest entries and returns how many; with ~ only whole blocks";
     "XSETID" "key id [ENTRIESADDED n] [MAXDELETEDID id]", at_least(2), Grow(entries::set_id),
-        [Write Stream Fast] [At(0): Write],
+        [Write Stream Fast] [At(0): Write] Arguments,
         "sets the id that the next entry must exceed";
     "XREAD" "[COUNT n] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]", at_least(3),
         Read(read::read),
-        [Read Stream Slow Blocking] [Found(|words| read::keys(words, false)): Read],
+        [Read Stream Slow Blocking] [Found(|words| read::keys(words, false)): Read]
+        + has_keys_in_options,
         "returns the entries after each id, or _ if there are none; $ is the last id";
     "XREADGROUP" "GROUP group consumer [COUNT n] [BLOCK milliseconds] [NOACK] STREAMS key \
         [key ...] id [id ...]", at_least(6), Shrink(read::read_group),
-        [Write Stream Slow Blocking] [Found(|words| read::keys(words, true)): ReadAndWrite],
+        [Write Stream Slow Blocking] [Found(|words| read::keys(words, true)): ReadAndWrite]
+        + moves_data + has_keys_in_options,
         "delivers new entries for the id >, otherwise the consumer's pending entries";
     "XGROUP" "CREATE|SETID|DESTROY|CREATECONSUMER|DELCONSUMER|HELP [key group] [argument ...]",
         at_least(1), Grow(groups::manage),
-        [Write Stream Slow] [At(1): Write],
-        "manages consumer groups and their consumers";
+        [Write Stream Slow] [At(1): Write] Linear,
+        "manages consumer groups and their consumers",
+        "CREATE" at_least(3) [Write Stream Slow] [At(1): Write] + may_grow,
+        "SETID" at_least(3) [Write Stream Slow] [At(1): Write],
+        "DESTROY" exactly(2) [Write Stream Slow] [At(1): Write],
+        "CREATECONSUMER" exactly(3) [Write Stream Slow] [At(1): Write] + may_grow,
+        "DELCONSUMER" exactly(3) [Write Stream Slow] [At(1): Write],
+        "HELP" exactly(0) [Stream Slow];
     "XACK" "key group id [id ...]", at_least(3), Shrink(pending::acknowledge),
-        [Write Stream Fast] [At(0): Write],
+        [Write Stream Fast] [At(0): Write] Arguments,
         "acknowledges the entries and returns how many were pending";
     "XPENDING" "key group [IDLE milliseconds] [first last count] [consumer]", at_least(2),
         Read(pending::list),
@@ -73,31 +80,23 @@ pub(super) const COMMANDS: &[Spec] = commands! {
     "XCLAIM" "key group consumer min-idle-time id [id ...] [IDLE milliseconds] \
         [TIME milliseconds] [RETRYCOUNT n] [FORCE] [JUSTID] [LASTID id]", at_least(5),
         Shrink(pending::claim),
-        [Write Stream Fast] [At(0): ReadAndWrite],
+        [Write Stream Fast] [At(0): ReadAndWrite] + moves_data,
         "gives the consumer those of the pending entries that are idle long enough";
     "XAUTOCLAIM" "key group consumer min-idle-time first [COUNT n] [JUSTID]", at_least(5),
         Shrink(pending::claim_from),
-        [Write Stream Fast] [At(0): ReadAndWrite],
+        [Write Stream Fast] [At(0): ReadAndWrite] + moves_data,
         "like XCLAIM from an id on; returns the next id, the entries and deleted ids";
     "XINFO" "STREAM|GROUPS|CONSUMERS|HELP [key] [argument ...]", at_least(1), Read(info::describe),
         [Read Stream Slow] [At(1): Read],
-        "describes a stream, its groups, or the consumers of a group";
-};
+        "describes a stream, its groups, or the consumers of a group",
+        "STREAM" at_least(1) [Read Stream Slow] [At(1): Read],
+        "GROUPS" exactly(1) [Read Stream Slow] [At(1): Read],
+        "CONSUMERS" exactly(2) [Read Stream Slow] [At(1): Read],
+        "HELP" exactly(0) [Stream Slow];
 
-/// What a server asks on behalf of a client that waits in XREAD or XREADGROUP.
-pub(super) const FORMS: &[Spec] = commands! {
-    since V6;
+    // What a server asks on behalf of a client that waits in XREAD or XREADGROUP.
+    since V6 in Log;
     "XLASTIDS" "key [key ...]", at_least(1), Read(read::last_ids),
-        [Read Stream Fast] [From(0): Read],
+        [Read Stream Fast] [From(0): Read] Arguments,
         "returns what $ stands for in each key";
 };
-
-/// The number of arguments after the name of a subcommand of XGROUP or XINFO.
-pub(crate) fn subcommand_arity(command: &str, subcommand: &[u8]) -> Option<Arity> {
-    let table = match command {
-        "XGROUP" => groups::SUBCOMMANDS,
-        "XINFO" => info::SUBCOMMANDS,
-        _ => return None,
-    };
-    table.iter().find(|it| is(subcommand, it.name())).map(words::Subcommand::arity)
-}

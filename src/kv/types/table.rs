@@ -1,19 +1,17 @@
-//! The table of all calls, and their execution.
+//! The table of all commands on data, and its index by name.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::support::{Arguments, Budget, Random, Reader, Run, Spec, Writer};
+use super::support::{Arguments, Keys, ParseLimits, Parsed, Row, Run, Section, Spec};
 use super::{
-    NameIndex, bits, blocking, channels, hash, keys, list, set, settings, sort, sorted_set, stream,
-    string,
+    bits, blocking, channels, expiry, hash, keys, list, range, scan, set, settings, sort,
+    sorted_set, stream, string,
 };
-use crate::kv::command::{Bytes, Call, Database, KeyAccess, KeySubset};
-use crate::kv::reply::Reply;
-use crate::kv::store::{Databases, EntryContext, Store};
+use crate::kv::command::{Bytes, Call, KeyAccess};
+use crate::kv::request::Action;
 
-/// The commands that are always calls.
-const COMMANDS: &[&[Spec]] = &[
+const FILES: &[&[Row]] = &[
     hash::COMMANDS,
     list::COMMANDS,
     set::COMMANDS,
@@ -21,72 +19,103 @@ const COMMANDS: &[&[Spec]] = &[
     string::COMMANDS,
     bits::COMMANDS,
     keys::COMMANDS,
+    expiry::COMMANDS,
+    range::COMMANDS,
+    scan::COMMANDS,
     sort::COMMANDS,
     channels::COMMANDS,
     blocking::COMMANDS,
     stream::COMMANDS,
+    settings::COMMANDS,
 ];
 
-/// Commands that the protocol parses, and turns into a call only in the forms that
-/// `Command` and `Query` lack.
-const FORMS: &[&[Spec]] =
-    &[string::FORMS, keys::FORMS, settings::FORMS, channels::FORMS, stream::FORMS];
+/// Every row. A row is known by its position here, which is never stored or sent.
+pub(crate) static TABLE: [&Row; Row::count(FILES)] = Row::concat(FILES);
 
-/// How many rows at the start of [`TABLE`] the protocol lists as commands.
-pub(crate) const LISTED: usize = count(COMMANDS);
+/// Several times the number of rows, so that collisions are rare.
+const BUCKETS: usize = 1024;
 
-/// Every call.
-pub(crate) const TABLE: &[&Spec] = &{
-    let mut table = [&hash::COMMANDS[0]; LISTED + count(FORMS)];
-    let (commands, forms) = table.split_at_mut(LISTED);
-    fill(commands, COMMANDS);
-    fill(forms, FORMS);
-    table
-};
+/// Only this much of a name is hashed.
+const HASHED_BYTES_MAX: usize = 16;
 
-static INDEX: NameIndex = {
-    let (mut index, mut row) = (NameIndex::EMPTY, 0);
+/// A hash table from names to rows, with linear probing. It is built at compile time.
+static INDEX: [Option<u16>; BUCKETS] = {
+    assert!(TABLE.len() < BUCKETS / 2, "the index needs more buckets");
+    let (mut index, mut row) = ([None; BUCKETS], 0);
     while row < TABLE.len() {
-        index.insert(TABLE[row].name, row);
+        let mut bucket = first_bucket(TABLE[row].spec.name.as_bytes());
+        while index[bucket].is_some() {
+            bucket = (bucket + 1) % BUCKETS;
+        }
+        index[bucket] = Some(row as u16);
         row += 1;
     }
     index
 };
 
-const fn count(files: &[&[Spec]]) -> usize {
-    match files {
-        [] => 0,
-        [first, rest @ ..] => first.len() + count(rest),
+const fn first_bucket(name: &[u8]) -> usize {
+    let (mut hash, mut at) = (0usize, 0);
+    while at < name.len() && at < HASHED_BYTES_MAX {
+        hash = hash.wrapping_mul(31).wrapping_add(name[at].to_ascii_uppercase() as usize);
+        at += 1;
+    }
+    hash % BUCKETS
+}
+
+/// The rows that may have this name. A command and its form in the log share a name.
+fn candidates(name: &[u8]) -> impl Iterator<Item = (usize, &'static Spec)> {
+    let rows = (first_bucket(name)..).map_while(|bucket| INDEX[bucket % BUCKETS]);
+    rows.map(usize::from).map(|row| (row, &TABLE[row].spec))
+}
+
+/// The row of the command that a client or a script sends under this name, in any case.
+pub(crate) fn find(name: &[u8]) -> Option<usize> {
+    let is_named = |spec: &Spec| name.eq_ignore_ascii_case(spec.name.as_bytes());
+    let is_sent = |spec: &Spec| !matches!(spec.section, Section::Log);
+    candidates(name).find(|(_, spec)| is_named(spec) && is_sent(spec)).map(|(row, _)| row)
+}
+
+/// The row of the call that the log holds under this name.
+fn find_call(name: &[u8]) -> Option<usize> {
+    candidates(name).find(|(_, spec)| spec.is_call && spec.name.as_bytes() == name).map(|it| it.0)
+}
+
+/// Turns the arguments of the command in `row` into an action. Their number fits its arity.
+pub(crate) fn parse(row: usize, limits: ParseLimits, words: &[Bytes]) -> Parsed {
+    let Row { spec, run } = TABLE[row];
+    match run {
+        Run::Parse(parse) => parse(limits, Arguments::new(spec, words)),
+        // A call checks its syntax when it is executed.
+        _ => {
+            words.iter().try_for_each(|word| limits.check_value(word))?;
+            call(row, limits, words.to_vec())
+        }
     }
 }
 
-const fn fill(table: &mut [&'static Spec], files: &[&'static [Spec]]) {
-    let [first, rest @ ..] = files else { return };
-    let mut row = 0;
-    while row < first.len() {
-        table[row] = &first[row];
-        row += 1;
-    }
-    fill(table.split_at_mut(row).1, rest);
+/// The form in [`Section::Log`] of the command that is being parsed, with `words` as its arguments.
+pub(crate) fn form(limits: ParseLimits, arguments: Arguments<'_>, words: Vec<Bytes>) -> Parsed {
+    let row = find_call(arguments.command().as_bytes());
+    let row = row.filter(|row| TABLE[*row].spec.arity.allows(words.len()));
+    call(row.expect("the command has such a form"), limits, words)
 }
 
-fn row_named(name: &[u8]) -> Option<usize> {
-    INDEX.candidates(name).find(|row| TABLE[*row].name.as_bytes() == name)
-}
-
-impl Spec {
-    /// Like `may_grow`, for a call with this first argument, which may name a subcommand.
-    pub(crate) fn may_grow_with(&self, first: &[u8]) -> bool {
-        self.may_grow() && (self.name != "XGROUP" || stream::xgroup_may_grow(first))
-    }
+fn call(row: usize, limits: ParseLimits, arguments: Vec<Bytes>) -> Parsed {
+    let call = Call { row, arguments, value_bytes_max: limits.value_bytes as u64 };
+    call.keys().try_for_each(|(key, _)| limits.check_key(key))?;
+    Ok(Action::Call(call))
 }
 
 impl Call {
     /// The call with this name, in upper case, unless there is none or the number of arguments is
     /// wrong. `value_bytes_max` limits the length of a string that the call lengthens.
     pub fn new(name: &[u8], arguments: Vec<Bytes>, value_bytes_max: u64) -> Option<Call> {
-        let row = row_named(name)?;
-        TABLE[row].arity.allows(arguments.len()).then_some(Call { row, arguments, value_bytes_max })
+        let row = find_call(name)?;
+        TABLE[row].spec.arity.allows(arguments.len()).then_some(Call {
+            row,
+            arguments,
+            value_bytes_max,
+        })
     }
 
     /// The name of the command, in upper case.
@@ -106,22 +135,31 @@ impl Call {
 
     /// Whether the command may modify the store.
     pub fn writes(&self) -> bool {
-        self.spec().writes()
+        self.spec().writes
     }
 
     pub(crate) fn spec(&self) -> &'static Spec {
-        TABLE[self.row]
+        &TABLE[self.row].spec
+    }
+
+    pub(super) fn run(&self) -> Run {
+        TABLE[self.row].run
     }
 
     pub(in crate::kv) fn spec_named(name: &[u8]) -> Option<&'static Spec> {
-        row_named(name).map(|row| TABLE[row])
+        find_call(name).map(|row| &TABLE[row].spec)
     }
 
     /// The keys among the arguments, each with the access that the call needs.
     pub(crate) fn keys(&self) -> impl Iterator<Item = (&Bytes, KeyAccess)> {
-        self.spec().keys.iter().flat_map(|(positions, access)| {
-            self.arguments[positions.among(&self.arguments)].iter().map(|key| (key, *access))
+        self.spec().keys.listed().iter().flat_map(|(positions, access)| {
+            positions.among(&self.arguments).map(|at| (&self.arguments[at], *access))
         })
+    }
+
+    /// Whether the call returns only names of keys, and can skip those that its user cannot read.
+    pub(crate) fn lists_keys(&self) -> bool {
+        matches!(self.spec().keys, Keys::Filtered)
     }
 
     /// Whether the call is refused while the store is full.
@@ -131,75 +169,17 @@ impl Call {
 
     /// Whether the outcome may depend on keys that are not among the arguments.
     pub(in crate::kv) fn reads_unnamed_keys(&self) -> bool {
-        self.spec().keys.is_empty() && !self.inspects() || self.has_key_pattern()
+        self.spec().keys.listed().is_empty() && !self.inspects() || self.has_key_pattern()
     }
 
     /// Whether the call reads a table that all databases share, and no key.
     pub(in crate::kv) fn inspects(&self) -> bool {
-        matches!(self.spec().run, Run::Inspect(_))
+        matches!(self.run(), Run::Inspect(_))
     }
 
     /// Whether the call reads the values of keys that it finds by a pattern.
     pub(crate) fn has_key_pattern(&self) -> bool {
         self.name().starts_with("SORT") && sort::has_key_pattern(&self.arguments)
-    }
-
-    /// Executes the call as part of `entry`.
-    pub(in crate::kv) fn execute(
-        &self,
-        databases: &mut Databases,
-        database: Database,
-        entry: &mut EntryContext<'_>,
-        budget: &Budget,
-        random: &Random,
-    ) -> Reply {
-        let (Run::Grow(run) | Run::Shrink(run)) = self.spec().run else {
-            return self.read(databases, database, budget, random);
-        };
-        let value_bytes_max = usize::try_from(self.value_bytes_max).unwrap_or(usize::MAX);
-        let mut writer = Writer { databases, database, entry, budget, random, value_bytes_max };
-        run(&mut writer, Arguments::new(self)).unwrap_or_else(Reply::from)
-    }
-
-    /// Evaluates a call that does not write.
-    pub(in crate::kv) fn read(
-        &self,
-        databases: &Databases,
-        database: Database,
-        budget: &Budget,
-        random: &Random,
-    ) -> Reply {
-        let Run::Inspect(run) = self.spec().run else {
-            return self.evaluate(databases.get(database), None, budget, random);
-        };
-        run(databases, budget, Arguments::new(self)).unwrap_or_else(Reply::from)
-    }
-
-    /// Evaluates a call that only reads keys. A call that lists keys lists only those in `subset`.
-    pub(in crate::kv) fn evaluate(
-        &self,
-        store: &Store,
-        subset: Option<&KeySubset<'_>>,
-        budget: &Budget,
-        random: &Random,
-    ) -> Reply {
-        self.evaluate_at(store.clock_ms(), store, subset, budget, random)
-    }
-
-    /// Like `evaluate`, at a log time that may be ahead of the store's.
-    pub(in crate::kv) fn evaluate_at(
-        &self,
-        now_ms: u64,
-        store: &Store,
-        subset: Option<&KeySubset<'_>>,
-        budget: &Budget,
-        random: &Random,
-    ) -> Reply {
-        let Run::Read(run) = self.spec().run else {
-            return Reply::error("ERR a write must go through the log");
-        };
-        run(Reader { store, subset, budget, random, now_ms }, Arguments::new(self))
-            .unwrap_or_else(Reply::from)
     }
 }
 

@@ -78,7 +78,7 @@ impl Default for RequestStats {
     fn default() -> RequestStats {
         let mut commands: Vec<Vec<Counters>> = Vec::new();
         for (row, _) in CommandId::all().map(CommandId::position) {
-            commands.resize_with(row + 1, Vec::new);
+            commands.resize_with(commands.len().max(row + 1), Vec::new);
             commands[row].push(Counters::default());
         }
         RequestStats { commands, unknown: Counters::default() }

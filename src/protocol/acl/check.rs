@@ -104,7 +104,7 @@ impl Rights {
 
     fn check_write(&self, id: CommandId, command: &Command) -> Result<(), Forbidden> {
         self.check_target(id, command_target(command))?;
-        if id.keys() != Keys::Script {
+        if !matches!(id.keys(), Keys::Script) {
             return Ok(());
         }
         let ids = writing_commands(command).iter().filter_map(|it| CommandId::find(it.as_bytes()));

@@ -13,7 +13,6 @@ use std::sync::Arc;
 use super::rights::Rights;
 use crate::kv::command::{Bytes, DeferredQuery, KeySubset, Outcome};
 use crate::kv::request::{Action, Proposal, Query};
-use crate::kv::rights::lists_keys;
 use crate::kv::users::DEFAULT_USER;
 use crate::protocol::commands::permission::KeyAccess;
 use crate::protocol::types::ClientRequest;
@@ -54,7 +53,7 @@ pub(in crate::protocol) fn confine(
 fn is_listing(action: &Action) -> bool {
     match action {
         Action::Query(query) => matches!(query, Query::Keys { .. } | Query::Scan { .. }),
-        Action::Call(call) => lists_keys(call),
+        Action::Call(call) => call.lists_keys(),
         Action::Command(_) | Action::Script(_) => false,
     }
 }

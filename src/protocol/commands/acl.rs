@@ -1,12 +1,51 @@
 //! ACL and its subcommands.
 
-use super::arguments::{Arguments, is};
-use super::permission::{AclCategory, CommandId};
-use super::{Invocation, SessionCommand, help, rules, unknown};
+use super::{
+    AclCategory, CommandId, Context, Invocation, Parsed, Server, SessionCommand, help, rules,
+    unknown,
+};
 use crate::kv::command::{Bytes, parse_integer};
+use crate::kv::types::{Arguments, Row, commands, is};
 use crate::limits::GENERATED_PASSWORD_BITS_MAX;
-use crate::protocol::types::{
-    AclCommand, Arity, ClientRequest, InvalidRequest, Reply, ServerCommand,
+use crate::protocol::types::{AclCommand, ClientRequest, InvalidRequest, Reply, ServerCommand};
+
+pub(super) const COMMANDS: &[Row<Server>] = commands! {
+    since V1 in Server;
+    "ACL" "SETUSER name rule…|DELUSER name…|GETUSER name|LIST|USERS|WHOAMI|CAT|GENPASS|LOG|HELP",
+        at_least(1), Server(acl),
+        [Slow] [Keyless],
+        "shows or changes the users and their rights",
+        "SETUSER" at_least(1) [Admin Slow Dangerous],
+        "DELUSER" at_least(1) [Admin Slow Dangerous],
+        "GETUSER" exactly(1) [Admin Slow Dangerous],
+        "LIST" exactly(0) [Admin Slow Dangerous],
+        "USERS" exactly(0) [Admin Slow Dangerous],
+        "DRYRUN" at_least(2) [Admin Slow Dangerous],
+        "LOG" between(0, 1) [Admin Slow Dangerous],
+        "WHOAMI" exactly(0) [Slow],
+        "CAT" between(0, 1) [Slow],
+        "GENPASS" between(0, 1) [Slow],
+        "HELP" exactly(0) [Slow],
+        help: &[
+            "ACL SETUSER name rule...    creates or changes a user, on all servers",
+            "ACL DELUSER name...         deletes users and closes their connections",
+            "ACL GETUSER name, ACL LIST  shows the rules of one user, or of all",
+            "ACL USERS, ACL WHOAMI       shows the names of all users, or that of this connection",
+            "ACL DRYRUN name command...  says whether the user may run the command",
+            "ACL CAT [category]          lists the categories, or the commands in one",
+            "ACL GENPASS [bits]          returns a random password, of 256 bits by default",
+            "ACL LOG [count|RESET]       shows or forgets what this server has recently denied",
+            "Rules apply from left to right. A new user is off and may do nothing.",
+            "  on, off                   whether the user can authenticate",
+            "  >password, <password      adds or removes a password; #hash, !hash: by its SHA-256",
+            "  nopass, resetpass         accepts any password, or none",
+            "  +get, -client|list        allows or forbids a command or subcommand",
+            "  +@read, -@dangerous       allows or forbids a category; +@all, -@all",
+            "  ~app:*, %R~app:*, %W~log  gives access to keys: full, read-only or write-only",
+            "  allkeys, resetkeys        gives access to all keys, or none",
+            "  reset                     makes the user like a new one",
+            "Example: ACL SETUSER reports on >change-me %R~sales:* +@read +@connection",
+        ];
 };
 
 /// The default count of ACL LOG.
@@ -15,76 +54,64 @@ const LOG_ENTRIES_SHOWN: usize = 10;
 /// The default size of ACL GENPASS.
 const PASSWORD_BITS: usize = 256;
 
-type Parse = fn(Arguments<'_>) -> Result<Invocation, InvalidRequest>;
-
-const SUBCOMMANDS: [(&str, Arity, Parse); 11] = [
-    ("ACL SETUSER", Arity::at_least(1), set_user),
-    ("ACL DELUSER", Arity::at_least(1), delete_users),
-    ("ACL GETUSER", Arity::exactly(1), |mut a| request(AclCommand::GetUser { name: a.word() })),
-    ("ACL LIST", Arity::exactly(0), |_| request(AclCommand::List)),
-    ("ACL USERS", Arity::exactly(0), |_| request(AclCommand::Users)),
-    ("ACL DRYRUN", Arity::at_least(2), dry_run),
-    ("ACL LOG", Arity::between(0, 1), log),
-    ("ACL WHOAMI", Arity::exactly(0), |_| Ok(Invocation::Session(SessionCommand::WhoAmI))),
-    ("ACL CAT", Arity::between(0, 1), categories),
-    ("ACL GENPASS", Arity::between(0, 1), generate_password),
-    ("ACL HELP", Arity::exactly(0), |_| Ok(Invocation::Reply(help::acl()))),
-];
-
 /// ACL subcommand [argument…]
-pub fn acl(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let word = arguments.word();
-    let found = SUBCOMMANDS.iter().find(|(command, ..)| is(&word, &command["ACL ".len()..]));
-    let word = unknown::REDACTED.to_owned();
-    let &(command, arity, parse) =
-        found.ok_or(InvalidRequest::UnknownSubcommand { command: "ACL", word })?;
-    match arguments.count() {
-        got if arity.allows(got) => parse(arguments),
-        got => Err(InvalidRequest::Arity { command, arity, got }),
+fn acl(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    match arguments.subcommand()? {
+        "SETUSER" => set_user(arguments),
+        "DELUSER" => delete_users(arguments),
+        "GETUSER" => request(AclCommand::GetUser { name: arguments.word()?.clone() }),
+        "LIST" => request(AclCommand::List),
+        "USERS" => request(AclCommand::Users),
+        "DRYRUN" => dry_run(arguments),
+        "LOG" => log(arguments),
+        "WHOAMI" => Ok(Invocation::Session(SessionCommand::WhoAmI)),
+        "CAT" => categories(arguments),
+        "GENPASS" => generate_password(arguments),
+        _ => Ok(Invocation::Reply(help::subcommands(arguments.spec))),
     }
 }
 
-fn request(command: AclCommand) -> Result<Invocation, InvalidRequest> {
+fn request(command: AclCommand) -> Parsed {
     Ok(Invocation::Request(ClientRequest::Server(ServerCommand::Acl(command))))
 }
 
 /// If the name or the space after it was forgotten, a password would be stored or quoted as a name.
 fn user_name(arguments: &mut Arguments<'_>) -> Result<Bytes, InvalidRequest> {
-    let name = arguments.word();
-    if unknown::holds_password_rule(&name) {
+    let name = arguments.word()?;
+    if unknown::holds_password_rule(name) {
         let text = "the user's name comes first, and cannot contain > or <, or start with # or !";
         return Err(InvalidRequest::Other(text.to_owned()));
     }
-    Ok(name)
+    Ok(name.clone())
 }
 
 /// ACL DELUSER name…
-fn delete_users(arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+fn delete_users(arguments: Arguments<'_>) -> Parsed {
     // No user has such a name, and it must stay out of the log.
-    let names = arguments.into_words().filter(|name| !unknown::holds_password_rule(name));
-    request(AclCommand::DeleteUsers { names: names.collect() })
+    let names = arguments.rest().iter().filter(|name| !unknown::holds_password_rule(name));
+    request(AclCommand::DeleteUsers { names: names.cloned().collect() })
 }
 
 /// ACL SETUSER name rule…
-fn set_user(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+fn set_user(mut arguments: Arguments<'_>) -> Parsed {
     let name = user_name(&mut arguments)?;
-    request(AclCommand::SetUser { name, rules: rules::parse(arguments.words())? })
+    request(AclCommand::SetUser { name, rules: rules::parse(arguments.rest())? })
 }
 
 /// ACL DRYRUN user command [argument…]
-fn dry_run(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+fn dry_run(mut arguments: Arguments<'_>) -> Parsed {
     let user = user_name(&mut arguments)?;
-    let arguments = arguments.into_words().map(Into::into).collect();
+    let arguments = arguments.rest().iter().cloned().map(Into::into).collect();
     request(AclCommand::DryRun { user, arguments })
 }
 
 /// ACL LOG [count|RESET]
-fn log(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let count = match arguments.next() {
+fn log(mut arguments: Arguments<'_>) -> Parsed {
+    let count = match arguments.optional() {
         None => LOG_ENTRIES_SHOWN,
-        Some(word) if is(&word, "RESET") => return request(AclCommand::ResetLog),
+        Some(word) if is(word, "RESET") => return request(AclCommand::ResetLog),
         Some(word) => {
-            let number = parse_integer(&word).ok_or(InvalidRequest::NotInteger)?;
+            let number = parse_integer(word).ok_or(InvalidRequest::NotInteger)?;
             usize::try_from(number.max(0)).unwrap_or(usize::MAX)
         }
     };
@@ -92,12 +119,12 @@ fn log(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
 }
 
 /// ACL CAT [category]
-fn categories(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let names: Vec<Bytes> = match arguments.next() {
+fn categories(mut arguments: Arguments<'_>) -> Parsed {
+    let names: Vec<Bytes> = match arguments.optional() {
         None => AclCategory::ALL.iter().map(|category| category.name().into()).collect(),
         Some(word) => {
-            let category = AclCategory::named(&word).ok_or_else(|| {
-                InvalidRequest::Other(format!("Unknown category '{}'", unknown::shown(&word, true)))
+            let category = AclCategory::named(word).ok_or_else(|| {
+                InvalidRequest::Other(format!("Unknown category '{}'", unknown::shown(word, true)))
             })?;
             let members = CommandId::all().filter(|id| id.categories().contains(&category));
             members.map(|id| id.name().into()).collect()
@@ -107,11 +134,11 @@ fn categories(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest
 }
 
 /// ACL GENPASS [bits]
-fn generate_password(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+fn generate_password(mut arguments: Arguments<'_>) -> Parsed {
     let max = GENERATED_PASSWORD_BITS_MAX;
-    let bits = match arguments.count() {
+    let bits = match arguments.len() {
         0 => Some(PASSWORD_BITS),
-        _ => usize::try_from(arguments.number()?).ok().filter(|bits| (1..=max).contains(bits)),
+        _ => usize::try_from(arguments.integer()?).ok().filter(|bits| (1..=max).contains(bits)),
     };
     let bits = bits.ok_or_else(|| {
         InvalidRequest::Other(format!(

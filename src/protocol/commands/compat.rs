@@ -2,12 +2,105 @@
 #![allow(deprecated, missing_docs)]
 
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::Bytes;
+use crate::kv::command::{Arity, Bytes};
+use crate::kv::types::{Section, Spec};
 use crate::protocol::compat::{Local, Request, without_users};
 use crate::protocol::types::{InvalidRequest, Limits, Reply};
 
-use super::{Category, Context, Hello, Invocation, ScriptCache, SessionCommand};
-pub use super::{CommandSpec as Entry, ScriptCache as ScriptNames, ScriptKind as Purpose};
+use super::table::LISTED;
+use super::{Context, Hello, Invocation, ScriptCache, SessionCommand};
+pub use super::{ScriptCache as ScriptNames, ScriptKind as Purpose};
+pub use CommandSpec as Entry;
+
+/// All commands.
+pub static COMMANDS: &[CommandSpec] = &{
+    let (mut specs, mut at) = ([CommandSpec::of(LISTED[0].spec()); LISTED.len()], 0);
+    while at < specs.len() {
+        specs[at] = CommandSpec::of(LISTED[at].spec());
+        at += 1;
+    }
+    specs
+};
+
+/// One row of the command table.
+#[derive(Clone, Copy)]
+#[non_exhaustive]
+pub struct CommandSpec {
+    /// The command name, in upper case. Lookup is case-insensitive.
+    pub name: &'static str,
+    /// The usage string that HELP shows. Lower-case words are placeholders, upper-case words are
+    /// literal, `[]` marks optional parts and `|` separates alternatives.
+    pub arguments: &'static str,
+    /// How many arguments the command takes.
+    pub arity: Arity,
+    /// A one-line description.
+    pub summary: &'static str,
+    /// The section of HELP that lists the command.
+    pub category: Category,
+    /// Whether the command modifies the store.
+    pub writes: bool,
+    #[deprecated(note = "use `category`")]
+    pub group: Group,
+}
+
+impl CommandSpec {
+    const fn of(spec: &Spec) -> CommandSpec {
+        let Spec { name, usage: arguments, arity, summary, writes, .. } = *spec;
+        let category = match spec.section {
+            Section::Data => Category::Data,
+            Section::Transactions => Category::Transactions,
+            Section::Expiry => Category::Expiry,
+            Section::Scan => Category::Scan,
+            Section::Connection => Category::Connection,
+            Section::Hash => Category::Hash,
+            Section::List => Category::List,
+            Section::Set => Category::Set,
+            Section::SortedSet => Category::SortedSet,
+            Section::Bitmap => Category::Bitmap,
+            Section::Stream => Category::Stream,
+            Section::Server | Section::Log => Category::Server,
+        };
+        CommandSpec {
+            name,
+            arguments,
+            arity,
+            summary,
+            category,
+            writes,
+            group: Group::of(category),
+        }
+    }
+}
+
+/// A section of HELP.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Category {
+    /// Keys and values.
+    Data,
+    /// Compare-and-set, transactions and exactly-once writes.
+    Transactions,
+    /// Key expiry.
+    Expiry,
+    /// Range scans and change feeds.
+    Scan,
+    /// Introspection and administration.
+    Server,
+    /// The connection itself.
+    Connection,
+    /// Hashes.
+    Hash,
+    /// Lists.
+    List,
+    /// Sets.
+    Set,
+    /// Sorted sets.
+    SortedSet,
+    /// Strings as arrays of bits.
+    Bitmap,
+    /// Streams.
+    Stream,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Group {
@@ -31,7 +124,7 @@ impl Group {
 }
 
 impl Group {
-    pub(super) const fn of(category: Category) -> Group {
+    const fn of(category: Category) -> Group {
         match category {
             Category::Data
             | Category::Hash
@@ -86,7 +179,7 @@ pub fn understand(
         has_users: false,
         cluster_version: ClusterVersion::V1,
     };
-    Ok(match super::parse(arguments, context)?.1 {
+    Ok(match super::parse(&arguments, &context)?.1 {
         Invocation::Request(request) => Action::Ask(Request::of(request.into())?),
         Invocation::Reply(reply) => Action::Answer(reply),
         Invocation::Session(command) => session_action(command, scripts)?,

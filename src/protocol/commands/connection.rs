@@ -1,19 +1,89 @@
-//! Connection commands, WATCH and ONCE.
+//! The commands about a connection.
 
+use super::{Context, Invocation, Parsed, Server, SessionCommand, docs, inspection, unknown};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Bytes, Database, parse_integer};
-use crate::kv::request::Proposal;
-use crate::kv::types::BlockingCall;
+use crate::kv::types::{Arguments, Row, commands, is};
 use crate::kv::users::DEFAULT_USER;
 use crate::limits::CONNECTION_NAME_BYTES_MAX;
-use crate::protocol::types::{Arity, ClientRequest, InvalidRequest, Reply, Secret, excerpt};
+use crate::protocol::types::{ClientRequest, InvalidRequest, Reply, Secret, excerpt};
 
-use super::arguments::{Arguments, is};
-use super::{Invocation, SessionCommand, build, inspection, take_command, unknown};
-
-/// An attempt that finds nothing would use up the sequence number.
-const ONCE_CANNOT_WAIT: &str = "ONCE cannot wait; use the command that does not block, such as \
-    LPOP, LMOVE or XREADGROUP without BLOCK";
+pub(super) const COMMANDS: &[Row<Server>] = commands! {
+    since V1 in Connection;
+    "HELP" "[command]", between(0, 1), Server(help),
+        [Slow Connection] [Keyless],
+        "shows this text, or the details of one command";
+    "PING" "[message]", between(0, 1), Server(ping),
+        [Fast Connection] [Keyless],
+        "returns PONG, or the message";
+    "ECHO" "message", exactly(1), Server(echo),
+        [Fast Connection] [Keyless],
+        "returns the message";
+    "QUIT" "", exactly(0), Server(|_, _| Ok(Invocation::Request(ClientRequest::Quit))),
+        [Fast Connection] [Keyless] + is_always_allowed,
+        "closes the connection";
+    "HELLO" "[version] [AUTH username password] [SETNAME name]", at_least(0), Server(hello),
+        [Fast Connection] [Keyless] + is_always_allowed,
+        "selects the reply protocol: 1 lines, 2 RESP2, 3 RESP3",
+        help: &[
+            "Returns a description of the server. HELLO 1 switches back to lines.",
+            "AUTH authenticates first; if that fails, nothing changes.",
+            "SETNAME gives the connection a name, which CLIENT LIST shows.",
+        ];
+    "AUTH" "[username] password", between(1, 2), Server(auth),
+        [Fast Connection] [Keyless] + is_always_allowed,
+        "authenticates this connection as the user, or as default",
+        help: &[
+            "Without a name, the user is default. A failed attempt keeps the current user, and",
+            "RESET ends it. While default has no password, any is accepted for it.",
+        ];
+    "CLIENT" "ID|INFO|LIST|KILL filter|UNBLOCK id|GETNAME|SETNAME name|\
+        SETINFO attribute text|REPLY ON|OFF|SKIP", at_least(1), Server(client),
+        [Slow] [Keyless],
+        "shows or changes this connection, or lists or closes any",
+        "ID" exactly(0) [Slow Connection],
+        "INFO" exactly(0) [Slow Connection],
+        "LIST" at_least(0) [Admin Slow Dangerous Connection],
+        "KILL" at_least(1) [Admin Slow Dangerous Connection],
+        "UNBLOCK" between(1, 2) [Admin Slow Dangerous Connection],
+        "GETNAME" exactly(0) [Slow Connection],
+        "SETNAME" exactly(1) [Slow Connection],
+        "SETINFO" exactly(2) [Slow Connection],
+        "REPLY" exactly(1) [Slow Connection],
+        help: &[
+            "LIST [TYPE type] [ID id...] shows connections to this server, and INFO this one. The",
+            "type is pubsub for one with a FEED or a subscription, and otherwise normal.",
+            "KILL closes those that match all of its filters, and returns how many: ID id,",
+            "ADDR host:port, LADDR host:port, USER name, TYPE type, MAXAGE seconds. It spares this",
+            "connection, unless SKIPME NO is given. KILL host:port closes one.",
+            "UNBLOCK id [TIMEOUT|ERROR] ends the wait of a client in BLPOP or the like.",
+            "REPLY OFF suppresses replies until REPLY ON; REPLY SKIP suppresses the next one.",
+            "Example: CLIENT SETNAME teacher, then CLIENT LIST",
+        ];
+    "COMMAND" "[COUNT|LIST|INFO|DOCS|GETKEYS] [name ...]", at_least(0), Server(docs::command),
+        [Slow Connection] [Keyless],
+        "describes the commands in machine-readable form",
+        "COUNT" at_least(0) [Slow Connection],
+        "LIST" at_least(0) [Slow Connection],
+        "INFO" at_least(0) [Slow Connection],
+        "DOCS" at_least(0) [Slow Connection],
+        "GETKEYS" at_least(0) [Slow Connection];
+    "SELECT" "index", exactly(1), Server(select),
+        [Fast Connection] [Keyless],
+        "switches this connection to the database with this number, from 0 to 15";
+    "RESET" "", exactly(0), Server(|_, _| Ok(Invocation::Session(SessionCommand::Reset))),
+        [Fast Connection] [Keyless] + is_always_allowed,
+        "resets the connection to its initial state";
+    "READONLY" "", exactly(0), Server(no_op),
+        [Fast Connection] [Keyless],
+        "has no effect; every server accepts reads";
+    "READWRITE" "", exactly(0), Server(no_op),
+        [Fast Connection] [Keyless],
+        "has no effect; every server accepts writes";
+    "ASKING" "", exactly(0), Server(no_op),
+        [Fast Connection] [Keyless],
+        "has no effect; every server has every key";
+};
 
 /// What HELLO changes. `None` keeps the current version or name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,29 +120,29 @@ impl Credentials {
 }
 
 /// PING [message]
-pub fn ping(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    Ok(Invocation::Session(SessionCommand::Ping { message: arguments.next() }))
+fn ping(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    Ok(Invocation::Session(SessionCommand::Ping { message: arguments.optional().cloned() }))
 }
 
 /// ECHO message
-pub fn echo(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    Ok(Invocation::Session(SessionCommand::Echo { message: arguments.word() }))
+fn echo(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    Ok(Invocation::Session(SessionCommand::Echo { message: arguments.word()?.clone() }))
 }
 
 /// HELP [command]
-pub fn help(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    Ok(Invocation::Session(SessionCommand::Help { command: arguments.next() }))
+fn help(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    Ok(Invocation::Session(SessionCommand::Help { command: arguments.optional().cloned() }))
 }
 
 /// READONLY, READWRITE: no-ops, because every server accepts both reads and writes.
-pub fn no_op(_: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+fn no_op(_: &Context<'_>, _: Arguments<'_>) -> Parsed {
     Ok(Invocation::Reply(Reply::Ok))
 }
 
 /// SELECT index
-pub fn select(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let number = arguments.number()?;
-    if number != 0 && arguments.cluster_version < ClusterVersion::V6 {
+fn select(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    let number = arguments.integer()?;
+    if number != 0 && context.cluster_version < ClusterVersion::V6 {
         return Err(InvalidRequest::DatabaseIndex);
     }
     Ok(match Database::new(number) {
@@ -83,10 +153,10 @@ pub fn select(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest
 }
 
 /// HELLO [version [AUTH username password] [SETNAME name]]
-pub fn hello(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let version = match arguments.next() {
+fn hello(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    let version = match arguments.optional() {
         None => None,
-        Some(word) => match parse_integer(&word) {
+        Some(word) => match parse_integer(word) {
             None => {
                 let text = "Protocol version is not an integer or out of range";
                 return Err(InvalidRequest::Other(text.to_owned()));
@@ -97,19 +167,19 @@ pub fn hello(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest>
         },
     };
     let (mut name, mut credentials) = (None, None::<Credentials>);
-    while let Some(option) = arguments.next() {
+    while let Some(option) = arguments.optional() {
         // Without users, wrong credentials are reported before an error in a later option.
-        let earlier = credentials.as_ref().filter(|_| !arguments.has_users);
+        let earlier = credentials.as_ref().filter(|_| !context.has_users);
         let earlier = earlier.map_or(Ok(()), Credentials::check_without_users);
-        if is(&option, "SETNAME") && arguments.count() > 0 {
-            name = Some(connection_name(arguments.word()).or_else(|it| earlier.and(Err(it)))?);
+        if is(option, "SETNAME") && !arguments.is_empty() {
+            name = Some(connection_name(arguments.word()?).or_else(|it| earlier.and(Err(it)))?);
             continue;
         }
         earlier?;
-        if !is(&option, "AUTH") || arguments.count() < 2 {
-            return Err(invalid_hello_option(&option, arguments.has_users));
+        if !is(option, "AUTH") || arguments.len() < 2 {
+            return Err(invalid_hello_option(option, context.has_users));
         }
-        let (user, password) = (Some(arguments.word()), arguments.word().into());
+        let (user, password) = (Some(arguments.word()?.clone()), arguments.word()?.clone().into());
         credentials = Some(Credentials { user, password });
     }
     Ok(Invocation::Session(SessionCommand::Hello(Hello { version, name }, credentials)))
@@ -123,14 +193,14 @@ fn invalid_hello_option(word: &[u8], has_users: bool) -> InvalidRequest {
 }
 
 /// AUTH [username] password
-pub fn auth(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let user = (arguments.count() > 1).then(|| arguments.word());
-    let password = arguments.word().into();
+fn auth(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    let user = (arguments.len() > 1).then(|| arguments.word()).transpose()?.cloned();
+    let password = arguments.word()?.clone().into();
     Ok(Invocation::Session(SessionCommand::Auth(Credentials { user, password })))
 }
 
 /// A name must be printable in CLIENT LIST, where spaces separate fields.
-fn connection_name(name: Bytes) -> Result<Bytes, InvalidRequest> {
+fn connection_name(name: &Bytes) -> Result<Bytes, InvalidRequest> {
     if !name.iter().all(u8::is_ascii_graphic) {
         let text = "Client names cannot contain spaces, newlines or special characters.";
         return Err(InvalidRequest::Other(text.to_owned()));
@@ -141,110 +211,45 @@ fn connection_name(name: Bytes) -> Result<Bytes, InvalidRequest> {
             "bytes of the name: {bytes}, the limit is {max}"
         )));
     }
-    Ok(name)
+    Ok(name.clone())
 }
 
 /// CLIENT ID|INFO|LIST …|KILL …|UNBLOCK …|GETNAME|SETNAME name|SETINFO …|REPLY ON|OFF|SKIP
-pub fn client(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let word = arguments.word();
-    if is(&word, "LIST") {
-        return inspection::client_list(arguments);
-    }
-    if is(&word, "UNBLOCK") {
-        return inspection::client_unblock(arguments);
-    }
-    if is(&word, "KILL") {
-        return inspection::client_kill(arguments);
-    }
-    let subcommands = [
-        ("ID", "CLIENT ID", 0),
-        ("INFO", "CLIENT INFO", 0),
-        ("GETNAME", "CLIENT GETNAME", 0),
-        ("SETNAME", "CLIENT SETNAME", 1),
-        ("SETINFO", "CLIENT SETINFO", 2),
-        ("REPLY", "CLIENT REPLY", 1),
-    ];
-    let Some((name, command, count)) = subcommands.into_iter().find(|(name, ..)| is(&word, name))
-    else {
-        return Err(InvalidRequest::UnknownSubcommand { command: "CLIENT", word: excerpt(&word) });
+fn client(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    let command = match arguments.subcommand()? {
+        "ID" => SessionCommand::Id,
+        "INFO" => SessionCommand::Info,
+        "GETNAME" => SessionCommand::GetName,
+        "SETNAME" => SessionCommand::SetName(connection_name(arguments.word()?)?),
+        "LIST" => return inspection::client_list(arguments),
+        "KILL" => return inspection::client_kill(arguments),
+        "UNBLOCK" => return inspection::client_unblock(arguments),
+        "REPLY" => return reply_mode(arguments),
+        _ => return set_info(arguments),
     };
-    if arguments.count() != count {
-        let (arity, got) = (Arity::exactly(count), arguments.count());
-        return Err(InvalidRequest::Arity { command, arity, got });
-    }
-    match name {
-        "ID" => Ok(Invocation::Session(SessionCommand::Id)),
-        "INFO" => Ok(Invocation::Session(SessionCommand::Info)),
-        "GETNAME" => Ok(Invocation::Session(SessionCommand::GetName)),
-        "SETNAME" => {
-            Ok(Invocation::Session(SessionCommand::SetName(connection_name(arguments.word())?)))
-        }
-        "REPLY" => reply_mode(arguments),
-        _ => set_info(arguments),
-    }
+    Ok(Invocation::Session(command))
 }
 
 /// CLIENT REPLY must be honored: after one unexpected reply, the client would match every later
 /// reply to the wrong command.
-fn reply_mode(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let word = arguments.word();
+fn reply_mode(mut arguments: Arguments<'_>) -> Parsed {
+    let word = arguments.word()?;
     let modes = [("ON", 0), ("SKIP", 2), ("OFF", u64::MAX)];
-    match modes.into_iter().find(|(name, _)| is(&word, name)) {
+    match modes.into_iter().find(|(name, _)| is(word, name)) {
         Some((_, count)) => Ok(Invocation::Session(SessionCommand::SuppressReplies { count })),
-        None => Err(arguments.unexpected("ON, OFF or SKIP", &word)),
+        None => Err(arguments.unexpected("ON, OFF or SKIP", word).into()),
     }
 }
 
 /// Client libraries send their name and version. CLIENT LIST shows them.
-fn set_info(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let attribute = arguments.word();
-    if !is(&attribute, "LIB-NAME") && !is(&attribute, "LIB-VER") {
-        return Err(InvalidRequest::Other(format!(
-            "Unrecognized option '{}'",
-            excerpt(&attribute)
-        )));
+fn set_info(mut arguments: Arguments<'_>) -> Parsed {
+    let attribute = arguments.word()?;
+    if !is(attribute, "LIB-NAME") && !is(attribute, "LIB-VER") {
+        return Err(InvalidRequest::Other(format!("Unrecognized option '{}'", excerpt(attribute))));
     }
-    let text = connection_name(arguments.word())?;
-    Ok(Invocation::Session(match is(&attribute, "LIB-NAME") {
+    let text = connection_name(arguments.word()?)?;
+    Ok(Invocation::Session(match is(attribute, "LIB-NAME") {
         true => SessionCommand::SetLibraryName(text),
         false => SessionCommand::SetLibraryVersion(text),
     }))
-}
-
-/// WATCH key…
-pub fn watch(arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    Ok(Invocation::Request(ClientRequest::Watch {
-        database: Database::FIRST,
-        keys: arguments.keys()?,
-    }))
-}
-
-/// ONCE client sequence command…
-pub fn once(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let client = arguments.key()?;
-    if client.is_empty() {
-        return Err(InvalidRequest::Other("ONCE: the client name is empty".to_owned()));
-    }
-    let sequence = arguments.position(1)?;
-    let id = take_command(&mut arguments)?;
-    let spec = id.spec();
-    let not_a_write = || {
-        let name = spec.name;
-        InvalidRequest::Other(format!("ONCE takes a single write command, and {name} is not one"))
-    };
-    // Checked before parsing the inner command, so that nested ONCEs cannot recurse deeply (S89).
-    let is_logged = spec.writes || spec.name.starts_with("EVAL") || spec.name == "SCRIPT";
-    if !is_logged || spec.name == "ONCE" {
-        return Err(not_a_write());
-    }
-    match build(id, arguments)?.1 {
-        Invocation::Request(ClientRequest::Write(Proposal::Single(statement))) => {
-            if BlockingCall::of(&statement.action).is_some() {
-                return Err(InvalidRequest::Other(ONCE_CANNOT_WAIT.to_owned()));
-            }
-            let once = Proposal::Once { client, sequence, statement };
-            Ok(Invocation::Request(ClientRequest::Write(once)))
-        }
-        _ => Err(not_a_write()),
-    }
 }

@@ -5,37 +5,59 @@
 //! lower-case words are argument names and upper-case words are literal tokens.
 
 use crate::kv::command::{Arity, Bytes};
-use crate::kv::types::subcommand_arity;
-use crate::protocol::types::Reply;
+use crate::kv::types::{Arguments, Section, Spec, is};
+use crate::protocol::types::{InvalidRequest, Reply, excerpt};
 
-use super::{AclCategory, COMMANDS, Category, CommandSpec, find, key_positions};
+use super::table::{find, listed};
+use super::{AclCategory, Context, Invocation, Parsed, key_positions};
 
 /// The format requires the version that introduced each command.
 const SINCE: &str = "1.0.0";
 
+/// COMMAND [COUNT|LIST|INFO [name…]|DOCS [name…]|GETKEYS command…]
+pub(super) fn command(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    let word = arguments.optional();
+    let names = arguments.rest();
+    let reply = match word {
+        None => info(&[]),
+        Some(word) if is(word, "INFO") => info(names),
+        Some(word) if is(word, "DOCS") => docs(names),
+        Some(word) if is(word, "GETKEYS") => key_positions::keys_of(names)?,
+        Some(word) if is(word, "COUNT") && names.is_empty() => count(),
+        Some(word) if is(word, "LIST") && names.is_empty() => list(),
+        Some(word) => {
+            return Err(InvalidRequest::UnknownSubcommand {
+                command: "COMMAND",
+                word: excerpt(word),
+            });
+        }
+    };
+    Ok(Invocation::Reply(reply))
+}
+
 /// COMMAND COUNT
-pub fn count() -> Reply {
-    Reply::Integer(i64::try_from(COMMANDS.len()).expect("a table is short"))
+fn count() -> Reply {
+    Reply::Integer(i64::try_from(listed().count()).expect("a table is short"))
 }
 
 /// COMMAND LIST
-pub fn list() -> Reply {
-    Reply::List(COMMANDS.iter().map(|spec| text(&spec.name.to_ascii_lowercase())).collect())
+fn list() -> Reply {
+    Reply::List(listed().map(|spec| text(&spec.name.to_ascii_lowercase())).collect())
 }
 
 /// COMMAND, COMMAND INFO [name…]: null for an unknown name.
-pub fn info(names: &[Bytes]) -> Reply {
+fn info(names: &[Bytes]) -> Reply {
     if names.is_empty() {
-        return Reply::List(COMMANDS.iter().map(info_of).collect());
+        return Reply::List(listed().map(info_of).collect());
     }
     Reply::List(names.iter().map(|name| find(name).map_or(Reply::NoList, info_of)).collect())
 }
 
 /// COMMAND DOCS [name…]: unknown names are omitted.
-pub fn docs(names: &[Bytes]) -> Reply {
-    let spec_docs = |spec: &CommandSpec| (text(&spec.name.to_ascii_lowercase()), docs_of(spec));
+fn docs(names: &[Bytes]) -> Reply {
+    let spec_docs = |spec: &Spec| (text(&spec.name.to_ascii_lowercase()), docs_of(spec));
     Reply::Map(if names.is_empty() {
-        COMMANDS.iter().map(spec_docs).collect()
+        listed().map(spec_docs).collect()
     } else {
         names.iter().filter_map(|name| find(name)).map(spec_docs).collect()
     })
@@ -43,7 +65,7 @@ pub fn docs(names: &[Bytes]) -> Reply {
 
 /// Name, arity, flags, first key, last key, step, ACL categories, two empty lists, and the
 /// subcommands that take a key.
-fn info_of(spec: &CommandSpec) -> Reply {
+fn info_of(spec: &Spec) -> Reply {
     let (first, last, step) = key_positions::fixed(spec);
     let mut fields = vec![
         text(&spec.name.to_ascii_lowercase()),
@@ -53,7 +75,7 @@ fn info_of(spec: &CommandSpec) -> Reply {
         Reply::Integer(last),
         Reply::Integer(step),
     ];
-    fields.push(tags(spec.acl_categories));
+    fields.push(tags(spec.categories));
     fields.extend((0..2).map(|_| Reply::List(Vec::new())));
     fields.push(subcommands_with_key(spec));
     Reply::List(fields)
@@ -65,36 +87,30 @@ fn arity_of(arity: Arity, name_words: usize) -> i64 {
     if arity.max == Some(arity.min) { min } else { -min }
 }
 
-fn flags(spec: &CommandSpec, has_keys: bool) -> Reply {
-    let is_call = spec.call.is_some();
+fn flags(spec: &Spec, has_keys: bool) -> Reply {
     let flags = [
         ("write", spec.writes),
-        ("readonly", !spec.writes && (has_keys || is_call)),
-        ("denyoom", spec.call.is_some_and(|call| call.may_grow())),
-        ("fast", is_call && spec.acl_categories.contains(&AclCategory::Fast)),
+        ("readonly", !spec.writes && (has_keys || spec.is_call)),
+        ("denyoom", spec.may_grow),
+        ("fast", spec.is_call && spec.categories.contains(&AclCategory::Fast)),
         ("movablekeys", key_positions::are_movable(spec)),
     ];
     Reply::List(flags.iter().filter(|(_, holds)| *holds).map(|(it, _)| Reply::Text(it)).collect())
 }
 
 /// The subcommands that take a key. A cluster client cannot send them without this.
-fn subcommands_with_key(spec: &CommandSpec) -> Reply {
+fn subcommands_with_key(spec: &Spec) -> Reply {
     let with_key = spec.subcommands.iter().filter(|subcommand| subcommand.keys.is_some());
     let info = with_key.map(|subcommand| {
         let name = format!("{}|{}", spec.name, subcommand.name).to_ascii_lowercase();
-        let word = subcommand.name.as_bytes();
-        let arity = match subcommand_arity(spec.name, word) {
-            Some(arity) => arity_of(arity, 2),
-            None if spec.name == "MEMORY" => -3,
-            None => 3,
-        };
+        let arity = arity_of(subcommand.arity, 2);
         let mut flags = vec![Reply::Text(if spec.writes { "write" } else { "readonly" })];
-        if spec.call.is_some_and(|call| call.may_grow_with(word)) {
+        if subcommand.may_grow {
             flags.push(Reply::Text("denyoom"));
         }
         let mut fields = vec![text(&name), Reply::Integer(arity), Reply::List(flags)];
         fields.extend([2, 2, 1].map(Reply::Integer));
-        fields.push(tags(subcommand.acl_categories));
+        fields.push(tags(subcommand.categories));
         fields.extend((0..3).map(|_| Reply::List(Vec::new())));
         Reply::List(fields)
     });
@@ -105,25 +121,25 @@ fn tags(categories: &[AclCategory]) -> Reply {
     Reply::List(categories.iter().map(|it| Reply::Text(it.tag())).collect())
 }
 
-fn docs_of(spec: &CommandSpec) -> Reply {
-    let is_string = spec.acl_categories.contains(&AclCategory::String);
-    let group = match spec.category {
-        Category::Data if spec.call.is_some() && !is_string => "generic",
-        Category::Data | Category::Expiry => "string",
-        Category::Hash => "hash",
-        Category::List => "list",
-        Category::Set => "set",
-        Category::SortedSet => "sorted-set",
-        Category::Stream => "stream",
-        Category::Bitmap => "bitmap",
-        Category::Transactions => "transactions",
-        Category::Scan => "generic",
-        Category::Server => "server",
-        Category::Connection => "connection",
+fn docs_of(spec: &Spec) -> Reply {
+    let is_string = spec.categories.contains(&AclCategory::String);
+    let group = match spec.section {
+        Section::Data if spec.is_call && !is_string => "generic",
+        Section::Data | Section::Expiry => "string",
+        Section::Hash => "hash",
+        Section::List => "list",
+        Section::Set => "set",
+        Section::SortedSet => "sorted-set",
+        Section::Stream => "stream",
+        Section::Bitmap => "bitmap",
+        Section::Transactions => "transactions",
+        Section::Scan => "generic",
+        Section::Server | Section::Log => "server",
+        Section::Connection => "connection",
     };
-    let complexity = match spec.category {
-        Category::Scan => "O(N) in the keys examined",
-        _ if spec.call.is_some() => "O(N) in the elements given, visited or returned",
+    let complexity = match spec.section {
+        Section::Scan => "O(N) in the keys examined",
+        _ if spec.is_call => "O(N) in the elements given, visited or returned",
         _ => "O(N) in the keys and bytes given",
     };
     Reply::Map(vec![
@@ -136,9 +152,9 @@ fn docs_of(spec: &CommandSpec) -> Reply {
 }
 
 /// Describes each argument of a usage string.
-fn arguments(spec: &CommandSpec) -> Vec<Reply> {
+fn arguments(spec: &Spec) -> Vec<Reply> {
     let mut found = Vec::new();
-    let mut rest = spec.arguments.trim();
+    let mut rest = spec.usage.trim();
     while !rest.is_empty() {
         let (item, flags, after) = match rest.strip_prefix('[') {
             Some(optional) => {
@@ -152,9 +168,9 @@ fn arguments(spec: &CommandSpec) -> Vec<Reply> {
             }
             None => {
                 // The alternatives of a call are single words.
-                let end = match spec.call {
-                    Some(_) => rest.find(' ').unwrap_or(rest.len()),
-                    None => required_end(rest),
+                let end = match spec.is_call {
+                    true => rest.find(' ').unwrap_or(rest.len()),
+                    false => required_end(rest),
                 };
                 (&rest[..end], &[][..], &rest[end..])
             }

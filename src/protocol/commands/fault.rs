@@ -2,32 +2,60 @@
 
 use std::collections::BTreeSet;
 
+use super::server::admin;
+use super::{Context, Parsed, Server};
 use crate::kv::command::parse_integer;
+use crate::kv::types::{Arguments, Row, commands, is};
 use crate::limits::{FAULT_MS_MAX, SLOW_FACTOR_MAX};
 use crate::protocol::types::{
     AdminCommand, Arity, Fault, FaultAction, FaultScope, InvalidRequest, excerpt,
 };
 
-use super::Invocation;
-use super::arguments::{Arguments, is};
-use super::server::admin;
+pub(super) const COMMANDS: &[Row<Server>] = commands! {
+    since V1 in Server;
+    "FAULT" "[ON id] PARTITION a,b | c|CUT a b|PAUSE [ms]|CRASH [id]|SLOW factor|HEAL|…",
+        at_least(1), Server(fault),
+        [Admin Slow Dangerous] [Keyless],
+        "injects faults, if cluster.toml allows it",
+        help: &[
+            "For teaching. Needs [teaching] faults = true in cluster.toml, and an admin.",
+            "On all servers:",
+            "  FAULT PARTITION 1,2 | 3  partitions the network into these groups; unlisted",
+            "                           servers form one more group",
+            "  FAULT CUT 1 2            cuts one link; FAULT CONNECT 1 2 restores it",
+            "  FAULT ISOLATE 1          cuts all links of 1; FAULT RECONNECT 1 restores them",
+            "  FAULT SLOW 20            slow motion, up to 100; FAULT SLOW 1 ends it",
+            "  FAULT HEAL               ends all other faults; resumes and restarts servers",
+            "On this server, or on another as in FAULT ON 2 DISK 100:",
+            "  FAULT PAUSE [2000]       stalls for these milliseconds, or until FAULT RESUME [id]",
+            "  FAULT CRASH [id]         loses its memory and connections, until FAULT RESTART id",
+            "  FAULT CRASH FOR 2000     the same, and restarts after this many milliseconds",
+            "  FAULT DISK 100           delays each disk write by this many milliseconds",
+            "  FAULT DELAY 100          delays each incoming peer message likewise",
+            "  FAULT DROP 20            drops this percentage of incoming peer messages",
+            "FAULT HERE does not forward the fault. On server 1, FAULT HERE PARTITION 1,2 | 3",
+            "drops messages from 3, while 3 still receives from 1. If the servers run on several",
+            "hosts without TLS between them, send the command to each.",
+            "Observe the effects with STATUS and WHY.",
+        ];
+};
 
 /// FAULT [HERE | ON id] action
-pub fn fault(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+fn fault(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
     let too_few =
         |command, count, got| InvalidRequest::Arity { command, arity: Arity::at_least(count), got };
-    let (mut word, mut scope) = (arguments.word(), None);
-    if is(&word, "HERE") {
+    let (mut word, mut scope) = (arguments.word()?, None);
+    if is(word, "HERE") {
         scope = Some(FaultScope::Here);
-        word = arguments.next().ok_or(too_few("FAULT HERE", 1, 0))?;
-    } else if is(&word, "ON") {
-        if arguments.count() < 2 {
-            return Err(too_few("FAULT ON", 2, arguments.count()));
+        word = arguments.optional().ok_or(too_few("FAULT HERE", 1, 0))?;
+    } else if is(word, "ON") {
+        if arguments.len() < 2 {
+            return Err(too_few("FAULT ON", 2, arguments.len()));
         }
-        scope = Some(FaultScope::Server(server(&arguments.word(), "FAULT ON")?));
-        word = arguments.word();
+        scope = Some(FaultScope::Server(server(arguments.word()?, "FAULT ON")?));
+        word = arguments.word()?;
     }
-    let action = action(&word, arguments, &mut scope)?;
+    let action = action(word, arguments, &mut scope)?;
     admin(match (action, scope) {
         (FaultAction::Basic(fault), None | Some(FaultScope::Here)) => {
             AdminCommand::Fault { fault, local_only: scope.is_some() }
@@ -62,22 +90,22 @@ fn action(
         b"DISK" => Basic(Fault::Disk { ms: ms(arguments, "FAULT DISK")? }),
         b"DROP" => Basic(Fault::Drop { percent: number(arguments, "FAULT DROP", 0, 100)? }),
         b"DELAY" => Delay { ms: ms(arguments, "FAULT DELAY")? },
-        b"PAUSE" if arguments.count() == 0 => Pause,
+        b"PAUSE" if arguments.is_empty() => Pause,
         b"PAUSE" => Basic(Fault::Pause { ms: ms(arguments, "FAULT PAUSE")? }),
-        b"RESUME" if arguments.count() == 0 => Resume,
+        b"RESUME" if arguments.is_empty() => Resume,
         b"RESUME" => target(arguments, "FAULT RESUME", scope).map(|()| Resume)?,
-        b"RESTART" if arguments.count() == 0 && scope.is_some() => Restart,
+        b"RESTART" if arguments.is_empty() && scope.is_some() => Restart,
         b"RESTART" => target(arguments, "FAULT RESTART", scope).map(|()| Restart)?,
         b"CRASH" => {
-            if arguments.words().first().is_some_and(|word| !is(word, "FOR")) {
-                set_target(server(&arguments.word(), "FAULT CRASH")?, scope)?;
+            if arguments.rest().first().is_some_and(|word| !is(word, "FOR")) {
+                set_target(server(arguments.word()?, "FAULT CRASH")?, scope)?;
             }
-            match arguments.next() {
+            match arguments.optional() {
                 None => Crash { ms: None },
-                Some(word) if is(&word, "FOR") => {
+                Some(word) if is(word, "FOR") => {
                     Crash { ms: Some(ms(arguments, "FAULT CRASH FOR")?) }
                 }
-                Some(word) => return Err(arguments.unexpected("FOR", &word)),
+                Some(word) => return Err(arguments.unexpected("FOR", word).into()),
             }
         }
         _ => {
@@ -122,8 +150,7 @@ pub fn server_id(word: &[u8]) -> Option<u32> {
 
 /// Parses `1,2 | 3`, with or without the spaces.
 fn groups(arguments: Arguments<'_>) -> Result<Vec<BTreeSet<u32>>, InvalidRequest> {
-    let words: Vec<_> = arguments.into_words().collect();
-    let text = words.join(&b' ');
+    let text = arguments.rest().join(&b' ');
     let invalid = || {
         let text = excerpt(&text);
         InvalidRequest::Syntax(format!(
@@ -149,13 +176,13 @@ fn servers<const N: usize>(
     mut arguments: Arguments<'_>,
     command: &'static str,
 ) -> Result<[u32; N], InvalidRequest> {
-    let got = arguments.count();
+    let got = arguments.len();
     if got != N {
         return Err(InvalidRequest::Arity { command, arity: Arity::exactly(N), got });
     }
     let mut servers = [0; N];
     for id in &mut servers {
-        *id = server(&arguments.word(), command)?;
+        *id = server(arguments.word()?, command)?;
     }
     Ok(servers)
 }
@@ -167,7 +194,7 @@ fn number(
     min: u64,
     max: u64,
 ) -> Result<u64, InvalidRequest> {
-    let got = arguments.count();
+    let got = arguments.len();
     if got != 1 {
         return Err(InvalidRequest::Arity { command, arity: Arity::exactly(1), got });
     }

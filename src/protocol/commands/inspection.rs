@@ -2,116 +2,128 @@
 
 use std::collections::BTreeSet;
 
-use super::arguments::{Arguments, is};
+use super::parse::request;
 use super::server::{admin, introspect};
-use super::{Invocation, calls, help};
+use super::{Context, Invocation, Parsed, Server, help};
 use crate::kv::command::{Database, parse_integer};
+use crate::kv::types::{Arguments, Row, commands, form, is, sampled_key};
 use crate::protocol::types::{
-    AdminCommand, Arity, ClientFilter, ClientKind, ClientRequest, Introspection, InvalidRequest,
-    excerpt,
+    AdminCommand, ClientFilter, ClientKind, ClientRequest, Introspection, InvalidRequest, excerpt,
+};
+
+pub(super) const COMMANDS: &[Row<Server>] = commands! {
+    since V1 in Server;
+    "SLOWLOG" "GET|LEN|RESET|HELP [count]", at_least(1), Server(slow_log),
+        [Slow] [Keyless],
+        "shows or forgets the latest slow requests to this server",
+        "GET" between(0, 1) [Admin Slow Dangerous],
+        "LEN" exactly(0) [Admin Slow Dangerous],
+        "RESET" exactly(0) [Admin Slow Dangerous],
+        "HELP" exactly(0) [Slow],
+        help: &[
+            "SLOWLOG GET [count]  the newest entries: 10 by default, all with -1",
+            "SLOWLOG LEN          the number of entries",
+            "SLOWLOG RESET        removes all entries",
+            "An entry has an id, the Unix time, the microseconds from arrival to reply, the",
+            "arguments, and the client's address and name. CONFIG GET slowlog-* has the settings.",
+        ];
+    "MEMORY" "USAGE key|STATS|HELP [SAMPLES n]", at_least(1), Server(memory),
+        [Slow] [Keyless],
+        "returns the bytes of memory that a key takes, or those of this server",
+        "USAGE" at_least(1) [Read Slow] [At(1): Read],
+        "STATS" exactly(0) [Slow],
+        "HELP" exactly(0) [Slow],
+        help: &[
+            "MEMORY USAGE key [SAMPLES n]  the bytes that the key counts against the memory limit",
+            "MEMORY STATS                  the memory of this server",
+        ];
 };
 
 /// The default count of SLOWLOG GET.
 const SLOW_ENTRIES_SHOWN: usize = 10;
 
 /// SLOWLOG GET [count] | LEN | RESET | HELP
-pub fn slow_log(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let word = arguments.word();
-    if is(&word, "GET") {
-        check_arity(&arguments, "SLOWLOG GET", Arity::between(0, 1))?;
-        let count = match arguments.next().map(|word| parse_integer(&word)) {
-            None => SLOW_ENTRIES_SHOWN,
-            Some(Some(count @ -1..)) => usize::try_from(count).unwrap_or(usize::MAX),
-            Some(_) => return Err(error("count should be greater than or equal to -1")),
-        };
-        introspect(Introspection::SlowLog { count })
-    } else if is(&word, "LEN") {
-        check_arity(&arguments, "SLOWLOG LEN", Arity::exactly(0))?;
-        introspect(Introspection::SlowLogLength)
-    } else if is(&word, "RESET") {
-        check_arity(&arguments, "SLOWLOG RESET", Arity::exactly(0))?;
-        admin(AdminCommand::ResetSlowLog)
-    } else {
-        check_arity(&arguments, "SLOWLOG HELP", Arity::exactly(0))?;
-        Ok(Invocation::Reply(help::subcommands("SLOWLOG")))
+fn slow_log(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    match arguments.subcommand()? {
+        "GET" => {
+            let count = match arguments.optional().map(|word| parse_integer(word)) {
+                None => SLOW_ENTRIES_SHOWN,
+                Some(Some(count @ -1..)) => usize::try_from(count).unwrap_or(usize::MAX),
+                Some(_) => return Err(error("count should be greater than or equal to -1")),
+            };
+            introspect(Introspection::SlowLog { count })
+        }
+        "LEN" => introspect(Introspection::SlowLogLength),
+        "RESET" => admin(AdminCommand::ResetSlowLog),
+        _ => Ok(Invocation::Reply(help::subcommands(arguments.spec))),
     }
 }
 
 /// MEMORY USAGE key [SAMPLES count] | STATS | HELP
-pub fn memory(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let word = arguments.word();
-    if is(&word, "USAGE") {
-        check_arity(&arguments, "MEMORY USAGE", Arity::at_least(1))?;
-        let key = arguments.sampled_key()?;
-        if arguments.has_calls() {
-            return calls::form(&arguments, vec![word, key]);
+fn memory(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    let (limits, words) = (context.parse_limits(), arguments.rest());
+    match arguments.subcommand()? {
+        "USAGE" => {
+            let key = sampled_key(limits, arguments)?;
+            if limits.has_calls() {
+                return Ok(request(form(limits, arguments, vec![words[0].clone(), key])?));
+            }
+            Ok(Invocation::Request(ClientRequest::MemoryUsage { database: Database::FIRST, key }))
         }
-        Ok(Invocation::Request(ClientRequest::MemoryUsage { database: Database::FIRST, key }))
-    } else if is(&word, "STATS") {
-        check_arity(&arguments, "MEMORY STATS", Arity::exactly(0))?;
-        introspect(Introspection::MemoryStats)
-    } else {
-        check_arity(&arguments, "MEMORY HELP", Arity::exactly(0))?;
-        Ok(Invocation::Reply(help::subcommands("MEMORY")))
+        "STATS" => introspect(Introspection::MemoryStats),
+        _ => Ok(Invocation::Reply(help::subcommands(arguments.spec))),
     }
-}
-
-/// CONFIG RESETSTAT
-pub fn reset_statistics(arguments: &Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    check_arity(arguments, "CONFIG RESETSTAT", Arity::exactly(0))?;
-    admin(AdminCommand::ResetStatistics)
 }
 
 /// CLIENT LIST [TYPE type] [ID id…]
-pub fn client_list(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    if arguments.count() == 0 {
+pub fn client_list(mut arguments: Arguments<'_>) -> Parsed {
+    if arguments.is_empty() {
         return introspect(Introspection::ClientList);
     }
     let mut filter = ClientFilter::default();
-    while let Some(option) = arguments.next() {
-        if is(&option, "TYPE") {
-            filter.kind = Some(client_kind(&arguments.argument_of("TYPE")?)?);
-        } else if is(&option, "ID") && arguments.count() > 0 {
+    while let Some(option) = arguments.optional() {
+        if is(option, "TYPE") {
+            filter.kind = Some(client_kind(arguments.argument_of("TYPE")?)?);
+        } else if is(option, "ID") && !arguments.is_empty() {
             let ids = filter.ids.insert(BTreeSet::new());
-            while let Some(word) = arguments.next() {
-                let id = parse_integer(&word).ok_or_else(|| error("Invalid client ID"))?;
+            while let Some(word) = arguments.optional() {
+                let id = parse_integer(word).ok_or_else(|| error("Invalid client ID"))?;
                 ids.extend(u64::try_from(id).ok());
             }
         } else {
-            return Err(arguments.unexpected("TYPE type or ID id", &option));
+            return Err(arguments.unexpected("TYPE type or ID id", option).into());
         }
     }
     introspect(Introspection::SelectedClients(Box::new(filter)))
 }
 
 /// CLIENT KILL address, or CLIENT KILL with at least one pair of a filter and its value.
-pub fn client_kill(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    check_arity(&arguments, "CLIENT KILL", Arity::at_least(1))?;
-    let returns_count = arguments.count() > 1;
+pub fn client_kill(mut arguments: Arguments<'_>) -> Parsed {
+    let returns_count = arguments.len() > 1;
     let mut filter = ClientFilter { skips_caller: returns_count, ..ClientFilter::default() };
     if !returns_count {
-        filter.address = arguments.next();
+        filter.address = arguments.optional().cloned();
     }
-    while let Some(option) = arguments.next() {
-        let value = arguments.argument_of(&excerpt(&option))?;
+    while let Some(option) = arguments.optional() {
+        let value = arguments.argument_of(&excerpt(option))?;
         let positive = |name: &str| {
-            let number = parse_integer(&value).filter(|number| *number > 0);
+            let number = parse_integer(value).filter(|number| *number > 0);
             let invalid = || error(format!("{name} should be greater than 0"));
             number.map(i64::unsigned_abs).ok_or_else(invalid)
         };
         match option.to_ascii_uppercase().as_slice() {
             b"ID" => filter.ids = Some(BTreeSet::from([positive("client-id")?])),
             b"MAXAGE" => filter.age_s_min = positive("maxage")?,
-            b"TYPE" => filter.kind = Some(client_kind(&value)?),
-            b"ADDR" => filter.address = Some(value),
-            b"LADDR" => filter.local_address = Some(value),
-            b"USER" => filter.user = Some(value),
-            b"SKIPME" if is(&value, "YES") => filter.skips_caller = true,
-            b"SKIPME" if is(&value, "NO") => filter.skips_caller = false,
-            b"SKIPME" => return Err(arguments.unexpected("YES or NO", &value)),
+            b"TYPE" => filter.kind = Some(client_kind(value)?),
+            b"ADDR" => filter.address = Some(value.clone()),
+            b"LADDR" => filter.local_address = Some(value.clone()),
+            b"USER" => filter.user = Some(value.clone()),
+            b"SKIPME" if is(value, "YES") => filter.skips_caller = true,
+            b"SKIPME" if is(value, "NO") => filter.skips_caller = false,
+            b"SKIPME" => return Err(arguments.unexpected("YES or NO", value).into()),
             _ => {
                 let expected = "ID, ADDR, LADDR, USER, TYPE, MAXAGE or SKIPME";
-                return Err(arguments.unexpected(expected, &option));
+                return Err(arguments.unexpected(expected, option).into());
             }
         }
     }
@@ -119,12 +131,11 @@ pub fn client_kill(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRe
 }
 
 /// CLIENT UNBLOCK id [TIMEOUT|ERROR]
-pub fn client_unblock(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    check_arity(&arguments, "CLIENT UNBLOCK", Arity::between(1, 2))?;
-    let id = parse_integer(&arguments.word());
-    let with_error = match arguments.next() {
-        Some(reason) if is(&reason, "ERROR") => true,
-        Some(reason) if !is(&reason, "TIMEOUT") => {
+pub fn client_unblock(mut arguments: Arguments<'_>) -> Parsed {
+    let id = parse_integer(arguments.word()?);
+    let with_error = match arguments.optional() {
+        Some(reason) if is(reason, "ERROR") => true,
+        Some(reason) if !is(reason, "TIMEOUT") => {
             return Err(error("CLIENT UNBLOCK reason should be TIMEOUT or ERROR"));
         }
         _ => false,
@@ -141,15 +152,6 @@ fn client_kind(word: &[u8]) -> Result<ClientKind, InvalidRequest> {
         b"master" | b"replica" | b"slave" => Ok(ClientKind::Replication),
         _ => Err(error(format!("Unknown client type '{}'", excerpt(word)))),
     }
-}
-
-pub(super) fn check_arity(
-    arguments: &Arguments<'_>,
-    command: &'static str,
-    arity: Arity,
-) -> Result<(), InvalidRequest> {
-    let got = arguments.count();
-    if arity.allows(got) { Ok(()) } else { Err(InvalidRequest::Arity { command, arity, got }) }
 }
 
 fn error(text: impl Into<String>) -> InvalidRequest {

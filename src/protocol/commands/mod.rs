@@ -1,37 +1,33 @@
 //! The commands: the name, syntax and meaning of each.
 //!
-//! [`COMMANDS`] has one row per command. Parsing, arity errors, HELP and COMMAND are all derived
-//! from it, and so are the rights of users. To add a command, add a row to `table.rs` and a
-//! function that parses its arguments. A command on strings or keys is added to
-//! `kv::syntax` instead, and one of a data type to its file in
-//! [`kv::types`](crate::kv::types).
+//! Each command is one row, beside the function that parses it. Arity errors, HELP, COMMAND and the
+//! rights of users are all derived from the rows. The commands on data have theirs in
+//! [`kv::types`](crate::kv::types), and those about a connection or a server have theirs here.
+//!
+//! To add a command about the server, add its row and function to one of these files, a variant to
+//! its kind of request, and the arm that executes that variant to `node/commands`.
 //!
 //! | file | content |
 //! |---|---|
-//! | `table`, `subcommands` | the rows |
-//! | `calls`, `data` | the rows and the requests of the data commands |
-//! | `key_positions` | which arguments are keys |
-//! | `permission` | the columns that access control uses |
-//! | `scripts`, `connection`, `server`, `fault` | the parsing functions |
-//! | `inspection` | those of SLOWLOG, MEMORY, CLIENT LIST and CLIENT KILL |
-//! | `settings` | that of CONFIG SET |
-//! | `acl`, `rules` | those of ACL, and of the rules of ACL SETUSER |
-//! | `topology`, `pubsub` | those of SENTINEL, CLUSTER and ROLE, and of subscriptions |
-//! | `redis_only` | the names of the commands that only Redis has |
-//! | `arguments` | the argument cursor |
-//! | `help`, `docs`, `unknown`, `suggest` | HELP, COMMAND, unknown commands, and "did you mean" |
+//! | `table` | all rows, and the lookup of a name |
+//! | `parse` | from the words of a request to the function in its row |
+//! | `connection`, `transaction`, `scripts`, `pubsub` | the commands about a session |
+//! | `server`, `inspection`, `settings` | STATUS, INFO, SLOWLOG, CONFIG and the like |
+//! | `raft`, `backup`, `fault`, `topology` | the commands about the cluster |
+//! | `acl`, `rules`, `permission` | ACL, the rules of ACL SETUSER, and the check during parsing |
+//! | `help`, `docs`, `key_positions` | HELP and COMMAND |
+//! | `unknown`, `suggest`, `redis_only` | the errors for unknown commands, and "did you mean" |
 
 mod acl;
-mod arguments;
-mod calls;
+mod backup;
 mod compat;
 mod connection;
-mod data;
 mod docs;
 mod fault;
 pub mod help;
 mod inspection;
 mod key_positions;
+mod parse;
 pub(super) mod permission;
 mod pubsub;
 mod raft;
@@ -40,108 +36,36 @@ mod rules;
 mod scripts;
 mod server;
 mod settings;
-mod subcommands;
 mod suggest;
 mod table;
 mod topology;
+mod transaction;
 mod unknown;
 
-use crate::kv::cluster::ClusterVersion;
+pub(crate) use crate::kv::command::AclCategory;
 use crate::kv::command::{Bytes, Database};
-use crate::kv::types::Spec;
-use crate::protocol::types::{ClientRequest, InvalidRequest, Limits, Reply};
+use crate::kv::types::Arguments;
+use crate::protocol::types::{ClientRequest, InvalidRequest, Reply};
 
 pub use crate::protocol::types::Arity;
-use arguments::Arguments;
-pub use calls::COMMANDS;
 #[doc(hidden)]
 pub use compat::*;
 pub(super) use connection::{Credentials, Hello};
 pub(super) use key_positions::is_key;
-pub(crate) use permission::{AclCategory, CommandId};
-use permission::{Guard, Keys, Subcommand};
+pub(super) use parse::{Context, parse, parse_found};
 pub(super) use pubsub::{SubscriptionKind, check_subscription_count};
 pub(super) use scripts::writing_commands;
 pub use scripts::{ScriptCache, ScriptKind};
 pub(crate) use settings::{FIXED_SETTINGS, IGNORED_SETTINGS};
 pub(super) use topology::HASH_SLOTS;
 
-/// One row of the command table.
-#[derive(Clone, Copy)]
-pub struct CommandSpec {
-    /// The command name, in upper case. Lookup is case-insensitive.
-    pub name: &'static str,
-    /// The usage string that HELP shows. Lower-case words are placeholders, upper-case words are
-    /// literal, `[]` marks optional parts and `|` separates alternatives.
-    pub arguments: &'static str,
-    /// How many arguments the command takes.
-    pub arity: Arity,
-    /// A one-line description.
-    pub summary: &'static str,
-    /// The section of HELP that lists the command.
-    pub category: Category,
-    /// Whether the command modifies the store.
-    pub writes: bool,
-    /// The categories through which a rule such as `+@read` allows the command.
-    acl_categories: &'static [AclCategory],
-    /// The subcommands, if its first argument is one.
-    subcommands: &'static [Subcommand],
-    /// The access that it needs to keys.
-    keys: Keys,
-    /// Its row in [`kv::types`](crate::kv::types), if it is always a call.
-    call: Option<&'static Spec>,
-    /// Parses the arguments, whose number has been checked against `arity`.
-    build: Build,
-    #[doc(hidden)]
-    #[deprecated(note = "use `category`")]
-    pub group: compat::Group,
-}
+pub(crate) use table::CommandId;
 
-/// The function that parses a command.
-#[derive(Clone, Copy)]
-enum Build {
-    Data(crate::kv::syntax::Parse),
-    Protocol(fn(Arguments<'_>) -> Result<Invocation, InvalidRequest>),
-}
+/// The function of a command about a connection or a server. The number of its arguments has been
+/// checked, and so has its subcommand.
+struct Server(fn(&Context<'_>, Arguments<'_>) -> Parsed);
 
-impl Build {
-    fn run(self, arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-        match self {
-            Build::Data(parse) => data::build(arguments, parse),
-            Build::Protocol(build) => build(arguments),
-        }
-    }
-}
-
-/// A section of HELP.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Category {
-    /// Keys and values.
-    Data,
-    /// Compare-and-set, transactions and exactly-once writes.
-    Transactions,
-    /// Key expiry.
-    Expiry,
-    /// Range scans and change feeds.
-    Scan,
-    /// Introspection and administration.
-    Server,
-    /// The connection itself.
-    Connection,
-    /// Hashes.
-    Hash,
-    /// Lists.
-    List,
-    /// Sets.
-    Set,
-    /// Sorted sets.
-    SortedSet,
-    /// Strings as arrays of bits.
-    Bitmap,
-    /// Streams.
-    Stream,
-}
+type Parsed = Result<Invocation, InvalidRequest>;
 
 /// A parsed command, classified by what handles it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -214,74 +138,4 @@ pub(super) enum SessionCommand {
     Discard,
     Unwatch,
     Reset,
-}
-
-/// What parsing depends on besides the request.
-#[derive(Clone, Copy)]
-pub(super) struct Context<'a> {
-    pub limits: &'a Limits,
-    pub scripts: &'a dyn ScriptCache,
-    /// `None` allows everything.
-    pub guard: Option<&'a dyn Guard>,
-    /// There is a password, or a user besides `default`. An error must then not quote an argument
-    /// whose meaning is unknown.
-    pub has_users: bool,
-    /// A command may be parsed into a form that needs this version, but no later one.
-    pub cluster_version: ClusterVersion,
-}
-
-/// Parses a request. `arguments` must not be empty; the first is the command name.
-pub(super) fn parse(
-    arguments: Vec<Bytes>,
-    context: Context<'_>,
-) -> Result<(CommandId, Invocation), InvalidRequest> {
-    let mut arguments = Arguments::new(arguments, context);
-    let id = take_command(&mut arguments)?;
-    build(id, arguments)
-}
-
-/// Like [`parse`], for a caller that has looked up the command name.
-pub(super) fn parse_found(
-    command: Option<CommandId>,
-    arguments: Vec<Bytes>,
-    context: Context<'_>,
-) -> Result<(CommandId, Invocation), InvalidRequest> {
-    let Some(id) = command else { return parse(arguments, context) };
-    let mut arguments = Arguments::new(arguments, context);
-    arguments.word();
-    build(id, arguments)
-}
-
-/// Consumes the command name and looks it up.
-fn take_command(arguments: &mut Arguments<'_>) -> Result<CommandId, InvalidRequest> {
-    let word = arguments.word();
-    let unknown = || unknown::command(&word, arguments.words(), arguments.has_users);
-    CommandId::find(&word).ok_or_else(unknown)
-}
-
-/// Parses the arguments of a command, and returns it with the subcommand that they name, if any.
-/// ONCE and EXPLAIN call this for their inner command, so the guard checks that too.
-fn build(
-    mut id: CommandId,
-    mut arguments: Arguments<'_>,
-) -> Result<(CommandId, Invocation), InvalidRequest> {
-    let (spec, got) = (id.spec(), arguments.count());
-    if !spec.arity.allows(got) {
-        return Err(InvalidRequest::Arity { command: spec.name, arity: spec.arity, got });
-    }
-    if let Some(word) = arguments.words().first().filter(|_| !spec.subcommands.is_empty()) {
-        id = id
-            .subcommand(word)
-            .ok_or_else(|| unknown::subcommand(spec, word, arguments.has_users))?;
-    }
-    arguments.command = spec.name;
-    let Some(guard) = arguments.guard else { return Ok((id, spec.build.run(arguments)?)) };
-    guard.check_command(id)?;
-    let invocation = spec.build.run(arguments)?;
-    guard.check_keys(id, &invocation)?;
-    Ok((id, invocation))
-}
-
-fn find(word: &[u8]) -> Option<&'static CommandSpec> {
-    CommandId::find(word).map(CommandId::spec)
 }

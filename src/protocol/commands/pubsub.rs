@@ -1,36 +1,65 @@
 //! SUBSCRIBE, UNSUBSCRIBE, and their forms for patterns and shard channels.
 
-use super::arguments::Arguments;
-use super::{Invocation, SessionCommand};
+use super::{Invocation, Parsed, Server, SessionCommand};
 use crate::kv::command::Bytes;
 pub(crate) use crate::kv::types::SubscriptionKind;
+use crate::kv::types::{Arguments, Row, commands};
 use crate::limits::{CHANNEL_BYTES_MAX, SUBSCRIPTIONS_MAX};
 use crate::protocol::types::InvalidRequest;
 
+pub(super) const COMMANDS: &[Row<Server>] = commands! {
+    since V1 in Connection;
+    "SUBSCRIBE" "channel [channel ...]", at_least(1),
+        Server(|_, a| subscribe(a, SubscriptionKind::Channel)),
+        [PubSub Slow] [Keyless],
+        "receives the messages that are published on these channels, at any server",
+        help: SUBSCRIBE_HELP;
+    "PSUBSCRIBE" "glob [glob ...]", at_least(1),
+        Server(|_, a| subscribe(a, SubscriptionKind::Pattern)),
+        [PubSub Slow] [Keyless],
+        "like SUBSCRIBE, for all channels that match",
+        help: SUBSCRIBE_HELP;
+    "UNSUBSCRIBE" "[channel ...]", at_least(0),
+        Server(|_, a| unsubscribe(a, SubscriptionKind::Channel)),
+        [PubSub Slow] [Keyless],
+        "ends these subscriptions of SUBSCRIBE, or all";
+    "PUNSUBSCRIBE" "[glob ...]", at_least(0),
+        Server(|_, a| unsubscribe(a, SubscriptionKind::Pattern)),
+        [PubSub Slow] [Keyless],
+        "ends these subscriptions of PSUBSCRIBE, or all";
+    "SSUBSCRIBE" "channel [channel ...]", at_least(1),
+        Server(|_, a| subscribe(a, SubscriptionKind::Shard)),
+        [PubSub Slow] [Keyless],
+        "like SUBSCRIBE, for the messages of SPUBLISH";
+    "SUNSUBSCRIBE" "[channel ...]", at_least(0),
+        Server(|_, a| unsubscribe(a, SubscriptionKind::Shard)),
+        [PubSub Slow] [Keyless],
+        "ends these subscriptions of SSUBSCRIBE, or all";
+};
+
+const SUBSCRIBE_HELP: &[&str] = &[
+    "There is no PUBLISH. A new leader causes +switch-master and +slave, and the lack of",
+    "one +sdown. Except in RESP3, only subscriptions, PING, RESET and QUIT may follow.",
+];
+
 /// SUBSCRIBE channel… | PSUBSCRIBE pattern… | SSUBSCRIBE channel…
-pub fn subscribe(
-    arguments: Arguments<'_>,
-    kind: SubscriptionKind,
-) -> Result<Invocation, InvalidRequest> {
+fn subscribe(arguments: Arguments<'_>, kind: SubscriptionKind) -> Parsed {
     Ok(Invocation::Session(SessionCommand::Subscribe(kind, names(arguments)?)))
 }
 
 /// UNSUBSCRIBE [channel…] | PUNSUBSCRIBE [pattern…] | SUNSUBSCRIBE [channel…]
-pub fn unsubscribe(
-    arguments: Arguments<'_>,
-    kind: SubscriptionKind,
-) -> Result<Invocation, InvalidRequest> {
+fn unsubscribe(arguments: Arguments<'_>, kind: SubscriptionKind) -> Parsed {
     Ok(Invocation::Session(SessionCommand::Unsubscribe(kind, names(arguments)?)))
 }
 
 fn names(arguments: Arguments<'_>) -> Result<Vec<Bytes>, InvalidRequest> {
-    check_subscription_count(arguments.count())?;
-    let (bytes, max) = (arguments.words().iter().map(|it| it.len()).max(), CHANNEL_BYTES_MAX);
+    check_subscription_count(arguments.len())?;
+    let (bytes, max) = (arguments.rest().iter().map(|it| it.len()).max(), CHANNEL_BYTES_MAX);
     if let Some(bytes) = bytes.filter(|bytes| *bytes > max) {
         let text = format!("bytes of a channel or pattern: {bytes}, the limit is {max}");
         return Err(InvalidRequest::TooBig(text));
     }
-    Ok(arguments.into_words().collect())
+    Ok(arguments.rest().to_vec())
 }
 
 /// Fails if one connection may not have this many subscriptions.

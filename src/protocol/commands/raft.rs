@@ -1,25 +1,53 @@
 //! RAFT: leadership, membership and snapshots.
 
-use crate::kv::command::Bytes;
-use crate::kv::roster::Addresses;
-use crate::protocol::types::{AdminCommand, Arity, InvalidRequest, MemberRequest, excerpt};
-
-use super::Invocation;
-use super::arguments::{Arguments, is};
 use super::fault::server_id;
 use super::server::admin;
+use super::{Context, Parsed, Server};
+use crate::kv::command::Bytes;
+use crate::kv::roster::Addresses;
+use crate::kv::types::{Arguments, Row, commands, is};
+use crate::protocol::types::{AdminCommand, Arity, InvalidRequest, MemberRequest};
+
+pub(super) const COMMANDS: &[Row<Server>] = commands! {
+    since V1 in Server;
+    "RAFT" "TRANSFER [server]|STEPDOWN|ADD server|REMOVE server|SNAPSHOT|MEMBERS|\
+        ADMIT ...|ADDRESS ...", at_least(1), Server(raft),
+        [Admin Slow Dangerous] [Keyless],
+        "transfers leadership, changes membership or takes a snapshot",
+        "TRANSFER" at_least(0) [Admin Slow Dangerous],
+        "STEPDOWN" exactly(0) [Admin Slow Dangerous],
+        "ADD" exactly(1) [Admin Slow Dangerous],
+        "REMOVE" at_least(0) [Admin Slow Dangerous],
+        "SNAPSHOT" exactly(0) [Admin Slow Dangerous],
+        "MEMBERS" at_least(0) [Admin Slow Dangerous],
+        "ADMIT" at_least(1) [Admin Slow Dangerous],
+        "ADDRESS" at_least(1) [Admin Slow Dangerous],
+        help: &[
+            "RAFT TRANSFER transfers leadership to the given server, or the most up-to-date one.",
+            "RAFT STEPDOWN makes this leader step down as if it had crashed: there is no leader",
+            "until the others time out and hold an election. Observe it with STATUS and WHY.",
+            "RAFT ADD adds a server listed in cluster.toml. It votes once it has caught up.",
+            "RAFT REMOVE removes another server. Send ADD and REMOVE to the leader.",
+            "RAFT SNAPSHOT takes a snapshot now. The log before it can then be compacted, except",
+            "for the last log_tail_bytes (cluster.toml). If that is 0, a server that was down",
+            "receives the snapshot.",
+            "Each command starts an operation and returns immediately; STATUS shows its progress.",
+            "RAFT MEMBERS returns the members and their addresses as JSON.",
+            "RAFT ADMIT and RAFT ADDRESS are for `raft-server member`, which is the easier way to",
+            "add, replace, move and remove servers.",
+        ];
+};
 
 /// RAFT subcommand [argument…]
-pub fn raft(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let word = arguments.word();
-    let (all, name) = (arguments.words(), word.to_ascii_uppercase());
+fn raft(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    let (name, all) = (arguments.subcommand()?, arguments.rest());
     // RELAY asks a follower to pass the command on to the leader.
     let (words, is_relayed) = match all {
         [words @ .., last] if is(last, "RELAY") => (words, true),
         _ => (all, false),
     };
-    admin(match &name[..] {
-        b"MEMBERS" => {
+    admin(match name {
+        "MEMBERS" => {
             none("RAFT MEMBERS", words)?;
             if is_relayed {
                 AdminCommand::Member(MemberRequest::List)
@@ -27,31 +55,25 @@ pub fn raft(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
                 AdminCommand::Members
             }
         }
-        b"TRANSFER" => {
+        "TRANSFER" => {
             let to = optional("RAFT TRANSFER", words)?;
             match is_relayed {
                 true => AdminCommand::Member(MemberRequest::Transfer { to }),
                 false => AdminCommand::Transfer { to },
             }
         }
-        b"REMOVE" => {
+        "REMOVE" => {
             let server = one("RAFT REMOVE", words)?;
             match is_relayed {
                 true => AdminCommand::Member(MemberRequest::Remove { server }),
                 false => AdminCommand::Remove { server },
             }
         }
-        b"ADD" => AdminCommand::Add { server: one("RAFT ADD", all)? },
-        b"STEPDOWN" => none("RAFT STEPDOWN", all).map(|()| AdminCommand::StepDown)?,
-        b"SNAPSHOT" => none("RAFT SNAPSHOT", all).map(|()| AdminCommand::Snapshot)?,
-        b"ADMIT" => AdminCommand::Member(place_request("RAFT ADMIT", true, arguments)?),
-        b"ADDRESS" => AdminCommand::Member(place_request("RAFT ADDRESS", false, arguments)?),
-        _ => {
-            return Err(InvalidRequest::UnknownSubcommand {
-                command: "RAFT",
-                word: excerpt(&word),
-            });
-        }
+        "ADD" => AdminCommand::Add { server: one("RAFT ADD", all)? },
+        "STEPDOWN" => AdminCommand::StepDown,
+        "SNAPSHOT" => AdminCommand::Snapshot,
+        "ADMIT" => AdminCommand::Member(place_request("RAFT ADMIT", true, arguments)?),
+        _ => AdminCommand::Member(place_request("RAFT ADDRESS", false, arguments)?),
     })
 }
 
@@ -83,25 +105,24 @@ fn place_request(
     is_admission: bool,
     mut arguments: Arguments<'_>,
 ) -> Result<MemberRequest, InvalidRequest> {
-    let id = |word: Bytes| server_id(&word).ok_or(InvalidRequest::NotInteger);
-    let missing = InvalidRequest::Arity { command, arity: Arity::at_least(1), got: 0 };
-    let place = id(arguments.next().ok_or(missing)?)?;
+    let id = |word: &Bytes| server_id(word).ok_or(InvalidRequest::NotInteger);
+    let place = id(arguments.word()?)?;
     let mut values = [("CLIENT", None), ("PEER", None), ("HTTP", None), ("REPLACES", None)];
     let options = &mut values[..3 + usize::from(is_admission)];
-    while let Some(word) = arguments.next() {
-        let option = options.iter_mut().find(|(name, value)| is(&word, name) && value.is_none());
+    while let Some(word) = arguments.optional() {
+        let option = options.iter_mut().find(|(name, value)| is(word, name) && value.is_none());
         let Some((name, value)) = option else {
             let expected = if is_admission {
                 "REPLACES, CLIENT, PEER or HTTP"
             } else {
                 "CLIENT, PEER or HTTP"
             };
-            return Err(arguments.unexpected(expected, &word));
+            return Err(arguments.unexpected(expected, word).into());
         };
         *value = Some(arguments.argument_of(name)?);
     }
     let [client, peer, http, replaces] = values.map(|(_, value)| value);
-    let text = |word: Bytes| String::from_utf8_lossy(&word).into_owned();
+    let text = |word: &Bytes| String::from_utf8_lossy(word).into_owned();
     let addresses = match (client.map(text), peer.map(text), http.map(text)) {
         (Some(client), Some(peer), http) => Some(Addresses { client, peer, http }),
         (None, None, None) if is_admission => None,

@@ -3,8 +3,8 @@
 //! ACL rules written for Redis name them, as in `-debug` or `-config|rewrite`. Such a rule is
 //! stored, and has no effect until the command exists.
 
-use super::arguments::is;
-use super::permission::CommandId;
+use super::CommandId;
+use crate::kv::types::is;
 
 const COMMANDS: &str = "\
     bgrewriteaof bgsave debug dump \

@@ -3,10 +3,9 @@
 //! A word that is not a valid rule may be a password without its `>`. So an error names a rule by
 //! its position, unless it is plainly a command or category.
 
-use super::arguments::is;
-use super::permission::{AclCategory, CommandId};
-use super::redis_only;
+use super::{AclCategory, CommandId, redis_only};
 use crate::kv::command::Bytes;
+use crate::kv::types::is;
 use crate::kv::users::{Commands, KeyPattern, Rule};
 use crate::limits::ACL_PASSWORD_BYTES_MAX;
 use crate::protocol::types::{Credential, InvalidRequest, ParsedRule, excerpt};

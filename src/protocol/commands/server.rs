@@ -1,17 +1,114 @@
-//! Introspection and admin commands, and FEED.
+//! FEED, and the commands that show or change the state of one server.
 
+use super::parse::{parse_arguments, request, take_command};
+use super::{Context, Invocation, Parsed, Server, SessionCommand, help, settings};
 use crate::kv::command::{Database, parse_integer};
-use crate::limits::{BACKUP_READ_BYTES_MAX, LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX};
+use crate::kv::request::{Action, Query};
+use crate::kv::types::{Arguments, Row, commands, is};
+use crate::limits::{LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX};
 use crate::protocol::types::{
-    AclCommand, AdminCommand, Arity, ClientRequest, Introspection, InvalidRequest, Reply, Route,
+    AclCommand, AdminCommand, ClientRequest, Introspection, InvalidRequest, Reply, Route,
     ServerCommand, excerpt,
 };
 
-use super::arguments::{Arguments, is};
-use super::{
-    Invocation, SessionCommand, build, docs, help, inspection, key_positions, settings,
-    take_command,
+pub(super) const COMMANDS: &[Row<Server>] = commands! {
+    since V1 in Scan;
+    "FEED" "prefix [FROM index] [PROGRESS ms]", between(1, 5), Server(feed),
+        [Keyspace Read Slow] [Range],
+        "streams every change to keys that start with the prefix",
+        help: &[
+            "Replies, then sends one line per change: >15 SET color blue, >16 DEL color. The",
+            "number is the log index. For a transaction it sends the final state of each key.",
+            "After a disconnect, resume with FEED prefix FROM 16, using the last index you saw,",
+            "because several changes can share an index. LASTINDEX during a feed returns a newer",
+            "index to resume from, and PROGRESS 1000 sends one every second: >17 PROGRESS.",
+            "Otherwise only PING and QUIT are accepted. An error ends the feed if the client reads",
+            "too slowly, or if the server is cut off, falls behind or stops.",
+            "Redis clients need RESP3: send HELLO 3 first.",
+        ];
+
+    since V1 in Server;
+    "STATUS" "", exactly(0), Server(|_, _| introspect(Introspection::Status)),
+        [Slow Dangerous] [Keyless],
+        "shows this server's view of the cluster";
+    "WHY" "", exactly(0), Server(|_, _| introspect(Introspection::Why)),
+        [Slow Dangerous] [Keyless],
+        "explains what this server is doing and what it is waiting for",
+        help: &[
+            "Try it on a server that does not serve requests, or that was just elected. The",
+            "numbers in parentheses are sections of the Raft paper and of Ongaro's dissertation",
+            "(diss.).",
+        ];
+    "EXPLAIN" "command [argument ...]", at_least(1), Server(explain),
+        [Slow] [Inner],
+        "shows the path that the command would take through the cluster",
+        help: &["The command is not executed.", "Example: EXPLAIN SET color blue"];
+    "INFO" "[section ...]", at_least(0), Server(info),
+        [Slow Dangerous] [Keyless],
+        "shows STATUS and more, in the format of Redis",
+        help: &[
+            "The sections are server, clients, memory, persistence, stats, replication, cpu,",
+            "errorstats, cluster, raft and keyspace. INFO all adds commandstats.",
+        ];
+    "LOG" "index [count]", between(1, 2), Server(log),
+        [Admin Slow Dangerous] [All(Read)],
+        "shows entries of the replicated log, starting at this index",
+        help: &[
+            "Returns one line per entry (10 by default, at most 100): index, term, log time and",
+            "command. A (no-op) starts a leader's term, or only advances the log time.",
+        ];
+    "LASTINDEX" "", exactly(0), Server(|_, _| Ok(request(Action::Query(Query::AppliedIndex)))),
+        [Read Fast] [Keyless],
+        "returns the index of the last log entry that reads reflect";
+    "WAITINDEX" "index milliseconds", exactly(2), Server(wait_index),
+        [Read Slow Blocking] [Keyless] + waits,
+        "waits until this server has applied the index; returns its applied index",
+        help: &[
+            "To read your writes on another server: LASTINDEX there, WAITINDEX here, then GET key",
+            "STALE. On a timeout the result is smaller than the index. The wait is capped at half",
+            "the request deadline (CONFIG GET limits.request_deadline_ms).",
+        ];
+    "WAIT" "replicas milliseconds", exactly(2), Server(wait),
+        [Slow Connection] [Keyless] + waits,
+        "returns how many other servers hold this connection's writes",
+        help: WAIT_HELP;
+    "WAITAOF" "local replicas milliseconds", exactly(3), Server(wait),
+        [Slow Connection] [Keyless] + waits,
+        "like WAIT, but also returns 1 if the writes are on this server's disk",
+        help: WAIT_HELP;
+    "FUNCTION" "FLUSH|LIST|HELP [option ...]", at_least(1), Server(function),
+        [Slow] [Keyless],
+        "answers as a server without functions; none can be loaded",
+        "FLUSH" between(0, 1) [Write Slow Scripting],
+        "LIST" at_least(0) [Slow Scripting],
+        "HELP" at_least(0) [Slow Scripting],
+        help: &[
+            "FUNCTION LIST   returns an empty list",
+            "FUNCTION FLUSH  has no effect",
+            "Functions are left out of this server, and so are the other subcommands and FCALL.",
+        ];
+    "CONFIG" "GET glob|SET name value|RESETSTAT", at_least(1), Server(config),
+        [Slow] [Keyless],
+        "shows the settings of this server, or changes those of its slow log",
+        "GET" at_least(1) [Admin Slow Dangerous],
+        "SET" at_least(1) [Admin Slow Dangerous],
+        "RESETSTAT" exactly(0) [Admin Slow Dangerous],
+        help: &[
+            "SET changes slowlog-log-slower-than (microseconds; -1 logs nothing) or",
+            "slowlog-max-len, on this server and until it restarts. It accepts and ignores the",
+            "encoding thresholds of Redis. All other settings are in cluster.toml.",
+            "SET maxmemory n makes this server refuse growing writes at n bytes; 0 ends that.",
+            "RESETSTAT starts the counters of INFO at zero again.",
+            "Example: CONFIG GET *",
+        ];
 };
+
+const WAIT_HELP: &[&str] = &[
+    "Every acknowledged write is on the disks of a majority, so this is never needed for",
+    "safety. It waits for more servers than that until the timeout, or the request",
+    "deadline if that is shorter or the timeout is 0.",
+    "Example: WAIT 2 1000",
+];
 
 /// The intervals that FEED's PROGRESS option accepts.
 const FEED_PROGRESS_MS: std::ops::RangeInclusive<u64> = 100..=3_600_000;
@@ -19,35 +116,24 @@ const FEED_PROGRESS_MS: std::ops::RangeInclusive<u64> = 100..=3_600_000;
 /// The default count of LOG.
 const LOG_ENTRIES_SHOWN: usize = 10;
 
-pub fn introspect(introspection: Introspection) -> Result<Invocation, InvalidRequest> {
+pub fn introspect(introspection: Introspection) -> Parsed {
     Ok(Invocation::Request(ClientRequest::Server(ServerCommand::Introspect(introspection))))
 }
 
-pub fn admin(command: AdminCommand) -> Result<Invocation, InvalidRequest> {
+pub fn admin(command: AdminCommand) -> Parsed {
     Ok(Invocation::Request(ClientRequest::Server(ServerCommand::Admin(command))))
 }
 
-/// STATUS
-pub fn status(_: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    introspect(Introspection::Status)
-}
-
-/// WHY
-pub fn why(_: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    introspect(Introspection::Why)
-}
-
 /// EXPLAIN command…: parses the command without executing it.
-pub fn explain(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let id = take_command(&mut arguments)?;
+fn explain(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    let id = take_command(context, &mut arguments)?;
     let spec = id.spec();
     // Checked before parsing the inner command, so that nested EXPLAINs cannot recurse deeply.
     let route = match spec.name {
         "EXPLAIN" => Route::Local,
         _ => {
-            let has_users = arguments.has_users;
-            let (_, invocation) = build(id, arguments)?;
-            if !has_users {
+            let (_, invocation) = parse_arguments(id, arguments.rest(), context)?;
+            if !context.has_users {
                 invocation.check_without_users()?;
             }
             route_of(&invocation)
@@ -84,18 +170,18 @@ fn route_of(invocation: &Invocation) -> Route {
 }
 
 /// INFO [section…]
-pub fn info(arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    introspect(Introspection::Info { sections: arguments.into_words().collect() })
+fn info(_: &Context<'_>, arguments: Arguments<'_>) -> Parsed {
+    introspect(Introspection::Info { sections: arguments.rest().to_vec() })
 }
 
 /// LOG from [count]
-pub fn log(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+fn log(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
     let from = arguments.position(1)?;
     let max = LOG_ENTRIES_SHOWN_MAX;
-    let count = match arguments.next() {
+    let count = match arguments.optional() {
         None => LOG_ENTRIES_SHOWN,
         Some(word) => {
-            let number = parse_integer(&word).ok_or(InvalidRequest::NotInteger)?;
+            let number = parse_integer(word).ok_or(InvalidRequest::NotInteger)?;
             let count = usize::try_from(number).ok().filter(|count| (1..=max).contains(count));
             let text =
                 || InvalidRequest::Other(format!("LOG shows from 1 to {max} entries at once"));
@@ -106,7 +192,7 @@ pub fn log(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
 }
 
 /// WAITINDEX index ms
-pub fn wait_index(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+fn wait_index(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
     let (index, wait_ms) = (arguments.position(0)?, arguments.position(0)?);
     if wait_ms > WAIT_INDEX_MS_MAX {
         let text = format!("WAITINDEX waits for at most {WAIT_INDEX_MS_MAX} ms");
@@ -116,14 +202,15 @@ pub fn wait_index(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidReq
 }
 
 /// WAIT replicas timeout | WAITAOF local replicas timeout
-pub fn wait(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+fn wait(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
     let error = |text: &str| InvalidRequest::Other(text.to_owned());
-    let local = (arguments.count() == 3).then(|| arguments.position(0)).transpose()?;
+    let local = (arguments.len() == 3).then(|| arguments.position(0)).transpose()?;
     if local > Some(1) {
         return Err(error("value is out of range, value must between 0 and 1"));
     }
-    let replicas = usize::try_from(arguments.number()?).unwrap_or(0);
-    let timeout = arguments.number().or(Err(error("timeout is not an integer or out of range")))?;
+    let replicas = usize::try_from(arguments.integer()?).unwrap_or(0);
+    let timeout =
+        arguments.integer().or(Err(error("timeout is not an integer or out of range")))?;
     let wait_ms = match u64::try_from(timeout).or(Err(error("timeout is negative")))? {
         0 => u64::MAX,
         wait_ms => wait_ms,
@@ -132,93 +219,55 @@ pub fn wait(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
 }
 
 /// FUNCTION FLUSH [ASYNC|SYNC] | LIST [LIBRARYNAME glob] [WITHCODE] | HELP. There are no functions.
-pub fn function(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let word = arguments.word();
-    let reply = if is(&word, "FLUSH") {
-        inspection::check_arity(&arguments, "FUNCTION FLUSH", Arity::between(0, 1))?;
-        if arguments.next().is_some_and(|mode| !is(&mode, "ASYNC") && !is(&mode, "SYNC")) {
+fn function(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    let subcommand = arguments.subcommand()?;
+    let reply = if subcommand == "FLUSH" {
+        if arguments.optional().is_some_and(|mode| !is(mode, "ASYNC") && !is(mode, "SYNC")) {
             let text = "FUNCTION FLUSH only supports SYNC|ASYNC option";
             return Err(InvalidRequest::Other(text.to_owned()));
         }
         Reply::Ok
-    } else if is(&word, "LIST") {
-        while let Some(option) = arguments.next() {
-            if is(&option, "LIBRARYNAME") {
+    } else if subcommand == "LIST" {
+        while let Some(option) = arguments.optional() {
+            if is(option, "LIBRARYNAME") {
                 arguments.argument_of("LIBRARYNAME")?;
-            } else if !is(&option, "WITHCODE") {
-                return Err(InvalidRequest::Other(format!(
-                    "Unknown argument {}",
-                    excerpt(&option)
-                )));
+            } else if !is(option, "WITHCODE") {
+                return Err(InvalidRequest::Other(format!("Unknown argument {}", excerpt(option))));
             }
         }
         Reply::List(Vec::new())
     } else {
-        help::subcommands("FUNCTION")
+        help::subcommands(arguments.spec)
     };
     Ok(Invocation::Reply(reply))
 }
 
 /// CONFIG GET pattern… | CONFIG SET name value… | CONFIG RESETSTAT
-pub fn config(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let word = arguments.word();
-    if is(&word, "RESETSTAT") {
-        return inspection::reset_statistics(&arguments);
+fn config(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    match arguments.subcommand()? {
+        "SET" => settings::set(context, arguments.rest()),
+        "RESETSTAT" => admin(AdminCommand::ResetStatistics),
+        _ => {
+            context.parse_limits().check_patterns(arguments.rest())?;
+            introspect(Introspection::ConfigGet { patterns: arguments.rest().to_vec() })
+        }
     }
-    if is(&word, "SET") {
-        return settings::set(&arguments);
-    }
-    if arguments.count() == 0 {
-        return Err(InvalidRequest::Arity {
-            command: "CONFIG GET",
-            arity: Arity::at_least(1),
-            got: 0,
-        });
-    }
-    let patterns = arguments.patterns()?;
-    introspect(Introspection::ConfigGet { patterns })
-}
-
-/// BACKUP BEGIN index | BACKUP READ index offset count
-pub fn backup(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let word = arguments.word();
-    let got = arguments.count();
-    let exactly = |command, count| match got == count {
-        true => Ok(()),
-        false => Err(InvalidRequest::Arity { command, arity: Arity::exactly(count), got }),
-    };
-    let command = if is(&word, "BEGIN") {
-        exactly("BACKUP BEGIN", 1)?;
-        AdminCommand::BackupBegin { index: arguments.position(0)? }
-    } else if is(&word, "READ") {
-        exactly("BACKUP READ", 3)?;
-        let (index, offset_bytes) = (arguments.position(1)?, arguments.position(0)?);
-        let max = BACKUP_READ_BYTES_MAX;
-        let count = usize::try_from(arguments.position(0)?).ok();
-        let count_bytes = count.filter(|count| (1..=max).contains(count)).ok_or_else(|| {
-            InvalidRequest::Other(format!("BACKUP READ returns from 1 to {max} bytes at once"))
-        })?;
-        AdminCommand::BackupRead { index, offset_bytes, count_bytes }
-    } else {
-        return Err(InvalidRequest::UnknownSubcommand { command: "BACKUP", word: excerpt(&word) });
-    };
-    admin(command)
 }
 
 /// FEED prefix [FROM index] [PROGRESS ms]
-pub fn feed(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let prefix = arguments.key()?;
+fn feed(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    let prefix = arguments.key(context.parse_limits())?;
     let (mut from, mut progress_ms) = (None, None);
-    while let Some(word) = arguments.next() {
-        let has_argument = arguments.count() > 0;
-        if is(&word, "FROM") && has_argument && from.is_none() {
+    while let Some(word) = arguments.optional() {
+        let has_argument = !arguments.is_empty();
+        if is(word, "FROM") && has_argument && from.is_none() {
             from = Some(arguments.position(1)?);
-        } else if is(&word, "PROGRESS") && has_argument && progress_ms.is_none() {
+        } else if is(word, "PROGRESS") && has_argument && progress_ms.is_none() {
             progress_ms = Some(arguments.position(0)?);
         } else {
             let expected =
-                if is(&word, "FROM") { "FROM index" } else { "FROM index or PROGRESS ms" };
-            return Err(arguments.unexpected(expected, &word));
+                if is(word, "FROM") { "FROM index" } else { "FROM index or PROGRESS ms" };
+            return Err(arguments.unexpected(expected, word).into());
         }
     }
     if progress_ms.is_some_and(|ms| !FEED_PROGRESS_MS.contains(&ms)) {
@@ -231,25 +280,4 @@ pub fn feed(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> 
         from,
         progress_ms,
     })))
-}
-
-/// COMMAND [COUNT|LIST|INFO [name…]|DOCS [name…]|GETKEYS command…]
-pub fn command(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let word = arguments.next();
-    let names: Vec<_> = arguments.into_words().collect();
-    let reply = match &word {
-        None => docs::info(&[]),
-        Some(word) if is(word, "INFO") => docs::info(&names),
-        Some(word) if is(word, "DOCS") => docs::docs(&names),
-        Some(word) if is(word, "GETKEYS") => key_positions::keys_of(&names)?,
-        Some(word) if is(word, "COUNT") && names.is_empty() => docs::count(),
-        Some(word) if is(word, "LIST") && names.is_empty() => docs::list(),
-        Some(word) => {
-            return Err(InvalidRequest::UnknownSubcommand {
-                command: "COMMAND",
-                word: excerpt(word),
-            });
-        }
-    };
-    Ok(Invocation::Reply(reply))
 }

@@ -4,13 +4,12 @@
 //! depends on that, so those settings are accepted, and kept only for CONFIG GET. Any other setting
 //! would change what a client sees, and is refused.
 
-use super::arguments::{Arguments, is};
-use super::inspection::check_arity;
 use super::server::admin;
-use super::{Invocation, unknown};
+use super::{Context, Invocation, Parsed, unknown};
 use crate::kv::command::{Bytes, Notifications, parse_integer};
+use crate::kv::types::is;
 use crate::limits::SLOW_ENTRIES_MAX;
-use crate::protocol::types::{AdminCommand, Arity, InvalidRequest, Settings, SlowLogSettings};
+use crate::protocol::types::{AdminCommand, InvalidRequest, Settings, SlowLogSettings};
 
 /// A setting of Redis that has no effect here.
 pub(crate) struct IgnoredSetting {
@@ -70,19 +69,17 @@ const MAX_MEMORY: &str = "maxmemory";
 const TEXT_BYTES_MAX: usize = 128;
 
 /// CONFIG SET name value [name value …]. Sets all, or none.
-pub(super) fn set(arguments: &Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    check_arity(arguments, "CONFIG SET", Arity::at_least(1))?;
+pub(super) fn set(context: &Context<'_>, words: &[Bytes]) -> Parsed {
     let find = |word: &Bytes| {
         names().find(|name| is(word, name)).ok_or_else(|| {
-            let word = unknown::shown(word, arguments.has_users);
+            let word = unknown::shown(word, context.has_users);
             let text = format!("Unknown option or number of arguments for CONFIG SET - '{word}'");
             InvalidRequest::Other(text)
         })
     };
-    let names: Vec<&str> =
-        arguments.words().iter().step_by(2).map(find).collect::<Result<_, _>>()?;
-    let (pairs, []) = arguments.words().as_chunks::<2>() else {
-        return Err(InvalidRequest::Pairs { command: "CONFIG SET", got: arguments.count() });
+    let names: Vec<&str> = words.iter().step_by(2).map(find).collect::<Result<_, _>>()?;
+    let (pairs, []) = words.as_chunks::<2>() else {
+        return Err(InvalidRequest::Pairs { command: "CONFIG SET", got: words.len() });
     };
     let mut settings = Box::default();
     for (name, [_, value]) in names.into_iter().zip(pairs) {

@@ -1,6 +1,6 @@
 //! "Did you mean" suggestions for misspelled command names.
 
-use super::COMMANDS;
+use super::table::listed;
 
 /// A longer word is not treated as a typo, which also bounds the cost of a comparison.
 const WORD_BYTES_MAX: usize = 15;
@@ -14,8 +14,7 @@ pub fn nearest(word: &[u8]) -> Option<&'static str> {
     let length = word.chars().count();
     // Two edits would turn a short word into almost any other.
     let distance_max = if length < 4 { 1 } else { 2 };
-    COMMANDS
-        .iter()
+    listed()
         .filter(|spec| spec.name.len().abs_diff(length) <= distance_max)
         // This distance counts swapping two adjacent letters as one edit.
         .map(|spec| (strsim::osa_distance(spec.name, &word), spec.name))

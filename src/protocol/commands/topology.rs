@@ -1,76 +1,95 @@
 //! ROLE, SENTINEL and CLUSTER.
 
+use super::server::{admin, introspect};
+use super::{Context, Invocation, Parsed, Server, help};
+use crate::kv::types::{Arguments, Row, commands};
 use crate::protocol::types::{
-    AdminCommand, Arity, ClusterQuery, Introspection, InvalidRequest, SentinelQuery, TopologyQuery,
-    excerpt,
+    AdminCommand, ClusterQuery, Introspection, SentinelQuery, TopologyQuery,
 };
 
-use super::arguments::{Arguments, is};
-use super::server::{admin, introspect};
-use super::{Invocation, help};
+pub(super) const COMMANDS: &[Row<Server>] = commands! {
+    since V1 in Server;
+    "SENTINEL" "MASTERS|MASTER name|GET-MASTER-ADDR-BY-NAME name|REPLICAS name|SENTINELS name|HELP",
+        at_least(1), Server(sentinel),
+        [Slow] [Keyless],
+        "tells a Redis client in Sentinel mode which server to use",
+        // A Redis Sentinel has users of its own, and these are in `@admin` there. Here the users of
+        // applications send them.
+        "MASTERS" exactly(0) [Slow Connection],
+        "MASTER" exactly(1) [Slow Connection],
+        "GET-MASTER-ADDR-BY-NAME" exactly(1) [Slow Connection],
+        "REPLICAS" exactly(1) [Slow Connection],
+        "SLAVES" exactly(1) [Slow Connection],
+        "SENTINELS" exactly(1) [Slow Connection],
+        "CKQUORUM" exactly(1) [Slow Connection],
+        "MYID" exactly(0) [Slow Connection],
+        "HELP" exactly(0) [Slow Connection],
+        "FAILOVER" exactly(1) [Admin Slow Dangerous],
+        help: &[
+            "The leader is the master. Its name is [redis] sentinel_name, by default mymaster.",
+            "SENTINEL GET-MASTER-ADDR-BY-NAME name  the leader's host and port, or nothing",
+            "SENTINEL MASTERS, MASTER name          describes the leader",
+            "SENTINEL REPLICAS name, SLAVES name    describes the other voters",
+            "SENTINEL SENTINELS name                describes all voters but this server",
+            "SENTINEL CKQUORUM name                 fails unless there is a leader",
+            "SENTINEL MYID                          this server's id in these descriptions",
+            "SENTINEL FAILOVER name                 like RAFT TRANSFER; send it to the leader",
+            "Example: SENTINEL GET-MASTER-ADDR-BY-NAME mymaster",
+        ];
+    "CLUSTER" "SLOTS|SHARDS|NODES|INFO|MYID|KEYSLOT key|HELP", at_least(1), Server(cluster),
+        [Slow] [Keyless],
+        "describes the servers as a Redis Cluster, if cluster.toml says so",
+        "SLOTS" exactly(0) [Slow],
+        "SHARDS" exactly(0) [Slow],
+        "NODES" exactly(0) [Slow],
+        "INFO" exactly(0) [Slow],
+        "MYID" exactly(0) [Slow],
+        "KEYSLOT" exactly(1) [Slow],
+        "HELP" exactly(0) [Slow],
+        help: &[
+            "Needs [redis] cluster_mode = true. There is one shard, and the leader is its master.",
+            "CLUSTER SLOTS, SHARDS, NODES  describes the servers, in three formats",
+            "CLUSTER INFO                  cluster_state is ok if there is a leader",
+            "CLUSTER MYID                  this server's id in these descriptions",
+            "CLUSTER KEYSLOT key           the key's hash slot, which has no effect here",
+        ];
+    "ROLE" "", exactly(0), Server(|_, _| introspect(Introspection::Topology(TopologyQuery::Role))),
+        [Admin Fast Dangerous] [Keyless],
+        "returns master on the leader and slave on any other server, with details";
+};
 
 /// The number of hash slots in a Redis Cluster.
 pub const HASH_SLOTS: u16 = 16_384;
 
-/// ROLE
-pub fn role(_: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    introspect(Introspection::Topology(TopologyQuery::Role))
-}
-
 /// SENTINEL subcommand [name]
-pub fn sentinel(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let subcommands = [
-        ("SENTINEL MASTERS", 0, Some(SentinelQuery::Masters)),
-        ("SENTINEL MASTER", 1, Some(SentinelQuery::Master)),
-        ("SENTINEL GET-MASTER-ADDR-BY-NAME", 1, Some(SentinelQuery::MasterAddress)),
-        ("SENTINEL REPLICAS", 1, Some(SentinelQuery::Replicas)),
-        ("SENTINEL SLAVES", 1, Some(SentinelQuery::Replicas)),
-        ("SENTINEL SENTINELS", 1, Some(SentinelQuery::Sentinels)),
-        ("SENTINEL CKQUORUM", 1, Some(SentinelQuery::CheckQuorum)),
-        ("SENTINEL MYID", 0, Some(SentinelQuery::MyId)),
-        ("SENTINEL FAILOVER", 1, None),
-        ("SENTINEL HELP", 0, None),
-    ];
-    match (take_subcommand(&mut arguments, &subcommands)?, arguments.next()) {
-        (Some(query), name) => {
-            introspect(Introspection::Topology(TopologyQuery::Sentinel { query, name }))
-        }
-        (None, Some(name)) => admin(AdminCommand::Failover { name }),
-        (None, None) => Ok(Invocation::Reply(help::subcommands("SENTINEL"))),
-    }
+fn sentinel(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    let query = match arguments.subcommand()? {
+        "MASTERS" => SentinelQuery::Masters,
+        "MASTER" => SentinelQuery::Master,
+        "GET-MASTER-ADDR-BY-NAME" => SentinelQuery::MasterAddress,
+        "REPLICAS" | "SLAVES" => SentinelQuery::Replicas,
+        "SENTINELS" => SentinelQuery::Sentinels,
+        "CKQUORUM" => SentinelQuery::CheckQuorum,
+        "MYID" => SentinelQuery::MyId,
+        "FAILOVER" => return admin(AdminCommand::Failover { name: arguments.word()?.clone() }),
+        _ => return Ok(Invocation::Reply(help::subcommands(arguments.spec))),
+    };
+    let name = arguments.optional().cloned();
+    introspect(Introspection::Topology(TopologyQuery::Sentinel { query, name }))
 }
 
 /// CLUSTER subcommand [key]
-pub fn cluster(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let subcommands = [
-        ("CLUSTER SLOTS", 0, Some(ClusterQuery::Slots)),
-        ("CLUSTER SHARDS", 0, Some(ClusterQuery::Shards)),
-        ("CLUSTER NODES", 0, Some(ClusterQuery::Nodes)),
-        ("CLUSTER INFO", 0, Some(ClusterQuery::Info)),
-        ("CLUSTER MYID", 0, Some(ClusterQuery::MyId)),
-        ("CLUSTER HELP", 0, Some(ClusterQuery::Help)),
-        ("CLUSTER KEYSLOT", 1, None),
-    ];
-    let query = match take_subcommand(&mut arguments, &subcommands)? {
-        Some(query) => query,
-        None => ClusterQuery::KeySlot(hash_slot(&arguments.key()?)),
+fn cluster(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    let query = match arguments.subcommand()? {
+        "SLOTS" => ClusterQuery::Slots,
+        "SHARDS" => ClusterQuery::Shards,
+        "NODES" => ClusterQuery::Nodes,
+        "INFO" => ClusterQuery::Info,
+        "MYID" => ClusterQuery::MyId,
+        "KEYSLOT" => ClusterQuery::KeySlot(hash_slot(&arguments.key(context.parse_limits())?)),
+        _ => ClusterQuery::Help,
     };
     introspect(Introspection::Topology(TopologyQuery::Cluster(query)))
-}
-
-/// Consumes the subcommand. Each row has a full name, a number of arguments, and the result.
-fn take_subcommand<T: Copy>(
-    arguments: &mut Arguments<'_>,
-    rows: &[(&'static str, usize, T)],
-) -> Result<T, InvalidRequest> {
-    let (command, word, got) = (arguments.command, arguments.word(), arguments.count());
-    match rows.iter().find(|(name, ..)| is(&word, &name[command.len() + 1..])) {
-        Some(&(_, count, result)) if count == got => Ok(result),
-        Some(&(command, count, _)) => {
-            Err(InvalidRequest::Arity { command, arity: Arity::exactly(count), got })
-        }
-        None => Err(InvalidRequest::UnknownSubcommand { command, word: excerpt(&word) }),
-    }
 }
 
 /// The CRC-16/XMODEM of the key, or of its hash tag: the first text in braces, unless it is empty.

@@ -4,9 +4,9 @@
 //! in it, and client programs write errors to their logs. So a cluster with users quotes no
 //! arguments. One without users omits only those that clearly hold a password.
 
-use super::arguments::is;
-use super::{CommandSpec, redis_only, suggest};
+use super::{redis_only, suggest};
 use crate::kv::command::Bytes;
+use crate::kv::types::{Spec, is};
 use crate::protocol::types::{InvalidRequest, excerpt};
 
 /// Stands in an error for a word that may be a password.
@@ -50,7 +50,7 @@ fn before_password<'a>(word: &[u8], arguments: &'a [Bytes]) -> &'a [Bytes] {
     &arguments[..safe.count()]
 }
 
-pub fn subcommand(spec: &CommandSpec, word: &[u8], has_users: bool) -> InvalidRequest {
+pub fn subcommand(spec: &Spec, word: &[u8], has_users: bool) -> InvalidRequest {
     if spec.name == "ACL" && (is(word, "SAVE") || is(word, "LOAD")) {
         let text = "ACL SAVE and ACL LOAD are not needed: users are kept in the replicated log, so \
                     every acknowledged change is already durable";

@@ -75,7 +75,7 @@ impl Session {
         }
         let parsed = match self.login.is_restricted {
             false => {
-                commands::parse_found(envelope.command, words, self.context(&QueuedScripts(self)))
+                commands::parse_found(envelope.command, &words, &self.context(&QueuedScripts(self)))
             }
             true => self.parse_within_rights(*envelope, words), // ext::users
         };

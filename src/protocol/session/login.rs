@@ -159,7 +159,7 @@ impl Session {
         }
         let (checker, scripts) = (Checker::new(&rights, false), &ReadOnlyCache(&*self.scripts));
         let context = Context { guard: Some(&checker), has_users: true, ..self.context(scripts) };
-        let parsed = commands::parse(arguments, context);
+        let parsed = commands::parse(&arguments, &context);
         match checker.into_forbidden() {
             Some(forbidden) => Reply::Value(forbidden.explain(user).into()),
             None => parsed.map_or_else(Reply::from, |_| Reply::Ok),
@@ -181,7 +181,7 @@ impl Session {
         let checker = Checker::new(rights, self.transaction.is_open());
         let scripts = QueuedScripts(self);
         let context = Context { guard: Some(&checker), ..self.context(&scripts) };
-        let parsed = commands::parse_found(envelope.command, words, context);
+        let parsed = commands::parse_found(envelope.command, &words, &context);
         let Some(forbidden) = checker.into_forbidden() else { return parsed };
         let user = rights.name().clone();
         self.record_denial(Some(&forbidden), &user, envelope.framing);

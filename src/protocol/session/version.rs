@@ -94,7 +94,7 @@ impl Session {
         }
         let scripts = ReadOnlyCache(&*self.scripts);
         let context = Context { cluster_version: ClusterVersion::LATEST, ..self.context(&scripts) };
-        let parsed = commands::parse(words.to_vec(), context);
+        let parsed = commands::parse(words, &context);
         parsed.is_ok_and(|(_, it)| match it {
             Invocation::Session(SessionCommand::Subscribe(SubscriptionKind::Pattern, _)) => {
                 ClusterVersion::V6 > self.cluster_version

@@ -27,7 +27,7 @@ impl Topology {
             ClusterQuery::Info => Reply::Info(self.cluster_info()),
             ClusterQuery::MyId => text(&self.myself.id),
             ClusterQuery::KeySlot(slot) => integer(slot),
-            ClusterQuery::Help => help::subcommands("CLUSTER"),
+            ClusterQuery::Help => help::cluster(),
         }
     }
 

@@ -11,8 +11,8 @@
 use std::fmt;
 
 use crate::kv::command::Arity;
-use crate::kv::syntax::SyntaxError;
-pub use crate::kv::syntax::excerpt;
+use crate::kv::types::SyntaxError;
+pub use crate::kv::types::excerpt;
 
 /// An error reply.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -129,7 +129,7 @@ fn check_rules(start: &StateMachine, call: &Call, random: &Random) -> bool {
     let keys = KEYS.split(' ').chain(STREAM_KEYS.split(' ')).map(Bytes::from);
     for key in keys.chain(call.arguments().iter().cloned()).filter(|_| has_changed) {
         let (old, new) = (describe(&before, &key), describe(&after, &key));
-        if old != new && !call.spec().keys.is_empty() {
+        if old != new && !call.spec().keys.listed().is_empty() {
             let is_written = |access: KeyAccess| !access.is_given_by(true, false);
             let is_named = call.keys().any(|(named, access)| *named == key && is_written(access));
             assert!(is_named, "{key:?} changes without write access");
@@ -155,7 +155,7 @@ fn no_call_panics_fails_halfway_or_writes_to_a_key_that_it_does_not_name() {
     let start = &client.server.machine;
     let hash = start.recomputed_hash();
     let mut never_effective = Vec::new();
-    for spec in TABLE {
+    for spec in TABLE.iter().map(|row| &row.spec).filter(|spec| spec.is_call) {
         let mut effective = 0;
         for seed in 0..CALLS_PER_ROW {
             let random = Random::new(seed);

@@ -3,19 +3,21 @@
 use super::unescape;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::rights::{Denied, Permissions};
-use crate::kv::syntax::{ParseError, Parsed, Sizes, parse};
+use crate::kv::scripting::parse::{ParseError, ScriptCommand, parse};
+use crate::kv::types::ParseLimits;
 use crate::kv::users::{Commands, KeyPattern, Rule, User};
 
-const SIZES: Sizes = Sizes { key_bytes: 8, value_bytes: 32 };
+const LIMITS: ParseLimits =
+    ParseLimits { key_bytes: 8, value_bytes: 32, cluster_version: ClusterVersion::LATEST };
 
-pub(super) fn parsed(line: &str) -> Result<Parsed, ParseError> {
-    parse(line.split_whitespace().map(unescape).collect(), SIZES, ClusterVersion::LATEST)
+pub(super) fn parsed(line: &str) -> Result<ScriptCommand, ParseError> {
+    parse(&line.split_whitespace().map(unescape).collect::<Vec<_>>(), LIMITS)
 }
 
 #[test]
 fn only_a_data_command_of_the_version_has_a_name() {
     for (line, writes) in [("gEt k", false), ("getex k", true), ("object freq k", false)] {
-        assert_eq!(parsed(line).map(|it| it.writes), Ok(writes), "{line}");
+        assert_eq!(parsed(line).map(|it| it.spec.writes), Ok(writes), "{line}");
     }
     for (line, error) in [
         ("", ParseError::Unknown),
@@ -25,10 +27,11 @@ fn only_a_data_command_of_the_version_has_a_name() {
         ("MEMORY STATS", ParseError::NotInScripts),
         ("hget h", ParseError::Arity),
     ] {
-        assert_eq!(parsed(line), Err(error), "{line}");
+        assert_eq!(parsed(line).err(), Some(error), "{line}");
     }
-    let words = ["BLPOP", "k", "0"].map(unescape).into();
-    assert_eq!(parse(words, SIZES, ClusterVersion::V1), Err(ParseError::Unknown));
+    let words = ["BLPOP", "k", "0"].map(unescape);
+    let limits = ParseLimits { cluster_version: ClusterVersion::V1, ..LIMITS };
+    assert_eq!(parse(&words, limits).err(), Some(ParseError::Unknown));
 }
 
 #[test]
@@ -82,7 +85,8 @@ fn a_command_is_checked_against_the_commands_keys_and_channels_of_its_user() {
         ("XGROUP DESTROY w g", Err(Denied::Command)),
         ("XGROUP SETID w g 0", Ok(())),
     ] {
-        assert_eq!(permissions.check(&parsed(line).expect(line)), verdict, "{line}");
+        let ScriptCommand { spec, action } = parsed(line).expect(line);
+        assert_eq!(permissions.check(spec, &action), verdict, "{line}");
     }
 }
 

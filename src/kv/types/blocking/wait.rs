@@ -54,7 +54,7 @@ impl BlockingCall {
             }
             None if call.spec().categories.contains(&AclCategory::Stream) => return None,
             None => {
-                let pop = Pop::parse(Arguments::new(call)).ok()?;
+                let pop = Pop::parse(Arguments::new(call.spec(), call.arguments())).ok()?;
                 (pop.keys.clone(), vec![pop.demand; pop.keys.len()], pop.count, pop.timeout_ms)
             }
         };

@@ -131,7 +131,7 @@ pub(super) fn add(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> 
     let id = arguments.optional().map(|word| NewId::parse(word)).transpose()?;
     trim.check(false)?;
     let (Some(id), (fields @ [_, ..], [])) = (id, arguments.rest().as_chunks::<2>()) else {
-        return Err(Failure::arity(arguments.command));
+        return Err(Failure::arity(arguments.command()));
     };
     if id == NewId::Exact(StreamId::MIN) {
         return Err(Failure::new("The ID specified in XADD must be greater than 0-0"));

@@ -1,45 +1,29 @@
 //! XGROUP: creates and removes consumer groups and their consumers.
 
-use super::words::{self, HELP, SEEK_WORK, Subcommand};
+use super::words::{self, SEEK_WORK};
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::{Consumer, Cursor, Group, Stream, StreamId};
 use crate::kv::reply::Reply;
-use crate::kv::types::support::{Arguments, Class, Executed, Failure, Writer, flag, integer, is};
+use crate::kv::types::support::{Arguments, Class, Executed, Failure, Writer, flag, integer};
 
-pub(super) const SUBCOMMANDS: &[Subcommand] = &[
-    Subcommand {
-        usage: "CREATE key group id|$ [MKSTREAM] [ENTRIESREAD n]",
-        summary: "    Creates a group that reads the entries after the id. MKSTREAM adds the key.",
-    },
-    Subcommand {
-        usage: "SETID key group id|$ [ENTRIESREAD n]",
-        summary: "    Makes the group read the entries after the id next.",
-    },
-    Subcommand {
-        usage: "DESTROY key group",
-        summary: "    Removes the group with its consumers and pending entries.",
-    },
-    Subcommand {
-        usage: "CREATECONSUMER key group consumer",
-        summary: "    Creates a consumer: 1 if it is new, otherwise 0.",
-    },
-    Subcommand {
-        usage: "DELCONSUMER key group consumer",
-        summary: "    Removes a consumer with its pending entries, and returns their number.",
-    },
-    HELP,
+const HELP: &[&str] = &[
+    "CREATE key group id|$ [MKSTREAM] [ENTRIESREAD n]",
+    "    Creates a group that reads the entries after the id. MKSTREAM adds the key.",
+    "SETID key group id|$ [ENTRIESREAD n]",
+    "    Makes the group read the entries after the id next.",
+    "DESTROY key group",
+    "    Removes the group with its consumers and pending entries.",
+    "CREATECONSUMER key group consumer",
+    "    Creates a consumer: 1 if it is new, otherwise 0.",
+    "DELCONSUMER key group consumer",
+    "    Removes a consumer with its pending entries, and returns their number.",
 ];
-
-/// Whether a subcommand is refused while the store is full.
-pub(in crate::kv::types) fn may_grow(subcommand: &[u8]) -> bool {
-    is(subcommand, "CREATE") || is(subcommand, "CREATECONSUMER")
-}
 
 pub(super) fn manage(writer: &mut Writer<'_, '_>, all: Arguments<'_>) -> Executed {
     let mut arguments = all;
-    let subcommand = words::subcommand(&mut arguments, SUBCOMMANDS)?;
+    let subcommand = words::subcommand(&mut arguments)?;
     if subcommand == "HELP" {
-        return Ok(words::help(SUBCOMMANDS));
+        return Ok(words::help(HELP));
     }
     let target = [arguments.word()?, arguments.word()?];
     match subcommand {

@@ -1,7 +1,7 @@
 //! XINFO: describes a stream, its groups, or the consumers of a group.
 
 use super::lag::lag;
-use super::words::{self, HELP, Subcommand, charged_list, entries_reply, entry_reply};
+use super::words::{self, charged_list, entries_reply, entry_reply};
 use super::words::{id_reply, map_reply, number_reply};
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::{Consumer, Group, Stream, StreamEntry, StreamId};
@@ -9,14 +9,13 @@ use crate::kv::command::parse_integer;
 use crate::kv::reply::Reply;
 use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, integer, is};
 
-pub(super) const SUBCOMMANDS: &[Subcommand] = &[
-    Subcommand {
-        usage: "STREAM key [FULL [COUNT n]]",
-        summary: "    Describes the stream; FULL lists its groups, and 10 or n entries (0: all).",
-    },
-    Subcommand { usage: "GROUPS key", summary: "    Describes each consumer group." },
-    Subcommand { usage: "CONSUMERS key group", summary: "    Describes each consumer of a group." },
-    HELP,
+const HELP: &[&str] = &[
+    "STREAM key [FULL [COUNT n]]",
+    "    Describes the stream; FULL lists its groups, and 10 or n entries (0: all).",
+    "GROUPS key",
+    "    Describes each consumer group.",
+    "CONSUMERS key group",
+    "    Describes each consumer of a group.",
 ];
 
 /// The default COUNT of FULL.
@@ -26,8 +25,8 @@ type Pairs = Vec<(&'static str, Reply)>;
 
 pub(super) fn describe(reader: Reader<'_>, all: Arguments<'_>) -> Executed {
     let (mut arguments, budget) = (all, reader.budget);
-    let subcommand = words::subcommand(&mut arguments, SUBCOMMANDS)?;
-    let Some(key) = arguments.optional() else { return Ok(words::help(SUBCOMMANDS)) };
+    let subcommand = words::subcommand(&mut arguments)?;
+    let Some(key) = arguments.optional() else { return Ok(words::help(HELP)) };
     let stream = reader.get::<Stream>(key)?.ok_or(Failure(Reply::no_such_key()))?;
     match (subcommand, arguments.rest()) {
         ("GROUPS", _) => {

@@ -157,8 +157,9 @@ impl<'a> Claim<'a> {
 }
 
 fn number(arguments: &mut Arguments<'_>, what: &str) -> Result<i64, Failure> {
-    parse_integer(arguments.word()?)
-        .ok_or_else(|| Failure::new(&format!("Invalid {what} argument for {}", arguments.command)))
+    parse_integer(arguments.word()?).ok_or_else(|| {
+        Failure::new(&format!("Invalid {what} argument for {}", arguments.command()))
+    })
 }
 
 /// XCLAIM. It works on a copy of the group, because a later entry may exceed the budget.
@@ -232,7 +233,8 @@ fn parse_scan(
                 return Err(Failure::new(INVALID_COUNT));
             }
         } else {
-            return arguments.finish().map(|()| (start..=StreamId::MAX, count));
+            arguments.finish()?;
+            return Ok((start..=StreamId::MAX, count));
         }
     }
 }

@@ -4,9 +4,8 @@ use std::ops::RangeInclusive;
 
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::{Group, Stream, StreamEntry, StreamId};
-use crate::kv::command::Arity;
 use crate::kv::reply::{Reply, in_pairs};
-use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, is};
+use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader};
 use crate::limits::STREAM_NAME_BYTES_MAX;
 
 /// The longest id that Redis parses.
@@ -114,41 +113,16 @@ pub(super) fn group_of<'a>(
     })
 }
 
-/// A subcommand of XGROUP or XINFO.
-pub(super) struct Subcommand {
-    /// Its name and its arguments, of which it needs all but those in brackets.
-    pub(super) usage: &'static str,
-    pub(super) summary: &'static str,
-}
-
-impl Subcommand {
-    pub(super) fn name(&self) -> &'static str {
-        self.usage.split(' ').next().unwrap_or_default()
-    }
-
-    pub(super) fn arity(&self) -> Arity {
-        match self.usage.split_once(" [") {
-            Some((required, _)) => Arity::at_least(required.matches(' ').count()),
-            None => Arity::exactly(self.usage.matches(' ').count()),
-        }
-    }
-}
-
-pub(super) const HELP: Subcommand = Subcommand { usage: "HELP", summary: "    Prints this help." };
-
 /// Consumes the name of a subcommand, and checks its number of arguments. Returns the name as the
-/// table has it.
-pub(super) fn subcommand(
-    arguments: &mut Arguments<'_>,
-    table: &[Subcommand],
-) -> Result<&'static str, Failure> {
-    let (command, word) = (arguments.command, arguments.word()?);
-    let found = table.iter().find(|it| is(word, it.name())).ok_or_else(|| {
+/// row has it.
+pub(super) fn subcommand(arguments: &mut Arguments<'_>) -> Result<&'static str, Failure> {
+    let (command, word) = (arguments.command(), arguments.word()?);
+    let found = arguments.spec.subcommand(word).ok_or_else(|| {
         Failure::new(&format!("unknown subcommand {}. Try {command} HELP.", quoted(word)))
     })?;
-    match found.arity().allows(arguments.rest().len()) {
-        true => Ok(found.name()),
-        false => Err(Failure::arity(&format!("{command}|{}", found.name()))),
+    match found.arity.allows(arguments.rest().len()) {
+        true => Ok(found.name),
+        false => Err(Failure::arity(&format!("{command}|{}", found.name))),
     }
 }
 
@@ -157,12 +131,13 @@ pub(super) fn invalid_options(arguments: Arguments<'_>) -> Failure {
     let name = arguments.rest().first().map(|name| quoted(name)).unwrap_or_default();
     Failure::new(&format!(
         "unknown subcommand or wrong number of arguments for {name}. Try {} HELP.",
-        arguments.command
+        arguments.command()
     ))
 }
 
-pub(super) fn help(table: &[Subcommand]) -> Reply {
-    Reply::List(table.iter().flat_map(|it| [it.usage, it.summary].map(Reply::Text)).collect())
+pub(super) fn help(lines: &[&'static str]) -> Reply {
+    let lines = lines.iter().chain(&["HELP", "    Prints this help."]);
+    Reply::List(lines.copied().map(Reply::Text).collect())
 }
 
 pub(super) fn id_reply(id: StreamId) -> Reply {

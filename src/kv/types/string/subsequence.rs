@@ -1,6 +1,8 @@
-//! The longest common subsequence of two strings, by dynamic programming.
+//! LCS: the longest common subsequence of two strings, by dynamic programming.
 
-use crate::kv::types::support::{Budget, Failure};
+use crate::kv::bytes::Slice;
+use crate::kv::reply::{Reply, in_pairs};
+use crate::kv::types::support::{Arguments, Budget, Executed, Failure, Reader, integer, is};
 
 /// Maximum product of the lengths of the two strings of an LCS, as in Redis. Its table takes one
 /// bit for each pair of bytes.
@@ -10,15 +12,57 @@ const LCS_PAIRS_MAX: usize = 128 * 1024 * 1024;
 const PAIRS_PER_VISIT: usize = 64;
 
 /// A part of the subsequence that is contiguous in both strings.
-pub(super) struct Match {
-    pub(super) in_a: usize,
-    pub(super) in_b: usize,
-    pub(super) length: usize,
+struct Match {
+    in_a: usize,
+    in_b: usize,
+    length: usize,
+}
+
+pub(super) fn describe(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    let string = |key: &[u8]| match reader.string(key) {
+        Ok(string) => Ok(string.map(Slice::get).unwrap_or_default()),
+        Err(_) => Err(Failure::new("The specified keys must contain string values")),
+    };
+    let (a, b) = (string(arguments.word()?)?, string(arguments.word()?)?);
+    let (mut only_length, mut positions, mut with_lengths, mut length_min) =
+        (false, false, false, 0);
+    while let Some(option) = arguments.optional() {
+        match option {
+            it if is(it, "LEN") => only_length = true,
+            it if is(it, "IDX") => positions = true,
+            it if is(it, "WITHMATCHLEN") => with_lengths = true,
+            it if is(it, "MINMATCHLEN") => {
+                length_min = arguments.integer()?.try_into().unwrap_or(0)
+            }
+            _ => return Err(Failure::syntax()),
+        }
+    }
+    if only_length && positions {
+        return Err(Failure::new("If you want both the length and indexes, please just use IDX."));
+    }
+    let matches = longest(a, b, reader.budget)?;
+    let length = matches.iter().map(|it| it.length).sum();
+    if only_length {
+        return Ok(integer(length));
+    } else if !positions {
+        reader.budget.reply(1, length)?;
+        let bytes = matches.iter().rev().flat_map(|it| &a[it.in_a..][..it.length]);
+        return Ok(Reply::Value(bytes.copied().collect::<Vec<_>>().into()));
+    }
+    reader.budget.reply(8 * matches.len(), 0)?;
+    let describe = |it: &Match| {
+        let bounds = |start| Reply::List(vec![integer(start), integer(start + it.length - 1)]);
+        let length = with_lengths.then(|| integer(it.length));
+        Reply::List([bounds(it.in_a), bounds(it.in_b)].into_iter().chain(length).collect())
+    };
+    let listed = matches.iter().filter(|it| it.length >= length_min).map(describe).collect();
+    let name = |name: &str| Reply::Value(name.into());
+    Ok(Reply::Map(in_pairs([name("matches"), Reply::List(listed), name("len"), integer(length)])))
 }
 
 /// The parts of a longest common subsequence, from last to first. Among several it chooses the one
 /// that Redis does.
-pub(super) fn longest(a: &[u8], b: &[u8], budget: &Budget) -> Result<Vec<Match>, Failure> {
+fn longest(a: &[u8], b: &[u8], budget: &Budget) -> Result<Vec<Match>, Failure> {
     let pairs = a.len().saturating_mul(b.len());
     if pairs > LCS_PAIRS_MAX {
         let limit = format!("the product of their lengths may be at most {LCS_PAIRS_MAX}");

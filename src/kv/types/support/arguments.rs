@@ -1,70 +1,188 @@
-//! A cursor over the arguments of a call.
+//! The cursor with which every command reads its arguments.
 
 use std::ops::Range;
 
-use super::Failure;
-use crate::kv::command::{Bytes, Call, parse_integer};
+use super::{Spec, SyntaxError, excerpt};
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::command::{Bytes, parse_integer};
+use crate::kv::request::Action;
+
+/// The result of parsing a command on data.
+pub(crate) type Parsed = Result<Action, SyntaxError>;
+
+/// What parsing accepts. The sizes are settings of the server that accepts a request, so an entry
+/// whose commands are parsed when it is applied must carry them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ParseLimits {
+    pub(crate) key_bytes: usize,
+    pub(crate) value_bytes: usize,
+    /// A command may be parsed into a form that needs this version, but no later one.
+    pub(crate) cluster_version: ClusterVersion,
+}
 
 /// The arguments that a command has not read yet.
 #[derive(Clone, Copy)]
-pub(in crate::kv) struct Arguments<'a> {
-    /// The name of the command, in upper case.
-    pub(in crate::kv::types) command: &'static str,
+pub(crate) struct Arguments<'a> {
+    pub(crate) spec: &'static Spec,
     rest: &'a [Bytes],
 }
 
+impl ParseLimits {
+    /// Whether every server can execute calls.
+    pub(crate) fn has_calls(self) -> bool {
+        self.cluster_version >= ClusterVersion::V6
+    }
+
+    pub(crate) fn check_key(self, key: &[u8]) -> Result<(), SyntaxError> {
+        check_length(key.len(), self.key_bytes, "the key", "key_bytes")
+    }
+
+    pub(crate) fn check_value(self, value: &[u8]) -> Result<(), SyntaxError> {
+        check_length(value.len(), self.value_bytes, "the value", "value_bytes")
+    }
+
+    /// The total length of globs is limited like that of a single glob, because matching is slow
+    /// and runs on a thread that may serve many clients.
+    pub(crate) fn check_patterns(self, patterns: &[Bytes]) -> Result<(), SyntaxError> {
+        let bytes = patterns.iter().map(|pattern| pattern.len()).sum();
+        check_length(bytes, self.key_bytes, "the patterns", "key_bytes")
+    }
+}
+
 impl<'a> Arguments<'a> {
-    pub(in crate::kv::types) fn new(call: &'a Call) -> Arguments<'a> {
-        Arguments { command: call.name(), rest: call.arguments() }
+    /// `words` are the arguments after the name.
+    pub(crate) fn new(spec: &'static Spec, words: &'a [Bytes]) -> Arguments<'a> {
+        Arguments { spec, rest: words }
+    }
+
+    /// The name of the command, in upper case.
+    pub(crate) fn command(&self) -> &'static str {
+        self.spec.name
     }
 
     /// The remaining arguments, without consuming them.
-    pub(in crate::kv::types) fn rest(&self) -> &'a [Bytes] {
+    pub(crate) fn rest(&self) -> &'a [Bytes] {
         self.rest
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.rest.len()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.rest.is_empty()
+    }
+
     /// The next argument, if there is one.
-    pub(in crate::kv::types) fn optional(&mut self) -> Option<&'a Bytes> {
+    pub(crate) fn optional(&mut self) -> Option<&'a Bytes> {
         self.rest.split_off_first()
     }
 
     /// The next argument, or a syntax error.
-    pub(in crate::kv::types) fn word(&mut self) -> Result<&'a Bytes, Failure> {
-        self.optional().ok_or_else(Failure::syntax)
+    pub(crate) fn word(&mut self) -> Result<&'a Bytes, SyntaxError> {
+        self.optional().ok_or_else(|| self.invalid("an argument is missing"))
     }
 
     /// The next `count` arguments, or a syntax error.
-    pub(in crate::kv::types) fn words(&mut self, count: usize) -> Result<&'a [Bytes], Failure> {
-        self.rest.split_off(..count).ok_or_else(Failure::syntax)
+    pub(crate) fn words(&mut self, count: usize) -> Result<&'a [Bytes], SyntaxError> {
+        self.rest.split_off(..count).ok_or_else(|| self.invalid("an argument is missing"))
     }
 
     /// Consumes the next argument if it is this keyword.
-    pub(in crate::kv::types) fn keyword(&mut self, keyword: &str) -> bool {
+    pub(crate) fn keyword(&mut self, keyword: &str) -> bool {
         self.rest.first().is_some_and(|word| is(word, keyword)) && self.optional().is_some()
     }
 
-    pub(in crate::kv::types) fn integer(&mut self) -> Result<i64, Failure> {
-        parse_integer(self.word()?).ok_or_else(Failure::not_integer)
+    /// A syntax error unless the next argument is this keyword.
+    pub(crate) fn require(&mut self, keyword: &str) -> Result<(), SyntaxError> {
+        let word = self.word()?;
+        if is(word, keyword) { Ok(()) } else { Err(self.unexpected(keyword, word)) }
+    }
+
+    /// Consumes a subcommand, and returns its name as the row has it.
+    pub(crate) fn subcommand(&mut self) -> Result<&'static str, SyntaxError> {
+        let word = self.word()?;
+        let found = self.spec.subcommand(word).map(|it| it.name);
+        found.ok_or_else(|| self.unexpected("a subcommand", word))
+    }
+
+    pub(crate) fn key(&mut self, limits: ParseLimits) -> Result<Bytes, SyntaxError> {
+        self.at_most(limits.key_bytes, "the key", "key_bytes")
+    }
+
+    /// The remaining arguments as keys.
+    pub(crate) fn keys(&mut self, limits: ParseLimits) -> Result<Vec<Bytes>, SyntaxError> {
+        let keys = self.words(self.len())?;
+        keys.iter().try_for_each(|key| limits.check_key(key)).map(|()| keys.to_vec())
+    }
+
+    pub(crate) fn value(&mut self, limits: ParseLimits) -> Result<Bytes, SyntaxError> {
+        self.at_most(limits.value_bytes, "the value", "value_bytes")
+    }
+
+    /// The next argument, unless it is longer than `setting` allows.
+    pub(crate) fn at_most(
+        &mut self,
+        bytes_max: usize,
+        what: &str,
+        setting: &str,
+    ) -> Result<Bytes, SyntaxError> {
+        let word = self.word()?;
+        check_length(word.len(), bytes_max, what, setting)?;
+        Ok(word.clone())
+    }
+
+    pub(crate) fn integer(&mut self) -> Result<i64, SyntaxError> {
+        parse_integer(self.word()?).ok_or(SyntaxError::NotInteger)
+    }
+
+    /// An unsigned number of at least `min`, such as a log index or a sequence number.
+    pub(crate) fn position(&mut self, min: u64) -> Result<u64, SyntaxError> {
+        let number = u64::try_from(self.integer()?).ok();
+        number.filter(|number| *number >= min).ok_or(SyntaxError::NotInteger)
     }
 
     /// An integer of at least `min`. Anything else gets the error `message`.
-    pub(in crate::kv::types) fn count(
-        &mut self,
-        min: usize,
-        message: &str,
-    ) -> Result<usize, Failure> {
+    pub(crate) fn count(&mut self, min: usize, message: &str) -> Result<usize, SyntaxError> {
         let count = parse_integer(self.word()?).and_then(|count| usize::try_from(count).ok());
-        count.filter(|count| *count >= min).ok_or_else(|| Failure::new(message))
+        count.filter(|count| *count >= min).ok_or_else(|| SyntaxError::Other(message.to_owned()))
+    }
+
+    /// The required argument of the option `name`.
+    pub(crate) fn argument_of(&mut self, name: &str) -> Result<&'a Bytes, SyntaxError> {
+        self.optional().ok_or_else(|| self.invalid(&format!("{name} takes an argument")))
+    }
+
+    /// The required integer argument of the option `name`.
+    pub(crate) fn integer_of(&mut self, name: &str) -> Result<i64, SyntaxError> {
+        parse_integer(self.argument_of(name)?).ok_or(SyntaxError::NotInteger)
     }
 
     /// A syntax error unless all arguments have been read.
-    pub(in crate::kv::types) fn finish(self) -> Result<(), Failure> {
-        if self.rest.is_empty() { Ok(()) } else { Err(Failure::syntax()) }
+    pub(crate) fn finish(self) -> Result<(), SyntaxError> {
+        self.rest.first().map_or(Ok(()), |word| Err(self.unexpected("no more arguments", word)))
+    }
+
+    /// The error for an unknown option.
+    pub(crate) fn unexpected(&self, expected: &str, got: &[u8]) -> SyntaxError {
+        self.invalid(&format!("expected {expected}, got {}", excerpt(got)))
+    }
+
+    fn invalid(&self, why: &str) -> SyntaxError {
+        SyntaxError::Syntax(format!("{}: {why}", self.command()))
     }
 }
 
+fn check_length(bytes: usize, max: usize, what: &str, setting: &str) -> Result<(), SyntaxError> {
+    if bytes > max {
+        let text = format!("bytes of {what}: {bytes}, the limit is {max} (limits.{setting})");
+        return Err(SyntaxError::TooBig(text));
+    }
+    Ok(())
+}
+
 /// Case-insensitive comparison with a keyword.
-pub(in crate::kv::types) fn is(word: &[u8], keyword: &str) -> bool {
+pub(crate) fn is(word: &[u8], keyword: &str) -> bool {
     word.eq_ignore_ascii_case(keyword.as_bytes())
 }
 

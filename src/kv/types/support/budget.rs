@@ -17,7 +17,7 @@ pub(super) const ELEMENT_BYTES: usize = 48;
 
 /// The budget of one command, or of all those in a transaction.
 #[derive(Clone, Debug)]
-pub(in crate::kv) struct Budget {
+pub(crate) struct Budget {
     work: Allowance,
     reply_bytes: Allowance,
     created_bytes: Allowance,

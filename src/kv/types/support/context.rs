@@ -8,7 +8,7 @@ use crate::kv::store::{Class, Databases, EntryContext, Store, Value};
 
 /// What a command that only reads is given.
 #[derive(Clone, Copy)]
-pub(in crate::kv) struct Reader<'a> {
+pub(crate) struct Reader<'a> {
     pub(in crate::kv::types) store: &'a Store,
     /// The keys that a listing may reveal, unless it may reveal all.
     pub(in crate::kv::types) subset: Option<&'a KeySubset<'a>>,
@@ -19,7 +19,7 @@ pub(in crate::kv) struct Reader<'a> {
 }
 
 /// What a command that writes is given.
-pub(in crate::kv) struct Writer<'a, 'entry> {
+pub(crate) struct Writer<'a, 'entry> {
     pub(in crate::kv::types) databases: &'a mut Databases,
     /// The database that the command's keys are in.
     pub(in crate::kv::types) database: Database,

@@ -1,13 +1,14 @@
 //! The errors of commands, worded as in Redis because clients compare them.
 
+use super::SyntaxError;
 use crate::kv::reply::Reply;
 
 /// The result of a command's function.
-pub(in crate::kv) type Executed = Result<Reply, Failure>;
+pub(crate) type Executed = Result<Reply, Failure>;
 
 /// The outcome of a command that has changed nothing.
 #[derive(Debug)]
-pub(in crate::kv) struct Failure(pub(in crate::kv) Reply);
+pub(crate) struct Failure(pub(in crate::kv) Reply);
 
 impl Failure {
     /// An error with the code `ERR`.
@@ -37,6 +38,15 @@ impl Failure {
     pub(in crate::kv::types) fn arity(command: &str) -> Failure {
         let command = command.to_ascii_lowercase();
         Failure::new(&format!("wrong number of arguments for '{command}' command"))
+    }
+}
+
+impl From<SyntaxError> for Failure {
+    fn from(error: SyntaxError) -> Failure {
+        match error {
+            SyntaxError::NotInteger => Failure::not_integer(),
+            error => Failure(Reply::error(&error.text())),
+        }
     }
 }
 

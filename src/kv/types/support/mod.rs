@@ -2,11 +2,11 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `spec` | a row of a type's table |
-//! | `arguments` | the cursor over a call's arguments |
+//! | `row` | a row of the command table, and the macro that writes it |
+//! | `arguments` | the cursor over a command's arguments |
 //! | `context` | a command's access to the store |
 //! | `budget` | what a command may cost |
-//! | `failure` | its errors |
+//! | `syntax_error`, `failure` | the errors in its arguments, and those of its execution |
 //! | `float` | floating-point numbers as text |
 //! | `random` | deterministic random choices |
 //! | `scan` | what HSCAN, SSCAN and ZSCAN share |
@@ -17,27 +17,25 @@ mod context;
 mod failure;
 pub(super) mod float;
 pub(super) mod random;
+mod row;
 pub(super) mod scan;
-mod spec;
+mod syntax_error;
 
-pub(super) use arguments::{Arguments, index_range, is};
+pub(super) use arguments::index_range;
+pub(crate) use arguments::{Arguments, ParseLimits, Parsed, is};
 pub(in crate::kv) use budget::Budget;
 pub(super) use context::{Reader, Writer};
 pub(super) use failure::{Executed, Failure};
 pub(in crate::kv) use random::Random;
-pub(crate) use spec::{Positions, Spec};
-pub(super) use spec::{Run, commands};
+pub(crate) use row::{Keys, Positions, Row, Run, Section, Spec, Subcommand, commands};
+pub(crate) use syntax_error::SyntaxError;
+pub use syntax_error::excerpt;
 
 use std::ops::Deref;
 
-pub(super) use crate::kv::exec::integer;
-use crate::kv::reply::Reply;
+pub(super) use super::execute::{flag, integer};
+pub(super) use super::table::form;
 pub(super) use crate::kv::store::Class;
-
-/// 1 or 0.
-pub(super) fn flag(holds: bool) -> Reply {
-    Reply::Integer(i64::from(holds))
-}
 
 /// About what these elements add to a collection, for [`Budget::create`].
 pub(super) fn stored_bytes(elements: &[impl Deref<Target = [u8]>]) -> usize {

@@ -19,13 +19,13 @@ use std::sync::LazyLock;
 
 use sha1_smol::Sha1;
 
-use crate::kv::command::{Condition, SetReply};
-use crate::kv::request::Command;
-use crate::protocol::types::{Arity, InvalidRequest, Reply, excerpt};
+use crate::kv::command::{Bytes, Condition, SetReply};
+use crate::kv::request::{Action, Command};
+use crate::protocol::types::{Arity, InvalidRequest, Reply};
 
-use crate::kv::syntax::positive_expiry;
-use crate::protocol::commands::arguments::{Arguments, is};
-use crate::protocol::commands::{Invocation, SessionCommand, data};
+use crate::kv::types::{Arguments, positive_expiry};
+use crate::protocol::commands::parse::request;
+use crate::protocol::commands::{Context, Invocation, Parsed, SessionCommand};
 
 /// The scripts that clients have sent to this server, keyed by SHA-1. All connections share one
 /// cache, because a client may send the text on one connection and use the hash on another.
@@ -207,37 +207,32 @@ fn look_up(name: &[u8], cache: &dyn ScriptCache) -> Option<ScriptKind> {
 }
 
 /// EVAL script 1 key argument…
-pub(super) fn eval(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let script = arguments.word();
+pub(super) fn eval(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    let script = arguments.word()?;
     let (kind, name) =
-        recognize(&script).ok_or(InvalidRequest::UnknownScript { command: "EVAL" })?;
-    arguments.scripts.remember(name, kind);
-    translate(kind, arguments)
+        recognize(script).ok_or(InvalidRequest::UnknownScript { command: "EVAL" })?;
+    context.scripts.remember(name, kind);
+    translate(kind, context, arguments)
 }
 
 /// EVALSHA name 1 key argument…
-pub(super) fn eval_sha(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let name = arguments.word();
-    let kind = look_up(&name, arguments.scripts).ok_or(InvalidRequest::NoScript)?;
-    translate(kind, arguments)
+pub(super) fn eval_sha(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    let name = arguments.word()?;
+    let kind = look_up(name, context.scripts).ok_or(InvalidRequest::NoScript)?;
+    translate(kind, context, arguments)
 }
 
-/// SCRIPT LOAD script | SCRIPT EXISTS name…
-pub(super) fn script(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let (word, cache) = (arguments.word(), arguments.scripts);
-    let mut words = arguments.into_words();
-    if is(&word, "EXISTS") {
-        let known = words.map(|name| Reply::Integer(look_up(&name, cache).is_some().into()));
-        return Ok(Invocation::Reply(Reply::List(known.collect())));
-    }
-    match (is(&word, "LOAD"), words.next()) {
-        (true, Some(script)) => {
-            let unknown = InvalidRequest::UnknownScript { command: "SCRIPT LOAD" };
-            let (kind, name) = recognize(&script).ok_or(unknown)?;
-            Ok(Invocation::Session(SessionCommand::LoadScript { name, kind }))
-        }
-        _ => Err(InvalidRequest::UnknownSubcommand { command: "SCRIPT", word: excerpt(&word) }),
-    }
+/// SCRIPT LOAD script
+pub(super) fn load(script: &[u8]) -> Parsed {
+    let unknown = InvalidRequest::UnknownScript { command: "SCRIPT LOAD" };
+    let (kind, name) = recognize(script).ok_or(unknown)?;
+    Ok(Invocation::Session(SessionCommand::LoadScript { name, kind }))
+}
+
+/// SCRIPT EXISTS name…
+pub(super) fn exists(names: &[Bytes], cache: &dyn ScriptCache) -> Invocation {
+    let known = names.iter().map(|name| Reply::Integer(look_up(name, cache).is_some().into()));
+    Invocation::Reply(Reply::List(known.collect()))
 }
 
 /// The commands that a script which was translated into `command` may write with.
@@ -251,21 +246,24 @@ pub fn writing_commands(command: &Command) -> &'static [&'static str] {
 }
 
 /// Parses `1 key argument…` into the command that the script stands for.
-fn translate(kind: ScriptKind, mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
+fn translate(kind: ScriptKind, context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
     let expected = if kind == ScriptKind::Release { 2 } else { 3 };
-    if arguments.number()? != 1 || arguments.count() != expected {
+    if arguments.integer()? != 1 || arguments.len() != expected {
         let arity = Arity::exactly(expected - 1);
         return Err(InvalidRequest::Other(format!("this script takes one key and {arity}")));
     }
-    let (key, value) = (arguments.key()?, arguments.value()?);
+    let (key, value) =
+        (arguments.key(context.parse_limits())?, arguments.value(context.parse_limits())?);
     let (condition, unit_ms, answer) = match kind {
-        ScriptKind::Release => return data::write(Command::DeleteIfEqual { key, old: value }),
+        ScriptKind::Release => {
+            return Ok(request(Action::Command(Command::DeleteIfEqual { key, old: value })));
+        }
         ScriptKind::Prolong { unit_ms } => {
             (Condition::IfEqual(value.clone()), unit_ms, SetReply::Flag)
         }
         ScriptKind::Add => (Condition::IfAbsent, 1000, SetReply::Done),
         ScriptKind::Take => (Condition::IfAbsent, 1, SetReply::Flag),
     };
-    let expiry = positive_expiry(arguments.command, arguments.number()?, unit_ms, false)?;
-    data::write(Command::Set { key, value, condition, expiry, answer })
+    let expiry = positive_expiry(arguments.command(), arguments.integer()?, unit_ms, false)?;
+    Ok(request(Action::Command(Command::Set { key, value, condition, expiry, answer })))
 }

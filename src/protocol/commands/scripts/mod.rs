@@ -5,79 +5,119 @@
 
 mod known;
 
-use super::arguments::{Arguments, is};
-use super::inspection::check_arity;
-use super::{Invocation, data, help};
+use super::parse::request;
+use super::{Context, Invocation, Parsed, Server, help};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Arity, Bytes, ScriptAction, ScriptCall, digest_from_hex};
 use crate::kv::request::Action;
+use crate::kv::types::{Arguments, Row, commands, is};
 use crate::limits::SCRIPT_TEXT_BYTES_MAX;
 use crate::protocol::types::InvalidRequest;
 
 pub(in crate::protocol) use known::writing_commands;
 pub use known::{ScriptCache, ScriptKind};
 
+pub(super) const COMMANDS: &[Row<Server>] = commands! {
+    since V1 in Transactions;
+    "EVAL" "script numkeys [key ...] [argument ...]", at_least(2), Server(eval),
+        [Slow Scripting] [Script] + writes,
+        "runs a Lua script atomically, with the keys in KEYS and the arguments in ARGV",
+        help: EVAL_HELP;
+    "EVALSHA" "digest numkeys [key ...] [argument ...]", at_least(2), Server(eval),
+        [Slow Scripting] [Script] + writes,
+        "like EVAL, for the stored script with this SHA-1",
+        help: EVAL_HELP;
+    "EVAL_RO" "script numkeys [key ...] [argument ...]", at_least(2), Server(eval),
+        [Slow Scripting] [Script] + is_logged,
+        "like EVAL, for a script that only reads",
+        help: EVAL_HELP;
+    "EVALSHA_RO" "digest numkeys [key ...] [argument ...]", at_least(2), Server(eval),
+        [Slow Scripting] [Script] + is_logged,
+        "like EVALSHA, for a script that only reads",
+        help: EVAL_HELP;
+    "SCRIPT" "LOAD script|EXISTS digest [digest ...]|FLUSH [ASYNC|SYNC]|KILL|HELP", at_least(1),
+        Server(script),
+        [Slow] [Keyless] + is_logged,
+        "stores a script for EVALSHA, looks scripts up, or removes them all",
+        "LOAD" at_least(0) [Slow Scripting],
+        "EXISTS" at_least(1) [Slow Scripting],
+        "FLUSH" at_least(0) [Slow Scripting],
+        "KILL" exactly(0) [Slow Scripting],
+        "HELP" exactly(0) [Slow Scripting],
+        help: &[
+            "SCRIPT LOAD script         stores the script on all servers and returns its SHA-1",
+            "SCRIPT EXISTS digest...    1 for each script that is stored, otherwise 0",
+            "SCRIPT FLUSH [ASYNC|SYNC]  removes all scripts",
+            "SCRIPT KILL                always fails: a script ends at its limit instead",
+            "Example: SCRIPT LOAD \"return 1\"",
+        ];
+};
+
+const EVAL_HELP: &[&str] = &[
+    "The script is Lua 5.1, and runs commands with redis.call. One that fails keeps its",
+    "earlier writes. One that reaches a limit on its work or memory is undone.",
+    "Example: EVAL \"return redis.call('INCRBY', KEYS[1], ARGV[1])\" 1 visits 5",
+];
+
 /// EVAL|EVALSHA|EVAL_RO|EVALSHA_RO script numkeys [key …] [argument …]
-pub(super) fn eval(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let is_by_digest = arguments.command.starts_with("EVALSHA");
-    let is_read_only = arguments.command.ends_with("_RO");
-    if arguments.cluster_version < ClusterVersion::V6 && !is_read_only {
-        return if is_by_digest { known::eval_sha(arguments) } else { known::eval(arguments) };
+fn eval(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    let is_by_digest = arguments.command().starts_with("EVALSHA");
+    let is_read_only = arguments.command().ends_with("_RO");
+    if context.cluster_version < ClusterVersion::V6 && !is_read_only {
+        return if is_by_digest {
+            known::eval_sha(context, arguments)
+        } else {
+            known::eval(context, arguments)
+        };
     }
-    let script = arguments.word();
+    let (script, limits) = (arguments.word()?, context.parse_limits());
     let error = |text: &str| InvalidRequest::Other(format!("Number of keys can't be {text}"));
-    let key_count = usize::try_from(arguments.number()?).map_err(|_| error("negative"))?;
-    let value_count = arguments.count().checked_sub(key_count);
+    let key_count = usize::try_from(arguments.integer()?).map_err(|_| error("negative"))?;
+    let value_count = arguments.len().checked_sub(key_count);
     let value_count = value_count.ok_or_else(|| error("greater than number of args"))?;
-    let keys = (0..key_count).map(|_| arguments.key()).collect::<Result<_, _>>()?;
-    let values = (0..value_count).map(|_| arguments.value()).collect::<Result<_, _>>()?;
+    let keys = (0..key_count).map(|_| arguments.key(limits)).collect::<Result<_, _>>()?;
+    let values = (0..value_count).map(|_| arguments.value(limits)).collect::<Result<_, _>>()?;
     let mut call = if is_by_digest {
-        let digest = digest_from_hex(&script).ok_or(InvalidRequest::NoScript)?;
+        let digest = digest_from_hex(script).ok_or(InvalidRequest::NoScript)?;
         ScriptCall::of_digest(digest, keys, values)
     } else {
-        ScriptCall::of_text(check_length(script)?, keys, values)
+        ScriptCall::of_text(check_length(script.clone())?, keys, values)
     };
     call.is_read_only = is_read_only;
-    call.limits.key_bytes_max = arguments.limits.key_bytes as u64;
-    call.limits.value_bytes_max = arguments.limits.value_bytes as u64;
+    call.limits.key_bytes_max = limits.key_bytes as u64;
+    call.limits.value_bytes_max = limits.value_bytes as u64;
     Ok(propose(ScriptAction::Run(Box::new(call))))
 }
 
 /// SCRIPT LOAD script | EXISTS digest… | FLUSH [ASYNC|SYNC] | KILL | HELP
-pub(super) fn script(mut arguments: Arguments<'_>) -> Result<Invocation, InvalidRequest> {
-    let is_named = |name| is(&arguments.words()[0], name);
-    let (name, arity) = [
-        ("SCRIPT LOAD", Arity::exactly(1)),
-        ("SCRIPT EXISTS", Arity::at_least(1)),
-        ("SCRIPT FLUSH", Arity::at_least(0)),
-        ("SCRIPT KILL", Arity::exactly(0)),
-    ]
-    .into_iter()
-    .find(|(name, _)| is_named(&name["SCRIPT ".len()..]))
-    .unwrap_or(("SCRIPT HELP", Arity::exactly(0)));
-    let is_known_form = matches!(name, "SCRIPT LOAD" | "SCRIPT EXISTS") && arguments.count() > 1;
-    if arguments.cluster_version < ClusterVersion::V6 && is_known_form {
-        return known::script(arguments);
-    }
-    arguments.word();
-    check_arity(&arguments, name, arity)?;
-    Ok(match (name, arguments.words()) {
-        ("SCRIPT LOAD", [text]) => propose(ScriptAction::load(check_length(text.clone())?)),
-        ("SCRIPT EXISTS", names) => propose(ScriptAction::Exists { names: names.to_vec() }),
-        ("SCRIPT FLUSH", []) => propose(ScriptAction::Flush),
-        ("SCRIPT FLUSH", [mode]) if is(mode, "SYNC") || is(mode, "ASYNC") => {
-            propose(ScriptAction::Flush)
+fn script(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
+    let name = arguments.subcommand()?;
+    if context.cluster_version < ClusterVersion::V6 {
+        match (name, arguments.rest()) {
+            ("LOAD", [text, ..]) => return known::load(text),
+            ("EXISTS", names) => return Ok(known::exists(names, context.scripts)),
+            _ => {}
         }
-        ("SCRIPT FLUSH", _) => {
+    }
+    Ok(match (name, arguments.rest()) {
+        ("LOAD", [text]) => propose(ScriptAction::load(check_length(text.clone())?)),
+        ("LOAD", words) => {
+            let (arity, got) = (Arity::exactly(1), words.len());
+            return Err(InvalidRequest::Arity { command: "SCRIPT LOAD", arity, got });
+        }
+        ("EXISTS", names) => propose(ScriptAction::Exists { names: names.to_vec() }),
+        ("FLUSH", []) => propose(ScriptAction::Flush),
+        ("FLUSH", [mode]) if is(mode, "SYNC") || is(mode, "ASYNC") => propose(ScriptAction::Flush),
+        ("FLUSH", _) => {
             let text = "SCRIPT FLUSH only support SYNC|ASYNC option";
             return Err(InvalidRequest::Other(text.to_owned()));
         }
         // A script that one server stopped would go on at the others.
-        ("SCRIPT KILL", _) => {
+        ("KILL", _) => {
             let text = "NOTBUSY No scripts in execution right now.";
             Invocation::Reply(InvalidRequest::from_text(text).into())
         }
-        _ => Invocation::Reply(help::subcommands("SCRIPT")),
+        _ => Invocation::Reply(help::subcommands(arguments.spec)),
     })
 }
 
@@ -93,5 +133,5 @@ fn check_length(text: Bytes) -> Result<Bytes, InvalidRequest> {
 }
 
 fn propose(action: ScriptAction) -> Invocation {
-    data::request(Action::Script(action))
+    request(Action::Script(action))
 }

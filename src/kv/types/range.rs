@@ -3,12 +3,95 @@
 //! A client must be able to tell a complete reply from one that a limit has cut short. So a reply
 //! without a cursor is complete or an error, and a page says in its cursor whether more may follow.
 
+use super::support::{Arguments, ParseLimits, Parsed, Row, SyntaxError, commands, is};
 use crate::kv::bytes::Slice;
-use crate::kv::command::{Bytes, QueryContext, RangeLimit};
+use crate::kv::command::{Bytes, QueryContext, RangeLimit, parse_integer};
 use crate::kv::reply::Reply;
-use crate::kv::request::range::cursor_after;
+use crate::kv::request::range::{cursor_after, cursor_start};
+use crate::kv::request::{Action, Query};
 use crate::kv::store::{Store, Value};
 use crate::limits::{RANGE_BYTES_MAX, RANGE_PAIRS_MAX, TRANSACTION_WORK_MAX};
+
+pub(super) const COMMANDS: &[Row] = commands! {
+    since V1 in Scan;
+    "PREFIX" "prefix [LIMIT n] [CURSOR cursor]", at_least(1), Parse(parse_prefix),
+        [Keyspace Read Slow] [Range],
+        "returns the keys that start with the prefix, and their values, in order",
+        help: RANGE_HELP;
+    "RANGE" "from [to] [LIMIT n] [CURSOR cursor]", at_least(1), Parse(parse_range),
+        [Keyspace Read Slow] [Range],
+        "returns the keys and values from `from` up to but excluding `to`, in order",
+        help: RANGE_HELP;
+};
+
+const RANGE_HELP: &[&str] = &[
+    "Returns alternating keys and values: all of them, or the first n. If they do not fit",
+    "in one reply, you get TOOBIG. With CURSOR 0 it returns the next cursor and one page:",
+    "repeat the command with that cursor until it is 0. A page may be short or empty.",
+    "RANGE without to has no upper bound. PREFIX \"\" starts at the first key.",
+    "Keys that hold a hash, a list, a set or a sorted set are skipped.",
+    "Example: PREFIX user: LIMIT 100 CURSOR 0",
+];
+
+/// RANGE from [to] [LIMIT n] [CURSOR cursor]
+fn parse_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+    let from = bound(limits, &mut arguments)?;
+    // Options come in pairs, so the count tells `to` from an option even if a key is named LIMIT.
+    let has_end = !arguments.len().is_multiple_of(2);
+    let to = has_end.then(|| bound(limits, &mut arguments)).transpose()?;
+    with_options(arguments, from, to)
+}
+
+/// PREFIX prefix [LIMIT n] [CURSOR cursor]
+fn parse_prefix(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
+    let from = arguments.key(limits)?;
+    let to = after_prefix(&from);
+    with_options(arguments, from, to)
+}
+
+fn with_options(mut arguments: Arguments<'_>, from: Bytes, to: Option<Bytes>) -> Parsed {
+    let command = arguments.command();
+    let (mut pairs, mut start) = (None, None);
+    while let Some(option) = arguments.optional() {
+        match arguments.optional() {
+            Some(word) if is(option, "LIMIT") && pairs.is_none() => {
+                pairs = Some(limit(command, word)?);
+            }
+            Some(word) if is(option, "CURSOR") && start.is_none() => {
+                let text = || format!("{command}: the cursor must be 0 or one that it returned");
+                start = Some(cursor_start(word).ok_or_else(|| SyntaxError::Other(text()))?);
+            }
+            _ => return Err(arguments.unexpected("LIMIT n or CURSOR cursor", option)),
+        }
+    }
+    let (from, limit) = match (start, pairs) {
+        (Some(start), _) => (from.max(start), RangeLimit::Page(pairs.unwrap_or(RANGE_PAIRS_MAX))),
+        (None, Some(pairs)) => (from, RangeLimit::First(pairs)),
+        (None, None) => (from, RangeLimit::All),
+    };
+    Ok(Action::Query(Query::Range { from, to, limit }))
+}
+
+fn limit(command: &str, word: &[u8]) -> Result<usize, SyntaxError> {
+    let number = parse_integer(word).and_then(|number| usize::try_from(number).ok());
+    number.filter(|number| (1..=RANGE_PAIRS_MAX).contains(number)).ok_or_else(|| {
+        SyntaxError::Other(format!("{command}: LIMIT takes a number from 1 to {RANGE_PAIRS_MAX}"))
+    })
+}
+
+/// The exclusive upper bound of a prefix: `ca` → `cb`, `c\xff` → `d`, and none for `\xff`.
+pub(crate) fn after_prefix(prefix: &[u8]) -> Option<Bytes> {
+    let last = prefix.iter().rposition(|byte| *byte != 0xff)?;
+    let mut next = prefix[..=last].to_vec();
+    next[last] += 1;
+    Some(Bytes::from(next))
+}
+
+/// A range bound. It may be one byte longer than a key, because a client continues after a key by
+/// appending `\0` to it.
+fn bound(limits: ParseLimits, arguments: &mut Arguments<'_>) -> Result<Bytes, SyntaxError> {
+    arguments.at_most(limits.key_bytes + 1, "a range bound", "key_bytes")
+}
 
 /// The start of a range.
 struct Collected {
