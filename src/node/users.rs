@@ -27,6 +27,7 @@ pub fn publish(node: &Node, users: Users, applied_index: Index) {
         node.server.read(|server| recovered.is_superseded(server, applied_index))
     });
     let Some(accounts) = published else { return };
+    node.clients.settings.generation.advance();
     node.auth.cache.retain(&accounts.users);
     let clients = node.clients.all();
     for client in &clients {

@@ -7,7 +7,6 @@
 //!
 //! This is best effort: the wait is short, and is skipped if there are many connections.
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -16,24 +15,6 @@ use super::{Client, Clients, Connection};
 const CONNECTIONS_MAX: usize = 16;
 const WAIT_MAX: Duration = Duration::from_millis(50);
 const CHECK_INTERVAL: Duration = Duration::from_micros(20);
-
-/// Counts a client thread's turns. It is odd between a read and the submission of its requests.
-#[derive(Default)]
-pub struct InputTurns(AtomicU64);
-
-impl InputTurns {
-    pub fn begin(&self) {
-        self.0.fetch_or(1, Ordering::SeqCst);
-    }
-
-    pub fn end(&self) {
-        self.0.store(self.get().next_multiple_of(2), Ordering::SeqCst);
-    }
-
-    fn get(&self) -> u64 {
-        self.0.load(Ordering::SeqCst)
-    }
-}
 
 /// Blocks until each other client thread that has input has submitted it.
 pub fn await_earlier_input(clients: &Clients, caller: &Client) {

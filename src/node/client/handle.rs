@@ -3,14 +3,14 @@
 use std::io::{self, ErrorKind};
 use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
 use super::activity::Activity;
-use super::arrival_order::InputTurns;
 use super::{ClientSocket, Connection, PollEvent, PollQueue};
 use crate::gateway::{Answer, ClientId, Slot};
 use crate::node::shared::change_buffer::ChangeBuffer;
@@ -35,7 +35,7 @@ pub struct Client {
     pub socket: ClientSocket,
     /// When it was accepted.
     pub opened: Instant,
-    /// The progress of its own thread, if it has one.
+    /// The progress of its own thread, if it has one, for `arrival_order`.
     pub turns: InputTurns,
     activity: Arc<Activity>,
     state: Mutex<State>,
@@ -48,6 +48,24 @@ struct State {
     is_writing: bool,
     /// Since when every write has found the socket full, whichever thread tried.
     stalled_since: Option<Instant>,
+}
+
+/// Counts a client thread's turns. It is odd between a read and the submission of its requests.
+#[derive(Default)]
+pub struct InputTurns(AtomicU64);
+
+impl InputTurns {
+    pub fn begin(&self) {
+        self.0.fetch_or(1, SeqCst);
+    }
+
+    pub fn end(&self) {
+        self.0.store(self.get().next_multiple_of(2), SeqCst);
+    }
+
+    pub(super) fn get(&self) -> u64 {
+        self.0.load(SeqCst)
+    }
 }
 
 /// The threads that serve the socket.
@@ -74,10 +92,9 @@ impl Client {
         id: ClientId,
         address: SocketAddr,
         socket: ClientSocket,
-        mut connection: Connection,
+        connection: Connection,
         activity: Arc<Activity>,
     ) -> Client {
-        connection.trace().attach(Arc::clone(&activity));
         let is_local = socket.is_local(address);
         let state = Mutex::new(State {
             connection,
@@ -93,9 +110,7 @@ impl Client {
     pub fn with_connection<R>(&self, access: impl FnOnce(&mut Connection) -> R) -> R {
         let connection = &mut self.state.lock().connection;
         let result = access(connection);
-        connection.meter().publish();
-        connection.publish_trace(self.address);
-        connection.charge_memory();
+        connection.publish(self.address);
         result
     }
 

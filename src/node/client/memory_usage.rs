@@ -3,61 +3,34 @@
 //! From version 6 on it is a call. A call cannot be part of a transaction while a server of an
 //! older version has to execute that transaction too.
 
-use std::collections::BTreeMap;
-
-use crate::gateway::{Answer, Slot};
-use crate::kv::command::{Bytes, Outcome};
-use crate::kv::request::{MEMORY_KEY_BYTES, Query};
+use crate::gateway::Answer;
+use crate::kv::command::Outcome;
+use crate::kv::request::MEMORY_KEY_BYTES;
 use crate::protocol::UsageStep;
 
-/// A connection's unanswered requests that include a MEMORY USAGE.
-#[derive(Default)]
-pub struct PendingUsages(BTreeMap<Slot, Pending>);
-
-enum Pending {
-    Alone { key_bytes: usize },
-    Transaction(Vec<UsageStep>),
+/// Turns the answer to a GETV into that of MEMORY USAGE. STRLEN could not tell an empty value from
+/// a missing key, and the outcome of GETV only refers to the value.
+pub fn of_key(answer: Answer, key_bytes: usize) -> Answer {
+    match &answer {
+        Answer::Done(Outcome::List(items)) if let Some(Outcome::Value(value)) = items.first() => {
+            Answer::Done(usage(key_bytes + value.len()))
+        }
+        _ => answer,
+    }
 }
 
-impl PendingUsages {
-    /// The query for a MEMORY USAGE in `slot`. STRLEN could not tell an empty value from a missing
-    /// key, and the outcome of GETV only refers to the value.
-    pub fn query(&mut self, slot: Slot, key: Bytes) -> Query {
-        self.0.insert(slot, Pending::Alone { key_bytes: key.len() });
-        Query::GetVersioned { key }
-    }
-
-    /// Remembers the steps of the EXEC in `slot`.
-    pub fn add_transaction(&mut self, slot: Slot, steps: Vec<UsageStep>) {
-        if !steps.is_empty() {
-            self.0.insert(slot, Pending::Transaction(steps));
-        }
-    }
-
-    /// Turns the answer to such a request into the one for the client.
-    pub fn convert(&mut self, slot: Slot, answer: &mut Answer) {
-        let Some(pending) = self.0.remove(&slot) else { return };
-        let Answer::Done(outcome) = answer else { return };
-        let Outcome::List(items) = outcome else { return };
-        match pending {
-            Pending::Alone { key_bytes } => {
-                if let Some(Outcome::Value(value)) = items.first() {
-                    *outcome = usage(key_bytes + value.len());
-                }
-            }
-            Pending::Transaction(steps) => {
-                // From the end, so that the positions of the remaining steps stay valid.
-                for UsageStep { position, key_bytes } in steps.into_iter().rev() {
-                    let length = items.remove(position);
-                    let exists = &mut items[position - 1];
-                    *exists = match (&*exists, length) {
-                        (Outcome::Integer(0), _) => Outcome::Nothing,
-                        (_, Outcome::Integer(length)) => usage(key_bytes + length as usize),
-                        (_, error) => error,
-                    };
-                }
-            }
-        }
+/// Combines the two outcomes of each MEMORY USAGE in the answer to an EXEC.
+pub fn in_transaction(answer: &mut Answer, steps: Vec<UsageStep>) {
+    let Answer::Done(Outcome::List(items)) = answer else { return };
+    // From the end, so that the positions of the remaining steps stay valid.
+    for UsageStep { position, key_bytes } in steps.into_iter().rev() {
+        let length = items.remove(position);
+        let exists = &mut items[position - 1];
+        *exists = match (&*exists, length) {
+            (Outcome::Integer(0), _) => Outcome::Nothing,
+            (_, Outcome::Integer(length)) => usage(key_bytes + length as usize),
+            (_, error) => error,
+        };
     }
 }
 

@@ -14,9 +14,7 @@ mod activity;
 mod answer;
 mod applied_scripts;
 mod arrival_order;
-mod coalesce;
 mod connection;
-mod estimate;
 mod half_close;
 mod handle;
 pub mod handshake;
@@ -27,7 +25,6 @@ mod output;
 mod own_logins;
 mod own_requests;
 mod poll_queue;
-mod read_window;
 mod registry;
 mod reply_queue;
 mod request_stats;
@@ -39,13 +36,14 @@ pub use self::activity::SlowEntry;
 pub use self::answer::to_reply;
 pub use self::arrival_order::await_earlier_input;
 pub use self::connection::{
-    Action, AppliedVersion, Connection, ConnectionReport, LoginRequest, LoginVerdict, Stall,
-    Submission, WaitRequest,
+    Connection, ConnectionReport, DriverAction, LoginRequest, LoginVerdict, Stall, Submission,
+    TurnReport, WaitRequest,
 };
 pub use self::handle::{Client, Flushed, wake_all};
 pub use self::memory::MemoryBudget;
+pub use self::meter::RequestOutcome;
 pub use self::poll_queue::{PollEvent, PollQueue};
 pub use self::registry::Clients;
-pub use self::request_stats::{CommandTotals, RequestOutcome};
+pub use self::request_stats::CommandTotals;
 pub use self::scripts::Scripts;
 pub use self::socket::ClientSocket;

@@ -1,6 +1,6 @@
 //! The table of open client connections.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,12 +9,11 @@ use std::time::Instant;
 use parking_lot::RwLock;
 
 use super::activity::Activity;
-use super::meter::RequestMeter;
 use super::own_logins::OwnLogins;
 use super::own_requests::OwnRequests;
 use super::request_stats::RequestStats;
-use super::settings::RuntimeSettings;
-use super::{AppliedVersion, Client, ClientSocket, Connection, MemoryBudget, Scripts};
+use super::settings::{AppliedVersion, RuntimeSettings};
+use super::{Client, ClientSocket, Connection, MemoryBudget, Scripts};
 use crate::config::LimitsSection;
 use crate::gateway::{Answered, ClientId};
 use crate::limits::CONNECTIONS_FOR_OPERATORS;
@@ -33,10 +32,8 @@ pub struct Clients {
     limits: LimitsSection,
     memory: Arc<MemoryBudget>,
     scripts: Arc<Scripts>,
-    version: AppliedVersion,
     pubsub: Arc<PubSubStatus>,
     is_cluster_mode: bool,
-    stats: Arc<RequestStats>,
     activity: Arc<Activity>,
     connections_total: AtomicU64,
     requests_total: AtomicU64,
@@ -44,7 +41,7 @@ pub struct Clients {
 
 #[derive(Default)]
 struct Table {
-    open: HashMap<ClientId, Arc<Client>>,
+    open: BTreeMap<ClientId, Arc<Client>>,
     /// Those in `open` that have lost their places, and that their drivers have yet to close.
     evicted: BTreeSet<ClientId>,
 }
@@ -71,10 +68,8 @@ impl Clients {
             limits,
             memory,
             scripts: Arc::default(),
-            version: AppliedVersion::default(),
             pubsub: Arc::default(),
             is_cluster_mode: false,
-            stats: Arc::default(),
             activity: Arc::default(),
             connections_total: AtomicU64::new(0),
             requests_total: AtomicU64::new(0),
@@ -103,11 +98,10 @@ impl Clients {
         if self.is_cluster_mode {
             session.report_cluster_mode();
         }
-        let mut connection = Connection::new(id, session, &self.limits, &self.memory)
+        let Clients { limits, memory, settings, activity, .. } = self;
+        let connection = Connection::new(id, session, limits, memory, settings, activity)
             .with_users(auth)
-            .with_pubsub(&self.pubsub)
-            .following(&self.version, &self.settings);
-        *connection.meter() = RequestMeter::new(Some(Arc::clone(&self.stats)));
+            .with_pubsub(&self.pubsub);
         Arc::new(Client::new(id, address, socket, connection, Arc::clone(&self.activity)))
     }
 
@@ -119,7 +113,7 @@ impl Clients {
             limits.line_bytes = limits.line_bytes.max(limits.request_bytes / 2);
         }
         let mut session = Session::new(id.0, address.to_string(), limits, scripts);
-        session.set_cluster_version(self.version.get());
+        session.set_cluster_version(self.settings.version.get());
         session
     }
 
@@ -192,14 +186,12 @@ impl Clients {
 
     /// All clients, ordered by id.
     pub fn all(&self) -> Vec<Arc<Client>> {
-        let mut clients: Vec<Arc<Client>> = self.table.read().open.values().cloned().collect();
-        clients.sort_by_key(|client| client.id);
-        clients
+        self.table.read().open.values().cloned().collect()
     }
 
     /// The cluster version that the connections go by.
     pub fn version(&self) -> &AppliedVersion {
-        &self.version
+        &self.settings.version
     }
 
     /// The server's own requests to its gateway.
@@ -229,7 +221,7 @@ impl Clients {
 
     /// The finished requests, by command.
     pub fn stats(&self) -> &RequestStats {
-        &self.stats
+        &self.activity.requests
     }
 
     /// The traffic, the errors and the slow log.

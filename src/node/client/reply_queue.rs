@@ -9,19 +9,17 @@ use std::iter;
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::activity::{RecordBytes, RequestTrace};
+use super::activity::Activity;
 use super::memory::MemoryBudget;
-use super::meter::{Arrival, RequestMeter};
+use super::meter::{Arrival, RequestMeter, RequestOutcome};
 use super::output::{Output, OutputBuffer};
-use super::read_window::ReadWindow;
-use super::request_stats::RequestOutcome;
 use crate::config::LimitsSection;
 use crate::gateway::Slot;
-use crate::kv::command::Bytes;
+use crate::kv::command::{Bytes, Database, Watch};
 use crate::protocol::acl::KeyFilter;
 use crate::protocol::commands::CommandId;
 use crate::protocol::wire::Sink;
-use crate::protocol::{CloseReason, Protocol, Reply};
+use crate::protocol::{CloseReason, Protocol, Reply, UsageStep};
 
 /// The places that an idle connection keeps allocated, as part of its fixed cost.
 const IDLE_PLACES_MAX: usize = 16;
@@ -29,12 +27,21 @@ const IDLE_PLACES_MAX: usize = 16;
 /// The memory of a request apart from its arguments: its place, a short reply, the gateway's state.
 const PLACE_BYTES: usize = 256;
 
+/// The [`ReadWindow`] of a new connection.
+const INITIAL_READS: usize = 8;
+
+/// The window holds this much, if the replies are as long as the last one.
+const WINDOW_BYTES: usize = 8 * 1024 * 1024;
+
+/// Unless memory is plentiful, the window is this many times smaller.
+const SHRINK_FACTOR: usize = 8;
+
 /// The replies that a client has not received yet.
 pub struct ReplyQueue {
     /// The slot of `places[0]`.
     first_slot: u64,
-    places: VecDeque<Place>,
-    /// The sum of `Place::bytes`.
+    places: VecDeque<PendingReply>,
+    /// The sum of `PendingReply::bytes`.
     places_bytes: usize,
     /// The sum of `Output::shared_bytes` in the places.
     places_shared_bytes: usize,
@@ -45,12 +52,10 @@ pub struct ReplyQueue {
     output_bytes_max: usize,
     /// Sees each request leave the queue.
     pub meter: RequestMeter,
-    /// So does this, for SLOWLOG and INFO.
-    pub trace: RequestTrace,
 }
 
-/// The place of one request.
-pub struct Place {
+/// The place of one request in the queue.
+pub struct PendingReply {
     /// How to encode the reply.
     pub protocol: Protocol,
     /// The memory of the request and, as far as it can be predicted, of its reply.
@@ -63,32 +68,60 @@ pub struct Place {
     pub is_write: bool,
     /// The reply counts as hits and misses.
     pub is_lookup: bool,
-    /// For a SCAN or KEYS that must skip the keys that its user cannot read.
-    pub filter: Option<KeyFilter>,
+    /// What to do with the gateway's answer.
+    pub completion: Completion,
     /// `None` if the client has not sent the request.
     pub arrival: Option<Arrival>,
-    /// See [`RequestTrace::begin`].
-    pub record_bytes: RecordBytes,
     /// `None` until the reply is known.
     pub response: Option<Response>,
 }
 
-impl Place {
+impl PendingReply {
     /// The place of a request that is not merged and returns no stored values.
-    pub fn new(protocol: Protocol, bytes: usize, response: Option<Response>) -> Place {
-        Place {
+    pub fn new(protocol: Protocol, bytes: usize, response: Option<Response>) -> PendingReply {
+        PendingReply {
             protocol,
             bytes,
             is_merged: false,
             returns_values: false,
             is_write: false,
             is_lookup: false,
-            filter: None,
+            completion: Completion::Reply,
             arrival: None,
-            record_bytes: 0,
             response,
         }
     }
+}
+
+/// What the gateway's answer to a request is for. It is noted when the request is submitted.
+#[derive(Default)]
+pub enum Completion {
+    /// The answer is the reply.
+    #[default]
+    Reply,
+    /// WATCH: the session must know what the read has found.
+    Watch,
+    /// EXEC
+    Exec(Box<ExecNotes>),
+    /// MEMORY USAGE, which is derived from the key's value.
+    MemoryUsage { key_bytes: usize },
+    /// A SCAN or KEYS that must skip the keys that its user cannot read.
+    Listing(KeyFilter),
+    /// LASTINDEX during a feed, whose reply must follow the changes up to that index.
+    LastIndex,
+    /// A change of subscriptions, which the publisher confirms.
+    Subscription,
+    /// A blocking command.
+    Wait,
+    /// The read that confirms the connection's rights.
+    ConfirmingRead,
+}
+
+/// What an EXEC needs at its answer.
+pub struct ExecNotes {
+    /// They guard the next transaction too, if this one is refused.
+    pub watches: Vec<(Database, Watch)>,
+    pub usage_steps: Vec<UsageStep>,
 }
 
 /// What is sent for a request.
@@ -121,7 +154,11 @@ impl Response {
 
 impl ReplyQueue {
     /// An empty queue.
-    pub fn new(limits: &LimitsSection, budget: &Arc<MemoryBudget>) -> ReplyQueue {
+    pub fn new(
+        limits: &LimitsSection,
+        budget: &Arc<MemoryBudget>,
+        activity: &Arc<Activity>,
+    ) -> ReplyQueue {
         ReplyQueue {
             first_slot: 0,
             places: VecDeque::new(),
@@ -132,8 +169,7 @@ impl ReplyQueue {
             places_max: limits.pipeline_commands,
             places_bytes_max: limits.pipeline_bytes,
             output_bytes_max: limits.unread_reply_bytes,
-            meter: RequestMeter::new(None),
-            trace: RequestTrace::default(),
+            meter: RequestMeter::new(activity),
         }
     }
 
@@ -146,7 +182,7 @@ impl ReplyQueue {
     }
 
     /// Adds the next request's place, and returns its slot.
-    pub fn push(&mut self, place: Place) -> Slot {
+    pub fn push(&mut self, place: PendingReply) -> Slot {
         let slot = self.next_slot();
         self.places_bytes += place.bytes;
         if place.returns_values {
@@ -167,7 +203,7 @@ impl ReplyQueue {
         let mut places = self.places.range_mut(offset..);
         let first = places.next().expect("a request has its place before it is submitted");
         if first.is_lookup {
-            self.trace.count_lookups(&reply);
+            self.meter.count_lookups(&reply);
         }
         let mut merged = places.take_while(|place| place.is_merged).peekable();
         match reply {
@@ -197,7 +233,7 @@ impl ReplyQueue {
             return protocol.encode_push_into(message, &mut self.output);
         }
         let offset = self.offset(slot);
-        if let Place { response: Some(Response::Pushes(pushes)), bytes, .. } =
+        if let PendingReply { response: Some(Response::Pushes(pushes)), bytes, .. } =
             &mut self.places[offset]
         {
             pushes.push(message.clone());
@@ -228,15 +264,20 @@ impl ReplyQueue {
 
     /// Measures the latency of this unanswered request from `start`, or else from now.
     pub fn restart_latency(&mut self, slot: Slot, start: Option<Instant>) {
-        let (offset, now) = (self.offset(slot), self.meter.begin(None).at);
+        let (offset, now) = (self.offset(slot), self.meter.now());
         if let Some(arrival) = &mut self.places[offset].arrival {
             arrival.at = start.unwrap_or(now);
         }
     }
 
-    /// The filter of this unanswered request.
-    pub fn filter(&self, slot: Slot) -> Option<KeyFilter> {
-        self.places[self.offset(slot)].filter.clone()
+    /// What was noted for the gateway's answer in `slot`. Only a change of subscriptions can leave
+    /// the queue before that answer, because the publisher confirms it.
+    pub fn take_completion(&mut self, slot: Slot) -> Completion {
+        if slot.0 < self.first_slot {
+            return Completion::Subscription;
+        }
+        let offset = self.offset(slot);
+        std::mem::take(&mut self.places[offset].completion)
     }
 
     /// Whether this unanswered request is a write.
@@ -334,7 +375,7 @@ impl ReplyQueue {
         self.places_bytes
             + self.places.len() * PLACE_BYTES
             + self.output.held_bytes()
-            + self.trace.held_bytes()
+            + self.meter.held_bytes()
     }
 
     /// See [`Output::shared_bytes`].
@@ -344,41 +385,33 @@ impl ReplyQueue {
 
     /// Drops all replies, because the client is gone.
     pub fn discard(&mut self) {
-        for Place { arrival, record_bytes, response, .. } in std::mem::take(&mut self.places) {
-            self.finish(arrival, record_bytes, response.as_ref());
+        for PendingReply { arrival, response, .. } in std::mem::take(&mut self.places) {
+            self.finish(arrival, response.as_ref());
         }
         (self.places_bytes, self.places_shared_bytes) = (0, 0);
         self.output = self.output.empty();
     }
 
     /// A request leaves the queue. It has no response if its client has not waited for one.
-    fn finish(
-        &mut self,
-        arrival: Option<Arrival>,
-        record_bytes: RecordBytes,
-        response: Option<&Response>,
-    ) {
+    fn finish(&mut self, arrival: Option<Arrival>, response: Option<&Response>) {
         let Some(arrival) = arrival else { return };
-        let outcome = response.map_or(RequestOutcome::Unknown, Response::outcome);
-        let latency = self.meter.finish(arrival, outcome);
-        self.trace.finish(record_bytes, arrival.command, arrival.at, latency);
+        self.meter.finish(arrival, response.map_or(RequestOutcome::Unknown, Response::outcome));
         if let Some(Response::Reply(Reply::Error(error))) = response {
-            self.trace.count_error(error);
+            self.meter.count_error(error);
         }
     }
 
     fn encode_ready(&mut self) {
-        while let Some(Place {
+        while let Some(PendingReply {
             protocol,
             bytes,
             returns_values,
             arrival,
-            record_bytes,
             response: Some(response),
             ..
         }) = self.places.pop_front_if(|place| place.response.is_some())
         {
-            self.finish(arrival, record_bytes, Some(&response));
+            self.finish(arrival, Some(&response));
             self.first_slot += 1;
             self.places_bytes -= bytes;
             let earlier_bytes = self.output.unsent_bytes();
@@ -403,89 +436,39 @@ impl ReplyQueue {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::kv::command::Bytes;
+/// Limits how many requests for stored values a connection has unanswered.
+///
+/// The size of such a reply is known, and charged to the memory budget, only when it arrives. The
+/// window bounds what can arrive at once. Like TCP's slow start, it begins small and doubles with
+/// each round trip, so that a pipeline of short values soon runs at full depth. A long reply
+/// shrinks it at once.
+struct ReadWindow {
+    reads: usize,
+    reads_max: usize,
+}
 
-    fn queue(limits: &LimitsSection) -> ReplyQueue {
-        ReplyQueue::new(limits, &MemoryBudget::unlimited())
+impl ReadWindow {
+    fn new() -> ReadWindow {
+        ReadWindow { reads: 0, reads_max: INITIAL_READS }
     }
 
-    fn reserve(queue: &mut ReplyQueue, is_merged: bool) -> Slot {
-        queue.push(Place { is_merged, ..Place::new(Protocol::UNKNOWN, 1, None) })
+    /// Whether there is space for another request.
+    fn is_open(&self, budget: &MemoryBudget) -> bool {
+        self.reads < (self.reads_max / SHRINK_FACTOR).max(1)
+            || self.reads < self.reads_max && budget.is_plentiful(0)
     }
 
-    fn take_output(queue: &mut ReplyQueue) -> String {
-        let mut output = Vec::new();
-        queue.copy_output(&mut output, usize::MAX);
-        queue.consume(output.len());
-        String::from_utf8_lossy(&output).into_owned()
+    /// Counts a request whose reply may refer to stored values.
+    fn begin_read(&mut self) {
+        self.reads += 1;
     }
 
-    #[test]
-    fn replies_leave_in_the_order_of_their_requests() {
-        let mut queue = queue(&LimitsSection::default());
-        let [first, second] = [(); 2].map(|()| reserve(&mut queue, false));
-        queue.complete(second, Reply::Integer(2));
-        assert_eq!(take_output(&mut queue), "");
-        queue.complete(first, Reply::Integer(1));
-        assert_eq!(take_output(&mut queue), ":1\r\n:2\r\n");
-    }
-
-    /// A list that answers a single request, as for MGET, is not split.
-    #[test]
-    fn each_merged_request_gets_its_own_reply() {
-        let mut queue = queue(&LimitsSection::default());
-        for is_merged in [false, true, false, true, true, false, false] {
-            reserve(&mut queue, is_merged);
-        }
-        let list =
-            |texts: &[&'static str]| Reply::List(texts.iter().map(|it| Reply::Text(it)).collect());
-        let replies = [Reply::Ok, list(&["a", "b", "c"]), list(&["d", "e"]), Reply::Ok];
-        for (slot, reply) in [0, 2, 5, 6].into_iter().zip(replies) {
-            queue.complete(Slot(slot), reply);
-        }
-        let expected = "+OK\r\n+OK\r\n+a\r\n+b\r\n+c\r\n*2\r\n+d\r\n+e\r\n+OK\r\n";
-        assert_eq!(take_output(&mut queue), expected);
-    }
-
-    #[test]
-    fn unread_replies_stop_the_parsing_until_they_are_sent() {
-        let mut queue = queue(&LimitsSection { unread_reply_bytes: 5, ..LimitsSection::default() });
-        for _ in 0..2 {
-            assert!(queue.has_capacity());
-            let slot = reserve(&mut queue, false);
-            queue.complete(slot, Reply::Ok);
-        }
-        assert!(!queue.has_capacity());
-        assert_eq!(take_output(&mut queue), "+OK\r\n+OK\r\n");
-        assert!(queue.has_capacity());
-    }
-
-    #[test]
-    fn a_reply_is_charged_while_it_waits_for_an_earlier_one() {
-        let budget = MemoryBudget::unlimited();
-        let mut queue = ReplyQueue::new(&LimitsSection::default(), &budget);
-        let [first, second, _] = [false, false, true].map(|it| reserve(&mut queue, it));
-        let replies =
-            vec![Reply::Lines(vec!["x".repeat(50_000)]), Reply::Value(vec![1; 70_000].into())];
-        queue.complete(second, Reply::List(replies));
-        assert!(queue.held_bytes() > 50_000);
-        assert_eq!((queue.shared_bytes(), budget.used_bytes()), (70_000, 70_000));
-        queue.complete(first, Reply::Ok);
-        assert!(take_output(&mut queue).starts_with("+OK\r\n*1\r\n+xx"));
-        assert_eq!((queue.held_bytes(), queue.shared_bytes(), budget.used_bytes()), (0, 0, 0));
-    }
-
-    #[test]
-    fn an_idle_connection_keeps_little_memory() {
-        let mut queue = queue(&LimitsSection::default());
-        let slots: Vec<Slot> = (0..1000).map(|_| reserve(&mut queue, false)).collect();
-        let reply = Reply::Value(Bytes::from(vec![b'x'; 1000]));
-        slots.into_iter().for_each(|slot| queue.complete(slot, reply.clone()));
-        assert!(take_output(&mut queue).len() > 1_000_000);
-        assert_eq!(queue.held_bytes(), 0);
-        assert!(queue.places.capacity() <= IDLE_PLACES_MAX);
+    /// One of those requests has got a reply of this length.
+    fn end_read(&mut self, reply_bytes: usize) {
+        self.reads -= 1;
+        self.reads_max = (self.reads_max + 1).min(WINDOW_BYTES / reply_bytes.max(1));
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -4,54 +4,27 @@
 //! them. Each connection adds to them in batches, through its [meter](super::meter).
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
+use super::meter::RequestOutcome;
 use crate::observe::histogram::{Distribution, Histogram};
 use crate::protocol::commands::CommandId;
-use crate::protocol::{Error, Reply};
 
 /// The name under which requests are counted that name no command of the table.
 const UNKNOWN_COMMAND: &str = "unknown";
 
-/// How a request has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RequestOutcome {
-    /// It was executed.
-    Ok,
-    /// It is invalid, or its user may not send it.
-    Error,
-    /// It was not executed, and a retry may succeed.
-    Refused,
-    /// It may have been executed. The server does not know, or the client has not waited.
-    Unknown,
-}
-
-impl RequestOutcome {
-    pub const ALL: [RequestOutcome; 4] = [Self::Ok, Self::Error, Self::Refused, Self::Unknown];
-
-    pub fn of(reply: &Reply) -> RequestOutcome {
-        match reply {
-            Reply::Error(Error::Wrong(_)) => Self::Error,
-            Reply::Error(Error::Refused(_)) => Self::Refused,
-            Reply::Error(Error::Unknown(_)) => Self::Unknown,
-            _ => Self::Ok,
-        }
-    }
-}
-
 /// The counters of all commands.
 pub struct RequestStats {
     /// By [`CommandId::position`].
-    commands: Vec<Vec<Counters>>,
-    unknown: Counters,
+    pub(super) commands: Vec<Vec<Counters>>,
+    pub(super) unknown: Counters,
 }
 
 #[derive(Default)]
-struct Counters {
-    outcomes: [AtomicU64; RequestOutcome::ALL.len()],
-    latency: Histogram,
+pub(super) struct Counters {
+    pub(super) outcomes: [AtomicU64; RequestOutcome::ALL.len()],
+    pub(super) latency: Histogram,
     /// Of the latest request that was executed. It is 0 before the first.
-    latest_us: AtomicU64,
+    pub(super) latest_us: AtomicU64,
 }
 
 /// The requests of one command since the start.
@@ -86,22 +59,6 @@ impl Default for RequestStats {
 }
 
 impl RequestStats {
-    /// Records `count` requests that are alike.
-    pub(super) fn record(
-        &self,
-        command: Option<CommandId>,
-        outcome: RequestOutcome,
-        latency: Duration,
-        count: u64,
-    ) {
-        let counters = self.counters(command);
-        counters.outcomes[outcome as usize].fetch_add(count, Ordering::Relaxed);
-        counters.latency.record(latency, count);
-        if outcome == RequestOutcome::Ok {
-            counters.latest_us.store(latency.as_micros() as u64, Ordering::Relaxed);
-        }
-    }
-
     /// The latency of the latest `command` that was executed, unless it was too short to measure.
     pub fn latest_us(&self, command: CommandId) -> Option<u64> {
         Some(self.counters(Some(command)).latest_us.load(Ordering::Relaxed)).filter(|us| *us > 0)
@@ -114,10 +71,5 @@ impl RequestStats {
             let outcomes = outcomes.each_ref().map(|count| count.load(Ordering::Relaxed));
             CommandTotals { command, outcomes, latency: latency.read() }
         })
-    }
-
-    fn counters(&self, command: Option<CommandId>) -> &Counters {
-        let position = command.map(CommandId::position);
-        position.map_or(&self.unknown, |(row, part)| &self.commands[row][part])
     }
 }

@@ -2,21 +2,56 @@
 //! know about the store to enforce its limits.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU16, AtomicU64, Ordering::Relaxed};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
+use std::sync::atomic::{AtomicU16, AtomicU32, AtomicU64};
 
 use parking_lot::Mutex;
 
 use super::applied_scripts::AppliedScripts;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::Notifications;
 use crate::kv::request::Proposal;
 
+/// Counts the changes of what connections keep a copy of: the users, the cluster version and
+/// `maxmemory`. A connection compares this one number before it parses.
+#[derive(Clone, Default)]
+pub struct Generation(pub(super) Arc<AtomicU64>);
+
+impl Generation {
+    /// Call it after a change.
+    pub fn advance(&self) {
+        self.0.fetch_add(1, Release);
+    }
+}
+
+/// The cluster version that this server has applied.
+pub struct AppliedVersion {
+    version: AtomicU32,
+    generation: Generation,
+}
+
+impl AppliedVersion {
+    pub fn raise(&self, version: ClusterVersion) {
+        if self.get() < version {
+            self.version.fetch_max(version.0, Release);
+            self.generation.advance();
+        }
+    }
+
+    pub fn get(&self) -> ClusterVersion {
+        ClusterVersion(self.version.load(Acquire))
+    }
+}
+
 /// Shared by all connections. The settings last until the server restarts.
-#[derive(Default)]
 pub struct RuntimeSettings {
+    pub generation: Generation,
+    pub version: AppliedVersion,
     /// The values of the settings that have no effect.
     pub ignored: Mutex<BTreeMap<&'static str, String>>,
     /// `maxmemory`, or 0. It applies in addition to `limits.store_bytes`.
-    pub max_memory_bytes: AtomicU64,
+    max_memory_bytes: AtomicU64,
     /// The memory of the store after the last batch of entries.
     pub store_bytes: AtomicU64,
     pub scripts: AppliedScripts,
@@ -24,7 +59,31 @@ pub struct RuntimeSettings {
     notifications: AtomicU16,
 }
 
+impl Default for RuntimeSettings {
+    fn default() -> RuntimeSettings {
+        let (generation, version) = (Generation::default(), AtomicU32::new(ClusterVersion::V1.0));
+        RuntimeSettings {
+            version: AppliedVersion { version, generation: generation.clone() },
+            generation,
+            ignored: Mutex::default(),
+            max_memory_bytes: AtomicU64::new(0),
+            store_bytes: AtomicU64::new(0),
+            scripts: AppliedScripts::default(),
+            notifications: AtomicU16::new(0),
+        }
+    }
+}
+
 impl RuntimeSettings {
+    pub fn max_memory_bytes(&self) -> u64 {
+        self.max_memory_bytes.load(Relaxed)
+    }
+
+    pub fn set_max_memory_bytes(&self, bytes: u64) {
+        self.max_memory_bytes.store(bytes, Relaxed);
+        self.generation.advance();
+    }
+
     pub(crate) fn notifications(&self) -> Notifications {
         Notifications::from_bits(self.notifications.load(Relaxed)).unwrap_or_default()
     }
@@ -40,7 +99,7 @@ impl RuntimeSettings {
 
     /// Whether the store cannot grow by another byte and stay below `maxmemory`.
     pub fn is_at_max_memory(&self) -> bool {
-        let max_bytes = self.max_memory_bytes.load(Relaxed);
+        let max_bytes = self.max_memory_bytes();
         max_bytes > 0 && self.store_bytes.load(Relaxed) + 1 >= max_bytes
     }
 }

@@ -1,7 +1,5 @@
 //! CONFIG GET and CONFIG SET.
 
-use std::sync::atomic::Ordering::Relaxed;
-
 use super::info::store_bytes_max;
 use super::{notifications, slow_log};
 use crate::kv::command::{Bytes, Notifications};
@@ -53,7 +51,7 @@ pub fn set(node: &Node, client: &Client, settings: &Settings) -> Reply {
     let current = &node.clients.settings;
     current.ignored.lock().extend(settings.ignored.iter().cloned());
     if let Some(bytes) = settings.max_memory_bytes {
-        current.max_memory_bytes.store(bytes, Relaxed);
+        current.set_max_memory_bytes(bytes);
     }
     slow_log::configure(node, settings.slow_log)
 }

@@ -10,7 +10,8 @@ use std::time::Instant;
 use crate::node::auth::Attempt;
 use crate::node::auth::password::Digest;
 use crate::node::client::{
-    Action, Client, ClientSocket, LoginRequest, LoginVerdict, PollQueue, Submission,
+    Client, ClientSocket, DriverAction, LoginRequest, LoginVerdict, PollQueue, Submission,
+    TurnReport,
 };
 use crate::node::context::Node;
 use crate::node::{blocking, commands, fast_path};
@@ -24,11 +25,11 @@ const BLOCKING_CONNECTIONS_MAX: usize = 8;
 /// What a driver does next. The connection's other actions are handled by [`advance`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// See [`Action::Read`].
+    /// See [`DriverAction::Read`].
     Read { deadline: Option<Instant> },
-    /// See [`Action::Continue`].
+    /// See [`DriverAction::Continue`].
     Continue,
-    /// See [`Action::Wait`].
+    /// See [`DriverAction::Wait`].
     Wait,
     /// Call [`close`].
     Close,
@@ -43,9 +44,9 @@ pub fn poller_if_busy(node: &Node) -> Option<&Arc<PollQueue>> {
 
 /// A limit on the size of the next read from this client, while memory is scarce or the client
 /// has not authenticated.
-pub fn read_bytes_max(node: &Node, client: &Client) -> Option<usize> {
+pub fn read_bytes_max(node: &Node, client: &Client, is_unauthenticated: bool) -> Option<usize> {
     // Saves locking the connection.
-    let may_be_limited = node.clients.memory().is_scarce() || node.auth.unauthenticated.count() > 0;
+    let may_be_limited = is_unauthenticated || node.clients.memory().is_scarce();
     may_be_limited.then(|| client.with_connection(|connection| connection.read_bytes_max()))?
 }
 
@@ -56,35 +57,38 @@ pub fn advance(
     received: &mut Vec<u8>,
     now: Instant,
     requests: &mut Vec<Submission>,
-) -> Next {
+) -> (Next, TurnReport) {
     if !received.is_empty() {
         node.clients.activity().input_bytes.fetch_add(received.len() as u64, Relaxed);
     }
     let exclusion = node.server.exclusion();
-    let (action, parsed, error) = client.with_connection(|connection| {
+    let (action, mut report) = client.with_connection(|connection| {
         connection.set_exclusion(exclusion);
         connection.set_tls_buffer_bytes(client.socket.buffered_bytes());
         let action = connection.advance(received, now, requests);
-        (action, connection.take_request_count(), connection.take_protocol_error())
+        (action, connection.take_turn_report())
     });
-    node.clients.count_requests(parsed);
-    if let Some(error) = error
-        && let Some(times) = node.client_warnings.count(&error, now)
+    if report.requests_parsed > 0 {
+        node.clients.count_requests(report.requests_parsed);
+    }
+    if let Some(error) = &report.protocol_error
+        && let Some(times) = node.client_warnings.count(error, now)
     {
         log::info!("closing the connection of client {} times={times}: {error}", client.address);
     }
     match action {
-        Action::Read { deadline } => return Next::Read { deadline },
-        Action::Wait => return Next::Wait,
-        Action::Close => return Next::Close,
-        Action::Continue => {}
-        Action::Execute(command) => execute(node, client, *command),
-        Action::Authenticate(credentials) => authenticate(node, client, *credentials, now),
-        Action::Join(request) => requests.push(blocking::join(node, client.id, *request)),
-        Action::EndPipeline => node.server.update(|server| server.end_pipeline(client.id)),
-        Action::ShutDownOutput => client.socket.shut_down(Shutdown::Write),
+        DriverAction::Read { deadline } => return (Next::Read { deadline }, report),
+        DriverAction::Wait => return (Next::Wait, report),
+        DriverAction::Close => return (Next::Close, report),
+        DriverAction::Continue => {}
+        DriverAction::Execute(command) => execute(node, client, *command),
+        DriverAction::Authenticate(credentials) => authenticate(node, client, *credentials, now),
+        DriverAction::Join(request) => requests.push(blocking::join(node, client.id, *request)),
+        DriverAction::EndPipeline => node.server.update(|server| server.end_pipeline(client.id)),
+        DriverAction::ShutDownOutput => client.socket.shut_down(Shutdown::Write),
     }
-    Next::Continue
+    report.has_output = true; // a command may have been answered since
+    (Next::Continue, report)
 }
 
 fn execute(node: &Arc<Node>, client: &Arc<Client>, command: ServerCommand) {

@@ -60,6 +60,8 @@ struct Entry {
     /// The client has shut down its side, so reading must continue until that is seen.
     is_read_closed: bool,
     is_runnable: bool,
+    /// As of the client's last turn.
+    is_unauthenticated: bool,
     /// While the socket is full: when the client is disconnected for not reading.
     write_deadline: Option<Instant>,
 }
@@ -85,7 +87,8 @@ impl Entry {
             return;
         }
         let client = &self.client;
-        let bytes_max = client_driver::read_bytes_max(node, client).unwrap_or(READ_BYTES);
+        let bytes_max = client_driver::read_bytes_max(node, client, self.is_unauthenticated)
+            .unwrap_or(READ_BYTES);
         match client.socket.receive_nonblocking(received, &mut buffer[..bytes_max]) {
             Ok(0) => client.end_of_input(),
             Ok(bytes) => {
@@ -213,6 +216,7 @@ impl Poller {
             is_readable: true,
             is_read_closed: false,
             is_runnable: false,
+            is_unauthenticated: true,
             write_deadline: None,
         };
         self.entries.insert(id, entry);
@@ -238,7 +242,8 @@ impl Poller {
         }
         let (received, requests) = (&mut self.received, &mut self.requests);
         entry.read(node, received, &mut self.read_buffer, now);
-        entry.next = client_driver::advance(node, &entry.client, received, now, requests);
+        let (next, report) = client_driver::advance(node, &entry.client, received, now, requests);
+        (entry.next, entry.is_unauthenticated) = (next, report.is_unauthenticated);
         if entry.next == Next::Close {
             return self.close(node, id);
         }

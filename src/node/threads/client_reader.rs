@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use super::client_driver::{self, Next};
 use super::client_writer;
-use crate::node::client::{Client, Connection, await_earlier_input};
+use crate::node::client::{Client, Connection, TurnReport, await_earlier_input};
 use crate::node::context::Node;
 use crate::node::fast_path;
 use crate::node::shared::notifier::{Wakeups, notifier};
@@ -50,18 +50,19 @@ fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
     let mut input = Input { buffer: vec![0; READ_BYTES], timeout: None, is_checking: false };
     loop {
         let now = Instant::now();
-        let next = client_driver::advance(node, client, &mut received, now, &mut requests);
-        if client.with_connection(|connection| connection.is_publishing()) {
-            await_earlier_input(&node.clients, client);
+        let (next, report) =
+            client_driver::advance(node, client, &mut received, now, &mut requests);
+        if report.is_publishing {
+            await_earlier_input(&node.clients, client); // ext::pubsub
         }
         client_driver::submit(node, &mut requests);
         client.turns.end();
-        if client.with_connection(|connection| connection.has_output()) {
+        if report.has_output {
             fast_path::send_replies(node, slice::from_ref(client)); // replies to PING and the like
         }
         match next {
             Next::Read { deadline } => match client_driver::poller_if_busy(node) {
-                None => input.read(node, client, deadline, &mut received),
+                None => input.read(node, client, &report, deadline, &mut received),
                 Some(poller) => return client.use_polling_driver(poller),
             },
             Next::Continue => {}
@@ -89,6 +90,7 @@ impl Input {
         &mut self,
         node: &Node,
         client: &Client,
+        report: &TurnReport,
         deadline: Option<Instant>,
         received: &mut Vec<u8>,
     ) {
@@ -96,15 +98,15 @@ impl Input {
         let until = |deadline: Instant| deadline.saturating_duration_since(Instant::now());
         let timeout = deadline.map(|deadline| until(deadline).max(Duration::from_millis(1)));
         // Kept until a read times out, which saves a busy client a system call per request.
-        let (may_be_refused, is_blocked) =
-            client.with_connection(|it| (it.may_be_refused(), it.is_blocked_on_keys()));
-        self.is_checking |= may_be_refused;
-        let interval = if is_blocked { BLOCKED_CHECK_INTERVAL } else { REFUSAL_CHECK_INTERVAL };
+        self.is_checking |= report.may_be_refused;
+        let interval =
+            if report.is_blocked_on_keys { BLOCKED_CHECK_INTERVAL } else { REFUSAL_CHECK_INTERVAL };
         let timeout = timeout.into_iter().chain(self.is_checking.then_some(interval)).min();
         if timeout != self.timeout && client.socket.tcp().set_read_timeout(timeout).is_ok() {
             self.timeout = timeout;
         }
-        let bytes_max = client_driver::read_bytes_max(node, client).unwrap_or(READ_BYTES);
+        let bytes_max = client_driver::read_bytes_max(node, client, report.is_unauthenticated)
+            .unwrap_or(READ_BYTES);
         match client.socket.receive(&mut self.buffer[..bytes_max]) {
             Ok(0) => client.end_of_input(),
             Ok(bytes) => {

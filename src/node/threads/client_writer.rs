@@ -14,14 +14,21 @@ use crate::node::shared::notifier::Wakeups;
 /// often shows the progress of a slow reader, which would otherwise be evicted as stalled.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The buffer that is kept between writes, as part of a connection's fixed cost.
+const IDLE_BYTES_MAX: usize = 512;
+
 /// The body of the thread. It ends when the connection closes or moves to the polling thread.
 pub fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups) {
     let timeout = Duration::from_millis(node.config.limits.request_arrival_ms);
     if client.socket.tcp().set_write_timeout(Some(timeout.min(RETRY_INTERVAL))).is_err() {
         return client.abort();
     }
+    let mut buffer = Vec::new();
     while wakeups.wait() {
-        let flushed = client.flush(&node.changes, &mut Vec::new(), ClientSocket::send);
+        let flushed = client.flush(&node.changes, &mut buffer, ClientSocket::send);
+        if buffer.capacity() > IDLE_BYTES_MAX {
+            buffer = Vec::new();
+        }
         match flushed {
             Flushed::Done => {}
             Flushed::Stalled if client.stalled_for() >= timeout => {

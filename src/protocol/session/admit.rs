@@ -1,13 +1,14 @@
 //! Admission: the one place where a request is examined.
 //!
 //! [`Session::admit`] parses the arguments with the command's row, and checks the user's rights,
-//! the cluster version and the size of the store. A read or write of an ordinary session then goes
+//! the cluster version and the size of the store. It notes the request's [`Profile`], so that no
+//! later step looks into the request again. A read or write of an ordinary session then goes
 //! straight to the caller. Every other request takes the way through `dispatch`.
 
 use super::queueing::QueuedScripts;
 use super::{Session, Step};
-use crate::kv::command::{Bytes, Database};
-use crate::kv::request::Proposal;
+use crate::kv::command::{AclCategory, Bytes, Database};
+use crate::kv::request::{Action, Cost, Proposal, Query};
 use crate::protocol::acl::{self, KeyFilter};
 use crate::protocol::commands::{self, CommandId, Context, Invocation};
 use crate::protocol::types::{ClientRequest, InvalidRequest};
@@ -27,6 +28,55 @@ pub(crate) struct Incoming {
     /// For a SCAN or KEYS of a user who cannot read all keys. The request then yields a deferred
     /// query over all keys, which must be run with [`KeyFilter::run`].
     pub filter: Option<KeyFilter>,
+    pub profile: Profile,
+}
+
+/// What the connection and the gateway must know about a request that is to be executed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Profile {
+    pub cost: Cost,
+    /// It is one statement that needs nothing but the gateway: it cannot block, publishes nothing
+    /// and runs no script.
+    pub is_plain: bool,
+    /// It has a PUBLISH or a PUBSUB.
+    pub is_publishing: bool,
+    /// Its reply counts as hits and misses.
+    pub is_lookup: bool,
+    /// Its reply may refer to stored values.
+    pub returns_values: bool,
+}
+
+impl Profile {
+    fn of(request: &ClientRequest) -> Profile {
+        use ClientRequest::{Read, Server, StaleRead, Write};
+        use Query::{Get, GetMany, GetVersioned};
+        let is_plain = matches!(request, Write(Proposal::Single(_)) | Read(_) | StaleRead(_));
+        let cost = match request {
+            Write(proposal) => Cost::of(proposal),
+            Read(statement) | StaleRead(statement) => Cost::of_statement(statement),
+            Server(command) => Cost { memory_bytes: command.reply_bytes(), ..Cost::default() },
+            _ => Cost::default(),
+        };
+        let returns_values = cost.values_returned > 0;
+        let mut profile =
+            Profile { cost, is_plain, returns_values, is_publishing: false, is_lookup: false };
+        for statement in request.statements() {
+            match &statement.action {
+                Action::Query(Get { .. } | GetVersioned { .. } | GetMany { .. }) => {
+                    profile.is_lookup = is_plain;
+                }
+                Action::Command(_) | Action::Query(_) => {}
+                Action::Call(call) => {
+                    let is_in = |category| call.spec().categories.contains(&category);
+                    profile.returns_values = true;
+                    profile.is_publishing |= is_in(AclCategory::PubSub);
+                    profile.is_plain &= !profile.is_publishing && !is_in(AclCategory::Blocking);
+                }
+                Action::Script(_) => (profile.is_plain, profile.returns_values) = (false, true),
+            }
+        }
+        profile
+    }
 }
 
 /// What is known about a request apart from its arguments.
@@ -98,12 +148,15 @@ impl Session {
     /// Notes what the caller must know about a request besides its step.
     pub(super) fn conclude(&mut self, mut step: Step, envelope: Envelope) -> Incoming {
         let Envelope { command, framing, bytes } = envelope;
-        let mut filter = None;
-        if let (Step::Execute(request), Some(rights)) = (&mut step, &self.login.rights)
-            && (self.login.is_restricted
-                || matches!(request, ClientRequest::Write(Proposal::Once { .. })))
-        {
-            filter = acl::confine(rights, request); // ext::users
+        let (mut filter, mut profile) = (None, Profile::default());
+        if let Step::Execute(request) = &mut step {
+            let is_once = matches!(request, ClientRequest::Write(Proposal::Once { .. }));
+            if (self.login.is_restricted || is_once)
+                && let Some(rights) = &self.login.rights
+            {
+                filter = acl::confine(rights, request); // ext::users
+            }
+            profile = Profile::of(request);
         }
         // Chosen last, because HELLO is answered in the version that it selects.
         let mut protocol = self.protocol(framing);
@@ -111,7 +164,7 @@ impl Session {
             protocol = self.suppress_reply(&step, protocol);
             self.is_ordinary = self.has_ordinary_state();
         }
-        Incoming { step, protocol, command, bytes, filter }
+        Incoming { step, protocol, command, bytes, filter, profile }
     }
 
     /// The context for parsing without a check of rights.

@@ -7,7 +7,7 @@
 //! So a request whose meaning depends on a later version is held back, and the caller gets
 //! [`ServerCommand::LearnVersion`] first. Only then is the request parsed, or refused.
 
-use super::admit::Envelope;
+use super::admit::{Envelope, Profile};
 use super::login::ReadOnlyCache;
 use super::subscriptions::is_for_sentinel;
 use super::transaction::Transaction;
@@ -67,7 +67,8 @@ impl Session {
     pub(super) fn hold(&mut self, envelope: Envelope, words: Vec<Bytes>) -> Incoming {
         self.held = Some(Box::new(HeldRequest { envelope, words, refusal: None }));
         let step = Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion));
-        Incoming { step, protocol: Protocol::Silence, command: None, bytes: 0, filter: None }
+        let (protocol, profile) = (Protocol::Silence, Profile::default());
+        Incoming { step, protocol, command: None, bytes: 0, filter: None, profile }
     }
 
     /// Admits or refuses the request that was held back.

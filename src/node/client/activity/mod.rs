@@ -1,12 +1,10 @@
 //! What the clients of this server have done, for INFO and SLOWLOG.
 //!
-//! Each connection follows its own requests with a [`RequestTrace`], and adds to the shared
+//! Each connection follows its own requests with a [meter](super::meter), and adds to the shared
 //! [`Activity`] once per batch. The counters only grow, because they are also metrics.
 
-mod arguments;
 mod rates;
-mod slow_log;
-mod trace;
+pub(super) mod slow_log;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::AtomicU64;
@@ -15,11 +13,13 @@ use parking_lot::Mutex;
 
 pub use self::rates::Rates;
 pub use self::slow_log::{SlowEntry, SlowLog};
-pub use self::trace::{RecordBytes, RequestTrace, is_lookup};
+use super::request_stats::RequestStats;
 
 /// The totals of all connections since the start.
 #[derive(Default)]
 pub struct Activity {
+    /// The finished requests, by command.
+    pub requests: RequestStats,
     /// Bytes of requests, after decryption.
     pub input_bytes: AtomicU64,
     /// Bytes of replies, before encryption.

@@ -12,12 +12,15 @@ use parking_lot::Mutex;
 use crate::config;
 use crate::kv::command::Bytes;
 
+/// Stands for an argument that may be a password.
+const REDACTED: &str = "(redacted)";
+
 /// The slow log of one server. It is off until it is configured.
 #[derive(Default)]
 pub struct SlowLog {
     /// Negative if nothing is logged.
-    threshold_us: AtomicI64,
-    entries_max: AtomicUsize,
+    pub(in crate::node::client) threshold_us: AtomicI64,
+    pub(in crate::node::client) entries_max: AtomicUsize,
     /// Locked after a connection, never before one.
     entries: Mutex<Entries>,
 }
@@ -42,7 +45,7 @@ pub struct SlowEntry {
 
 impl SlowEntry {
     /// A request that has just been answered.
-    pub(super) fn new(
+    pub(in crate::node::client) fn new(
         latency: Duration,
         arguments: Vec<Bytes>,
         client_address: SocketAddr,
@@ -78,16 +81,7 @@ impl SlowLog {
         entries.kept.truncate(entries_max);
     }
 
-    /// Whether any request can enter the log.
-    pub(super) fn is_on(&self) -> bool {
-        self.threshold_us() >= 0 && self.entries_max() > 0
-    }
-
-    pub(super) fn is_slow(&self, latency: Duration) -> bool {
-        u128::try_from(self.threshold_us()).is_ok_and(|threshold| latency.as_micros() >= threshold)
-    }
-
-    pub(super) fn push(&self, entry: SlowEntry) {
+    pub(in crate::node::client) fn push(&self, entry: SlowEntry) {
         let Entries { kept, next_id } = &mut *self.entries.lock();
         kept.push_front((*next_id, Arc::new(entry)));
         kept.truncate(self.entries_max());
@@ -107,4 +101,20 @@ impl SlowLog {
     pub fn clear(&self) {
         self.entries.lock().kept.clear();
     }
+}
+
+/// Hides whatever may be a password. Except for AUTH, the request is known to be valid.
+pub(in crate::node::client) fn redact(arguments: &mut [Bytes]) {
+    let Some(name) = arguments.first() else { return };
+    let is = |word: &Bytes, keyword: &str| word.eq_ignore_ascii_case(keyword.as_bytes());
+    let public = if is(name, "AUTH") {
+        1
+    } else if is(name, "HELLO") {
+        arguments.iter().position(|it| is(it, "AUTH")).map_or(arguments.len(), |at| at + 1)
+    } else if is(name, "ACL") || is(name, "EXPLAIN") {
+        2
+    } else {
+        return;
+    };
+    arguments.iter_mut().skip(public).for_each(|argument| *argument = REDACTED.into());
 }

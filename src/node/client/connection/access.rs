@@ -20,6 +20,9 @@ use crate::protocol::{Reply, Session};
 /// A connection's state with regard to users.
 #[derive(Default)]
 pub(super) struct AccessState {
+    /// The connection has authenticated, its rights are beyond doubt, and `revision` is current.
+    /// Whatever may change that clears this flag, and `settle_access` computes it again.
+    pub(super) is_settled: bool,
     /// `None` for a connection that may do everything.
     pub(super) auth: Option<Arc<Auth>>,
     /// The users that the session's rights come from.
@@ -34,8 +37,8 @@ pub(super) struct AccessState {
     pub(super) is_exempt: bool,
     /// What the last successful AUTH has shown.
     pub(super) proof: Proof,
-    /// The slot of the linearizable read ahead of the writes of an unconfirmed connection.
-    pub(super) confirming_read: Option<Slot>,
+    /// A linearizable read is ahead of the writes of this unconfirmed connection.
+    pub(super) is_confirming: bool,
     /// See [`Standing::Undecided`].
     pub(super) is_suspended: bool,
     /// Present until the connection has authenticated.
@@ -105,6 +108,7 @@ impl Connection {
 
     /// Takes the rights from the users in force. Returns `false` if the connection must be closed.
     fn adopt_users(&mut self) -> bool {
+        self.access.is_settled = false;
         let Some(auth) = &self.access.auth else { return true };
         let accounts = auth.directory.current();
         let standing = self.standing(auth, &accounts);
@@ -176,6 +180,12 @@ impl Connection {
         may_move
     }
 
+    /// Call it after `adopt_revision` has succeeded.
+    pub(super) fn settle_access(&mut self) {
+        self.access.is_settled = self.access.revision.is_some()
+            && !(self.is_unauthenticated() || self.is_suspended() || self.is_in_doubt());
+    }
+
     /// The revision of the current command, or its refusal if it has lost a right since it was
     /// parsed.
     pub fn authorized_revision(&self) -> Result<u64, Reply> {
@@ -186,7 +196,6 @@ impl Connection {
 
     /// Replaces the answer to a read whose right may be gone.
     pub(super) fn check_answer(&mut self, slot: Slot, answer: Answer) -> Answer {
-        self.settle_confirming_read(slot, &answer);
         match answer {
             Answer::Done(_) if self.access.is_revoked && !self.replies.is_write(slot) => {
                 // A later write may have been executed, so the pipeline must not be sent again.

@@ -6,12 +6,12 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Action, Blocked, Connection, Phase};
+use super::{Blocked, Connection, DriverAction, Phase};
 use crate::gateway::{Answer, Slot};
 use crate::kv::command::{Database, Outcome, Shape};
 use crate::kv::request::{self, Proposal, Statement};
 use crate::kv::types::BlockingCall;
-use crate::node::client::reply_queue::{Place, Response};
+use crate::node::client::reply_queue::{Completion, PendingReply, Response};
 use crate::protocol::types::request::ClientRequest;
 use crate::protocol::{InvalidRequest, Protocol, Reply};
 use crate::server::Unhealthy;
@@ -77,15 +77,16 @@ pub(super) fn blocking_call(request: &ClientRequest) -> Option<(Database, Blocki
 
 impl Connection {
     /// Gives a blocking command its place.
-    pub(super) fn schedule_wait(&mut self, command: (Database, BlockingCall), place: Place) {
+    pub(super) fn schedule_wait(&mut self, command: (Database, BlockingCall), place: PendingReply) {
         if command.1.keys().len() > WAITED_KEYS_MAX {
             let text = format!("a command can wait for at most {WAITED_KEYS_MAX} keys");
             let response = Some(Response::Reply(InvalidRequest::TooBig(text).into()));
-            self.replies.push(Place { response, ..place });
+            self.replies.push(PendingReply { response, ..place });
             return;
         }
         let is_line_client = matches!(place.protocol, Protocol::Line(_));
-        let slot = self.replies.push(Place { is_write: command.1.call().writes(), ..place });
+        let (is_write, completion) = (command.1.call().writes(), Completion::Wait);
+        let slot = self.replies.push(PendingReply { is_write, completion, ..place });
         self.blocked = Some(Blocked::Wait(Box::new(Wait {
             slot,
             command: Some(command),
@@ -97,29 +98,35 @@ impl Connection {
     }
 
     /// What the driver must do, if the connection has a blocking command.
-    pub(super) fn advance_wait(&mut self) -> Option<Action> {
+    pub(super) fn advance_wait(&mut self) -> Option<DriverAction> {
         let Some(Blocked::Wait(wait)) = &mut self.blocked else { return None };
         let slot = wait.slot;
         // The gateway's answer to a SUBSCRIBE can follow the confirmation, and the waiter would
         // take it for its own.
         if !self.replies.has_reached(slot) || self.subscriber.has_pending() {
-            return Some(Action::Wait);
+            return Some(DriverAction::Wait);
         }
         let Some((database, call)) = wait.command.take() else {
             // Reading shows at once that the client has disconnected. But with a request to parse
             // after this one, the driver must be where it can be woken.
             let has_next = self.session.has_partial_request();
-            return Some(if has_next { Action::Wait } else { Action::Read { deadline: None } });
+            return Some(if has_next {
+                DriverAction::Wait
+            } else {
+                DriverAction::Read { deadline: None }
+            });
         };
         let authorized = match self.pipeline_refusal() {
             Some(refusal) => Err(refusal),
             None => self.authorize(&request::Action::Call(call.call().clone())),
         };
         Some(match authorized {
-            Ok(revision) => Action::Join(Box::new(WaitRequest { slot, database, call, revision })),
+            Ok(revision) => {
+                DriverAction::Join(Box::new(WaitRequest { slot, database, call, revision }))
+            }
             Err(refusal) => {
                 self.end_wait_with(refusal);
-                Action::Continue
+                DriverAction::Continue
             }
         })
     }
@@ -163,21 +170,17 @@ impl Connection {
         }
     }
 
-    /// Ends the wait, if `answer` is for one. Returns the answer unless it has been dealt with.
-    pub(super) fn end_wait(&mut self, slot: Slot, answer: Answer) -> Option<Answer> {
-        if self.waiting_slot() != Some(slot) {
-            return Some(answer);
-        }
+    /// Takes the answer that ends the wait.
+    pub(super) fn complete_wait(&mut self, slot: Slot, answer: Answer) {
         match answer {
             // These need no right, and no attempt has led to them.
             Answer::Done(it) if it == Outcome::NULL_LIST || is_error(&it) => {
                 self.end_wait_with(it.into());
-                None
             }
             answer => {
                 let woken_at = self.wait().and_then(|wait| wait.woken_at);
                 self.forget_wait(woken_at);
-                Some(answer)
+                self.answer(slot, answer, None);
             }
         }
     }

@@ -76,23 +76,23 @@ impl Connection {
         !self.is_suspended()
     }
 
-    /// Whether a linearizable read must take the next slot, ahead of a write.
-    pub(super) fn needs_confirming_read(&mut self) -> bool {
-        let is_in_doubt = matches!(self.proof(), Proof::Unconfirmed { .. })
-            || self.access.accounts.as_ref().is_some_and(|accounts| accounts.is_provisional);
-        let is_needed = is_in_doubt && self.access.confirming_read.is_none();
-        if is_needed {
-            self.access.confirming_read = Some(self.replies.next_slot());
-        }
-        is_needed
+    /// Whether the rights may come from users that are not the committed ones.
+    pub(super) fn is_in_doubt(&self) -> bool {
+        matches!(self.proof(), Proof::Unconfirmed { .. })
+            || self.access.accounts.as_ref().is_some_and(|accounts| accounts.is_provisional)
     }
 
-    /// Looks for the answer to that read.
-    pub(super) fn settle_confirming_read(&mut self, slot: Slot, answer: &Answer) {
-        if self.access.confirming_read.take_if(|read| *read == slot).is_some()
-            && matches!(answer, Answer::Done(_))
-        {
+    /// Whether a linearizable read must take the next slot, ahead of a write.
+    pub(super) fn needs_confirming_read(&mut self) -> bool {
+        self.is_in_doubt() && !std::mem::replace(&mut self.access.is_confirming, true)
+    }
+
+    /// Takes the answer to that read.
+    pub(super) fn complete_confirming_read(&mut self, slot: Slot, answer: Answer) {
+        self.access.is_confirming = false;
+        if matches!(answer, Answer::Done(_)) {
             self.confirm_login();
         }
+        self.answer(slot, answer, None);
     }
 }

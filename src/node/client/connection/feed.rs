@@ -6,9 +6,9 @@
 use std::collections::VecDeque;
 
 use super::{Connection, Phase};
-use crate::gateway::Slot;
-use crate::kv::command::{Bytes, Change, Effect, Event};
-use crate::node::client::reply_queue::{Place, Response};
+use crate::gateway::{Answer, Slot};
+use crate::kv::command::{Bytes, Change, Effect, Event, Outcome};
+use crate::node::client::reply_queue::{PendingReply, Response};
 use crate::node::shared::change_buffer::{Gone, Page};
 use crate::protocol::{InvalidRequest, Protocol, Reply};
 
@@ -56,8 +56,8 @@ impl Connection {
         }
     }
 
-    /// Whether the driver should read the change buffer and call `push_changes`.
-    pub fn wants_changes(&self) -> bool {
+    /// Whether the feed may have changes, and the connection can take them.
+    pub(super) fn is_feed_ready(&self) -> bool {
         let is_ready = |feed: &Feed| {
             (self.phase == Phase::Open || feed.is_half_closed || !feed.held_replies.is_empty())
                 && (feed.has_changes || feed.is_postponed && !self.memory.is_waiting())
@@ -133,13 +133,12 @@ impl Connection {
         }
     }
 
-    /// Whether the request in `slot` came during a feed. Only LASTINDEX then reaches the gateway.
-    pub(super) fn is_during_feed(&self, slot: Slot) -> bool {
-        self.feed.as_ref().is_some_and(|feed| slot >= feed.start_slot)
-    }
-
     /// Takes the index that a LASTINDEX has read. The change buffer has all changes up to there.
-    pub(super) fn hold_last_index(&mut self, slot: Slot, index: i64) {
+    pub(super) fn complete_last_index(&mut self, slot: Slot, answer: Answer) {
+        let index = match self.check_answer(slot, answer) {
+            Answer::Done(Outcome::Integer(index)) => index,
+            failure => return self.answer(slot, failure, None),
+        };
         let Some(feed) = &mut self.feed else { return };
         match &feed.end {
             Some(error) => self.replies.complete(slot, error.clone()),
@@ -171,7 +170,7 @@ impl Connection {
             self.replies.complete(slot, error.clone());
         }
         feed.end = Some(error.clone());
-        self.replies.push(Place::new(feed.protocol, 0, Some(Response::Reply(error))));
+        self.replies.push(PendingReply::new(feed.protocol, 0, Some(Response::Reply(error))));
         self.phase = Phase::Draining { then_linger: false };
     }
 }

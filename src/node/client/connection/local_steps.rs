@@ -2,7 +2,7 @@
 //! and INFO, once its entry has been executed. Nothing is parsed until the last has run, because
 //! they may change what later requests mean.
 
-use super::{Action, Blocked, Connection};
+use super::{Blocked, Connection, DriverAction};
 use crate::gateway::Slot;
 use crate::protocol::session::Step;
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
@@ -44,24 +44,24 @@ impl Connection {
     }
 
     /// Runs the next step, or completes the EXEC. `None` if there is nothing to do yet.
-    pub(super) fn run_local_step(&mut self) -> Option<Action> {
+    pub(super) fn run_local_step(&mut self) -> Option<DriverAction> {
         let is_ready = |it: &mut Blocked| matches!(it, Blocked::Exec(it) if it.replies.is_some());
         let Blocked::Exec(mut exec) = self.blocked.take_if(is_ready)? else { return None };
         let Some((position, step)) = self.session.run_local_step(&mut exec.steps) else {
             self.reply(exec.slot, Reply::List(exec.replies?));
-            return Some(Action::Continue);
+            return Some(DriverAction::Continue);
         };
         exec.position = position;
         let reply = match into_command(step) {
             Ok(command) if self.authorized_revision().is_ok() => {
                 self.blocked = Some(Blocked::LocalStep(exec));
-                return Some(Action::Execute(Box::new(command)));
+                return Some(DriverAction::Execute(Box::new(command)));
             }
             Ok(_) => Reply::err("the rights of this user have changed since EXEC"),
             Err(reply) => reply,
         };
         self.complete_local_step(exec, reply);
-        Some(Action::Continue)
+        Some(DriverAction::Continue)
     }
 
     /// Puts the reply of the step that is running in its place.

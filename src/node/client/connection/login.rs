@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::access::Proof;
-use super::{Action, Blocked, Connection, Phase};
+use super::{Blocked, Connection, DriverAction, Phase};
 use crate::kv::users::PasswordHash;
 use crate::limits::{
     CONNECTION_FAILURES_MAX, UNAUTHENTICATED_REPLY_BYTES_MAX, UNAUTHENTICATED_REQUESTS_MAX,
@@ -36,7 +36,7 @@ pub enum LoginVerdict {
 
 impl Connection {
     /// Hands out the AUTH that the connection is blocked on, once its turn has come.
-    pub(super) fn begin_authentication(&mut self) -> Option<Action> {
+    pub(super) fn begin_authentication(&mut self) -> Option<DriverAction> {
         let is_ready = |blocked: &mut Blocked| match blocked {
             Blocked::BeforeAuthentication(slot, _) => self.replies.has_reached(*slot),
             _ => false,
@@ -47,13 +47,13 @@ impl Connection {
         };
         if let Some(refusal) = self.pipeline_refusal() {
             self.reply(slot, refusal);
-            return Some(Action::Continue);
+            return Some(DriverAction::Continue);
         }
         self.blocked = Some(Blocked::Authentication(slot));
-        Some(Action::Authenticate(credentials))
+        Some(DriverAction::Authenticate(credentials))
     }
 
-    /// Takes the result of the last [`Action::Authenticate`](super::Action::Authenticate).
+    /// Takes the result of the last [`DriverAction::Authenticate`](super::DriverAction::Authenticate).
     pub fn complete_authentication(&mut self, verdict: LoginVerdict, now: Instant) {
         let Some(Blocked::Authentication(slot)) = self.blocked.take() else {
             unreachable!("an attempt is completed once, after it was handed out");

@@ -4,12 +4,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::requests::NoRequest;
 use super::{Connection, Phase};
 use crate::config::LimitsSection;
 use crate::gateway::{ClientId, Slot};
 use crate::kv::command::Outcome;
 use crate::limits::deadline_extension_ms;
-use crate::node::client::estimate::Estimator;
 use crate::node::client::memory::{Account, MemoryBudget};
 use crate::protocol::Reply;
 use crate::protocol::session::Incoming;
@@ -34,28 +34,34 @@ const SLACK_BYTES: usize = 128 * 1024;
 /// client therefore cannot keep its memory by sending or reading a byte now and then.
 const PROGRESS_BYTES_MAX: usize = 256 * 1024;
 
-/// A reply with more elements than this is dropped if the budget is far exceeded.
-const UNDROPPED_ELEMENTS_MAX: usize = 1024;
+/// No value is estimated at more than this, whatever the limit on values.
+const ESTIMATED_VALUE_BYTES_MAX: usize = 1024 * 1024;
 
 /// A connection's state with regard to memory.
 pub(super) struct Memory {
     account: Account,
-    estimator: Estimator,
+    /// The account is in use, or a request is paused. While this is `false` and memory is
+    /// plentiful, a connection that holds little does not enter this file.
+    pub(super) uses_budget: bool,
+    /// Values that unanswered writes derive from stored ones, and no later reply was charged for.
+    pub(super) derived_values: usize,
+    /// The estimate for each of those.
+    pub(super) value_bytes: usize,
     /// The reservation covers the rest of a large request or transaction, and lasts until its end.
-    /// Other reservations last for one call to `parse`, or one page of changes.
+    /// Other reservations last for one turn, or one page of changes.
     is_finishing: bool,
     /// A parsed request that waits for a reservation, and the estimate for its execution.
-    paused: Option<Box<(Incoming, usize)>>,
+    pub(super) paused: Option<Box<(Incoming, usize)>>,
     /// The buffer of a write that blocks.
-    write_buffer_bytes: usize,
+    pub(super) write_buffer_bytes: usize,
     /// What TLS has received and not handed on, or encrypted and not sent.
-    tls_buffer_bytes: usize,
+    pub(super) tls_buffer_bytes: usize,
     /// When the waiting request is refused. The time runs while no replies are outstanding, because
     /// until then it may be the client that delays the request.
     refuse_at: Option<Instant>,
     wait_max: Duration,
     /// Bytes received and sent since `stalled_since`.
-    transferred_bytes: usize,
+    pub(super) transferred_bytes: usize,
     /// When the connection was first seen waiting for its client, since it last made progress.
     stalled_since: Option<Instant>,
 }
@@ -64,7 +70,9 @@ impl Memory {
     pub(super) fn new(budget: &Arc<MemoryBudget>, id: ClientId, limits: &LimitsSection) -> Memory {
         Memory {
             account: Account::new(budget, id),
-            estimator: Estimator::new(limits),
+            uses_budget: false,
+            derived_values: 0,
+            value_bytes: limits.value_bytes.min(ESTIMATED_VALUE_BYTES_MAX),
             is_finishing: false,
             paused: None,
             write_buffer_bytes: 0,
@@ -80,22 +88,6 @@ impl Memory {
     pub(super) fn is_waiting(&self) -> bool {
         self.account.is_waiting()
     }
-
-    pub(super) fn count_transfer(&mut self, bytes: usize) {
-        self.transferred_bytes = self.transferred_bytes.saturating_add(bytes);
-    }
-}
-
-/// The result of [`Connection::next_request`].
-pub(super) enum Next {
-    /// A request. Its `bytes` include the estimate for its execution.
-    Request(Incoming),
-    /// All received bytes have been parsed, and more may be read.
-    NeedsInput,
-    /// The connection waits for a reservation.
-    NeedsMemory,
-    /// A partly received request has waited too long, and its refusal ends the connection.
-    Closing,
 }
 
 /// A connection that holds memory and waits for its client.
@@ -115,9 +107,10 @@ pub struct Stall {
 
 impl Connection {
     /// Parses the next request, as far as the budget allows. Refuses one that has waited too long.
-    pub(super) fn next_request(&mut self, now: Instant) -> Next {
-        let next = self.admit_next();
-        if !matches!(next, Next::NeedsMemory) || !self.has_no_replies() {
+    pub(super) fn next_within_budget(&mut self, now: Instant) -> Result<Incoming, NoRequest> {
+        self.memory.uses_budget = true;
+        let next = self.reserve_for_next();
+        if !matches!(next, Err(NoRequest::NeedsMemory)) || !self.has_no_replies() {
             self.memory.refuse_at = None;
             return next;
         }
@@ -133,7 +126,7 @@ impl Connection {
         self.memory.refuse_at.is_some_and(|at| at <= now)
     }
 
-    fn refuse_waiting_request(&mut self) -> Next {
+    fn refuse_waiting_request(&mut self) -> Result<Incoming, NoRequest> {
         let refusal = Reply::busy(
             "the memory for clients (limits.client_memory_bytes) is used up; nothing was executed, \
              try again",
@@ -142,11 +135,11 @@ impl Connection {
         self.memory.account.stop_waiting();
         let Some(paused) = self.memory.paused.take() else {
             self.close_with(refusal);
-            return Next::Closing;
+            return Err(NoRequest::Closing);
         };
         let (mut incoming, _) = *paused;
         self.refuse_step(&mut incoming.step, refusal);
-        Next::Request(incoming)
+        Ok(incoming)
     }
 
     /// Refuses the parsed request that waits for memory, if there is one.
@@ -157,18 +150,14 @@ impl Connection {
         }
     }
 
-    fn admit_next(&mut self) -> Next {
+    fn reserve_for_next(&mut self) -> Result<Incoming, NoRequest> {
         let (mut incoming, estimate) = match self.memory.paused.take() {
             Some(paused) => *paused,
-            None if !self.may_parse() => return Next::NeedsMemory,
-            None => match self.session.next_request(|it| self.replies.trace.observe(it)) {
-                Some(mut incoming) => {
-                    let is_first = self.replies.is_answered();
-                    let estimate = self.memory.estimator.estimate(&mut incoming, is_first);
-                    (incoming, estimate)
-                }
-                None if self.may_take_input() => return Next::NeedsInput,
-                None => return Next::NeedsMemory,
+            None if !self.may_parse() => return Err(NoRequest::NeedsMemory),
+            None => match self.parse_request() {
+                Some(parsed) => parsed,
+                None if self.may_take_input() => return Err(NoRequest::NeedsInput),
+                None => return Err(NoRequest::NeedsMemory),
             },
         };
         if self.memory.is_finishing {
@@ -179,14 +168,14 @@ impl Connection {
         }
         if self.pipeline.refuses(&incoming.step) {
             self.memory.account.stop_waiting();
-            return Next::Request(incoming);
+            return Ok(incoming);
         }
         if estimate > 0 && !self.may_grow(incoming.bytes + estimate) {
             self.memory.paused = Some(Box::new((incoming, estimate)));
-            return Next::NeedsMemory;
+            return Err(NoRequest::NeedsMemory);
         }
         incoming.bytes += estimate;
-        Next::Request(incoming)
+        Ok(incoming)
     }
 
     /// Without replies outstanding, the start of a request is parsed at once. Its bytes are held
@@ -243,6 +232,7 @@ impl Connection {
     }
 
     fn reserve(&mut self, bytes: usize) -> bool {
+        self.memory.uses_budget = true;
         self.report_held();
         self.memory.account.reserve(self.held_bytes() + bytes + SLACK_BYTES, self.has_no_replies())
     }
@@ -282,9 +272,7 @@ impl Connection {
     /// The size of a collection is not known before it is read, so nothing is reserved for it. If
     /// many such replies arrive faster than their clients read them, the later ones are dropped.
     pub(super) fn drop_if_far_over_budget(&self, slot: Slot, outcome: Outcome) -> Outcome {
-        let is_long = matches!(&outcome, Outcome::List(it) if it.len() > UNDROPPED_ELEMENTS_MAX);
-        if is_long && self.memory.account.budget().is_far_exceeded() && !self.replies.is_write(slot)
-        {
+        if self.memory.account.budget().is_far_exceeded() && !self.replies.is_write(slot) {
             return Outcome::error(
                 "OOM the memory for clients (limits.client_memory_bytes) is used up by unread \
                  replies; read again later, or in smaller parts",
@@ -293,23 +281,8 @@ impl Connection {
         outcome
     }
 
-    /// Whether most of the budget is free.
-    pub fn is_memory_plentiful(&self) -> bool {
-        self.memory.account.budget().is_plentiful(0)
-    }
-
-    /// Charges a buffer that the driver holds for this connection while a write blocks.
-    pub fn set_write_buffer_bytes(&mut self, bytes: usize) {
-        self.memory.write_buffer_bytes = bytes;
-    }
-
-    /// Charges the buffers of the connection's TLS layer.
-    pub fn set_tls_buffer_bytes(&mut self, bytes: usize) {
-        self.memory.tls_buffer_bytes = bytes;
-    }
-
-    /// Reports to the budget what the connection holds. Call it after each change.
-    pub fn charge_memory(&mut self) {
+    /// Reports to the budget what the connection holds, and ends what it no longer needs.
+    pub(super) fn update_account(&mut self) {
         // A feed goes on after the end of the input, and still needs reservations.
         if self.phase != Phase::Open && !self.has_feed() {
             self.session.discard_input();
@@ -322,6 +295,9 @@ impl Connection {
         if self.memory.account.has_overdraft() && self.has_repaid_overdraft() {
             self.memory.account.end_overdraft();
         }
+        let Memory { account, is_finishing, paused, refuse_at, .. } = &self.memory;
+        self.memory.uses_budget =
+            !account.is_unused() || *is_finishing || paused.is_some() || refuse_at.is_some();
     }
 
     /// See [`Account::grant`]. A holder that waits lets go, or its own grant could never come.
@@ -330,15 +306,6 @@ impl Connection {
             self.session.has_large_transaction(SLACK_BYTES) && !self.memory.is_waiting();
         // A blocked client may wait for ever.
         (self.has_no_replies() || self.is_blocked_on_keys()) && !continues_transaction
-    }
-
-    pub(super) fn held_bytes(&self) -> usize {
-        let paused_bytes = self.memory.paused.as_ref().map_or(0, |paused| paused.0.bytes);
-        self.session.held_bytes()
-            + self.replies.held_bytes()
-            + paused_bytes
-            + self.memory.write_buffer_bytes
-            + self.memory.tls_buffer_bytes
     }
 
     /// Samples the progress. `None` if the connection holds little, or waits for the server.

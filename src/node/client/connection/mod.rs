@@ -6,68 +6,75 @@
 //! ```
 //!
 //! The driver calls [`Connection::advance`] with whatever it has read, submits the requests that
-//! come out, and does what the returned [`Action`] says. A connection passes through these phases:
+//! come out, and does what the returned [`DriverAction`] says. A connection passes through these phases:
 //!
 //! ```text
 //! Open ──▶ Draining ──▶ Lingering ──▶ Closed        (an I/O error leads straight to Closed)
 //! ```
+//!
+//! A read or write on an [ordinary](Connection::is_ordinary) connection passes `requests.rs` and
+//! `answers.rs`. Every other request goes through `routing.rs`, and `blocked.rs` decides when the
+//! next one may be parsed. The remaining files are features, each with its own state.
 
 mod access;
+mod answers;
+mod blocked;
 mod blocking;
 mod confirm;
 mod feed;
-mod inspection;
 mod local_steps;
 mod login;
 mod memory;
-mod parse;
 mod pipeline;
+mod report;
+mod requests;
+mod routing;
 mod subscriber;
 #[cfg(test)]
 mod tests;
 mod version;
 
 use std::collections::VecDeque;
+use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Acquire;
 use std::time::{Duration, Instant};
 
 use self::access::AccessState;
-use self::blocking::Wait;
+use self::answers::LongQuery;
+use self::blocked::Blocked;
 pub use self::blocking::{HalfClose, WaitRequest};
 use self::feed::Feed;
-pub use self::inspection::ConnectionReport;
-use self::local_steps::PendingExec;
 pub use self::login::LoginVerdict;
 use self::memory::Memory;
 pub use self::memory::Stall;
 use self::pipeline::Pipeline;
+pub use self::report::ConnectionReport;
 use self::subscriber::Subscriber;
-pub use self::version::AppliedVersion;
-use super::answer::to_reply;
-use super::memory::MemoryBudget;
-use super::memory_usage::PendingUsages;
+use super::activity::Activity;
+use super::memory::{CHARGE_UNIT_BYTES, MemoryBudget};
 use super::meter::RequestMeter;
-use super::reply_queue::{Place, ReplyQueue, Response};
+use super::reply_queue::{PendingReply, ReplyQueue, Response};
 use super::settings::RuntimeSettings;
 use crate::config::LimitsSection;
-use crate::gateway::{self, Answer, ClientId, Slot};
-use crate::kv::DeferredQuery;
-use crate::kv::command::{Bytes, Database, Outcome};
+use crate::gateway::{self, ClientId, Slot};
+use crate::kv::command::Bytes;
 use crate::protocol::acl::Secret;
 use crate::protocol::types::request::ServerCommand;
 use crate::protocol::{Protocol, Reply, Session};
+use crate::server::Exclusion;
 
 /// After its last reply the server reads and discards further input for a while. Closing a socket
 /// with unread input resets the connection, which can destroy that reply.
 const LINGER: Duration = Duration::from_secs(1);
 const LINGER_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// A request as [`Server::submit_pipelined`](crate::server::Server::submit_pipelined) takes it.
+/// A request as the gateway takes it.
 pub type Submission = (ClientId, Slot, gateway::request::Request);
 
 /// What the driver must do next.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Action {
+pub enum DriverAction {
     /// Read from the socket. If nothing arrives by the deadline, call `read_timed_out`.
     Read { deadline: Option<Instant> },
     /// Call `advance` again, after other connections have had their turn.
@@ -86,6 +93,20 @@ pub enum Action {
     ShutDownOutput,
     /// The connection is over.
     Close,
+}
+
+/// The state of a connection at the end of a call to [`Connection::advance`].
+pub struct TurnReport {
+    pub requests_parsed: u64,
+    /// The invalid input for which the connection is being closed; reported once.
+    pub protocol_error: Option<String>,
+    pub has_output: bool,
+    /// A PUBLISH or a PUBSUB has been parsed.
+    pub is_publishing: bool,
+    pub is_unauthenticated: bool,
+    pub is_blocked_on_keys: bool,
+    /// An answer may yet arrive, and with it a refusal that needs a call to `advance`.
+    pub may_be_refused: bool,
 }
 
 /// The arguments of an AUTH.
@@ -108,21 +129,23 @@ pub struct Connection {
     blocked: Option<Blocked>,
     pipeline: Pipeline,
     feed: Option<Feed>,
-    usages: PendingUsages,
-    version: AppliedVersion,
     settings: Arc<RuntimeSettings>,
+    /// The generation of the settings that the session has; `None` if it must be given them again.
+    followed_generation: Option<u64>,
+    /// The server is not part of the cluster, and refuses requests for data.
+    is_excluded: bool,
     /// The current command is [`ServerCommand::LearnVersion`].
     is_learning_version: bool,
     reply_bytes_max: usize,
     subscriber: Subscriber,
     /// Queries too slow for the applier, each with its own view of the store.
-    long_queries: VecDeque<(Slot, DeferredQuery)>,
+    long_queries: VecDeque<LongQuery>,
     /// A thread is working through `long_queries`.
     is_running_queries: bool,
     /// When the partly received request must be complete.
     request_deadline: Option<Instant>,
     request_timeout: Duration,
-    /// The last action was [`Action::Wait`].
+    /// The last action was [`DriverAction::Wait`].
     is_waiting: bool,
     requests_parsed: u64,
     /// Why the server is closing the connection, until the driver has logged it.
@@ -145,29 +168,6 @@ enum Phase {
     Closed,
 }
 
-/// Why the next request cannot be parsed yet.
-enum Blocked {
-    /// The transaction that follows a WATCH depends on what the WATCH has found.
-    Watch(Slot),
-    /// The command must see the effects of all earlier requests. A `Subscribe` does not wait, so
-    /// that the feed includes those effects.
-    EarlierReplies(Slot, Box<ServerCommand>),
-    /// The command is being executed.
-    Command(Slot),
-    /// The earlier requests must be answered before the database changes.
-    Select(Slot, Database),
-    /// An EXEC has local steps that have yet to run.
-    Exec(Box<PendingExec>),
-    /// One of those is being executed as a command.
-    LocalStep(Box<PendingExec>),
-    /// The earlier requests must be answered before the user changes.
-    BeforeAuthentication(Slot, Box<LoginRequest>),
-    /// The password is being checked.
-    Authentication(Slot),
-    /// A blocking command has yet to end.
-    Wait(Box<Wait>),
-}
-
 impl Connection {
     /// A connection on which nothing has been received yet.
     pub fn new(
@@ -175,20 +175,22 @@ impl Connection {
         session: Session,
         limits: &LimitsSection,
         budget: &Arc<MemoryBudget>,
+        settings: &Arc<RuntimeSettings>,
+        activity: &Arc<Activity>,
     ) -> Connection {
         Connection {
             id,
             session,
             access: AccessState::default(),
-            replies: ReplyQueue::new(limits, budget),
+            replies: ReplyQueue::new(limits, budget, activity),
             memory: Memory::new(budget, id, limits),
             phase: Phase::Open,
             blocked: None,
             pipeline: Pipeline::default(),
             feed: None,
-            usages: PendingUsages::default(),
-            version: AppliedVersion::default(),
-            settings: Arc::default(),
+            settings: Arc::clone(settings),
+            followed_generation: None,
+            is_excluded: false,
             is_learning_version: false,
             reply_bytes_max: limits.reply_bytes,
             subscriber: Subscriber::default(),
@@ -211,28 +213,64 @@ impl Connection {
         received: &mut Vec<u8>,
         now: Instant,
         requests: &mut Vec<Submission>,
-    ) -> Action {
+    ) -> DriverAction {
         self.meter().set_time(now);
-        self.follow_users();
-        self.session.set_cluster_version(self.version.get());
-        self.session.set_at_max_memory(self.settings.is_at_max_memory());
-        let is_in_use = self.has_work_in_progress();
-        self.memory.count_transfer(received.len());
+        let generation = self.settings.generation.0.load(Acquire);
+        if self.followed_generation != Some(generation) {
+            self.follow_server(generation);
+        }
+        self.memory.transferred_bytes =
+            self.memory.transferred_bytes.saturating_add(received.len());
         let action = match &mut self.phase {
-            Phase::Open => self.parse(received, now, requests),
+            Phase::Open => self.take_requests(received, now, requests),
             Phase::Draining { .. } => self.drain(now),
             Phase::Lingering { deadline, discarded_bytes } => {
                 *discarded_bytes += received.len();
                 let is_over = now >= *deadline || *discarded_bytes > LINGER_BYTES_MAX;
-                if is_over { Action::Close } else { Action::Read { deadline: Some(*deadline) } }
+                if is_over {
+                    DriverAction::Close
+                } else {
+                    DriverAction::Read { deadline: Some(*deadline) }
+                }
             }
             // A connection counts against the limit for as long as a thread works for it.
-            Phase::Closed if is_in_use => Action::Wait,
-            Phase::Closed => Action::Close,
+            Phase::Closed => {
+                if self.has_work_in_progress() {
+                    DriverAction::Wait
+                } else {
+                    DriverAction::Close
+                }
+            }
         };
         received.clear();
-        self.is_waiting = action == Action::Wait;
+        self.is_waiting = matches!(action, DriverAction::Wait);
         action
+    }
+
+    /// Whether a read or write can go straight to the gateway: the connection's user is settled,
+    /// and it has no feed, no refused pipeline and no request that holds up the next one.
+    fn is_ordinary(&self) -> bool {
+        self.phase == Phase::Open
+            && self.access.is_settled
+            && self.blocked.is_none()
+            && self.feed.is_none()
+            && self.pipeline.refusal.is_none()
+            && !(self.pipeline.has_ended || self.is_excluded)
+    }
+
+    /// Gives the session the server's current users, cluster version and settings.
+    fn follow_server(&mut self, generation: u64) {
+        self.follow_users();
+        self.session.set_cluster_version(self.settings.version.get());
+        self.session.set_at_max_memory(self.settings.is_at_max_memory());
+        // With `maxmemory` set, every write can change the last of these.
+        self.followed_generation = (self.settings.max_memory_bytes() == 0).then_some(generation);
+    }
+
+    /// Sets whether the server is part of the cluster. If not, requests for data are refused.
+    pub fn set_exclusion(&mut self, exclusion: Option<Exclusion>) {
+        self.is_excluded = exclusion.is_some();
+        self.session.set_exclusion(exclusion.map(Exclusion::explanation));
     }
 
     /// The client has shut down its sending side. Its pending requests are still answered, and its
@@ -248,7 +286,7 @@ impl Connection {
         };
     }
 
-    /// The deadline of [`Action::Read`] has passed.
+    /// The deadline of [`DriverAction::Read`] has passed.
     pub fn read_timed_out(&mut self) {
         if self.phase == Phase::Open && !self.end_pause() {
             self.explain_partial_line();
@@ -260,7 +298,7 @@ impl Connection {
 
     /// Answers the request that has not been handled yet. Nothing is parsed after it.
     fn close_with(&mut self, error: Reply) {
-        self.replies.push(Place::new(Protocol::UNKNOWN, 0, Some(Response::Reply(error))));
+        self.replies.push(PendingReply::new(Protocol::UNKNOWN, 0, Some(Response::Reply(error))));
         self.phase = Phase::Draining { then_linger: true };
     }
 
@@ -273,111 +311,17 @@ impl Connection {
         self.long_queries = VecDeque::new();
     }
 
-    fn drain(&mut self, now: Instant) -> Action {
+    fn drain(&mut self, now: Instant) -> DriverAction {
         self.drop_unstarted_request();
         if !self.is_drained() {
-            return self.run_local_step().unwrap_or(Action::Wait);
+            return self.run_local_step().unwrap_or(DriverAction::Wait);
         }
         if self.phase == (Phase::Draining { then_linger: true }) {
             self.phase = Phase::Lingering { deadline: now + LINGER, discarded_bytes: 0 };
-            return Action::ShutDownOutput;
+            return DriverAction::ShutDownOutput;
         }
         self.phase = Phase::Closed;
-        Action::Continue
-    }
-
-    /// The end of a subscription can close the connection while its last request waits for the
-    /// earlier ones. Only `parse` starts such a request, so it gets no reply.
-    fn drop_unstarted_request(&mut self) {
-        let slot = match &self.blocked {
-            Some(
-                Blocked::EarlierReplies(slot, _)
-                | Blocked::Select(slot, _)
-                | Blocked::BeforeAuthentication(slot, _),
-            ) => Some(*slot),
-            Some(Blocked::Wait(wait)) => wait.slot_before_start(),
-            _ => None,
-        };
-        if let Some(slot) = slot {
-            self.blocked = None;
-            self.replies.respond(slot, Response::none());
-        }
-    }
-
-    // ---- Answers in. ----
-
-    /// Takes the gateway's answer to the request in `slot`.
-    pub fn complete(&mut self, slot: Slot, answer: Answer) {
-        if self.is_closed() {
-            return;
-        }
-        let Some(answer) = self.settle_subscription(slot, answer) else { return };
-        let Some(answer) = self.end_wait(slot, answer) else { return };
-        let mut answer = self.check_answer(slot, answer);
-        self.usages.convert(slot, &mut answer);
-        self.settle_exec(slot, &answer);
-        let mut watched = None;
-        match answer {
-            Answer::Done(Outcome::Frozen(query)) => self.long_queries.push_back((slot, *query)),
-            Answer::Done(Outcome::Integer(index)) if self.is_during_feed(slot) => {
-                self.hold_last_index(slot, index);
-            }
-            Answer::Done(Outcome::Watched { seen_at, existed }) => {
-                watched = Some((seen_at, existed));
-                self.replies.complete(slot, Reply::Ok);
-            }
-            Answer::Done(outcome) => {
-                let outcome = self.drop_if_far_over_budget(slot, outcome);
-                self.reply_after_local_steps(slot, outcome.into());
-            }
-            answer => self.reply_after_local_steps(slot, to_reply(answer)),
-        }
-        if matches!(self.blocked, Some(Blocked::Watch(watch)) if watch == slot) {
-            self.blocked = None;
-            self.session.complete_watch(watched);
-        }
-    }
-
-    /// Takes the reply to the command of the last [`Action::Execute`].
-    pub fn complete_command(&mut self, reply: Reply) {
-        let slot = match self.blocked.take() {
-            Some(Blocked::Command(slot)) => slot,
-            Some(Blocked::LocalStep(exec)) => return self.complete_local_step(exec, reply),
-            _ => unreachable!("a command is completed once, after it was handed out"),
-        };
-        if self.is_closed() {
-            return;
-        }
-        if std::mem::take(&mut self.is_learning_version) && reply != Reply::Ok {
-            return self.fail_to_learn_version(slot, reply);
-        }
-        // A feed that has started accepts no further commands, so this was its `Subscribe`.
-        if matches!(reply, Reply::Error(_)) && self.feed.take().is_some() {
-            self.session.cancel_feed();
-        }
-        self.reply(slot, reply);
-        self.end_user_change();
-    }
-
-    fn reply(&mut self, slot: Slot, reply: Reply) {
-        self.pipeline.observe_reply(&reply);
-        self.replies.complete(slot, reply);
-    }
-
-    /// Whether the caller must start a thread that calls `next_long_query` until it returns `None`.
-    pub fn needs_query_thread(&mut self) -> bool {
-        let is_needed = !self.long_queries.is_empty() && !self.is_running_queries;
-        self.is_running_queries |= is_needed;
-        is_needed
-    }
-
-    /// The next query. Run it without the lock, and pass its outcome to `complete`.
-    pub fn next_long_query(&mut self) -> Option<(Slot, impl FnOnce() -> Outcome + use<>)> {
-        let next = self.long_queries.pop_front();
-        self.is_running_queries = next.is_some();
-        let (slot, query) = next?;
-        let filter = self.replies.filter(slot);
-        Some((slot, move || filter.map_or_else(|| query.run(), |filter| filter.run(&query))))
+        DriverAction::Continue
     }
 
     // ---- Bytes out. ----
@@ -400,6 +344,17 @@ impl Connection {
         output
     }
 
+    /// Whether no output may be sent now. No request can follow a FEED.
+    fn is_withholding(&self) -> bool {
+        self.pipeline.is_withholding && self.phase == Phase::Open && self.feed.is_none()
+            || self.access.is_suspended && !self.is_closed()
+    }
+
+    /// Whether the driver should read the change buffer and call `push_changes`.
+    pub fn wants_changes(&self) -> bool {
+        self.feed.is_some() && self.is_feed_ready() // ext::feed
+    }
+
     /// Whether there are bytes to send, or changes to pull.
     pub fn has_output(&self) -> bool {
         self.unsent_bytes() > 0 || self.wants_changes()
@@ -411,11 +366,57 @@ impl Connection {
             return;
         }
         self.replies.consume(bytes);
-        self.memory.count_transfer(bytes);
-        self.retry_postponed_changes();
+        self.memory.transferred_bytes = self.memory.transferred_bytes.saturating_add(bytes);
+        if self.feed.is_some() {
+            self.retry_postponed_changes(); // ext::feed
+        }
         if self.phase == (Phase::Draining { then_linger: false }) && self.is_drained() {
             self.phase = Phase::Closed;
         }
+    }
+
+    // ---- Accounting. ----
+
+    /// Publishes the finished requests and the memory held. Call it after each change.
+    pub fn publish(&mut self, address: SocketAddr) {
+        if self.replies.meter.has_news {
+            self.replies.meter.publish(address, self.session.name());
+        }
+        self.charge_memory();
+    }
+
+    /// Reports to the budget what the connection holds, unless that is too little to be charged.
+    pub fn charge_memory(&mut self) {
+        if self.memory.uses_budget
+            || self.phase != Phase::Open
+            || self.held_bytes() >= CHARGE_UNIT_BYTES
+        {
+            self.update_account(); // ext::memory
+        }
+    }
+
+    /// Whether most of the budget is free.
+    pub fn is_memory_plentiful(&self) -> bool {
+        self.replies.budget().is_plentiful(0)
+    }
+
+    /// Charges a buffer that the driver holds for this connection while a write blocks.
+    pub fn set_write_buffer_bytes(&mut self, bytes: usize) {
+        self.memory.write_buffer_bytes = bytes;
+    }
+
+    /// Charges the buffers of the connection's TLS layer.
+    pub fn set_tls_buffer_bytes(&mut self, bytes: usize) {
+        self.memory.tls_buffer_bytes = bytes;
+    }
+
+    fn held_bytes(&self) -> usize {
+        let paused_bytes = self.memory.paused.as_ref().map_or(0, |paused| paused.0.bytes);
+        self.session.held_bytes()
+            + self.replies.held_bytes()
+            + paused_bytes
+            + self.memory.write_buffer_bytes
+            + self.memory.tls_buffer_bytes
     }
 
     // ---- Queries. ----
@@ -443,14 +444,17 @@ impl Connection {
         &mut self.replies.meter
     }
 
-    /// How many requests have been parsed since the last call.
-    pub fn take_request_count(&mut self) -> u64 {
-        std::mem::take(&mut self.requests_parsed)
-    }
-
-    /// The invalid input for which the connection is being closed; returned once.
-    pub fn take_protocol_error(&mut self) -> Option<String> {
-        self.protocol_error.take()
+    /// What the driver must know after a call to `advance`.
+    pub fn take_turn_report(&mut self) -> TurnReport {
+        TurnReport {
+            requests_parsed: std::mem::take(&mut self.requests_parsed),
+            protocol_error: self.protocol_error.take(),
+            has_output: self.has_output(),
+            is_publishing: self.subscriber.is_publishing,
+            is_unauthenticated: self.access.registration.is_some(),
+            is_blocked_on_keys: self.blocked.is_some() && self.is_blocked_on_keys(),
+            may_be_refused: self.replies.awaits_answer() || self.pipeline.is_withholding,
+        }
     }
 
     /// Whether every reply has been sent.

@@ -14,7 +14,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Action, Connection, Phase};
+use super::{Connection, DriverAction, Phase};
 use crate::gateway::{Answer, Slot};
 use crate::kv::command::{Database, Watch};
 use crate::kv::request::Proposal;
@@ -22,7 +22,6 @@ use crate::limits::{REFUSED_PIPELINE_MS_MAX, REFUSED_PIPELINE_PAUSE_MS};
 use crate::protocol::session::Step;
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
 use crate::protocol::{Error, Refused, Reply};
-use crate::server::Exclusion;
 
 pub(super) const PAUSE: Duration = Duration::from_millis(REFUSED_PIPELINE_PAUSE_MS);
 pub(super) const WITHHOLD_MAX: Duration = Duration::from_millis(REFUSED_PIPELINE_MS_MAX);
@@ -31,26 +30,18 @@ pub(super) const WITHHOLD_MAX: Duration = Duration::from_millis(REFUSED_PIPELINE
 #[derive(Default)]
 pub(super) struct Pipeline {
     /// The reply to the rest of the pipeline, once a request has been refused.
-    refusal: Option<Refused>,
-    is_withholding: bool,
-    last_input: Option<Instant>,
-    /// The deadline of the last [`Action::Read`] was the end of a pause.
-    is_timing_pause: bool,
+    pub(super) refusal: Option<Refused>,
+    pub(super) is_withholding: bool,
+    pub(super) last_input: Option<Instant>,
+    /// The deadline of the last [`DriverAction::Read`] was the end of a pause.
+    pub(super) is_timing_pause: bool,
     /// When the connection is closed unless its input has paused.
     close_at: Option<Instant>,
     /// A refused pipeline has ended, and the gateway does not know yet.
-    has_ended: bool,
-    /// The pending EXEC that has watches. There is at most one, because the next WATCH is answered
-    /// after it.
-    guarded_exec: Option<(Slot, Vec<(Database, Watch)>)>,
+    pub(super) has_ended: bool,
 }
 
 impl Pipeline {
-    pub(super) fn observe_input(&mut self, now: Instant) {
-        self.last_input = Some(now);
-        self.is_withholding = self.refusal.is_some();
-    }
-
     /// Refuses the rest of the pipeline if this reply invites a retry.
     pub(super) fn observe_reply(&mut self, reply: &Reply) {
         let Reply::Error(Error::Refused(refused)) = reply else { return };
@@ -66,13 +57,6 @@ impl Pipeline {
         self.is_withholding = true;
     }
 
-    /// Remembers the watches of the EXEC in `slot`, in case it is refused.
-    pub(super) fn observe_exec(&mut self, slot: Slot, watches: &[(Database, Watch)]) {
-        if !watches.is_empty() {
-            self.guarded_exec = Some((slot, watches.to_vec()));
-        }
-    }
-
     /// Whether `step` is a request for data in a refused pipeline.
     pub(super) fn refuses(&self, step: &Step) -> bool {
         self.refusal.is_some()
@@ -86,11 +70,6 @@ impl Pipeline {
 }
 
 impl Connection {
-    /// Sets whether the server is part of the cluster. If not, requests for data are refused.
-    pub fn set_exclusion(&mut self, exclusion: Option<Exclusion>) {
-        self.session.set_exclusion(exclusion.map(Exclusion::explanation));
-    }
-
     /// The reply to `request`, if it must not be executed.
     pub(super) fn refuse_request(&mut self, request: &ClientRequest) -> Option<Reply> {
         let refusal = match &self.pipeline.refusal {
@@ -147,40 +126,34 @@ impl Connection {
     }
 
     /// Gives a refused EXEC's watches back to the session.
-    pub(super) fn settle_exec(&mut self, slot: Slot, answer: &Answer) {
-        if let Some((_, watches)) = self.pipeline.guarded_exec.take_if(|(exec, _)| *exec == slot)
-            && invites_retry(answer)
-        {
+    pub(super) fn restore_watches_if_refused(
+        &mut self,
+        answer: &Answer,
+        watches: Vec<(Database, Watch)>,
+    ) {
+        if !watches.is_empty() && invites_retry(answer) {
             self.session.restore_watches(watches);
         }
     }
 
-    /// Whether no output may be sent now. No request can follow a FEED.
-    pub(super) fn is_withholding(&self) -> bool {
-        self.pipeline.is_withholding && self.phase == Phase::Open && self.feed.is_none()
-            || self.is_suspended()
-    }
-
     /// Adjusts the result of parsing, so that a refused pipeline comes to an end.
-    pub(super) fn await_pause(&mut self, action: Action, now: Instant) -> Action {
+    pub(super) fn await_pause(&mut self, action: DriverAction, now: Instant) -> DriverAction {
         let pipeline = &mut self.pipeline;
-        pipeline.is_timing_pause = false;
-        if !pipeline.is_withholding {
-            return action;
-        }
         match action {
-            Action::Read { deadline } if self.replies.is_answered() => {
+            DriverAction::Read { deadline } if self.replies.is_answered() => {
                 if now >= *pipeline.close_at.get_or_insert(now + WITHHOLD_MAX) {
                     self.protocol_error = Some("a refused pipeline does not end".to_owned());
                     self.phase = Phase::Draining { then_linger: true };
-                    return Action::Continue;
+                    return DriverAction::Continue;
                 }
                 let pause_end = pipeline.last_input.unwrap_or(now) + PAUSE;
                 pipeline.is_timing_pause = deadline.is_none_or(|deadline| pause_end < deadline);
-                Action::Read { deadline: Some(deadline.map_or(pause_end, |it| it.min(pause_end))) }
+                DriverAction::Read {
+                    deadline: Some(deadline.map_or(pause_end, |it| it.min(pause_end))),
+                }
             }
             // Only sending makes it possible to read on. The pipeline continues.
-            Action::Wait if !self.replies.awaits_answer() => {
+            DriverAction::Wait if !self.replies.awaits_answer() => {
                 pipeline.is_withholding = false;
                 action
             }
@@ -199,11 +172,6 @@ impl Connection {
             (pipeline.refusal, pipeline.has_ended) = (None, true);
         }
         true
-    }
-
-    /// Whether an answer may yet arrive, and with it a refusal that needs a call to `advance`.
-    pub fn may_be_refused(&self) -> bool {
-        self.replies.awaits_answer() || self.pipeline.is_withholding
     }
 }
 

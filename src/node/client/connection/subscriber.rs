@@ -14,12 +14,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::{Connection, Phase};
 use crate::gateway::{Answer, Slot};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{AclCategory, Outcome};
-use crate::kv::request::{Action, Proposal, Statement};
+use crate::kv::command::Outcome;
+use crate::kv::request::Proposal;
 use crate::kv::types::{SubscriptionEdit, SubscriptionUpdate};
 use crate::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
 use crate::node::client::answer::to_reply;
-use crate::node::client::reply_queue::{Place, Response};
+use crate::node::client::reply_queue::{PendingReply, Response};
 use crate::node::shared::pubsub::PubSubStatus;
 use crate::protocol::topology::Event;
 use crate::protocol::{Protocol, Reply, SubscriptionRequest};
@@ -29,7 +29,7 @@ use crate::protocol::{Protocol, Reply, SubscriptionRequest};
 pub(super) struct Subscriber {
     status: Arc<PubSubStatus>,
     /// The changes that lack their confirmation or the gateway's answer, oldest first.
-    pending: VecDeque<Pending>,
+    pending: VecDeque<PendingChange>,
     /// The number of the last change.
     number: u64,
     /// The slot of the last confirmation. Messages must follow it.
@@ -41,7 +41,7 @@ pub(super) struct Subscriber {
     pub(super) is_publishing: bool,
 }
 
-struct Pending {
+struct PendingChange {
     slot: Slot,
     number: u64,
     /// `None` once the place has been filled.
@@ -63,7 +63,8 @@ impl Connection {
     /// The write for a change that the session has made, or `None` if it is confirmed at once.
     pub(super) fn subscription_write(&mut self, request: SubscriptionRequest) -> Option<Proposal> {
         let SubscriptionRequest { edit, is_for_sentinel } = request;
-        let is_recordable = self.version.get() >= ClusterVersion::V6 && !self.is_unavailable();
+        let is_recordable =
+            self.settings.version.get() >= ClusterVersion::V6 && !self.is_unavailable();
         let is_added = matches!(edit, SubscriptionEdit::Add(..));
         if is_for_sentinel && (self.subscriber.is_provisional || is_added && !is_recordable) {
             self.subscriber.make_provisional();
@@ -79,15 +80,14 @@ impl Connection {
     pub(super) fn await_confirmation(&mut self, confirmation: Response, is_optional: bool) {
         let (slot, number) = (Slot(self.replies.next_slot().0 - 1), self.subscriber.number);
         let confirmation = Some(confirmation);
-        let pending = Pending { slot, number, confirmation, is_answered: false, is_optional };
+        let pending = PendingChange { slot, number, confirmation, is_answered: false, is_optional };
         self.subscriber.pending.push_back(pending);
     }
 
-    /// Takes the answer if it is that of a change of subscriptions, and otherwise returns it.
-    pub(super) fn settle_subscription(&mut self, slot: Slot, answer: Answer) -> Option<Answer> {
-        let Ok(at) = self.subscriber.pending.binary_search_by_key(&slot, |it| it.slot) else {
-            return Some(answer);
-        };
+    /// Takes the gateway's answer to a change of subscriptions.
+    pub(super) fn complete_subscription(&mut self, slot: Slot, answer: Answer) {
+        let at = self.subscriber.pending.binary_search_by_key(&slot, |it| it.slot);
+        let at = at.expect("a request is answered only once");
         let pending = &mut self.subscriber.pending[at];
         pending.is_answered = true;
         let is_done = matches!(answer, Answer::Done(Outcome::Done));
@@ -104,7 +104,6 @@ impl Connection {
             }
         }
         self.subscriber.drop_settled();
-        None
     }
 
     /// The change with this number has been applied. Returns `false` if the connection has given up
@@ -125,7 +124,7 @@ impl Connection {
         let is_open = self.phase == Phase::Open;
         if is_open && let Some(protocol @ Protocol::Line(_)) = self.session.message_protocol() {
             let error = Reply::err(format!("this subscription has ended: {reason}; reconnect"));
-            self.replies.push(Place::new(protocol, 0, Some(Response::Reply(error))));
+            self.replies.push(PendingReply::new(protocol, 0, Some(Response::Reply(error))));
         }
         self.end_subscriptions_silently();
         is_open
@@ -178,7 +177,7 @@ impl Connection {
                 return true;
             }
             let bytes = pushes.iter().map(Reply::bytes).sum();
-            self.replies.push(Place::new(protocol, bytes, Some(Response::Pushes(pushes))));
+            self.replies.push(PendingReply::new(protocol, bytes, Some(Response::Pushes(pushes))));
             is_subscribed = true;
         }
         is_subscribed
@@ -219,13 +218,6 @@ impl Connection {
 }
 
 impl Subscriber {
-    pub(super) fn observe(&mut self, statements: &[Statement]) {
-        self.is_publishing |= statements.iter().any(|statement| match &statement.action {
-            Action::Call(call) => call.spec().categories.contains(&AclCategory::PubSub),
-            _ => false,
-        });
-    }
-
     /// Whether a change lacks its confirmation or the gateway's answer.
     pub(super) fn has_pending(&self) -> bool {
         !self.pending.is_empty()

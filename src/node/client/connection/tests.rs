@@ -6,14 +6,15 @@ mod subscriber;
 use std::sync::Arc;
 
 use super::*;
+use crate::gateway::Answer;
 use crate::kv::StateMachine;
-use crate::kv::command::Change;
+use crate::kv::command::{Change, Outcome};
 use crate::kv::request::{self, Query, Statement};
 use crate::node::client::Scripts;
 use crate::node::shared::change_buffer::{Gone, Page};
 use crate::protocol::{self, Introspection};
 
-const READ: Action = Action::Read { deadline: None };
+const READ: DriverAction = DriverAction::Read { deadline: None };
 
 /// A connection, and what it has submitted.
 struct Driver {
@@ -26,11 +27,13 @@ impl Driver {
     fn new(limits: &LimitsSection) -> Driver {
         let scripts = Arc::new(Scripts::default());
         let session = Session::new(1, "test".to_owned(), protocol::Limits::default(), scripts);
-        let connection = Connection::new(ClientId(1), session, limits, &MemoryBudget::unlimited());
+        let (budget, settings) = (MemoryBudget::unlimited(), Arc::default());
+        let connection =
+            Connection::new(ClientId(1), session, limits, &budget, &settings, &Arc::default());
         Driver { connection, requests: Vec::new(), now: Instant::now() }
     }
 
-    fn receive(&mut self, text: &str) -> Action {
+    fn receive(&mut self, text: &str) -> DriverAction {
         self.connection.advance(&mut text.as_bytes().to_vec(), self.now, &mut self.requests)
     }
 
@@ -64,7 +67,7 @@ fn only_adjacent_sets_and_gets_are_merged() {
 fn a_full_pipeline_stops_the_parsing_until_a_reply_arrives() {
     let mut driver =
         Driver::new(&LimitsSection { pipeline_commands: 2, ..LimitsSection::default() });
-    assert_eq!(driver.receive("INCR n\nINCR n\nINCR n\n"), Action::Wait);
+    assert_eq!(driver.receive("INCR n\nINCR n\nINCR n\n"), DriverAction::Wait);
     assert_eq!(driver.slots(), [0, 1]);
     driver.answer(0, 1);
     driver.answer(1, 2);
@@ -75,7 +78,7 @@ fn a_full_pipeline_stops_the_parsing_until_a_reply_arrives() {
 #[test]
 fn nothing_is_parsed_until_a_watch_is_answered() {
     let mut driver = driver();
-    assert_eq!(driver.receive("WATCH a\nINCR n\n"), Action::Wait);
+    assert_eq!(driver.receive("WATCH a\nINCR n\n"), DriverAction::Wait);
     assert_eq!(driver.slots(), [0]);
     let watched = Outcome::Watched { seen_at: 1, existed: vec![true] };
     driver.connection.complete(Slot(0), Answer::Done(watched));
@@ -86,11 +89,11 @@ fn nothing_is_parsed_until_a_watch_is_answered() {
 #[test]
 fn a_command_waits_for_earlier_requests_and_blocks_later_ones() {
     let mut driver = driver();
-    assert_eq!(driver.receive("INCR n\nSTATUS\nINCR n\n"), Action::Wait);
+    assert_eq!(driver.receive("INCR n\nSTATUS\nINCR n\n"), DriverAction::Wait);
     driver.answer(0, 1);
     let status = ServerCommand::Introspect(Introspection::Status);
-    assert_eq!(driver.receive(""), Action::Execute(Box::new(status)));
-    assert_eq!((driver.receive(""), driver.slots()), (Action::Wait, vec![0]));
+    assert_eq!(driver.receive(""), DriverAction::Execute(Box::new(status)));
+    assert_eq!((driver.receive(""), driver.slots()), (DriverAction::Wait, vec![0]));
     driver.connection.complete_command(Reply::Ok);
     assert_eq!((driver.receive(""), driver.slots()), (READ, vec![0, 2]));
     assert_eq!(driver.send(), ":1\n+OK\n");
@@ -99,7 +102,7 @@ fn a_command_waits_for_earlier_requests_and_blocks_later_ones() {
 #[test]
 fn a_flood_of_immediate_replies_gives_other_connections_a_turn() {
     let mut driver = driver();
-    assert_eq!(driver.receive(&"PING\n".repeat(5000)), Action::Continue);
+    assert_eq!(driver.receive(&"PING\n".repeat(5000)), DriverAction::Continue);
     assert!(driver.send().lines().count() < 2000);
 }
 
@@ -107,12 +110,12 @@ fn a_flood_of_immediate_replies_gives_other_connections_a_turn() {
 fn a_request_has_one_deadline_however_slowly_it_arrives() {
     let mut driver = driver();
     let deadline = Some(driver.now + driver.connection.request_timeout);
-    assert_eq!(driver.receive("PI"), Action::Read { deadline });
+    assert_eq!(driver.receive("PI"), DriverAction::Read { deadline });
     driver.now += Duration::from_secs(1);
-    assert_eq!(driver.receive("N"), Action::Read { deadline });
+    assert_eq!(driver.receive("N"), DriverAction::Read { deadline });
     driver.connection.read_timed_out();
     assert!(driver.send().starts_with("-ERR the request did not arrive"));
-    assert_eq!(driver.receive(""), Action::ShutDownOutput);
+    assert_eq!(driver.receive(""), DriverAction::ShutDownOutput);
 }
 
 #[test]
@@ -120,33 +123,36 @@ fn requests_before_the_end_of_input_are_answered() {
     let mut driver = driver();
     driver.receive("INCR n\n");
     driver.connection.end_of_input();
-    assert_eq!(driver.receive(""), Action::Wait);
+    assert_eq!(driver.receive(""), DriverAction::Wait);
     driver.answer(0, 1);
-    assert_eq!(driver.receive(""), Action::Wait, "the reply has not been sent");
+    assert_eq!(driver.receive(""), DriverAction::Wait, "the reply has not been sent");
     assert_eq!(driver.send(), ":1\n");
-    assert_eq!(driver.receive(""), Action::Close);
+    assert_eq!(driver.receive(""), DriverAction::Close);
 }
 
 #[test]
 fn input_after_quit_is_discarded_for_a_limited_time() {
     let mut driver = driver();
-    assert_eq!(driver.receive("QUIT\nINCR n\n"), Action::Continue);
+    assert_eq!(driver.receive("QUIT\nINCR n\n"), DriverAction::Continue);
     assert_eq!(driver.send(), "+OK\n");
-    assert_eq!(driver.receive(""), Action::ShutDownOutput);
-    assert_eq!(driver.receive("INCR n\n"), Action::Read { deadline: Some(driver.now + LINGER) });
+    assert_eq!(driver.receive(""), DriverAction::ShutDownOutput);
+    assert_eq!(
+        driver.receive("INCR n\n"),
+        DriverAction::Read { deadline: Some(driver.now + LINGER) }
+    );
     driver.now += LINGER;
-    assert_eq!((driver.receive(""), driver.slots()), (Action::Close, vec![]));
+    assert_eq!((driver.receive(""), driver.slots()), (DriverAction::Close, vec![]));
 }
 
 /// Otherwise a BACKUP BEGIN could open a file for a connection that has already been cleaned up.
 #[test]
 fn a_connection_is_not_closed_while_its_command_runs() {
     let mut driver = driver();
-    assert!(matches!(driver.receive("BACKUP BEGIN 1\n"), Action::Execute(_)));
+    assert!(matches!(driver.receive("BACKUP BEGIN 1\n"), DriverAction::Execute(_)));
     driver.connection.abort();
-    assert_eq!(driver.receive(""), Action::Wait);
+    assert_eq!(driver.receive(""), DriverAction::Wait);
     driver.connection.complete_command(Reply::Ok);
-    assert_eq!(driver.receive(""), Action::Close);
+    assert_eq!(driver.receive(""), DriverAction::Close);
 }
 
 /// A long query holds an old version of the store, which a client must not be able to keep alive.
@@ -168,7 +174,7 @@ fn a_long_query_does_not_wait_for_the_client_to_read() {
 
 fn subscribed() -> Driver {
     let mut driver = driver();
-    assert!(matches!(driver.receive("INCR n\nFEED a\n"), Action::Execute(_)));
+    assert!(matches!(driver.receive("INCR n\nFEED a\n"), DriverAction::Execute(_)));
     driver.connection.complete_command(Reply::Integer(7));
     assert!(!driver.connection.wants_changes(), "the replies come first");
     driver.answer(0, 1);
@@ -200,7 +206,7 @@ fn a_feed_that_has_fallen_behind_gets_an_error_and_is_closed() {
 #[test]
 fn a_refused_feed_leaves_the_connection_usable() {
     let mut driver = driver();
-    assert!(matches!(driver.receive("FEED a\nINCR n\n"), Action::Execute(_)));
+    assert!(matches!(driver.receive("FEED a\nINCR n\n"), DriverAction::Execute(_)));
     driver.connection.complete_command(Reply::err("too old"));
     assert_eq!((driver.receive(""), driver.slots()), (READ, vec![1]));
     assert!(!driver.connection.wants_changes());

@@ -1,42 +1,12 @@
-//! A [`Connection`] follows the cluster version, which decides what its session accepts.
-
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+//! A [`Connection`] learns the cluster version for a request that its server's version lacks.
 
 use super::Connection;
 use crate::gateway::Slot;
-use crate::kv::cluster::ClusterVersion;
-use crate::node::client::reply_queue::Place;
-use crate::node::client::settings::RuntimeSettings;
+use crate::node::client::reply_queue::PendingReply;
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
 use crate::protocol::{Protocol, Reply};
 
-/// The cluster version that this server has applied, shared by all connections.
-#[derive(Clone, Default)]
-pub struct AppliedVersion(Arc<AtomicU32>);
-
-impl AppliedVersion {
-    pub fn raise(&self, version: ClusterVersion) {
-        if self.get() < version {
-            self.0.fetch_max(version.0, Ordering::Release);
-        }
-    }
-
-    pub fn get(&self) -> ClusterVersion {
-        ClusterVersion(self.0.load(Ordering::Acquire)).max(ClusterVersion::V1)
-    }
-}
-
 impl Connection {
-    /// Makes a new connection follow the server's version and settings.
-    pub fn following(
-        self,
-        version: &AppliedVersion,
-        settings: &Arc<RuntimeSettings>,
-    ) -> Connection {
-        Connection { version: version.clone(), settings: Arc::clone(settings), ..self }
-    }
-
     /// Has the driver bring the version up to date. The client has not sent this command, and gets
     /// no reply to it.
     pub(super) fn learn_version(&mut self) {
@@ -44,7 +14,10 @@ impl Connection {
             return;
         }
         if self.refuse_request(&ClientRequest::Server(ServerCommand::LearnVersion)).is_none() {
-            self.schedule(ServerCommand::LearnVersion, Place::new(Protocol::Silence, 0, None));
+            self.schedule(
+                ServerCommand::LearnVersion,
+                PendingReply::new(Protocol::Silence, 0, None),
+            );
             self.is_learning_version = true;
         }
     }

@@ -10,7 +10,7 @@ use crate::gateway::ClientId;
 
 /// Charges are rounded down to a multiple of this, so ordinary requests write to no shared counter.
 /// The remainder is part of the fixed cost of a connection, which `limits.connections` bounds.
-const CHARGE_UNIT_BYTES: usize = 8 * 1024;
+pub const CHARGE_UNIT_BYTES: usize = 8 * 1024;
 
 /// What a connection holds or has reserved, whichever is more, is charged to the budget.
 pub struct Account {
@@ -155,6 +155,11 @@ impl Account {
             let budget = Arc::clone(&self.budget);
             self.leave(&mut budget.waiters.lock());
         }
+    }
+
+    /// Whether the budget knows nothing of this connection: no charge, reservation or wait.
+    pub fn is_unused(&self) -> bool {
+        self.charged_bytes + self.reserved_bytes == 0 && !self.is_waiting() && !self.has_overdraft
     }
 
     /// Whether this is the one connection that may exceed the budget.

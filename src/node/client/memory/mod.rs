@@ -12,7 +12,8 @@
 //! - The budget may be held by connections that all wait for more. One connection at a time may
 //!   therefore exceed it (the *overdraft*; see [`Account::grant`] for how long).
 //! - Stored values in replies are charged when they arrive, without a reservation. The
-//!   [read window](super::read_window) limits how many arrive at once.
+//!   read window of the [reply queue](super::reply_queue)
+//!   limits how many arrive at once.
 //! - The thread `client-memory` serves the waiting connections, and evicts those that hold memory
 //!   without making progress.
 //!
@@ -31,7 +32,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 
 use parking_lot::Mutex;
 
-pub use self::account::Account;
+pub use self::account::{Account, CHARGE_UNIT_BYTES};
 use self::waiters::Waiters;
 use crate::gateway::ClientId;
 use crate::kv::command::Bytes;

@@ -8,7 +8,6 @@ mod topology;
 
 pub use self::resources::memory_stats;
 pub use self::statistics::reset as reset_statistics;
-use std::sync::atomic::Ordering::Relaxed;
 
 use super::status::status;
 use crate::kv::command::Bytes;
@@ -55,7 +54,7 @@ pub fn info(node: &Node, requested: &[Bytes]) -> Vec<String> {
 /// The memory limit for keys and values. As in Redis, 0 means none.
 pub fn store_bytes_max(node: &Node) -> u64 {
     let bytes = node.server.read(|server| server.gateway().options().store_bytes_max);
-    match node.clients.settings.max_memory_bytes.load(Relaxed) {
+    match node.clients.settings.max_memory_bytes() {
         0 if bytes == u64::MAX => 0,
         0 => bytes,
         max_memory_bytes => bytes.min(max_memory_bytes),

@@ -85,7 +85,7 @@ impl Server {
     /// A connection whose next request has slot 1.
     fn log_in(&self, is_confirmed: bool) -> Driver {
         let mut driver = self.connect();
-        assert!(matches!(driver.receive("AUTH alice secret\n"), Action::Authenticate(_)));
+        assert!(matches!(driver.receive("AUTH alice secret\n"), DriverAction::Authenticate(_)));
         driver.connection.complete_authentication(self.accept_alice(is_confirmed), driver.now);
         assert_eq!(driver.send(), "+OK\n");
         driver
@@ -111,10 +111,10 @@ impl Driver {
 fn auth_waits_for_the_requests_before_it_and_those_behind_it_wait_for_auth() {
     let server = Server::new();
     let mut driver = server.connect();
-    assert_eq!(driver.receive("INCR n\nAUTH alice secret\nINCR n\n"), Action::Wait);
+    assert_eq!(driver.receive("INCR n\nAUTH alice secret\nINCR n\n"), DriverAction::Wait);
     driver.answer(0, 1);
-    assert!(matches!(driver.receive(""), Action::Authenticate(_)));
-    assert_eq!((driver.receive(""), driver.revisions()), (Action::Wait, vec![Some(0)]));
+    assert!(matches!(driver.receive(""), DriverAction::Authenticate(_)));
+    assert_eq!((driver.receive(""), driver.revisions()), (DriverAction::Wait, vec![Some(0)]));
     driver.connection.complete_authentication(server.accept_alice(true), driver.now);
     assert_eq!((driver.receive(""), driver.revisions()), (READ, vec![Some(0), Some(1)]));
 }
@@ -125,7 +125,7 @@ fn auth_is_refused_with_the_rest_of_its_pipeline() {
     let mut driver = Server::new().connect();
     driver.receive("INCR n\nAUTH alice secret\nINCR n\n");
     driver.refuse(0);
-    assert_eq!(driver.receive(""), Action::Continue);
+    assert_eq!(driver.receive(""), DriverAction::Continue);
     assert!(driver.pause());
     assert_eq!(driver.send_words(), ["-TRYAGAIN"; 3]);
     assert_eq!(driver.slots(), [0]);
@@ -138,7 +138,7 @@ fn nothing_runs_under_a_new_revision_behind_a_revoked_write() {
         let mut driver = server.log_in(true);
         driver.receive(&format!("INCR n\n{between}"));
         server.set("alice", deny("del"));
-        assert_eq!(driver.receive("INCR n\n"), Action::Wait);
+        assert_eq!(driver.receive("INCR n\n"), DriverAction::Wait);
         driver.revoke(1);
         assert!(driver.pause());
         assert_eq!(driver.send().matches("-TRYAGAIN").count(), 2);
@@ -168,7 +168,7 @@ fn a_command_that_waited_for_its_turn_is_refused_after_a_revocation() {
     driver.receive("INCR n\nLOG 1\n");
     server.set("alice", deny("log"));
     driver.answer(1, 7);
-    assert_eq!(driver.receive(""), Action::Continue);
+    assert_eq!(driver.receive(""), DriverAction::Continue);
     assert!(driver.pause());
     assert_eq!(driver.send_words(), [":7", "-TRYAGAIN"]);
 }
@@ -199,7 +199,7 @@ fn only_deletion_closes_a_connection_even_if_the_name_is_used_again() {
     assert_eq!(driver.send(), ":7\n");
     server.delete_alice();
     server.create_alice();
-    assert_eq!(driver.receive("PING\n"), Action::Close);
+    assert_eq!(driver.receive("PING\n"), DriverAction::Close);
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn a_user_deleted_while_its_verdict_waited_is_not_let_in() {
     server.delete_alice();
     driver.connection.follow_users();
     driver.connection.complete_authentication(verdict, driver.now);
-    assert_eq!(driver.receive("PING\n"), Action::Close);
+    assert_eq!(driver.receive("PING\n"), DriverAction::Close);
 }
 
 #[test]
@@ -224,7 +224,7 @@ fn a_login_without_a_leader_writes_only_behind_a_read_and_ends_with_its_password
         (1..=3).for_each(|slot| confirmed.answer(slot, 7));
         assert_eq!(confirmed.send(), ":7\n:7\n");
         server.set("alice", rule);
-        assert_eq!((confirmed.receive(""), unconfirmed.receive("")), (READ, Action::Close));
+        assert_eq!((confirmed.receive(""), unconfirmed.receive("")), (READ, DriverAction::Close));
     }
 }
 
@@ -236,7 +236,7 @@ fn being_local_matters_only_to_a_client_without_a_password_in_an_open_cluster() 
     alice.receive("RESET\n");
     assert!(!alice.connection.is_identified());
 
-    assert!(matches!(anonymous.receive("RAFT SNAPSHOT\n"), Action::Execute(_)));
+    assert!(matches!(anonymous.receive("RAFT SNAPSHOT\n"), DriverAction::Execute(_)));
     server.set("default", Rule::AddPassword(hash()));
     anonymous.connection.follow_users();
     assert!(anonymous.connection.authorized_revision().is_err(), "it was parsed too early");
@@ -246,20 +246,20 @@ fn being_local_matters_only_to_a_client_without_a_password_in_an_open_cluster() 
 fn a_connection_is_closed_after_a_few_failures() {
     let mut driver = Server::with_authentication().connect();
     let mut action = driver.receive(&"AUTH guess\n".repeat(100));
-    while matches!(action, Action::Authenticate(_)) {
+    while matches!(action, DriverAction::Authenticate(_)) {
         let verdict = LoginVerdict::Wrong { is_known_user: true };
         driver.connection.complete_authentication(verdict, driver.now);
         action = driver.receive("");
     }
     assert_eq!(driver.send_words(), ["-WRONGPASS"; CONNECTION_FAILURES_MAX as usize]);
-    assert_eq!(driver.receive(""), Action::ShutDownOutput);
+    assert_eq!(driver.receive(""), DriverAction::ShutDownOutput);
 }
 
 #[test]
 fn junk_before_authentication_takes_little_memory_and_has_an_end() {
     let mut driver = Server::with_authentication().connect();
     let read_bytes = driver.connection.read_bytes_max().expect("reads are limited");
-    assert_eq!(driver.receive(&"x\n".repeat(read_bytes / 2)), Action::Wait);
+    assert_eq!(driver.receive(&"x\n".repeat(read_bytes / 2)), DriverAction::Wait);
     assert!(read_bytes + driver.connection.unsent_bytes() < 4 * UNAUTHENTICATED_REPLY_BYTES_MAX);
     let mut replies = 0;
     for _ in 0..UNAUTHENTICATED_REQUESTS_MAX {
@@ -290,5 +290,5 @@ fn reset_does_not_save_the_write_of_a_login_with_a_removed_password() {
     let mut driver = server.log_in(false);
     driver.receive("INCR n\nRESET\n");
     server.set("alice", Rule::ResetPasswords);
-    assert_eq!(driver.receive(""), Action::Close);
+    assert_eq!(driver.receive(""), DriverAction::Close);
 }

@@ -7,16 +7,16 @@ use crate::kv::request::encoding;
 
 fn upgraded() -> Driver {
     let driver = driver();
-    driver.connection.version.raise(ClusterVersion::V6);
+    driver.connection.settings.version.raise(ClusterVersion::V6);
     driver
 }
 
 impl Driver {
     /// Advances until the connection needs something.
-    fn run(&mut self, mut text: &str) -> Action {
+    fn run(&mut self, mut text: &str) -> DriverAction {
         loop {
             match self.receive(std::mem::take(&mut text)) {
-                Action::Continue => {}
+                DriverAction::Continue => {}
                 action => return action,
             }
         }
@@ -46,7 +46,7 @@ fn sets_and_gets_are_merged_in_every_database() {
 #[test]
 fn the_retry_of_a_refused_pipeline_starts_in_the_same_database() {
     let mut driver = upgraded();
-    assert_eq!(driver.run("INCR a\nSELECT 2\nINCR b\n"), Action::Wait);
+    assert_eq!(driver.run("INCR a\nSELECT 2\nINCR b\n"), DriverAction::Wait);
     driver.refuse(0);
     driver.run("");
     assert!(driver.pause());
@@ -62,7 +62,10 @@ fn a_queued_select_takes_effect_only_if_its_transaction_is_executed() {
         [(Answer::Done(executed), 2), (Answer::Done(Outcome::Aborted), 0), (Answer::Unknown, 0)]
     {
         let mut driver = upgraded();
-        assert_eq!(driver.run("MULTI\nINCR a\nSELECT 2\nINCR b\nEXEC\nINCR c\n"), Action::Wait);
+        assert_eq!(
+            driver.run("MULTI\nINCR a\nSELECT 2\nINCR b\nEXEC\nINCR c\n"),
+            DriverAction::Wait
+        );
         assert_eq!(driver.databases(), [0, 0, 2]);
         driver.connection.complete(Slot(4), answer);
         assert_eq!(driver.run(""), READ);
@@ -78,9 +81,9 @@ fn a_call_waits_until_the_cluster_version_is_known() {
         let mut driver = driver();
         assert_eq!(
             driver.run("HSET h f v\n"),
-            Action::Execute(Box::new(ServerCommand::LearnVersion))
+            DriverAction::Execute(Box::new(ServerCommand::LearnVersion))
         );
-        driver.connection.version.raise(version);
+        driver.connection.settings.version.raise(version);
         driver.connection.complete_command(Reply::Ok);
         assert_eq!(driver.run(""), READ);
         assert_eq!(driver.requests.len(), requests);
@@ -108,6 +111,6 @@ fn a_select_that_is_refused_for_lack_of_the_version_ends_the_connection() {
     driver.connection.complete_command(Reply::busy("try again"));
     driver.run("");
     assert_eq!(driver.send_words(), ["-TRYAGAIN"]);
-    assert_eq!(driver.run(""), Action::ShutDownOutput);
+    assert_eq!(driver.run(""), DriverAction::ShutDownOutput);
     assert!(driver.requests.is_empty());
 }

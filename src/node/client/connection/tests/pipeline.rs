@@ -13,12 +13,12 @@ impl Driver {
 
     /// Lets the input pause. Returns whether the pipeline has ended.
     pub(super) fn pause(&mut self) -> bool {
-        let Action::Read { deadline: Some(deadline) } = self.receive("") else {
+        let DriverAction::Read { deadline: Some(deadline) } = self.receive("") else {
             panic!("the connection does not wait for a pause")
         };
         self.now = self.now.max(deadline);
         self.connection.read_timed_out();
-        self.receive("") == Action::EndPipeline
+        self.receive("") == DriverAction::EndPipeline
     }
 
     /// The first word of each reply that is sent now.
@@ -62,7 +62,10 @@ fn refused() -> Driver {
 fn a_later_segment_is_refused_and_the_retry_is_served() {
     let mut driver = refused();
     driver.now += PAUSE / 2;
-    assert_eq!(driver.receive("INCR m\n"), Action::Read { deadline: Some(driver.now + PAUSE) });
+    assert_eq!(
+        driver.receive("INCR m\n"),
+        DriverAction::Read { deadline: Some(driver.now + PAUSE) }
+    );
     assert_eq!(driver.send(), "", "the client must not see the refusal yet");
     assert!(!driver.connection.is_idle(), "a stopping server waits for it");
     assert!(driver.pause());
@@ -74,7 +77,7 @@ fn a_later_segment_is_refused_and_the_retry_is_served() {
 fn requests_that_were_not_parsed_yet_are_refused() {
     let mut driver =
         Driver::new(&LimitsSection { pipeline_commands: 1, ..LimitsSection::default() });
-    assert_eq!(driver.receive("GET a\nINCR n\nGET a STALE\nWAITINDEX 1 1\n"), Action::Wait);
+    assert_eq!(driver.receive("GET a\nINCR n\nGET a STALE\nWAITINDEX 1 1\n"), DriverAction::Wait);
     driver.refuse(0);
     assert!(driver.pause());
     assert_eq!((driver.send_words(), driver.slots()), (vec!["-TRYAGAIN".to_owned(); 4], vec![0]));
@@ -110,9 +113,9 @@ fn the_pipeline_lasts_until_earlier_requests_are_answered() {
 #[test]
 fn admin_commands_and_feeds_are_refused_but_session_commands_are_answered() {
     let mut driver = driver();
-    assert_eq!(driver.receive("INCR n\nRAFT STEPDOWN\nFEED a\nPING\n"), Action::Wait);
+    assert_eq!(driver.receive("INCR n\nRAFT STEPDOWN\nFEED a\nPING\n"), DriverAction::Wait);
     driver.refuse(0);
-    assert_eq!(driver.receive(""), Action::Continue);
+    assert_eq!(driver.receive(""), DriverAction::Continue);
     assert!(driver.pause());
     assert_eq!(driver.send_words(), ["-TRYAGAIN", "-TRYAGAIN", "-TRYAGAIN", "+PONG"]);
     assert_eq!((driver.receive("INCR n\n"), driver.slots()), (READ, vec![0, 4]));
@@ -122,7 +125,10 @@ fn admin_commands_and_feeds_are_refused_but_session_commands_are_answered() {
 fn a_refused_command_refuses_the_rest_of_its_pipeline() {
     for command in ["RAFT TRANSFER", "FEED a"] {
         let mut driver = driver();
-        assert!(matches!(driver.receive(&format!("{command}\nINCR n\n")), Action::Execute(_)));
+        assert!(matches!(
+            driver.receive(&format!("{command}\nINCR n\n")),
+            DriverAction::Execute(_)
+        ));
         driver.connection.complete_command(Reply::busy("not now"));
         assert!(driver.pause());
         assert_eq!(driver.send_words(), ["-TRYAGAIN"; 2]);
@@ -144,12 +150,12 @@ fn a_lack_of_space_refuses_only_its_own_request() {
 fn a_client_that_never_pauses_gets_its_replies_and_is_disconnected() {
     let mut driver = refused();
     let (start, mut sent) = (driver.now, 2);
-    while driver.receive("INCR n\n") != Action::Continue {
+    while driver.receive("INCR n\n") != DriverAction::Continue {
         assert!(driver.now < start + WITHHOLD_MAX);
         (driver.now, sent) = (driver.now + PAUSE / 2, sent + 1);
     }
     assert_eq!(driver.send_words(), vec!["-TRYAGAIN"; sent]);
-    assert_eq!((driver.receive(""), driver.slots()), (Action::ShutDownOutput, vec![0]));
+    assert_eq!((driver.receive(""), driver.slots()), (DriverAction::ShutDownOutput, vec![0]));
 }
 
 #[test]
@@ -158,7 +164,7 @@ fn replies_are_not_withheld_when_they_stop_the_parsing_or_the_input_has_ended() 
         Driver::new(&LimitsSection { unread_reply_bytes: 0, ..LimitsSection::default() });
     driver.receive("INCR n\n");
     driver.refuse(0);
-    assert_eq!(driver.receive("INCR n\nINCR n\n"), Action::Wait);
+    assert_eq!(driver.receive("INCR n\nINCR n\n"), DriverAction::Wait);
     assert_eq!((driver.send_words(), driver.slots()), (vec!["-TRYAGAIN".to_owned()], vec![0]));
 
     let mut driver = refused();

@@ -1,6 +1,6 @@
 //! Published messages.
 
-use super::{Action, Driver, driver};
+use super::{Driver, DriverAction, driver};
 use crate::gateway::{Answer, Slot};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::Outcome;
@@ -29,7 +29,7 @@ fn a_message_lies_between_the_confirmations_even_if_an_earlier_reply_is_pending(
 
 fn at_version_6() -> Driver {
     let driver = driver();
-    driver.connection.version.raise(ClusterVersion::V6);
+    driver.connection.settings.version.raise(ClusterVersion::V6);
     driver
 }
 
@@ -104,9 +104,9 @@ fn subscribing_before(requests: &[&str]) -> Driver {
 fn a_wait_begins_only_when_the_gateway_has_answered_an_earlier_subscription() {
     let mut driver = subscribing_before(&["BLPOP q 0"]);
     assert!(driver.connection.confirm(1));
-    assert_eq!(driver.receive(""), Action::Wait);
+    assert_eq!(driver.receive(""), DriverAction::Wait);
     driver.connection.complete(Slot(1), Answer::Done(Outcome::Done));
-    assert!(matches!(driver.receive(""), Action::Join(_)));
+    assert!(matches!(driver.receive(""), DriverAction::Join(_)));
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn a_failed_subscription_closes_the_connection_whatever_waits_behind_it() {
             let replies = Outcome::List(vec![Outcome::Integer(1), Outcome::Done]);
             driver.connection.complete(Slot(slot), Answer::Done(replies));
         }
-        while driver.receive("") == Action::Continue {}
+        while driver.receive("") == DriverAction::Continue {}
         assert!(driver.send().contains("-UNKNOWN"), "{requests:?}");
         assert!(driver.connection.is_closed(), "{requests:?}");
     }

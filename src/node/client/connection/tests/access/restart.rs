@@ -26,7 +26,7 @@ fn a_client_with_the_files_password_moves_to_the_new_revision_without_a_refusal(
     let (mut server, mut driver) = with_password_file(true);
     driver.receive("INCR n\nSTRLEN a\n");
     server.apply(UserChange::FirstPassword(hash_of("secret", 2)));
-    assert_eq!(driver.receive("INCR n\n"), Action::Wait);
+    assert_eq!(driver.receive("INCR n\n"), DriverAction::Wait);
     (1..=2).for_each(|slot| driver.answer(slot, 7));
     assert_eq!((driver.receive(""), driver.send()), (READ, ":7\n:7\n".to_owned()));
     assert_eq!(driver.revisions(), [Some(0), None, Some(1)]);
@@ -41,12 +41,15 @@ fn an_unconfirmed_login_gets_nothing_until_the_password_file_has_been_compared()
         driver.connection.follow_users();
         driver.answer(1, 7);
         assert!(!driver.connection.confirm_login());
-        assert_eq!((driver.receive("INCR n\n"), driver.send()), (Action::Wait, String::new()));
+        assert_eq!(
+            (driver.receive("INCR n\n"), driver.send()),
+            (DriverAction::Wait, String::new())
+        );
         assert!(driver.connection.begin_user_change().is_err());
 
         server.auth.compare_password_file();
         driver.connection.recheck_user();
-        let expected = if stored == "secret" { (READ, ":7\n") } else { (Action::Close, "") };
+        let expected = if stored == "secret" { (READ, ":7\n") } else { (DriverAction::Close, "") };
         assert_eq!((driver.receive(""), &*driver.send()), expected);
     }
 }

@@ -1,10 +1,8 @@
 //! What CLIENT LIST shows of a [`Connection`], and how CLIENT KILL ends the caller's own.
 
-use std::net::SocketAddr;
 use std::time::Instant;
 
 use super::{Connection, Phase};
-use crate::node::client::activity::RequestTrace;
 use crate::node::client::output::OutputBuffer;
 use crate::protocol::commands::CommandId;
 use crate::protocol::{ClientKind, SessionReport};
@@ -42,23 +40,13 @@ impl Connection {
             channels,
             patterns,
             shard_channels,
-            last_request: self.replies.trace.last(),
+            last_request: self.replies.meter.last(),
             is_blocked: awaited.is_some_and(CommandId::waits) || self.is_blocked_on_keys(),
             is_closing: self.phase != Phase::Open && !self.outlives_input(),
             is_reading: !self.is_waiting,
             output: self.replies.output_buffer(),
             held_bytes: self.held_bytes() + self.replies.shared_bytes(),
         })
-    }
-
-    /// Follows the requests for SLOWLOG and INFO.
-    pub fn trace(&mut self) -> &mut RequestTrace {
-        &mut self.replies.trace
-    }
-
-    /// See [`RequestTrace::publish`].
-    pub fn publish_trace(&mut self, address: SocketAddr) {
-        self.replies.trace.publish(address, self.session.name());
     }
 
     /// Makes the current command the last one. Its reply is still sent.

@@ -1,0 +1,104 @@
+//! From the gateway's answers to a [`Connection`]'s replies.
+
+use super::Connection;
+use crate::gateway::{Answer, Slot};
+use crate::kv::DeferredQuery;
+use crate::kv::command::Outcome;
+use crate::node::client::answer::to_reply;
+use crate::node::client::memory_usage;
+use crate::node::client::reply_queue::{Completion, ExecNotes};
+use crate::protocol::Reply;
+use crate::protocol::acl::KeyFilter;
+
+/// A reply with more elements than this is dropped if the memory budget is far exceeded.
+const UNDROPPED_ELEMENTS_MAX: usize = 1024;
+
+/// A query that is too slow for the applier, with its own view of the store.
+pub(super) struct LongQuery {
+    slot: Slot,
+    query: DeferredQuery,
+    filter: Option<KeyFilter>,
+}
+
+impl Connection {
+    /// Takes the gateway's answer to the request in `slot`.
+    pub fn complete(&mut self, slot: Slot, answer: Answer) {
+        if self.is_closed() {
+            return;
+        }
+        match self.replies.take_completion(slot) {
+            Completion::Reply => self.answer(slot, answer, None),
+            Completion::Listing(filter) => self.answer(slot, answer, Some(filter)),
+            Completion::MemoryUsage { key_bytes } => {
+                self.answer(slot, memory_usage::of_key(answer, key_bytes), None);
+            }
+            Completion::Watch => self.complete_watch(slot, answer),
+            Completion::Exec(notes) => self.complete_exec(slot, answer, *notes),
+            Completion::LastIndex => self.complete_last_index(slot, answer), // ext::feed
+            Completion::Subscription => self.complete_subscription(slot, answer), // ext::pubsub
+            Completion::Wait => self.complete_wait(slot, answer),            // ext::blocking
+            Completion::ConfirmingRead => self.complete_confirming_read(slot, answer), // ext::users
+        }
+    }
+
+    /// Makes an answer the reply to its request.
+    pub(super) fn answer(&mut self, slot: Slot, mut answer: Answer, filter: Option<KeyFilter>) {
+        if self.access.is_revoked {
+            answer = self.check_answer(slot, answer); // ext::users
+        }
+        let reply = match answer {
+            Answer::Done(Outcome::Frozen(query)) => {
+                return self.long_queries.push_back(LongQuery { slot, query: *query, filter });
+            }
+            Answer::Done(Outcome::List(items)) if items.len() > UNDROPPED_ELEMENTS_MAX => {
+                self.drop_if_far_over_budget(slot, Outcome::List(items)).into() // ext::memory
+            }
+            Answer::Done(outcome) => outcome.into(),
+            failure => to_reply(failure),
+        };
+        self.reply(slot, reply);
+    }
+
+    /// Puts a reply in its place in the queue.
+    pub(super) fn reply(&mut self, slot: Slot, reply: Reply) {
+        if matches!(reply, Reply::Error(_)) {
+            self.pipeline.observe_reply(&reply); // ext::pipeline
+        }
+        self.replies.complete(slot, reply);
+    }
+
+    fn complete_watch(&mut self, slot: Slot, answer: Answer) {
+        self.blocked = None;
+        match self.check_answer(slot, answer) {
+            Answer::Done(Outcome::Watched { seen_at, existed }) => {
+                self.reply(slot, Reply::Ok);
+                self.session.complete_watch(Some((seen_at, existed)));
+            }
+            failure => {
+                self.reply(slot, to_reply(failure));
+                self.session.complete_watch(None);
+            }
+        }
+    }
+
+    fn complete_exec(&mut self, slot: Slot, mut answer: Answer, notes: ExecNotes) {
+        memory_usage::in_transaction(&mut answer, notes.usage_steps);
+        self.restore_watches_if_refused(&answer, notes.watches);
+        self.reply_after_local_steps(slot, to_reply(answer));
+    }
+
+    /// Whether the caller must start a thread that calls `next_long_query` until it returns `None`.
+    pub fn needs_query_thread(&mut self) -> bool {
+        let is_needed = !self.long_queries.is_empty() && !self.is_running_queries;
+        self.is_running_queries |= is_needed;
+        is_needed
+    }
+
+    /// The next query. Run it without the lock, and pass its outcome to `complete`.
+    pub fn next_long_query(&mut self) -> Option<(Slot, impl FnOnce() -> Outcome + use<>)> {
+        let next = self.long_queries.pop_front();
+        self.is_running_queries = next.is_some();
+        let LongQuery { slot, query, filter } = next?;
+        Some((slot, move || filter.map_or_else(|| query.run(), |filter| filter.run(&query))))
+    }
+}

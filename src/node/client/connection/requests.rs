@@ -1,0 +1,218 @@
+//! From a [`Connection`]'s bytes to the gateway's requests.
+//!
+//! Each request that the session admits gets a place in the reply queue, and is then submitted.
+//! Consecutive pipelined SETs are merged into one log entry, and GETs into one query. The reply
+//! queue splits the answer again, so the client sees no difference.
+
+use std::time::Instant;
+
+use super::{Connection, DriverAction, Phase, Submission};
+use crate::gateway::Slot;
+use crate::gateway::request::{Request, RequestKind};
+use crate::kv::request::{Cost, Proposal};
+use crate::limits::USUAL_REQUEST_BYTES_MAX;
+use crate::node::client::reply_queue::PendingReply;
+use crate::protocol::Reply;
+use crate::protocol::session::{Incoming, Step};
+use crate::protocol::types::request::ClientRequest;
+
+/// Bytes of immediate replies (PING, HELP, errors) built in one turn. Bounds how long one
+/// connection can occupy a thread that serves many.
+const TURN_BYTES_MAX: usize = 256 * 1024;
+
+/// The state of one call to `take_requests`.
+pub(super) struct Turn<'a> {
+    pub(super) requests: &'a mut Vec<Submission>,
+    /// The last read or write, held back so that the next can be merged into it.
+    pub(super) last: Option<Unsubmitted>,
+    pub(super) reply_bytes: usize,
+}
+
+/// A read or write that later ones may still be merged into.
+pub(super) struct Unsubmitted {
+    slot: Slot,
+    request: ClientRequest,
+    cost: Cost,
+}
+
+/// Why there is no next request.
+pub(super) enum NoRequest {
+    /// All received bytes have been parsed, and more may be read.
+    NeedsInput,
+    /// The connection waits for a reservation of memory.
+    NeedsMemory,
+    /// A partly received request has waited too long for memory, and its refusal ends the input.
+    Closing,
+}
+
+impl Connection {
+    /// Parses and submits requests for as long as that is possible.
+    pub(super) fn take_requests(
+        &mut self,
+        received: &mut Vec<u8>,
+        now: Instant,
+        requests: &mut Vec<Submission>,
+    ) -> DriverAction {
+        let mut turn = Turn { requests, last: None, reply_bytes: 0 };
+        if !received.is_empty() {
+            self.pipeline.last_input = Some(now);
+            self.pipeline.is_withholding = self.pipeline.refusal.is_some();
+        }
+        (self.subscriber.is_publishing, self.pipeline.is_timing_pause) = (false, false);
+        self.session.lend_buffer(received);
+        let action = loop {
+            if let Some(action) = self.take_request(now, &mut turn) {
+                break action;
+            }
+        };
+        self.session.reclaim_buffer(received);
+        self.submit_last(&mut turn);
+        if self.memory.uses_budget && !self.wants_changes() {
+            self.release_reservation(); // ext::memory
+        }
+        if self.pipeline.is_withholding {
+            return self.await_pause(action, now); // ext::pipeline
+        }
+        action
+    }
+
+    /// Handles one request. If there is none, returns what the driver must do.
+    fn take_request(&mut self, now: Instant, turn: &mut Turn<'_>) -> Option<DriverAction> {
+        // A deadline holds only while the delay is the client's.
+        let deadline = self.request_deadline.take();
+        if !self.is_ordinary()
+            && let Some(action) = self.obstacle()
+        {
+            return Some(action);
+        }
+        if !self.replies.has_capacity() {
+            return Some(DriverAction::Wait);
+        }
+        if turn.reply_bytes > TURN_BYTES_MAX {
+            return Some(DriverAction::Continue);
+        }
+        let incoming = match self.next_request(now) {
+            Ok(incoming) => incoming,
+            Err(NoRequest::NeedsInput) => return Some(self.read_more(deadline, now)),
+            Err(NoRequest::NeedsMemory) => return Some(DriverAction::Wait),
+            Err(NoRequest::Closing) => return Some(DriverAction::Continue),
+        };
+        let is_plain = incoming.profile.is_plain && incoming.filter.is_none();
+        if is_plain && self.is_ordinary() && matches!(incoming.step, Step::Execute(_)) {
+            let pending = self.begin_request(&incoming);
+            if let Step::Execute(request) = incoming.step {
+                self.submit(request, incoming.profile.cost, pending, turn);
+            }
+        } else {
+            self.route(incoming, turn);
+        }
+        None
+    }
+
+    /// The next request. Its `bytes` include the estimate for its execution.
+    fn next_request(&mut self, now: Instant) -> Result<Incoming, NoRequest> {
+        if self.memory.uses_budget || !self.replies.budget().is_plentiful(0) {
+            return self.next_within_budget(now); // ext::memory
+        }
+        let (mut incoming, estimate) = self.parse_request().ok_or(NoRequest::NeedsInput)?;
+        if estimate > 0 && !self.replies.budget().is_plentiful(estimate) {
+            self.memory.paused = Some(Box::new((incoming, estimate)));
+            return self.next_within_budget(now); // ext::memory
+        }
+        incoming.bytes += estimate;
+        Ok(incoming)
+    }
+
+    /// The next request from the session, and the memory that its execution takes.
+    pub(super) fn parse_request(&mut self) -> Option<(Incoming, usize)> {
+        let mut incoming = self.session.next_request(|words| self.replies.meter.observe(words))?;
+        let cost = &incoming.profile.cost;
+        if let Step::Execute(ClientRequest::Write(Proposal::Transaction { .. })) = incoming.step {
+            incoming.bytes += cost.bytes; // the queued commands have left the session
+        }
+        let estimate = self.estimate(cost);
+        Some((incoming, estimate))
+    }
+
+    /// The memory that a request takes when it is executed, so that it can be reserved first.
+    ///
+    /// A reply that only refers to stored values needs next to none, and is limited by the read
+    /// window instead. The exception is a value that the pipeline itself creates: in
+    /// `SETRANGE k 0 x`, `GET k`, repeated, each reply keeps another copy of a large value alive.
+    fn estimate(&mut self, cost: &Cost) -> usize {
+        let earlier = if self.replies.is_answered() { 0 } else { self.memory.derived_values };
+        // A transaction may derive a value before or after it returns one, so both are assumed.
+        let kept_alive = cost.values_returned.min(earlier + cost.values_derived);
+        self.memory.derived_values =
+            earlier.saturating_sub(cost.values_returned) + cost.values_derived;
+        let kept_bytes = kept_alive.saturating_mul(self.memory.value_bytes);
+        // With the limits themselves, a few ordinary requests would reserve the whole budget. What
+        // a reply takes beyond this is charged when it arrives.
+        cost.memory_bytes.saturating_add(kept_bytes).min(USUAL_REQUEST_BYTES_MAX)
+    }
+
+    /// All received bytes have been parsed. A client may idle between requests, but not within one.
+    fn read_more(&mut self, deadline: Option<Instant>, now: Instant) -> DriverAction {
+        if self.session.is_closed() {
+            self.phase = Phase::Draining { then_linger: true };
+            return DriverAction::Continue;
+        }
+        if self.session.has_partial_request() {
+            self.request_deadline = Some(deadline.unwrap_or(now + self.request_timeout));
+        }
+        DriverAction::Read { deadline: self.request_deadline }
+    }
+
+    /// Counts a request, and prepares its place in the reply queue.
+    pub(super) fn begin_request(&mut self, incoming: &Incoming) -> PendingReply {
+        self.requests_parsed += 1;
+        let is_rejected = matches!(incoming.step, Step::Reply(Reply::Error(_)));
+        PendingReply {
+            arrival: Some(self.replies.meter.begin(incoming.command, is_rejected)),
+            returns_values: incoming.profile.returns_values,
+            is_lookup: incoming.profile.is_lookup,
+            ..PendingReply::new(incoming.protocol, incoming.bytes, None)
+        }
+    }
+
+    /// Gives a read or write its place, and merges it into the one before it if possible.
+    pub(super) fn submit(
+        &mut self,
+        request: ClientRequest,
+        cost: Cost,
+        mut pending: PendingReply,
+        turn: &mut Turn<'_>,
+    ) {
+        use ClientRequest::{Read, Write};
+        let is_merged = turn.last.as_mut().is_some_and(|last| {
+            let is_merged = match (&mut last.request, &request) {
+                (Write(Proposal::Single(batch)), Write(Proposal::Single(next)))
+                | (Read(batch), Read(next)) => batch.coalesce(next),
+                _ => false,
+            };
+            if is_merged {
+                last.cost += cost;
+            }
+            is_merged
+        });
+        (pending.is_write, pending.is_merged) = (matches!(request, Write(_)), is_merged);
+        let slot = self.replies.push(pending);
+        if !is_merged {
+            self.submit_last(turn);
+            turn.last = Some(Unsubmitted { slot, request, cost });
+        }
+    }
+
+    /// Encodes the last read or write, into which nothing more will be merged.
+    pub(super) fn submit_last(&self, turn: &mut Turn<'_>) {
+        let Some(Unsubmitted { slot, request, cost }) = turn.last.take() else { return };
+        let revision = self.access.revision.expect("only a user's request is submitted");
+        let request = match request {
+            ClientRequest::Write(proposal) => Request::write_costing(&proposal, revision, cost),
+            ClientRequest::Read(it) => Request { kind: RequestKind::Read(it), cost },
+            ClientRequest::StaleRead(it) => Request { kind: RequestKind::StaleRead(it), cost },
+            _ => unreachable!("only reads and writes are held back"),
+        };
+        turn.requests.push((self.id, slot, request));
+    }
+}

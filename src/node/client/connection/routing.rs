@@ -1,0 +1,208 @@
+//! Routes every request that cannot go straight to the gateway: to the driver, to a feature of the
+//! [`Connection`], or to the gateway with a note for its answer.
+
+use super::blocking::blocking_call;
+use super::feed::Feed;
+use super::requests::Turn;
+use super::{Blocked, Connection, LoginRequest};
+use crate::gateway::request::Request;
+use crate::kv::command::Database;
+use crate::kv::request::{Action, Cost, Proposal, Query, Statement};
+use crate::limits::TICK_MS;
+use crate::node::client::reply_queue::{Completion, ExecNotes, PendingReply, Response};
+use crate::protocol::session::{Incoming, Step};
+use crate::protocol::types::request::{ClientRequest, ServerCommand};
+use crate::protocol::{Protocol, Reply};
+use crate::raft::types::Index;
+
+/// What even the shortest immediate reply counts against the limit of a [`Turn`].
+const REPLY_BYTES_MIN: usize = 256;
+
+impl Connection {
+    pub(super) fn route(&mut self, incoming: Incoming, turn: &mut Turn<'_>) {
+        if matches!(
+            incoming.step,
+            Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion))
+        ) {
+            return self.learn_version();
+        }
+        let mut pending = self.begin_request(&incoming);
+        self.access.is_settled = false; // the session may have logged out
+        self.report_denial();
+        self.count_unauthenticated_request();
+        match incoming.step {
+            Step::Execute(request) => match self.refuse_request(&request) {
+                Some(refusal) => self.respond(Response::Reply(refusal), pending, turn),
+                None => {
+                    self.subscriber.is_publishing |= incoming.profile.is_publishing;
+                    if let Some(filter) = incoming.filter {
+                        pending.completion = Completion::Listing(filter);
+                    }
+                    self.route_request(request, incoming.profile.cost, pending, turn);
+                }
+            },
+            Step::Reply(reply) => self.respond_or_subscribe(Response::Reply(reply), pending, turn),
+            Step::Push(pushes) => {
+                let pushed_bytes: usize = pushes.iter().map(Reply::bytes).sum();
+                turn.reply_bytes += pushed_bytes.max(REPLY_BYTES_MIN);
+                pending.bytes += pushed_bytes;
+                self.respond_or_subscribe(Response::Pushes(pushes), pending, turn);
+            }
+            Step::Close(reason) => {
+                self.protocol_error = Some(reason.to_string());
+                self.respond(Response::Close(reason), pending, turn);
+            }
+        }
+    }
+
+    fn route_request(
+        &mut self,
+        request: ClientRequest,
+        cost: Cost,
+        mut pending: PendingReply,
+        turn: &mut Turn<'_>,
+    ) {
+        if let Some(command) = blocking_call(&request) {
+            self.submit_last(turn); // only adjacent requests are merged
+            self.confirm_rights(turn);
+            return self.schedule_wait(command, pending);
+        }
+        let slot = self.replies.next_slot();
+        match request {
+            ClientRequest::Write(proposal) => self.propose(proposal, cost, pending, turn),
+            ClientRequest::Read(_) | ClientRequest::StaleRead(_) => {
+                if self.feed.is_some() {
+                    pending.completion = Completion::LastIndex; // a feed allows no other read
+                }
+                self.submit(request, cost, pending, turn);
+            }
+            ClientRequest::MemoryUsage { database, key } => {
+                pending.completion = Completion::MemoryUsage { key_bytes: key.len() };
+                self.submit_query(database, Query::GetVersioned { key }, pending, turn);
+            }
+            ClientRequest::Watch { database, keys } => {
+                pending.completion = Completion::Watch;
+                self.submit_query(database, Query::Watch { keys }, pending, turn);
+                self.blocked = Some(Blocked::Watch);
+            }
+            ClientRequest::Select(database) => {
+                self.blocked = Some(Blocked::Select(self.replies.push(pending), database));
+            }
+            ClientRequest::WaitIndex { index, wait_ms } => {
+                self.submit_last(turn);
+                let request = Request::wait(Index(index), wait_ms.div_ceil(TICK_MS));
+                turn.requests.push((self.id, self.replies.push(pending), request));
+            }
+            ClientRequest::Server(command) => {
+                if let ServerCommand::Feed { prefix, .. } = &command {
+                    self.feed = Some(Feed::new(prefix.clone(), pending.protocol, slot));
+                }
+                self.schedule(command, pending);
+            }
+            ClientRequest::Authenticate { user, password } => {
+                self.replies.push(pending);
+                let credentials = Box::new(LoginRequest { user, password });
+                self.blocked = Some(Blocked::BeforeAuthentication(slot, credentials));
+            }
+            ClientRequest::Quit => self.respond(Response::Reply(Reply::Ok), pending, turn),
+        }
+    }
+
+    /// Puts a linearizable read ahead of a write, if the connection's rights are in doubt.
+    fn confirm_rights(&mut self, turn: &mut Turn<'_>) {
+        if self.needs_confirming_read() {
+            let silent = PendingReply::new(Protocol::Silence, 0, None);
+            let pending = PendingReply { completion: Completion::ConfirmingRead, ..silent };
+            self.submit_query(Database::FIRST, Query::AppliedIndex, pending, turn);
+        }
+    }
+
+    /// A linearizable read on which the connection has decided.
+    fn submit_query(
+        &mut self,
+        database: Database,
+        query: Query,
+        pending: PendingReply,
+        turn: &mut Turn<'_>,
+    ) {
+        let statement = Statement { database, action: Action::Query(query) };
+        let cost = Cost::of_statement(&statement);
+        self.submit(ClientRequest::Read(statement), cost, pending, turn);
+    }
+
+    fn propose(
+        &mut self,
+        mut proposal: Proposal,
+        cost: Cost,
+        mut pending: PendingReply,
+        turn: &mut Turn<'_>,
+    ) {
+        self.settings.prepare_scripts(&mut proposal);
+        self.confirm_rights(turn);
+        if let Proposal::Transaction { watches, .. } = &proposal {
+            let (watches, usage_steps) = (watches.clone(), self.session.take_usage_steps());
+            pending.completion = Completion::Exec(Box::new(ExecNotes { watches, usage_steps }));
+            self.expect_local_steps(self.replies.next_slot());
+        }
+        self.submit(ClientRequest::Write(proposal), cost, pending, turn);
+    }
+
+    /// A request that the session has answered. If it changes subscriptions, the response waits
+    /// until the cluster has recorded that.
+    fn respond_or_subscribe(
+        &mut self,
+        response: Response,
+        mut pending: PendingReply,
+        turn: &mut Turn<'_>,
+    ) {
+        let request = self.session.take_subscription_request();
+        let is_optional = request.as_ref().is_some_and(|it| it.is_for_sentinel);
+        let Some(proposal) = request.and_then(|it| self.subscription_write(it)) else {
+            return self.respond(response, pending, turn);
+        };
+        if let Some(refusal) = self.pipeline_refusal().or_else(|| self.session.exclusion_reply()) {
+            self.respond(Response::Reply(refusal), pending, turn);
+            return self.end_subscriptions_silently();
+        }
+        pending.completion = Completion::Subscription;
+        let cost = Cost::of(&proposal);
+        self.propose(proposal, cost, pending, turn);
+        self.await_confirmation(response, is_optional);
+    }
+
+    /// A request whose reply is known at once.
+    fn respond(&mut self, response: Response, mut pending: PendingReply, turn: &mut Turn<'_>) {
+        self.submit_last(turn); // only adjacent requests are merged
+        if let Response::Reply(reply) = &response {
+            self.pipeline.observe_reply(reply);
+            pending.bytes += reply.bytes();
+            turn.reply_bytes += reply.bytes().max(REPLY_BYTES_MIN);
+        }
+        self.replies.push(PendingReply {
+            response: Some(response),
+            returns_values: false,
+            ..pending
+        });
+    }
+
+    /// Reports a request that the end of the input has cut off.
+    pub(super) fn parse_last(&mut self) {
+        self.explain_partial_line();
+        if let Some(incoming) = self.session.end_input() {
+            self.report_incomplete(incoming);
+        }
+    }
+
+    /// Says why a line has no ending, if the encoding or the line endings of the input explain it.
+    pub(super) fn explain_partial_line(&mut self) {
+        if let Some(incoming) = self.session.reject_partial_line() {
+            self.report_incomplete(incoming);
+        }
+    }
+
+    fn report_incomplete(&mut self, incoming: Incoming) {
+        let mut turn = Turn { requests: &mut Vec::new(), last: None, reply_bytes: 0 };
+        self.route(incoming, &mut turn);
+        assert!(turn.last.is_none(), "an incomplete request is never executed");
+    }
+}
