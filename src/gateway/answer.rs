@@ -1,7 +1,8 @@
 //! What the gateway returns for a request.
 
-use super::{ClientId, Refusal, Slot};
+use super::{ClientId, Slot, Space};
 use crate::kv::reply::{ReadResult, Reply, SlowQuery};
+use crate::raft::types::ServerId;
 
 /// The result of a request. See the [module documentation](super) for what each kind guarantees.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +35,44 @@ impl From<ReadResult> for Answer {
             ReadResult::TooOld(too_old) => too_old.result.into(),
         }
     }
+}
+
+/// Why a request was refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    /// No leader is known.
+    NoLeader {
+        /// The last known leader.
+        last: Option<ServerId>,
+    },
+    /// Too many requests are pending at this server.
+    TooMuchPending {
+        /// The limit, in bytes.
+        limit_bytes: usize,
+    },
+    /// A leader is known, but the write could not be sent, or the read could not be confirmed and
+    /// executed, before the deadline. The leader's backlog is full, the leader does not respond, or
+    /// this server has not caught up.
+    NotInTime,
+    /// This server has received no committed entry for a full deadline, so it could not answer in
+    /// time. Its disk is stalled or full, or it is receiving a snapshot.
+    Behind,
+    /// The leader's disk is too full for this write, or no majority has space for it.
+    NoSpace {
+        /// The leader, or one of the full servers.
+        server: ServerId,
+        /// That server's last reported disk usage.
+        space: Space,
+    },
+    /// The store has reached its memory limit.
+    StoreFull {
+        /// The memory in use.
+        used_bytes: u64,
+        /// The limit.
+        limit_bytes: u64,
+    },
+    /// This server is shutting down.
+    Stopping,
 }
 
 /// An answer and the request it belongs to.

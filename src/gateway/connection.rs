@@ -4,9 +4,10 @@
 use std::collections::VecDeque;
 
 use super::answer::{Answer, Answered};
+use super::ext::large;
 use super::request::{Footprint, RequestKind};
 use super::sequence_map::{IDLE_CAPACITY, SequenceMap};
-use super::{ClientId, Gateway, Refusal, Slot, large};
+use super::{ClientId, Gateway, Refusal, Slot, is_large};
 use crate::kv::command::ReadClock;
 use crate::kv::request::Statement;
 
@@ -91,7 +92,10 @@ impl Connection {
     /// Records a request that has been accepted at tick `now`.
     pub(super) fn add_pending(&mut self, slot: Slot, now: u64, footprint: Footprint, stage: Stage) {
         let inherited = if self.pending.is_empty() { now } else { self.extended_until.max(now) };
-        self.extended_until = inherited + large::extension_ticks(footprint.bytes);
+        self.extended_until = inherited;
+        if is_large(footprint.bytes) {
+            self.extended_until += large::extension_ticks(footprint.bytes); // ext::large
+        }
         let request = PendingRequest {
             accepted_at: now,
             admitted_at: now,
@@ -151,6 +155,23 @@ impl Gateway {
         self.start_or_queue(client, slot, request);
     }
 
+    /// Adds an admitted request to the totals.
+    pub(super) fn charge(&mut self, Footprint { bytes, growth }: Footprint) {
+        self.pending_growth += growth;
+        match is_large(bytes) {
+            false => self.pending_bytes += bytes,
+            true => self.charge_large(bytes), // ext::large
+        }
+    }
+
+    fn release(&mut self, Footprint { bytes, growth }: Footprint) {
+        self.pending_growth -= growth;
+        match is_large(bytes) {
+            false => self.pending_bytes -= bytes,
+            true => self.release_large(bytes), // ext::large
+        }
+    }
+
     pub(super) fn start_or_queue(&mut self, client: ClientId, slot: Slot, request: RequestKind) {
         let connection = self.connections.get_mut(&client).expect("the request is pending");
         if connection.queue.is_empty() && connection.may_start(&request) {
@@ -205,8 +226,8 @@ impl Gateway {
             }
             RequestKind::Read(statement) => {
                 // Piggybacking must not let this read overtake an earlier one.
-                let piggybacked = match connection.reads_started {
-                    0 => self.writes.piggyback(connection.last_write, slot, statement),
+                let piggybacked = match (connection.writes_started, connection.reads_started) {
+                    (1.., 0) => self.writes.piggyback(connection.last_write, slot, statement),
                     _ => Err(statement),
                 };
                 match piggybacked {
@@ -250,7 +271,7 @@ impl Gateway {
                 if refusal.invites_retry()
                     && self.connections.get(&client).is_some_and(is_pipelined) =>
             {
-                self.refuse_pipeline(client, slot, refusal);
+                self.refuse_pipeline(client, slot, refusal); // ext::pipeline
             }
             answer => self.answer_alone(client, slot, answer),
         }
@@ -298,7 +319,9 @@ impl Gateway {
                 remove_slot(&mut connection.released_reads, slot);
             }
         }
-        self.reads.release(client, connection);
+        if !connection.unreleased_reads.is_empty() {
+            self.reads.release(client, connection);
+        }
         completion.client_is_connected = !connection.closed;
         completion.was_last = connection.pending.is_empty();
         completion.has_queue = !connection.queue.is_empty();

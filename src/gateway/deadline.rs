@@ -1,5 +1,5 @@
 //! Deadlines: every request is answered within `Options::deadline_ticks`, even without a leader.
-//! A [large](super::large) request gets more time.
+//! A [large](super::ext::large) request gets more time.
 
 use super::answer::Answer;
 use super::connection::Stage;
@@ -8,9 +8,6 @@ use super::{ClientId, Gateway, Refusal, Slot};
 impl Gateway {
     /// Answers every request whose deadline has passed.
     pub(super) fn expire_requests(&mut self) {
-        if self.now < self.next_deadline {
-            return;
-        }
         // No request that arrives from now on times out earlier than this.
         self.next_deadline = self.now + self.options.deadline_ticks;
         let mut expired: Vec<(ClientId, Slot, u64)> = Vec::new();
@@ -54,9 +51,7 @@ impl Gateway {
 
     /// Removes the reads that have timed out or whose client has hung up.
     pub(super) fn drop_abandoned_reads(&mut self) {
-        if !std::mem::take(&mut self.has_abandoned_reads) {
-            return;
-        }
+        self.has_abandoned_reads = false;
         let connections = &self.connections;
         self.reads.retain(|read| {
             let connection = connections.get(&read.client);

@@ -9,24 +9,21 @@
 //!
 //! Like the core, a [`Gateway`] is a plain value without a clock, socket or thread.
 //!
+//! A request arrives at `Gateway::submit_request`, and passes these files:
+//!
 //! | file | contents |
 //! |---|---|
-//! | `request` | a request and its cost |
-//! | `interface` | answers and options |
-//! | `admission` | which requests are refused on arrival |
-//! | `backpressure` | waiting for capacity, in turns |
+//! | `request`, `answer`, `options` | what goes in and comes out |
 //! | `connection` | the order of one connection's requests |
-//! | `pipeline` | extending a refusal to the rest of its pipeline |
 //! | `writes` | request IDs, and sending writes to the leader |
 //! | `inbox` | the leader's side of forwarding |
 //! | `reads` | ReadIndex requests, and when a read may execute |
-//! | `overdue` | retrying reads that found the state too old |
 //! | `deadline` | answering requests that have timed out |
-//! | `space` | refusing writes when disks or memory are full |
-//! | `growth` | how much the writes in flight may add to the store |
-//! | `large` | deadlines, retries and admission of large requests |
 //! | `message` | messages between gateways |
 //! | `sequence_map` | a map for increasing keys |
+//!
+//! `ext` deals with overload, full disks and other exceptions. Each call into it is marked
+//! `// ext::name`, and is made only when the exception applies.
 //!
 //! # Three kinds of answer
 //!
@@ -51,37 +48,34 @@
 //! the next write. This is linearizable because the write is not in the log yet, and so will follow
 //! every write that completed before the read arrived.
 
-mod admission;
 pub(crate) mod answer;
-mod backpressure;
 mod compat;
 mod connection;
 mod deadline;
-mod growth;
+mod ext;
 mod inbox;
-mod interface;
-mod large;
 pub mod message;
-mod overdue;
-mod pipeline;
+mod options;
 mod reads;
 pub(crate) mod request;
 mod sequence_map;
-mod space;
 mod writes;
 
 use std::collections::BTreeMap;
 
-use self::backpressure::Backpressure;
+pub use self::answer::Refusal;
 pub use self::compat::{Answer, Answered, PendingRead, Request};
 use self::connection::Connection;
+use self::ext::backpressure::Backpressure;
+use self::ext::space::ClusterSpace;
+pub use self::ext::space::{Level, Space};
 use self::inbox::Inbox;
-pub use self::interface::{ClientId, Options, Refusal, Slot};
-pub(crate) use self::large::is_large;
 use self::message::PeerMessage;
+pub use self::options::Options;
 use self::reads::Reads;
-use self::space::ClusterSpace;
-pub use self::space::{Level, Space};
+use self::request::Footprint;
+pub(crate) use self::request::is_large;
+pub use self::request::{ClientId, Slot};
 use self::writes::Writes;
 use crate::kv::request::Growth;
 use crate::raft::types::{Index, ServerId, Term};
@@ -165,6 +159,50 @@ impl Gateway {
         }
     }
 
+    /// Accepts a client's next request, or refuses it at once. A client's slots must increase.
+    ///
+    /// - After a refusal other than for lack of space, the client's later requests are refused too,
+    ///   until [`end_pipeline`](Self::end_pipeline).
+    /// - A request beyond `Options::pending_bytes_max` waits for capacity. The caller must bound
+    ///   the total size of its unanswered requests.
+    pub(crate) fn submit_request(
+        &mut self,
+        client: ClientId,
+        slot: Slot,
+        request: request::Request,
+    ) {
+        let (footprint, request) = (request.footprint(), request.kind);
+        let connection = self.connections.entry(client).or_default();
+        connection.is_pipelined = true;
+        if let Some(refusal) = connection.refusal {
+            self.refuse_on_arrival(client, slot, refusal); // ext::pipeline
+        } else if self.may_refuse(footprint)
+            && let Some(refusal) = self.refusal_on_arrival(&request, footprint)
+        {
+            self.refuse_on_arrival(client, slot, refusal); // ext::admission
+        } else if self.is_busy(footprint) && self.must_wait(client, footprint) {
+            self.wait_for_capacity(client, slot, request, footprint); // ext::backpressure
+        } else {
+            self.accept(client, slot, request, footprint);
+        }
+    }
+
+    /// False for a request of a usual size on a healthy server, which is never refused.
+    fn may_refuse(&self, Footprint { bytes, .. }: Footprint) -> bool {
+        let is_unavailable =
+            self.stopping || self.leader_wait_expired || self.behind_since.is_some();
+        let lacks_space = self.store_is_full() || self.space.full_server.is_some();
+        is_unavailable || lacks_space || is_large(bytes) || bytes > self.options.pending_bytes_max
+    }
+
+    /// False if no request waits and this one is well within the limits, so that it need not wait.
+    fn is_busy(&self, Footprint { bytes, growth }: Footprint) -> bool {
+        let growth_bytes = (self.pending_growth + growth).bytes_in(self.space.store_bytes);
+        !self.backpressure.turns.is_empty()
+            || self.pending_bytes + bytes > self.options.pending_bytes_max
+            || growth_bytes > self.options.store_bytes_max / ext::growth::LIMIT_DIVISOR
+    }
+
     /// The incarnation given to `new`.
     pub(crate) fn incarnation(&self) -> u64 {
         self.incarnation
@@ -201,10 +239,18 @@ impl Gateway {
     pub fn tick(&mut self) {
         self.now += 1;
         self.reads.expire_waits(self.now);
-        self.expire_requests();
-        self.admit_waiting();
-        self.drop_abandoned_reads();
-        self.tick_space();
+        if self.now >= self.next_deadline {
+            self.expire_requests();
+        }
+        if !self.backpressure.turns.is_empty() {
+            self.admit_waiting(); // ext::backpressure
+        }
+        if self.has_abandoned_reads {
+            self.drop_abandoned_reads();
+        }
+        if !self.all_have_space() {
+            self.tick_space(); // ext::space
+        }
         self.writes.end_backoff(self.now);
         self.reads.end_backoff(self.now);
         if self.is_leader() {
@@ -225,7 +271,7 @@ impl Gateway {
     /// Whether ticks have no effect: no request is pending or awaits cleanup, and no server is low
     /// on disk space.
     pub fn is_idle(&self) -> bool {
-        let needs_cleanup = self.has_abandoned_reads || !self.backpressure.is_empty();
+        let needs_cleanup = self.has_abandoned_reads || !self.backpressure.turns.is_empty();
         self.pending_requests == 0 && !needs_cleanup && self.all_have_space()
     }
 
@@ -248,6 +294,37 @@ impl Gateway {
             self.leader_wait_expired = false;
             self.resend_all();
         }
+    }
+
+    /// Updates the local commit index, `ours`, and the highest one that a leader has reported,
+    /// `known`.
+    ///
+    /// A follower with a stalled disk receives no entries from a new leader. The cluster would
+    /// execute its clients' writes, but it could never answer them, nor any read. So it refuses
+    /// requests once its commit index has been stuck for a full deadline.
+    pub fn observe_commit(&mut self, ours: Index, known: Index) {
+        if ours > self.commit_index || ours >= known {
+            (self.commit_index, self.behind_since) = (ours, None);
+        } else if self.behind_since.is_none() {
+            self.behind_since = Some(self.now);
+        }
+    }
+
+    /// Updates the memory that the local store uses.
+    pub fn set_store_bytes(&mut self, bytes: u64) {
+        self.space.store_bytes = bytes;
+    }
+
+    /// Whether the store has reached its memory limit.
+    pub fn store_is_full(&self) -> bool {
+        self.space.store_bytes >= self.options.store_bytes_max
+    }
+
+    /// Whether no server is known to be low on disk space.
+    pub fn all_have_space(&self) -> bool {
+        self.space.own.level == Level::Ample
+            && self.space.peers.is_empty()
+            && self.space.full_server.is_none()
     }
 
     /// A connection to or from `peer` was reopened, so messages on the old one may have been lost.

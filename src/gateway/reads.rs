@@ -14,6 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::answer::Answer;
 use super::connection::{Connection, Stage};
 use super::message::{PeerMessage, ReadRequestId};
 use super::request::PendingRead;
@@ -93,6 +94,9 @@ impl Reads {
     /// Releases the WAITINDEX requests that have timed out. Thousands can wait for the same index
     /// and time out together, so each index is scanned only once.
     pub(super) fn expire_waits(&mut self, now: u64) {
+        if self.waits.is_empty() {
+            return;
+        }
         let later = self.waits.split_off(&(now + 1, Index::ZERO, ClientId(0), Slot(0)));
         let mut by_index: BTreeMap<Index, BTreeSet<(ClientId, Slot)>> = BTreeMap::new();
         for (_, index, client, slot) in std::mem::replace(&mut self.waits, later) {
@@ -191,6 +195,11 @@ impl Reads {
 }
 
 impl Gateway {
+    /// Reports the clock, which must not be older than the executions that are reported next.
+    pub(crate) fn observe_read_clock(&mut self, clock: ReadClock) {
+        self.reads.clock = clock;
+    }
+
     /// If this server leads: the number of a ReadIndex request to pass to the local core. Report
     /// the result to `read_confirmed` or `read_failed` under this number.
     pub fn next_read_request(&mut self) -> Option<u64> {
@@ -273,10 +282,18 @@ impl Gateway {
 
     /// The state machine has executed a read.
     pub(crate) fn read_executed(&mut self, client: ClientId, slot: Slot, result: ReadResult) {
-        if let Some(answer) = self.answer_or_retry(client, slot, result) {
+        let answer = match result {
+            ReadResult::Reply(reply) if self.reads.superseded.is_empty() => {
+                Some(Answer::Done(reply))
+            }
+            result => self.answer_or_retry(client, slot, result), // ext::overdue
+        };
+        if let Some(answer) = answer {
             self.answer(client, slot, answer);
         }
-        self.admit_waiting();
+        if !self.backpressure.turns.is_empty() {
+            self.admit_waiting(); // ext::backpressure
+        }
     }
 
     /// Confirms one of our requests and all earlier ones, whose replies may have been lost. That is
@@ -285,8 +302,13 @@ impl Gateway {
         while let Some(entry) = self.reads.in_flight.first_entry()
             && *entry.key() <= number
         {
-            let reads = entry.remove();
-            self.reads.confirmed.entry(read_index).or_default().extend(reads);
+            let (reads, confirmed) =
+                (entry.remove(), self.reads.confirmed.entry(read_index).or_default());
+            if confirmed.is_empty() {
+                *confirmed = reads
+            } else {
+                confirmed.extend(reads)
+            }
             self.reads.progress_at = self.now;
             let lowest = self.reads.lowest_read_index.get_or_insert(read_index);
             *lowest = read_index.min(*lowest);

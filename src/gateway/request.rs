@@ -1,12 +1,26 @@
 //! A request as the gateway takes it.
 
-use super::{ClientId, Slot};
 use crate::kv::request::{Cost, Growth, Proposal, Statement, encoding};
 use crate::kv::users::UserChange;
+use crate::limits::USUAL_REQUEST_BYTES_MAX;
 use crate::raft::types::{Command, Index};
 
 /// What the gateway keeps for each pending request, apart from its text.
 const BOOKKEEPING_BYTES: usize = 128;
+
+/// Identifies a client connection. Unique until the server restarts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ClientId(pub u64);
+
+/// A request's position in its connection's pipeline. Replies are sent in slot order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Slot(pub u64);
+
+impl From<Slot> for u64 {
+    fn from(slot: Slot) -> u64 {
+        slot.0
+    }
+}
 
 /// A client request to the store. It is built before the server's mutex is taken, because encoding
 /// a write takes a pass over it.
@@ -47,6 +61,11 @@ pub(crate) struct PendingRead {
     pub(crate) client: ClientId,
     pub(crate) slot: Slot,
     pub(crate) statement: Statement,
+}
+
+/// Whether a request or command of this size is [large](super::ext::large).
+pub(crate) fn is_large(bytes: usize) -> bool {
+    bytes > USUAL_REQUEST_BYTES_MAX
 }
 
 impl Request {

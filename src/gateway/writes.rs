@@ -9,10 +9,11 @@
 //! The state machine executes nothing below the mark, and so need not remember those requests.
 
 use super::answer::Answer;
+use super::ext::large;
 use super::message::PeerMessage;
 use super::request::PendingRead;
 use super::sequence_map::SequenceMap;
-use super::{ClientId, Gateway, Slot, large};
+use super::{ClientId, Gateway, Slot, is_large};
 use crate::kv::command::RequestId;
 use crate::kv::reply::Reply;
 use crate::kv::request::Statement;
@@ -21,6 +22,9 @@ use crate::raft::types::{Command, Entry, Payload, ServerId};
 
 /// After a refusal, large writes wait for this fraction of their deadline's extension.
 const LARGE_BACKOFF_DIVISOR: u64 = 16;
+
+/// A shorter command executes in a fraction of any deadline.
+const SLOW_COMMAND_BYTES_MIN: usize = 256 * 1024;
 
 /// The writes that have started and not completed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -100,7 +104,7 @@ impl Writes {
 
     /// How much longer than usual the pending writes may take, because of their size.
     pub(super) fn extension_ticks(&self) -> u64 {
-        large::extension_ticks(self.large_bytes)
+        if self.large_bytes == 0 { 0 } else { large::extension_ticks(self.large_bytes) } // ext::large
     }
 
     /// Removes a write that the state machine has seen, even if it was abandoned.
@@ -206,7 +210,7 @@ impl Writes {
 }
 
 fn large_bytes(command: &Command) -> usize {
-    if large::is_large(command.len()) { command.len() } else { 0 }
+    if is_large(command.len()) { command.len() } else { 0 }
 }
 
 impl Gateway {
@@ -256,6 +260,15 @@ impl Gateway {
         }
     }
 
+    /// Gives a long write more time, because it is about to be applied.
+    pub(crate) fn extend_while_applying(&mut self, entry: &Entry) {
+        if let Payload::Command(command) = &entry.payload
+            && command.len() >= SLOW_COMMAND_BYTES_MIN
+        {
+            self.extend_deadline_of(command); // ext::large
+        }
+    }
+
     /// Takes the reads that must execute right after this entry, which is about to be applied.
     pub(crate) fn take_reads_after(&mut self, entry: &Entry) -> Vec<PendingRead> {
         let Payload::Command(command) = &entry.payload else { return Vec::new() };
@@ -284,7 +297,9 @@ impl Gateway {
         self.answer(client, slot, Answer::Done(reply));
         // An abandoned write was answered earlier, so `answer` has not removed it.
         self.writes.remove(request.serial);
-        self.admit_waiting();
+        if !self.backpressure.turns.is_empty() {
+            self.admit_waiting(); // ext::backpressure
+        }
     }
 
     /// The state machine was restored from a snapshot. The pending writes that the snapshot covers

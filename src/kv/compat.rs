@@ -2,9 +2,9 @@
 
 use byteview::ByteView;
 
-use super::cluster::ClusterVersion;
+use super::cluster::{ClusterVersion, Control};
 use super::command::{Bytes, Change, Event, Outcome, Query, RequestId};
-use super::machine::as_changes;
+use super::request::encoding::{self, EntryBody};
 use super::store::Store;
 use super::{DeferredQuery, StateMachine};
 
@@ -73,8 +73,32 @@ impl StateMachine {
         command: &ByteView,
         events: &mut Vec<Event>,
     ) -> Applied {
-        let applied = self.apply_command(index, timestamp_ms, command, events);
-        Applied { request: applied.request, outcome: applied.reply.map(Outcome::from) }
+        let body = encoding::decode_committed(index, command);
+        match self.apply_body(index, timestamp_ms, body, events) {
+            Some(it) => Applied { request: it.request, outcome: it.reply.map(Outcome::from) },
+            None => Applied {
+                request: RequestId { server: 0, incarnation: 0, serial: 0 },
+                outcome: None,
+            },
+        }
+    }
+
+    /// Applies an entry that the leader has appended on its own behalf.
+    pub fn apply_control(
+        &mut self,
+        index: u64,
+        timestamp_ms: u64,
+        control: &Control,
+        changes: &mut Vec<Change>,
+    ) {
+        let control = Some(control);
+        as_changes(changes, |events| self.apply_leader_entry(index, timestamp_ms, control, events));
+    }
+
+    /// Prefetches the memory that the SETs among the next commands will touch.
+    pub fn prefetch_sets<'a>(&mut self, commands: impl Iterator<Item = &'a [u8]>) {
+        let bodies: Vec<_> = commands.filter_map(|it| encoding::decode(&it.into()).ok()).collect();
+        self.prefetch_set_keys(bodies.iter().filter_map(EntryBody::key_to_set));
     }
 
     /// Runs a query against the state at `applied_index`.
@@ -105,6 +129,13 @@ impl StateMachine {
     pub fn begin_cluster(&mut self) {
         self.reset_for_new_cluster()
     }
+}
+
+fn as_changes<T>(changes: &mut Vec<Change>, apply: impl FnOnce(&mut Vec<Event>) -> T) -> T {
+    let mut events = Vec::new();
+    let applied = apply(&mut events);
+    changes.extend(events.into_iter().filter_map(Event::into_change));
+    applied
 }
 
 impl Bytes {

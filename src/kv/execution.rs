@@ -4,7 +4,8 @@
 //! has one [`Budget`] for the work that it does, the bytes that it creates and the size of its
 //! reply. A statement is charged before it changes anything.
 
-use super::command::{QueryContext, SetReply};
+use super::cluster::ClusterVersion;
+use super::command::{Database, QueryContext, SetReply};
 use super::reply::{InvalidRequest, Reply};
 use super::request::{Action, Command, Query, Statement};
 use super::store::{Databases, EntryContext, Store, Value};
@@ -92,29 +93,29 @@ impl Execution {
         statement: Statement,
     ) -> Result<Reply, Exceeded> {
         let store = databases.get(statement.database);
-        let mut context = QueryContext {
-            applied_index: entry.index,
-            now_ms: store.clock_ms(),
-            work_left: self.budget.work_left(),
-            reply_bytes_max: ENTRY_REPLY_BYTES_MAX,
-            version: entry.version,
-        };
         let too_big = || Reply::reply_too_big(ENTRY_REPLY_BYTES_MAX);
-        match &statement.action {
+        let Statement { database, action } = statement;
+        Exceeded::check(match action {
+            Action::Call(call) if call.writes() || call.inspects() => {
+                call.execute(databases, database, entry, &self.budget, &self.random)
+            }
+            Action::Call(call) => call.evaluate(store, None, &self.budget, &self.random),
             Action::Query(query) => {
-                let outcome = self.evaluate(store, query, context)?;
-                let fits = self.budget.reply(0, outcome.bytes()).is_ok();
-                return Ok(if fits { outcome } else { too_big() });
+                let reply = self.evaluate(store, &query, entry)?;
+                let fits = self.budget.reply(0, reply.bytes()).is_ok();
+                return Ok(if fits { reply } else { too_big() });
             }
             // Check before executing, because GETDEL deletes the only copy of the value.
-            Action::Command(command) => match self.budget.reply(0, store.returned_bytes(command)) {
-                Ok(()) => self.charge(store, command)?,
-                Err(_) => return Ok(too_big()),
-            },
-            Action::Call(_) | Action::Script(_) => {}
-        }
-        let Execution { budget, random, .. } = self;
-        Exceeded::check(databases.execute(entry, statement, &mut context, budget, random))
+            Action::Command(it) if self.budget.reply(0, store.returned_bytes(&it)).is_err() => {
+                return Ok(too_big());
+            }
+            Action::Command(Command::Flush) => databases.execute_flush(entry, database),
+            Action::Command(command) => {
+                self.charge(store, &command)?;
+                databases.select(entry, database).execute(entry, command)
+            }
+            Action::Script(_) => unreachable!("`Scripting::run` executes scripts"),
+        })
     }
 
     /// Executes a command of a script. Its reply goes to the script, so it counts as work and not
@@ -158,8 +159,15 @@ impl Execution {
         &self,
         store: &Store,
         query: &Query,
-        mut context: QueryContext,
+        entry: &EntryContext<'_>,
     ) -> Result<Reply, Exceeded> {
+        let mut context = QueryContext {
+            applied_index: entry.index,
+            now_ms: store.clock_ms(),
+            work_left: self.budget.work_left(),
+            reply_bytes_max: ENTRY_REPLY_BYTES_MAX,
+            version: entry.version,
+        };
         let outcome = store.evaluate(query, &mut context);
         // A RANGE has a limit of its own, which is an ordinary error.
         let is_out_of_work = context.work_left == 0 || !matches!(query, Query::Range { .. });
@@ -199,6 +207,24 @@ impl Execution {
         }
         self.budget.process(processed_bytes).map_err(|_| Exceeded::Work)?;
         self.budget.create(created_bytes).map_err(|_| Exceeded::CreatedBytes)
+    }
+}
+
+impl Databases {
+    /// Executes `Command::Flush`. A server that has not applied version 6 yet proposes it both for
+    /// FLUSHDB and for FLUSHALL. Guessing would delete too much or too little.
+    pub(super) fn execute_flush(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        database: Database,
+    ) -> Reply {
+        if entry.version >= ClusterVersion::V6
+            && database == Database::FIRST
+            && self.iter().any(|(other, store)| other != database && !store.is_empty())
+        {
+            return Reply::error("TRYAGAIN the cluster was being upgraded; nothing was deleted");
+        }
+        self.select(entry, database).execute(entry, Command::Flush)
     }
 }
 

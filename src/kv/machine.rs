@@ -1,17 +1,18 @@
-//! The state machine: applies committed entries in order and runs queries.
-
-use byteview::ByteView;
+//! The state machine: applies committed entries in order.
+//!
+//! `StateMachine::apply_body` is the main job. Reads outside the log are in `reads.rs`.
 
 use super::cluster::{ClusterState, ClusterVersion, Control};
 use super::command::{Change, Database, Event, Notifications, RequestId};
 use super::dedup::{OnceTable, Sessions};
-use super::digest::{Digest, Kind, Sum};
-use super::request::encoding::{self, EntryBody, Header};
+use super::execution::{Exceeded, Execution};
+use super::reply::Reply;
+use super::request::encoding::{EntryBody, Header, legacy};
+use super::request::{Action, Command, Proposal, Statement};
 use super::scripting::ScriptLog;
-use super::store::{Channels, Databases, EntryContext, ScriptTable, Store};
+use super::store::{Channels, Databases, EntryContext, Garbage, ScriptTable, Store};
 use super::user_entries::{self, apply_user_change};
 use super::users::{Users, UsersError};
-use crate::kv::reply::Reply;
 use crate::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX, RESTORE_INDEX_GAP};
 
 /// The replicated state: equal on all servers after the same entries.
@@ -27,10 +28,9 @@ pub struct StateMachine {
     pub(super) script_log: ScriptLog,
 }
 
-/// The result of applying the command in one entry.
+/// The result of applying a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Applied {
-    /// The request that the entry carries. A [`Control`] entry has none, and all fields are zero.
     pub(crate) request: RequestId,
     /// The command's reply, or `None` if the entry was ignored because the request is a duplicate
     /// or was abandoned by its gateway. `None` is *not* a reply: whether the request executed was
@@ -39,66 +39,93 @@ pub(crate) struct Applied {
 }
 
 impl StateMachine {
-    /// Applies the write in the log entry at `index`. Appends the resulting events to `events`,
-    /// including those of expired keys that the entry removes.
+    /// Applies the command in the log entry at `index`. Appends the resulting events to `events`,
+    /// including those of expired keys that the entry removes. A control entry has no result.
     ///
     /// # Panics
     ///
-    /// If `index` is not the next index, or if `command` would not pass [`encoding::check`].
-    /// Continuing would make this server diverge from the others.
-    pub(crate) fn apply_command(
+    /// If `index` is not the next index. Continuing would make this server diverge from the others.
+    pub(crate) fn apply_body(
         &mut self,
         index: u64,
         timestamp_ms: u64,
-        command: &ByteView,
+        body: EntryBody,
         events: &mut Vec<Event>,
-    ) -> Applied {
-        let (header, proposal) = match expect_decoded(index, encoding::decode(command)) {
-            EntryBody::Proposal(header, proposal) => (header, proposal),
-            EntryBody::Control(control) => {
-                self.apply_leader_entry(index, timestamp_ms, Some(&control), events);
-                let request = RequestId { server: 0, incarnation: 0, serial: 0 };
-                return Applied { request, reply: None };
+    ) -> Option<Applied> {
+        match body {
+            EntryBody::Proposal(Header { request, low_water_mark, revision }, proposal) => {
+                let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
+                let reply = self.sessions.admit(request, low_water_mark).then(|| {
+                    if !self.users.allows_write(revision, timestamp_ms) {
+                        return UsersError::Revoked.into();
+                    }
+                    self.execute(&mut entry, revision, proposal)
+                });
+                Some(Applied { request, reply })
             }
             EntryBody::UserChange(Header { request, low_water_mark, revision }, change) => {
                 let entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
-                let is_new = self.sessions.admit(request, low_water_mark);
-                let at = (index, timestamp_ms);
-                let apply =
-                    || apply_user_change(&mut self.users, entry.version, at, revision, change);
-                return Applied { request, reply: is_new.then(apply) };
+                let reply = self.sessions.admit(request, low_water_mark).then(|| {
+                    let at = (index, timestamp_ms);
+                    apply_user_change(&mut self.users, entry.version, at, revision, change)
+                });
+                Some(Applied { request, reply })
             }
-        };
-        let Header { request, low_water_mark, revision } = header;
-        let mut entry = self.advance_to(index, timestamp_ms, EXPIRED_PER_ENTRY_MAX, events);
-        let is_new = self.sessions.admit(request, low_water_mark);
-        let reply = is_new.then(|| {
-            if !self.users.allows_write(revision, timestamp_ms) {
-                return UsersError::Revoked.into();
+            EntryBody::Control(control) => {
+                self.apply_leader_entry(index, timestamp_ms, Some(&control), events);
+                None
             }
-            self.execute(&mut entry, revision, proposal)
-        });
-        Applied { request, reply }
+        }
+    }
+
+    /// `revision` is that of the user who has sent the proposal.
+    pub(super) fn execute(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        revision: u64,
+        proposal: Proposal,
+    ) -> Reply {
+        if entry.version < ClusterVersion::V6 && !legacy::can_express(&proposal) {
+            return Reply::error("ERR this command needs cluster version 6");
+        }
+        match proposal {
+            Proposal::Single(statement) if !matches!(statement.action, Action::Script(_)) => {
+                let executed = self.execute_statement(entry, statement);
+                executed.unwrap_or_else(|exceeded| exceeded.refusal("command"))
+            }
+            proposal => self.execute_compound(entry, revision, proposal), // ext::compound
+        }
+    }
+
+    /// Executes a statement that has an entry to itself, and is not a script.
+    pub(super) fn execute_statement(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        statement: Statement,
+    ) -> Result<Reply, Exceeded> {
+        match statement.action {
+            Action::Command(Command::Flush) => {
+                Ok(self.databases.execute_flush(entry, statement.database))
+            }
+            // It handles no stored data but one string, which is within any budget.
+            Action::Command(command) if !matches!(command, Command::Copy { .. }) => {
+                Ok(self.databases.select(entry, statement.database).execute(entry, command))
+            }
+            _ => {
+                entry.merge_events();
+                Execution::new(entry, &self.databases).run(&mut self.databases, entry, statement)
+            }
+        }
     }
 
     /// Applies an entry without a command, such as a new leader's no-op or a clock entry.
     pub fn apply_noop(&mut self, index: u64, timestamp_ms: u64, changes: &mut Vec<Change>) {
-        as_changes(changes, |events| self.apply_leader_entry(index, timestamp_ms, None, events));
+        let mut events = Vec::new();
+        self.apply_leader_entry(index, timestamp_ms, None, &mut events);
+        changes.extend(events.into_iter().filter_map(Event::into_change));
     }
 
-    /// Applies an entry that the leader has appended on its own behalf.
-    pub fn apply_control(
-        &mut self,
-        index: u64,
-        timestamp_ms: u64,
-        control: &Control,
-        changes: &mut Vec<Change>,
-    ) {
-        let control = Some(control);
-        as_changes(changes, |events| self.apply_leader_entry(index, timestamp_ms, control, events));
-    }
-
-    /// [`apply_control`](Self::apply_control) or [`apply_noop`](Self::apply_noop), with events.
+    /// Applies an entry that the leader has appended on its own behalf: a control entry or a no-op.
     pub fn apply_leader_entry(
         &mut self,
         index: u64,
@@ -119,11 +146,9 @@ impl StateMachine {
         self.databases.first_mut().prefetch_gets(&collect_keys(keys));
     }
 
-    /// Prefetches the memory that the SETs among the next commands will touch. Affects only speed.
-    pub fn prefetch_sets<'a>(&mut self, commands: impl Iterator<Item = &'a [u8]>) {
-        self.databases
-            .first_mut()
-            .prefetch_sets(&collect_keys(commands.filter_map(encoding::key_of_set)));
+    /// The same for the next SETs.
+    pub(crate) fn prefetch_set_keys<'a>(&mut self, keys: impl Iterator<Item = &'a [u8]>) {
+        self.databases.first_mut().prefetch_sets(&collect_keys(keys));
     }
 
     /// Log time: the highest timestamp applied.
@@ -213,43 +238,28 @@ impl StateMachine {
         user_entries::replay(start, commands)
     }
 
-    /// A hash of the state, for comparing servers at the same `applied_index`. It is maintained
-    /// incrementally and cheap to read. It does not resist deliberate collisions.
-    pub fn state_hash(&self) -> u64 {
-        let data = self.channels().add_to_hash(self.databases.hash());
-        let digest = Digest::of(Kind::State).number(self.applied_index).number(data);
-        let digest = digest.number(self.once.hash()).number(self.sessions.hash());
-        let digest = self.scripts().state_hash().map_or(digest, |hash| digest.number(hash));
-        match self.cluster.version() {
-            ClusterVersion::V1 => digest.value(),
-            _ => {
-                let digest = digest.number(self.cluster.hash()).number(self.users.hash());
-                digest.number(self.cluster.roster().hash()).value()
-            }
-        }
+    /// The sum of [`Store::memory_bytes`] over all databases, and the shared tables.
+    pub fn memory_bytes(&self) -> u64 {
+        let stores = self.databases.iter().map(|(_, store)| store.memory_bytes());
+        stores.sum::<u64>() + self.scripts().memory_bytes() + self.channels().memory_bytes()
     }
 
-    /// Recomputes [`state_hash`](Self::state_hash) from every byte of the state, for tests and to
-    /// detect memory corruption. Takes time proportional to the size of the state.
-    pub fn recomputed_hash(&self) -> u64 {
-        let pairs: Vec<Sum> = self.databases().map(|(_, store)| store.recomputed_sum()).collect();
-        self.hash_with(&pairs)
+    /// A rough measure of the same that is equal on all servers, so that a write may depend on it.
+    pub(crate) fn nominal_bytes(&self) -> u64 {
+        self.databases.nominal_bytes()
     }
 
-    /// Recomputes the hash, given the sum of the hashes of the pairs in each database.
-    pub(super) fn hash_with(&self, pairs: &[Sum]) -> u64 {
-        let mut copy = self.clone();
-        copy.databases.recompute_sums(pairs);
-        copy.once.recompute_sums();
-        copy.sessions.recompute_sums();
-        copy.users.recompute_sums();
-        copy.state_hash()
+    /// Takes the large values that the last entry has removed. The next entry would free them.
+    pub fn take_garbage(&mut self) -> Garbage {
+        let mut garbage = Garbage::default();
+        self.databases.stores_mut().for_each(|store| garbage.append(store.garbage()));
+        garbage
     }
 
-    /// Simulates a bit flip: the state no longer matches its hash.
-    #[cfg(test)]
-    pub fn damage(&mut self) {
-        self.databases.first_mut().damage();
+    /// Frees the state, except for the parts that would take long.
+    pub fn into_garbage(mut self) -> Garbage {
+        self.databases.stores_mut().for_each(Store::discard);
+        self.take_garbage()
     }
 
     /// Turns a backup's state into the initial state of a new cluster. The ONCE table is kept, so
@@ -295,22 +305,6 @@ impl StateMachine {
         self.once.evict_idle(self.store().clock_ms(), entry.version);
         entry
     }
-}
-
-pub(super) fn as_changes<T>(
-    changes: &mut Vec<Change>,
-    apply: impl FnOnce(&mut Vec<Event>) -> T,
-) -> T {
-    let mut events = Vec::new();
-    let applied = apply(&mut events);
-    changes.extend(events.into_iter().filter_map(Event::into_change));
-    applied
-}
-
-fn expect_decoded<T>(index: u64, decoded: Result<T, encoding::DecodeError>) -> T {
-    decoded.unwrap_or_else(|error| {
-        panic!("State Machine Safety: the committed entry {index} cannot be executed: {error}")
-    })
 }
 
 /// Collects into a vector sized by the iterator's upper bound, to avoid regrowing on the hot path.

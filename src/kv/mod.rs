@@ -14,14 +14,14 @@
 //! |---|---|
 //! | [`snapshot`] | the whole state as bytes, and back (§7) |
 //! | `reads` | reads outside the log, and how slow ones leave the applier |
-//! | `memory` | the memory that the state takes, and its garbage |
+//! | `state_hash` | the hash by which servers compare their states |
+//! | `compound` | scripts, transactions and ONCE, as the proposal of an entry |
 //! | `machine` | [`StateMachine`]: start reading here |
-//! | `writes`, `transaction` | executes the proposal in an entry |
+//! | `transaction` | MULTI … EXEC |
 //! | `scripting` | EVAL and SCRIPT, and the commands of a running script |
 //! | `execution` | the budget of an entry |
 //! | `user_entries` | applies the entries that change users |
 //! | [`dedup`] | detection of retried requests (§8) |
-//! | `statement` | runs one command, query or call in its database |
 //! | `rights` | whether a user may run a command |
 //! | `overdue` | detects the reads that the state is too old for |
 //! | [`types`] | the commands of each data type: syntax and execution |
@@ -41,13 +41,13 @@ pub mod cluster;
 mod collections;
 pub mod command;
 mod compat;
+mod compound;
 mod database;
 pub mod dedup;
 mod digest;
 mod execution;
 pub mod glob;
 pub(crate) mod machine;
-mod memory;
 mod overdue;
 mod reads;
 pub(crate) mod reply;
@@ -57,14 +57,13 @@ pub(crate) mod rights;
 pub mod roster;
 mod scripting;
 pub mod snapshot;
-mod statement;
+mod state_hash;
 pub mod store;
 mod transaction;
 pub mod types;
 mod user_entries;
 pub mod users;
 mod validate;
-mod writes;
 
 #[cfg(test)]
 mod tests;

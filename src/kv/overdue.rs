@@ -9,28 +9,11 @@
 use super::glob;
 use crate::kv::bytes::Slice;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Bytes, Call, DeadlineFormat, QueryContext, ReadClock};
+use crate::kv::command::{Bytes, DeadlineFormat, QueryContext, ReadClock};
 use crate::kv::reply::{ReadResult, Reply, TooOld};
 use crate::kv::request::{Action, Query, Statement};
 use crate::kv::store::{Store, is_time_of_day};
 use crate::limits::{OVERDUE_KEYS_MAX, OVERDUE_MS, OVERDUE_WORK_MAX};
-
-/// A request that only reads.
-#[derive(Clone, Copy)]
-pub(in crate::kv) enum Read<'a> {
-    Query(&'a Query),
-    Call(&'a Call),
-}
-
-impl Read<'_> {
-    pub(in crate::kv) fn of(action: &Action) -> Read<'_> {
-        match action {
-            Action::Query(query) => Read::Query(query),
-            Action::Call(call) => Read::Call(call),
-            Action::Command(_) | Action::Script(_) => unreachable!("a write goes through the log"),
-        }
-    }
-}
 
 /// Why a state is too old for a read. See [`TooOld`] for the fields.
 pub(in crate::kv) struct Staleness {
@@ -61,7 +44,7 @@ impl Store {
     /// `Some` if the outcome of `read` depends on an entry that is still to come.
     pub(in crate::kv) fn staleness(
         &self,
-        read: Read<'_>,
+        read: &Action,
         outcome: &ReadResult,
         clock: ReadClock,
         applied_index: u64,
@@ -69,7 +52,7 @@ impl Store {
         let is_overdue = self.reads_overdue_key(read, outcome, clock.now_ms);
         let lacks_correction =
             applied_index < clock.correction_index && self.reads_time_of_day(read, outcome);
-        let is_time = matches!(read, Read::Query(Query::Time));
+        let is_time = matches!(read, Action::Query(Query::Time));
         let lacks_time_of_day = is_time && self.clock().offset_ms.is_none();
         (is_overdue || lacks_correction || lacks_time_of_day).then(|| Staleness {
             clock,
@@ -80,19 +63,19 @@ impl Store {
         })
     }
 
-    fn reads_overdue_key(&self, read: Read<'_>, outcome: &ReadResult, now_ms: u64) -> bool {
+    fn reads_overdue_key(&self, read: &Action, outcome: &ReadResult, now_ms: u64) -> bool {
         let cutoff = self.clock().advanced_to(now_ms.saturating_sub(OVERDUE_MS));
         let is_overdue = |deadline| cutoff.has_reached(deadline);
         cutoff != self.clock() && self.reads_any(read, outcome, self.due_until(cutoff), is_overdue)
     }
 
-    fn reads_time_of_day(&self, read: Read<'_>, outcome: &ReadResult) -> bool {
+    fn reads_time_of_day(&self, read: &Action, outcome: &ReadResult) -> bool {
         match read {
-            Read::Query(Query::TimeToLive {
+            Action::Query(Query::TimeToLive {
                 key,
                 format: DeadlineFormat::UnixSeconds | DeadlineFormat::UnixMilliseconds,
             }) => self.find(key).is_some_and(|found| found.deadline_ms.is_some()),
-            Read::Query(Query::Time) => true,
+            Action::Query(Query::Time) => true,
             _ => self.reads_any(read, outcome, self.due_by_time_of_day(), is_time_of_day),
         }
     }
@@ -101,7 +84,7 @@ impl Store {
     /// satisfies `is_affected`.
     fn reads_any<'a>(
         &self,
-        read: Read<'_>,
+        read: &Action,
         outcome: &ReadResult,
         mut affected: impl Iterator<Item = Slice<'a>>,
         is_affected: impl Fn(u64) -> bool,
@@ -110,9 +93,10 @@ impl Store {
             self.find(key).and_then(|found| found.deadline_ms).is_some_and(&is_affected)
         };
         let query = match read {
-            Read::Query(query) => query,
-            Read::Call(call) if call.reads_unnamed_keys() => return affected.next().is_some(),
-            Read::Call(call) => return call.keys().any(|(key, _)| is_affected(key)),
+            Action::Query(query) => query,
+            Action::Call(call) if call.reads_unnamed_keys() => return affected.next().is_some(),
+            Action::Call(call) => return call.keys().any(|(key, _)| is_affected(key)),
+            Action::Command(_) | Action::Script(_) => return false,
         };
         // A few affected keys are quicker to rule out than the keys that a scan returns.
         let scans = |is_in_range: &dyn Fn(&[u8]) -> bool| {

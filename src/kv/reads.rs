@@ -8,29 +8,36 @@ use super::cluster::ClusterVersion;
 use super::command::{Call, Database, KeySubset, QueryContext, ReadClock};
 use super::digest::mix;
 use super::machine::StateMachine;
-use super::overdue::Read;
 use super::reply::{ReadResult, Reply, SlowQuery};
 use super::request::{Action, Query, Statement};
 use super::store::{Databases, Store};
 use super::types::{Budget, Random};
-use crate::limits::{DEFERRED_WORK_MAX, QUERY_WORK_MAX};
+use crate::limits::{DEFERRED_WORK_MAX, OVERDUE_MS, QUERY_WORK_MAX};
 
 impl StateMachine {
-    /// Runs a statement that only reads, and marks an outcome that depends on an entry still to
+    /// Runs a statement that only reads, and marks a result that depends on an entry still to
     /// come. The caller must ensure that the state is recent enough (diss. §6.4). `reply_bytes_max`
-    /// limits the size of the keys and values in the outcome.
+    /// limits the size of the keys and values in the reply.
     pub(crate) fn read(
         &mut self,
         statement: Statement,
         clock: ReadClock,
         reply_bytes_max: usize,
     ) -> ReadResult {
-        let outcome = self.read_as_is(&statement, clock.now_ms, reply_bytes_max);
+        let result = self.read_as_is(&statement, clock.now_ms, reply_bytes_max);
         let store = self.databases.get(statement.database);
-        match store.staleness(Read::of(&statement.action), &outcome, clock, self.applied_index) {
-            None => outcome,
-            Some(staleness) => staleness.mark(statement, outcome),
+        let is_key_overdue = clock.now_ms.saturating_sub(OVERDUE_MS) > store.clock_ms()
+            && store.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= clock.now_ms);
+        let may_be_too_old = is_key_overdue
+            || self.applied_index < clock.correction_index
+            || matches!(statement.action, Action::Query(Query::Time));
+        if may_be_too_old
+            && let Some(staleness) =
+                store.staleness(&statement.action, &result, clock, self.applied_index)
+        {
+            return staleness.mark(statement, result); // ext::overdue
         }
+        result
     }
 
     /// Runs a fast read and defers a slow one, however old the state is. `now_ms` is the caller's
@@ -41,7 +48,7 @@ impl StateMachine {
         now_ms: u64,
         reply_bytes_max: usize,
     ) -> ReadResult {
-        let (database, read) = (statement.database, Read::of(&statement.action));
+        let (database, read) = (statement.database, &statement.action);
         let context = QueryContext {
             applied_index: self.applied_index,
             now_ms,
@@ -50,25 +57,27 @@ impl StateMachine {
             version: ClusterVersion::LATEST,
         };
         let (action, seed) = match read {
-            Read::Query(Query::Watch { keys }) => {
+            Action::Query(Query::Watch { keys }) => {
                 let store = self.databases.for_query(database);
                 let existed = keys.iter().map(|key| store.find(key).is_some()).collect();
                 return ReadResult::Watched { seen_at: self.applied_index, existed };
             }
-            Read::Query(query) => match self.databases.for_query(database).query(query, &context) {
+            Action::Query(query) => match self.databases.for_query(database).query(query, &context)
+            {
                 Some(reply) => return ReadResult::Reply(reply),
                 None => (Action::Query(query.clone()), 0),
             },
-            Read::Call(call) => {
+            Action::Call(call) => {
                 let seed = mix(mix(self.applied_index) ^ now_ms) ^ self.databases.next_read();
                 match read_call(call, &self.databases, database, &context, seed) {
                     reply if reply.is_too_many_keys() => (Action::Call(call.clone()), seed),
                     reply => return ReadResult::Reply(reply),
                 }
             }
+            Action::Command(_) | Action::Script(_) => unreachable!("a write goes through the log"),
         };
         let store = self.databases.get(database).clone();
-        let inspects = matches!(read, Read::Call(call) if call.inspects());
+        let inspects = matches!(read, Action::Call(call) if call.inspects());
         let databases = inspects.then(|| self.databases.clone());
         let seed = seed ^ mix(self.databases.next_read() ^ now_ms << 20);
         let context = QueryContext { work_left: DEFERRED_WORK_MAX, ..context };
@@ -121,9 +130,12 @@ impl SlowQuery {
     /// deferred, on its view.
     pub(crate) fn list(&self, listing: &Action, subset: &KeySubset<'_>) -> Reply {
         let SlowQuery { store, context, seed, .. } = self;
-        match Read::of(listing) {
-            Read::Query(query) => context.bounded(store.list(query, subset, &mut context.clone())),
-            Read::Call(call) => evaluate(call, store, Some(subset), context, *seed),
+        match listing {
+            Action::Query(query) => {
+                context.bounded(store.list(query, subset, &mut context.clone()))
+            }
+            Action::Call(call) => evaluate(call, store, Some(subset), context, *seed),
+            Action::Command(_) | Action::Script(_) => unreachable!("a listing only reads"),
         }
     }
 }

@@ -5,14 +5,14 @@ use std::{iter, mem};
 
 use super::divergence::StateHash;
 use super::executed::{Executed, Finished};
-use super::task::Task;
+use super::task::{CommittedEntry, Task};
 use super::{SnapshotHandoff, StoreStats};
 use crate::gateway::request::PendingRead;
 use crate::kv::command::Event;
-use crate::kv::request::encoding;
+use crate::kv::request::encoding::EntryBody;
 use crate::kv::{ReadClock, StateMachine};
 use crate::limits::{self, STATE_HASH_EVERY_MS};
-use crate::raft::types::{Entry, Index, Payload};
+use crate::raft::types::Index;
 
 /// The number of tasks whose keys are prefetched into the CPU cache together.
 const PREFETCH_TASKS: usize = 32;
@@ -56,12 +56,12 @@ pub(crate) fn run_tasks(
     handoff: &mut impl SnapshotHandoff,
 ) -> (Executed, Vec<Event>) {
     let outcomes = tasks.len().min(limits.outcomes_max);
-    let writes = tasks.iter().take(outcomes).filter(|task| task.command().is_some()).count();
+    let writes = tasks.iter().take(outcomes).filter(|task| matches!(task, Task::Apply(_))).count();
     let mut executed = Executed { finished: Vec::with_capacity(outcomes), ..Executed::default() };
     let mut events = Vec::with_capacity(writes);
     let (mut answers, mut bytes, mut events_counted) = (0, 0, 0);
     let (mut readers, mut last_reader) = (0, None);
-    let mut prefetched = 0;
+    let mut prefetched = 0_usize;
     while answers < limits.outcomes_max
         && bytes <= limits.outcome_bytes_max
         && let Some(task) = tasks.pop_front_if(|task| {
@@ -69,13 +69,13 @@ pub(crate) fn run_tasks(
             readers < limits.readers_max || !is_next_reader
         })
     {
-        if prefetched == 0 {
+        if prefetched == 0 && !tasks.is_empty() {
             prefetched = PREFETCH_TASKS;
             let next = || iter::once(&task).chain(tasks.iter()).take(PREFETCH_TASKS);
-            machine.prefetch_sets(next().filter_map(Task::command));
+            machine.prefetch_set_keys(next().filter_map(Task::key_to_set));
             machine.prefetch_gets(next().filter_map(Task::key_to_get));
         }
-        prefetched -= 1;
+        prefetched = prefetched.saturating_sub(1);
         let done = match task {
             Task::Restore(snapshot) => {
                 let replaced = mem::replace(machine, handoff.restored(snapshot));
@@ -112,28 +112,22 @@ pub(crate) fn run_tasks(
 
 fn apply(
     machine: &mut StateMachine,
-    entry: Entry,
+    committed: CommittedEntry,
     executed: &mut Executed,
     events: &mut Vec<Event>,
 ) -> Option<Finished> {
     // Use the entry's timestamp and never the local clock, so that all servers expire the same
     // keys.
-    let Entry { id, stamp, payload } = entry;
+    let (index, timestamp_ms) = (committed.entry.id.index.0, committed.entry.stamp.0);
     let period = machine.clock_ms() / STATE_HASH_EVERY_MS;
-    let is_user_change =
-        matches!(&payload, Payload::Command(command) if encoding::is_user_change(&command.0));
-    let done = match payload {
-        Payload::Noop | Payload::Membership(_) => {
-            machine.apply_leader_entry(id.index.0, stamp.0, None, events);
+    let body = committed.into_body();
+    let is_user_change = matches!(body, Some(EntryBody::UserChange(..)));
+    let done = match body {
+        Some(body) => (machine.apply_body(index, timestamp_ms, body, events))
+            .map(|applied| Finished::Applied { request: applied.request, reply: applied.reply }),
+        None => {
+            machine.apply_leader_entry(index, timestamp_ms, None, events);
             None
-        }
-        Payload::Command(command) if let Some(control) = encoding::decode_control(&command.0) => {
-            machine.apply_leader_entry(id.index.0, stamp.0, Some(&control), events);
-            None
-        }
-        Payload::Command(command) => {
-            let applied = machine.apply_command(id.index.0, stamp.0, &command.0, events);
-            Some(Finished::Applied { request: applied.request, reply: applied.reply })
         }
     };
     // Periods are in log time, so all servers hash their state at the same indexes. The hash
@@ -148,7 +142,7 @@ fn apply(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::types::{EntryId, Term, Timestamp};
+    use crate::raft::types::{Entry, EntryId, Payload, Term, Timestamp};
     use crate::server::{LocalHandoff, Task, execute};
 
     /// The indexes do not depend on how entries are batched, so servers can compare their hashes.

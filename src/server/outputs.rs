@@ -128,7 +128,7 @@ impl Server {
                         true => Vec::new(),
                         false => self.gateway.take_reads_after(&entry),
                     };
-                    tasks.push(Task::Apply(entry));
+                    tasks.push(Task::Apply(entry.into()));
                     tasks.extend(reads.into_iter().map(Task::Query));
                 }
                 Apply::Freeze(snapshot) => tasks.push(Task::Freeze(snapshot)),

@@ -1,8 +1,11 @@
 //! The tasks that a server gives to the applier.
 
+use std::cell::OnceCell;
+
 use crate::gateway::ClientId;
 use crate::gateway::request::PendingRead;
-use crate::kv::request::{Action, Query, SHORT_BYTES_MAX, encoding};
+use crate::kv::request::encoding::{self, EntryBody};
+use crate::kv::request::{Action, Query, SHORT_BYTES_MAX};
 use crate::raft::types::{Entry, Payload, SnapshotId};
 
 /// A task for the state machine. Tasks must run in the order in which they were taken.
@@ -13,7 +16,7 @@ pub(crate) enum Task {
     /// Take a copy-on-write view of the current state, to be written as this snapshot.
     Freeze(SnapshotId),
     /// Apply this committed entry [ALL1].
-    Apply(Entry),
+    Apply(CommittedEntry),
     /// Execute this query on the current state.
     Query(PendingRead),
 }
@@ -37,24 +40,51 @@ impl Task {
         }
     }
 
-    /// The command, if the task applies one.
-    pub(super) fn command(&self) -> Option<&[u8]> {
-        match self {
-            Task::Apply(Entry { payload: Payload::Command(command), .. }) => Some(&command.0),
-            _ => None,
-        }
+    /// The key, if the task applies a short SET.
+    pub(super) fn key_to_set(&self) -> Option<&[u8]> {
+        let Task::Apply(committed) = self else { return None };
+        committed.short_body()?.key_to_set()
     }
 
     /// Whether the task is sure to cost about as little as a key lookup.
     pub(crate) fn is_short(&self) -> bool {
         match self {
             Task::Restore(_) | Task::Freeze(_) => false,
-            Task::Apply(Entry { payload: Payload::Command(command), .. }) => {
-                command.len() <= SHORT_BYTES_MAX
-                    && encoding::decode_untagged(&command.0).is_some_and(|it| it.is_short())
-            }
-            Task::Apply(_) => true,
+            Task::Apply(committed) => match committed.short_body() {
+                Some(EntryBody::Proposal(_, proposal)) => proposal.is_short(),
+                _ => !matches!(committed.entry.payload, Payload::Command(_)),
+            },
             Task::Query(read) => read.statement.is_short(),
         }
+    }
+}
+
+/// A committed entry on its way to the state machine. Its command is decoded once, by whoever first
+/// needs to know what it does.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct CommittedEntry {
+    pub(crate) entry: Entry,
+    body: OnceCell<EntryBody>,
+}
+
+impl From<Entry> for CommittedEntry {
+    fn from(entry: Entry) -> CommittedEntry {
+        CommittedEntry { entry, body: OnceCell::new() }
+    }
+}
+
+impl CommittedEntry {
+    /// The decoded command, unless the entry has none.
+    pub(super) fn into_body(self) -> Option<EntryBody> {
+        let Payload::Command(command) = &self.entry.payload else { return None };
+        let decode = || encoding::decode_committed(self.entry.id.index.0, &command.0);
+        Some(self.body.into_inner().unwrap_or_else(decode))
+    }
+
+    /// A long command is decoded only when its turn has come, because that takes time and memory.
+    fn short_body(&self) -> Option<&EntryBody> {
+        let Payload::Command(command) = &self.entry.payload else { return None };
+        let decode = || encoding::decode_committed(self.entry.id.index.0, &command.0);
+        (command.len() <= SHORT_BYTES_MAX).then(|| self.body.get_or_init(decode))
     }
 }

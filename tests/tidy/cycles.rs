@@ -36,7 +36,8 @@ fn names_used(module: &str, path: &[String], code: &str) -> Vec<String> {
 }
 
 fn graph(module: &str, files: &[(PathBuf, String)]) -> Graph {
-    let files = files.iter().filter(|(file, _)| !file.ends_with("compat.rs"));
+    let files =
+        files.iter().filter(|(file, _)| !file.with_extension("").iter().any(|it| it == "compat"));
     let files: Vec<_> = files.map(|(file, code)| (file, module_path(file), code)).collect();
     let parts: BTreeSet<&String> = files.iter().filter_map(|(_, path, _)| path.first()).collect();
     let (root_file, _, root_code) =

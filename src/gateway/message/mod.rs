@@ -119,7 +119,7 @@ pub enum MalformedGatewayMessage {
 }
 
 impl PeerMessage {
-    /// Whether this message forwards a [large](super::large) write, which is always sent alone.
+    /// Whether this message forwards a large write, which is always sent alone.
     pub(crate) fn has_large_write(&self) -> bool {
         matches!(self, PeerMessage::Forward { commands, .. }
             if commands.first().is_some_and(|command| super::is_large(command.len())))

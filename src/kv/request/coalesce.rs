@@ -17,14 +17,6 @@ pub const COALESCED_KEYS_MAX: usize = 32;
 const BYTES_MAX: usize = 16 * 1024;
 
 impl Statement {
-    /// The number of client requests that a read stands for.
-    pub(crate) fn requests(&self) -> usize {
-        match &self.action {
-            Action::Query(Query::GetEach { keys }) => keys.len(),
-            _ => 1,
-        }
-    }
-
     /// Merges the client's next statement into this one. Returns `false`, and changes nothing, if
     /// the two cannot be merged.
     pub(crate) fn coalesce(&mut self, next: &Statement) -> bool {

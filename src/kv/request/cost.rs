@@ -205,6 +205,14 @@ impl Proposal {
 }
 
 impl Statement {
+    /// The number of client requests that a read stands for.
+    pub(crate) fn requests(&self) -> usize {
+        match &self.action {
+            Action::Query(Query::GetEach { keys }) => keys.len(),
+            _ => 1,
+        }
+    }
+
     /// Whether the statement is sure to take about as long as a few key lookups.
     pub(crate) fn is_short(&self) -> bool {
         let is_lookup = match &self.action {

@@ -65,6 +65,17 @@ pub(crate) enum EntryBody {
     Proposal(Header, Proposal),
 }
 
+impl EntryBody {
+    /// The key, if this is a SET in database 0.
+    pub(crate) fn key_to_set(&self) -> Option<&[u8]> {
+        let EntryBody::Proposal(_, Proposal::Single(statement)) = self else { return None };
+        match (statement.database, &statement.action) {
+            (Database::FIRST, Action::Command(Command::Set { key, .. })) => Some(key),
+            _ => None,
+        }
+    }
+}
+
 /// Who has sent a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
@@ -182,6 +193,17 @@ pub(crate) fn decode(command: &ByteView) -> Result<EntryBody, DecodeError> {
         _ => decode_proposal(command, body).map(|proposal| EntryBody::Proposal(header, proposal)),
     };
     decoded.ok_or(DecodeError::Command)
+}
+
+/// Decodes the committed entry at `index`.
+///
+/// # Panics
+///
+/// If it would not pass [`check`]. Skipping it would make this server diverge from the others.
+pub(crate) fn decode_committed(index: u64, command: &ByteView) -> EntryBody {
+    decode(command).unwrap_or_else(|error| {
+        panic!("State Machine Safety: the committed entry {index} cannot be executed: {error}")
+    })
 }
 
 /// `body` is a suffix of `command`.
@@ -304,12 +326,6 @@ pub fn version_needed(bytes: &[u8]) -> ClusterVersion {
 /// The write in a command whose header may not be filled in yet.
 pub(crate) fn decode_untagged(command: &ByteView) -> Option<Proposal> {
     decode_proposal(command, split_revision(command).1)
-}
-
-/// The key of an encoded command, if it is a SET in database 0.
-pub(in crate::kv) fn key_of_set(command: &[u8]) -> Option<&[u8]> {
-    let fields = split_revision(command).1.strip_prefix(&[COMMAND_TAG, SET])?;
-    postcard::take_from_bytes(fields).ok().map(|(key, _)| key)
 }
 
 /// Splits what follows the header into the revision and the write or change. A malformed revision

@@ -44,7 +44,7 @@ pub(crate) use script::{ScriptLimits, ScriptSource, digest_from_hex, digest_to_h
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub(crate) enum Proposal {
     Single(Statement),
-    /// MULTI … EXEC: the statements run in order and in isolation, unless a watched key has changed.
+    /// MULTI … EXEC: the statements run in order and in isolation, unless a watched key changed.
     Transaction {
         watches: Vec<(Database, Watch)>,
         statements: Vec<Statement>,

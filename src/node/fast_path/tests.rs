@@ -18,8 +18,9 @@ fn link(harness: &Harness) -> std::sync::Arc<Link> {
 fn only_a_few_short_tasks_are_executed_inline() {
     let batch =
         |task: &Task, count| ApplyBatch { tasks: vec![task.clone(); count], ..Default::default() };
-    let entry =
-        Task::Apply(Entry { id: EntryId::ZERO, stamp: Timestamp(0), payload: Payload::Noop });
+    let entry = Task::Apply(
+        Entry { id: EntryId::ZERO, stamp: Timestamp(0), payload: Payload::Noop }.into(),
+    );
     let read = |query| {
         Task::Query(PendingRead {
             client: ClientId(1),

@@ -67,7 +67,9 @@ impl Harness {
                 let index = self.machine.applied_index() + 1;
                 let id = RequestId { server: 1, incarnation: 1, serial: index };
                 encoding::tag(&mut command, id, index);
-                let applied = self.machine.apply_command(index, 0, &command, &mut self.events);
+                let body = encoding::decode_committed(index, &command);
+                let applied =
+                    self.machine.apply_body(index, 0, body, &mut self.events).expect("a request");
                 Answer::Done(applied.reply.expect("a new request"))
             }
             RequestKind::Read(query) | RequestKind::StaleRead(query) => {

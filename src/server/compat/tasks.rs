@@ -3,7 +3,8 @@
 
 use crate::gateway::{ClientId, PendingRead, Request, Slot};
 use crate::kv::command::Query;
-use crate::raft::types::{Entry, SnapshotId};
+use crate::kv::request::encoding;
+use crate::raft::types::{Entry, Payload, SnapshotId};
 use crate::server::{Server, task};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +24,11 @@ impl Task {
     }
 
     pub fn is_short(&self) -> bool {
-        task::Task::from(self.clone()).is_short()
+        // The command need not be tagged, or even valid.
+        let Task::Apply(Entry { payload: Payload::Command(command), .. }) = self else {
+            return task::Task::from(self.clone()).is_short();
+        };
+        encoding::decode_untagged(&command.0).is_some_and(|proposal| proposal.is_short())
     }
 }
 
@@ -32,7 +37,7 @@ impl From<Task> for task::Task {
         match task {
             Task::Restore(snapshot) => task::Task::Restore(snapshot),
             Task::Freeze(snapshot) => task::Task::Freeze(snapshot),
-            Task::Apply(entry) => task::Task::Apply(entry),
+            Task::Apply(entry) => task::Task::Apply(entry.into()),
             Task::Query(read) => task::Task::Query(read.into()),
         }
     }
@@ -43,7 +48,7 @@ impl From<task::Task> for Task {
         match task {
             task::Task::Restore(snapshot) => Task::Restore(snapshot),
             task::Task::Freeze(snapshot) => Task::Freeze(snapshot),
-            task::Task::Apply(entry) => Task::Apply(entry),
+            task::Task::Apply(committed) => Task::Apply(committed.entry),
             task::Task::Query(read) => Task::Query(read.into()),
         }
     }

@@ -119,7 +119,7 @@ fn whole_batch() -> ApplyLimits {
 /// The log index of the client command that `task` applies, if it applies one.
 fn command_index(task: &Task) -> Option<u64> {
     match task {
-        Task::Apply(Entry { id, payload: Payload::Command(command), .. }) => {
+        Task::Apply(it) if let Entry { id, payload: Payload::Command(command), .. } = &it.entry => {
             encoding::decode_control(&command.0).is_none().then_some(id.index.0)
         }
         _ => None,

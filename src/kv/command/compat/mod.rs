@@ -195,7 +195,8 @@ macro_rules! display_as {
     )*};
 }
 
-display_as!(Write Proposal, Proposal Proposal, Statement Statement, Command Command, Query Statement);
+display_as!(Write Proposal, Proposal Proposal, Statement Statement);
+display_as!(Command Command, Query Statement);
 
 impl Write {
     #[deprecated(note = "use `needs_space`")]

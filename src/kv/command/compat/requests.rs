@@ -87,7 +87,8 @@ pub enum Proposal {
 
 /// Converts the variants that two enums share, and the others by the given arms.
 macro_rules! convert {
-    ($value:expr, $from:ident => $to:ident; $($name:ident { $($field:ident),* })* ; $($arms:tt)*) => {
+    ($value:expr, $from:ident => $to:ident;
+     $($name:ident { $($field:ident),* })*; $($arms:tt)*) => {
         match $value {
             $($from::$name { $($field),* } => $to::$name { $($field),* },)*
             $($arms)*

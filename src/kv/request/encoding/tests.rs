@@ -3,7 +3,7 @@
 use byteview::ByteView;
 use proptest::prelude::*;
 
-use super::{PROPOSAL_TAG, key_of_set};
+use super::PROPOSAL_TAG;
 use crate::kv::command::encoding::*;
 use crate::kv::command::{Bytes, Command, Proposal, RequestId, Write};
 use crate::kv::request::{self, Cost};
@@ -32,7 +32,8 @@ proptest! {
             Ok((_, _, Write::Command(Command::Set { key, .. }))) => Some(key),
             _ => None,
         };
-        prop_assert_eq!(key_of_set(&bytes), key.as_deref());
+        let body = super::decode_committed(1, &bytes);
+        prop_assert_eq!(body.key_to_set(), key.as_deref());
         let is_narrow = match decode(&bytes) {
             Ok((_, _, Write::Command(command))) => command != Command::Flush,
             _ => false,
@@ -63,7 +64,6 @@ proptest! {
         prop_assert_eq!((revision(&plain), revision(&bytes)), (0, number));
         prop_assert_eq!(decode(&bytes), decode(&plain));
         prop_assert_eq!(decode_shared(&bytes), decode_shared(&plain));
-        prop_assert_eq!(key_of_set(&bytes), key_of_set(&plain));
         prop_assert_eq!(touches_only_named_keys(&bytes), touches_only_named_keys(&plain));
         prop_assert_eq!(needs_space(&bytes), needs_space(&plain));
         prop_assert!((0..bytes.len()).all(|length| check(&bytes[..length]).is_err()));
@@ -75,7 +75,6 @@ proptest! {
         bytes in proptest::collection::vec(any::<u8>(), 0..80)
     ) {
         let _ = check(&bytes);
-        let _ = key_of_set(&bytes);
     }
 }
 

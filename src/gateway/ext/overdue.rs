@@ -8,11 +8,10 @@
 //! The later reads of its connection may have been released already, and would see an older state
 //! than the retry. Their outcomes are discarded, and they execute again behind it.
 
-use super::answer::Answer;
-use super::connection::Stage;
-use super::request::PendingRead;
-use super::{ClientId, Gateway, Refusal, Slot};
-use crate::kv::command::ReadClock;
+use crate::gateway::answer::Answer;
+use crate::gateway::connection::Stage;
+use crate::gateway::request::PendingRead;
+use crate::gateway::{ClientId, Gateway, Refusal, Slot};
 use crate::kv::reply::{ReadResult, TooOld};
 use crate::raft::types::Index;
 
@@ -23,13 +22,8 @@ const RETRY_DIVISOR: u64 = 4;
 const STALL_DIVISOR: u64 = 2;
 
 impl Gateway {
-    /// Reports the clock, which must not be older than the executions that are reported next.
-    pub(crate) fn observe_read_clock(&mut self, clock: ReadClock) {
-        self.reads.clock = clock;
-    }
-
     /// The answer to a read that has executed, or `None` if it will execute again.
-    pub(super) fn answer_or_retry(
+    pub(in crate::gateway) fn answer_or_retry(
         &mut self,
         client: ClientId,
         slot: Slot,

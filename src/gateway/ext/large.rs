@@ -9,36 +9,39 @@
 //!   is admitted, and small requests of other connections can use the last quarter meanwhile.
 //! - A large write that would not fit on the disk is refused on arrival.
 
-use super::request::Footprint;
-use super::{ClientId, Gateway, Refusal};
+use crate::gateway::request::Footprint;
+use crate::gateway::{ClientId, Gateway, Refusal, is_large};
 use crate::kv::request::Growth;
 use crate::kv::request::encoding;
-use crate::limits::{TICK_MS, USUAL_REQUEST_BYTES_MAX, deadline_extension_ms};
-use crate::raft::types::{Entry, Payload};
+use crate::limits::{TICK_MS, deadline_extension_ms};
+use crate::raft::types::Command;
 
 /// The deadline of a long write is extended by this much once it is being applied.
 const APPLY_EXTENSION_MS: u64 = 30_000;
 
-/// A shorter command executes in a fraction of any deadline.
-const SLOW_COMMAND_BYTES_MIN: usize = 256 * 1024;
-
-/// Whether a request or command of this size is large.
-pub(crate) fn is_large(bytes: usize) -> bool {
-    bytes > USUAL_REQUEST_BYTES_MAX
-}
-
-pub(super) fn extension_ticks(bytes: usize) -> u64 {
+pub(in crate::gateway) fn extension_ticks(bytes: usize) -> u64 {
     deadline_extension_ms(bytes) / TICK_MS
 }
 
 impl Gateway {
     /// What a request of this size adds to `pending_bytes`.
-    pub(super) fn charged_bytes(&self, bytes: usize) -> usize {
+    pub(in crate::gateway) fn charged_bytes(&self, bytes: usize) -> usize {
         if is_large(bytes) { bytes.min(self.options.pending_bytes_max / 4 * 3) } else { bytes }
     }
 
+    /// Adds a large request to the totals.
+    pub(in crate::gateway) fn charge_large(&mut self, bytes: usize) {
+        self.pending_bytes += self.charged_bytes(bytes);
+        self.pending_large_bytes += self.charged_bytes(bytes);
+    }
+
+    pub(in crate::gateway) fn release_large(&mut self, bytes: usize) {
+        self.pending_bytes -= self.charged_bytes(bytes);
+        self.pending_large_bytes -= self.charged_bytes(bytes);
+    }
+
     /// Whether a new request may pass those that wait, because it takes nothing that they need.
-    pub(super) fn fits_beside_large(&self, client: ClientId, bytes: usize) -> bool {
+    pub(in crate::gateway) fn fits_beside_large(&self, client: ClientId, bytes: usize) -> bool {
         let small_bytes = self.pending_bytes - self.pending_large_bytes + bytes;
         self.pending_large_bytes > 0
             && !is_large(bytes)
@@ -48,10 +51,8 @@ impl Gateway {
 
     /// Extends the deadline of a long write of this gateway that is about to be applied. No request
     /// behind it times out before it.
-    pub(crate) fn extend_while_applying(&mut self, entry: &Entry) {
-        if let Payload::Command(command) = &entry.payload
-            && command.len() >= SLOW_COMMAND_BYTES_MIN
-            && let Ok(request) = encoding::request_id(&command.0)
+    pub(in crate::gateway) fn extend_deadline_of(&mut self, command: &Command) {
+        if let Ok(request) = encoding::request_id(&command.0)
             && let Some((client, slot)) = self.origin_of(request)
             && let Some(connection) = self.connections.get_mut(&client)
             && let Some(pending) = connection.pending.get_mut(slot)
@@ -61,7 +62,7 @@ impl Gateway {
     }
 
     /// Sets how many more bytes the journal can get, on the disk and within the quota.
-    pub(crate) fn set_disk_headroom(&mut self, space: super::Space, bytes: u64) {
+    pub(crate) fn set_disk_headroom(&mut self, space: crate::gateway::Space, bytes: u64) {
         self.disk_headroom = Some((space, bytes));
     }
 
@@ -71,7 +72,7 @@ impl Gateway {
     }
 
     /// A write that grows the store takes its space again in the next snapshot.
-    pub(super) fn large_write_refusal(&self, footprint: Footprint) -> Option<Refusal> {
+    pub(in crate::gateway) fn large_write_refusal(&self, footprint: Footprint) -> Option<Refusal> {
         let (space, _) = self.disk_headroom.filter(|_| is_large(footprint.bytes))?;
         let copies = if footprint.growth != Growth::NONE { 2 } else { 1 };
         let fits = self.fits_on_disk(copies * footprint.bytes);

@@ -7,52 +7,37 @@
 
 use std::collections::VecDeque;
 
-use super::answer::Answer;
-use super::connection::Stage;
-use super::request::{Footprint, RequestKind};
-use super::{ClientId, Gateway, Refusal, Slot, is_large};
+use crate::gateway::answer::Answer;
+use crate::gateway::connection::Stage;
+use crate::gateway::request::{Footprint, RequestKind};
+use crate::gateway::{ClientId, Gateway, Refusal, Slot};
 use crate::kv::request::Growth;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Backpressure {
+pub(in crate::gateway) struct Backpressure {
     /// The connections that have waiting requests, in the order of their turns. Each appears once,
     /// and stays until its turn even if its requests have been refused since.
-    turns: VecDeque<ClientId>,
+    pub(in crate::gateway) turns: VecDeque<ClientId>,
     /// How long the last write took, not counting its wait for capacity.
-    pub(super) write_ticks: u64,
+    pub(in crate::gateway) write_ticks: u64,
     /// The last request that had to wait did so for the growth window, and not for pending bytes.
     waits_for_growth: bool,
 }
 
-impl Backpressure {
-    pub(super) fn is_empty(&self) -> bool {
-        self.turns.is_empty()
-    }
-}
-
 impl Gateway {
-    pub(super) fn has_capacity(&self, bytes: usize) -> bool {
+    pub(in crate::gateway) fn has_capacity(&self, bytes: usize) -> bool {
         let bytes = self.charged_bytes(bytes);
         self.pending_bytes + bytes <= self.options.pending_bytes_max
     }
 
-    /// Adds an admitted request to the totals.
-    pub(super) fn charge(&mut self, Footprint { bytes, growth }: Footprint) {
-        let charged_bytes = self.charged_bytes(bytes);
-        self.pending_bytes += charged_bytes;
-        self.pending_large_bytes += if is_large(bytes) { charged_bytes } else { 0 };
-        self.pending_growth += growth;
-    }
-
-    pub(super) fn release(&mut self, Footprint { bytes, growth }: Footprint) {
-        let charged_bytes = self.charged_bytes(bytes);
-        self.pending_bytes -= charged_bytes;
-        self.pending_large_bytes -= if is_large(bytes) { charged_bytes } else { 0 };
-        self.pending_growth -= growth;
+    /// Whether a new request has to wait.
+    pub(in crate::gateway) fn must_wait(&mut self, client: ClientId, footprint: Footprint) -> bool {
+        let Footprint { bytes, growth } = footprint;
+        !(self.has_next_turn(client, footprint) && self.can_admit(bytes, growth))
     }
 
     /// Whether a request fits now. If not, records why.
-    pub(super) fn can_admit(&mut self, bytes: usize, growth: Growth) -> bool {
+    fn can_admit(&mut self, bytes: usize, growth: Growth) -> bool {
         let has_capacity = self.has_capacity(bytes);
         let fits = has_capacity && self.fits_growth_window(growth);
         if !fits {
@@ -63,8 +48,8 @@ impl Gateway {
 
     /// Whether a new request need not queue up. One that cannot grow the store takes nothing from
     /// writes that wait for the growth window, so it passes those of other connections.
-    pub(super) fn has_next_turn(&self, client: ClientId, footprint: Footprint) -> bool {
-        self.backpressure.is_empty()
+    fn has_next_turn(&self, client: ClientId, footprint: Footprint) -> bool {
+        self.backpressure.turns.is_empty()
             || self.fits_beside_large(client, footprint.bytes)
             || self.backpressure.waits_for_growth
                 && footprint.growth == Growth::NONE
@@ -72,7 +57,7 @@ impl Gateway {
     }
 
     /// The refusal of a request that has waited too long.
-    pub(super) fn wait_refusal(&self) -> Refusal {
+    pub(in crate::gateway) fn wait_refusal(&self) -> Refusal {
         if self.backpressure.waits_for_growth {
             Refusal::NotInTime
         } else {
@@ -80,17 +65,17 @@ impl Gateway {
         }
     }
 
-    pub(super) fn too_much_pending(&self) -> Refusal {
+    pub(in crate::gateway) fn too_much_pending(&self) -> Refusal {
         Refusal::TooMuchPending { limit_bytes: self.options.pending_bytes_max }
     }
 
     /// Refuses a request that would not fit even if nothing else were pending.
-    pub(super) fn size_refusal(&self, bytes: usize) -> Option<Refusal> {
+    pub(in crate::gateway) fn size_refusal(&self, bytes: usize) -> Option<Refusal> {
         (self.charged_bytes(bytes) > self.options.pending_bytes_max)
             .then(|| self.too_much_pending())
     }
 
-    pub(super) fn wait_for_capacity(
+    pub(in crate::gateway) fn wait_for_capacity(
         &mut self,
         client: ClientId,
         slot: Slot,
@@ -107,7 +92,7 @@ impl Gateway {
     }
 
     /// Admits waiting requests for as long as the next one fits.
-    pub(super) fn admit_waiting(&mut self) {
+    pub(in crate::gateway) fn admit_waiting(&mut self) {
         while let Some(&client) = self.backpressure.turns.front() {
             let needs = self.connections.get(&client).and_then(|connection| {
                 let (slot, _) = connection.waiting.front()?;

@@ -6,7 +6,7 @@
 //! can add. One that does not fit in the *window* waits (`backpressure`) until earlier ones have
 //! been applied. By then the store may be full, and the write is refused.
 
-use super::Gateway;
+use crate::gateway::Gateway;
 use crate::kv::request::Growth;
 
 /// The window is this fraction of the remaining space, because other servers admit writes too.
@@ -14,7 +14,7 @@ const REMAINING_SPACE_DIVISOR: u64 = 8;
 
 /// The window is at least this fraction of the limit. Most writes replace a value and add nothing,
 /// and they should not have to go one at a time in a nearly full store.
-const LIMIT_DIVISOR: u64 = 64;
+pub(in crate::gateway) const LIMIT_DIVISOR: u64 = 64;
 
 /// The smallest window, so that writes are still batched under a tiny limit.
 const WINDOW_BYTES_MIN: u64 = 64 * 1024;
@@ -22,7 +22,7 @@ const WINDOW_BYTES_MIN: u64 = 64 * 1024;
 impl Gateway {
     /// Whether a request with this `growth` need not wait. A write on its own always
     /// fits, and a full store has its refusal ready.
-    pub(super) fn fits_growth_window(&self, growth: Growth) -> bool {
+    pub(in crate::gateway) fn fits_growth_window(&self, growth: Growth) -> bool {
         let limit_bytes = self.options.store_bytes_max;
         let remaining_bytes = limit_bytes.saturating_sub(self.space.store_bytes);
         let window_bytes = (remaining_bytes / REMAINING_SPACE_DIVISOR)

@@ -7,10 +7,9 @@
 //!
 //! Invariant: no request is refused for a retry once a later write of its connection has been sent.
 
-use super::answer::{Answer, Answered};
-use super::connection::Stage;
-use super::request::{Footprint, Request};
-use super::{ClientId, Gateway, Refusal, Slot};
+use crate::gateway::answer::{Answer, Answered};
+use crate::gateway::connection::Stage;
+use crate::gateway::{ClientId, Gateway, Refusal, Slot};
 
 impl Refusal {
     /// Whether the same request may succeed a moment later. A lack of space lasts until somebody
@@ -21,28 +20,6 @@ impl Refusal {
 }
 
 impl Gateway {
-    /// Accepts a client's next request, or refuses it at once. A client's slots must increase.
-    ///
-    /// - After a refusal other than for lack of space, the client's later requests are refused too,
-    ///   until [`end_pipeline`](Self::end_pipeline).
-    /// - A request beyond `Options::pending_bytes_max` waits for capacity. The caller must bound
-    ///   the total size of its unanswered requests.
-    pub(crate) fn submit_request(&mut self, client: ClientId, slot: Slot, request: Request) {
-        let (footprint, request) = (request.footprint(), request.kind);
-        let Footprint { bytes, growth } = footprint;
-        let refusal = self.refusal(&request, footprint).or_else(|| self.size_refusal(bytes));
-        let connection = self.connections.entry(client).or_default();
-        connection.is_pipelined = true;
-        if let Some(refusal) = connection.refusal.or(refusal) {
-            connection.refusal = refusal.invites_retry().then_some(refusal);
-            self.answers.push(Answered { client, slot, answer: Answer::Refused(refusal) });
-        } else if self.has_next_turn(client, footprint) && self.can_admit(bytes, growth) {
-            self.accept(client, slot, request, footprint);
-        } else {
-            self.wait_for_capacity(client, slot, request, footprint);
-        }
-    }
-
     /// The client's further requests were sent in the knowledge of all its answers so far, so an
     /// earlier refusal does not extend to them.
     pub fn end_pipeline(&mut self, client: ClientId) {
@@ -52,7 +29,12 @@ impl Gateway {
     }
 
     /// Refuses a pending request and all later ones of its connection.
-    pub(super) fn refuse_pipeline(&mut self, client: ClientId, first: Slot, refusal: Refusal) {
+    pub(in crate::gateway) fn refuse_pipeline(
+        &mut self,
+        client: ClientId,
+        first: Slot,
+        refusal: Refusal,
+    ) {
         if self.is_followed_by_sent_write(client, first) {
             // Only a piggybacked read gets here. The write cannot be recalled, so the answer must
             // not invite the client to send the pipeline again.

@@ -17,9 +17,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::message::PeerMessage;
-use super::request::{Footprint, RequestKind};
-use super::{Gateway, Refusal};
+use crate::gateway::message::PeerMessage;
+use crate::gateway::request::{Footprint, RequestKind};
+use crate::gateway::{Gateway, Refusal};
 use crate::kv::request::Growth;
 use crate::raft::types::ServerId;
 
@@ -65,18 +65,18 @@ pub struct Space {
 
 /// What a gateway knows about disk space and memory in its cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct ClusterSpace {
-    own: Space,
+pub(in crate::gateway) struct ClusterSpace {
+    pub(in crate::gateway) own: Space,
     /// The servers to notify of this server's level.
     listeners: Vec<ServerId>,
     /// The tick of the last notification.
     reported_at: u64,
     /// The peers that are low on space or full, with the tick of their last report.
-    peers: BTreeMap<ServerId, (Space, u64)>,
+    pub(in crate::gateway) peers: BTreeMap<ServerId, (Space, u64)>,
     /// The server whose lack of space causes writes to be refused.
-    full_server: Option<(ServerId, Space)>,
+    pub(in crate::gateway) full_server: Option<(ServerId, Space)>,
     /// The memory that the local store uses.
-    pub(super) store_bytes: u64,
+    pub(in crate::gateway) store_bytes: u64,
 }
 
 /// A server that is low on space repeats its report. After this many missed reports it is assumed
@@ -102,13 +102,6 @@ impl Gateway {
         self.space.peers.get(&server).map_or(Space::default(), |(space, _)| *space)
     }
 
-    /// Whether no server is known to be low on disk space.
-    pub fn all_have_space(&self) -> bool {
-        self.space.own.level == Level::Ample
-            && self.space.peers.is_empty()
-            && self.space.full_server.is_none()
-    }
-
     /// Sets the server whose lack of space causes writes to be refused, if any.
     pub fn set_full_server(&mut self, server: Option<ServerId>) {
         self.space.full_server = server.map(|server| (server, self.space_of(server)));
@@ -117,16 +110,6 @@ impl Gateway {
     /// The server whose lack of space causes writes to be refused, if any.
     pub fn full_server(&self) -> Option<ServerId> {
         self.space.full_server.map(|(server, _)| server)
-    }
-
-    /// Updates the memory that the local store uses.
-    pub fn set_store_bytes(&mut self, bytes: u64) {
-        self.space.store_bytes = bytes;
-    }
-
-    /// Whether the store has reached its memory limit.
-    pub fn store_is_full(&self) -> bool {
-        self.space.store_bytes >= self.options.store_bytes_max
     }
 
     /// Records a peer's report of its disk usage.
@@ -138,7 +121,7 @@ impl Gateway {
     }
 
     /// Expires peers' old reports, and repeats our own while we are low on space.
-    pub(super) fn tick_space(&mut self) {
+    pub(in crate::gateway) fn tick_space(&mut self) {
         let (now, resend_ticks) = (self.now, self.options.resend_ticks);
         let is_fresh = |received_at: u64| now - received_at <= MISSED_REPORTS_MAX * resend_ticks;
         self.space.peers.retain(|_, (_, received_at)| is_fresh(*received_at));
@@ -157,7 +140,7 @@ impl Gateway {
     }
 
     /// The reason to refuse this request for lack of disk space or memory, if there is one.
-    pub(super) fn space_refusal(
+    pub(in crate::gateway) fn space_refusal(
         &self,
         request: &RequestKind,
         footprint: Footprint,

@@ -1,0 +1,19 @@
+//! What the gateway does under overload, without space or a leader, and for unusual requests.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `admission` | which requests are refused on arrival |
+//! | `pipeline` | extending a refusal to the rest of its pipeline |
+//! | `backpressure` | waiting for capacity, in turns |
+//! | `growth` | how much the writes in flight may add to the store |
+//! | `space` | refusing writes when disks or memory are full |
+//! | `large` | deadlines, retries and admission of large requests |
+//! | `overdue` | retrying reads that found the state too old |
+
+mod admission;
+pub(super) mod backpressure;
+pub(super) mod growth;
+pub(super) mod large;
+mod overdue;
+mod pipeline;
+pub(super) mod space;
