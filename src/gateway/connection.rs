@@ -29,8 +29,8 @@ pub(super) struct Connection {
     waits_started: usize,
     /// The sequence number of the last write started, or 0.
     last_write: u64,
-    /// Those of `reads_started` that have not been released for execution, in order. A read's statement
-    /// is here once it waits only for earlier requests of this connection.
+    /// Those of `reads_started` that have not been released for execution, in order. A read's
+    /// statement is here once it waits only for earlier requests of this connection.
     pub(super) unreleased_reads: VecDeque<(Slot, Option<Statement>)>,
     /// Copies of the reads that were released before an earlier one was answered, in order. They
     /// must execute again if that one does.

@@ -104,7 +104,10 @@ impl Writes {
 
     /// How much longer than usual the pending writes may take, because of their size.
     pub(super) fn extension_ticks(&self) -> u64 {
-        if self.large_bytes == 0 { 0 } else { large::extension_ticks(self.large_bytes) } // ext::large
+        match self.large_bytes {
+            0 => 0,
+            bytes => large::extension_ticks(bytes), // ext::large
+        }
     }
 
     /// Removes a write that the state machine has seen, even if it was abandoned.
@@ -115,7 +118,7 @@ impl Writes {
         }
     }
 
-    /// Attaches a read to a write that has not been sent, or else returns the statement. A write that
+    /// Attaches a read to a write that has not been sent, or else returns the read. A write that
     /// has been sent may precede, in the log, other writes that completed before the read arrived.
     pub(super) fn piggyback(
         &mut self,

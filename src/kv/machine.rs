@@ -93,7 +93,7 @@ impl StateMachine {
                 let executed = self.execute_statement(entry, statement);
                 executed.unwrap_or_else(|exceeded| exceeded.refusal("command"))
             }
-            proposal => self.execute_compound(entry, revision, proposal), // ext::compound
+            proposal => self.execute_compound(entry, revision, proposal),
         }
     }
 

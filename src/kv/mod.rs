@@ -27,7 +27,7 @@
 //! | [`types`] | the commands of each data type: syntax and execution |
 //! | [`glob`] | the patterns of KEYS, SCAN and users' rights |
 //! | `reply` | what a request gets back |
-//! | [`command`] | the released names of requests and replies |
+//! | [`command`] | the public parts of requests, and the released request and reply types |
 //! | `request` | statements and proposals, their cost, and their encoding in the log |
 //! | [`cluster`] | the cluster version, and entries that the leader appends by itself |
 //! | [`roster`] | the server in each place, and its addresses |

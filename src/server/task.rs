@@ -5,8 +5,11 @@ use std::cell::OnceCell;
 use crate::gateway::ClientId;
 use crate::gateway::request::PendingRead;
 use crate::kv::request::encoding::{self, EntryBody};
-use crate::kv::request::{Action, Query, SHORT_BYTES_MAX};
+use crate::kv::request::{Action, Query};
 use crate::raft::types::{Entry, Payload, SnapshotId};
+
+/// The length of the longest command that can be short.
+pub(super) const SHORT_ENTRY_BYTES_MAX: usize = 4096;
 
 /// A task for the state machine. Tasks must run in the order in which they were taken.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,6 +88,6 @@ impl CommittedEntry {
     fn short_body(&self) -> Option<&EntryBody> {
         let Payload::Command(command) = &self.entry.payload else { return None };
         let decode = || encoding::decode_committed(self.entry.id.index.0, &command.0);
-        (command.len() <= SHORT_BYTES_MAX).then(|| self.body.get_or_init(decode))
+        (command.len() <= SHORT_ENTRY_BYTES_MAX).then(|| self.body.get_or_init(decode))
     }
 }

@@ -32,8 +32,8 @@ pub(crate) const MEMORY_KEY_BYTES: u64 = 100;
 /// The approximate overhead in memory of each argument that a call adds to a large collection.
 const MEMORY_ARGUMENT_BYTES: u64 = 48;
 
-/// The size of the largest statement that can be short.
-pub(crate) const SHORT_BYTES_MAX: usize = 8192;
+/// The size of the largest statement that can be short, including the overhead of its items.
+const SHORT_BYTES_MAX: usize = 8192;
 
 const CREATED_BYTES_MAX: u64 = ENTRY_CREATED_BYTES_MAX as u64;
 
@@ -132,7 +132,7 @@ impl Growth {
         self.bytes + self.copies * copy_bytes.clamp(COPY_BYTES_MIN, CREATED_BYTES_MAX)
     }
 
-    pub(crate) fn keys(keys: u64, more_bytes: u64) -> Growth {
+    fn keys(keys: u64, more_bytes: u64) -> Growth {
         Growth { bytes: keys * MEMORY_KEY_BYTES + more_bytes.min(CREATED_BYTES_MAX), copies: 0 }
     }
 

@@ -33,7 +33,7 @@ use super::database::Database;
 
 pub(crate) use command::Command;
 pub use command::{Condition, Deadline, ExpireCondition, Expiry, SetReply};
-pub(crate) use cost::{Complexity, Cost, Growth, MEMORY_KEY_BYTES, SHORT_BYTES_MAX};
+pub(crate) use cost::{Complexity, Cost, Growth, MEMORY_KEY_BYTES};
 pub use query::DeadlineFormat;
 pub(crate) use query::{KeySubset, Query};
 pub use range::RangeLimit;

@@ -28,7 +28,8 @@ impl Task {
         let Task::Apply(Entry { payload: Payload::Command(command), .. }) = self else {
             return task::Task::from(self.clone()).is_short();
         };
-        encoding::decode_untagged(&command.0).is_some_and(|proposal| proposal.is_short())
+        command.len() <= task::SHORT_ENTRY_BYTES_MAX
+            && encoding::decode_untagged(&command.0).is_some_and(|proposal| proposal.is_short())
     }
 }
 
