@@ -25,6 +25,13 @@ pub(crate) enum Answer {
     Unknown,
 }
 
+impl Answer {
+    /// Whether the request has been executed, or has its view of the state to run on.
+    pub(crate) fn is_done(&self) -> bool {
+        !matches!(self, Answer::Refused(_) | Answer::Unknown)
+    }
+}
+
 /// Accepts a state that is too old. The caller has decided that it suffices.
 impl From<ReadResult> for Answer {
     fn from(result: ReadResult) -> Answer {

@@ -110,6 +110,18 @@ fn evaluate(
     call.evaluate_at(context.now_ms, store, subset, &budget, &Random::new(seed))
 }
 
+impl ReadResult {
+    /// The reply, however old the state is. Runs a slow query.
+    pub(crate) fn into_reply(self) -> Reply {
+        match self {
+            ReadResult::Reply(reply) => reply,
+            ReadResult::Watched { .. } => Reply::Ok,
+            ReadResult::Slow(query) => query.run(),
+            ReadResult::TooOld(too_old) => too_old.result.into_reply(),
+        }
+    }
+}
+
 impl SlowQuery {
     /// Runs the query to completion.
     pub(crate) fn run(&self) -> Reply {

@@ -2,9 +2,9 @@
 
 use super::cluster::{ClusterVersion, Control};
 use super::dedup::Sessions;
+use super::reply::Reply;
 use super::request::encoding::{self, EntryBody};
 use super::users::{UserChange, Users, UsersError};
-use crate::kv::reply::Reply;
 
 /// Executes a change that is not a duplicate. `revision` is that of the user who asked for it.
 pub(super) fn apply_user_change(

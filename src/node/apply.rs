@@ -29,7 +29,6 @@ pub fn execute(node: &Node, batch: ApplyBatch, wake: impl Fn(&[Arc<Client>])) {
         let earlier_expirations = machine.expirations();
         let (executed, mut events) =
             server::apply::run_tasks(&mut machine, &mut tasks, clock, bounds, &mut handoff);
-        let executed = crate::server::Executed::from(executed);
         let cluster = machine.cluster().clone();
         let (applied_index, memory_bytes) = (machine.applied_index(), machine.memory_bytes());
         let (users, channels) = (machine.users().clone(), machine.channels().clone());

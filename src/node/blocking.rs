@@ -8,7 +8,8 @@ use std::time::Instant;
 
 use super::client::{Client, Connection, Submission, WaitRequest, wake_all};
 use super::context::Node;
-use crate::gateway::{Answered, ClientId};
+use crate::gateway::ClientId;
+use crate::gateway::answer::Answered;
 use crate::server::Unhealthy;
 use crate::server::blocking::{Order, WaiterRequest, Waiters};
 
@@ -27,7 +28,7 @@ pub fn join(node: &Node, client: ClientId, request: WaitRequest) -> Submission {
 pub fn complete(node: &Node, mut answers: Vec<Answered>) -> Vec<Arc<Client>> {
     let ended = node.waiters.update_if_any(|waiters| {
         let own: Vec<Answered> = answers.extract_if(.., |it| waiters.contains(it.client)).collect();
-        own.into_iter().for_each(|it| waiters.answered(it.client, it.answer.into()));
+        own.into_iter().for_each(|it| waiters.answered(it.client, it.answer));
         carry_out(node, waiters, &mut answers)
     });
     let mut clients = node.clients.complete(answers);
@@ -78,11 +79,7 @@ fn carry_out(node: &Node, waiters: &mut Waiters, answers: &mut Vec<Answered>) ->
                 }
                 Order::Finish(answer) => {
                     let slot = client.with_connection(|connection| connection.waiting_slot());
-                    answers.extend(slot.map(|slot| Answered {
-                        client: id,
-                        slot,
-                        answer: answer.into(),
-                    }));
+                    answers.extend(slot.map(|slot| Answered { client: id, slot, answer }));
                 }
                 Order::Dismiss(unhealthy) => {
                     dismiss(node, &client, unhealthy);

@@ -15,7 +15,7 @@ use crate::transport::handshake::inquiry::{Origin, PAUSED, Request, Topic};
 
 /// What an empty server receives. The field order is the wire format.
 #[derive(Serialize, Deserialize)]
-pub struct Reply {
+pub struct InquiryReply {
     pub answer: Answer,
     /// Only with an admission: all servers that the leader knows. The new server must reach them
     /// before it has a log, whatever its file says.
@@ -33,7 +33,7 @@ pub fn answer(node: &Node, request: Request, origin: Origin) -> Result<Vec<u8>, 
     }
 }
 
-/// Encodes an [`Inquiry`] or a [`Reply`].
+/// Encodes an [`Inquiry`] or a [`InquiryReply`].
 pub fn encode(message: &impl Serialize) -> Vec<u8> {
     postcard::to_stdvec(message).expect("writing to memory cannot fail")
 }
@@ -56,7 +56,7 @@ pub fn decode(request: &Request) -> Result<Inquiry, String> {
     Ok(inquiry)
 }
 
-fn answer_empty_server(node: &Node, inquiry: &Inquiry) -> Reply {
+fn answer_empty_server(node: &Node, inquiry: &Inquiry) -> InquiryReply {
     let known = known_servers(node);
     let profile = Profile {
         cluster: node.config.cluster.clone(),
@@ -70,7 +70,7 @@ fn answer_empty_server(node: &Node, inquiry: &Inquiry) -> Reply {
         if matches!(it.admission, Some(AdmissionReply::Admitted { .. })));
     let unrecorded = known.into_iter().filter(|it| roster.get(place(it.server)).is_none());
     let records = roster.iter().cloned().chain(unrecorded).filter(|_| is_admitted).collect();
-    Reply { answer, records }
+    InquiryReply { answer, records }
 }
 
 /// This server and its peers, with the addresses in force, in the order of their ids.
@@ -115,7 +115,7 @@ mod tests {
         check::<Inquiry>("Inquiry");
         check::<Answer>("Answer");
         check::<AdmissionReply>("AdmissionReply");
-        check::<Reply>("inquiry-reply");
+        check::<InquiryReply>("inquiry-reply");
     }
 
     #[test]

@@ -45,6 +45,7 @@ use crate::kv::cluster::ClusterVersion;
 use crate::kv::store::Host;
 use crate::limits::ATTEMPT_QUEUE_MAX;
 use crate::server::StoreStats;
+use crate::server::executed::Executed;
 use crate::storage::disk::Throttle;
 use crate::tls::TlsCredentials;
 use crate::transport::listener::Listener;
@@ -186,7 +187,8 @@ fn build_node(
     clients.settings.observe_notifications(state_machine.notifications());
     known_peers.ids().chain(identity.membership.clone()).for_each(|id| server.report_used_id(id));
     server.observe_store_memory(state_machine.memory_bytes());
-    server.finished(Vec::new(), StoreStats::of(&state_machine), None);
+    server
+        .report_executed(Executed { store: StoreStats::of(&state_machine), ..Executed::default() });
     if let Some(directory) = identity.directory {
         server.report_directory(identity.server, directory, true);
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::client::{Connection, wake_all};
 use super::context::Node;
-use crate::gateway::Answer;
+use crate::gateway::answer::Answer;
 use crate::gateway::request::{Request, RequestKind};
 use crate::kv::request::{Action, Query, Statement};
 use crate::kv::users::{UserChange, Users, UsersError};

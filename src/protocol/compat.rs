@@ -11,18 +11,17 @@ use std::sync::Arc;
 use crate::kv::command::{Bytes, Query, Write};
 
 pub use super::Protocol as Dialect;
-use super::commands::help;
 use super::wire::Parser;
 use super::{
-    AdminCommand, ClientRequest, CloseReason, Error, Fault, Incoming, Introspection,
-    InvalidRequest, Limits, Protocol, Reply, Route, ScriptCache, Session, Step,
+    AdminCommand, ClientRequest, CloseReason, Fault, Incoming, Introspection, Limits, Protocol,
+    Route, ScriptCache, Session, Step,
 };
+pub use error::{Error, InvalidRequest, Refused, TransactionError, Unknown};
+pub use reply::Reply;
 
-pub mod error {
-    pub use crate::protocol::types::{
-        Error, InvalidRequest as Wrong, Refused, TransactionError, Unknown, excerpt as shown,
-    };
-}
+pub mod error;
+pub(super) mod functions;
+pub mod reply;
 
 pub mod explain {
     use crate::protocol::Route;
@@ -67,11 +66,6 @@ pub mod parser {
 
 pub mod quoting {
     pub use crate::protocol::wire::quoting::{QuotingError, split};
-}
-
-pub mod reply {
-    pub use super::error::{Error, Refused, Unknown, Wrong};
-    pub use crate::protocol::Reply;
 }
 
 pub mod request {
@@ -296,7 +290,7 @@ impl Local {
             Local::Ping { message: Some(message) } | Local::Echo { message } => {
                 Some(Reply::Value(message.clone()))
             }
-            Local::Help { command } => Some(help::help(command.as_ref())),
+            Local::Help { command } => Some(functions::help(command.as_ref())),
             Local::Quit => Some(Reply::Ok),
             Local::Insight(_) | Local::Admin(_) => None,
         }

@@ -7,7 +7,7 @@
 //! bytes ──▶ wire::Parser ──▶ commands ──▶ Session ──▶ ClientRequest ──▶ (the server)
 //!           arguments        one table    MULTI, WATCH,                      │
 //!                                         HELLO, FEED                        ▼
-//! bytes ◀───────────────────────── Protocol::encode ◀───────────────────── Reply
+//! bytes ◀───────────────────── Protocol::encode_into ◀──────────────────── Reply
 //! ```
 //!
 //! Start with [`Session`], the state of one connection. [`wire`] has the formats, [`commands`] the
@@ -23,7 +23,7 @@
 //! - The [`Protocol`] belongs to each request, not to the connection. It travels with the request
 //!   to the code that encodes the reply.
 //! - A request that the session returns is within its user's rights. No error quotes a password.
-//! - An [`Error`] says by its type whether the request may have been executed.
+//! - An error says by its type whether the request may have been executed.
 
 pub mod acl;
 pub mod commands;
@@ -43,10 +43,7 @@ pub(crate) use session::{LocalSteps, SessionReport, SubscriptionRequest, UsageSt
 pub use session::{REDIS_VERSION, Session};
 pub(crate) use types::MemberOutcome;
 pub(crate) use types::excerpt;
-pub use types::{
-    AdminCommand, Arity, Error, Fault, Introspection, InvalidRequest, Limits, Refused, Reply,
-    Route, TransactionError, Unknown,
-};
+pub use types::{AdminCommand, Arity, Fault, Introspection, Limits, Route};
 pub use types::{ClientFilter, ClientKind, Settings, SlowLogSettings};
 pub use types::{ClusterQuery, SentinelQuery, TopologyQuery};
 pub use types::{FaultAction, FaultScope};

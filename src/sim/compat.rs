@@ -8,6 +8,7 @@ use super::world::{Directory, Disk, Network, World};
 use super::{Options, Report};
 use crate::kv::StateMachine;
 use crate::kv::command::{Bytes, Command, Outcome, Query, RequestId, Write};
+use crate::kv::reply::Reply;
 use crate::raft::message::Message;
 use crate::raft::types::EntryId;
 use crate::raft::{Raft, Recovered};
@@ -198,12 +199,16 @@ impl Operation {
 impl ReferenceModel {
     #[doc(hidden)]
     pub fn execute(&mut self, write: &Write) -> Outcome {
-        self.execute_like(&write.clone().into(), &Outcome::Nothing)
+        self.execute_like(&write.clone().into(), &Reply::Nothing).into()
     }
 
     #[doc(hidden)]
     pub fn answer(&self, query: &Query, index: u64) -> Outcome {
-        self.answer_like(&query.clone().into(), index, &Outcome::Nothing)
+        let statement = query.clone().into();
+        match self.watched(&statement, index) {
+            Some((seen_at, existed)) => Outcome::Watched { seen_at, existed },
+            None => self.answer_like(&statement, index, &Reply::Nothing).into(),
+        }
     }
 
     #[deprecated(note = "use `append`")]

@@ -12,11 +12,11 @@ use super::parse::{ParseError, ScriptCommand, parse};
 use super::{OUT_OF_MEMORY, ScriptLog, convert, cost};
 use crate::kv::command::{AclCategory, Bytes, Database, ScriptLimits, parse_integer};
 use crate::kv::execution::{Exceeded, Execution};
-use crate::kv::reply::Reply;
+use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, Statement};
 use crate::kv::rights::{Denied, Permissions, Target, command_target, query_target};
 use crate::kv::store::{Checkpoint, Databases, EntryContext};
-use crate::kv::types::{ParseLimits, StreamRead, SyntaxError, is};
+use crate::kv::types::{ParseLimits, StreamRead, is};
 use crate::kv::users::User;
 use crate::lua::{Host, Limit, Resp, RespValue};
 
@@ -247,7 +247,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         match (local, arguments) {
             (Local::Select, [number]) => {
                 let Some(number) = parse_integer(number) else { return Ok(Reply::not_integer()) };
-                let out_of_range = || Stop::Error(SyntaxError::DatabaseIndex.text());
+                let out_of_range = || Stop::Error(InvalidRequest::DatabaseIndex.resp_message());
                 self.progress.database = Some(Database::new(number).ok_or_else(out_of_range)?);
                 Ok(Reply::Ok)
             }
@@ -292,7 +292,7 @@ impl Host for ScriptHost<'_, '_> {
                 Err("ERR Wrong number of args for redis.acl_check_cmd()".into())
             }
             Err(ParseError::NotInScripts) => Ok(false),
-            Err(ParseError::Invalid(error)) => Err(error.text().into()),
+            Err(ParseError::Invalid(error)) => Err(error.resp_message().into()),
         }
     }
 
@@ -366,7 +366,7 @@ fn parse_error(error: &ParseError) -> String {
         ParseError::Unknown => "ERR Unknown Redis command called from script".into(),
         ParseError::NotInScripts => "ERR This Redis command is not allowed from script".into(),
         ParseError::Arity => WRONG_ARITY.into(),
-        ParseError::Invalid(error) => error.text(),
+        ParseError::Invalid(error) => error.resp_message(),
     }
 }
 

@@ -1,8 +1,9 @@
 //! Turns the words of a script's command into an action, with the rows that clients use.
 
 use crate::kv::command::{Bytes, Call};
+use crate::kv::reply::InvalidRequest;
 use crate::kv::request::Action;
-use crate::kv::types::{self, Arguments, ParseLimits, Spec, SyntaxError, TABLE, is};
+use crate::kv::types::{self, Arguments, ParseLimits, Spec, TABLE, is};
 
 /// The names that get [`ParseError::NotInScripts`]: the commands about a connection or a server
 /// that cluster version 6 has. A script can store the text of an error, so this list belongs to the
@@ -28,7 +29,7 @@ pub(in crate::kv) enum ParseError {
     NotInScripts,
     /// No form of the command has this many arguments.
     Arity,
-    Invalid(SyntaxError),
+    Invalid(InvalidRequest),
 }
 
 /// The first word is the name of the command, in any case.

@@ -7,9 +7,7 @@
 //!
 //! Seconds become milliseconds when a command is parsed, but a relative time stays relative.
 
-use super::support::{
-    Arguments, Class, ParseLimits, Parsed, Row, SyntaxError, commands, excerpt, is,
-};
+use super::support::{Arguments, Class, ParseLimits, Parsed, Row, commands, excerpt, is};
 use crate::kv::command::{Bytes, Deadline, DeadlineFormat, ExpireCondition, Expiry};
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, Command, Query};
@@ -95,23 +93,26 @@ fn parse_expire(
     Ok(Action::Command(Command::Expire { key, deadline, condition }))
 }
 
-fn expire_condition(mut arguments: Arguments<'_>) -> Result<ExpireCondition, SyntaxError> {
+fn expire_condition(mut arguments: Arguments<'_>) -> Result<ExpireCondition, InvalidRequest> {
     let (mut nx, mut xx, mut gt, mut lt) = (false, false, false, false);
     while let Some(option) = arguments.optional() {
         let names = [("NX", &mut nx), ("XX", &mut xx), ("GT", &mut gt), ("LT", &mut lt)];
         match names.into_iter().find(|(name, _)| is(option, name)) {
             Some((_, flag)) => *flag = true,
             None => {
-                return Err(SyntaxError::Other(format!("Unsupported option {}", excerpt(option))));
+                return Err(InvalidRequest::Other(format!(
+                    "Unsupported option {}",
+                    excerpt(option)
+                )));
             }
         }
     }
     match (nx, xx, gt, lt) {
         (true, true, _, _) | (true, _, true, _) | (true, _, _, true) => {
             let text = "NX and XX, GT or LT options at the same time are not compatible";
-            Err(SyntaxError::Other(text.to_owned()))
+            Err(InvalidRequest::Other(text.to_owned()))
         }
-        (_, _, true, true) => Err(SyntaxError::Other(
+        (_, _, true, true) => Err(InvalidRequest::Other(
             "GT and LT options at the same time are not compatible".to_owned(),
         )),
         (_, true, _, true) => Ok(ExpireCondition::IfSomeAndSooner),
@@ -130,9 +131,9 @@ pub(crate) fn positive_expiry(
     number: i64,
     unit_ms: i64,
     is_absolute: bool,
-) -> Result<Expiry, SyntaxError> {
+) -> Result<Expiry, InvalidRequest> {
     if number <= 0 {
-        return Err(SyntaxError::ExpireTime { command: Some(command) });
+        return Err(InvalidRequest::ExpireTime { command: Some(command) });
     }
     deadline(command, number, unit_ms, is_absolute).map(Expiry::Set)
 }
@@ -142,8 +143,8 @@ fn deadline(
     number: i64,
     unit_ms: i64,
     is_absolute: bool,
-) -> Result<Deadline, SyntaxError> {
-    let invalid = SyntaxError::ExpireTime { command: Some(command) };
+) -> Result<Deadline, InvalidRequest> {
+    let invalid = InvalidRequest::ExpireTime { command: Some(command) };
     match number.checked_mul(unit_ms) {
         None => Err(invalid),
         Some(ms) if is_absolute => Ok(Deadline::At(ms)),

@@ -1,14 +1,14 @@
 //! The commands that treat a key as a whole, whatever its type, and those on databases.
 
 use super::support::{
-    Arguments, Class, Executed, Failure, ParseLimits, Parsed, Reader, Row, SyntaxError, Writer,
-    commands, excerpt, flag, form, integer, is,
+    Arguments, Class, Executed, Failure, ParseLimits, Parsed, Reader, Row, Writer, commands,
+    excerpt, flag, form, integer, is,
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::Collection;
 use crate::kv::command::{Database, parse_integer};
-use crate::kv::reply::Reply;
+use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, Command, Query};
 use crate::kv::store::{EntryContext, Found, Store, Value};
 use crate::limits::{FLUSHED_KEYS_MAX, RANDOM_KEY_TRIES_MAX};
@@ -187,11 +187,11 @@ fn parse_copy(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
             return form(limits, arguments, words);
         }
         None | Some(0) => {}
-        Some(_) => return Err(SyntaxError::DatabaseIndex),
+        Some(_) => return Err(InvalidRequest::DatabaseIndex),
     }
     if key == new_key {
         let text = "source and destination objects are the same";
-        return Err(SyntaxError::Other(text.to_owned()));
+        return Err(InvalidRequest::Other(text.to_owned()));
     }
     Ok(Action::Command(Command::Copy { key, new_key, replace }))
 }
@@ -412,7 +412,7 @@ fn random_key(reader: Reader<'_>, _: Arguments<'_>) -> Executed {
 fn parse_object(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let word = arguments.word()?;
     let subcommand = arguments.spec.subcommand(word).filter(|it| it.keys.is_some());
-    let unknown = || SyntaxError::Other(format!("unknown subcommand '{}'", excerpt(word)));
+    let unknown = || InvalidRequest::Other(format!("unknown subcommand '{}'", excerpt(word)));
     subcommand.ok_or_else(unknown)?.check_arity(arguments.len())?;
     let words = [word.clone(), arguments.word()?.clone()];
     words.iter().try_for_each(|word| limits.check_value(word))?;
@@ -452,7 +452,7 @@ fn encoding(value: Value<'_>) -> &'static str {
 pub(crate) fn sampled_key(
     limits: ParseLimits,
     mut arguments: Arguments<'_>,
-) -> Result<Bytes, SyntaxError> {
+) -> Result<Bytes, InvalidRequest> {
     let key = arguments.key(limits)?;
     while let Some(option) = arguments.optional() {
         if !is(option, "SAMPLES") || arguments.integer_of("SAMPLES")? < 0 {

@@ -57,8 +57,7 @@ pub(super) use stream::StreamRead;
 pub use support::excerpt;
 pub(super) use support::float::{format_double, parse_double};
 pub(crate) use support::{
-    Arguments, Keys, ParseLimits, Positions, Row, Run, Section, Spec, Subcommand, SyntaxError,
-    commands, is,
+    Arguments, Keys, ParseLimits, Positions, Row, Run, Section, Spec, Subcommand, commands, is,
 };
 pub(super) use support::{Budget, Random};
 pub(crate) use table::{TABLE, find, form, parse};

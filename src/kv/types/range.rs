@@ -3,10 +3,10 @@
 //! A client must be able to tell a complete reply from one that a limit has cut short. So a reply
 //! without a cursor is complete or an error, and a page says in its cursor whether more may follow.
 
-use super::support::{Arguments, ParseLimits, Parsed, Row, SyntaxError, commands, is};
+use super::support::{Arguments, ParseLimits, Parsed, Row, commands, is};
 use crate::kv::bytes::Slice;
 use crate::kv::command::{Bytes, QueryContext, RangeLimit, parse_integer};
-use crate::kv::reply::Reply;
+use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::range::{cursor_after, cursor_start};
 use crate::kv::request::{Action, Query};
 use crate::kv::store::{Store, Value};
@@ -59,7 +59,7 @@ fn with_options(mut arguments: Arguments<'_>, from: Bytes, to: Option<Bytes>) ->
             }
             Some(word) if is(option, "CURSOR") && start.is_none() => {
                 let text = || format!("{command}: the cursor must be 0 or one that it returned");
-                start = Some(cursor_start(word).ok_or_else(|| SyntaxError::Other(text()))?);
+                start = Some(cursor_start(word).ok_or_else(|| InvalidRequest::Other(text()))?);
             }
             _ => return Err(arguments.unexpected("LIMIT n or CURSOR cursor", option)),
         }
@@ -72,10 +72,12 @@ fn with_options(mut arguments: Arguments<'_>, from: Bytes, to: Option<Bytes>) ->
     Ok(Action::Query(Query::Range { from, to, limit }))
 }
 
-fn limit(command: &str, word: &[u8]) -> Result<usize, SyntaxError> {
+fn limit(command: &str, word: &[u8]) -> Result<usize, InvalidRequest> {
     let number = parse_integer(word).and_then(|number| usize::try_from(number).ok());
     number.filter(|number| (1..=RANGE_PAIRS_MAX).contains(number)).ok_or_else(|| {
-        SyntaxError::Other(format!("{command}: LIMIT takes a number from 1 to {RANGE_PAIRS_MAX}"))
+        InvalidRequest::Other(format!(
+            "{command}: LIMIT takes a number from 1 to {RANGE_PAIRS_MAX}"
+        ))
     })
 }
 
@@ -89,7 +91,7 @@ pub(crate) fn after_prefix(prefix: &[u8]) -> Option<Bytes> {
 
 /// A range bound. It may be one byte longer than a key, because a client continues after a key by
 /// appending `\0` to it.
-fn bound(limits: ParseLimits, arguments: &mut Arguments<'_>) -> Result<Bytes, SyntaxError> {
+fn bound(limits: ParseLimits, arguments: &mut Arguments<'_>) -> Result<Bytes, InvalidRequest> {
     arguments.at_most(limits.key_bytes + 1, "a range bound", "key_bytes")
 }
 

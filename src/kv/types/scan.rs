@@ -4,14 +4,13 @@
 //! SCAN's cursors.
 
 use super::support::{
-    self, Arguments, Executed, Failure, ParseLimits, Parsed, Reader, Row, SyntaxError, commands,
-    form, is,
+    self, Arguments, Executed, Failure, ParseLimits, Parsed, Reader, Row, commands, form, is,
 };
 use crate::kv::bytes::Slice;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Bytes, KeySubset, QueryContext, parse_integer};
 use crate::kv::glob;
-use crate::kv::reply::Reply;
+use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, Query};
 use crate::kv::store::Store;
 use crate::limits::{RANGE_PAIRS_MAX, SCAN_COUNT_MAX, SCAN_KEYS_MAX, TRANSACTION_WORK_MAX};
@@ -52,15 +51,16 @@ fn parse_scan(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
         let argument = argument.ok_or_else(|| arguments.unexpected(expected, option))?;
         if is(option, "MATCH") {
             if argument.len() > limits.key_bytes {
-                return Err(SyntaxError::TooBig(
+                return Err(InvalidRequest::TooBig(
                     "bytes of the pattern: longer than any key (limits.key_bytes)".to_owned(),
                 ));
             }
             pattern = Some(argument.clone());
         } else if is(option, "COUNT") {
-            let number = parse_integer(argument).ok_or(SyntaxError::NotInteger)?;
+            let number = parse_integer(argument).ok_or(InvalidRequest::NotInteger)?;
             let positive = usize::try_from(number).ok().filter(|number| *number > 0);
-            let invalid = || SyntaxError::Syntax("SCAN: COUNT takes a positive number".to_owned());
+            let invalid =
+                || InvalidRequest::Syntax("SCAN: COUNT takes a positive number".to_owned());
             count = positive.ok_or_else(invalid)?.min(SCAN_COUNT_MAX);
         } else if is(option, "TYPE") {
             type_name = Some(argument.clone());
@@ -91,10 +91,10 @@ fn parse_keys(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 /// SCAN's cursor: unsigned, unlike every other number.
-fn cursor(word: &[u8]) -> Result<u64, SyntaxError> {
+fn cursor(word: &[u8]) -> Result<u64, InvalidRequest> {
     let digits = std::str::from_utf8(word).ok();
     let digits = digits.filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()));
-    digits.and_then(|digits| digits.parse().ok()).ok_or(SyntaxError::Cursor)
+    digits.and_then(|digits| digits.parse().ok()).ok_or(InvalidRequest::Cursor)
 }
 
 /// The cost of visiting a key: 1, plus more if matching the pattern may be slow.

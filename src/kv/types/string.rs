@@ -11,15 +11,15 @@ mod subsequence;
 use super::expiry::{Lifetime, positive_expiry};
 use super::support::float::Extended;
 use super::support::{
-    Arguments, Class, Executed, Failure, ParseLimits, Parsed, Row, SyntaxError, Writer, commands,
-    flag, form, integer, is,
+    Arguments, Class, Executed, Failure, ParseLimits, Parsed, Row, Writer, commands, flag, form,
+    integer, is,
 };
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::command::coalesce::COALESCED_KEYS_MAX;
 use crate::kv::command::{
     Arity, Condition, Deadline, Expiry, QueryContext, SetReply, parse_integer,
 };
-use crate::kv::reply::Reply;
+use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, Command, Query};
 use crate::kv::store::{EntryContext, Found, Store, Value};
 
@@ -158,7 +158,7 @@ fn parse_get(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     match arguments.optional() {
         None => Ok(Action::Query(Query::Get { key })),
         // An extra word here most likely means that the client forgot quotes.
-        Some(_) => Err(SyntaxError::Arity { command: "GET", arity: Arity::exactly(1), got: 2 }),
+        Some(_) => Err(InvalidRequest::Arity { command: "GET", arity: Arity::exactly(1), got: 2 }),
     }
 }
 
@@ -232,7 +232,7 @@ fn condition_option(
     option: &[u8],
     limits: ParseLimits,
     arguments: &mut Arguments<'_>,
-) -> Result<Option<SetIf>, SyntaxError> {
+) -> Result<Option<SetIf>, InvalidRequest> {
     refuse_digest(option)?;
     Ok(if is(option, "NX") {
         Some(SetIf::Holds(Condition::IfAbsent))
@@ -255,7 +255,7 @@ fn condition_option(
 fn expiry_option(
     option: &[u8],
     arguments: &mut Arguments<'_>,
-) -> Result<Option<Expiry>, SyntaxError> {
+) -> Result<Option<Expiry>, InvalidRequest> {
     if arguments.command() == "SET" && is(option, "KEEPTTL") {
         return Ok(Some(Expiry::Keep));
     }
@@ -280,16 +280,16 @@ fn set_once<'a, T>(
     option: &'a Bytes,
     found: T,
     conflict: &str,
-) -> Result<(), SyntaxError> {
+) -> Result<(), InvalidRequest> {
     if chosen.as_ref().is_some_and(|(before, _)| !before.eq_ignore_ascii_case(option)) {
-        return Err(SyntaxError::Syntax(conflict.to_owned()));
+        return Err(InvalidRequest::Syntax(conflict.to_owned()));
     }
     *chosen = Some((option, found));
     Ok(())
 }
 
-fn require_argument(arguments: &Arguments<'_>, text: &str) -> Result<(), SyntaxError> {
-    if arguments.is_empty() { Err(SyntaxError::Syntax(text.to_owned())) } else { Ok(()) }
+fn require_argument(arguments: &Arguments<'_>, text: &str) -> Result<(), InvalidRequest> {
+    if arguments.is_empty() { Err(InvalidRequest::Syntax(text.to_owned())) } else { Ok(()) }
 }
 
 fn expiry_words(expiry: Expiry) -> Vec<Bytes> {
@@ -302,10 +302,10 @@ fn expiry_words(expiry: Expiry) -> Vec<Bytes> {
 }
 
 /// Refuses the conditions of Redis 8.4 that compare a hash of the value.
-fn refuse_digest(option: &[u8]) -> Result<(), SyntaxError> {
+fn refuse_digest(option: &[u8]) -> Result<(), InvalidRequest> {
     if is(option, "IFDEQ") || is(option, "IFDNE") {
         let text = "IFDEQ and IFDNE are not supported: compare the value with IFEQ or IFNE";
-        return Err(SyntaxError::Other(text.to_owned()));
+        return Err(InvalidRequest::Other(text.to_owned()));
     }
     Ok(())
 }
@@ -449,10 +449,10 @@ fn logged_expiry(mut arguments: Arguments<'_>) -> Result<Expiry, Failure> {
 fn parse_set_many(limits: ParseLimits, mut arguments: Arguments<'_>, if_absent: bool) -> Parsed {
     let count = arguments.len();
     if !count.is_multiple_of(2) {
-        return Err(SyntaxError::Pairs { command: arguments.command(), got: count });
+        return Err(InvalidRequest::Pairs { command: arguments.command(), got: count });
     }
     let pairs = (0..count / 2).map(|_| Ok((arguments.key(limits)?, arguments.value(limits)?)));
-    let pairs = pairs.collect::<Result<_, SyntaxError>>()?;
+    let pairs = pairs.collect::<Result<_, InvalidRequest>>()?;
     Ok(Action::Command(Command::SetMany { pairs, if_absent }))
 }
 
@@ -517,7 +517,7 @@ fn parse_set_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed 
     let key = arguments.key(limits)?;
     let offset = u64::try_from(arguments.integer()?);
     let offset =
-        offset.map_err(|_negative| SyntaxError::Other("offset is out of range".to_owned()))?;
+        offset.map_err(|_negative| InvalidRequest::Other("offset is out of range".to_owned()))?;
     let value = arguments.value(limits)?;
     let value_bytes_max = created_value_bytes_max(limits);
     Ok(Action::Command(Command::SetRange { key, offset, value, value_bytes_max }))
@@ -626,7 +626,7 @@ fn parse_increment(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed 
 /// DECRBY key number
 fn parse_decrement(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let (key, number) = (arguments.key(limits)?, arguments.integer()?);
-    let delta = number.checked_neg().ok_or(SyntaxError::Overflow)?;
+    let delta = number.checked_neg().ok_or(InvalidRequest::Overflow)?;
     Ok(Action::Command(Command::Increment { key, delta }))
 }
 
@@ -680,11 +680,11 @@ fn parse_delete_if(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed 
         return Ok(Action::Command(Command::Delete { keys: vec![key] }));
     };
     if got != 3 {
-        return Err(SyntaxError::Arity { command: "DELEX", arity: Arity::exactly(3), got });
+        return Err(InvalidRequest::Arity { command: "DELEX", arity: Arity::exactly(3), got });
     }
     refuse_digest(option)?;
     if !is(option, "IFEQ") && !is(option, "IFNE") {
-        return Err(SyntaxError::Other("Invalid condition. Use IFEQ or IFNE".to_owned()));
+        return Err(InvalidRequest::Other("Invalid condition. Use IFEQ or IFNE".to_owned()));
     }
     let old = arguments.value(limits)?;
     match is(option, "IFEQ") && !limits.has_calls() {

@@ -4,7 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
 
-use crate::protocol::Reply;
+use crate::kv::reply::Reply;
 use crate::protocol::acl::{Denial, DenialLog};
 
 /// The bounded log, with a lock and a clock.
@@ -19,7 +19,7 @@ impl Denials {
 
     /// The reply to ACL LOG.
     pub fn reply(&self, count: usize) -> Reply {
-        self.0.lock().reply(count, unix_ms())
+        self.0.lock().render(count, unix_ms())
     }
 
     /// ACL LOG RESET.

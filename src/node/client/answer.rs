@@ -1,12 +1,15 @@
 //! Turns the gateway's answers (done, refused, unknown) into replies.
 
-use crate::gateway::{Answer, Refusal};
-use crate::protocol::Reply;
+use crate::gateway::Refusal;
+use crate::gateway::answer::Answer;
+use crate::kv::reply::{Refused, Reply};
 
 /// The reply that a client gets for `answer`.
 pub fn to_reply(answer: Answer) -> Reply {
     match answer {
-        Answer::Done(outcome) => Reply::from(outcome),
+        Answer::Done(reply) => reply,
+        Answer::Watched { .. } => Reply::Ok,
+        Answer::Deferred(query) => query.run(),
         Answer::Refused(refusal) => refusal_to_reply(refusal),
         Answer::Unknown => Reply::unknown(
             "the request may have been executed, or may still be: check before you retry, or use \
@@ -33,10 +36,11 @@ fn refusal_to_reply(refusal: Refusal) -> Reply {
              a snapshot; nothing was executed, use another server",
         ),
         Refusal::NoSpace { server, space } => {
-            Reply::no_space(server.0, space.used_bytes, space.limit_bytes)
+            let (used_bytes, limit_bytes) = (space.used_bytes, space.limit_bytes);
+            Refused::NoSpace { server: server.0, used_bytes, limit_bytes }.into()
         }
         Refusal::StoreFull { used_bytes, limit_bytes } => {
-            Reply::store_full(used_bytes, limit_bytes)
+            Refused::StoreFull { used_bytes, limit_bytes }.into()
         }
         Refusal::Stopping => Reply::shutdown(),
     }

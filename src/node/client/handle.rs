@@ -12,7 +12,8 @@ use parking_lot::Mutex;
 
 use super::activity::Activity;
 use super::{ClientSocket, Connection, PollEvent, PollQueue};
-use crate::gateway::{Answer, ClientId, Slot};
+use crate::gateway::answer::Answer;
+use crate::gateway::{ClientId, Slot};
 use crate::node::shared::change_buffer::ChangeBuffer;
 use crate::node::shared::notifier::Notifier;
 

@@ -3,8 +3,8 @@
 //! From version 6 on it is a call. A call cannot be part of a transaction while a server of an
 //! older version has to execute that transaction too.
 
-use crate::gateway::Answer;
-use crate::kv::command::Outcome;
+use crate::gateway::answer::Answer;
+use crate::kv::reply::Reply;
 use crate::kv::request::MEMORY_KEY_BYTES;
 use crate::protocol::UsageStep;
 
@@ -12,7 +12,7 @@ use crate::protocol::UsageStep;
 /// a missing key, and the outcome of GETV only refers to the value.
 pub fn of_key(answer: Answer, key_bytes: usize) -> Answer {
     match &answer {
-        Answer::Done(Outcome::List(items)) if let Some(Outcome::Value(value)) = items.first() => {
+        Answer::Done(Reply::List(items)) if let Some(Reply::Value(value)) = items.first() => {
             Answer::Done(usage(key_bytes + value.len()))
         }
         _ => answer,
@@ -21,20 +21,20 @@ pub fn of_key(answer: Answer, key_bytes: usize) -> Answer {
 
 /// Combines the two outcomes of each MEMORY USAGE in the answer to an EXEC.
 pub fn in_transaction(answer: &mut Answer, steps: Vec<UsageStep>) {
-    let Answer::Done(Outcome::List(items)) = answer else { return };
+    let Answer::Done(Reply::List(items)) = answer else { return };
     // From the end, so that the positions of the remaining steps stay valid.
     for UsageStep { position, key_bytes } in steps.into_iter().rev() {
         let length = items.remove(position);
         let exists = &mut items[position - 1];
         *exists = match (&*exists, length) {
-            (Outcome::Integer(0), _) => Outcome::Nothing,
-            (_, Outcome::Integer(length)) => usage(key_bytes + length as usize),
+            (Reply::Integer(0), _) => Reply::Nothing,
+            (_, Reply::Integer(length)) => usage(key_bytes + length as usize),
             (_, error) => error,
         };
     }
 }
 
 /// What a key and its value of `bytes` together count against `limits.store_bytes`.
-fn usage(bytes: usize) -> Outcome {
-    Outcome::Integer(i64::try_from(bytes as u64 + MEMORY_KEY_BYTES).unwrap_or(i64::MAX))
+fn usage(bytes: usize) -> Reply {
+    Reply::Integer(i64::try_from(bytes as u64 + MEMORY_KEY_BYTES).unwrap_or(i64::MAX))
 }

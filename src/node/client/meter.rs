@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 use super::activity::{Activity, SlowEntry, slow_log};
 use super::request_stats::{Counters, RequestStats};
 use crate::kv::command::Bytes;
+use crate::kv::reply::{Error, Reply};
 use crate::protocol::commands::CommandId;
-use crate::protocol::{Error, Reply};
 
 /// Every finished request searches the groups, so there must be few.
 const GROUPS_MAX: usize = 4;
@@ -56,11 +56,11 @@ impl RequestOutcome {
     pub const ALL: [RequestOutcome; 4] = [Self::Ok, Self::Error, Self::Refused, Self::Unknown];
 
     pub fn of(reply: &Reply) -> RequestOutcome {
-        match reply {
-            Reply::Error(Error::Wrong(_)) => Self::Error,
-            Reply::Error(Error::Refused(_)) => Self::Refused,
-            Reply::Error(Error::Unknown(_)) => Self::Unknown,
-            _ => Self::Ok,
+        let Reply::Error(error) = reply else { return Self::Ok };
+        match **error {
+            Error::Invalid(_) => Self::Error,
+            Error::Refused(_) => Self::Refused,
+            Error::Unknown(_) => Self::Unknown,
         }
     }
 }

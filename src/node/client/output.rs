@@ -202,9 +202,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kv::command::Shape;
+    use crate::kv::reply::Reply;
+    use crate::protocol::Protocol;
     use crate::protocol::wire::LineEnd;
-    use crate::protocol::{Protocol, Reply};
 
     fn reply() -> impl Strategy<Value = Reply> {
         let text = prop::sample::select(vec!["x", "é", "é\n", "\"\\"]).prop_map(Vec::from);
@@ -217,9 +217,10 @@ mod tests {
     #[test]
     fn a_large_value_is_not_copied_whatever_contains_it() {
         let value = || Reply::Value(vec![b'x'; 1 << 20].into());
-        let marked = |shape: Shape| Reply::List(vec![Reply::Text(shape.mark()), value(), value()]);
-        let map = Reply::Map(vec![(value(), value())]);
-        for reply in [map, marked(Shape::Map), marked(Shape::Set), marked(Shape::Pairs)] {
+        let pairs = || vec![[value(), value()]];
+        for reply in
+            [Reply::Map(pairs()), Reply::Set(vec![value(), value()]), Reply::Pairs(pairs())]
+        {
             for protocol in [Protocol::Line(LineEnd::Lf), Protocol::Resp2, Protocol::Resp3] {
                 let mut output = Output::new(&MemoryBudget::unlimited());
                 protocol.encode_into(&reply, &mut output);
@@ -249,7 +250,7 @@ mod tests {
             };
             for (reply, is_line, is_appended) in replies {
                 let protocol = if is_line { Protocol::Line(LineEnd::Lf) } else { Protocol::Resp2 };
-                protocol.encode(&reply, &mut expected);
+                protocol.encode_into(&reply, &mut expected);
                 let mut other = output.empty();
                 protocol.encode_into(&reply, if is_appended { &mut other } else { &mut output });
                 output.append(other);

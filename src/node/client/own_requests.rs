@@ -9,8 +9,9 @@ use std::time::Duration;
 use crossbeam_channel::{Sender, bounded};
 use parking_lot::Mutex;
 
+use crate::gateway::answer::Answer;
 use crate::gateway::request::Request;
-use crate::gateway::{Answer, ClientId, Slot};
+use crate::gateway::{ClientId, Slot};
 use crate::node::shared::SharedServer;
 
 /// The requests whose threads wait for an answer.

@@ -16,10 +16,11 @@ use super::output::{Output, OutputBuffer};
 use crate::config::LimitsSection;
 use crate::gateway::Slot;
 use crate::kv::command::{Bytes, Database, Watch};
+use crate::kv::reply::Reply;
 use crate::protocol::acl::KeyFilter;
 use crate::protocol::commands::CommandId;
 use crate::protocol::wire::Sink;
-use crate::protocol::{CloseReason, Protocol, Reply, UsageStep};
+use crate::protocol::{CloseReason, Protocol, UsageStep};
 
 /// The places that an idle connection keeps allocated, as part of its fixed cost.
 const IDLE_PLACES_MAX: usize = 16;
@@ -41,7 +42,7 @@ pub struct ReplyQueue {
     /// The slot of `places[0]`.
     first_slot: u64,
     places: VecDeque<PendingReply>,
-    /// The sum of `PendingReply::bytes`.
+    /// The sum of `PendingReply::heap_bytes`.
     places_bytes: usize,
     /// The sum of `Output::shared_bytes` in the places.
     places_shared_bytes: usize,
@@ -237,8 +238,8 @@ impl ReplyQueue {
             &mut self.places[offset]
         {
             pushes.push(message.clone());
-            *bytes += PLACE_BYTES + message.bytes();
-            self.places_bytes += PLACE_BYTES + message.bytes();
+            *bytes += PLACE_BYTES + message.heap_bytes();
+            self.places_bytes += PLACE_BYTES + message.heap_bytes();
         }
     }
 
@@ -298,7 +299,7 @@ impl ReplyQueue {
         let places = self.places.range_mut(offset..).enumerate();
         for (_, place) in places.take_while(|(number, place)| *number == 0 || place.is_merged) {
             if let Some(Response::Reply(reply)) = &place.response
-                && reply.bytes() > PLACE_BYTES
+                && reply.heap_bytes() > PLACE_BYTES
             {
                 let mut encoded = Box::new(self.output.empty());
                 place.protocol.encode_into(reply, &mut *encoded);

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::gateway::{Answer, Refusal};
-use crate::kv::command::Outcome;
+use crate::gateway::Refusal;
+use crate::gateway::answer::Answer;
+use crate::kv::reply::Reply;
 use crate::kv::users::{DEFAULT_USER, PasswordHash, Rule, UserChange, UsersError};
 use crate::limits::{AUTHENTICATION_READ_MS_MAX, USER_PASSWORDS_MAX};
 use crate::node::auth::Accounts;
@@ -14,7 +15,6 @@ use crate::node::auth::password_file::PasswordFile;
 use crate::node::client::{Client, Connection, to_reply};
 use crate::node::context::Node;
 use crate::node::users;
-use crate::protocol::Reply;
 use crate::protocol::acl::{self, AclCommand, Credential, ParsedRule};
 
 /// A new cluster raises its version a moment after its first election.
@@ -28,16 +28,17 @@ pub fn execute(node: &Node, client: &Client, command: &AclCommand) -> Reply {
     let result = match command {
         AclCommand::SetUser { name, rules } => set_user(node, client, name, rules),
         AclCommand::DeleteUsers { names } => prepare_change(node, client, "DELUSER")
-            .and_then(|_| change(node, client, &UserChange::Delete { names: names.clone() }))
-            .map(Reply::from),
-        AclCommand::GetUser { name } => show(&|accounts| acl::get_user(&accounts.users, name)),
-        AclCommand::List => show(&|accounts| acl::list(&accounts.users)),
-        AclCommand::Users => show(&|accounts| acl::user_names(&accounts.users)),
+            .and_then(|_| change(node, client, &UserChange::Delete { names: names.clone() })),
+        AclCommand::GetUser { name } => {
+            show(&|accounts| acl::render::get_user(&accounts.users, name))
+        }
+        AclCommand::List => show(&|accounts| acl::render::list(&accounts.users)),
+        AclCommand::Users => show(&|accounts| acl::render::user_names(&accounts.users)),
         AclCommand::DryRun { user, arguments } => show(&|accounts| {
             client.with_connection(|it| it.dry_run(&accounts.users, user, arguments.clone()))
         }),
         AclCommand::GeneratePassword { bits } => {
-            Ok(acl::generated_password(*bits, &password::random()))
+            Ok(acl::render::generated_password(*bits, &password::random()))
         }
         AclCommand::Log { count } => Ok(node.auth.denials.reply(*count)),
         AclCommand::ResetLog => {
@@ -103,7 +104,7 @@ fn prepare_change(node: &Node, client: &Client, subcommand: &str) -> Result<Arc<
         && let PasswordFile::Read { hash, .. } = node.auth.password_file
     {
         match users::submit(node, &UserChange::FirstPassword(hash), 0) {
-            Answer::Done(Outcome::Done | Outcome::Nothing) => {}
+            Answer::Done(Reply::Ok | Reply::Nothing) => {}
             answer => return Err(refusal(answer)),
         }
     }
@@ -119,7 +120,7 @@ fn set_user(
     // Each takes a slow hash. This many replace all of a user's passwords.
     let passwords = rules.iter().filter(|rule| !matches!(rule, ParsedRule::Plain(_))).count();
     if passwords > 2 * USER_PASSWORDS_MAX {
-        return Err(Outcome::from(UsersError::TooManyPasswords).into());
+        return Err(Reply::from(UsersError::TooManyPasswords));
     }
     let accounts = prepare_change(node, client, "SETUSER")?;
     let user = accounts.users.get(name).map(Arc::as_ref);
@@ -136,14 +137,14 @@ fn set_user(
             node.auth.cache.remember(password, hash, user.passwords());
         }
     }
-    if name == DEFAULT_USER && outcome == Outcome::Done {
+    if name == DEFAULT_USER && outcome == Reply::Ok {
         client.with_connection(Connection::exempt_from_authentication);
     }
-    Ok(outcome.into())
+    Ok(outcome)
 }
 
 /// Submits the change, and returns once the reachable servers have applied it.
-fn change(node: &Node, client: &Client, change: &UserChange) -> Result<Outcome, Reply> {
+fn change(node: &Node, client: &Client, change: &UserChange) -> Result<Reply, Reply> {
     let revision = client.with_connection(Connection::begin_user_change)?;
     match users::submit(node, change, revision) {
         Answer::Done(outcome) if outcome.as_error().is_none() => {

@@ -5,11 +5,12 @@
 use super::{clients, fault, info, members, relay, settings, slow_log};
 use crate::config::Member;
 use crate::gateway::ClientId;
+use crate::kv::reply::{Refused, Reply};
 use crate::node::blocking;
 use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::protocol::topology::unknown_master;
-use crate::protocol::{AdminCommand, FaultAction, FaultScope, Refused, Reply};
+use crate::protocol::{AdminCommand, FaultAction, FaultScope};
 use crate::raft;
 use crate::raft::types::ServerId;
 use crate::server::Server;

@@ -6,10 +6,11 @@ use std::os::fd::AsRawFd;
 use std::sync::Arc;
 
 use crate::kv::command::Bytes;
+use crate::kv::reply::Reply;
 use crate::node::client::{Client, Connection, ConnectionReport};
 use crate::node::context::Node;
 use crate::protocol::commands::CommandId;
-use crate::protocol::{ClientFilter, ClientKind, Reply, excerpt};
+use crate::protocol::{ClientFilter, ClientKind, excerpt};
 
 /// The open connections, ordered by id.
 pub fn reports(node: &Node) -> impl Iterator<Item = (Arc<Client>, ConnectionReport)> {

@@ -4,11 +4,12 @@ use super::info::{info, memory_stats};
 use super::status::{status, status_lines};
 use super::why::Facts;
 use super::{clients, replicas, settings, slow_log};
+use crate::kv::reply::Reply;
 use crate::kv::request::encoding;
 use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::protocol::introspect::explain;
-use crate::protocol::{ClientFilter, Introspection, Reply};
+use crate::protocol::{ClientFilter, Introspection};
 use crate::raft::types::{Entry, Index, Payload};
 
 /// Bytes of commands that one LOG decodes. Of later commands it shows only the size.

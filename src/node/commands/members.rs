@@ -3,10 +3,11 @@
 use super::{admin, status};
 use crate::config;
 use crate::kv::cluster::IdUse;
+use crate::kv::reply::{Refused, Reply};
 use crate::kv::roster::Addresses;
 use crate::node::context::Node;
 use crate::protocol::introspect::MembersReport;
-use crate::protocol::{Error, MemberOutcome as Outcome, MemberRequest, Refused, Reply};
+use crate::protocol::{MemberOutcome as Outcome, MemberRequest};
 use crate::raft::types::ServerId;
 use crate::server::{Admission, AdmissionError, AdmissionStep};
 
@@ -94,8 +95,10 @@ fn check(addresses: &Addresses) -> Result<(), AdmissionError> {
 fn outcome_of(reply: Reply) -> Outcome {
     match reply {
         Reply::Text(text) => Outcome::Done(text.to_owned()),
-        Reply::Error(Error::Refused(Refused::Busy(text))) => Outcome::Waiting(text.to_owned()),
-        Reply::Error(Error::Wrong(invalid)) => Outcome::Refused(invalid.to_string()),
+        _ if let Some(&Refused::Busy(text)) = reply.as_refused() => {
+            Outcome::Waiting(text.to_owned())
+        }
+        _ if let Some(invalid) = reply.as_invalid() => Outcome::Refused(invalid.to_string()),
         _ => Outcome::NotLeader,
     }
 }

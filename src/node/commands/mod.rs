@@ -21,9 +21,10 @@ pub use self::status::{status, status_lines};
 use super::client::Client;
 use super::context::Node;
 use crate::kv::command::Database;
+use crate::kv::reply::{InvalidRequest, Reply};
 use crate::limits::{FEED_AHEAD_ENTRIES_MAX, TICK_MS};
+use crate::protocol::Introspection;
 use crate::protocol::types::request::ServerCommand;
-use crate::protocol::{Introspection, InvalidRequest, Reply};
 use crate::server::Unhealthy;
 
 /// Executes a command for `client`.
@@ -39,7 +40,7 @@ pub fn execute(node: &Node, client: &Client, command: &ServerCommand) -> Reply {
         ServerCommand::Introspect(query) => {
             let (reply, bytes_max) =
                 (introspect::answer(node, client, query), node.config.limits.reply_bytes);
-            if reply.bytes() > bytes_max { Reply::reply_too_big(bytes_max) } else { reply }
+            if reply.heap_bytes() > bytes_max { Reply::reply_too_big(bytes_max) } else { reply }
         }
         ServerCommand::Admin(command) => admin::execute(node, client, command),
         ServerCommand::LearnVersion => version::learn(node),

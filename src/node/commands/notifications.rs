@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use super::version;
-use crate::gateway::Answer;
+use crate::gateway::answer::Answer;
 use crate::gateway::request::Request;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Notifications, Outcome};
+use crate::kv::command::Notifications;
+use crate::kv::reply::Reply;
 use crate::limits::AUTHENTICATION_READ_MS_MAX;
 use crate::node::client::{Client, to_reply};
 use crate::node::context::Node;
 use crate::node::users;
-use crate::protocol::Reply;
 
 /// The setting after a linearizable read. If that fails it is this server's own, because CONFIG GET
 /// must also work without a majority.
@@ -44,7 +44,7 @@ pub(super) fn set(node: &Node, client: &Client, setting: Notifications) -> Resul
     let revision = client.with_connection(|connection| connection.authorized_revision())?;
     let request = Request::write(&setting.proposal(), revision);
     match node.clients.own_requests().execute(&node.server, request, users::gateway_timeout(node)) {
-        Answer::Done(Outcome::Done) => Ok(()),
+        Answer::Done(Reply::Ok) => Ok(()),
         answer => Err(to_reply(answer)),
     }
 }

@@ -9,10 +9,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{admin, members};
+use crate::kv::reply::Reply;
 use crate::limits::INQUIRY_ROUND_MS_MAX;
 use crate::naming;
 use crate::node::context::Node;
-use crate::protocol::{MemberOutcome as Outcome, MemberRequest, Reply, WAITING};
+use crate::protocol::{MemberOutcome as Outcome, MemberRequest, WAITING};
 use crate::raft::types::ServerId;
 use crate::transport::dial::{self, DialError};
 use crate::transport::handshake::inquiry::{Party, Request, Topic};

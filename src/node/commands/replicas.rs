@@ -7,10 +7,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::gateway::request::Request;
+use crate::kv::reply::Reply;
 use crate::kv::request::Proposal;
 use crate::limits::STATE_HASH_EVERY_MS;
 use crate::node::context::Node;
-use crate::protocol::Reply;
 use crate::server::{Server, Unhealthy};
 
 /// The interval between checks doubles from 1 ms up to this.

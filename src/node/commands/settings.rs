@@ -4,11 +4,12 @@ use super::info::store_bytes_max;
 use super::{notifications, slow_log};
 use crate::kv::command::{Bytes, Notifications};
 use crate::kv::glob::Pattern;
+use crate::kv::reply::Reply;
 use crate::node::client::Client;
 use crate::node::context::Node;
+use crate::protocol::Settings;
 use crate::protocol::commands::{FIXED_SETTINGS, IGNORED_SETTINGS};
 use crate::protocol::types::request::matches_replicated_setting;
-use crate::protocol::{Reply, Settings};
 
 /// The settings whose names match one of the glob patterns.
 pub fn get(node: &Node, patterns: &[Bytes]) -> Reply {
@@ -29,7 +30,7 @@ pub fn get(node: &Node, patterns: &[Bytes]) -> Reply {
         .chain(replicated)
         .chain(ignored(node))
         .filter(|(name, _)| globs.iter().any(|glob| glob.matches(name.as_bytes())));
-    Reply::Map(matching.map(|(name, value)| (text(name), text(value))).collect())
+    Reply::Map(matching.map(|(name, value)| [text(name), text(value)]).collect())
 }
 
 fn ignored(node: &Node) -> Vec<(String, String)> {

@@ -1,15 +1,16 @@
 //! SLOWLOG, and its settings in CONFIG.
 
+use crate::kv::reply::Reply;
 use crate::node::client::SlowEntry;
 use crate::node::context::Node;
-use crate::protocol::{Reply, SlowLogSettings};
+use crate::protocol::SlowLogSettings;
 
 /// SLOWLOG GET
 pub fn entries(node: &Node, count: usize) -> Reply {
     let (mut replies, mut bytes) = (Vec::new(), 0);
     for (id, entry) in node.clients.activity().slow_log.newest(count) {
         let reply = entry_reply(id, &entry);
-        bytes += reply.bytes();
+        bytes += reply.heap_bytes();
         if bytes > node.config.limits.reply_bytes {
             let count = replies.len();
             return Reply::too_big_because(format!(

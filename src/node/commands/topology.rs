@@ -6,12 +6,13 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use crate::config::{Member, TlsMode};
+use crate::kv::reply::Reply;
 use crate::node::client::{Client, wake_all};
 use crate::node::context::Node;
 use crate::node::shared::master_watch::Master;
 use crate::protocol::topology::{Endpoint, Instance, Topology, node_id};
 use crate::protocol::types::request::ServerCommand;
-use crate::protocol::{Introspection, Reply, TopologyQuery};
+use crate::protocol::{Introspection, TopologyQuery};
 use crate::raft::types::ServerId;
 use crate::server::{Server, Unhealthy};
 

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use crate::gateway::Answer;
+use crate::gateway::answer::Answer;
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::reply::Reply;
 use crate::node::client::to_reply;
 use crate::node::context::Node;
 use crate::node::users;
-use crate::protocol::Reply;
 use crate::server::Server;
 
 /// How long a request waits for the leader to raise the version, if all members support that.
@@ -16,7 +16,7 @@ const RISE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Replies OK if the applied version is then the cluster's, and otherwise with a refusal.
 pub fn learn(node: &Node) -> Reply {
     match users::catch_up(node, users::gateway_timeout(node)) {
-        Answer::Done(_) => {}
+        Answer::Done(_) | Answer::Watched { .. } | Answer::Deferred(_) => {}
         Answer::Unknown => return Reply::busy(NOT_KNOWN),
         refused @ Answer::Refused(_) => return to_reply(refused),
     }

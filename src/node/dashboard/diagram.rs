@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use super::cluster::latest_times;
-use crate::gateway::Answer;
+use crate::gateway::answer::Answer;
 use crate::node::commands::status;
 use crate::node::context::Node;
 use crate::node::shared::latest_times::{Timed, Timing};

@@ -12,8 +12,9 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 
 use super::progress::Progress;
+use crate::kv::reply::{Refused, Reply};
 use crate::node::client::ClientSocket;
-use crate::protocol::{Protocol, Reply};
+use crate::protocol::Protocol;
 
 /// No client is refused during this first part of a start.
 const GRACE: Duration = Duration::from_secs(1);
@@ -127,9 +128,10 @@ impl StartupGate {
 
     /// Returns whether the error was sent. These are the first few bytes, so it does not block.
     fn refuse(&self, client: &mut Waiting, now: Instant) -> bool {
-        let reply = Reply::loading(self.progress.stage(), (now - self.progress.started).as_secs());
+        let seconds = (now - self.progress.started).as_secs();
+        let reply = Reply::from(Refused::Loading { doing: self.progress.stage(), seconds });
         let mut bytes = Vec::new();
-        Protocol::UNKNOWN.encode(&reply, &mut bytes);
+        Protocol::UNKNOWN.encode_into(&reply, &mut bytes);
         client.refused_at = Some(now);
         let is_sent = client.socket.send_nonblocking(&bytes).is_ok();
         client.socket.shut_down(Shutdown::Write);

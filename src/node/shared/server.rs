@@ -16,7 +16,7 @@ use super::dashboard::timeline::Timeline;
 use super::links::Links;
 use super::measurements::{CommitTimer, Measurements};
 use super::notifier::Notifier;
-use crate::gateway::Answered;
+use crate::gateway::answer::Answered;
 use crate::kv::ReadClock;
 use crate::kv::cluster::ClusterState;
 use crate::kv::store::Garbage;
@@ -25,8 +25,9 @@ use crate::node::error::{Diverged, ShutdownReason};
 use crate::observe::events::log_event_with;
 use crate::raft::types::{Index, ServerId};
 use crate::server::divergence::{Difference, StateHash};
+use crate::server::executed::Executed;
 use crate::server::task::Task;
-use crate::server::{Exclusion, Executed, Server};
+use crate::server::{Exclusion, Server};
 
 /// The server behind its mutex, and the channels to the threads that work for it.
 pub struct SharedServer {
@@ -199,7 +200,7 @@ impl SharedServer {
         state.server.observe_cluster(cluster);
         state.server.observe_applied(applied_index);
         state.server.observe_store_memory(memory_bytes);
-        state.server.finished(executed.finished, executed.store, executed.hash);
+        state.server.report_executed(executed);
         // A hash that was just reported may prove these very answers wrong.
         let difference = state.take_difference();
         let result = (state.take_answers(), state.server.read_clock());
@@ -301,7 +302,7 @@ impl State {
 
     /// A server whose state is wrong answers no client.
     fn take_answers(&mut self) -> Vec<Answered> {
-        let answers = self.server.take_answers();
+        let answers = self.server.drain_answers();
         if self.has_diverged { Vec::new() } else { answers }
     }
 
@@ -320,7 +321,6 @@ mod tests {
     use crate::kv::command::{Command as Write, Query, encoding};
     use crate::node::shared::testing::{Harness, leader_of_one};
     use crate::raft::types::Command;
-    use crate::server::StoreStats;
 
     /// Submits a write that the gateway refuses at once.
     fn submit_oversized_write(server: &mut Server) {
@@ -365,7 +365,8 @@ mod tests {
         let harness = Harness::follower_of_three();
         harness.server.update(|server| {
             let index = Index(256);
-            server.finished(Vec::new(), StoreStats::default(), Some(StateHash { index, hash: 1 }));
+            let hash = Some(StateHash { index, hash: 1 });
+            server.report_executed(Executed { hash, ..Executed::default() });
             submit_oversized_write(server);
             for (peer, hash) in [2, 3].into_iter().zip(peer_hashes) {
                 let gateway = vec![PeerMessage::StateHash { index, hash }];

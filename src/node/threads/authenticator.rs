@@ -10,7 +10,9 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender, bounded, select};
 
-use crate::gateway::{Answer, ClientId};
+use crate::gateway::ClientId;
+use crate::gateway::answer::Answer;
+use crate::kv::reply::Reply;
 use crate::kv::users::PasswordHash;
 use crate::limits::{
     AUTHENTICATION_READ_MS_MAX, CONNECTIONS_FOR_OPERATORS, HASH_QUEUE_MAX, THROTTLE_DELAY_MS,
@@ -19,7 +21,6 @@ use crate::node::auth::{Attempt, ClientHost, Fingerprint, Lookup, Requester, Thr
 use crate::node::client::{Connection, LoginVerdict};
 use crate::node::context::Node;
 use crate::node::users;
-use crate::protocol::Reply;
 
 /// How often deadlines are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);

@@ -9,8 +9,8 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use crate::gateway::Answer;
-use crate::kv::command::Outcome;
+use crate::gateway::answer::Answer;
+use crate::kv::reply::Reply;
 use crate::node::context::Node;
 use crate::node::scheduled_backups::{BackupDirectory, Kind};
 use crate::node::shared::snapshot_files::NoSnapshot;
@@ -118,7 +118,7 @@ fn read_index(node: &Node) -> io::Result<(u64, Index)> {
         let unix_s = unix_time().as_secs();
         if users::has_leader(node)
             && node.server.read(|server| is_voter(server) && server.health().is_ok())
-            && let Answer::Done(Outcome::Integer(index)) =
+            && let Answer::Done(Reply::Integer(index)) =
                 users::catch_up(node, users::gateway_timeout(node))
         {
             return Ok((unix_s, Index(index.unsigned_abs())));

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
+use crate::kv::reply::Reply;
 use crate::node::auth::Attempt;
 use crate::node::auth::password::Digest;
 use crate::node::client::{
@@ -15,7 +16,6 @@ use crate::node::client::{
 };
 use crate::node::context::Node;
 use crate::node::{blocking, commands, fast_path};
-use crate::protocol::Reply;
 use crate::protocol::types::request::ServerCommand;
 
 /// With more open connections than this, the polling thread serves them. It submits the requests of

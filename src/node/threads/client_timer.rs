@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use crossbeam_channel::Receiver;
 
-use crate::gateway::{Answered, ClientId};
+use crate::gateway::ClientId;
+use crate::gateway::answer::Answered;
 use crate::node::blocking;
 use crate::node::client::wake_all;
 use crate::node::context::Node;

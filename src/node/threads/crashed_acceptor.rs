@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use crossbeam_channel::Receiver;
 
+use crate::kv::reply::InvalidRequest;
 use crate::node::shared::faults::crash::Marker;
 use crate::node::shared::faults::{self, Faults};
 use crate::node::shared::pending_handshakes::PendingHandshakes;
-use crate::protocol::InvalidRequest;
 use crate::raft::ConnectionId;
 use crate::raft::types::ServerId;
 use crate::transport::handshake::inquiry::{CRASHED, Party};

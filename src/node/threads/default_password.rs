@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use crate::gateway::Answer;
-use crate::kv::command::Outcome;
+use crate::gateway::answer::Answer;
+use crate::kv::reply::Reply;
 use crate::kv::users::UserChange;
 use crate::node::auth::password_file::PasswordFile;
 use crate::node::auth::reset;
@@ -28,7 +28,7 @@ pub fn run(node: &Node, sighups: &Wakeups) {
             thread::sleep(RETRY_INTERVAL);
         }
         if node.auth.directory.current().awaits_first_password
-            && submit(node, &UserChange::FirstPassword(hash)) == Outcome::Done
+            && submit(node, &UserChange::FirstPassword(hash)) == Reply::Ok
         {
             log::info!("the user default has its first password, from [auth] password_file");
         }
@@ -67,13 +67,13 @@ fn reset_if_requested(node: &Node) {
     };
     log::info!("found {file}: the reset waits for a leader and cluster version 6");
     let outcome = submit(node, &UserChange::ResetDefault(hash));
-    if let Some((_, error)) = outcome.as_error() {
+    if let Some(error) = outcome.as_error() {
         return log::error!("the password is not reset: {file}: {error}");
     }
     if let Err(error) = reset::remove(data, &hash) {
         log::error!("cannot remove {file}, which has been used; remove it: {error}");
     }
-    if outcome == Outcome::Nothing {
+    if outcome == Reply::Nothing {
         return log::info!("the reset in {file} was already done");
     }
     users::wait_for_peers(node);
@@ -81,7 +81,7 @@ fn reset_if_requested(node: &Node) {
 }
 
 /// Retries until the change is done. Executing it twice does no harm.
-fn submit(node: &Node, change: &UserChange) -> Outcome {
+fn submit(node: &Node, change: &UserChange) -> Reply {
     loop {
         if has_leader(node)
             && node.server.read(|server| server.check_users_supported().is_ok())

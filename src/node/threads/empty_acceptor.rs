@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::config::check_address;
 use crate::limits::REFUSAL_LINGER_MS_MAX;
 use crate::node::error::ServeError;
-use crate::node::inquiries::{self, Reply};
+use crate::node::inquiries::{self, InquiryReply};
 use crate::node::shared::log_sampler::LogSampler;
 use crate::node::shared::pending_handshakes::PendingHandshakes;
 use crate::node::shared::undecided::Undecided;
@@ -98,7 +98,7 @@ impl EmptyAcceptor {
             return Err(STARTING.to_owned());
         }
         let answer = self.rule.answer(&inquiries::decode(request)?).ok_or(STARTING)?;
-        Ok(inquiries::encode(&Reply { answer, records: Vec::new() }))
+        Ok(inquiries::encode(&InquiryReply { answer, records: Vec::new() }))
     }
 
     fn report(&self, error: &HandshakeError, socket: &TcpStream, from: SocketAddr) {

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 
 use crate::kv::roster::Record;
 use crate::limits::INQUIRY_ROUND_MS_MAX;
-use crate::node::inquiries::{self, Reply};
+use crate::node::inquiries::{self, InquiryReply};
 use crate::server::bootstrap::{Answer, Inquiry, Target};
 use crate::transport::dial::{self, DialError};
 use crate::transport::handshake::HandshakeError;
@@ -39,7 +39,7 @@ pub struct Inquirers {
 #[derive(Default)]
 pub struct Replies {
     pub answers: Vec<(Target, Answer)>,
-    /// See [`Reply::records`].
+    /// See [`InquiryReply::records`].
     pub records: Vec<Record>,
     /// Why one of the other targets has not answered.
     pub failure: Option<String>,
@@ -61,7 +61,7 @@ impl Inquirers {
         let (mut replies, mut deadline) = (Replies::default(), Instant::now() + ROUND_TIMEOUT);
         while let Ok((target, result)) = results.recv_deadline(deadline) {
             match result {
-                Ok(Reply { answer, records }) => {
+                Ok(InquiryReply { answer, records }) => {
                     if matches!(&answer, Answer::Initialized(server) if server.is_leader) {
                         deadline = deadline.min(Instant::now() + AFTER_LEADER);
                     }
@@ -78,7 +78,7 @@ impl Inquirers {
         &mut self,
         inquiry: &Inquiry,
         target: Target,
-        results: Sender<(Target, Result<Reply, String>)>,
+        results: Sender<(Target, Result<InquiryReply, String>)>,
     ) {
         let last_address = Arc::clone(self.last_addresses.entry(target.clone()).or_default());
         let (sender, body) = (self.ours.clone(), inquiries::encode(inquiry));
@@ -100,14 +100,14 @@ fn inquire(
     last_address: &mut Option<SocketAddr>,
     request: &Request,
     tls: Option<&PeerTls>,
-) -> Result<Reply, String> {
+) -> Result<InquiryReply, String> {
     match dial::inquire(name, *last_address, request, tls, ROUND_TIMEOUT) {
         Ok((address, bytes)) => {
             *last_address = Some(address);
             postcard::from_bytes(&bytes).map_err(|_| format!("{address}: the answer is invalid"))
         }
         Err(error) if is_refusal(&error) => {
-            Ok(Reply { answer: Answer::Refused(error.to_string()), records: Vec::new() })
+            Ok(InquiryReply { answer: Answer::Refused(error.to_string()), records: Vec::new() })
         }
         Err(error @ DialError::Hello { source: HandshakeError::Io(_), .. }) => {
             Err(format!("{error}; it may be too old for --bootstrap and --join"))

@@ -16,13 +16,13 @@ use crate::gateway::ClientId;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Bytes, Effect, Event};
 use crate::kv::glob;
+use crate::kv::reply::Reply;
 use crate::kv::store::{SubscriptionChange, SubscriptionKind};
 use crate::limits::PATTERN_STEPS_MAX;
 use crate::node::blocking;
 use crate::node::client::{Client, ClientSocket, Connection, Flushed};
 use crate::node::context::Node;
 use crate::node::shared::pubsub::{Item, SubscriberIndex};
-use crate::protocol::Reply;
 
 /// How often the server's health is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -68,7 +68,7 @@ impl Round {
         for client in clients {
             self.deliveries.entry(*client).or_default().push(Delivery::Message(self.pushes.len()));
         }
-        (self.count, self.bytes) = (self.count + clients.len(), self.bytes + push.bytes());
+        (self.count, self.bytes) = (self.count + clients.len(), self.bytes + push.heap_bytes());
         self.pushes.push(push);
     }
 }

@@ -13,9 +13,10 @@
 use std::thread;
 use std::time::Duration;
 
+use crate::gateway::ClientId;
+use crate::gateway::answer::Answer;
 use crate::gateway::request::Request;
-use crate::gateway::{Answer, ClientId};
-use crate::kv::command::Outcome;
+use crate::kv::reply::Reply;
 use crate::kv::store::Host;
 use crate::kv::types::SubscriptionUpdate;
 use crate::node::context::Node;
@@ -68,5 +69,5 @@ fn propose(node: &Node, host: Host, update: SubscriptionUpdate) -> bool {
     let request = Request::write(&update.into_proposal(host), revision);
     let (requests, timeout) = (node.clients.own_requests(), users::gateway_timeout(node));
     let answer = requests.execute(&node.server, request, timeout);
-    matches!(answer, Answer::Done(Outcome::Done))
+    matches!(answer, Answer::Done(Reply::Ok))
 }

@@ -11,7 +11,8 @@
 use std::sync::Arc;
 
 use super::rights::Rights;
-use crate::kv::command::{Bytes, DeferredQuery, KeySubset, Outcome};
+use crate::kv::command::{Bytes, KeySubset};
+use crate::kv::reply::{Reply, SlowQuery};
 use crate::kv::request::{Action, Proposal, Query};
 use crate::kv::users::DEFAULT_USER;
 use crate::protocol::commands::permission::KeyAccess;
@@ -67,15 +68,15 @@ fn scope(client: &mut Bytes, rights: &Rights) {
 }
 
 impl KeyFilter {
-    /// Use this in place of [`DeferredQuery::run`]. Returns the outcome that the user's query would
+    /// Use this in place of [`SlowQuery::run`]. Returns the reply that the user's query would
     /// have if the view held only readable keys.
-    pub fn run(&self, deferred: &DeferredQuery) -> Outcome {
+    pub(crate) fn list(&self, deferred: &SlowQuery) -> Reply {
         let patterns = &self.rights.permissions.keys;
         let readable = KeySubset {
             prefixes: &patterns.readable_prefixes(),
             contains: &|key| patterns.allows(key, KeyAccess::Read),
         };
-        deferred.slow().expect("KEYS is always deferred").list(&self.listing, &readable).into()
+        deferred.list(&self.listing, &readable)
     }
 }
 

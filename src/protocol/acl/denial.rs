@@ -168,7 +168,7 @@ impl DenialLog {
     }
 
     /// ACL LOG count
-    pub fn reply(&self, count: usize, unix_ms: u64) -> Reply {
+    pub(crate) fn render(&self, count: usize, unix_ms: u64) -> Reply {
         Reply::List(self.entries.iter().take(count).map(|entry| entry.reply(unix_ms)).collect())
     }
 }
@@ -190,6 +190,6 @@ impl Entry {
             ("timestamp-created", number(self.created_ms)),
             ("timestamp-last-updated", number(self.updated_ms)),
         ];
-        Reply::Map(fields.into_iter().map(|(name, value)| (text(name), value)).collect())
+        Reply::Map(fields.into_iter().map(|(name, value)| [text(name), value]).collect())
     }
 }

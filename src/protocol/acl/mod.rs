@@ -16,14 +16,15 @@
 mod check;
 mod confine;
 mod denial;
-mod render;
+pub(crate) mod render;
 mod rights;
 
+#[doc(hidden)]
+pub use super::compat::functions::{generated_password, get_user, list, user_names};
 pub use super::types::{AclCommand, Credential, ParsedRule, Secret};
 pub(super) use check::Checker;
 pub use confine::KeyFilter;
 pub(super) use confine::confine;
 pub(super) use denial::Forbidden;
 pub use denial::{Denial, DenialLog};
-pub use render::{generated_password, get_user, list, user_names};
 pub use rights::Rights;

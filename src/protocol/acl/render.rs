@@ -15,17 +15,17 @@ use crate::protocol::types::Reply;
 const IDENTIFIER_DIGITS: usize = 16;
 
 /// ACL USERS
-pub fn user_names(users: &Users) -> Reply {
+pub(crate) fn user_names(users: &Users) -> Reply {
     Reply::List(users.iter().map(|(name, _)| Reply::Value(name.clone())).collect())
 }
 
 /// ACL LIST: a line for each user, with the rules that define it.
-pub fn list(users: &Users) -> Reply {
+pub(crate) fn list(users: &Users) -> Reply {
     Reply::List(users.iter().map(|(name, user)| text(&describe(name, user))).collect())
 }
 
 /// ACL GETUSER name
-pub fn get_user(users: &Users, name: &[u8]) -> Reply {
+pub(crate) fn get_user(users: &Users, name: &[u8]) -> Reply {
     let Some(user) = users.get(name) else { return Reply::Nothing };
     let passwords = user.passwords().iter().map(|hash| text(&identifier(hash)));
     let fields = [
@@ -36,11 +36,14 @@ pub fn get_user(users: &Users, name: &[u8]) -> Reply {
         ("channels", text(&channels(user).join(&b' '))),
         ("selectors", Reply::List(Vec::new())),
     ];
-    Reply::Map(fields.into_iter().map(|(name, value)| (text(name), value)).collect())
+    Reply::Map(fields.into_iter().map(|(name, value)| [text(name), value]).collect())
 }
 
 /// ACL GENPASS bits: hexadecimal digits from `random`, which must come from a secure generator.
-pub fn generated_password(bits: usize, random: &[u8; GENERATED_PASSWORD_BITS_MAX / 8]) -> Reply {
+pub(crate) fn generated_password(
+    bits: usize,
+    random: &[u8; GENERATED_PASSWORD_BITS_MAX / 8],
+) -> Reply {
     let nibbles = random.iter().flat_map(|byte| [byte >> 4, byte & 15]).take(bits.div_ceil(4));
     text(&nibbles.map(|nibble| b"0123456789abcdef"[usize::from(nibble)]).collect::<Vec<u8>>())
 }

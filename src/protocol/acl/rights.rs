@@ -80,7 +80,7 @@ impl Rights {
     }
 
     /// Whether a running `FEED prefix` may go on under these rights. The error ends it.
-    pub fn check_feed(&self, prefix: &[u8]) -> Result<(), Reply> {
+    pub(crate) fn check_feed_prefix(&self, prefix: &[u8]) -> Result<(), Reply> {
         let feed = CommandId::find(b"FEED").expect("FEED is in the table");
         let result = self
             .check_command(feed)

@@ -5,7 +5,8 @@ use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Arity, Bytes};
 use crate::kv::types::{Section, Spec};
 use crate::protocol::compat::{Local, Request, without_users};
-use crate::protocol::types::{InvalidRequest, Limits, Reply};
+use crate::protocol::types::Limits;
+use crate::protocol::{InvalidRequest, Reply};
 
 use super::table::LISTED;
 use super::{Context, Hello, Invocation, ScriptCache, SessionCommand};
@@ -181,7 +182,7 @@ pub fn understand(
     };
     Ok(match super::parse(&arguments, &context)?.1 {
         Invocation::Request(request) => Action::Ask(Request::of(request.into())?),
-        Invocation::Reply(reply) => Action::Answer(reply),
+        Invocation::Reply(reply) => Action::Answer(reply.into()),
         Invocation::Session(command) => session_action(command, scripts)?,
     })
 }
@@ -200,7 +201,7 @@ fn session_action(
             Session::Hello { version, name }
         }
         SessionCommand::Auth(credentials) => {
-            return credentials.check_without_users().map(|()| Action::Answer(Reply::Ok));
+            return Ok(credentials.check_without_users().map(|()| Action::Answer(Reply::Ok))?);
         }
         SessionCommand::Subscribe(..) | SessionCommand::Unsubscribe(..) => {
             return Err(crate::protocol::compat::unsupported());

@@ -50,12 +50,12 @@ fn info(names: &[Bytes]) -> Reply {
     if names.is_empty() {
         return Reply::List(listed().map(info_of).collect());
     }
-    Reply::List(names.iter().map(|name| find(name).map_or(Reply::NoList, info_of)).collect())
+    Reply::List(names.iter().map(|name| find(name).map_or(Reply::NullList, info_of)).collect())
 }
 
 /// COMMAND DOCS [name…]: unknown names are omitted.
 fn docs(names: &[Bytes]) -> Reply {
-    let spec_docs = |spec: &Spec| (text(&spec.name.to_ascii_lowercase()), docs_of(spec));
+    let spec_docs = |spec: &Spec| [text(&spec.name.to_ascii_lowercase()), docs_of(spec)];
     Reply::Map(if names.is_empty() {
         listed().map(spec_docs).collect()
     } else {
@@ -143,11 +143,11 @@ fn docs_of(spec: &Spec) -> Reply {
         _ => "O(N) in the keys and bytes given",
     };
     Reply::Map(vec![
-        (text("summary"), text(spec.summary)),
-        (text("since"), text(SINCE)),
-        (text("group"), text(group)),
-        (text("complexity"), text(complexity)),
-        (text("arguments"), Reply::List(arguments(spec))),
+        [text("summary"), text(spec.summary)],
+        [text("since"), text(SINCE)],
+        [text("group"), text(group)],
+        [text("complexity"), text(complexity)],
+        [text("arguments"), Reply::List(arguments(spec))],
     ])
 }
 
@@ -240,14 +240,14 @@ fn described(
     flags: &[&'static str],
     inside: Vec<Reply>,
 ) -> Reply {
-    let mut fields = vec![(text("name"), text(name)), (text("type"), text(kind))];
-    fields.extend(token.map(|token| (text("token"), text(token))));
+    let mut fields = vec![[text("name"), text(name)], [text("type"), text(kind)]];
+    fields.extend(token.map(|token| [text("token"), text(token)]));
     if !flags.is_empty() {
         let flags = flags.iter().map(|flag| Reply::Text(flag)).collect();
-        fields.push((text("flags"), Reply::List(flags)));
+        fields.push([text("flags"), Reply::List(flags)]);
     }
     if !inside.is_empty() {
-        fields.push((text("arguments"), Reply::List(inside)));
+        fields.push([text("arguments"), Reply::List(inside)]);
     }
     Reply::Map(fields)
 }

@@ -2,6 +2,8 @@
 
 use crate::kv::command::Bytes;
 use crate::kv::types::{Section, Spec, is};
+#[doc(hidden)]
+pub use crate::protocol::compat::functions::help;
 use crate::protocol::types::Reply;
 
 use super::table::{find, listed};
@@ -47,7 +49,7 @@ const CONCLUSION: &[&str] = &[
 ];
 
 /// The reply to HELP.
-pub fn help(command: Option<&Bytes>) -> Reply {
+pub(crate) fn page(command: Option<&Bytes>) -> Reply {
     match command {
         None => Reply::Lines(overview()),
         Some(word) if let Some((section, ..)) = TYPE_SECTIONS.iter().find(|it| is(word, it.2)) => {

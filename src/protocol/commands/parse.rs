@@ -122,7 +122,7 @@ fn check_subcommand_arity(
         true => {
             InvalidRequest::Other(format!("wrong number of arguments for '{}' command", id.name()))
         }
-        false => error.into(),
+        false => error,
     })
 }
 

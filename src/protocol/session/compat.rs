@@ -7,11 +7,13 @@ use super::admit::Envelope;
 use super::queueing::{is_local_step, not_queueable};
 use super::{Session, admit};
 use crate::kv::command::{Action, Bytes, Database, Proposal, Query, Statement, Write};
+use crate::protocol;
 use crate::protocol::acl::{AclCommand, KeyFilter, Secret};
 use crate::protocol::commands::{Invocation, SessionCommand};
 use crate::protocol::types::request::{self, ServerCommand};
 use crate::protocol::types::{AdminCommand, Introspection, InvalidRequest, Reply};
-use crate::protocol::wire::{CloseReason, Decoded, DecodedKind, Framing, Protocol};
+use crate::protocol::wire::parser::{Decoded, DecodedKind};
+use crate::protocol::wire::{CloseReason, Framing, Protocol};
 
 /// One request from the client, parsed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,9 +37,9 @@ pub enum Step {
     /// Execute this request and send its reply.
     Execute(ClientRequest),
     /// Send this reply. There is nothing to execute.
-    Reply(Reply),
+    Reply(protocol::Reply),
     /// Send each of these with [`Protocol::encode_push`]. They take the place of a reply.
-    Push(Vec<Reply>),
+    Push(Vec<protocol::Reply>),
     /// Send the pending replies, then [`CloseReason::encode_message`], and close the connection.
     Close(CloseReason),
 }
@@ -138,7 +140,7 @@ impl Session {
     #[doc(hidden)]
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> Option<Incoming> {
-        let decoded = self.parser.next()?;
+        let decoded = self.parser.decode_next()?;
         let Decoded { what: DecodedKind::Arguments(words), form: framing, bytes } = decoded else {
             return Some(self.reject_malformed(decoded).into());
         };
@@ -197,8 +199,8 @@ impl From<admit::Incoming> for Incoming {
         let admit::Incoming { step, protocol, bytes, filter, .. } = incoming;
         let step = match step {
             super::Step::Execute(request) => Step::Execute(request.into()),
-            super::Step::Reply(reply) => Step::Reply(reply),
-            super::Step::Push(pushes) => Step::Push(pushes),
+            super::Step::Reply(reply) => Step::Reply(reply.into()),
+            super::Step::Push(pushes) => Step::Push(pushes.into_iter().map(Into::into).collect()),
             super::Step::Close(reason) => Step::Close(reason),
         };
         Incoming { step, protocol, bytes, filter }

@@ -6,7 +6,8 @@ use crate::kv::command::{Bytes, Database};
 use crate::kv::request::{Action, Query, Statement};
 use crate::protocol::commands::{CommandId, Hello, Invocation, SessionCommand, help};
 use crate::protocol::types::{ClientRequest, Introspection, InvalidRequest, Reply, ServerCommand};
-use crate::protocol::wire::{Decoded, DecodedKind, Framing, Protocol};
+use crate::protocol::wire::parser::{Decoded, DecodedKind};
+use crate::protocol::wire::{Framing, Protocol};
 
 use super::admit::Envelope;
 use super::transaction::Transaction;
@@ -192,7 +193,7 @@ impl Session {
                 Reply::Text("RESET")
             }
             SessionCommand::Hello(_, None) if self.login.rights.is_none() => {
-                return Err(InvalidRequest::Other(HELLO_NEEDS_AUTH.to_owned()));
+                return Err(InvalidRequest::Coded(HELLO_NEEDS_AUTH.into()));
             }
             SessionCommand::Hello(hello, None) => self.hello(hello, framing),
             SessionCommand::Hello(hello, Some(credentials)) => {
@@ -232,7 +233,7 @@ impl Session {
                 self.exclusion_reply().unwrap_or_else(|| self.pong(message, framing))
             }
             SessionCommand::Echo { message } => Reply::Value(message),
-            SessionCommand::Help { command } => help::help(command.as_ref()),
+            SessionCommand::Help { command } => help::page(command.as_ref()),
         };
         Ok(Step::Reply(reply))
     }
@@ -243,7 +244,7 @@ impl Session {
         invocation: &Invocation,
     ) -> Result<(), InvalidRequest> {
         let grows = |statement: &Statement| statement.action.needs_space();
-        let error = || InvalidRequest::Other(OUT_OF_MEMORY.to_owned());
+        let error = || InvalidRequest::Coded(OUT_OF_MEMORY.into());
         match invocation {
             _ if !self.is_at_max_memory => Ok(()),
             Invocation::Request(request) if request.statements().iter().any(grows) => Err(error()),
@@ -263,13 +264,13 @@ impl Session {
         self.name = name.unwrap_or_else(|| self.name.clone());
         let text = |text: &str| Reply::Value(Bytes::from(text.as_bytes()));
         Reply::Map(vec![
-            (text("server"), text("raft-server")),
-            (text("version"), text(REDIS_VERSION)),
-            (text("proto"), Reply::Integer(self.protocol(framing).number())),
-            (text("id"), Reply::Integer(self.id())),
-            (text("mode"), text(self.mode)),
-            (text("role"), text("master")),
-            (text("modules"), Reply::List(Vec::new())),
+            [text("server"), text("raft-server")],
+            [text("version"), text(REDIS_VERSION)],
+            [text("proto"), Reply::Integer(self.protocol(framing).number())],
+            [text("id"), Reply::Integer(self.id())],
+            [text("mode"), text(self.mode)],
+            [text("role"), text("master")],
+            [text("modules"), Reply::List(Vec::new())],
         ])
     }
 

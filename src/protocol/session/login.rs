@@ -118,7 +118,7 @@ impl Session {
         self.login.rights.as_ref()
     }
 
-    /// Whether the current user comes from a successful `complete_authentication`.
+    /// Whether the current user comes from a successful `complete_login`.
     pub fn has_logged_in(&self) -> bool {
         self.login.has_logged_in
     }
@@ -126,7 +126,7 @@ impl Session {
     /// Records the result of the last AUTH: the user's rights, or `None`
     /// if the attempt failed, which changes nothing. Call it before calling `next` again. Returns
     /// the reply and its protocol, which a successful HELLO may have changed.
-    pub fn complete_authentication(&mut self, rights: Option<Arc<Rights>>) -> (Reply, Protocol) {
+    pub(crate) fn complete_login(&mut self, rights: Option<Arc<Rights>>) -> (Reply, Protocol) {
         let Some(attempt) = self.login.attempt.take() else {
             return (InvalidRequest::Password.into(), Protocol::UNKNOWN);
         };
@@ -149,7 +149,7 @@ impl Session {
     }
 
     /// ACL DRYRUN: whether `user` may run the command in `arguments`, and if not, why.
-    pub fn dry_run(&self, users: &Users, user: &[u8], arguments: Vec<Secret>) -> Reply {
+    pub(crate) fn acl_dry_run(&self, users: &Users, user: &[u8], arguments: Vec<Secret>) -> Reply {
         let Some(rights) = users.get(user).map(|it| Rights::of(user, it)) else {
             return Reply::err(format!("User '{}' not found", String::from_utf8_lossy(user)));
         };

@@ -25,7 +25,8 @@ use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Bytes, Database, Watch};
 use crate::protocol::commands::{self, ScriptCache};
 use crate::protocol::types::{ClientRequest, Limits, Reply};
-use crate::protocol::wire::{CloseReason, Decoded, DecodedKind, Framing, Parser};
+use crate::protocol::wire::parser::{Decoded, DecodedKind};
+use crate::protocol::wire::{CloseReason, Framing, Parser};
 
 use admit::Envelope;
 pub(crate) use admit::Incoming;
@@ -161,7 +162,7 @@ impl Session {
         if self.held.is_some() {
             return self.resume_held_request(); // ext::versions
         }
-        let decoded = self.parser.next()?;
+        let decoded = self.parser.decode_next()?;
         self.framing = decoded.form;
         let Decoded { what: DecodedKind::Arguments(words), form: framing, bytes } = decoded else {
             return Some(self.reject_malformed(decoded));
@@ -177,7 +178,7 @@ impl Session {
     /// Signals the end of the input. Call it after `next_request` has returned `None`. Returns a
     /// [`Step::Close`] if the input ended within a request.
     pub(crate) fn end_input(&mut self) -> Option<Incoming> {
-        let decoded = self.parser.finish()?;
+        let decoded = self.parser.end_input()?;
         Some(self.reject_malformed(decoded))
     }
 

@@ -49,7 +49,8 @@ impl Session {
                 keyless(Query::Acknowledge)
             }
             invocation if is_local_step(&invocation) => {
-                let bytes = if let Invocation::Reply(it) = &invocation { it.bytes() } else { 0 };
+                let bytes =
+                    if let Invocation::Reply(it) = &invocation { it.heap_bytes() } else { 0 };
                 let step = (invocation, request_bytes + bytes);
                 self.transaction.queue_local(id, step, &self.limits)?;
                 return Ok(Step::Reply(Reply::Text("QUEUED")));

@@ -144,7 +144,11 @@ impl Session {
 
     /// The pushes that an event of Sentinel causes here, one for each matching subscription, and
     /// their protocol. `None` if there are none.
-    pub fn pushes_for(&self, channel: &[u8], message: &[u8]) -> Option<(Vec<Reply>, Protocol)> {
+    pub(crate) fn sentinel_pushes(
+        &self,
+        channel: &[u8],
+        message: &[u8],
+    ) -> Option<(Vec<Reply>, Protocol)> {
         let protocol = self.message_protocol()?;
         let push = |parts: &[&[u8]]| {
             Reply::List(parts.iter().map(|part| Reply::Value(Bytes::from(*part))).collect())

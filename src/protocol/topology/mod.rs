@@ -134,5 +134,5 @@ fn integer(number: impl Into<u64>) -> Reply {
 }
 
 fn map(fields: Vec<(&str, Reply)>) -> Reply {
-    Reply::Map(fields.into_iter().map(|(name, value)| (text(name), value)).collect())
+    Reply::Map(fields.into_iter().map(|(name, value)| [text(name), value]).collect())
 }

@@ -21,13 +21,13 @@ impl Topology {
     pub(super) fn answer_sentinel(&self, query: SentinelQuery, name: Option<&[u8]>) -> Reply {
         let is_ours = name.is_none_or(|name| name == self.name.as_bytes());
         match (query, self.live_master().filter(|_| is_ours)) {
-            (SentinelQuery::MasterAddress, None) => Reply::NoList,
+            (SentinelQuery::MasterAddress, None) => Reply::NullList,
             (SentinelQuery::MasterAddress, Some(Instance { endpoint, .. })) => {
                 Reply::List(vec![text(&endpoint.host), text(endpoint.port)])
             }
             _ if !is_ours => unknown_master(),
             (SentinelQuery::Master | SentinelQuery::CheckQuorum, None) => {
-                Reply::err("NOQUORUM this server is not in contact with a leader; ask another")
+                Reply::error("NOQUORUM this server is not in contact with a leader; ask another")
             }
             (SentinelQuery::Master, Some(master)) => self.describe_master(master),
             (SentinelQuery::CheckQuorum, Some(_)) => text(format_args!(

@@ -24,7 +24,7 @@ fn view() -> Topology {
 
 fn answer(view: &Topology, query: TopologyQuery) -> String {
     let mut out = Vec::new();
-    Protocol::Line(LineEnd::Lf).encode(&view.answer(&query), &mut out);
+    Protocol::Line(LineEnd::Lf).encode_into(&view.answer(&query), &mut out);
     String::from_utf8_lossy(&out).trim_end().replace('\n', " ")
 }
 

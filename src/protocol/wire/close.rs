@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::protocol::types::Reply;
 
-use super::protocol::Protocol;
+use super::encode::Protocol;
 
 /// Why a connection must be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,17 +57,17 @@ impl CloseReason {
             ),
             CloseReason::LineTooLong { bytes_max } => {
                 let text = format!("the line is longer than {bytes_max} bytes (limits.line_bytes)");
-                protocol.encode(&Reply::too_big_because(text), out);
+                protocol.encode_into(&Reply::too_big_because(text), out);
             }
             CloseReason::Unterminated => match protocol {
-                Protocol::Line(_) => protocol.encode(&Reply::err("unterminated line"), out),
-                _ => protocol.encode(&Reply::err("Protocol error: unterminated request"), out),
+                Protocol::Line(_) => protocol.encode_into(&Reply::err("unterminated line"), out),
+                _ => protocol.encode_into(&Reply::err("Protocol error: unterminated request"), out),
             },
             CloseReason::Malformed(what) => {
-                protocol.encode(&Reply::err(format!("Protocol error: {what}")), out);
+                protocol.encode_into(&Reply::err(format!("Protocol error: {what}")), out);
             }
             CloseReason::RespSigil => {
-                protocol.encode(&Reply::err("protocol: expected '*' or a command word"), out);
+                protocol.encode_into(&Reply::err("protocol: expected '*' or a command word"), out);
             }
         }
     }

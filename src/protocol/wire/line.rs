@@ -1,13 +1,13 @@
-//! Encodes replies in the line protocol, which is meant for netcat.
+//! The text of replies in the line protocol, which is meant for netcat.
 //!
 //! The first character of a line gives its type: `+` text, `-` error, `:` integer, `_` null, `*N` a
 //! list of N replies, `>` a change sent by FEED. A value that would be ambiguous or would not fit
 //! on one line is quoted, so no stored byte can end a line and forge a second reply (S95).
 
 use crate::kv::command::Change;
-use crate::protocol::types::Reply;
+#[doc(hidden)]
+pub use crate::protocol::compat::functions::encode_line as encode;
 
-use super::protocol::Protocol;
 use super::text;
 
 /// A request's line ending, which its reply mirrors.
@@ -30,43 +30,6 @@ impl LineEnd {
     }
 }
 
-/// Appends the reply's lines to `out`.
-pub fn encode(reply: &Reply, end: LineEnd, out: &mut Vec<u8>) {
-    match reply {
-        Reply::Ok => out.extend_from_slice(b"+OK"),
-        Reply::Text(text) => encode_text(text.as_bytes(), out),
-        Reply::Integer(number) => encode_number(b':', *number, out),
-        Reply::Nothing | Reply::NoList => out.push(b'_'),
-        Reply::Value(value) => encode_text(value, out),
-        // Every item ends its own line.
-        Reply::List(_) | Reply::Map(_) => return Protocol::Line(end).encode_into(reply, out),
-        Reply::Lines(lines) | Reply::Info(lines) => {
-            encode_count(lines.len(), end, out);
-            for line in lines {
-                encode_text(line.as_bytes(), out);
-                out.extend_from_slice(end.bytes());
-            }
-            return;
-        }
-        Reply::Change(change) => encode_change(change, out),
-        Reply::Error(error) => {
-            out.push(b'-');
-            encode_error_text(&error.line_message(), out);
-        }
-    }
-    out.extend_from_slice(end.bytes());
-}
-
-pub(super) fn encode_number(sigil: u8, number: impl itoa::Integer, out: &mut Vec<u8>) {
-    out.push(sigil);
-    out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
-}
-
-fn encode_count(count: usize, end: LineEnd, out: &mut Vec<u8>) {
-    encode_number(b'*', count, out);
-    out.extend_from_slice(end.bytes());
-}
-
 /// Appends an error message. It may quote a client's bytes, so control characters become `?` to
 /// keep it on one line.
 pub fn encode_error_text(text: &str, out: &mut Vec<u8>) {
@@ -75,7 +38,7 @@ pub fn encode_error_text(text: &str, out: &mut Vec<u8>) {
 }
 
 /// `>15 SET color "dark blue"`: the text after the index could be typed as a command.
-fn encode_change(change: &Change, out: &mut Vec<u8>) {
+pub(super) fn encode_change(change: &Change, out: &mut Vec<u8>) {
     let Change { index, key, value } = change;
     match value {
         Some(value) => encode_feed_line(*index, "SET", &[key, value], out),
@@ -84,7 +47,8 @@ fn encode_change(change: &Change, out: &mut Vec<u8>) {
 }
 
 pub(super) fn encode_feed_line(index: u64, word: &str, arguments: &[&[u8]], out: &mut Vec<u8>) {
-    encode_number(b'>', index, out);
+    out.push(b'>');
+    out.extend_from_slice(itoa::Buffer::new().format(index).as_bytes());
     out.push(b' ');
     out.extend_from_slice(word.as_bytes());
     for argument in arguments {
@@ -99,7 +63,7 @@ pub(super) fn encode_feed_line(index: u64, word: &str, arguments: &[&[u8]], out:
     }
 }
 
-fn encode_text(text: &[u8], out: &mut Vec<u8>) {
+pub(super) fn encode_text(text: &[u8], out: &mut Vec<u8>) {
     out.push(b'+');
     if is_plain(text) {
         out.extend_from_slice(text);

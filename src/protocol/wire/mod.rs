@@ -3,20 +3,21 @@
 //! [`Parser`] splits a byte stream into the arguments of requests, and [`Protocol`] encodes
 //! replies. Neither knows any command.
 
-mod aggregate;
 mod array;
 mod close;
+mod encode;
 pub mod line;
-mod parser;
-mod protocol;
+pub(crate) mod parser;
 pub mod quoting;
-pub mod resp;
 mod text;
 mod value;
 
 pub use close::{CloseReason, Malformed};
+pub use encode::Protocol;
 pub use line::LineEnd;
 pub(crate) use parser::InputBuffer;
-pub use parser::{Decoded, DecodedKind, Framing, Parser};
-pub use protocol::Protocol;
+pub use parser::{Framing, Parser};
 pub(crate) use value::{DeferredValue, Sink};
+
+#[doc(hidden)]
+pub use super::compat::functions::{Decoded, DecodedKind, resp};

@@ -50,7 +50,7 @@ pub struct Parser {
 
 /// One result of the parser.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Decoded {
+pub(crate) struct Decoded {
     /// What was decoded.
     pub what: DecodedKind,
     /// How the request was framed.
@@ -61,7 +61,7 @@ pub struct Decoded {
 
 /// A request, an invalid request, or the end of the input.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DecodedKind {
+pub(crate) enum DecodedKind {
     /// A request's arguments. The first is the command name and is always present.
     Arguments(Vec<Bytes>),
     /// An invalid request: it cannot be split into arguments, or is too large.
@@ -121,7 +121,7 @@ impl Parser {
         (self.limits, self.restriction) = (limits, restriction);
     }
 
-    /// Appends received bytes. Call `next` until it returns `None` before pushing again.
+    /// Appends received bytes. Call `decode_next` until it returns `None` before pushing again.
     pub fn push(&mut self, bytes: &[u8]) {
         if self.closed {
             return;
@@ -141,7 +141,7 @@ impl Parser {
     }
 
     /// Like `push`, but parses in place by borrowing the caller's buffer, unless an earlier request
-    /// is incomplete. Call `reclaim_buffer` after `next`.
+    /// is incomplete. Call `reclaim_buffer` after `decode_next`.
     ///
     /// With many busy clients, cache misses cost more than parsing. This lets all connections share
     /// one receive buffer, which stays in the CPU cache.
@@ -154,7 +154,7 @@ impl Parser {
         self.is_lent = true;
     }
 
-    /// Returns the lent buffer, emptied, after copying out the bytes that `next` has not consumed.
+    /// Returns the lent buffer, emptied, after copying out the bytes that are not yet decoded.
     pub fn reclaim_buffer(&mut self, lent: &mut Vec<u8>) {
         if std::mem::take(&mut self.is_lent) {
             std::mem::swap(&mut self.buffer, lent);
@@ -173,8 +173,7 @@ impl Parser {
     /// The next result, or `None` until more bytes are pushed. Skips blank lines, comments, byte
     /// order marks and empty arrays.
     // Not an iterator: `None` does not mean the end.
-    #[allow(clippy::should_implement_trait)]
-    pub fn next(&mut self) -> Option<Decoded> {
+    pub(crate) fn decode_next(&mut self) -> Option<Decoded> {
         while !self.closed {
             let Some(first) = self.buffer.get(self.start) else {
                 self.shrink_if_idle();
@@ -205,8 +204,8 @@ impl Parser {
         None
     }
 
-    /// Signals the end of the input. Call it after `next` has returned `None`.
-    pub fn finish(&mut self) -> Option<Decoded> {
+    /// Signals the end of the input. Call it after `decode_next` has returned `None`.
+    pub(crate) fn end_input(&mut self) -> Option<Decoded> {
         let form = if self.array.is_some() { Framing::Array } else { Framing::Line(LineEnd::Lf) };
         if self.partial_line().is_some_and(|line| matches!(text::classify(line), Line::Comment)) {
             self.stop();

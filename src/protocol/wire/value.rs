@@ -3,8 +3,8 @@
 
 use crate::kv::command::Bytes;
 
+use super::encode::Protocol;
 use super::line;
-use super::protocol::Protocol;
 
 /// Where [`Protocol::encode_into`] puts a reply.
 pub(crate) trait Sink {
@@ -38,11 +38,11 @@ impl Protocol {
             sink.buffer().push(b'+');
             Form::Undecided
         } else {
-            self.encode_header(b'$', value.len(), sink.buffer());
+            self.encode_number(b'$', value.len(), sink.buffer());
             Form::Plain
         };
         sink.defer(DeferredValue { value: value.clone(), form, position: 0, skip: 0 });
-        sink.buffer().extend_from_slice(self.line_end());
+        self.end_line(sink.buffer());
     }
 }
 

@@ -7,7 +7,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::kv::command::{Bytes, Effect, Event, Outcome};
+use crate::kv::command::{Bytes, Effect, Event};
+use crate::kv::reply::Reply;
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
 
 /// The channel and the text of each message of an entry, in order.
@@ -19,18 +20,13 @@ const MESSAGES: &str = "An entry publishes its messages once";
 #[derive(Debug, Default)]
 pub(crate) struct OutcomeChecker {
     /// By log index: the first server that applied the entry, and its outcome.
-    first: BTreeMap<u64, (HostId, Outcome)>,
+    first: BTreeMap<u64, (HostId, Reply)>,
     /// By log index: the messages on that server.
     messages: BTreeMap<u64, Messages>,
 }
 
 impl OutcomeChecker {
-    pub(crate) fn on_outcome(
-        &mut self,
-        host: HostId,
-        index: u64,
-        outcome: &Outcome,
-    ) -> CheckResult {
+    pub(crate) fn on_outcome(&mut self, host: HostId, index: u64, outcome: &Reply) -> CheckResult {
         let (other, first) = self.first.entry(index).or_insert_with(|| (host, outcome.clone()));
         ensure(first == outcome, "An entry has the same outcome everywhere", || {
             let (id, other) = (id_of(host), id_of(*other));
@@ -60,7 +56,7 @@ impl OutcomeChecker {
         })
     }
 
-    pub(crate) fn at(&self, index: u64) -> Option<&Outcome> {
+    pub(crate) fn at(&self, index: u64) -> Option<&Reply> {
         self.first.get(&index).map(|(_, outcome)| outcome)
     }
 }

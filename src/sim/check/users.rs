@@ -14,7 +14,8 @@ use byteview::ByteView;
 use super::{SafetyChecker, version_of_proposal};
 use crate::kv::StateMachine;
 use crate::kv::cluster::{ClusterVersion, Control};
-use crate::kv::command::{Bytes, Outcome};
+use crate::kv::command::Bytes;
+use crate::kv::reply::Reply;
 use crate::kv::request::encoding::EntryBody;
 use crate::kv::request::{Action, Command, Proposal, encoding};
 use crate::kv::users::{DEFAULT_USER, Rule, UserChange, Users, UsersError};
@@ -41,8 +42,8 @@ struct Model {
 }
 
 impl UsersChecker {
-    pub(crate) fn on_outcome(&mut self, index: u64, outcome: &Outcome) {
-        let is_refused = UsersError::of(outcome) == Some(UsersError::Revoked);
+    pub(crate) fn on_outcome(&mut self, index: u64, outcome: &Reply) {
+        let is_refused = *outcome == UsersError::Revoked.into();
         self.is_refused.entry(index).or_insert(is_refused);
     }
 

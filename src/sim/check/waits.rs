@@ -6,7 +6,7 @@
 
 use crate::gateway::answer::Answer;
 use crate::kv::StateMachine;
-use crate::kv::command::{Outcome, Shape};
+use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Query, Statement};
 use crate::server::blocking::Order;
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, ensure, id_of};
@@ -51,7 +51,7 @@ pub(crate) struct Wait {
 /// What a client was told.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
-    Took(Outcome),
+    Took(Reply),
     Null,
     /// An error or a refusal.
     Failed,
@@ -59,10 +59,10 @@ pub(crate) enum Ending {
 }
 
 impl Ending {
-    pub(super) fn of(outcome: &Outcome) -> Ending {
+    pub(super) fn of(outcome: &Reply) -> Ending {
         match outcome {
-            Outcome::Nothing | Outcome::Aborted => Ending::Null,
-            _ if matches!(outcome.shape(), Some((Shape::Error, _))) => Ending::Failed,
+            Reply::Nothing | Reply::NullList => Ending::Null,
+            _ if outcome.as_coded_error().is_some() => Ending::Failed,
             _ => Ending::Took(outcome.clone()),
         }
     }
@@ -136,7 +136,7 @@ impl WaitChecker {
                     }
                     continue;
                 }
-                Order::Finish(Answer::Done(outcome)) => Ending::of(&outcome.clone().into()),
+                Order::Finish(Answer::Done(outcome)) => Ending::of(outcome),
                 Order::Finish(Answer::Watched { .. } | Answer::Deferred(_)) => {
                     unreachable!("a wait ends with a reply")
                 }
@@ -205,5 +205,5 @@ fn may_fail(pop: &BlockingPop, state: &StateMachine) -> bool {
     let action = Action::Query(Query::Type { key: pop.keys[0].clone() });
     let read = Statement { database: pop.statement.database, action };
     pop.group.is_some()
-        || Outcome::from(state.clone().read_as_is(&read, 0, usize::MAX)) != Outcome::Text(pop.kind)
+        || state.clone().read_as_is(&read, 0, usize::MAX).into_reply() != Reply::Text(pop.kind)
 }

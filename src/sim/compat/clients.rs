@@ -75,7 +75,10 @@ impl fmt::Display for Asked {
 }
 
 fn recorded(entry: &HistoryEntry) -> Recorded {
-    let HistoryEntry { client, connection, asked, call, ret, outcome, refused } = entry.clone();
+    let HistoryEntry { client, connection, asked, call, ret, outcome, watched, refused } =
+        entry.clone();
+    let watched = watched.map(|(seen_at, existed)| Outcome::Watched { seen_at, existed });
+    let outcome = watched.or(outcome.map(Outcome::from));
     Recorded { client, connection, asked: asked.into(), call, ret, outcome, refused }
 }
 
@@ -108,6 +111,8 @@ impl Clients {
     }
 
     pub fn on_reply(&mut self, when: (Micros, u64), host: HostId, reply: Answered) -> CheckResult {
+        let Answered { client, slot, answer } = reply;
+        let reply = crate::gateway::answer::Answered { client, slot, answer: answer.into() };
         let op_id = self.inner.op_id_of(host, &reply);
         let result = self.inner.on_reply(when, host, reply);
         if let Some(op_id) = op_id

@@ -5,9 +5,11 @@ use std::collections::VecDeque;
 use super::pipelines::{CurrentPipeline, Pipelines};
 use super::stateful::ClientState;
 use super::{ClientProfile, ClientRequest, Counts, HistoryEntry, TypedProfile, plain};
+use crate::gateway::answer::{Answer, Answered};
 use crate::gateway::request::Request;
-use crate::gateway::{Answer, Answered, ClientId, Slot};
+use crate::gateway::{ClientId, Slot};
 use crate::kv::command::ScriptDigest;
+use crate::kv::reply::Reply;
 use crate::kv::request::Proposal;
 use crate::sim::base::{
     CheckResult, HOSTS_MAX, HostId, HostSet, Micros, PerTenThousand, Random, Violation, ensure,
@@ -237,6 +239,7 @@ impl Clients {
                 call: step,
                 ret: None,
                 outcome: None,
+                watched: None,
                 refused: false,
             });
         }
@@ -291,7 +294,7 @@ impl Clients {
         let found = position.and_then(|at| connection.in_flight.remove(at));
         let Some(InFlight { op_id, is_write, .. }) = found else { return Ok(()) };
         // Only reads may overtake each other.
-        let is_done = matches!(reply.answer, Answer::Done(_));
+        let is_done = reply.answer.is_done();
         let mut before = connection.in_flight.iter().take(position.unwrap_or(0));
         let overtakes = is_done && before.any(|earlier| earlier.is_write || is_write);
         ensure(!overtakes, "A connection's requests are executed in order", || {
@@ -300,23 +303,31 @@ impl Clients {
         self.pipelines.on_reply(&mut connection.pipeline, op_id, &reply.answer);
         let entry = &mut self.history[op_id];
         client.state.on_reply(op_id, &entry.asked, &reply.answer);
-        match reply.answer {
-            Answer::Done(outcome) => {
-                self.typed.remember_ids(&outcome);
-                entry.ret = Some(step);
-                entry.outcome = Some(outcome);
-                client.served += 1;
-                client.wrote |= is_write;
-                client.read |= !is_write;
-                self.counts.done += 1;
+        let outcome = match reply.answer {
+            Answer::Done(outcome) => outcome,
+            Answer::Deferred(query) => query.run(),
+            Answer::Watched { seen_at, existed } => {
+                entry.watched = Some((seen_at, existed));
+                Reply::Ok
             }
             Answer::Refused(_) => {
                 entry.refused = true;
                 client.backoff_until = now + BACKOFF;
                 self.counts.refused += 1;
+                return Ok(());
             }
-            Answer::Unknown => self.counts.unknown += 1,
-        }
+            Answer::Unknown => {
+                self.counts.unknown += 1;
+                return Ok(());
+            }
+        };
+        self.typed.remember_ids(&outcome);
+        entry.ret = Some(step);
+        entry.outcome = Some(outcome);
+        client.served += 1;
+        client.wrote |= is_write;
+        client.read |= !is_write;
+        self.counts.done += 1;
         Ok(())
     }
 

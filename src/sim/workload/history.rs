@@ -3,7 +3,8 @@
 use std::fmt;
 
 use crate::gateway::request::Request;
-use crate::kv::command::{Bytes, Call, Outcome, ScriptAction, ScriptDigest, ScriptSource, Shape};
+use crate::kv::command::{Bytes, Call, ScriptAction, ScriptDigest, ScriptSource};
+use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Command, Proposal, Query, Statement};
 use crate::raft::types::Index;
 
@@ -45,7 +46,9 @@ pub(crate) struct HistoryEntry {
     /// When its result arrived. `None` if it was refused or its outcome is unknown.
     pub ret: Option<u64>,
     /// The result, if one arrived.
-    pub outcome: Option<Outcome>,
+    pub outcome: Option<Reply>,
+    /// What a WATCH has observed: the applied index, and which keys existed.
+    pub watched: Option<(u64, Vec<bool>)>,
     /// The server refused the request, which guarantees that it is never executed.
     pub refused: bool,
 }
@@ -89,12 +92,9 @@ fn without_texts(mut proposal: Proposal, known: &[ScriptDigest]) -> Proposal {
 }
 
 /// Whether this outcome of a ONCE leaves its sequence number unused, because a script is missing.
-pub(crate) fn is_not_executed(outcome: &Outcome) -> bool {
-    match (outcome, outcome.shape()) {
-        (_, Some((Shape::Error, [Outcome::Value(error)]))) => error.starts_with(b"NOSCRIPT"),
-        (Outcome::Text(text), _) => text.starts_with("-TRYAGAIN"),
-        _ => false,
-    }
+pub(crate) fn is_not_executed(outcome: &Reply) -> bool {
+    outcome.as_refused().is_some()
+        || outcome.as_coded_error().is_some_and(|error| error.starts_with(b"NOSCRIPT"))
 }
 
 /// The request as a client would type it.

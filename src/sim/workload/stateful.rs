@@ -8,11 +8,12 @@
 
 use super::history::is_not_executed;
 use super::{ClientRequest, TypedProfile};
-use crate::gateway::Answer;
+use crate::gateway::answer::Answer;
 use crate::kv::command::{
-    Bytes, Condition, Database, Deadline, DeadlineFormat, ExpireCondition, Expiry, Outcome,
-    RangeLimit, SetReply, Watch,
+    Bytes, Condition, Database, Deadline, DeadlineFormat, ExpireCondition, Expiry, RangeLimit,
+    SetReply, Watch,
 };
+use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Command, Proposal, Query, Statement};
 use crate::sim::base::Random;
 
@@ -108,7 +109,7 @@ impl ClientState {
     pub(super) fn on_reply(&mut self, op_id: usize, request: &ClientRequest, answer: &Answer) {
         let outcome = match answer {
             Answer::Done(outcome) => Some(outcome),
-            Answer::Refused(_) | Answer::Unknown => None,
+            _ => None,
         };
         if let Some((_, sequence)) =
             self.once.in_flight.take_if(|(in_flight, _)| *in_flight == op_id)
@@ -119,12 +120,12 @@ impl ClientState {
         if matches!(self.watch, WatchState::Pending(in_flight) if in_flight == op_id) {
             self.watch = WatchState::Idle;
         }
-        let (ClientRequest::Read(read), Some(outcome)) = (request, outcome) else { return };
+        let ClientRequest::Read(read) = request else { return };
         let Statement { database, action: Action::Query(query) } = read.clone() else {
             return;
         };
-        match (query, outcome) {
-            (Query::Watch { keys }, Outcome::Watched { seen_at, existed }) => {
+        match (query, answer) {
+            (Query::Watch { keys }, Answer::Watched { seen_at, existed }) => {
                 let both = keys.iter().zip(existed);
                 let watch = |(key, existed): (&Bytes, &bool)| {
                     (database, Watch { key: key.clone(), seen_at: *seen_at, existed: *existed })
@@ -132,15 +133,15 @@ impl ClientState {
                 self.watch = WatchState::Active(both.map(watch).collect());
                 self.index = *seen_at;
             }
-            (Query::Get { .. }, Outcome::Value(value)) => self.value = value.clone(),
-            (Query::GetVersioned { .. }, Outcome::List(both)) => {
-                if let [_, Outcome::Integer(version)] = both[..] {
+            (Query::Get { .. }, Answer::Done(Reply::Value(value))) => self.value = value.clone(),
+            (Query::GetVersioned { .. }, Answer::Done(Reply::List(both))) => {
+                if let [_, Reply::Integer(version)] = both[..] {
                     self.version = version.unsigned_abs();
                 }
             }
             (
                 Query::TimeToLive { format: DeadlineFormat::UnixMilliseconds, .. },
-                Outcome::Integer(at_ms),
+                Answer::Done(Reply::Integer(at_ms)),
             ) => self.deadline_ms = *at_ms,
             _ => {}
         }

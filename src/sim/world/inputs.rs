@@ -4,9 +4,10 @@ use super::queue::Event;
 use super::{World, describe};
 use crate::kv::request::encoding;
 use crate::raft::types::{Entry, Index, Payload};
+use crate::server::ApplyLimits;
 use crate::server::apply::run_tasks;
+use crate::server::executed::Finished;
 use crate::server::task::Task;
-use crate::server::{ApplyLimits, Finished};
 use crate::sim::base::{CheckResult, HostId, TICK, id_of};
 use crate::sim::check::{check_forwarded, check_well_formed, forwarded_requests};
 
@@ -75,16 +76,15 @@ impl World {
         let clock = process.server.read_clock();
         let (state, handoff) = (&mut process.state, &mut process.handoff);
         let (executed, events) = run_tasks(state, &mut tasks.into(), clock, whole_batch(), handoff);
-        let executed = crate::server::Executed::from(executed);
         if !process.waiters.is_empty() {
             process.waiters.observe(&process.state, &events, executed.restored_at.is_some());
         }
         self.users.on_state(host, &process.state);
         for finished in &executed.finished {
-            if let Finished::Applied { request, outcome } = finished {
+            if let Finished::Applied { request, reply } = finished {
                 let index = indexes.next().expect("each command has one result");
-                self.safety.after_apply(host, index, *request, outcome.is_some())?;
-                if let Some(outcome) = outcome {
+                self.safety.after_apply(host, index, *request, reply.is_some())?;
+                if let Some(outcome) = reply {
                     self.users.on_outcome(index, outcome);
                     self.outcomes.on_outcome(host, index, outcome)?;
                 }
@@ -97,8 +97,9 @@ impl World {
         }
         process.server.observe_cluster(process.state.cluster());
         process.server.observe_applied(Index(process.state.applied_index()));
-        process.server.finished(executed.finished, executed.store, executed.hash);
-        if executed.restored_at.is_some() {
+        let is_restored = executed.restored_at.is_some();
+        process.server.report_executed(executed);
+        if is_restored {
             self.safety.after_restore(host, process.server.gateway(), applied)?;
         }
         self.report_scripts(host);

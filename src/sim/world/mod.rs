@@ -60,7 +60,7 @@ use super::check::{
 use super::nemesis::{Nemesis, Trigger};
 use super::plan::Plan;
 use super::workload::{Clients, UserRequests};
-use crate::gateway::Answered;
+use crate::gateway::answer::Answered;
 use crate::raft::types::ServerId;
 use crate::server::Server;
 use blocking::Consumers;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::*;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Outcome, Shape};
+use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Proposal, Statement};
 use crate::sim::check::Ending;
 use crate::sim::check::is_plain;
@@ -12,11 +12,16 @@ use crate::sim::nemesis::Kinds;
 use crate::sim::workload::{Emphasis, TypedProfile};
 
 /// Adds the texts in an outcome that the test looks for: encodings, types and error codes.
-fn collect_words(outcome: &Outcome, words: &mut BTreeSet<String>) {
+fn collect_words(outcome: &Reply, words: &mut BTreeSet<String>) {
+    outcome.children().iter().for_each(|item| collect_words(item, words));
     match outcome {
-        Outcome::List(items) => items.iter().for_each(|item| collect_words(item, words)),
-        Outcome::Text(text) => drop(words.insert((*text).to_owned())),
-        Outcome::Value(value) => {
+        Reply::Map(_) => drop(words.insert("<map>".to_owned())),
+        Reply::Set(_) => drop(words.insert("<set>".to_owned())),
+        Reply::Scored(_) => drop(words.insert("<scored>".to_owned())),
+        Reply::Keyed(_) => drop(words.insert("<keyed>".to_owned())),
+        Reply::Error(error) => collect_words(&Reply::Value(error.resp_message().into()), words),
+        Reply::Text(text) => drop(words.insert((*text).to_owned())),
+        Reply::Value(value) => {
             words.extend(String::from_utf8_lossy(value).split(' ').next().map(str::to_owned));
         }
         _ => {}
@@ -91,14 +96,17 @@ fn the_default_seeds_use_every_type_in_every_way() {
             collect_words(outcome, &mut seen);
             let typed = entry.asked.proposal().filter(|it| !is_plain(it));
             let situation = match (typed, outcome) {
-                (Some(Proposal::Transaction { .. }), Outcome::Aborted) => "abort",
-                (Some(Proposal::Once { .. }), Outcome::List(_)) => "once",
+                (Some(Proposal::Transaction { .. }), Reply::NullList) => "abort",
+                (
+                    Some(Proposal::Once { .. }),
+                    Reply::List(_) | Reply::Set(_) | Reply::Scored(_),
+                ) => "once",
                 _ => continue,
             };
             seen.insert(situation.to_owned());
         }
     }
-    let shapes = [Shape::Map, Shape::Set, Shape::Scored].map(Shape::mark);
+    let shapes = ["<map>", "<set>", "<scored>"];
     let words = "hash list set zset listpack intset hashtable skiplist WRONGTYPE";
     let wanted = words.split(' ').chain(shapes).chain(["upgrade", "install", "abort", "once"]);
     let missing: Vec<&str> = wanted.filter(|word| !seen.contains(*word)).collect();
@@ -132,7 +140,7 @@ fn the_default_seeds_run_scripts_groups_and_blocking_pops() {
     }
     let words = "upgrade install taken NOSCRIPT TOOBIG NOGROUP BUSYGROUP \
         wait-list wait-zset wait-stream wait-null wait-lost-race";
-    let wanted = words.split(' ').chain([Shape::Keyed.mark()]);
+    let wanted = words.split(' ').chain(["<keyed>"]);
     let missing: Vec<&str> = wanted.filter(|word| !seen.contains(*word)).collect();
     assert!(missing.is_empty(), "no run has {missing:?}");
 }

@@ -3,13 +3,14 @@
 //! They need an idle cluster, or a client that only reads, so they start from the recovered one.
 
 use super::World;
+use crate::gateway::answer::Answer;
 use crate::gateway::request::Request;
-use crate::gateway::{Answer, ClientId, Slot};
+use crate::gateway::{ClientId, Slot};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{
-    Bytes, Condition, Database, Deadline, DeadlineFormat, ExpireCondition, Expiry, Outcome,
-    SetReply,
+    Bytes, Condition, Database, Deadline, DeadlineFormat, ExpireCondition, Expiry, SetReply,
 };
+use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Command, Proposal, Query, Statement};
 use crate::limits::OVERDUE_MS;
 use crate::sim::base::{CheckResult, HostId, Micros, Random, Violation, ensure, id_of, stream};
@@ -72,7 +73,7 @@ impl World {
 
         let left_ms_max = ends_by.saturating_sub(self.now) / 1000 + ROUNDING_MS;
         let left = self.call(reader, Request::read(lock.time_left))?;
-        let overstates = matches!(left, Some(Outcome::Integer(ms)) if ms > left_ms_max as i64);
+        let overstates = matches!(left, Some(Reply::Integer(ms)) if ms > left_ms_max as i64);
         // An election may lose the time that the last entry took to arrive.
         ensure(!overstates || self.view().highest_term() != term, "PTTL never overstates", || {
             format!("{} returns {left:?}, but at most {left_ms_max} ms were left", id_of(reader))
@@ -82,7 +83,7 @@ impl World {
         self.hosts.iter_mut().for_each(|host| host.disk.hangs_until = overdue_at + 100_000);
         self.run_until(overdue_at)?;
         let is_read =
-            matches!(self.call(reader, Request::read(lock.holder))?, Some(Outcome::Value(_)));
+            matches!(self.call(reader, Request::read(lock.holder))?, Some(Reply::Value(_)));
         ensure(
             !is_read || self.view().highest_term() != term,
             "No read returns an overdue key",
@@ -91,7 +92,7 @@ impl World {
     }
 
     /// Sends a request and runs until it is answered. `None` if it has no outcome.
-    fn call(&mut self, host: HostId, request: Request) -> Result<Option<Outcome>, Violation> {
+    fn call(&mut self, host: HostId, request: Request) -> Result<Option<Reply>, Violation> {
         let (slot, gives_up_at) = (Slot(self.stats.steps), self.now + self.plan.clients.timeout());
         self.advance_clock(host);
         self.server(host).end_pipeline(TRIAL_CLIENT);

@@ -150,7 +150,7 @@ impl World {
     }
 
     fn take_replies(&mut self, host: HostId) -> Result<bool, Violation> {
-        let replies = self.server(host).take_answers();
+        let replies = self.server(host).drain_answers();
         let took = !replies.is_empty();
         for reply in replies {
             self.trace(|| format!("{} replies {reply:?}", id_of(host)));
@@ -159,7 +159,7 @@ impl World {
                 self.trial_reply = Some(reply);
             } else if let Some(number) = wait_of(reply.client) {
                 self.waits.on_answer(number);
-                self.process(host).waiters.answered(reply.client, reply.answer.into());
+                self.process(host).waiters.answered(reply.client, reply.answer);
             } else if reply.client != USERS_CLIENT {
                 self.clients.on_reply((self.now, self.stats.steps), host, reply)?;
             }

@@ -44,7 +44,7 @@ fn invalid_arguments_have_the_text_of_redis() {
         ("LLEN 123456789", "TOOBIG bytes of the key: 9, the limit is 8 (limits.key_bytes)"),
     ] {
         assert!(
-            matches!(parsed(line), Err(ParseError::Invalid(it)) if it.text() == text),
+            matches!(parsed(line), Err(ParseError::Invalid(it)) if it.resp_message() == text),
             "{line}"
         );
     }

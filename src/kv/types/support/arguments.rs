@@ -2,13 +2,14 @@
 
 use std::ops::Range;
 
-use super::{Spec, SyntaxError, excerpt};
+use super::Spec;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{Bytes, parse_integer};
+use crate::kv::reply::InvalidRequest;
 use crate::kv::request::Action;
 
 /// The result of parsing a command on data.
-pub(crate) type Parsed = Result<Action, SyntaxError>;
+pub(crate) type Parsed = Result<Action, InvalidRequest>;
 
 /// What parsing accepts. The sizes are settings of the server that accepts a request, so an entry
 /// whose commands are parsed when it is applied must carry them.
@@ -33,17 +34,17 @@ impl ParseLimits {
         self.cluster_version >= ClusterVersion::V6
     }
 
-    pub(crate) fn check_key(self, key: &[u8]) -> Result<(), SyntaxError> {
+    pub(crate) fn check_key(self, key: &[u8]) -> Result<(), InvalidRequest> {
         check_length(key.len(), self.key_bytes, "the key", "key_bytes")
     }
 
-    pub(crate) fn check_value(self, value: &[u8]) -> Result<(), SyntaxError> {
+    pub(crate) fn check_value(self, value: &[u8]) -> Result<(), InvalidRequest> {
         check_length(value.len(), self.value_bytes, "the value", "value_bytes")
     }
 
     /// The total length of globs is limited like that of a single glob, because matching is slow
     /// and runs on a thread that may serve many clients.
-    pub(crate) fn check_patterns(self, patterns: &[Bytes]) -> Result<(), SyntaxError> {
+    pub(crate) fn check_patterns(self, patterns: &[Bytes]) -> Result<(), InvalidRequest> {
         let bytes = patterns.iter().map(|pattern| pattern.len()).sum();
         check_length(bytes, self.key_bytes, "the patterns", "key_bytes")
     }
@@ -79,12 +80,12 @@ impl<'a> Arguments<'a> {
     }
 
     /// The next argument, or a syntax error.
-    pub(crate) fn word(&mut self) -> Result<&'a Bytes, SyntaxError> {
+    pub(crate) fn word(&mut self) -> Result<&'a Bytes, InvalidRequest> {
         self.optional().ok_or_else(|| self.invalid("an argument is missing"))
     }
 
     /// The next `count` arguments, or a syntax error.
-    pub(crate) fn words(&mut self, count: usize) -> Result<&'a [Bytes], SyntaxError> {
+    pub(crate) fn words(&mut self, count: usize) -> Result<&'a [Bytes], InvalidRequest> {
         self.rest.split_off(..count).ok_or_else(|| self.invalid("an argument is missing"))
     }
 
@@ -94,29 +95,29 @@ impl<'a> Arguments<'a> {
     }
 
     /// A syntax error unless the next argument is this keyword.
-    pub(crate) fn require(&mut self, keyword: &str) -> Result<(), SyntaxError> {
+    pub(crate) fn require(&mut self, keyword: &str) -> Result<(), InvalidRequest> {
         let word = self.word()?;
         if is(word, keyword) { Ok(()) } else { Err(self.unexpected(keyword, word)) }
     }
 
     /// Consumes a subcommand, and returns its name as the row has it.
-    pub(crate) fn subcommand(&mut self) -> Result<&'static str, SyntaxError> {
+    pub(crate) fn subcommand(&mut self) -> Result<&'static str, InvalidRequest> {
         let word = self.word()?;
         let found = self.spec.subcommand(word).map(|it| it.name);
         found.ok_or_else(|| self.unexpected("a subcommand", word))
     }
 
-    pub(crate) fn key(&mut self, limits: ParseLimits) -> Result<Bytes, SyntaxError> {
+    pub(crate) fn key(&mut self, limits: ParseLimits) -> Result<Bytes, InvalidRequest> {
         self.at_most(limits.key_bytes, "the key", "key_bytes")
     }
 
     /// The remaining arguments as keys.
-    pub(crate) fn keys(&mut self, limits: ParseLimits) -> Result<Vec<Bytes>, SyntaxError> {
+    pub(crate) fn keys(&mut self, limits: ParseLimits) -> Result<Vec<Bytes>, InvalidRequest> {
         let keys = self.words(self.len())?;
         keys.iter().try_for_each(|key| limits.check_key(key)).map(|()| keys.to_vec())
     }
 
-    pub(crate) fn value(&mut self, limits: ParseLimits) -> Result<Bytes, SyntaxError> {
+    pub(crate) fn value(&mut self, limits: ParseLimits) -> Result<Bytes, InvalidRequest> {
         self.at_most(limits.value_bytes, "the value", "value_bytes")
     }
 
@@ -126,57 +127,57 @@ impl<'a> Arguments<'a> {
         bytes_max: usize,
         what: &str,
         setting: &str,
-    ) -> Result<Bytes, SyntaxError> {
+    ) -> Result<Bytes, InvalidRequest> {
         let word = self.word()?;
         check_length(word.len(), bytes_max, what, setting)?;
         Ok(word.clone())
     }
 
-    pub(crate) fn integer(&mut self) -> Result<i64, SyntaxError> {
-        parse_integer(self.word()?).ok_or(SyntaxError::NotInteger)
+    pub(crate) fn integer(&mut self) -> Result<i64, InvalidRequest> {
+        parse_integer(self.word()?).ok_or(InvalidRequest::NotInteger)
     }
 
     /// An unsigned number of at least `min`, such as a log index or a sequence number.
-    pub(crate) fn position(&mut self, min: u64) -> Result<u64, SyntaxError> {
+    pub(crate) fn position(&mut self, min: u64) -> Result<u64, InvalidRequest> {
         let number = u64::try_from(self.integer()?).ok();
-        number.filter(|number| *number >= min).ok_or(SyntaxError::NotInteger)
+        number.filter(|number| *number >= min).ok_or(InvalidRequest::NotInteger)
     }
 
     /// An integer of at least `min`. Anything else gets the error `message`.
-    pub(crate) fn count(&mut self, min: usize, message: &str) -> Result<usize, SyntaxError> {
+    pub(crate) fn count(&mut self, min: usize, message: &str) -> Result<usize, InvalidRequest> {
         let count = parse_integer(self.word()?).and_then(|count| usize::try_from(count).ok());
-        count.filter(|count| *count >= min).ok_or_else(|| SyntaxError::Other(message.to_owned()))
+        count.filter(|count| *count >= min).ok_or_else(|| InvalidRequest::Other(message.to_owned()))
     }
 
     /// The required argument of the option `name`.
-    pub(crate) fn argument_of(&mut self, name: &str) -> Result<&'a Bytes, SyntaxError> {
+    pub(crate) fn argument_of(&mut self, name: &str) -> Result<&'a Bytes, InvalidRequest> {
         self.optional().ok_or_else(|| self.invalid(&format!("{name} takes an argument")))
     }
 
     /// The required integer argument of the option `name`.
-    pub(crate) fn integer_of(&mut self, name: &str) -> Result<i64, SyntaxError> {
-        parse_integer(self.argument_of(name)?).ok_or(SyntaxError::NotInteger)
+    pub(crate) fn integer_of(&mut self, name: &str) -> Result<i64, InvalidRequest> {
+        parse_integer(self.argument_of(name)?).ok_or(InvalidRequest::NotInteger)
     }
 
     /// A syntax error unless all arguments have been read.
-    pub(crate) fn finish(self) -> Result<(), SyntaxError> {
+    pub(crate) fn finish(self) -> Result<(), InvalidRequest> {
         self.rest.first().map_or(Ok(()), |word| Err(self.unexpected("no more arguments", word)))
     }
 
     /// The error for an unknown option.
-    pub(crate) fn unexpected(&self, expected: &str, got: &[u8]) -> SyntaxError {
+    pub(crate) fn unexpected(&self, expected: &str, got: &[u8]) -> InvalidRequest {
         self.invalid(&format!("expected {expected}, got {}", excerpt(got)))
     }
 
-    fn invalid(&self, why: &str) -> SyntaxError {
-        SyntaxError::Syntax(format!("{}: {why}", self.command()))
+    fn invalid(&self, why: &str) -> InvalidRequest {
+        InvalidRequest::Syntax(format!("{}: {why}", self.command()))
     }
 }
 
-fn check_length(bytes: usize, max: usize, what: &str, setting: &str) -> Result<(), SyntaxError> {
+fn check_length(bytes: usize, max: usize, what: &str, setting: &str) -> Result<(), InvalidRequest> {
     if bytes > max {
         let text = format!("bytes of {what}: {bytes}, the limit is {max} (limits.{setting})");
-        return Err(SyntaxError::TooBig(text));
+        return Err(InvalidRequest::TooBig(text));
     }
     Ok(())
 }
@@ -192,4 +193,11 @@ pub(in crate::kv::types) fn index_range(start: i64, stop: i64, len: usize) -> Ra
     let clamp = |at: i64| usize::try_from(at.max(0)).map_or(len, |at| at.min(len));
     let (start, end) = (clamp(from_left(start)), clamp(from_left(stop).saturating_add(1)));
     if start < end { start..end } else { 0..0 }
+}
+
+/// Escapes and truncates a client's bytes for display in an error or a list.
+pub fn excerpt(bytes: &[u8]) -> String {
+    const EXCERPT_BYTES_MAX: usize = 32;
+    let ellipsis = if bytes.len() > EXCERPT_BYTES_MAX { "..." } else { "" };
+    format!("{}{ellipsis}", bytes[..bytes.len().min(EXCERPT_BYTES_MAX)].escape_ascii())
 }

@@ -1,7 +1,6 @@
 //! The errors of commands, worded as in Redis because clients compare them.
 
-use super::SyntaxError;
-use crate::kv::reply::Reply;
+use crate::kv::reply::{InvalidRequest, Reply};
 
 /// The result of a command's function.
 pub(crate) type Executed = Result<Reply, Failure>;
@@ -41,11 +40,11 @@ impl Failure {
     }
 }
 
-impl From<SyntaxError> for Failure {
-    fn from(error: SyntaxError) -> Failure {
+impl From<InvalidRequest> for Failure {
+    fn from(error: InvalidRequest) -> Failure {
         match error {
-            SyntaxError::NotInteger => Failure::not_integer(),
-            error => Failure(Reply::error(&error.text())),
+            InvalidRequest::NotInteger => Failure::not_integer(),
+            error => Failure(Reply::error(&error.resp_message())),
         }
     }
 }

@@ -6,7 +6,7 @@
 //! | `arguments` | the cursor over a command's arguments |
 //! | `context` | a command's access to the store |
 //! | `budget` | what a command may cost |
-//! | `syntax_error`, `failure` | the errors in its arguments, and those of its execution |
+//! | `failure` | the errors of its execution |
 //! | `float` | floating-point numbers as text |
 //! | `random` | deterministic random choices |
 //! | `scan` | what HSCAN, SSCAN and ZSCAN share |
@@ -19,8 +19,8 @@ pub(super) mod float;
 pub(super) mod random;
 mod row;
 pub(super) mod scan;
-mod syntax_error;
 
+pub use arguments::excerpt;
 pub(super) use arguments::index_range;
 pub(crate) use arguments::{Arguments, ParseLimits, Parsed, is};
 pub(in crate::kv) use budget::Budget;
@@ -28,8 +28,6 @@ pub(super) use context::{Reader, Writer};
 pub(super) use failure::{Executed, Failure};
 pub(in crate::kv) use random::Random;
 pub(crate) use row::{Keys, Positions, Row, Run, Section, Spec, Subcommand, commands};
-pub(crate) use syntax_error::SyntaxError;
-pub use syntax_error::excerpt;
 
 use std::ops::Deref;
 

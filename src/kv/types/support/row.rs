@@ -6,9 +6,10 @@
 use std::iter::StepBy;
 use std::ops::Range;
 
-use super::{Arguments, Budget, Executed, ParseLimits, Parsed, Reader, SyntaxError, Writer, is};
+use super::{Arguments, Budget, Executed, ParseLimits, Parsed, Reader, Writer, is};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::command::{AclCategory, Arity, Bytes, KeyAccess, parse_integer};
+use crate::kv::reply::InvalidRequest;
 use crate::kv::request::Complexity;
 use crate::kv::store::Databases;
 
@@ -242,9 +243,9 @@ impl Spec {
 
 impl Subcommand {
     /// Fails unless it takes this many arguments after its name.
-    pub(crate) fn check_arity(&self, got: usize) -> Result<(), SyntaxError> {
+    pub(crate) fn check_arity(&self, got: usize) -> Result<(), InvalidRequest> {
         let Subcommand { full_name: command, arity, .. } = *self;
-        if arity.allows(got) { Ok(()) } else { Err(SyntaxError::Arity { command, arity, got }) }
+        if arity.allows(got) { Ok(()) } else { Err(InvalidRequest::Arity { command, arity, got }) }
     }
 }
 

@@ -10,12 +10,13 @@ use std::sync::Arc;
 
 use super::confirm::Standing;
 use super::{Connection, Phase};
-use crate::gateway::{Answer, ClientId, Slot};
-use crate::kv::command::Outcome;
+use crate::gateway::answer::Answer;
+use crate::gateway::{ClientId, Slot};
+use crate::kv::reply::Reply;
 use crate::kv::users::{DEFAULT_USER, PasswordHash, Users, UsersError};
 use crate::node::auth::{Accounts, Auth, Registration};
+use crate::protocol::Session;
 use crate::protocol::acl::{Rights, Secret};
-use crate::protocol::{Reply, Session};
 
 /// A connection's state with regard to users.
 #[derive(Default)]
@@ -161,7 +162,7 @@ impl Connection {
 
     /// ACL DRYRUN.
     pub fn dry_run(&self, users: &Users, user: &[u8], arguments: Vec<Secret>) -> Reply {
-        self.session.dry_run(users, user, arguments)
+        self.session.acl_dry_run(users, user, arguments)
     }
 
     // ---- Requests in flight. ----
@@ -197,11 +198,11 @@ impl Connection {
     /// Replaces the answer to a read whose right may be gone.
     pub(super) fn check_answer(&mut self, slot: Slot, answer: Answer) -> Answer {
         match answer {
-            Answer::Done(_) if self.access.is_revoked && !self.replies.is_write(slot) => {
+            _ if answer.is_done() && self.access.is_revoked && !self.replies.is_write(slot) => {
                 // A later write may have been executed, so the pipeline must not be sent again.
                 match self.replies.has_write_after(slot) {
                     true => Answer::Unknown,
-                    false => Answer::Done(Outcome::from(UsersError::Revoked)),
+                    false => Answer::Done(Reply::from(UsersError::Revoked)),
                 }
             }
             answer => answer,
@@ -249,5 +250,5 @@ fn holds(revision: u64, users: &Users) -> bool {
 }
 
 fn revoked() -> Reply {
-    Reply::from(Outcome::from(UsersError::Revoked))
+    Reply::from(UsersError::Revoked)
 }

@@ -1,13 +1,12 @@
 //! From the gateway's answers to a [`Connection`]'s replies.
 
 use super::Connection;
-use crate::gateway::{Answer, Slot};
-use crate::kv::DeferredQuery;
-use crate::kv::command::Outcome;
+use crate::gateway::Slot;
+use crate::gateway::answer::Answer;
+use crate::kv::reply::{Reply, SlowQuery};
 use crate::node::client::answer::to_reply;
 use crate::node::client::memory_usage;
 use crate::node::client::reply_queue::{Completion, ExecNotes};
-use crate::protocol::Reply;
 use crate::protocol::acl::KeyFilter;
 
 /// A reply with more elements than this is dropped if the memory budget is far exceeded.
@@ -16,7 +15,7 @@ const UNDROPPED_ELEMENTS_MAX: usize = 1024;
 /// A query that is too slow for the applier, with its own view of the store.
 pub(super) struct LongQuery {
     slot: Slot,
-    query: DeferredQuery,
+    query: Box<SlowQuery>,
     filter: Option<KeyFilter>,
 }
 
@@ -47,13 +46,13 @@ impl Connection {
             answer = self.check_answer(slot, answer); // ext::users
         }
         let reply = match answer {
-            Answer::Done(Outcome::Frozen(query)) => {
-                return self.long_queries.push_back(LongQuery { slot, query: *query, filter });
+            Answer::Deferred(query) => {
+                return self.long_queries.push_back(LongQuery { slot, query, filter });
             }
-            Answer::Done(Outcome::List(items)) if items.len() > UNDROPPED_ELEMENTS_MAX => {
-                self.drop_if_far_over_budget(slot, Outcome::List(items)).into() // ext::memory
+            Answer::Done(reply) if reply.children().len() > UNDROPPED_ELEMENTS_MAX => {
+                self.drop_if_far_over_budget(slot, reply) // ext::memory
             }
-            Answer::Done(outcome) => outcome.into(),
+            Answer::Done(reply) => reply,
             failure => to_reply(failure),
         };
         self.reply(slot, reply);
@@ -70,7 +69,7 @@ impl Connection {
     fn complete_watch(&mut self, slot: Slot, answer: Answer) {
         self.blocked = None;
         match self.check_answer(slot, answer) {
-            Answer::Done(Outcome::Watched { seen_at, existed }) => {
+            Answer::Watched { seen_at, existed } => {
                 self.reply(slot, Reply::Ok);
                 self.session.complete_watch(Some((seen_at, existed)));
             }
@@ -94,11 +93,11 @@ impl Connection {
         is_needed
     }
 
-    /// The next query. Run it without the lock, and pass its outcome to `complete`.
-    pub fn next_long_query(&mut self) -> Option<(Slot, impl FnOnce() -> Outcome + use<>)> {
+    /// The next query. Run it without the lock, and pass its reply to `complete`.
+    pub fn next_long_query(&mut self) -> Option<(Slot, impl FnOnce() -> Reply + use<>)> {
         let next = self.long_queries.pop_front();
         self.is_running_queries = next.is_some();
         let LongQuery { slot, query, filter } = next?;
-        Some((slot, move || filter.map_or_else(|| query.run(), |filter| filter.run(&query))))
+        Some((slot, move || filter.map_or_else(|| query.run(), |filter| filter.list(&query))))
     }
 }

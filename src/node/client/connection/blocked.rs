@@ -5,8 +5,8 @@ use super::local_steps::PendingExec;
 use super::{Connection, DriverAction, LoginRequest, Phase};
 use crate::gateway::Slot;
 use crate::kv::command::Database;
+use crate::kv::reply::Reply;
 use crate::node::client::reply_queue::{PendingReply, Response};
-use crate::protocol::Reply;
 use crate::protocol::types::request::ServerCommand;
 
 /// Why the next request cannot be parsed yet.

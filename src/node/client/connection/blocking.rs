@@ -7,13 +7,15 @@
 use std::time::{Duration, Instant};
 
 use super::{Blocked, Connection, DriverAction, Phase};
-use crate::gateway::{Answer, Slot};
-use crate::kv::command::{Database, Outcome, Shape};
+use crate::gateway::Slot;
+use crate::gateway::answer::Answer;
+use crate::kv::command::Database;
+use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{self, Proposal, Statement};
 use crate::kv::types::BlockingCall;
 use crate::node::client::reply_queue::{Completion, PendingReply, Response};
+use crate::protocol::Protocol;
 use crate::protocol::types::request::ClientRequest;
-use crate::protocol::{InvalidRequest, Protocol, Reply};
 use crate::server::Unhealthy;
 
 /// The keys that one command may wait for. The applier looks at each when the wait begins.
@@ -174,8 +176,8 @@ impl Connection {
     pub(super) fn complete_wait(&mut self, slot: Slot, answer: Answer) {
         match answer {
             // These need no right, and no attempt has led to them.
-            Answer::Done(it) if it == Outcome::NULL_LIST || is_error(&it) => {
-                self.end_wait_with(it.into());
+            Answer::Done(it) if it == Reply::NullList || it.as_coded_error().is_some() => {
+                self.end_wait_with(it);
             }
             answer => {
                 let woken_at = self.wait().and_then(|wait| wait.woken_at);
@@ -195,7 +197,7 @@ impl Connection {
         }
         self.meter().set_time(Instant::now());
         let error = format!("UNBLOCKED {unhealthy}; nothing was taken, wait at another server");
-        self.end_wait_with(Outcome::error(&error).into());
+        self.end_wait_with(Reply::error(&error));
         self.phase = Phase::Draining { then_linger: self.session.has_partial_request() };
     }
 
@@ -245,8 +247,4 @@ impl Connection {
     fn wait_mut(&mut self) -> Option<&mut Wait> {
         if let Some(Blocked::Wait(wait)) = &mut self.blocked { Some(wait) } else { None }
     }
-}
-
-fn is_error(outcome: &Outcome) -> bool {
-    matches!(outcome.shape(), Some((Shape::Error, _)))
 }

@@ -13,7 +13,8 @@
 
 use super::Connection;
 use super::access::Proof;
-use crate::gateway::{Answer, Slot};
+use crate::gateway::Slot;
+use crate::gateway::answer::Answer;
 use crate::kv::users::User;
 use crate::node::auth::{Accounts, Auth};
 

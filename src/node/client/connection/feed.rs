@@ -6,11 +6,13 @@
 use std::collections::VecDeque;
 
 use super::{Connection, Phase};
-use crate::gateway::{Answer, Slot};
-use crate::kv::command::{Bytes, Change, Effect, Event, Outcome};
+use crate::gateway::Slot;
+use crate::gateway::answer::Answer;
+use crate::kv::command::{Bytes, Change, Effect, Event};
+use crate::kv::reply::{InvalidRequest, Reply};
 use crate::node::client::reply_queue::{PendingReply, Response};
 use crate::node::shared::change_buffer::{Gone, Page};
-use crate::protocol::{InvalidRequest, Protocol, Reply};
+use crate::protocol::Protocol;
 
 /// No further changes are pulled while more output than this is unsent.
 const UNSENT_BYTES_MAX: usize = 256 * 1024;
@@ -98,7 +100,7 @@ impl Connection {
                 Effect::Gap => unreachable!("a page ends before a gap"),
                 _ => unreachable!("the change buffer holds no messages"),
             };
-            let change = Reply::Change(Change { index, key, value });
+            let change = Reply::Change(Box::new(Change { index, key, value }));
             self.replies.push_unsolicited(feed.protocol, &change);
         }
         if is_progress_due {
@@ -136,7 +138,7 @@ impl Connection {
     /// Takes the index that a LASTINDEX has read. The change buffer has all changes up to there.
     pub(super) fn complete_last_index(&mut self, slot: Slot, answer: Answer) {
         let index = match self.check_answer(slot, answer) {
-            Answer::Done(Outcome::Integer(index)) => index,
+            Answer::Done(Reply::Integer(index)) => index,
             failure => return self.answer(slot, failure, None),
         };
         let Some(feed) = &mut self.feed else { return };
@@ -151,7 +153,7 @@ impl Connection {
     pub(super) fn check_feed(&mut self) {
         let Some(feed) = self.feed.as_ref().filter(|feed| feed.end.is_none()) else { return };
         let checked = match self.session.rights() {
-            Some(rights) => rights.check_feed(&feed.prefix),
+            Some(rights) => rights.check_feed_prefix(&feed.prefix),
             None => Err(InvalidRequest::not_authenticated().into()),
         };
         if let Err(error) = checked {

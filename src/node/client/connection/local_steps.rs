@@ -4,9 +4,10 @@
 
 use super::{Blocked, Connection, DriverAction};
 use crate::gateway::Slot;
+use crate::kv::reply::Reply;
+use crate::protocol::LocalSteps;
 use crate::protocol::session::Step;
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
-use crate::protocol::{LocalSteps, Reply};
 
 /// An EXEC with local steps.
 pub(super) struct PendingExec {
@@ -66,10 +67,10 @@ impl Connection {
 
     /// Puts the reply of the step that is running in its place.
     pub(super) fn complete_local_step(&mut self, mut exec: Box<PendingExec>, mut reply: Reply) {
-        if exec.reply_bytes + reply.bytes() > self.reply_bytes_max {
+        if exec.reply_bytes + reply.heap_bytes() > self.reply_bytes_max {
             reply = Reply::reply_too_big(self.reply_bytes_max);
         }
-        exec.reply_bytes += reply.bytes();
+        exec.reply_bytes += reply.heap_bytes();
         if let Some(place) = exec.replies.as_mut().and_then(|it| it.get_mut(exec.position)) {
             *place = reply;
         }

@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use super::access::Proof;
 use super::{Blocked, Connection, DriverAction, Phase};
+use crate::kv::reply::Reply;
 use crate::kv::users::PasswordHash;
 use crate::limits::{
     CONNECTION_FAILURES_MAX, UNAUTHENTICATED_REPLY_BYTES_MAX, UNAUTHENTICATED_REQUESTS_MAX,
 };
 use crate::protocol::acl::Rights;
-use crate::protocol::{InvalidRequest, Reply};
 
 /// How long after its deadline a connection may take to read why it is closed.
 const CLOSE_GRACE: Duration = Duration::from_secs(1);
@@ -53,7 +53,7 @@ impl Connection {
         Some(DriverAction::Authenticate(credentials))
     }
 
-    /// Takes the result of the last [`DriverAction::Authenticate`](super::DriverAction::Authenticate).
+    /// Takes the result of the last [`Authenticate`](super::DriverAction::Authenticate).
     pub fn complete_authentication(&mut self, verdict: LoginVerdict, now: Instant) {
         let Some(Blocked::Authentication(slot)) = self.blocked.take() else {
             unreachable!("an attempt is completed once, after it was handed out");
@@ -67,7 +67,7 @@ impl Connection {
         self.access.failures += u32::from(!is_harmless);
         let reply = match verdict {
             LoginVerdict::Accepted { rights, password, is_confirmed } => {
-                let (reply, protocol) = self.session.complete_authentication(Some(rights));
+                let (reply, protocol) = self.session.complete_login(Some(rights));
                 self.replies.set_protocol(slot, protocol);
                 self.access.proof = match is_confirmed {
                     true => Proof::confirmed(password),
@@ -77,7 +77,7 @@ impl Connection {
                 reply
             }
             LoginVerdict::Wrong { is_known_user } => {
-                let (reply, _) = self.session.complete_authentication(None);
+                let (reply, _) = self.session.complete_login(None);
                 if let (Some(auth), Some(denial)) = (&self.access.auth, self.session.take_denial())
                 {
                     auth.denials.record(if is_known_user { denial } else { denial.without_user() });
@@ -138,7 +138,7 @@ impl Connection {
         }
         let timeout_ms = registration.timeout().as_millis();
         let error = format!("NOAUTH not authenticated within {timeout_ms} ms (auth.timeout_ms)");
-        self.close_with(InvalidRequest::Other(error).into());
+        self.close_with(Reply::error(&error));
         self.phase = Phase::Draining { then_linger: false }; // a blocked read cannot be woken
         self.protocol_error = Some("it has not authenticated within auth.timeout_ms".to_owned());
         false

@@ -8,10 +8,9 @@ use super::requests::NoRequest;
 use super::{Connection, Phase};
 use crate::config::LimitsSection;
 use crate::gateway::{ClientId, Slot};
-use crate::kv::command::Outcome;
+use crate::kv::reply::Reply;
 use crate::limits::deadline_extension_ms;
 use crate::node::client::memory::{Account, MemoryBudget};
-use crate::protocol::Reply;
 use crate::protocol::session::Incoming;
 
 /// The most that is read at once from a connection that has not authenticated.
@@ -271,9 +270,9 @@ impl Connection {
 
     /// The size of a collection is not known before it is read, so nothing is reserved for it. If
     /// many such replies arrive faster than their clients read them, the later ones are dropped.
-    pub(super) fn drop_if_far_over_budget(&self, slot: Slot, outcome: Outcome) -> Outcome {
+    pub(super) fn drop_if_far_over_budget(&self, slot: Slot, outcome: Reply) -> Reply {
         if self.memory.account.budget().is_far_exceeded() && !self.replies.is_write(slot) {
-            return Outcome::error(
+            return Reply::error(
                 "OOM the memory for clients (limits.client_memory_bytes) is used up by unread \
                  replies; read again later, or in smaller parts",
             );

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! The driver calls [`Connection::advance`] with whatever it has read, submits the requests that
-//! come out, and does what the returned [`DriverAction`] says. A connection passes through these phases:
+//! come out, and does what the returned [`DriverAction`] says. A connection passes through these
+//! phases:
 //!
 //! ```text
 //! Open ──▶ Draining ──▶ Lingering ──▶ Closed        (an I/O error leads straight to Closed)
@@ -59,9 +60,10 @@ use super::settings::RuntimeSettings;
 use crate::config::LimitsSection;
 use crate::gateway::{self, ClientId, Slot};
 use crate::kv::command::Bytes;
+use crate::kv::reply::Reply;
 use crate::protocol::acl::Secret;
 use crate::protocol::types::request::ServerCommand;
-use crate::protocol::{Protocol, Reply, Session};
+use crate::protocol::{Protocol, Session};
 use crate::server::Exclusion;
 
 /// After its last reply the server reads and discards further input for a while. Closing a socket

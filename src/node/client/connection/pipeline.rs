@@ -15,13 +15,14 @@
 use std::time::{Duration, Instant};
 
 use super::{Connection, DriverAction, Phase};
-use crate::gateway::{Answer, Slot};
+use crate::gateway::Slot;
+use crate::gateway::answer::Answer;
 use crate::kv::command::{Database, Watch};
+use crate::kv::reply::{Refused, Reply};
 use crate::kv::request::Proposal;
 use crate::limits::{REFUSED_PIPELINE_MS_MAX, REFUSED_PIPELINE_PAUSE_MS};
 use crate::protocol::session::Step;
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
-use crate::protocol::{Error, Refused, Reply};
 
 pub(super) const PAUSE: Duration = Duration::from_millis(REFUSED_PIPELINE_PAUSE_MS);
 pub(super) const WITHHOLD_MAX: Duration = Duration::from_millis(REFUSED_PIPELINE_MS_MAX);
@@ -44,7 +45,7 @@ pub(super) struct Pipeline {
 impl Pipeline {
     /// Refuses the rest of the pipeline if this reply invites a retry.
     pub(super) fn observe_reply(&mut self, reply: &Reply) {
-        let Reply::Error(Error::Refused(refused)) = reply else { return };
+        let Some(refused) = reply.as_refused() else { return };
         let refusal = match refused {
             // Deletions and reads behind the refused write must still work.
             Refused::NoSpace { .. } | Refused::StoreFull { .. } => return,
@@ -178,8 +179,8 @@ impl Connection {
 fn invites_retry(answer: &Answer) -> bool {
     match answer {
         Answer::Refused(refusal) => refusal.invites_retry(),
-        Answer::Done(outcome) => matches!(outcome.as_error(), Some(("TRYAGAIN", _))),
-        Answer::Unknown => false,
+        Answer::Done(reply) => reply.as_refused().is_some(),
+        Answer::Watched { .. } | Answer::Deferred(_) | Answer::Unknown => false,
     }
 }
 

@@ -9,10 +9,10 @@ use std::time::Instant;
 use super::{Connection, DriverAction, Phase, Submission};
 use crate::gateway::Slot;
 use crate::gateway::request::{Request, RequestKind};
+use crate::kv::reply::Reply;
 use crate::kv::request::{Cost, Proposal};
 use crate::limits::USUAL_REQUEST_BYTES_MAX;
 use crate::node::client::reply_queue::PendingReply;
-use crate::protocol::Reply;
 use crate::protocol::session::{Incoming, Step};
 use crate::protocol::types::request::ClientRequest;
 

@@ -7,12 +7,13 @@ use super::requests::Turn;
 use super::{Blocked, Connection, LoginRequest};
 use crate::gateway::request::Request;
 use crate::kv::command::Database;
+use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Cost, Proposal, Query, Statement};
 use crate::limits::TICK_MS;
 use crate::node::client::reply_queue::{Completion, ExecNotes, PendingReply, Response};
+use crate::protocol::Protocol;
 use crate::protocol::session::{Incoming, Step};
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
-use crate::protocol::{Protocol, Reply};
 use crate::raft::types::Index;
 
 /// What even the shortest immediate reply counts against the limit of a [`Turn`].
@@ -43,7 +44,7 @@ impl Connection {
             },
             Step::Reply(reply) => self.respond_or_subscribe(Response::Reply(reply), pending, turn),
             Step::Push(pushes) => {
-                let pushed_bytes: usize = pushes.iter().map(Reply::bytes).sum();
+                let pushed_bytes: usize = pushes.iter().map(Reply::heap_bytes).sum();
                 turn.reply_bytes += pushed_bytes.max(REPLY_BYTES_MIN);
                 pending.bytes += pushed_bytes;
                 self.respond_or_subscribe(Response::Pushes(pushes), pending, turn);
@@ -175,8 +176,8 @@ impl Connection {
         self.submit_last(turn); // only adjacent requests are merged
         if let Response::Reply(reply) = &response {
             self.pipeline.observe_reply(reply);
-            pending.bytes += reply.bytes();
-            turn.reply_bytes += reply.bytes().max(REPLY_BYTES_MIN);
+            pending.bytes += reply.heap_bytes();
+            turn.reply_bytes += reply.heap_bytes().max(REPLY_BYTES_MIN);
         }
         self.replies.push(PendingReply {
             response: Some(response),

@@ -12,9 +12,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::{Connection, Phase};
-use crate::gateway::{Answer, Slot};
+use crate::gateway::Slot;
+use crate::gateway::answer::Answer;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::Outcome;
+use crate::kv::reply::Reply;
 use crate::kv::request::Proposal;
 use crate::kv::types::{SubscriptionEdit, SubscriptionUpdate};
 use crate::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
@@ -22,7 +23,7 @@ use crate::node::client::answer::to_reply;
 use crate::node::client::reply_queue::{PendingReply, Response};
 use crate::node::shared::pubsub::PubSubStatus;
 use crate::protocol::topology::Event;
-use crate::protocol::{Protocol, Reply, SubscriptionRequest};
+use crate::protocol::{Protocol, SubscriptionRequest};
 
 /// A connection's state as a subscriber.
 #[derive(Default)]
@@ -90,7 +91,7 @@ impl Connection {
         let at = at.expect("a request is answered only once");
         let pending = &mut self.subscriber.pending[at];
         pending.is_answered = true;
-        let is_done = matches!(answer, Answer::Done(Outcome::Done));
+        let is_done = matches!(answer, Answer::Done(Reply::Ok));
         if let Some(confirmation) = pending.confirmation.take_if(|_| !is_done) {
             if pending.is_optional && !matches!(answer, Answer::Done(_)) {
                 self.subscriber.make_provisional();
@@ -167,7 +168,7 @@ impl Connection {
     pub fn deliver(&mut self, events: &[Event]) -> bool {
         let mut is_subscribed = false;
         for Event { channel, message } in events {
-            let pushes = self.session.pushes_for(channel.as_bytes(), message.as_bytes());
+            let pushes = self.session.sentinel_pushes(channel.as_bytes(), message.as_bytes());
             let Some((pushes, protocol)) = pushes.filter(|_| self.phase == Phase::Open) else {
                 continue;
             };
@@ -176,7 +177,7 @@ impl Connection {
                 self.abort();
                 return true;
             }
-            let bytes = pushes.iter().map(Reply::bytes).sum();
+            let bytes = pushes.iter().map(Reply::heap_bytes).sum();
             self.replies.push(PendingReply::new(protocol, bytes, Some(Response::Pushes(pushes))));
             is_subscribed = true;
         }

@@ -6,9 +6,10 @@ mod subscriber;
 use std::sync::Arc;
 
 use super::*;
-use crate::gateway::Answer;
+use crate::gateway::answer::Answer;
 use crate::kv::StateMachine;
-use crate::kv::command::{Change, Outcome};
+use crate::kv::command::Change;
+use crate::kv::reply::Reply;
 use crate::kv::request::{self, Query, Statement};
 use crate::node::client::Scripts;
 use crate::node::shared::change_buffer::{Gone, Page};
@@ -42,7 +43,7 @@ impl Driver {
     }
 
     fn answer(&mut self, slot: u64, number: i64) {
-        self.connection.complete(Slot(slot), Answer::Done(Outcome::Integer(number)));
+        self.connection.complete(Slot(slot), Answer::Done(Reply::Integer(number)));
     }
 
     fn send(&mut self) -> String {
@@ -80,8 +81,8 @@ fn nothing_is_parsed_until_a_watch_is_answered() {
     let mut driver = driver();
     assert_eq!(driver.receive("WATCH a\nINCR n\n"), DriverAction::Wait);
     assert_eq!(driver.slots(), [0]);
-    let watched = Outcome::Watched { seen_at: 1, existed: vec![true] };
-    driver.connection.complete(Slot(0), Answer::Done(watched));
+    let watched = Answer::Watched { seen_at: 1, existed: vec![true] };
+    driver.connection.complete(Slot(0), watched);
     assert_eq!(driver.receive(""), READ);
     assert_eq!(driver.slots(), [0, 1]);
 }
@@ -165,8 +166,8 @@ fn a_long_query_does_not_wait_for_the_client_to_read() {
     driver.answer(1, 2);
     let query = Query::Keys { pattern: Bytes::from("*") };
     let read = Statement::in_first(request::Action::Query(query));
-    let outcome = StateMachine::default().read_as_is(&read, 0, 1000).into();
-    driver.connection.complete(Slot(2), Answer::Done(outcome));
+    let deferred = StateMachine::default().read_as_is(&read, 0, 1000).into();
+    driver.connection.complete(Slot(2), deferred);
     assert!(driver.connection.needs_query_thread());
     assert!(!driver.connection.needs_query_thread(), "one thread is enough");
     assert_eq!(driver.connection.next_long_query().map(|(slot, _)| slot), Some(Slot(2)));

@@ -2,9 +2,10 @@
 
 use super::Connection;
 use crate::gateway::Slot;
+use crate::kv::reply::Reply;
 use crate::node::client::reply_queue::PendingReply;
+use crate::protocol::Protocol;
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
-use crate::protocol::{Protocol, Reply};
 
 impl Connection {
     /// Has the driver bring the version up to date. The client has not sent this command, and gets

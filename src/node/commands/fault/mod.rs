@@ -11,10 +11,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub use self::forward::recall;
+use crate::kv::reply::{InvalidRequest, Reply};
 use crate::limits::FAULT_MS_MAX;
 use crate::node::context::Node;
 use crate::node::shared::faults;
-use crate::protocol::{Fault, FaultAction, FaultScope, InvalidRequest, Reply};
+use crate::protocol::{Fault, FaultAction, FaultScope};
 use crate::raft::types::ServerId;
 use crate::transport::handshake::ClusterFault;
 

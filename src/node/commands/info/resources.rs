@@ -1,11 +1,12 @@
 //! The parts of INFO about connections, memory and processor time, and MEMORY STATS.
 
 use super::store_bytes_max;
+use crate::kv::reply::Reply;
 use crate::node::commands::clients;
 use crate::node::context::Node;
 use crate::node::shared::process::{ProcessUsage, system_memory_bytes};
+use crate::protocol::ClientKind;
 use crate::protocol::introspect::StatusReport;
-use crate::protocol::{ClientKind, Reply};
 use crate::server::Server;
 
 pub fn clients(node: &Node, status: &StatusReport) -> Vec<String> {
@@ -81,7 +82,7 @@ pub fn memory_stats(node: &Node) -> Reply {
         ("dataset.bytes", Some(node.server.read(Server::store_memory_bytes))),
     ];
     let pairs = figures.into_iter().filter_map(|(name, figure)| {
-        Some((Reply::Value(name.into()), Reply::Integer(figure?.try_into().ok()?)))
+        Some([Reply::Value(name.into()), Reply::Integer(figure?.try_into().ok()?)])
     });
     Reply::Map(pairs.collect())
 }

@@ -5,9 +5,9 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use crate::kv::reply::Reply;
 use crate::node::client::{CommandTotals, RequestOutcome};
 use crate::node::context::Node;
-use crate::protocol::Reply;
 
 /// A total since the start, with a name that no other has.
 type Counter = (String, u64);

@@ -13,10 +13,11 @@ use serde_json::Value;
 
 use super::replies::{self, Replies};
 use crate::kv::command::Bytes;
+use crate::kv::reply::Reply;
 use crate::node::client::ClientSocket;
 use crate::node::context::Node;
 use crate::node::http::access::Credentials;
-use crate::protocol::{Protocol, Reply};
+use crate::protocol::Protocol;
 use crate::transport::socket::send_nonblocking;
 
 /// How long a request waits for its replies. In slow motion, a write may have to wait that long.
@@ -46,7 +47,7 @@ impl Relay {
         // A request in RESP has the form of a reply that is an array of values.
         let arguments = [b"AUTH", &user[..], &password[..]].map(|it| Reply::Value(Bytes::from(it)));
         let (mut request, mut replies) = (Vec::new(), Replies::default());
-        Protocol::Resp2.encode(&Reply::List(arguments.into()), &mut request);
+        Protocol::Resp2.encode_into(&Reply::List(arguments.into()), &mut request);
         let _no_reply = self.transfer(&request, 1, &mut replies);
         match replies.complete.pop() {
             Some(reply) if reply["type"] != "error" => Ok(()),

@@ -115,7 +115,7 @@ fn script(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed {
         // A script that one server stopped would go on at the others.
         ("KILL", _) => {
             let text = "NOTBUSY No scripts in execution right now.";
-            Invocation::Reply(InvalidRequest::from_text(text).into())
+            Invocation::Reply(InvalidRequest::Coded(text.into()).into())
         }
         _ => Invocation::Reply(help::subcommands(arguments.spec)),
     })

@@ -7,7 +7,8 @@
 use super::HistoryChecker;
 use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::{Outcome, RequestId};
+use crate::kv::command::RequestId;
+use crate::kv::reply::{Error, InvalidRequest, Reply, Unknown};
 use crate::kv::request::{Proposal, encoding};
 use crate::kv::snapshot::{self, Restore};
 use crate::limits::ONCE_IDLE_MS_MAX;
@@ -30,8 +31,13 @@ impl HistoryChecker<'_> {
             let request = RequestId { server: u32::MAX, incarnation: 1, serial };
             encoding::tag(&mut command, request, serial);
             let (index, now_ms) = (machine.applied_index() + 1, machine.clock_ms());
-            let outcome = machine.apply(index, now_ms, &command, &mut Vec::new()).outcome;
-            let is_unknown = matches!(outcome, Some(Outcome::OnceForgotten { .. }));
+            let body = encoding::decode(&command).expect("it was just encoded");
+            let applied = machine.apply_body(index, now_ms, body, &mut Vec::new());
+            let outcome = applied.and_then(|it| it.reply);
+            let is_unknown = matches!(
+                outcome.as_ref().and_then(Reply::as_error),
+                Some(Error::Unknown(Unknown::OnceForgotten { .. }))
+            );
             ensure(is_unknown, "ONCE is executed once", || {
                 format!("repeated after its client was evicted, {write} returns {outcome:?}")
             })?;
@@ -40,19 +46,20 @@ impl HistoryChecker<'_> {
     }
 
     fn state_a_day_later(&self) -> StateMachine {
-        let (mut machine, mut changes) = (StateMachine::default(), Vec::new());
+        let (mut machine, mut events) = (StateMachine::default(), Vec::new());
         for entry in self.log.committed() {
             let (index, timestamp_ms) = (entry.id.index.0, entry.stamp.0);
             match &entry.payload {
                 Payload::Command(it) => {
-                    drop(machine.apply(index, timestamp_ms, &it.0, &mut changes))
+                    let body = encoding::decode(&it.0).expect("the servers decoded it");
+                    machine.apply_body(index, timestamp_ms, body, &mut events);
                 }
-                _ => machine.apply_noop(index, timestamp_ms, &mut changes),
+                _ => machine.apply_leader_entry(index, timestamp_ms, None, &mut events),
             }
-            changes.clear();
+            events.clear();
         }
         let later_ms = machine.clock_ms() + ONCE_IDLE_MS_MAX;
-        machine.apply_noop(machine.applied_index() + 1, later_ms, &mut changes);
+        machine.apply_leader_entry(machine.applied_index() + 1, later_ms, None, &mut events);
         let mut restore = Restore::default();
         let written = snapshot::write(&machine, &mut |item| restore.item(item));
         written.and_then(|()| restore.finish()).expect("a state is restored from its snapshot")
@@ -63,6 +70,12 @@ impl HistoryChecker<'_> {
 fn executed_once(entry: &HistoryEntry) -> Option<Proposal> {
     let write = entry.asked.proposal().filter(|it| matches!(it, Proposal::Once { .. }))?.clone();
     let outcome = entry.outcome.as_ref()?;
-    let is_rejected = matches!(outcome, Outcome::OnceUnknownClient | Outcome::OnceGap { .. });
+    let is_rejected = matches!(
+        outcome.as_error(),
+        Some(
+            Error::Unknown(Unknown::OnceUnknownClient)
+                | Error::Invalid(InvalidRequest::OnceGap { .. })
+        )
+    );
     (!is_rejected && !is_not_executed(outcome)).then_some(write)
 }

@@ -5,7 +5,8 @@
 
 use super::HistoryChecker;
 use super::replay::Replay;
-use crate::kv::command::{DeadlineFormat, Outcome};
+use crate::kv::command::DeadlineFormat;
+use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Query, Statement};
 use crate::limits::OVERDUE_MS;
 use crate::sim::base::{CheckResult, ensure};
@@ -26,7 +27,7 @@ impl HistoryChecker<'_> {
             let (property, key, left_ms_min) = match (&action, reply) {
                 (
                     Action::Query(Query::TimeToLive { key, format: DeadlineFormat::Milliseconds }),
-                    Outcome::Integer(left_ms @ 1..),
+                    Reply::Integer(left_ms @ 1..),
                 ) => ("PTTL never overstates", key, i128::from(*left_ms)),
                 (Action::Query(Query::Get { key } | Query::GetVersioned { key }), _) => {
                     overdue(key)
@@ -40,7 +41,7 @@ impl HistoryChecker<'_> {
             };
             let since = replay.committed_by(entry.call.saturating_sub(1));
             let mut indexes = since..=replay.committed_by(ret);
-            let holds = indexes.any(|index| replay.allows(query, index, reply) && is_timely(index));
+            let holds = indexes.any(|index| replay.allows(query, index, entry) && is_timely(index));
             ensure(holds, property, || {
                 format!("{entry:?}\n    log time was at least {floor_ms} ms when it was sent")
             })?;

@@ -80,8 +80,13 @@ impl HistoryChecker<'_> {
                         Command::Delete { keys } => &Command::Delete { keys: keys[..1].to_vec() },
                         other => other,
                     };
-                    let outcome = entry.outcome.as_ref();
-                    operations.extend(Operation::per_key(entry.client, command, interval, outcome));
+                    let outcome = entry.outcome.clone().map(Into::into);
+                    operations.extend(Operation::per_key(
+                        entry.client,
+                        command,
+                        interval,
+                        outcome.as_ref(),
+                    ));
                 }
                 ClientRequest::Read(Statement {
                     database: Database::FIRST,
@@ -140,6 +145,6 @@ fn read(entry: &HistoryEntry, query: &Query, timing: Timing) -> Option<Operation
         call: timing.instant(entry.call),
         ret: Some(timing.instant(ret + 1) - 1),
         action,
-        outcome: entry.outcome.clone(),
+        outcome: entry.outcome.clone().map(Into::into),
     })
 }

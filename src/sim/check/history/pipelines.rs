@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::HistoryChecker;
 use super::replay::Replay;
-use crate::kv::command::Outcome;
+use crate::kv::reply::Reply;
 use crate::sim::base::{CheckResult, Violation, ensure};
 use crate::sim::workload::{ClientRequest, HistoryEntry, Pipelines};
 
@@ -39,14 +39,14 @@ impl HistoryChecker<'_> {
             let seen = seen_by_connection.entry(entry.connection).or_default();
             let current = (*seen).max(replay.committed_by(entry.call.saturating_sub(1)));
             let until = replay.committed_by(ret);
-            let lowest = |query, from| (from..=until).find(|at| replay.allows(query, *at, outcome));
+            let lowest = |query, from| (from..=until).find(|at| replay.allows(query, *at, entry));
             let index = match (&entry.asked, outcome) {
                 (ClientRequest::Write(_), _) => {
                     replay.find_entry(op_id, &entry.asked, outcome, (current, until)).ok()
                 }
                 (ClientRequest::Read(query), _) => lowest(query, current),
                 (ClientRequest::Stale(query), _) => lowest(query, *seen),
-                (ClientRequest::Wait { .. }, Outcome::Integer(index)) => {
+                (ClientRequest::Wait { .. }, Reply::Integer(index)) => {
                     u64::try_from(*index).ok().filter(|index| index >= seen)
                 }
                 (ClientRequest::Wait { .. }, _) => None,

@@ -22,7 +22,8 @@ use super::states::check_state;
 use super::{HistoryChecker, ReferenceModel};
 use crate::kv::StateMachine;
 use crate::kv::cluster::Control;
-use crate::kv::command::{Bytes, DeadlineFormat, Outcome};
+use crate::kv::command::{Bytes, DeadlineFormat};
+use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Proposal, Query, Statement, encoding};
 use crate::raft::types::{Index, Payload};
 use crate::sim::base::{CheckResult, HostId, Violation, ensure};
@@ -37,11 +38,11 @@ pub(super) struct Replay {
     /// The step at which each entry was committed.
     committed_at: Vec<u64>,
     /// The index and result of each write, by operation id.
-    writes: BTreeMap<usize, (u64, Outcome)>,
+    writes: BTreeMap<usize, (u64, Reply)>,
     /// The index and result of every attempt of a ONCE, by client and sequence number.
-    once: BTreeMap<(Bytes, u64), Vec<(u64, Outcome)>>,
+    once: BTreeMap<(Bytes, u64), Vec<(u64, Reply)>>,
     /// The index and result of every attempt of a blocking pop, by the number of its wait.
-    pub(super) attempts: BTreeMap<usize, Vec<(u64, Outcome)>>,
+    pub(super) attempts: BTreeMap<usize, Vec<(u64, Reply)>>,
     /// Fails for the first entry whose outcome on the servers differs from the model's. A wrong
     /// reply makes a better report, so this one matters only if no client received the outcome.
     undelivered: CheckResult,
@@ -89,21 +90,21 @@ impl HistoryChecker<'_> {
                 }
                 ClientRequest::Read(query) => {
                     let mut indexes = since..=until;
-                    if !indexes.any(|index| replay.allows(query, index, outcome)) {
+                    if !indexes.any(|index| replay.allows(query, index, entry)) {
                         let expected = replay.expected_range(query, since, until);
                         fail("A read returns a current state", expected)?;
                     }
                 }
                 ClientRequest::Stale(query) => {
                     let mut indexes = (*own..=until).rev();
-                    if !indexes.any(|index| replay.allows(query, index, outcome)) {
+                    if !indexes.any(|index| replay.allows(query, index, entry)) {
                         let expected = replay.expected_range(query, *own, until);
                         fail("A stale read sees its connection's writes", expected)?;
                     }
                 }
                 ClientRequest::Wait { .. } => {
                     let applied = match outcome {
-                        Outcome::Integer(index) => u64::try_from(*index).ok(),
+                        Reply::Integer(index) => u64::try_from(*index).ok(),
                         _ => None,
                     };
                     if applied.is_none_or(|index| index < *own || index > until) {
@@ -163,7 +164,7 @@ impl Replay {
         Ok(replay)
     }
 
-    fn execute(&mut self, index: u64, bytes: &ByteView, is_revoked: bool, seen: Option<&Outcome>) {
+    fn execute(&mut self, index: u64, bytes: &ByteView, is_revoked: bool, seen: Option<&Reply>) {
         if let Some(control) = encoding::decode_control(bytes) {
             if let Control::SetTimeOffset(offset_ms) = control {
                 self.model.set_time_offset(offset_ms);
@@ -176,7 +177,7 @@ impl Replay {
             return;
         }
         let write = encoding::decode_untagged(bytes).expect("the servers decoded it");
-        let outcome = self.model.execute_like(&write, seen.unwrap_or(&Outcome::Nothing));
+        let outcome = self.model.execute_like(&write, seen.unwrap_or(&Reply::Nothing));
         if let Some(seen) = seen.filter(|_| self.undelivered.is_ok()) {
             self.undelivered = ensure(*seen == outcome, property_of(Some(&write)), || {
                 format!("entry {index}, {write}, returns {seen:?}\n    expected {outcome:?}")
@@ -204,7 +205,7 @@ impl Replay {
         &self,
         op_id: usize,
         write: &ClientRequest,
-        outcome: &Outcome,
+        outcome: &Reply,
         (since, until): (u64, u64),
     ) -> Result<u64, String> {
         let attempts = match write.proposal() {
@@ -214,7 +215,7 @@ impl Replay {
             _ => self.writes.get(&op_id).map(std::slice::from_ref),
         };
         let attempts = attempts.unwrap_or_default();
-        let explains = |(index, result): &&(u64, Outcome)| {
+        let explains = |(index, result): &&(u64, Reply)| {
             (since + 1..=until).contains(index) && result == outcome
         };
         attempts.iter().find(explains).map(|(index, _)| *index).ok_or_else(|| {
@@ -225,8 +226,12 @@ impl Replay {
         })
     }
 
-    /// Whether a state machine that has applied `index` may return `reply`.
-    pub(super) fn allows(&self, statement: &Statement, index: u64, reply: &Outcome) -> bool {
+    /// Whether a state machine that has applied `index` may return the result in `entry`.
+    pub(super) fn allows(&self, statement: &Statement, index: u64, entry: &HistoryEntry) -> bool {
+        let Some(reply) = &entry.outcome else { return false };
+        if self.model.watched(statement, index) != entry.watched {
+            return false;
+        }
         let outcome = self.model.answer_like(statement, index, reply);
         let counts_down = matches!(
             statement.action,
@@ -234,7 +239,7 @@ impl Replay {
         );
         match (&outcome, reply) {
             // The server may estimate a later log time, but never one past the key's deadline.
-            (Outcome::Integer(most), Outcome::Integer(left)) if counts_down && *most >= 0 => {
+            (Reply::Integer(most), Reply::Integer(left)) if counts_down && *most >= 0 => {
                 (0..=*most).contains(left)
             }
             _ => outcome == *reply,
@@ -243,7 +248,7 @@ impl Replay {
 
     /// Describes the correct replies at both ends of the range.
     fn expected_range(&self, read: &Statement, since: u64, until: u64) -> String {
-        let at = |index| self.model.answer_like(read, index, &Outcome::Nothing);
+        let at = |index| self.model.answer_like(read, index, &Reply::Nothing);
         format!("the model returns {:?} at index {since} and {:?} at {until}", at(since), at(until))
     }
 }

@@ -5,7 +5,8 @@
 
 use super::ReferenceModel;
 use crate::kv::StateMachine;
-use crate::kv::command::{Bytes, Database, Outcome};
+use crate::kv::command::{Bytes, Database};
+use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Query, Statement};
 use crate::sim::base::{CheckResult, HostId, ensure, id_of};
 use crate::sim::workload::{GROUPS, call_with_id};
@@ -22,7 +23,7 @@ pub(super) fn check_state(
     for database in (0..).map_while(Database::new) {
         let mut compare = |action| {
             let statement = Statement { database, action };
-            let found = Outcome::from(state.read_as_is(&statement, 0, usize::MAX));
+            let found = state.read_as_is(&statement, 0, usize::MAX).into_reply();
             let expected = model.answer_like(&statement, index, &found);
             let property = "Every server has the keys of its log";
             let detail = || {
@@ -36,7 +37,7 @@ pub(super) fn check_state(
         for key in model.view(database, index).all_keys() {
             let kind = compare(Action::Query(Query::Type { key: key.clone() }))?;
             compare(read_all(&kind, key))?;
-            for group in GROUPS.iter().filter(|_| kind == Outcome::Text("stream")) {
+            for group in GROUPS.iter().filter(|_| kind == Reply::Text("stream")) {
                 let line = format!("XPENDING {} {group} - + 1000", key.escape_ascii());
                 compare(Action::Call(call_with_id(&line, 0)))?;
             }
@@ -46,13 +47,13 @@ pub(super) fn check_state(
 }
 
 /// The read that returns the whole value, given the result of TYPE.
-fn read_all(kind: &Outcome, key: &Bytes) -> Action {
+fn read_all(kind: &Reply, key: &Bytes) -> Action {
     let (name, options) = match kind {
-        Outcome::Text("hash") => ("HGETALL", ""),
-        Outcome::Text("list") => ("LRANGE", "0 -1"),
-        Outcome::Text("set") => ("SMEMBERS", ""),
-        Outcome::Text("zset") => ("ZRANGE", "0 -1 WITHSCORES"),
-        Outcome::Text("stream") => ("XRANGE", "- +"),
+        Reply::Text("hash") => ("HGETALL", ""),
+        Reply::Text("list") => ("LRANGE", "0 -1"),
+        Reply::Text("set") => ("SMEMBERS", ""),
+        Reply::Text("zset") => ("ZRANGE", "0 -1 WITHSCORES"),
+        Reply::Text("stream") => ("XRANGE", "- +"),
         _ => return Action::Query(Query::GetVersioned { key: key.clone() }),
     };
     Action::Call(call_with_id(&format!("{name} {} {options}", key.escape_ascii()), 0))

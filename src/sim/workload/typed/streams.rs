@@ -1,7 +1,7 @@
 //! The commands on streams and their consumer groups.
 
 use super::TypedProfile;
-use crate::kv::command::Outcome;
+use crate::kv::reply::Reply;
 use crate::sim::base::Random;
 
 /// The consumer groups that a stream may have.
@@ -46,10 +46,10 @@ impl TypedProfile {
     }
 
     /// Notes the ids of the stream entries in a reply.
-    pub(in crate::sim::workload) fn remember_ids(&mut self, outcome: &Outcome) {
+    pub(in crate::sim::workload) fn remember_ids(&mut self, outcome: &Reply) {
         match outcome {
-            Outcome::List(items) => items.iter().for_each(|item| self.remember_ids(item)),
-            Outcome::Value(value) if let Some(id) = as_id(value) => {
+            Reply::List(items) => items.iter().for_each(|item| self.remember_ids(item)),
+            Reply::Value(value) if let Some(id) = as_id(value) => {
                 self.recent_ids.push_front(id.to_owned());
                 self.recent_ids.truncate(RECENT_IDS_MAX);
             }

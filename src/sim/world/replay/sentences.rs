@@ -1,7 +1,8 @@
 //! Faults, entries and replies in the words of a replay. A host is called by its current id.
 
-use crate::gateway::{Answer, Refusal};
-use crate::kv::command::{Outcome, Shape};
+use crate::gateway::Refusal;
+use crate::gateway::answer::Answer;
+use crate::kv::reply::Reply;
 use crate::kv::request::encoding;
 use crate::raft::types::ServerId;
 use crate::sim::base::{HostId, HostSet, hosts_in};
@@ -107,39 +108,40 @@ pub(super) fn command(bytes: &[u8]) -> String {
 pub(super) fn reply(server: ServerId, entry: &HistoryEntry, answer: &Answer) -> String {
     let result = match answer {
         Answer::Done(result) => outcome(result),
+        Answer::Watched { seen_at, .. } => format!("OK, at index {seen_at}"),
+        Answer::Deferred(query) => outcome(&query.run()),
         Answer::Refused(reason) => format!("refused ({})", refusal(reason)),
         Answer::Unknown => "outcome unknown".to_owned(),
     };
     format!("{server} answers client {}: {} → {result}", entry.client, entry.asked)
 }
 
-fn outcome(result: &Outcome) -> String {
+fn outcome(result: &Reply) -> String {
     const SHOWN_BYTES_MAX: usize = 40;
     const SHOWN_ITEMS_MAX: usize = 12;
-    let list = |items: &[Outcome]| {
+    let list = |items: &[Reply]| {
         let mut shown: Vec<String> = items.iter().take(SHOWN_ITEMS_MAX).map(outcome).collect();
         let hidden = items.len() - shown.len();
         shown.extend((hidden > 0).then(|| format!("…(+{hidden})")));
         format!("[{}]", shown.join(", "))
     };
-    match result.shape() {
-        Some((Shape::Error | Shape::Double, [Outcome::Value(text)])) => {
-            return text.escape_ascii().to_string();
-        }
-        Some((_, items)) => return list(items),
-        None => {}
-    }
     match result {
-        Outcome::Done => "OK".to_owned(),
-        Outcome::Nothing => "nil".to_owned(),
-        Outcome::Integer(number) => number.to_string(),
-        Outcome::Value(value) if value.len() > SHOWN_BYTES_MAX => {
+        Reply::Ok => "OK".to_owned(),
+        Reply::Nothing => "nil".to_owned(),
+        Reply::Integer(number) => number.to_string(),
+        Reply::Value(value) if value.len() > SHOWN_BYTES_MAX => {
             format!("\"{}\"…({} bytes)", value[..SHOWN_BYTES_MAX].escape_ascii(), value.len())
         }
-        Outcome::Value(value) => format!("\"{}\"", value.escape_ascii()),
-        Outcome::Text(text) => (*text).to_owned(),
-        Outcome::List(items) => list(items),
-        Outcome::Watched { seen_at, .. } => format!("OK, at index {seen_at}"),
+        Reply::Value(value) => format!("\"{}\"", value.escape_ascii()),
+        Reply::Text(text) => (*text).to_owned(),
+        Reply::List(_)
+        | Reply::Set(_)
+        | Reply::Map(_)
+        | Reply::Pairs(_)
+        | Reply::Scored(_)
+        | Reply::Keyed(_) => list(result.children()),
+        Reply::Double(text) => text.escape_ascii().to_string(),
+        Reply::Error(error) => error.resp_message().as_bytes().escape_ascii().to_string(),
         other => format!("{other:?}"),
     }
 }

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::dashboard::EntrySummary;
-use crate::kv::command::{Database, Outcome};
+use crate::kv::command::Database;
+use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Query};
 use crate::raft::types::Index;
 use crate::sim::base::Trace;
@@ -115,7 +116,7 @@ fn a_recording_ends_with_the_read_that_is_not_linearizable() {
     };
     let history = &mut world.clients.history;
     let op_id = history.iter().position(|it| it.ret.is_some() && is_get(&it.asked)).expect("a GET");
-    history[op_id].outcome = Some(Outcome::Value("never written".into()));
+    history[op_id].outcome = Some(Reply::Value("never written".into()));
     let ret = history[op_id].ret;
     assert_eq!(world.check_history().map_err(|it| it.property), Err("Linearizability"));
     let offender = Progress::take().offender.expect("an offender");

@@ -57,9 +57,9 @@ fn the_retry_of_a_refused_pipeline_starts_in_the_same_database() {
 
 #[test]
 fn a_queued_select_takes_effect_only_if_its_transaction_is_executed() {
-    let executed = Outcome::List(vec![Outcome::Done; 3]);
+    let executed = Reply::List(vec![Reply::Ok; 3]);
     for (answer, database) in
-        [(Answer::Done(executed), 2), (Answer::Done(Outcome::Aborted), 0), (Answer::Unknown, 0)]
+        [(Answer::Done(executed), 2), (Answer::Done(Reply::NullList), 0), (Answer::Unknown, 0)]
     {
         let mut driver = upgraded();
         assert_eq!(

@@ -29,8 +29,8 @@ impl Driver {
 
     pub(super) fn watch(&mut self, slot: u64) {
         self.receive("WATCH a\n");
-        let watched = Outcome::Watched { seen_at: 7, existed: vec![true] };
-        self.connection.complete(Slot(slot), Answer::Done(watched));
+        let watched = Answer::Watched { seen_at: 7, existed: vec![true] };
+        self.connection.complete(Slot(slot), watched);
     }
 
     /// The indexes at which the last submitted transaction watches its keys.

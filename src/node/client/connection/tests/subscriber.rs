@@ -1,11 +1,11 @@
 //! Published messages.
 
 use super::{Driver, DriverAction, driver};
-use crate::gateway::{Answer, Slot};
+use crate::gateway::Slot;
+use crate::gateway::answer::Answer;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::command::Outcome;
+use crate::kv::reply::Reply;
 use crate::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
-use crate::protocol::Reply;
 use crate::protocol::topology::Event;
 
 fn publish(driver: &mut Driver, message: &str) -> bool {
@@ -42,11 +42,11 @@ fn confirmations_and_messages_are_sent_in_log_order() {
     let mut driver = at_version_6();
     driver.receive("INCR a\nSUBSCRIBE c\nUNSUBSCRIBE\n");
     assert_eq!(driver.slots(), [0, 1, 2]);
-    driver.connection.complete(Slot(1), Answer::Done(Outcome::Done));
+    driver.connection.complete(Slot(1), Answer::Done(Reply::Ok));
     assert!(driver.connection.confirm(1) && push(&mut driver, "first"));
     assert_eq!(driver.send(), "");
     driver.answer(0, 1);
-    driver.connection.complete(Slot(2), Answer::Done(Outcome::Done));
+    driver.connection.complete(Slot(2), Answer::Done(Reply::Ok));
     assert!(push(&mut driver, "second") && driver.connection.confirm(2));
     assert_eq!(
         driver.send().replace('\n', " "),
@@ -105,7 +105,7 @@ fn a_wait_begins_only_when_the_gateway_has_answered_an_earlier_subscription() {
     let mut driver = subscribing_before(&["BLPOP q 0"]);
     assert!(driver.connection.confirm(1));
     assert_eq!(driver.receive(""), DriverAction::Wait);
-    driver.connection.complete(Slot(1), Answer::Done(Outcome::Done));
+    driver.connection.complete(Slot(1), Answer::Done(Reply::Ok));
     assert!(matches!(driver.receive(""), DriverAction::Join(_)));
 }
 
@@ -116,7 +116,7 @@ fn a_failed_subscription_closes_the_connection_whatever_waits_behind_it() {
         let mut driver = subscribing_before(requests);
         driver.connection.complete(Slot(1), Answer::Unknown);
         if let Some(&slot) = driver.slots().get(1) {
-            let replies = Outcome::List(vec![Outcome::Integer(1), Outcome::Done]);
+            let replies = Reply::List(vec![Reply::Integer(1), Reply::Ok]);
             driver.connection.complete(Slot(slot), Answer::Done(replies));
         }
         while driver.receive("") == DriverAction::Continue {}

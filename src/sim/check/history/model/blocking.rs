@@ -2,7 +2,8 @@
 
 use super::calls::Typed;
 use super::{ReferenceModel, Value};
-use crate::kv::command::{Bytes, Outcome, Shape};
+use crate::kv::command::Bytes;
+use crate::kv::reply::Reply;
 use crate::sim::workload::BlockingPop;
 
 impl ReferenceModel {
@@ -24,7 +25,7 @@ impl ReferenceModel {
     }
 
     /// Pops from the first of the keys that exists.
-    pub(super) fn pop_first(&mut self, name: &str, arguments: &[Bytes]) -> Typed<Outcome> {
+    pub(super) fn pop_first(&mut self, name: &str, arguments: &[Bytes]) -> Typed<Reply> {
         let (pop, keys, count) = match (name, arguments) {
             ("BLPOP" | "BRPOP", [keys @ .., _timeout]) => (&name[1..], keys, None),
             ("BZPOPMIN", [keys @ .., _timeout]) => ("ZPOPMIN", keys, Some("1".into())),
@@ -32,13 +33,13 @@ impl ReferenceModel {
             _ => unreachable!("the workload never sends {name} {arguments:?}"),
         };
         let Some(key) = keys.iter().find(|key| self.get(key).is_some()) else {
-            return Ok(Outcome::NULL_LIST);
+            return Ok(Reply::NullList);
         };
-        let popped = self.write(pop, key, count.as_slice(), &Outcome::Nothing)?;
-        let key = Outcome::Value(key.clone());
-        Ok(Outcome::List(match popped.shape() {
-            Some((Shape::Scored, [member, score])) => {
-                vec![key, member.clone(), Shape::Double.of([score.clone()])]
+        let popped = self.write(pop, key, count.as_slice(), &Reply::Nothing)?;
+        let key = Reply::Value(key.clone());
+        Ok(Reply::List(match (&popped, popped.children()) {
+            (Reply::Scored(_), [member, Reply::Value(score)]) => {
+                vec![key, member.clone(), Reply::Double(score.clone())]
             }
             _ => vec![key, popped],
         }))

@@ -10,13 +10,14 @@ use std::sync::Arc;
 use super::choice::values_in;
 use super::queries::View;
 use super::{ReferenceModel, Value, count, flag, hash, list, set, sorted_set, stream};
-use crate::kv::command::{Bytes, Call, Database, Outcome};
+use crate::kv::command::{Bytes, Call, Database};
+use crate::kv::reply::Reply;
 
 /// The error is WRONGTYPE.
-pub(super) type Typed<T> = Result<T, Outcome>;
+pub(super) type Typed<T> = Result<T, Reply>;
 
 /// The outcome of a write to one collection, and whether WATCH counts it as a change.
-pub(super) type Written = (Outcome, bool);
+pub(super) type Written = (Reply, bool);
 
 impl Value {
     /// An empty collection of the type that the command works on.
@@ -43,7 +44,7 @@ impl Value {
 }
 
 impl View<'_> {
-    pub(super) fn call(self, call: &Call, seen: &Outcome) -> Typed<Outcome> {
+    pub(super) fn call(self, call: &Call, seen: &Reply) -> Typed<Reply> {
         let (name, [key, arguments @ ..]) = (call.name(), call.arguments()) else {
             unreachable!("every read names a key")
         };
@@ -74,7 +75,7 @@ impl View<'_> {
         match self.get(key).map(|record| &record.value) {
             None => Ok(empty),
             Some(value) if discriminant(value) == discriminant(&empty) => Ok(value.clone()),
-            Some(_) => Err(Outcome::wrong_type()),
+            Some(_) => Err(Reply::wrong_type()),
         }
     }
 
@@ -91,13 +92,13 @@ impl View<'_> {
             None => Ok(sorted_set::SortedSet::new()),
             Some(Value::Set(set)) => Ok(set.iter().map(|member| (member.clone(), 1)).collect()),
             Some(Value::SortedSet(set)) => Ok(sorted_set::SortedSet::clone(set)),
-            Some(_) => Err(Outcome::wrong_type()),
+            Some(_) => Err(Reply::wrong_type()),
         }
     }
 }
 
 impl ReferenceModel {
-    pub(super) fn call(&mut self, call: &Call, seen: &Outcome) -> Typed<Outcome> {
+    pub(super) fn call(&mut self, call: &Call, seen: &Reply) -> Typed<Reply> {
         let database = |word| Database::new(number(word)).expect("the workload names a database");
         match (call.name(), call.arguments()) {
             ("PUBLISH", [channel, message]) => Ok(self.channels.publish(channel, message)),
@@ -134,8 +135,8 @@ impl ReferenceModel {
         name: &str,
         key: &Bytes,
         arguments: &[Bytes],
-        seen: &Outcome,
-    ) -> Typed<Outcome> {
+        seen: &Reply,
+    ) -> Typed<Reply> {
         let mut value = self.current().collection(name, key)?;
         let (outcome, is_written) = match &mut value {
             Value::Hash(hash) => hash::write(Arc::make_mut(hash), name, arguments),
@@ -153,7 +154,7 @@ impl ReferenceModel {
     }
 
     /// Overwrites a key of any type, and its deadline.
-    fn store(&mut self, key: &Bytes, value: Value) -> Outcome {
+    fn store(&mut self, key: &Bytes, value: Value) -> Reply {
         let len = value.len();
         if len == 0 {
             self.delete(key);
@@ -168,21 +169,21 @@ impl ReferenceModel {
         &mut self,
         (source, from): (&Bytes, &Bytes),
         (target, to): (&Bytes, &Bytes),
-    ) -> Typed<Outcome> {
+    ) -> Typed<Reply> {
         let (pop, end) = if **from == *b"LEFT" { ("LPOP", "0") } else { ("RPOP", "-1") };
         let Value::List(list) = self.current().collection(pop, source)? else {
             unreachable!("the type was checked")
         };
         let outcome = list::read(&list, "LINDEX", &[end.into()]);
-        if let Outcome::Value(element) = &outcome {
+        if let Reply::Value(element) = &outcome {
             let push = if **to == *b"LEFT" { "LPUSH" } else { "RPUSH" };
-            self.write(push, target, std::slice::from_ref(element), &Outcome::Nothing)?;
-            self.write(pop, source, &[], &Outcome::Nothing)?;
+            self.write(push, target, std::slice::from_ref(element), &Reply::Nothing)?;
+            self.write(pop, source, &[], &Reply::Nothing)?;
         }
         Ok(outcome)
     }
 
-    fn move_member(&mut self, source: &Bytes, target: &Bytes, member: &Bytes) -> Typed<Outcome> {
+    fn move_member(&mut self, source: &Bytes, target: &Bytes, member: &Bytes) -> Typed<Reply> {
         let Value::Set(set) = self.current().collection("SMOVE", source)? else {
             unreachable!("the type was checked")
         };
@@ -190,8 +191,8 @@ impl ReferenceModel {
             self.current().collection("SMOVE", target)?;
         }
         if set.contains(member) && source != target {
-            self.write("SREM", source, std::slice::from_ref(member), &Outcome::Nothing)?;
-            self.write("SADD", target, std::slice::from_ref(member), &Outcome::Nothing)?;
+            self.write("SREM", source, std::slice::from_ref(member), &Reply::Nothing)?;
+            self.write("SADD", target, std::slice::from_ref(member), &Reply::Nothing)?;
         }
         Ok(flag(set.contains(member)))
     }
@@ -217,10 +218,10 @@ pub(super) fn positions(start: &Bytes, stop: &Bytes, len: usize) -> Range<usize>
     start..clamp(from_start(number(stop)) + 1).max(start)
 }
 
-pub(super) fn optional(value: Option<&Bytes>) -> Outcome {
-    value.cloned().map_or(Outcome::Nothing, Outcome::Value)
+pub(super) fn optional(value: Option<&Bytes>) -> Reply {
+    value.cloned().map_or(Reply::Nothing, Reply::Value)
 }
 
-pub(super) fn values(values: impl IntoIterator<Item = Bytes>) -> Outcome {
-    Outcome::List(values.into_iter().map(Outcome::Value).collect())
+pub(super) fn values(values: impl IntoIterator<Item = Bytes>) -> Reply {
+    Reply::List(values.into_iter().map(Reply::Value).collect())
 }

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::calls::number;
 use super::choice::error_like;
 use super::count;
-use crate::kv::command::{Bytes, Outcome};
+use crate::kv::command::Bytes;
+use crate::kv::reply::Reply;
 use crate::sim::check::outcomes::Messages;
 
 #[derive(Clone, Debug, Default)]
@@ -25,14 +26,14 @@ struct Subscribers {
 
 impl Channels {
     /// Returns the number of subscribers on the servers that are not absent.
-    pub(super) fn publish(&mut self, channel: &Bytes, message: &Bytes) -> Outcome {
+    pub(super) fn publish(&mut self, channel: &Bytes, message: &Bytes) -> Reply {
         self.published.push((channel.clone(), message.clone()));
         let present = self.servers.values().filter(|it| !it.is_absent);
         count(present.flat_map(|it| &it.subscriptions).filter(|(_, it)| it == channel).count())
     }
 
     /// SUBSCRIPTIONS. A server's restart ends its subscriptions.
-    pub(super) fn update(&mut self, words: &[Bytes], seen: &Outcome) -> Outcome {
+    pub(super) fn update(&mut self, words: &[Bytes], seen: &Reply) -> Reply {
         let (incarnation, server) = (number(&words[1]), self.servers.entry(words[0].clone()));
         let server = server.or_default();
         if incarnation < server.incarnation {
@@ -49,6 +50,6 @@ impl Channels {
             (verb, _) => server.is_absent = verb == b"ABSENT",
         }
         self.servers.retain(|_, it| !it.subscriptions.is_empty());
-        Outcome::Done
+        Reply::Ok
     }
 }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::kv::command::{Bytes, Outcome, Shape};
+use crate::kv::command::Bytes;
+use crate::kv::reply::Reply;
 
 /// `count` different ones of the `candidates`, or all if there are fewer. They are those of `seen`
 /// and in its order, as far as that is possible.
@@ -17,29 +18,26 @@ pub(super) fn sample<'a>(
 }
 
 /// The values in an outcome, whether it is one value or a list of any shape.
-pub(super) fn values_in(outcome: &Outcome) -> impl Iterator<Item = &Bytes> {
-    let items =
-        if let Outcome::List(items) = outcome { items } else { std::slice::from_ref(outcome) };
-    items
-        .iter()
-        .filter_map(|item| if let Outcome::Value(value) = item { Some(value) } else { None })
+pub(super) fn values_in(outcome: &Reply) -> impl Iterator<Item = &Bytes> {
+    let items = if let Reply::Value(_) = outcome {
+        std::slice::from_ref(outcome)
+    } else {
+        outcome.children()
+    };
+    items.iter().filter_map(|item| if let Reply::Value(value) = item { Some(value) } else { None })
 }
 
 /// One item of a list, or `Nothing` if there is none.
-pub(super) fn item(outcome: &Outcome, position: usize) -> &Outcome {
-    let items = if let Outcome::List(items) = outcome { &items[..] } else { &[] };
-    items.get(position).unwrap_or(&Outcome::Nothing)
+pub(super) fn item(outcome: &Reply, position: usize) -> &Reply {
+    outcome.children().get(position).unwrap_or(&Reply::Nothing)
 }
 
 /// Whether the outcome is an error whose text begins with `start`.
-pub(super) fn is_error(outcome: &Outcome, start: &str) -> bool {
-    match outcome.shape() {
-        Some((Shape::Error, [Outcome::Value(text)])) => text.starts_with(start.as_bytes()),
-        _ => false,
-    }
+pub(super) fn is_error(outcome: &Reply, start: &str) -> bool {
+    outcome.as_coded_error().is_some_and(|text| text.starts_with(start.as_bytes()))
 }
 
 /// An error whose text begins with `start`, and if possible continues like `seen`.
-pub(super) fn error_like(start: &str, seen: &Outcome) -> Outcome {
-    if is_error(seen, start) { seen.clone() } else { Outcome::error(start) }
+pub(super) fn error_like(start: &str, seen: &Reply) -> Reply {
+    if is_error(seen, start) { seen.clone() } else { Reply::error(start) }
 }

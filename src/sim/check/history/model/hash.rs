@@ -5,19 +5,20 @@ use std::collections::BTreeMap;
 use super::calls::{Written, number, optional, parse, size, values};
 use super::choice::{sample, values_in};
 use super::{count, flag};
-use crate::kv::command::{Bytes, Outcome, Shape};
+use crate::kv::command::Bytes;
+use crate::kv::reply::{Reply, in_pairs};
 
 pub(super) type Hash = BTreeMap<Bytes, Bytes>;
 
-pub(super) fn read(hash: &Hash, name: &str, arguments: &[Bytes], seen: &Outcome) -> Outcome {
+pub(super) fn read(hash: &Hash, name: &str, arguments: &[Bytes], seen: &Reply) -> Reply {
     match (name, arguments) {
         ("HGET", [field]) => optional(hash.get(field)),
-        ("HMGET", _) => Outcome::List(arguments.iter().map(|it| optional(hash.get(it))).collect()),
+        ("HMGET", _) => Reply::List(arguments.iter().map(|it| optional(hash.get(it))).collect()),
         ("HRANDFIELD", [wanted]) => values(sample(hash.keys(), size(wanted), values_in(seen))),
         ("HGETALL", []) => {
             let fields = sample(hash.keys(), hash.len(), values_in(seen).step_by(2));
             let pairs = fields.iter().flat_map(|field| [field, &hash[field]]);
-            Shape::Map.of(pairs.cloned().map(Outcome::Value))
+            Reply::Map(in_pairs(pairs.cloned().map(Reply::Value)))
         }
         _ => unreachable!("the workload never sends {name} {arguments:?}"),
     }
@@ -40,11 +41,11 @@ pub(super) fn write(hash: &mut Hash, name: &str, arguments: &[Bytes]) -> Written
         }
         ("HINCRBY", [field, delta]) => {
             let Some(old) = hash.get(field).map_or(Some(0), parse) else {
-                return (Outcome::error("ERR hash value is not an integer"), false);
+                return (Reply::error("ERR hash value is not an integer"), false);
             };
             let sum = old + number(delta);
             hash.insert(field.clone(), sum.to_string().into());
-            (Outcome::Integer(sum), true)
+            (Reply::Integer(sum), true)
         }
         _ => unreachable!("the workload never sends {name} {arguments:?}"),
     }

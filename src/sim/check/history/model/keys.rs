@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 
 use super::super::timeline::Due;
 use super::{Record, ReferenceModel, flag};
-use crate::kv::command::{Bytes, Database, Deadline, ExpireCondition, Expiry, Outcome};
+use crate::kv::command::{Bytes, Database, Deadline, ExpireCondition, Expiry};
+use crate::kv::reply::Reply;
 
 impl ReferenceModel {
-    pub(super) fn rename(&mut self, key: &Bytes, new_key: &Bytes, if_absent: bool) -> Outcome {
+    pub(super) fn rename(&mut self, key: &Bytes, new_key: &Bytes, if_absent: bool) -> Reply {
         if self.get(key).is_none() {
-            return Outcome::NoSuchKey;
+            return Reply::no_such_key();
         }
         let is_moved = key != new_key && self.move_key(key, (self.selected, new_key), !if_absent);
-        if if_absent { flag(is_moved) } else { Outcome::Done }
+        if if_absent { flag(is_moved) } else { Reply::Ok }
     }
 
     /// Like `copy`, and deletes the original.
@@ -34,23 +35,23 @@ impl ReferenceModel {
     }
 
     /// Deletes the keys of the selected database.
-    pub(super) fn flush(&mut self) -> Outcome {
+    pub(super) fn flush(&mut self) -> Reply {
         for key in self.current().all_keys().cloned().collect::<Vec<_>>() {
             self.delete(&key);
         }
-        Outcome::Done
+        Reply::Ok
     }
 
-    pub(super) fn flush_all(&mut self) -> Outcome {
+    pub(super) fn flush_all(&mut self) -> Reply {
         for database in self.databases.keys().copied().collect::<Vec<_>>() {
             self.selected = database;
             self.flush();
         }
-        Outcome::Done
+        Reply::Ok
     }
 
     /// Each key keeps its version.
-    pub(super) fn swap(&mut self, one: Database, other: Database) -> Outcome {
+    pub(super) fn swap(&mut self, one: Database, other: Database) -> Reply {
         let index = self.index();
         let [left, right] = [one, other].map(|database| self.view(database, index));
         let both = |key: &Bytes| (key.clone(), [right.get(key).cloned(), left.get(key).cloned()]);
@@ -62,10 +63,10 @@ impl ReferenceModel {
             }
         }
         self.swapped_at.extend([(one, index), (other, index)]);
-        Outcome::Done
+        Reply::Ok
     }
 
-    pub(super) fn persist(&mut self, key: &Bytes) -> Outcome {
+    pub(super) fn persist(&mut self, key: &Bytes) -> Reply {
         let record = self.get(key).filter(|record| record.due.is_some());
         let had_one = record.is_some();
         record.into_iter().for_each(|record| self.touch(key, Some((record.value, None))));
@@ -77,7 +78,7 @@ impl ReferenceModel {
         key: &Bytes,
         deadline: &Deadline,
         condition: &ExpireCondition,
-    ) -> Outcome {
+    ) -> Reply {
         let Some(record) = self.get(key) else { return flag(false) };
         let due = self.time(deadline);
         let ms_until = |due| self.timeline.ms_until(due, self.index());

@@ -4,11 +4,12 @@ use std::collections::VecDeque;
 
 use super::calls::{Written, number, optional, positions, size, values};
 use super::count;
-use crate::kv::command::{Bytes, Outcome};
+use crate::kv::command::Bytes;
+use crate::kv::reply::Reply;
 
 pub(super) type List = VecDeque<Bytes>;
 
-pub(super) fn read(list: &List, name: &str, arguments: &[Bytes]) -> Outcome {
+pub(super) fn read(list: &List, name: &str, arguments: &[Bytes]) -> Reply {
     match (name, arguments) {
         ("LINDEX", [index]) => optional(list.range(positions(index, index, list.len())).next()),
         ("LRANGE", [start, stop]) => {
@@ -28,29 +29,29 @@ pub(super) fn write(list: &mut List, name: &str, arguments: &[Bytes]) -> Written
             (count(list.len()), true)
         }
         ("LPOP" | "RPOP", []) => (optional(pop(list).as_ref()), true),
-        ("LPOP" | "RPOP", [_]) if list.is_empty() => (Outcome::NULL_LIST, false),
+        ("LPOP" | "RPOP", [_]) if list.is_empty() => (Reply::NullList, false),
         ("LPOP" | "RPOP", [wanted]) => {
             (values((0..size(wanted)).map_while(|_| pop(list))), size(wanted) > 0)
         }
         ("LREM", [limit, element]) => remove(list, number(limit), element),
-        ("LSET", _) if list.is_empty() => (Outcome::NoSuchKey, false),
+        ("LSET", _) if list.is_empty() => (Reply::no_such_key(), false),
         ("LSET", [index, element]) => match positions(index, index, list.len()).next() {
             Some(at) => {
                 list[at] = element.clone();
-                (Outcome::Done, true)
+                (Reply::Ok, true)
             }
-            None => (Outcome::error("ERR index out of range"), false),
+            None => (Reply::error("ERR index out of range"), false),
         },
         ("LINSERT", [_before, pivot, element]) => match list.iter().position(|it| it == pivot) {
             Some(at) => {
                 list.insert(at, element.clone());
                 (count(list.len()), true)
             }
-            None => (Outcome::Integer(if list.is_empty() { 0 } else { -1 }), false),
+            None => (Reply::Integer(if list.is_empty() { 0 } else { -1 }), false),
         },
         ("LTRIM", [start, stop]) => {
             *list = list.range(positions(start, stop, list.len())).cloned().collect();
-            (Outcome::Done, true)
+            (Reply::Ok, true)
         }
         _ => unreachable!("the workload never sends {name} {arguments:?}"),
     }

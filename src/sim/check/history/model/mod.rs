@@ -40,7 +40,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::timeline::{Due, Timeline};
-use crate::kv::command::{Bytes, Database, Outcome, RequestId, Watch};
+use crate::kv::command::{Bytes, Database, RequestId, Watch};
+use crate::kv::reply::{InvalidRequest, Reply, Unknown};
 use crate::kv::request::{Action, Proposal, Statement};
 use crate::limits::ONCE_REPLIES_MAX;
 use crate::sim::check::outcomes::Messages;
@@ -63,7 +64,7 @@ pub struct ReferenceModel {
     scripts: scripts::Table,
     channels: channels::Channels,
     /// The results of each ONCE client, by sequence number.
-    once: BTreeMap<Bytes, Vec<Outcome>>,
+    once: BTreeMap<Bytes, Vec<Reply>>,
     /// The requests that were executed.
     executed: BTreeSet<RequestId>,
     /// For each gateway, its newest incarnation and the lowest sequence number still pending.
@@ -128,8 +129,8 @@ impl ReferenceModel {
     }
 
     /// Executes the last entry's proposal, if possible with the choices of the outcome `seen`.
-    pub(in crate::sim) fn execute_like(&mut self, proposal: &Proposal, seen: &Outcome) -> Outcome {
-        if let Some(refusal) = self.refusal_for_lost_text(proposal, seen) {
+    pub(in crate::sim) fn execute_like(&mut self, proposal: &Proposal, seen: &Reply) -> Reply {
+        if let Some(refusal) = self.refusal_for_lost_text(proposal) {
             return refusal;
         }
         match proposal {
@@ -137,7 +138,7 @@ impl ReferenceModel {
             Proposal::Transaction { watches, .. }
                 if watches.iter().any(|(database, watch)| self.has_changed(*database, watch)) =>
             {
-                Outcome::Aborted
+                Reply::NullList
             }
             Proposal::Transaction { statements, .. } => self.transaction(statements, seen),
             Proposal::Once { client, sequence, statement } => {
@@ -157,8 +158,8 @@ impl ReferenceModel {
         &self,
         statement: &Statement,
         index: u64,
-        seen: &Outcome,
-    ) -> Outcome {
+        seen: &Reply,
+    ) -> Reply {
         let view = self.view(statement.database, index);
         match &statement.action {
             Action::Query(query) => view.query(query),
@@ -167,13 +168,26 @@ impl ReferenceModel {
         }
     }
 
+    /// What a statement observes at `index`, if it is a WATCH: that index, and which keys exist.
+    pub(in crate::sim) fn watched(
+        &self,
+        statement: &Statement,
+        index: u64,
+    ) -> Option<(u64, Vec<bool>)> {
+        let Action::Query(crate::kv::request::Query::Watch { keys }) = &statement.action else {
+            return None;
+        };
+        let view = self.view(statement.database, index);
+        Some((index, keys.iter().map(|key| view.get(key).is_some()).collect()))
+    }
+
     /// A database as it was after the entry at `index`.
     pub(super) fn view(&self, database: Database, index: u64) -> View<'_> {
         View { model: self, database, index }
     }
 
     /// A script that reaches a limit undoes the whole transaction.
-    fn transaction(&mut self, statements: &[Statement], seen: &Outcome) -> Outcome {
+    fn transaction(&mut self, statements: &[Statement], seen: &Reply) -> Reply {
         let before = (self.swapped_at.clone(), self.scripts.clone(), self.channels.clone());
         let mut outcomes = Vec::new();
         for (position, statement) in statements.iter().enumerate() {
@@ -187,10 +201,10 @@ impl ReferenceModel {
             }
             outcomes.push(outcome);
         }
-        Outcome::List(outcomes)
+        Reply::List(outcomes)
     }
 
-    fn statement(&mut self, statement: &Statement, seen: &Outcome) -> Outcome {
+    fn statement(&mut self, statement: &Statement, seen: &Reply) -> Reply {
         self.selected = statement.database;
         match &statement.action {
             Action::Command(command) => self.command(command),
@@ -242,16 +256,16 @@ impl ReferenceModel {
     }
 
     /// The result of a ONCE that is not to be executed.
-    fn cached_result(&self, client: &Bytes, sequence: u64) -> Option<Outcome> {
+    fn cached_result(&self, client: &Bytes, sequence: u64) -> Option<Reply> {
         let results = self.once.get(client).map_or(&[][..], Vec::as_slice);
         let last = results.len() as u64;
         (sequence != last + 1).then(|| {
             if last == 0 {
-                Outcome::OnceUnknownClient
+                Unknown::OnceUnknownClient.into()
             } else if sequence > last {
-                Outcome::OnceGap { expected: last + 1 }
+                InvalidRequest::OnceGap { expected: last + 1 }.into()
             } else if sequence == 0 || last - sequence >= ONCE_REPLIES_MAX as u64 {
-                Outcome::OnceForgotten { last }
+                Unknown::OnceForgotten { last }.into()
             } else {
                 results[usize::try_from(sequence - 1).expect("it indexes a Vec")].clone()
             }
@@ -259,18 +273,18 @@ impl ReferenceModel {
     }
 }
 
-fn value_of(record: Option<&Record>) -> Outcome {
-    record.map_or(Outcome::Nothing, |record| Outcome::Value(record.string().clone()))
+fn value_of(record: Option<&Record>) -> Reply {
+    record.map_or(Reply::Nothing, |record| Reply::Value(record.string().clone()))
 }
 
-fn flag(holds: bool) -> Outcome {
-    Outcome::Integer(i64::from(holds))
+fn flag(holds: bool) -> Reply {
+    Reply::Integer(i64::from(holds))
 }
 
-fn integer(number: i128) -> Outcome {
-    Outcome::Integer(i64::try_from(number).expect("the workload's times fit into an i64"))
+fn integer(number: i128) -> Reply {
+    Reply::Integer(i64::try_from(number).expect("the workload's times fit into an i64"))
 }
 
-fn count(number: usize) -> Outcome {
+fn count(number: usize) -> Reply {
     integer(number as i128)
 }

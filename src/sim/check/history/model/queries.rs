@@ -2,8 +2,9 @@
 
 use super::super::timeline::Due;
 use super::{Record, ReferenceModel, Value, count, integer, value_of};
-use crate::kv::command::{Bytes, Database, DeadlineFormat, Outcome};
+use crate::kv::command::{Bytes, Database, DeadlineFormat};
 use crate::kv::glob;
+use crate::kv::reply::Reply;
 use crate::kv::request::Query;
 
 /// One database, as it was after the entry at `index`.
@@ -51,7 +52,7 @@ impl<'a> View<'a> {
         self.get(key).is_some_and(|record| !record.is_string())
     }
 
-    pub(super) fn query(self, query: &Query) -> Outcome {
+    pub(super) fn query(self, query: &Query) -> Reply {
         let get = |key: &Bytes| self.get(key);
         let string = |key: &Bytes| get(key).filter(|record| record.is_string());
         match query {
@@ -61,10 +62,10 @@ impl<'a> View<'a> {
             | Query::GetRange { key, .. }
                 if self.has_collection(key) =>
             {
-                Outcome::wrong_type()
+                Reply::wrong_type()
             }
             Query::Get { key } => value_of(get(key)),
-            Query::Type { key } => Outcome::Text(match get(key).map(|record| &record.value) {
+            Query::Type { key } => Reply::Text(match get(key).map(|record| &record.value) {
                 None => "none",
                 Some(Value::String(_)) => "string",
                 Some(Value::Hash(_)) => "hash",
@@ -74,20 +75,18 @@ impl<'a> View<'a> {
                 Some(Value::Stream(_)) => "stream",
             }),
             Query::GetVersioned { key } => match get(key) {
-                None => Outcome::Nothing,
-                Some(record) => Outcome::List(vec![
-                    Outcome::Value(record.string().clone()),
-                    Outcome::Integer(record.version.cast_signed()),
+                None => Reply::Nothing,
+                Some(record) => Reply::List(vec![
+                    Reply::Value(record.string().clone()),
+                    Reply::Integer(record.version.cast_signed()),
                 ]),
             },
             Query::Exists { keys } => count(keys.iter().filter(|key| get(key).is_some()).count()),
             Query::Length { key } => count(get(key).map_or(0, |record| record.string().len())),
-            Query::GetMany { keys } => {
-                Outcome::List(keys.iter().map(string).map(value_of).collect())
-            }
+            Query::GetMany { keys } => Reply::List(keys.iter().map(string).map(value_of).collect()),
             Query::GetEach { keys } => {
                 let each = |key: &Bytes| self.query(&Query::Get { key: key.clone() });
-                Outcome::List(keys.iter().map(each).collect())
+                Reply::List(keys.iter().map(each).collect())
             }
             Query::Range { from, to, limit } => {
                 let range = self.all_keys().skip_while(|key| *key < from);
@@ -96,38 +95,35 @@ impl<'a> View<'a> {
                     range.filter_map(|key| Some((key, string(key)?))).take(limit.returned_max());
                 let both =
                     |(key, record): (&Bytes, &Record)| [key.clone(), record.string().clone()];
-                Outcome::List(pairs.flat_map(both).map(Outcome::Value).collect())
+                Reply::List(pairs.flat_map(both).map(Reply::Value).collect())
             }
             Query::Count => count(self.all_keys().filter(|key| get(key).is_some()).count()),
             Query::TimeToLive { key, format } => self.time_to_live(key, *format),
-            Query::Watch { keys } => Outcome::Watched {
-                seen_at: self.index,
-                existed: keys.iter().map(|key| get(key).is_some()).collect(),
-            },
+            Query::Watch { .. } => Reply::Ok,
             Query::GetRange { key, start, end } => {
                 let value = get(key).map_or(&[][..], |record| record.string());
                 let from_left = |at: i64| if at < 0 { at + value.len() as i64 } else { at };
                 let range = from_left(*start)..=from_left(*end);
                 let bytes = (0..).zip(value).filter(|(at, _)| range.contains(at));
-                Outcome::Value(bytes.map(|(_, byte)| *byte).collect::<Vec<u8>>().into())
+                Reply::Value(bytes.map(|(_, byte)| *byte).collect::<Vec<u8>>().into())
             }
             Query::Keys { pattern } => {
                 let glob = glob::Pattern::new(pattern);
                 let keys = self.all_keys().filter(|key| get(key).is_some() && glob.matches(key));
-                Outcome::List(keys.cloned().map(Outcome::Value).collect())
+                Reply::List(keys.cloned().map(Reply::Value).collect())
             }
             Query::AppliedIndex => integer(self.index.into()),
-            Query::Echo { message: Some(message) } => Outcome::Value(message.clone()),
-            Query::Echo { message: None } => Outcome::Text("PONG"),
-            Query::Acknowledge => Outcome::Done,
+            Query::Echo { message: Some(message) } => Reply::Value(message.clone()),
+            Query::Echo { message: None } => Reply::Text("PONG"),
+            Query::Acknowledge => Reply::Ok,
             _ => unreachable!("the model has no order for {query}"),
         }
     }
 
-    fn time_to_live(self, key: &Bytes, format: DeadlineFormat) -> Outcome {
+    fn time_to_live(self, key: &Bytes, format: DeadlineFormat) -> Reply {
         let (timeline, index) = (&self.model.timeline, self.index);
-        let Some(record) = self.get(key) else { return Outcome::Integer(-2) };
-        let Some(due) = record.due else { return Outcome::Integer(-1) };
+        let Some(record) = self.get(key) else { return Reply::Integer(-2) };
+        let Some(due) = record.due else { return Reply::Integer(-1) };
         let has_offset = timeline.has_time_of_day(record.version);
         let unix_ms = timeline.unix_ms_of(due, if has_offset { index } else { 0 });
         integer(match format {

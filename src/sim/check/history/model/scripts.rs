@@ -6,7 +6,8 @@ use super::super::timeline::Due;
 use super::calls::Typed;
 use super::choice::{error_like, item};
 use super::{ReferenceModel, Value, count, flag};
-use crate::kv::command::{Bytes, Outcome, ScriptAction, ScriptCall, ScriptSource, digest_to_hex};
+use crate::kv::command::{Bytes, ScriptAction, ScriptCall, ScriptSource, digest_to_hex};
+use crate::kv::reply::{Refused, Reply};
 use crate::kv::request::{Action, Proposal, Statement};
 use crate::limits::REMOVED_SCRIPT_KEPT_MS;
 use crate::sim::workload::{Script, call_with_id};
@@ -21,7 +22,7 @@ pub(super) type Table = BTreeMap<Script, Option<i128>>;
 
 impl ReferenceModel {
     /// Nothing of an entry is executed if it omits the text of a script that was flushed long ago.
-    pub(super) fn refusal_for_lost_text(&self, it: &Proposal, seen: &Outcome) -> Option<Outcome> {
+    pub(super) fn refusal_for_lost_text(&self, it: &Proposal) -> Option<Reply> {
         let lost_by = self.timeline.log_ms(self.index()) - i128::from(REMOVED_SCRIPT_KEPT_MS);
         let is_lost = |statement: &Statement| {
             let Action::Script(ScriptAction::Run(call)) = &statement.action else { return false };
@@ -29,13 +30,10 @@ impl ReferenceModel {
             call.source == ScriptSource::Omitted
                 && matches!(flushed_at, Some(Some(at)) if *at <= lost_by)
         };
-        it.statements().iter().any(is_lost).then(|| match seen {
-            Outcome::Text(text) if text.starts_with("-TRYAGAIN") => seen.clone(),
-            _ => Outcome::Text("-TRYAGAIN"),
-        })
+        it.statements().iter().any(is_lost).then(|| Refused::ScriptTextGone.into())
     }
 
-    pub(super) fn script(&mut self, action: &ScriptAction, seen: &Outcome) -> Outcome {
+    pub(super) fn script(&mut self, action: &ScriptAction, seen: &Reply) -> Reply {
         let is_known = |script| self.scripts.get(&script) == Some(&None);
         match action {
             ScriptAction::Run(call) => {
@@ -49,20 +47,18 @@ impl ReferenceModel {
             }
             ScriptAction::Load { digest, .. } => {
                 self.scripts.insert(Script::with_digest(digest), None);
-                Outcome::Value(digest_to_hex(digest).into())
+                Reply::Value(digest_to_hex(digest).into())
             }
-            ScriptAction::Exists { .. } => {
-                Outcome::List(Script::ALL.map(is_known).map(flag).into())
-            }
+            ScriptAction::Exists { .. } => Reply::List(Script::ALL.map(is_known).map(flag).into()),
             ScriptAction::Flush => {
                 let now_ms = self.timeline.log_ms(self.index());
                 self.scripts.values_mut().for_each(|at| *at = at.or(Some(now_ms)));
-                Outcome::Done
+                Reply::Ok
             }
         }
     }
 
-    fn run(&mut self, script: Script, call: &ScriptCall, seen: &Outcome) -> Typed<Outcome> {
+    fn run(&mut self, script: Script, call: &ScriptCall, seen: &Reply) -> Typed<Reply> {
         let ([string, from, to], [word]) = (&call.keys[..], &call.arguments[..]) else {
             unreachable!("every script gets the same arguments")
         };
@@ -88,28 +84,28 @@ impl ReferenceModel {
         })
     }
 
-    fn lock(&mut self, key: &Bytes, holder: &Bytes) -> Outcome {
+    fn lock(&mut self, key: &Bytes, holder: &Bytes) -> Reply {
         let holder = Value::String(holder.clone());
         match self.get(key) {
             None => {
                 let due = Due::LogTime(self.timeline.log_ms(self.index()) + LOCK_MS);
                 self.touch(key, Some((holder, Some(due))));
-                Outcome::Value("taken".into())
+                Reply::Value("taken".into())
             }
             Some(record) if record.value == holder => flag(self.delete(key).is_some()),
-            Some(_) => Outcome::Nothing,
+            Some(_) => Reply::Nothing,
         }
     }
 
     /// The number is the server's choice. The time is that of the entry, to the millisecond.
-    fn stamp(&mut self, key: &Bytes, seen: &Outcome) -> Outcome {
-        let number = if let Outcome::Integer(it @ 1..=1000) = item(seen, 0) { *it } else { 1 };
+    fn stamp(&mut self, key: &Bytes, seen: &Reply) -> Reply {
+        let number = if let Reply::Integer(it @ 1..=1000) = item(seen, 0) { *it } else { 1 };
         let unix_ms = self.current().unix_ms();
         let (seconds, micros) = (unix_ms / 1_000, unix_ms % 1_000 * 1_000);
-        let is_seen = |it: &_| *item(seen, 2) == Outcome::Value(format!("{it}").into());
+        let is_seen = |it: &_| *item(seen, 2) == Reply::Value(format!("{it}").into());
         let micros = (micros..micros + 1_000).find(is_seen).unwrap_or(micros);
         self.touch(key, Some((Value::String(format!("{number}@{seconds}").into()), None)));
-        let [seconds, micros] = [seconds, micros].map(|it| Outcome::Value(it.to_string().into()));
-        Outcome::List(vec![Outcome::Integer(number), seconds, micros])
+        let [seconds, micros] = [seconds, micros].map(|it| Reply::Value(it.to_string().into()));
+        Reply::List(vec![Reply::Integer(number), seconds, micros])
     }
 }

@@ -4,22 +4,23 @@ use std::collections::BTreeMap;
 
 use super::calls::{Written, number, positions, size};
 use super::count;
-use crate::kv::command::{Bytes, Outcome, Shape};
+use crate::kv::command::Bytes;
+use crate::kv::reply::{Reply, in_pairs};
 
 /// The score of each member.
 pub(super) type SortedSet = BTreeMap<Bytes, i64>;
 
-pub(super) fn read(set: &SortedSet, name: &str, arguments: &[Bytes]) -> Outcome {
+pub(super) fn read(set: &SortedSet, name: &str, arguments: &[Bytes]) -> Reply {
     match (name, arguments) {
-        ("ZSCORE", [member]) => set.get(member).copied().map_or(Outcome::Nothing, double),
+        ("ZSCORE", [member]) => set.get(member).copied().map_or(Reply::Nothing, double),
         ("ZRANK", [member]) => {
-            ranked(set).iter().position(|(_, it)| it == member).map_or(Outcome::Nothing, count)
+            ranked(set).iter().position(|(_, it)| it == member).map_or(Reply::Nothing, count)
         }
         ("ZCOUNT", [min, max]) => {
             let range = number(min)..=number(max);
             count(set.values().filter(|score| range.contains(score)).count())
         }
-        ("ZRANGE", _) if set.is_empty() => Outcome::List(Vec::new()),
+        ("ZRANGE", _) if set.is_empty() => Reply::List(Vec::new()),
         ("ZRANGE", [start, stop, _with_scores]) => {
             scored(&ranked(set)[positions(start, stop, set.len())])
         }
@@ -85,11 +86,11 @@ fn ranked(set: &SortedSet) -> Vec<(i64, Bytes)> {
     pairs
 }
 
-fn scored(pairs: &[(i64, Bytes)]) -> Outcome {
+fn scored(pairs: &[(i64, Bytes)]) -> Reply {
     let words = pairs.iter().flat_map(|(score, member)| [member.clone(), score.to_string().into()]);
-    Shape::Scored.of(words.map(Outcome::Value))
+    Reply::Scored(in_pairs(words.map(Reply::Value)))
 }
 
-fn double(score: i64) -> Outcome {
-    Shape::Double.of([Outcome::Value(score.to_string().into())])
+fn double(score: i64) -> Reply {
+    Reply::Double(score.to_string().into())
 }

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use super::calls::{Typed, Written, number, size, values};
 use super::choice::{error_like, item};
 use super::{ReferenceModel, Value, count, flag, integer};
-use crate::kv::command::{Bytes, Outcome, Shape};
+use crate::kv::command::Bytes;
+use crate::kv::reply::{Reply, in_pairs};
 
 /// Milliseconds, and a sequence number.
 type Id = (i128, u64);
@@ -54,8 +55,8 @@ impl ReferenceModel {
         &mut self,
         name: &str,
         words: &[Bytes],
-        seen: &Outcome,
-    ) -> Typed<Outcome> {
+        seen: &Reply,
+    ) -> Typed<Reply> {
         let key = match (name, words) {
             ("XGROUP", [_, key, ..]) | ("XREADGROUP", [.., key, _]) | (_, [key, ..]) => key,
             _ => unreachable!("every command names a key"),
@@ -75,17 +76,9 @@ impl ReferenceModel {
     }
 }
 
-pub(super) fn read(
-    it: &Stream,
-    name: &str,
-    words: &[Bytes],
-    now_ms: i128,
-    seen: &Outcome,
-) -> Outcome {
+pub(super) fn read(it: &Stream, name: &str, words: &[Bytes], now_ms: i128, seen: &Reply) -> Reply {
     match (name, it.groups.get(&words[0])) {
-        ("XRANGE", _) => {
-            Outcome::List(it.entries.keys().map(|id| entry(&it.entries, *id)).collect())
-        }
+        ("XRANGE", _) => Reply::List(it.entries.keys().map(|id| entry(&it.entries, *id)).collect()),
         ("XPENDING", None) => error_like("NOGROUP", seen),
         ("XPENDING", Some(group)) if words.len() == 1 => group.summary(),
         ("XPENDING", Some(group)) => group.list(now_ms, seen),
@@ -129,7 +122,7 @@ impl Stream {
             ("XGROUP", [_create, _, name, start, _mkstream]) => {
                 let last_delivered = if **start == *b"$" { self.last_id } else { (0, 0) };
                 self.groups.insert(name.clone(), Group { last_delivered, ..Group::default() });
-                (Outcome::Done, true)
+                (Reply::Ok, true)
             }
             ("XGROUP", [_destroy, _, name]) => {
                 let existed = self.groups.remove(name).is_some();
@@ -164,10 +157,10 @@ impl Group {
             self.pending.iter().filter(|(_, it)| !wants_new && it.consumer == *visit.consumer);
         let ids: Vec<Id> = new.chain(own.map(|(id, _)| id)).take(visit.count).copied().collect();
         if wants_new && ids.is_empty() {
-            return (Outcome::NULL_LIST, false);
+            return (Reply::NullList, false);
         }
-        let entries = Outcome::List(ids.iter().map(|id| self.deliver(visit, *id)).collect());
-        (Shape::Keyed.of([Outcome::Value(key.clone()), entries]), !ids.is_empty())
+        let entries = Reply::List(ids.iter().map(|id| self.deliver(visit, *id)).collect());
+        (Reply::Keyed(in_pairs([Reply::Value(key.clone()), entries])), !ids.is_empty())
     }
 
     /// Takes over the entries that have been idle long enough, and drops the deleted ones.
@@ -186,14 +179,11 @@ impl Group {
             }
         }
         let is_written = claimed.len() + deleted.len() > 0;
-        (
-            Outcome::List(vec![text(next), Outcome::List(claimed), Outcome::List(deleted)]),
-            is_written,
-        )
+        (Reply::List(vec![text(next), Reply::List(claimed), Reply::List(deleted)]), is_written)
     }
 
     /// An entry that has been deleted is listed, but that is no delivery.
-    fn deliver(&mut self, visit: &Visit, id: Id) -> Outcome {
+    fn deliver(&mut self, visit: &Visit, id: Id) -> Reply {
         if visit.entries.contains_key(&id) {
             let deliveries = self.pending.get(&id).map_or(0, |it| it.deliveries) + 1;
             let consumer = visit.consumer.clone();
@@ -203,31 +193,31 @@ impl Group {
         entry(visit.entries, id)
     }
 
-    fn summary(&self) -> Outcome {
+    fn summary(&self) -> Reply {
         let mut counts: BTreeMap<&Bytes, usize> = BTreeMap::new();
         self.pending.values().for_each(|it| *counts.entry(&it.consumer).or_default() += 1);
         let pair =
             |(name, count): (&Bytes, usize)| values([name.clone(), count.to_string().into()]);
         let consumers = match counts.is_empty() {
-            true => Outcome::NULL_LIST,
-            false => Outcome::List(counts.into_iter().map(pair).collect()),
+            true => Reply::NullList,
+            false => Reply::List(counts.into_iter().map(pair).collect()),
         };
         let ends = [self.pending.keys().next(), self.pending.keys().next_back()];
-        let [lowest, highest] = ends.map(|id| id.copied().map_or(Outcome::Nothing, text));
-        Outcome::List(vec![count(self.pending.len()), lowest, highest, consumers])
+        let [lowest, highest] = ends.map(|id| id.copied().map_or(Reply::Nothing, text));
+        Reply::List(vec![count(self.pending.len()), lowest, highest, consumers])
     }
 
     /// A server that reads may estimate a later time than that of the last entry.
-    fn list(&self, now_ms: i128, seen: &Outcome) -> Outcome {
+    fn list(&self, now_ms: i128, seen: &Reply) -> Reply {
         let line = |(position, (id, pending)): (usize, (&Id, &Pending))| {
             let idle_ms = match item(item(seen, position), 2) {
-                Outcome::Integer(seen_ms) => pending.idle_ms(now_ms).max((*seen_ms).into()),
+                Reply::Integer(seen_ms) => pending.idle_ms(now_ms).max((*seen_ms).into()),
                 _ => pending.idle_ms(now_ms),
             };
-            let consumer = Outcome::Value(pending.consumer.clone());
-            Outcome::List(vec![text(*id), consumer, integer(idle_ms), count(pending.deliveries)])
+            let consumer = Reply::Value(pending.consumer.clone());
+            Reply::List(vec![text(*id), consumer, integer(idle_ms), count(pending.deliveries)])
         };
-        Outcome::List(self.pending.iter().enumerate().map(line).collect())
+        Reply::List(self.pending.iter().enumerate().map(line).collect())
     }
 }
 
@@ -238,13 +228,13 @@ impl Pending {
     }
 }
 
-fn entry(entries: &Entries, id: Id) -> Outcome {
+fn entry(entries: &Entries, id: Id) -> Reply {
     let fields = entries.get(&id).map(|value| values(["job".into(), value.clone()]));
-    Outcome::List(vec![text(id), fields.unwrap_or(Outcome::NULL_LIST)])
+    Reply::List(vec![text(id), fields.unwrap_or(Reply::NullList)])
 }
 
-fn text((ms, sequence): Id) -> Outcome {
-    Outcome::Value(format!("{ms}-{sequence}").into())
+fn text((ms, sequence): Id) -> Reply {
+    Reply::Value(format!("{ms}-{sequence}").into())
 }
 
 fn parse_id(word: &Bytes) -> Id {

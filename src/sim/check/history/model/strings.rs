@@ -1,16 +1,17 @@
 //! The model's commands on strings.
 
 use super::{ReferenceModel, Value, count, flag, value_of};
-use crate::kv::command::{Bytes, Condition, Deadline, Expiry, Outcome, SetReply};
+use crate::kv::command::{Bytes, Condition, Deadline, Expiry, SetReply};
+use crate::kv::reply::Reply;
 use crate::kv::request::Command;
 
 impl ReferenceModel {
-    pub(super) fn command(&mut self, command: &Command) -> Outcome {
+    pub(super) fn command(&mut self, command: &Command) -> Reply {
         if string_read_by(command).is_some_and(|key| self.current().has_collection(key)) {
-            return Outcome::wrong_type();
+            return Reply::wrong_type();
         }
         if deadline_of(command).is_some_and(|deadline| self.is_out_of_range(deadline)) {
-            return Outcome::BadDeadline;
+            return Reply::bad_deadline();
         }
         match command {
             Command::Set { key, value, condition, expiry, answer } => {
@@ -23,7 +24,7 @@ impl ReferenceModel {
                 for (key, value) in pairs {
                     self.touch(key, Some((Value::String(value.clone()), None)));
                 }
-                if *if_absent { flag(true) } else { Outcome::Done }
+                if *if_absent { flag(true) } else { Reply::Ok }
             }
             Command::Append { key, value, value_bytes_max } => {
                 self.overwrite(key, None, value, *value_bytes_max)
@@ -36,7 +37,7 @@ impl ReferenceModel {
                 flag(self.copy(key, (self.selected, new_key), *replace))
             }
             Command::CompareAndSet { key, old, new } => match self.get(key) {
-                None => Outcome::Nothing,
+                None => Reply::Nothing,
                 Some(record) if record.string() != old => flag(false),
                 Some(_) => {
                     self.replace(key, Value::String(new.clone()));
@@ -66,7 +67,7 @@ impl ReferenceModel {
         condition: &Condition,
         expiry: &Expiry,
         answer: &SetReply,
-    ) -> Outcome {
+    ) -> Reply {
         let old = self.get(key);
         let holds = match condition {
             Condition::Always => true,
@@ -80,15 +81,15 @@ impl ReferenceModel {
             self.touch(key, Some((Value::String(value.clone()), due)));
         }
         match answer {
-            SetReply::Done if holds => Outcome::Done,
-            SetReply::Done => Outcome::Nothing,
+            SetReply::Done if holds => Reply::Ok,
+            SetReply::Done => Reply::Nothing,
             SetReply::Old => value_of(old.as_ref()),
             SetReply::Flag => flag(holds),
         }
     }
 
     /// SETRANGE or, without an offset, APPEND.
-    fn overwrite(&mut self, key: &Bytes, offset: Option<u64>, value: &Bytes, max: u64) -> Outcome {
+    fn overwrite(&mut self, key: &Bytes, offset: Option<u64>, value: &Bytes, max: u64) -> Reply {
         let mut whole = self.get(key).map_or(Vec::new(), |record| record.string().to_vec());
         if offset.is_some() && value.is_empty() {
             return count(whole.len());
@@ -98,26 +99,26 @@ impl ReferenceModel {
         whole.resize(whole.len().max(start + value.len()), 0);
         whole[start..][..value.len()].copy_from_slice(value);
         if whole.len() > bytes_max {
-            return Outcome::TooBig { bytes: whole.len(), bytes_max };
+            return Reply::value_too_big(whole.len(), bytes_max);
         }
         let length = count(whole.len());
         self.replace(key, Value::String(whole.into()));
         length
     }
 
-    fn increment(&mut self, key: &Bytes, delta: i64) -> Outcome {
+    fn increment(&mut self, key: &Bytes, delta: i64) -> Reply {
         let text = self.get(key).map_or(Bytes::from("0"), |record| record.string().clone());
         let number = str::from_utf8(&text).ok().and_then(|text| text.parse::<i64>().ok());
         // Only the canonical decimal form is a number.
         let Some(number) = number.filter(|number| *number.to_string().as_bytes() == *text) else {
-            return Outcome::NotInteger;
+            return Reply::not_integer();
         };
-        let Some(sum) = number.checked_add(delta) else { return Outcome::Overflow };
+        let Some(sum) = number.checked_add(delta) else { return Reply::overflow() };
         self.replace(key, Value::String(sum.to_string().into()));
-        Outcome::Integer(sum)
+        Reply::Integer(sum)
     }
 
-    fn get_and_expire(&mut self, key: &Bytes, expiry: &Expiry) -> Outcome {
+    fn get_and_expire(&mut self, key: &Bytes, expiry: &Expiry) -> Reply {
         let record = self.get(key);
         if let Some(record) = &record {
             let due = self.deadline_after(expiry, Some(record));

@@ -1,11 +1,9 @@
-//! Replies, independent of the wire protocol.
-//!
-//! A request has one of three outcomes: done, refused (certainly not executed) or unknown. Anything
-//! but done is an [`Error`], whose variant says which.
+//! The released [`Reply`], as an adapter over that of `kv::reply`.
 
+use super::error::InvalidRequest;
+pub use super::error::{Error, Refused, Unknown, Wrong};
 use crate::kv::command::{Bytes, Change, Outcome, Shape};
-
-use super::error::{Error, InvalidRequest, Refused, Unknown};
+use crate::kv::reply as new;
 
 /// The reply to one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,21 +76,7 @@ impl Reply {
 
     /// TOOBIG: the reply would be longer than `bytes_max`.
     pub fn reply_too_big(bytes_max: usize) -> Reply {
-        Reply::too_big_because(format!(
-            "the reply would exceed {bytes_max} bytes; ask for fewer keys at once, or page through \
-             a collection, or PREFIX and RANGE with CURSOR 0 (limits.reply_bytes)"
-        ))
-    }
-
-    fn value_too_big(bytes: usize, bytes_max: usize) -> Reply {
-        let source = match bytes_max {
-            crate::limits::V1_ENTRY_BYTES_MAX => "limits.value_bytes, or a cluster version below 6",
-            _ => "limits.value_bytes",
-        };
-        Reply::too_big_because(format!(
-            "bytes of the resulting value: {bytes}, the limit is {bytes_max} ({source}); the \
-             string exceeds maximum allowed size"
-        ))
+        new::Reply::reply_too_big(bytes_max).into()
     }
 
     /// NOTINT.
@@ -164,45 +148,66 @@ impl From<Refused> for Reply {
 /// Evaluates a deferred query on its copy-on-write view, so call this only where it may take long.
 impl From<Outcome> for Reply {
     fn from(outcome: Outcome) -> Reply {
-        if let Some((Shape::Error, [Outcome::Value(text)])) = outcome.shape() {
-            return InvalidRequest::from_text(&String::from_utf8_lossy(text)).into();
-        }
         match outcome {
-            Outcome::Done | Outcome::Watched { .. } => Reply::Ok,
-            Outcome::Nothing => Reply::Nothing,
-            Outcome::Integer(number) => Reply::Integer(number),
-            Outcome::Value(value) => Reply::Value(value),
-            Outcome::Text(text) if outcome == Outcome::NO_TIME_OF_DAY => Reply::err(text),
-            Outcome::Text(text) => match outcome.as_error() {
-                Some(("TRYAGAIN", message)) => Reply::busy(message),
-                Some((_, message)) => Reply::err(message),
-                None => Reply::Text(text),
+            Outcome::Text(_) if let Some((code, message)) = outcome.as_error() => match code {
+                "TRYAGAIN" => Reply::busy(message),
+                _ => Reply::err(message),
             },
-            Outcome::List(items) => Reply::List(items.into_iter().map(Reply::from).collect()),
-            Outcome::Aborted => Reply::NoList,
-            Outcome::Frozen(query) => Reply::from(query.run()),
-            Outcome::NoSuchKey => Reply::err("no such key"),
-            Outcome::NotInteger => Reply::not_integer(),
-            Outcome::Overflow => InvalidRequest::Overflow.into(),
-            Outcome::BadDeadline => InvalidRequest::ExpireTime { command: None }.into(),
-            Outcome::TooBig { bytes, bytes_max } => Reply::value_too_big(bytes, bytes_max),
-            Outcome::ReplyTooBig { bytes_max } => Reply::reply_too_big(bytes_max),
-            Outcome::TooMany { keys_max } => Reply::too_big_because(format!(
-                "more than {keys_max} keys at once; nothing was executed, process them in batches \
-                 with SCAN, or PREFIX or RANGE with CURSOR 0"
-            )),
-            // Not executed now, but an earlier attempt may have been, so this is not a refusal.
-            Outcome::OnceUnknownClient => Reply::unknown(
-                "ONCE: this client is unknown or has expired, and its sequence number is above 1; \
-                 not executed now, but possibly earlier; use a new client name and start at 1",
-            ),
-            Outcome::OnceGap { expected } => Reply::err(format!(
-                "ONCE: the client's next sequence number is {expected}; nothing was executed"
-            )),
-            Outcome::OnceForgotten { last } => Reply::unknown(format!(
-                "ONCE: executed before, but its reply is no longer cached; the client's last \
-                 sequence number is {last}"
-            )),
+            // A released map is a marked list if it comes from the state machine.
+            Outcome::List(items) if items.first() != Some(&Outcome::Text(Shape::Error.mark())) => {
+                Reply::List(items.into_iter().map(Reply::from).collect())
+            }
+            Outcome::Frozen(query) => query.run().into(),
+            outcome => new::Reply::from(outcome).into(),
+        }
+    }
+}
+
+impl From<new::InvalidRequest> for Reply {
+    fn from(invalid: new::InvalidRequest) -> Reply {
+        InvalidRequest::from(invalid).into()
+    }
+}
+
+impl From<new::Reply> for Reply {
+    fn from(reply: new::Reply) -> Reply {
+        match reply {
+            new::Reply::Ok => Reply::Ok,
+            new::Reply::Nothing => Reply::Nothing,
+            new::Reply::NullList => Reply::NoList,
+            new::Reply::Integer(number) => Reply::Integer(number),
+            new::Reply::Value(value) => Reply::Value(value),
+            new::Reply::Text(text) => Reply::Text(text),
+            new::Reply::List(items) => Reply::List(items.into_iter().map(Reply::from).collect()),
+            new::Reply::Map(pairs) => {
+                Reply::Map(pairs.into_iter().map(|pair| pair.map(Reply::from).into()).collect())
+            }
+            new::Reply::Lines(lines) => Reply::Lines(lines),
+            new::Reply::Info(lines) => Reply::Info(lines),
+            new::Reply::Change(change) => Reply::Change(*change),
+            new::Reply::Error(error) => Reply::Error((*error).into()),
+            marked => Outcome::from(marked).into(),
+        }
+    }
+}
+
+impl From<&Reply> for new::Reply {
+    fn from(reply: &Reply) -> new::Reply {
+        match reply {
+            Reply::Ok => Self::Ok,
+            Reply::Nothing => Self::Nothing,
+            Reply::NoList => Self::NullList,
+            Reply::Integer(number) => Self::Integer(*number),
+            Reply::Value(value) => Self::Value(value.clone()),
+            Reply::Text(text) => Self::Text(text),
+            Reply::List(items) => new::compat::from_list(items.iter().map(Self::from).collect()),
+            Reply::Map(pairs) => {
+                Self::Map(pairs.iter().map(|(name, value)| [name.into(), value.into()]).collect())
+            }
+            Reply::Lines(lines) => Self::Lines(lines.clone()),
+            Reply::Info(lines) => Self::Info(lines.clone()),
+            Reply::Change(change) => Self::Change(Box::new(change.clone())),
+            Reply::Error(error) => new::Error::from(error.clone()).into(),
         }
     }
 }

@@ -1,0 +1,332 @@
+//! The released errors, as adapters over those of `kv::reply`.
+
+use std::fmt;
+
+use crate::kv::command::Arity;
+use crate::kv::reply as new;
+pub use crate::kv::reply::TransactionError;
+pub use crate::kv::types::excerpt as shown;
+pub use InvalidRequest as Wrong;
+
+/// An error reply.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Error {
+    /// The request is invalid, or does not fit the stored data. A retry gets the same error until
+    /// one of the two changes.
+    Wrong(InvalidRequest),
+    /// The request was certainly not executed and never will be.
+    Refused(Refused),
+    /// The request may have been executed, or may still be.
+    Unknown(Unknown),
+}
+
+/// Why a request is invalid. No part of it was executed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum InvalidRequest {
+    /// ERR with this message, in all protocols. An error of access control or of SENTINEL has its
+    /// own code instead, as the first word of the message.
+    Other(String),
+    /// ERR: unknown or conflicting options. The message says which.
+    Syntax(String),
+    /// ERR: no such command.
+    UnknownCommand {
+        /// The name that the client sent, escaped and truncated.
+        word: String,
+        /// The first few arguments, each quoted and followed by a space.
+        arguments: String,
+        /// The closest known command, as a suggestion.
+        nearest: Option<&'static str>,
+    },
+    /// ERR: no such subcommand.
+    UnknownSubcommand {
+        /// The command.
+        command: &'static str,
+        /// The name that the client sent, escaped and truncated.
+        word: String,
+    },
+    /// ERR: too few or too many arguments.
+    Arity {
+        /// The command.
+        command: &'static str,
+        /// The expected number of arguments.
+        arity: Arity,
+        /// The actual number of arguments.
+        got: usize,
+    },
+    /// ERR: an odd number of arguments where key-value pairs are expected.
+    Pairs {
+        /// The command.
+        command: &'static str,
+        /// The actual number of arguments.
+        got: usize,
+    },
+    /// ERR: an expiry time that overflows, or is not positive where it must be.
+    ExpireTime {
+        /// The command, or `None` if the state machine detected the error.
+        command: Option<&'static str>,
+    },
+    /// ERR: a database other than 0, below cluster version 6.
+    DatabaseIndex,
+    /// ERR: an invalid SCAN cursor.
+    Cursor,
+    /// TOOBIG: over a limit.
+    TooBig(String),
+    /// NOTINT: not an integer.
+    NotInteger,
+    /// NOTINT: the result would overflow.
+    Overflow,
+    /// NOPROTO: HELLO with a version that does not exist.
+    ProtocolVersion,
+    /// ERR: a transaction command in the wrong state.
+    Transaction(TransactionError),
+    /// NOPERM: admin commands are accepted only from the server's own host.
+    NotPermitted,
+    /// NOPERM: an unsupported script. The code is not ERR because the PHP client turns that into
+    /// `false`, which a program acquiring a lock would read as "held by someone else".
+    UnknownScript {
+        /// The command that carried the script.
+        command: &'static str,
+    },
+    /// WRONGPASS: a wrong password, or a user who is off or does not exist.
+    Password,
+    /// NOSCRIPT: EVALSHA with a hash that is not in the script cache.
+    NoScript,
+    /// EXECABORT: the transaction was not executed because a command failed to queue.
+    Discarded,
+    /// EXECABORT: the transaction was not executed because a WATCH failed.
+    WatchFailed,
+}
+
+/// Why a request was refused. Use it only where it is certain that no log entry exists for the
+/// request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Refused {
+    /// NOLEADER: no leader is known, and the request never left this server.
+    NoLeader(String),
+    /// NOTLEADER: the command must be sent to the leader.
+    NotLeader {
+        /// The leader's id.
+        server: u32,
+        /// The leader's client address.
+        address: String,
+    },
+    /// TRYAGAIN: a limit was reached.
+    TryAgain {
+        /// What reached the limit.
+        limit: &'static str,
+        /// The limit's value.
+        max: usize,
+    },
+    /// TRYAGAIN: the request timed out waiting for capacity or for a response.
+    Busy(&'static str),
+    /// NOSPACE: the leader's disk is full, or the disks of a majority are.
+    NoSpace {
+        /// The full server.
+        server: u32,
+        /// The size of its data directory.
+        used_bytes: u64,
+        /// The limit on that size.
+        limit_bytes: u64,
+    },
+    /// NOSPACE: keys and values have reached their memory limit.
+    StoreFull {
+        /// The memory in use.
+        used_bytes: u64,
+        /// The memory limit.
+        limit_bytes: u64,
+    },
+    /// LOADING: this server is starting.
+    Loading {
+        /// The current startup phase.
+        doing: &'static str,
+        /// Time since startup began.
+        seconds: u64,
+    },
+    /// SHUTDOWN: this server is stopping.
+    Shutdown,
+}
+
+/// The outcome is unknown. The message says what is known.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unknown(pub String);
+
+impl Error {
+    /// The error code in the line protocol: the stable first word of the reply.
+    pub fn code(&self) -> &'static str {
+        new::Error::from(self.clone()).code()
+    }
+
+    /// The code and message for RESP clients. Matches Redis wherever Redis has an equivalent.
+    pub fn resp_message(&self) -> String {
+        new::Error::from(self.clone()).resp_message()
+    }
+}
+
+/// The message in the line protocol, without the code.
+impl fmt::Display for Error {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        new::Error::from(self.clone()).fmt(formatter)
+    }
+}
+
+impl fmt::Display for InvalidRequest {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Error::Wrong(self.clone()).fmt(formatter)
+    }
+}
+
+impl fmt::Display for Refused {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Error::Refused(self.clone()).fmt(formatter)
+    }
+}
+
+impl From<TransactionError> for InvalidRequest {
+    fn from(error: TransactionError) -> InvalidRequest {
+        InvalidRequest::Transaction(error)
+    }
+}
+
+/// Starts the text of an [`InvalidRequest::Other`] that has a code of its own choice, as a script's
+/// error may. The rest is sent as it is.
+const VERBATIM: char = '\0';
+
+/// Whether the text of an [`InvalidRequest::Other`] starts with a code instead of implying ERR.
+fn has_code(text: &str) -> bool {
+    let codes = "NOAUTH NOPERM NOQUORUM EXECABORT WRONGTYPE TRYAGAIN OOM BUSYGROUP NOGROUP";
+    text.split_once(' ').is_some_and(|(first, _)| codes.split(' ').any(|code| code == first))
+}
+
+fn from_coded(text: &[u8]) -> InvalidRequest {
+    if let Some(known) = new::InvalidRequest::worded_as(text) {
+        return known.into();
+    }
+    let text = String::from_utf8_lossy(text);
+    match text.split_once(' ') {
+        Some(("ERR", message)) if !has_code(message) && !message.starts_with(VERBATIM) => {
+            InvalidRequest::Other(message.to_owned())
+        }
+        Some(("TOOBIG", message)) => InvalidRequest::TooBig(message.to_owned()),
+        _ if has_code(&text) => InvalidRequest::Other(text.into_owned()),
+        _ => InvalidRequest::Other(format!("{VERBATIM}{text}")),
+    }
+}
+
+impl From<new::InvalidRequest> for InvalidRequest {
+    fn from(invalid: new::InvalidRequest) -> InvalidRequest {
+        use new::InvalidRequest as New;
+        match invalid {
+            New::Syntax(text) => Self::Syntax(text),
+            New::TooBig(text) => Self::TooBig(text),
+            New::UnknownCommand { word, arguments, nearest } => {
+                Self::UnknownCommand { word, arguments, nearest }
+            }
+            New::UnknownSubcommand { command, word } => Self::UnknownSubcommand { command, word },
+            New::Arity { command, arity, got } => Self::Arity { command, arity, got },
+            New::Pairs { command, got } => Self::Pairs { command, got },
+            New::ExpireTime { command } => Self::ExpireTime { command },
+            New::DatabaseIndex => Self::DatabaseIndex,
+            New::Cursor => Self::Cursor,
+            New::NotInteger => Self::NotInteger,
+            New::Overflow => Self::Overflow,
+            New::ProtocolVersion => Self::ProtocolVersion,
+            New::Transaction(error) => Self::Transaction(error),
+            New::NotPermitted => Self::NotPermitted,
+            New::UnknownScript { command } => Self::UnknownScript { command },
+            New::Password => Self::Password,
+            New::NoScript => Self::NoScript,
+            New::Discarded => Self::Discarded,
+            New::WatchFailed => Self::WatchFailed,
+            New::Coded(text) => from_coded(&text),
+            other => from_coded(other.resp_message().as_bytes()),
+        }
+    }
+}
+
+impl From<InvalidRequest> for new::InvalidRequest {
+    fn from(invalid: InvalidRequest) -> new::InvalidRequest {
+        use InvalidRequest as Old;
+        match invalid {
+            Old::Syntax(text) => Self::Syntax(text),
+            Old::TooBig(text) => Self::TooBig(text),
+            Old::UnknownCommand { word, arguments, nearest } => {
+                Self::UnknownCommand { word, arguments, nearest }
+            }
+            Old::UnknownSubcommand { command, word } => Self::UnknownSubcommand { command, word },
+            Old::Arity { command, arity, got } => Self::Arity { command, arity, got },
+            Old::Pairs { command, got } => Self::Pairs { command, got },
+            Old::ExpireTime { command } => Self::ExpireTime { command },
+            Old::DatabaseIndex => Self::DatabaseIndex,
+            Old::Cursor => Self::Cursor,
+            Old::NotInteger => Self::NotInteger,
+            Old::Overflow => Self::Overflow,
+            Old::ProtocolVersion => Self::ProtocolVersion,
+            Old::Transaction(error) => Self::Transaction(error),
+            Old::NotPermitted => Self::NotPermitted,
+            Old::UnknownScript { command } => Self::UnknownScript { command },
+            Old::Password => Self::Password,
+            Old::NoScript => Self::NoScript,
+            Old::Discarded => Self::Discarded,
+            Old::WatchFailed => Self::WatchFailed,
+            Old::Other(text) => match text.strip_prefix(VERBATIM) {
+                Some(coded) => Self::Coded(coded.into()),
+                None if has_code(&text) => Self::Coded(text.into()),
+                None => Self::Other(text),
+            },
+        }
+    }
+}
+
+impl From<new::Error> for Error {
+    fn from(error: new::Error) -> Error {
+        use new::Refused as New;
+        let refused = match error {
+            new::Error::Invalid(invalid) => return Error::Wrong(invalid.into()),
+            new::Error::Unknown(_) => return Error::Unknown(Unknown(error.to_string())),
+            new::Error::Refused(refused) => refused,
+        };
+        Error::Refused(match refused {
+            New::NoLeader(text) => Refused::NoLeader(text),
+            New::NotLeader { server, address } => Refused::NotLeader { server, address },
+            New::TryAgain { limit, max } => Refused::TryAgain { limit, max },
+            New::Busy(text) => Refused::Busy(text),
+            New::NoSpace { server, used_bytes, limit_bytes } => {
+                Refused::NoSpace { server, used_bytes, limit_bytes }
+            }
+            New::StoreFull { used_bytes, limit_bytes } => {
+                Refused::StoreFull { used_bytes, limit_bytes }
+            }
+            New::Loading { doing, seconds } => Refused::Loading { doing, seconds },
+            New::Shutdown => Refused::Shutdown,
+            New::RightsChanged | New::ScriptTextGone => {
+                let outcome = crate::kv::command::Outcome::from(new::Reply::from(refused));
+                Refused::Busy(outcome.as_error().map_or("", |(_, message)| message))
+            }
+        })
+    }
+}
+
+impl From<Error> for new::Error {
+    fn from(error: Error) -> new::Error {
+        use new::Refused as New;
+        let refused = match error {
+            Error::Wrong(invalid) => return new::Error::Invalid(invalid.into()),
+            Error::Unknown(Unknown(text)) => return new::Error::Unknown(new::Unknown::Other(text)),
+            Error::Refused(refused) => refused,
+        };
+        new::Error::Refused(match refused {
+            Refused::NoLeader(text) => New::NoLeader(text),
+            Refused::NotLeader { server, address } => New::NotLeader { server, address },
+            Refused::TryAgain { limit, max } => New::TryAgain { limit, max },
+            Refused::Busy(text) => New::Busy(text),
+            Refused::NoSpace { server, used_bytes, limit_bytes } => {
+                New::NoSpace { server, used_bytes, limit_bytes }
+            }
+            Refused::StoreFull { used_bytes, limit_bytes } => {
+                New::StoreFull { used_bytes, limit_bytes }
+            }
+            Refused::Loading { doing, seconds } => New::Loading { doing, seconds },
+            Refused::Shutdown => New::Shutdown,
+        })
+    }
+}
