@@ -1,8 +1,9 @@
 //! The cluster version with real processes, and the data directories that it has left behind. The
 //! upgrade from the released binary is in `upgrade`.
 
+use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use raft_server::storage::directory::read_identity;
@@ -55,35 +56,67 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
+fn fixture(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats").join(name)
+}
+
 /// A stopped server with a copy of the fixture. `tests/formats/README` lists what filled it.
 fn with_fixture(name: &str) -> Cluster {
     let cluster = Cluster::prepare(1);
     let config = fs::read_to_string(cluster.config()).expect("read cluster.toml");
     fs::write(cluster.config(), config.replace(&cluster.id, "formats")).expect("write it");
-    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats").join(name);
-    copy(&fixture, &cluster.data(1));
+    copy(&fixture(name), &cluster.data(1));
     cluster
 }
 
+/// The contents of every file but the lock, which holds the id of the last process.
+fn contents(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut files = BTreeMap::new();
+    for entry in fs::read_dir(directory).expect("a directory") {
+        let path = entry.expect("a directory entry").path();
+        if path.is_dir() {
+            files.extend(contents(&path));
+        } else if !path.ends_with("LOCK") {
+            files.insert(path.clone(), fs::read(path).expect("a file"));
+        }
+    }
+    files
+}
+
+/// Release 0.1.1 raises the directory's format as soon as it raises the version. Until it takes a
+/// snapshot, only the old snapshot, or the log if there is none, shows the earlier version.
 #[test]
-fn a_directory_of_cluster_version_2_is_served_whole() {
-    let cluster = with_fixture("cluster-2");
-    cluster.serve(1);
-    let mut client = Connection::open(&cluster.address(cluster.leader()));
-    wait_for("the version rises", REPLY_TIMEOUT, || {
-        (last_status_line(&cluster, 1) == "cluster version 6").then_some(())
-    });
-    assert_eq!(directory_format(&cluster, 1), 7);
-    assert_eq!(client.request("MGET before gone after"), ["*3", "+snapshot", "_", "+log"]);
-    assert_eq!(client.integer("EXPIRETIME timed"), 4_102_444_800);
-    assert_eq!(client.integer("ONCE till 1 INCRBY count 5"), 5);
-    assert_eq!(client.integer("ONCE till 2 INCRBY count 5"), 10);
-    assert_eq!(client.call("GET count"), "+10");
+fn a_directory_of_an_unreleased_version_is_refused_and_not_changed() {
+    for (is_raised, has_snapshot) in [(false, true), (true, true), (true, false)] {
+        let cluster = with_fixture("cluster-2");
+        let data = cluster.data(1);
+        if is_raised {
+            let raised = fixture("cluster-2-raised-identity.json");
+            fs::copy(raised, data.join("identity.json")).expect("a writable directory");
+        }
+        if !has_snapshot {
+            fs::remove_dir_all(data.join("snapshots")).expect("a writable directory");
+            fs::create_dir(data.join("snapshots")).expect("a writable directory");
+        }
+        let before = contents(&data);
+        let served = cluster.command("serve", 1, &data).output().expect("start the binary");
+        let printed = text(&served);
+        assert_eq!(served.status.code(), Some(4), "{printed}");
+        for part in ["data of cluster version 2", "raft-server 0.1.1", "RAFT SNAPSHOT"] {
+            assert!(printed.contains(part), "{printed}");
+        }
+        let other = Cluster::prepare(1);
+        let restored = other.command("restore", 1, &other.data(1)).arg(&data).output();
+        let restored = restored.expect("start the binary");
+        let printed = text(&restored);
+        assert!(!restored.status.success() && printed.contains("raft-server 0.1.1"), "{printed}");
+        assert!(contents(&data) == before, "{is_raised} {has_snapshot}");
+    }
 }
 
 #[test]
-fn a_directory_of_cluster_version_3_is_served_and_restored_with_its_users() {
-    let (cluster, restored) = (with_fixture("cluster-3"), Cluster::prepare(1));
+fn a_directory_of_cluster_version_6_is_served_and_restored_with_its_users() {
+    let (cluster, restored) = (with_fixture("cluster-6-users"), Cluster::prepare(1));
     let output = restored.command("restore", 1, &restored.data(1)).arg(cluster.data(1)).output();
     let printed = text(&output.expect("start the binary"));
     assert!(printed.contains("with their passwords: users=3"), "{printed}");
@@ -106,7 +139,7 @@ fn a_directory_of_cluster_version_3_is_served_and_restored_with_its_users() {
 
 #[test]
 fn dumps_show_the_users_without_their_hashes() {
-    let cluster = with_fixture("cluster-3");
+    let cluster = with_fixture("cluster-6-users");
     let run = |arguments: &[&str]| {
         let output = Command::new(BINARY).args(arguments).arg(cluster.data(1)).output();
         String::from_utf8(output.expect("start the binary").stdout).expect("text")
@@ -114,8 +147,8 @@ fn dumps_show_the_users_without_their_hashes() {
     let journal = run(&["log", "dump"]);
     for end in [
         " ACL SETUSER ana on >(hidden) ~ana:* %R~shared &news +@read +set -keys",
-        " ACL DELUSER gone (user revision 7)",
-        " SET ana:1 log (user revision 5)",
+        " ACL DELUSER gone (user revision 8)",
+        " SET ana:1 log (user revision 6)",
     ] {
         assert!(journal.lines().any(|line| line.ends_with(end)), "{end}: {journal}");
     }
@@ -127,8 +160,8 @@ fn dumps_show_the_users_without_their_hashes() {
 
 /// The server runs at other addresses than those in its roster.
 #[test]
-fn a_directory_of_cluster_version_4_is_dumped_and_served_with_its_roster() {
-    let cluster = with_fixture("cluster-4");
+fn a_directory_of_cluster_version_6_is_dumped_and_served_with_its_roster() {
+    let cluster = with_fixture("cluster-6-roster");
     let run = |arguments: &[&str]| {
         let output = Command::new(BINARY).args(arguments).arg(cluster.data(1)).output();
         String::from_utf8(output.expect("start the binary").stdout).expect("text")
@@ -149,8 +182,8 @@ fn a_directory_of_cluster_version_4_is_dumped_and_served_with_its_roster() {
 }
 
 #[test]
-fn a_directory_of_cluster_version_5_is_served_with_every_type_and_database() {
-    let cluster = with_fixture("cluster-5");
+fn a_directory_of_cluster_version_6_is_served_with_every_type_and_database() {
+    let cluster = with_fixture("cluster-6-types");
     cluster.serve(1);
     let mut client = Connection::open(&cluster.address(cluster.leader()));
     // Replaying SPOP takes the members that it took then.
@@ -169,6 +202,7 @@ fn a_directory_of_cluster_version_5_is_served_with_every_type_and_database() {
         ("HGET big-hash f300", "+v300"),
         ("SCARD big-set", ":597"),
         ("ZRANK big-zset e600", ":599"),
+        ("EXISTS gone", ":0"),
         ("SELECT 9", "+OK"),
         ("MGET before after", "*2 +snapshot +log"),
         ("DBSIZE", ":2"),

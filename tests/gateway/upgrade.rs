@@ -63,7 +63,7 @@ fn a_member_with_an_unreleased_version_keeps_the_cluster_at_version_1() {
 
 /// A leader of an earlier build may have appended the entry.
 #[test]
-#[should_panic(expected = "does not support cluster version 6")]
+#[should_panic(expected = "does not support cluster version 5")]
 fn no_entry_is_executed_at_an_unreleased_version() {
     let raise = Control::RaiseVersion(ClusterVersion(5));
     StateMachine::default().apply_control(1, 1, &raise, &mut Vec::new());

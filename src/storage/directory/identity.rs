@@ -150,7 +150,8 @@ pub(crate) fn unreleased_version(path: &Path, cluster_version: u32) -> Directory
         configured: "1 or 6".to_owned(),
         advice: "a development build wrote it, and nothing was changed. To convert it, run \
                  raft-server 0.1.1 on all servers until `raft-server status` shows cluster version \
-                 6, send RAFT SNAPSHOT to each server, and then start this version",
+                 6, send RAFT SNAPSHOT to each server, wait for the new file in its snapshots/, \
+                 and then start this version",
     }
 }
 
