@@ -187,6 +187,16 @@ impl StateMachine {
         self.databases().map(|(_, store)| store.len()).sum()
     }
 
+    /// The sum of [`Store::memory_bytes`] over all databases, and the shared tables.
+    pub fn memory_bytes(&self) -> u64 {
+        self.databases.memory_bytes()
+    }
+
+    /// Whether [`take_garbage`](Self::take_garbage) would return anything.
+    pub(crate) fn has_garbage(&self) -> bool {
+        self.databases.has_garbage()
+    }
+
     /// How many keys have expired since the state was created, or loaded from a snapshot.
     pub(crate) fn expirations(&self) -> u64 {
         self.databases().map(|(_, store)| store.expirations()).sum()
@@ -236,12 +246,6 @@ impl StateMachine {
         let start = (self.users.clone(), self.sessions.clone(), self.cluster.version());
         let commands = commands.into_iter().filter(|(index, ..)| *index > self.applied_index);
         user_entries::replay(start, commands)
-    }
-
-    /// The sum of [`Store::memory_bytes`] over all databases, and the shared tables.
-    pub fn memory_bytes(&self) -> u64 {
-        let stores = self.databases.iter().map(|(_, store)| store.memory_bytes());
-        stores.sum::<u64>() + self.scripts().memory_bytes() + self.channels().memory_bytes()
     }
 
     /// A rough measure of the same that is equal on all servers, so that a write may depend on it.
@@ -302,7 +306,9 @@ impl StateMachine {
         self.applied_index = index;
         let mut entry = EntryContext::new(index, self.cluster.version(), events);
         self.databases.advance(&mut entry, timestamp_ms, expired_max);
-        self.once.evict_idle(self.store().clock_ms(), entry.version);
+        if !self.once.clients.is_empty() {
+            self.once.evict_idle(self.store().clock_ms(), entry.version); // ext::once
+        }
         entry
     }
 }

@@ -97,7 +97,9 @@ pub(crate) fn run_tasks(
                 Some(Finished::Answered { client, slot, result })
             }
         };
-        handoff.discard(machine.take_garbage());
+        if machine.has_garbage() {
+            handoff.discard(machine.take_garbage()); // ext::garbage
+        }
         if let Some(done) = done {
             answers += 1;
             bytes += done.bytes();

@@ -31,8 +31,8 @@ const IMPURE: [&str; 17] = [
 
 /// The exceptions: hash tables whose iteration order is never exposed.
 const RANDOMIZED_TABLES: [(&str, &str); 3] = [
-    ("src/kv/store/table/index.rs", "HashTable"),
-    ("src/kv/store/table/index.rs", "RandomState"),
+    ("src/kv/store/table/mod.rs", "HashTable"),
+    ("src/kv/store/table/mod.rs", "RandomState"),
     ("src/lua/meter/chains.rs", "HashSet"),
 ];
 

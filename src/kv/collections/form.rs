@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use super::list::list_sum;
 use super::sequence::{Entry, Iter, digest};
-use super::sorted_set::{Members, score_of, score_order};
+use super::sorted_set::{score_of, score_order};
 use super::table::{name_order, pair_hash};
 use super::{Collection, StreamPart};
-use crate::kv::digest::{Digest, Kind, Sum};
+use crate::kv::digest::Sum;
 use crate::limits::{
     PACKED_HASH_FIELDS_MAX, PACKED_SET_INTEGERS_MAX, PACKED_SET_MEMBERS_MAX,
     PACKED_SORTED_SET_MEMBERS_MAX,
@@ -44,17 +44,6 @@ pub enum Element<'a> {
 }
 
 impl Form {
-    /// What TYPE returns.
-    pub(in crate::kv) fn type_name(self) -> &'static str {
-        match self {
-            Form::List => "list",
-            Form::PackedHash | Form::Hash => "hash",
-            Form::IntegerSet | Form::PackedSet | Form::Set => "set",
-            Form::PackedSortedSet | Form::SortedSet => "zset",
-            Form::Stream => "stream",
-        }
-    }
-
     pub(super) fn has_values(self) -> bool {
         !matches!(self, Form::List | Form::IntegerSet | Form::PackedSet | Form::Set)
     }
@@ -72,22 +61,6 @@ impl Form {
 }
 
 impl Collection {
-    pub(in crate::kv) fn form(&self) -> Form {
-        match self {
-            Collection::List(_) => Form::List,
-            Collection::Stream(_) => Form::Stream,
-            Collection::Hash(hash) if hash.0.0.tree().is_some() => Form::Hash,
-            Collection::Hash(_) => Form::PackedHash,
-            Collection::Set(set) if set.is_binary => Form::IntegerSet,
-            Collection::Set(set) if set.table.0.tree().is_some() => Form::Set,
-            Collection::Set(_) => Form::PackedSet,
-            Collection::SortedSet(set) => match set.0 {
-                Members::Packed(_) => Form::PackedSortedSet,
-                Members::Trees(_) => Form::SortedSet,
-            },
-        }
-    }
-
     /// Calls `each` on every element in order, stopping at the first error.
     pub(in crate::kv) fn each_element<E>(
         &self,
@@ -105,20 +78,6 @@ impl Collection {
                 Collection::SortedSet(_) => Element::Scored(entry.name.get(), score_of(entry)),
                 _ => Element::Plain(entry.name.get()),
             })
-        })
-    }
-
-    /// The hash of its form and contents, in constant time.
-    pub(in crate::kv) fn state_hash(&self) -> u64 {
-        self.hash_with(match self {
-            Collection::Hash(hash) => hash.0.0.sum(),
-            Collection::List(list) => list.0.sum(),
-            Collection::Stream(stream) => stream.sum(),
-            Collection::Set(set) => set.table.0.sum(),
-            Collection::SortedSet(set) => match &set.0 {
-                Members::Packed(packed) => packed.sum(),
-                Members::Trees(trees) => trees.sum,
-            },
         })
     }
 
@@ -144,11 +103,6 @@ impl Collection {
             sum.add(u64::from(previous.replace(key) >= Some(key)));
         }
         self.hash_with(sum)
-    }
-
-    fn hash_with(&self, sum: Sum) -> u64 {
-        let digest = Digest::of(Kind::Element).number(self.form() as u64);
-        digest.number(self.len() as u64).number(sum.value()).value()
     }
 
     /// Those of its sequence, which a stream does not have.

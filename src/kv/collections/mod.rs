@@ -16,7 +16,6 @@
 
 mod builder;
 mod form;
-mod hash;
 mod list;
 mod sequence;
 mod set;
@@ -29,13 +28,14 @@ mod tests;
 pub(super) use builder::Builder;
 pub use form::Element;
 pub(super) use form::Form;
-pub(super) use hash::Hash;
 pub(super) use list::List;
 pub(super) use set::{Member, Set};
 pub(super) use sorted_set::SortedSet;
 pub(super) use stream::{Consumer, Cursor, Group, Keep, Stream, StreamBuilder};
 pub use stream::{Delivery, StreamBlock, StreamCounters, StreamEntry, StreamId, StreamPart};
+pub(super) use table::Hash;
 
+use super::digest::{Digest, Kind, Sum};
 use sorted_set::Members;
 
 /// The size up to which Redis packs a list.
@@ -79,10 +79,58 @@ macro_rules! collection_types {
 
 collection_types!(Hash, List, Set, SortedSet, Stream);
 
+impl Form {
+    /// What TYPE returns.
+    pub(super) fn type_name(self) -> &'static str {
+        match self {
+            Form::List => "list",
+            Form::PackedHash | Form::Hash => "hash",
+            Form::IntegerSet | Form::PackedSet | Form::Set => "set",
+            Form::PackedSortedSet | Form::SortedSet => "zset",
+            Form::Stream => "stream",
+        }
+    }
+}
+
 impl Collection {
     /// What TYPE returns.
     pub(super) fn type_name(&self) -> &'static str {
         self.form().type_name()
+    }
+
+    pub(super) fn form(&self) -> Form {
+        match self {
+            Collection::List(_) => Form::List,
+            Collection::Stream(_) => Form::Stream,
+            Collection::Hash(hash) if hash.0.0.tree().is_some() => Form::Hash,
+            Collection::Hash(_) => Form::PackedHash,
+            Collection::Set(set) if set.is_binary => Form::IntegerSet,
+            Collection::Set(set) if set.table.0.tree().is_some() => Form::Set,
+            Collection::Set(_) => Form::PackedSet,
+            Collection::SortedSet(set) => match set.0 {
+                Members::Packed(_) => Form::PackedSortedSet,
+                Members::Trees(_) => Form::SortedSet,
+            },
+        }
+    }
+
+    /// The hash of its form and contents, in constant time.
+    pub(super) fn state_hash(&self) -> u64 {
+        self.hash_with(match self {
+            Collection::Hash(hash) => hash.0.0.sum(),
+            Collection::List(list) => list.0.sum(),
+            Collection::Stream(stream) => stream.sum(),
+            Collection::Set(set) => set.table.0.sum(),
+            Collection::SortedSet(set) => match &set.0 {
+                Members::Packed(packed) => packed.sum(),
+                Members::Trees(trees) => trees.sum,
+            },
+        })
+    }
+
+    fn hash_with(&self, sum: Sum) -> u64 {
+        let digest = Digest::of(Kind::Element).number(self.form() as u64);
+        digest.number(self.len() as u64).number(sum.value()).value()
     }
 
     /// What OBJECT ENCODING returns: Redis' name for the nearest representation.

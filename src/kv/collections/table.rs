@@ -1,4 +1,4 @@
-//! Entries that are looked up by name: what hashes and sets are made of.
+//! The hash, and the table that it and the set are made of: entries that are looked up by name.
 //!
 //! A small table is packed, in insertion order. Once it has too many entries or too long a string,
 //! it becomes a tree sorted by the hashes of the names, and stays one. Unlike the order of a hash
@@ -7,8 +7,58 @@
 use super::sequence::{
     Entry, INLINE_BYTES_MAX, Iter, Layout, Packed, Sequence, Text, Tree, digest,
 };
+use crate::kv::bytes::Slice;
 use crate::kv::digest::{Digest, Kind};
-use crate::limits::PACKED_ELEMENT_BYTES_MAX;
+use crate::limits::{PACKED_ELEMENT_BYTES_MAX, PACKED_HASH_FIELDS_MAX};
+
+/// A map from fields to values.
+#[derive(Clone, Debug)]
+pub(in crate::kv) struct Hash(pub(super) Table);
+
+impl Default for Hash {
+    fn default() -> Hash {
+        Hash(Table::new(true))
+    }
+}
+
+impl Hash {
+    pub(in crate::kv) fn len(&self) -> usize {
+        self.0.0.len()
+    }
+
+    pub(in crate::kv) fn get(&self, field: &[u8]) -> Option<Slice<'_>> {
+        self.0.find(field).1.map(|entry| entry.value.slice())
+    }
+
+    /// Returns whether the field is new.
+    pub(in crate::kv) fn insert(&mut self, field: &[u8], value: &[u8]) -> bool {
+        self.0.insert(field, value, PACKED_HASH_FIELDS_MAX)
+    }
+
+    /// Returns whether the field existed.
+    pub(in crate::kv) fn remove(&mut self, field: &[u8]) -> bool {
+        self.0.remove(field)
+    }
+
+    /// The field and value at this position of `iter`, which must be below `len`.
+    pub(in crate::kv) fn nth(&self, position: usize) -> (Slice<'_>, Slice<'_>) {
+        let entry = self.0.0.nth(position);
+        (entry.name.slice(), entry.value.slice())
+    }
+
+    pub(in crate::kv) fn iter(&self) -> impl Iterator<Item = (Slice<'_>, Slice<'_>)> {
+        self.0.0.iter().map(|entry| (entry.name.slice(), entry.value.slice()))
+    }
+
+    /// The fields from this cursor on, each with the cursor that would continue at it. Cursors
+    /// never decrease. A page must not end between equal ones: a packed hash has only one.
+    pub(in crate::kv) fn scan(
+        &self,
+        cursor: u64,
+    ) -> impl Iterator<Item = (u64, Slice<'_>, Slice<'_>)> {
+        self.0.scan(cursor).map(|entry| (entry.order, entry.name.slice(), entry.value.slice()))
+    }
+}
 
 /// Where a name with this digest is in a tree. A client can store 53 bits exactly in a
 /// floating-point number, so a cursor must not have more.

@@ -42,7 +42,7 @@ const ITEM_BYTES: usize = 32;
 /// The clients that use ONCE.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(in crate::kv) struct OnceTable {
-    clients: OrdMap<Bytes, Client>,
+    pub(in crate::kv) clients: OrdMap<Bytes, Client>,
     /// Client names by the index of their last entry, least recently used first.
     by_last_use: OrdMap<u64, Bytes>,
     /// Estimated size of all clients.

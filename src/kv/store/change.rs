@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::mem;
 
-use super::{Notifications, SubscriptionChange, Value};
+use super::{Class, Notifications, SubscriptionChange, Value};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::Collection;
@@ -155,7 +155,7 @@ impl<'a> EntryContext<'a> {
             index,
             version,
             database: Database::FIRST,
-            notifications: Notifications::default(),
+            notifications: Notifications(0),
             events,
             merged_from: None,
             merged_databases: 0,
@@ -205,6 +205,21 @@ impl<'a> EntryContext<'a> {
         self.indexed_end = self.indexed_end.min(events);
         self.published_bytes_left = published_bytes_left;
         (self.listed_keys_left, self.listed_bytes_left) = listed_left;
+    }
+
+    /// Whether any event may be published. Check it before work that only an event needs.
+    #[inline]
+    pub(in crate::kv) fn is_notifying(&self) -> bool {
+        self.notifications.0 != 0
+    }
+
+    /// Publishes an event of a key in the entry's current database, if its class is enabled.
+    /// `event` is published in lower case, so it can be the name of the command.
+    #[inline]
+    pub(in crate::kv) fn notify(&mut self, class: Class, event: &str, key: &[u8]) {
+        if self.notifications.0 >> class as u16 & 1 == 1 {
+            self.publish_event(event, key); // ext::notifications
+        }
     }
 
     /// Records a message, which every server delivers to its subscribers of `channel`.

@@ -56,7 +56,7 @@ pub struct SubscriptionChange {
 
 /// The subscriptions of all servers that have any.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Channels(Arc<BTreeMap<u32, Subscribers>>);
+pub(crate) struct Channels(pub(super) Arc<BTreeMap<u32, Subscribers>>);
 
 /// The subscriptions of one server.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

@@ -4,7 +4,7 @@
 //! table, with hundreds of reference counts. That takes longer than a short script. So the first
 //! few keys are saved one by one, and a clone is taken only for the writes after those.
 
-use super::row::{Header, Large, NewValue};
+use super::table::{Header, Large, NewValue};
 use super::tombstones::Tombstones;
 use super::{Databases, Store, Value};
 use crate::kv::bytes::Bytes;

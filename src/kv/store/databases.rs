@@ -83,6 +83,23 @@ impl Databases {
         self.position(database).is_ok()
     }
 
+    /// The sum of [`Store::memory_bytes`], and the memory of the scripts and the subscriptions.
+    pub(in crate::kv) fn memory_bytes(&self) -> u64 {
+        let mut bytes = self.iter().map(|(_, store)| store.memory_bytes()).sum();
+        if !self.scripts.by_digest.is_empty() {
+            bytes += self.scripts.memory_bytes(); // ext::scripts
+        }
+        if !self.channels.0.is_empty() {
+            bytes += self.channels.memory_bytes(); // ext::pubsub
+        }
+        bytes
+    }
+
+    /// Whether the last entry has removed values that take long to free.
+    pub(in crate::kv) fn has_garbage(&self) -> bool {
+        self.iter().any(|(_, store)| store.has_garbage())
+    }
+
     /// The sum of [`Store::nominal_bytes`].
     pub(in crate::kv) fn nominal_bytes(&self) -> u64 {
         self.iter().map(|(_, store)| store.nominal_bytes()).sum()
@@ -124,14 +141,14 @@ impl Databases {
         let turn = if self.used.len() == 1 { 0 } else { entry.index % self.used.len() as u64 };
         let (later, sooner) = self.used.split_at_mut(turn as usize);
         for (database, store) in sooner.iter_mut().chain(later) {
-            let before = store.len_with_expired();
             entry.database = *database;
-            store.advance(entry, timestamp_ms, removed_max);
-            removed_max = removed_max.saturating_sub(before - store.len_with_expired());
+            removed_max -= store.advance(entry, timestamp_ms, removed_max);
         }
         entry.database = Database::FIRST;
         self.unused.clock = self.first().clock;
-        self.scripts.prune(self.unused.clock.log_ms);
+        if !self.scripts.by_digest.is_empty() {
+            self.scripts.prune(self.unused.clock.log_ms); // ext::scripts
+        }
     }
 
     /// See [`Store::set_time_offset`].
@@ -146,7 +163,8 @@ impl Databases {
 
     /// The earliest deadline of any key in memory, expired keys included, in log time.
     pub(in crate::kv) fn next_deadline_ms(&self) -> Option<u64> {
-        self.iter().filter_map(|(_, store)| store.next_deadline_ms()).min()
+        let expiring = self.iter().filter(|(_, store)| store.expiring() > 0);
+        expiring.filter_map(|(_, store)| store.next_deadline_ms()).min() // ext::expiry
     }
 
     /// Exchanges the keys of two different databases.

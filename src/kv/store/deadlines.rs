@@ -3,24 +3,10 @@
 use super::clock::{Clock, FIRST_TIME_OF_DAY};
 use super::key::Key;
 use super::table::RowNumber;
-use super::{Class, EntryContext, Garbage, Store};
+use super::{Class, EntryContext, Store};
 use crate::kv::bytes::Slice;
 
 impl Store {
-    /// The log time, in milliseconds.
-    pub fn clock_ms(&self) -> u64 {
-        self.clock.log_ms
-    }
-
-    /// How many keys have expired since the store was created, or loaded from a snapshot.
-    pub(crate) fn expirations(&self) -> u64 {
-        self.expirations.0
-    }
-
-    pub(in crate::kv) fn clock(&self) -> Clock {
-        self.clock
-    }
-
     /// The earliest deadline of any key in memory, expired keys included, in log time.
     pub fn next_deadline_ms(&self) -> Option<u64> {
         self.first_deadlines().map(|(deadline, _)| self.clock.to_log_ms(deadline)).min()
@@ -41,25 +27,23 @@ impl Store {
         self.table.in_deadline_order(first).map(|(_, row)| self.table.get(row).key)
     }
 
-    /// Starts an entry: advances log time, then removes some expired keys and old tombstones.
-    pub(in crate::kv) fn advance(
+    /// Advances log time, and removes up to `removed_max` expired keys. Returns how many.
+    pub(super) fn expire_until(
         &mut self,
         entry: &mut EntryContext<'_>,
         timestamp_ms: u64,
         removed_max: usize,
-    ) {
-        if !self.garbage.is_empty() {
-            self.garbage = Garbage::default();
-        }
+    ) -> usize {
         if timestamp_ms > self.clock.log_ms {
             self.set_clock(self.clock.advanced_to(timestamp_ms));
         }
-        for _ in 0..self.expired.min(removed_max) {
+        let removed = self.expired.min(removed_max);
+        for _ in 0..removed {
             let due = self.first_deadlines().find(|(at, _)| self.clock.has_reached(*at));
             let (_, row) = due.expect("an expired key has a deadline");
             self.remove_expired(entry, row);
         }
-        self.tombstones.prune(entry.index);
+        removed
     }
 
     /// Steps the time of day. Before a step back, all keys that it has expired are removed, or they

@@ -8,7 +8,6 @@ use std::hash::{Hash, Hasher};
 use std::mem;
 
 use super::Store;
-use super::row::Large;
 use super::table::Table;
 use super::tombstones::Tombstones;
 use crate::kv::collections::Collection;
@@ -20,10 +19,10 @@ const GARBAGE_BYTES_MIN: u64 = 64 * 1024;
 ///
 /// It is not part of the state: a clone is empty, and all values compare and hash as equal.
 #[derive(Debug, Default)]
-pub struct Garbage(Vec<Item>);
+pub struct Garbage(pub(super) Vec<Item>);
 
 #[derive(Debug)]
-enum Item {
+pub(super) enum Item {
     Collection(Collection),
     /// The contents of a store, with the average memory of a row.
     Store(Box<(Table, Tombstones)>, u64),
@@ -48,14 +47,7 @@ impl Garbage {
         }
     }
 
-    /// Sets a removed value aside, or frees it at once if that is quick.
-    pub(super) fn add_value(&mut self, value: Option<Large>) {
-        if let Some(Large::Collection(collection)) = value {
-            self.add_collection(collection);
-        }
-    }
-
-    /// Like `add_value`.
+    /// Sets a removed collection aside, or frees it at once if that is quick.
     pub(in crate::kv) fn add_collection(&mut self, collection: Collection) {
         if collection.memory_bytes() as u64 >= GARBAGE_BYTES_MIN {
             self.0.push(Item::Collection(collection));

@@ -8,8 +8,7 @@
 //! memory use would creep up to many times the size of the data.
 
 use super::clock::{Clock, is_time_of_day, without_mark};
-use super::row::{Header, Large, NewValue};
-use super::table::RowNumber;
+use super::table::{Header, Large, NewValue, RowNumber};
 use super::{Store, Tombstones};
 use crate::kv::bytes::Bytes;
 use crate::kv::collections::Collection;

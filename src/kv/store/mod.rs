@@ -1,8 +1,9 @@
 //! The keyspace: keys and values, and the indexes over them. It knows nothing of commands.
 //!
 //! The `table` holds each key once, packed with its value, and indexes it by name, in key order, by
-//! SCAN position and by deadline. This file reads it. All other code modifies the store only
-//! through `write.rs`, which keeps the tombstones and the hash consistent with the table.
+//! SCAN position and by deadline. This file finds one key and stores a value under it. `write.rs`
+//! has the other writes, and `read.rs` reads many keys. Every write keeps the totals and the
+//! tombstones consistent with the table, and records its change.
 //!
 //! The table is a persistent data structure: a clone shares its nodes, and a write copies only the
 //! path that it modifies. A snapshot or a slow query can therefore take a cheap copy-on-write view
@@ -24,7 +25,7 @@ mod key;
 mod loader;
 mod memory;
 mod notifications;
-mod row;
+mod read;
 mod scan_order;
 mod scripts;
 mod table;
@@ -37,10 +38,10 @@ mod write;
 mod tests;
 
 use super::bytes::{Bytes, Slice};
-use super::digest::{Digest, Kind, Sum};
+use super::collections::Collection;
+use super::digest::Sum;
 use key::Key;
-use row::Totals;
-use table::{RowNumber, Table};
+use table::{Header, Large, NewValue, PACKED_STRING_BYTES_MAX, Row, RowNumber, Table, pair_digest};
 use tally::Tally;
 use tombstones::Tombstones;
 
@@ -62,6 +63,10 @@ pub(crate) use scripts::ScriptTable;
 pub(super) use scripts::{ScriptStatus, StoredScript};
 pub use value::Versioned;
 pub(super) use value::{Found, Value};
+
+/// What a key and an element count in the nominal size. Both are part of the log format.
+const NOMINAL_KEY_BYTES: u64 = 100;
+const NOMINAL_ELEMENT_BYTES: u64 = 48;
 
 /// The keyspace: every key with its value, version and deadline.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -90,73 +95,105 @@ impl Store {
         self.row(row).1
     }
 
-    /// Like `find` for each key, with overlapping cache misses.
-    pub(super) fn find_each(&mut self, keys: &[Bytes]) -> impl Iterator<Item = Option<Found<'_>>> {
-        self.prefetch_gets(&keys.iter().map(|key| &key[..]).collect::<Vec<_>>());
-        let rows: Vec<_> = keys.iter().map(|key| self.table.row_to_get(key)).collect();
-        let store = &*self;
-        rows.into_iter().map(move |row| store.row(row?).1)
+    /// Sets a key to a string. The deadline must be in the future.
+    pub(super) fn put(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: Bytes,
+        value: Bytes,
+        deadline_ms: Option<u64>,
+    ) {
+        let row = self.table.row_to_set(&key);
+        self.write(entry, row, &key, NewValue::string(&value, || value.clone()), deadline_ms);
+        entry.record_change(key, Some(value));
     }
 
-    /// Prefetches the memory that GETs of these keys will read.
-    pub(super) fn prefetch_gets(&mut self, keys: &[&[u8]]) {
-        self.table.prefetch_gets(keys);
+    /// Like `put`, but stores a copy, for a value that shares memory with a log entry or another
+    /// key.
+    pub(super) fn put_copy(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: Bytes,
+        value: Bytes,
+        deadline_ms: Option<u64>,
+    ) {
+        let row = self.table.row_to_set(&key);
+        if value.len() > PACKED_STRING_BYTES_MAX
+            && let Some(row) = row
+            && let Some(Large::String(_)) = self.table.large_mut(row)
+        {
+            // Reuse the allocation of the old string, if possible.
+            self.begin_update(entry, row, deadline_ms);
+            if let Some(Large::String(string)) = self.table.large_mut(row) {
+                string.copy_from(&value);
+            }
+            let digest = Some(pair_digest(&key, &value));
+            self.finish_update(row, Header { version: entry.index, deadline_ms, digest }, None);
+        } else {
+            let copy = NewValue::string(&value, || Bytes::from(&value[..]));
+            self.write(entry, row, &key, copy, deadline_ms);
+        }
+        entry.record_change(key, Some(value));
     }
 
-    /// Prefetches the memory that SETs of these keys will touch.
-    pub(super) fn prefetch_sets(&mut self, keys: &[&[u8]]) {
-        self.table.prefetch_sets(keys);
+    /// Sets a key to a collection that is not void. The deadline must be in the future.
+    pub(super) fn put_collection(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: &Bytes,
+        collection: Collection,
+        deadline_ms: Option<u64>,
+    ) {
+        let value = NewValue::Large(Large::Collection(collection));
+        let row = self.write(entry, self.table.row_of(key), key, value, deadline_ms);
+        entry.record_value(key.clone(), self.table.get(row).found.value);
     }
 
-    /// Iterates in key order, starting at `from`. Expired keys are yielded with `None`, so that a
-    /// caller with a work budget can count them.
-    pub(super) fn in_key_order<'a>(
-        &'a self,
-        from: &[u8],
-    ) -> impl Iterator<Item = (Slice<'a>, Option<Found<'a>>)> + use<'a> {
-        self.table.in_key_order(from).map(|row| self.row(row))
+    /// Modifies the collection of an existing key in place, and keeps its deadline. `modify`
+    /// returns whether that counts as a write. A collection that becomes void is deleted.
+    pub(super) fn modify_collection(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: &Bytes,
+        modify: &mut dyn FnMut(&mut Collection) -> bool,
+    ) {
+        let row = self.table.row_of(key).expect("only a key that exists is changed");
+        let old = self.table.get(row);
+        self.totals.subtract(&old);
+        let header = Header { version: entry.index, ..old.header() };
+        let Some(Large::Collection(collection)) = self.table.large_mut(row) else {
+            panic!("only a collection is changed")
+        };
+        let (is_changed, is_empty) = (modify(collection), collection.is_void());
+        if is_changed && !is_empty {
+            entry.record_collection(key.clone(), collection);
+            return self.finish_update(row, header, None);
+        }
+        self.totals.add(&self.table.get(row));
+        if is_empty {
+            self.remove(entry, key);
+        }
     }
 
-    /// Like `in_key_order`, but in SCAN order and with each key's position.
-    pub(super) fn in_scan_order(
-        &self,
-        position: u64,
-    ) -> impl Iterator<Item = (u64, Slice<'_>, Option<Found<'_>>)> {
-        self.table.in_scan_order(position).map(|(position, row)| {
-            let (key, found) = self.row(row);
-            (position, key, found)
-        })
+    /// Starts an entry: advances log time, then removes some expired keys and old tombstones.
+    /// Returns how many keys it has removed.
+    fn advance(&mut self, entry: &mut EntryContext<'_>, now_ms: u64, removed_max: usize) -> usize {
+        if self.has_garbage() {
+            self.garbage = Garbage::default(); // ext::garbage
+        }
+        let mut removed = 0;
+        if self.expiring() > 0 {
+            removed = self.expire_until(entry, now_ms, removed_max); // ext::expiry
+        }
+        self.clock.log_ms = self.clock.log_ms.max(now_ms);
+        if !self.tombstones.by_index.is_empty() {
+            self.tombstones.prune(entry.index); // ext::watch
+        }
+        removed
     }
 
-    /// Like `in_key_order`, but starts after `rank` keys, expired keys included.
-    pub(super) fn skip_keys(
-        &self,
-        rank: usize,
-    ) -> impl Iterator<Item = (Slice<'_>, Option<Found<'_>>)> {
-        self.table.skip_keys(rank).map(|row| self.row(row))
-    }
-
-    /// Every key in key order, expired keys included, for a snapshot.
-    pub(super) fn contents(&self) -> impl Iterator<Item = (&[u8], Found<'_>)> {
-        self.table.iter().map(|row| (row.key.get(), row.found))
-    }
-
-    /// The value of a key, if the key exists. A collection shows as an empty value.
-    ///
-    /// The store has no [`Versioned`] to refer to, so it makes one for this key and its neighbours
-    /// and keeps them until one of these keys is written. Commands use `find` instead.
-    pub fn get(&self, key: &[u8]) -> Option<&Versioned> {
-        let (_, found) = self.table.unpacked(self.table.row_of(key)?);
-        Some(found).filter(|found| !self.has_passed(found.deadline_ms))
-    }
-
-    /// Iterates in key order, starting at `from`. Expired keys are yielded with `None`. What
-    /// [`get`](Store::get) says about collections and memory applies here too.
-    pub fn iter_from(&self, from: &[u8]) -> impl Iterator<Item = (&Bytes, Option<&Versioned>)> {
-        self.table.in_key_order(from).map(|row| {
-            let (key, found) = self.table.unpacked(row);
-            (key, Some(found).filter(|found| !self.has_passed(found.deadline_ms)))
-        })
+    fn has_garbage(&self) -> bool {
+        !self.garbage.0.is_empty()
     }
 
     /// Number of keys that exist.
@@ -184,35 +221,83 @@ impl Store {
         self.len() == 0
     }
 
-    /// An upper bound on the index of the last entry that wrote or deleted this key or changed its
-    /// deadline. Expiry does not count, because no entry causes it.
-    pub(super) fn last_modified(&self, key: &[u8]) -> u64 {
-        match self.table.row_of(key) {
-            Some(row) => self.table.get(row).found.version,
-            None => self.tombstones.last_modified(&Key::new(key)),
+    /// The log time, in milliseconds.
+    pub fn clock_ms(&self) -> u64 {
+        self.clock.log_ms
+    }
+
+    /// How many keys have expired since the store was created, or loaded from a snapshot.
+    pub(crate) fn expirations(&self) -> u64 {
+        self.expirations.0
+    }
+
+    pub(super) fn clock(&self) -> Clock {
+        self.clock
+    }
+
+    /// The memory that the keys and values take on this server, with their indexes. Tombstones,
+    /// which are bounded, do not count. No outcome of a write may depend on it.
+    pub fn memory_bytes(&self) -> u64 {
+        self.totals.memory_bytes.0
+    }
+
+    /// A rough measure of `memory_bytes` that depends only on the replicated state.
+    fn nominal_bytes(&self) -> u64 {
+        let keys = self.len_with_expired() as u64;
+        self.totals.bytes + keys * NOMINAL_KEY_BYTES + self.totals.elements * NOMINAL_ELEMENT_BYTES
+    }
+
+    /// Stores a value under a key, whose row is `row` if it has one.
+    fn write(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        row: Option<RowNumber>,
+        key: &[u8],
+        value: NewValue<'_>,
+        deadline_ms: Option<u64>,
+    ) -> RowNumber {
+        let header = Header::of(key, &value, entry.index, deadline_ms);
+        if let Some(row) = row {
+            self.begin_update(entry, row, deadline_ms);
+            self.finish_update(row, header, Some(value));
+            return row;
         }
+        assert!(!self.has_passed(deadline_ms), "a key never gets a deadline in the past");
+        if !self.tombstones.by_index.is_empty() {
+            self.tombstones.remove(&Key::new(key)); // ext::watch
+        }
+        entry.notify(Class::New, "new", key);
+        let row = self.table.insert(key, header, value);
+        self.totals.add(&self.table.get(row));
+        row
     }
 
-    /// The hash of the store. The secondary indexes are derived from the values and not hashed.
-    pub(super) fn hash(&self) -> u64 {
-        let digest = Digest::of(Kind::Table).number(self.clock.log_ms);
-        let digest = digest.number(self.totals.hashes.value()).number(self.table.len() as u64);
-        digest.number(self.tombstones.hash()).value()
+    /// Takes a row out of the totals, before it is written with this deadline. Returns its header.
+    #[inline]
+    fn begin_update(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        row: RowNumber,
+        deadline_ms: Option<u64>,
+    ) -> Header {
+        assert!(!self.has_passed(deadline_ms), "a key never gets a deadline in the past");
+        let old = self.table.get(row);
+        self.totals.subtract(&old);
+        if self.has_passed(old.found.deadline_ms) {
+            self.expired -= 1;
+            entry.record_change(old.key.to_bytes(), None); // expired, and not yet removed
+            entry.notify(Class::Expired, "expired", &old.key);
+            entry.notify(Class::New, "new", &old.key);
+        }
+        old.header()
     }
 
-    pub(super) fn tombstones(&self) -> &Tombstones {
-        &self.tombstones
-    }
-
-    /// The sum of the hashes of all pairs, recomputed from their bytes.
-    pub(super) fn recomputed_sum(&self) -> Sum {
-        self.table.rows().map(|row| row.found.recomputed_hash(&row.key)).collect()
-    }
-
-    /// Replaces the sum of the pairs' hashes and recomputes that of the tombstones.
-    pub(super) fn recompute_sums(&mut self, pairs: Sum) {
-        self.totals.hashes = pairs;
-        self.tombstones.recompute_sums();
+    #[inline]
+    fn finish_update(&mut self, row: RowNumber, header: Header, value: Option<NewValue<'_>>) {
+        if let Some(Large::Collection(replaced)) = self.table.update(row, header, value) {
+            self.garbage.add_collection(replaced); // ext::garbage
+        }
+        self.totals.add(&self.table.get(row));
     }
 
     /// The key of a row and, unless it has expired, what it holds.
@@ -229,28 +314,34 @@ impl Store {
     fn has_passed(&self, deadline_ms: Option<u64>) -> bool {
         deadline_ms.is_some_and(|deadline_ms| self.clock.has_reached(deadline_ms))
     }
+}
 
-    /// Makes the maintained hash disagree with the contents.
-    #[cfg(test)]
-    pub(super) fn damage(&mut self) {
-        self.totals.hashes.add(1);
+/// Sums over all rows. A write subtracts the old row and adds the new one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+struct Totals {
+    hashes: Sum,
+    /// The size of the keys and values.
+    bytes: u64,
+    /// The number of elements in collections.
+    elements: u64,
+    memory_bytes: Tally,
+}
+
+impl Totals {
+    #[inline]
+    fn add(&mut self, row: &Row<'_>) {
+        self.hashes.add(row.hash());
+        self.bytes += row.bytes();
+        self.elements += row.elements();
+        self.memory_bytes.0 += row.memory_bytes();
     }
 
-    /// Whether keys are looked up by their hash, as they are in any store but a clone.
-    #[cfg(test)]
-    pub(super) fn is_indexed(&self) -> bool {
-        self.table.is_indexed()
-    }
-
-    /// Asserts that the indexes and counters agree with the rows.
-    #[cfg(test)]
-    pub(super) fn check(&self) {
-        self.table.check();
-        let expired = self.table.rows().filter(|row| self.has_passed(row.found.deadline_ms));
-        assert_eq!(expired.count(), self.expired);
-        let mut totals = Totals::default();
-        self.table.rows().for_each(|row| totals.add(&row));
-        assert_eq!(totals.bytes, self.totals.bytes);
-        assert_eq!(totals.memory_bytes.0, self.memory_bytes());
+    #[inline]
+    fn subtract(&mut self, row: &Row<'_>) {
+        self.hashes.subtract(row.hash());
+        self.bytes -= row.bytes();
+        self.elements -= row.elements();
+        // A copy of a collection may have less spare capacity than the original, or more.
+        self.memory_bytes.0 = self.memory_bytes.0.saturating_sub(row.memory_bytes());
     }
 }

@@ -51,7 +51,7 @@ impl Class {
 
 /// Which events are published. By default none is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Notifications(u16);
+pub(crate) struct Notifications(pub(super) u16);
 
 impl Notifications {
     /// The name of the setting.
@@ -94,23 +94,8 @@ impl fmt::Display for Notifications {
 }
 
 impl EntryContext<'_> {
-    /// Whether any event may be published. Check it before work that only an event needs.
-    #[inline]
-    pub(in crate::kv) fn is_notifying(&self) -> bool {
-        !self.notifications.is_off()
-    }
-
-    /// Publishes an event of a key in the entry's current database, if its class is enabled.
-    /// `event` is published in lower case, so it can be the name of the command.
-    #[inline]
-    pub(in crate::kv) fn notify(&mut self, class: Class, event: &str, key: &[u8]) {
-        if self.notifications.0 >> class as u16 & 1 == 1 {
-            self.publish_event(event, key);
-        }
-    }
-
     #[inline(never)]
-    fn publish_event(&mut self, event: &str, key: &[u8]) {
+    pub(super) fn publish_event(&mut self, event: &str, key: &[u8]) {
         let (database, event) =
             (self.database.number(), &event.as_bytes().to_ascii_lowercase()[..]);
         for (flag, kind, subject, message) in

@@ -27,7 +27,7 @@ type Sha1 = [u8; 20];
 /// Every script, by the SHA-1 of its text. A clone takes constant time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct ScriptTable {
-    by_digest: OrdMap<Sha1, StoredScript>,
+    pub(super) by_digest: OrdMap<Sha1, StoredScript>,
     /// The same scripts by status, each group oldest first.
     by_age: OrdSet<(ScriptStatus, u64, Sha1)>,
     /// The number and the total length of the scripts of each status.

@@ -27,7 +27,7 @@ pub(in crate::kv) struct Tombstones {
     /// The last index at which each key was written or deleted.
     by_key: OrdMap<Key, u64>,
     /// The same tombstones, oldest first.
-    by_index: OrdSet<(u64, KeyBytes)>,
+    pub(super) by_index: OrdSet<(u64, KeyBytes)>,
     /// The highest index of any pruned tombstone. Never decreases.
     horizon: u64,
     /// Sum of the hashes of all tombstones.

@@ -1,8 +1,8 @@
 //! What the store holds under a key, and its hash.
 
+use super::table::{collection_digest, finish_hash, pair_digest};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::Collection;
-use crate::kv::digest::{Digest, Kind};
 
 /// A value with its version and deadline.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -60,17 +60,4 @@ impl Found<'_> {
         };
         finish_hash(digest, self.version, self.deadline_ms)
     }
-}
-
-pub(super) fn pair_digest(key: &[u8], value: &[u8]) -> Digest {
-    Digest::of(Kind::Pair).bytes(key).bytes(value)
-}
-
-pub(super) fn collection_digest(key: &[u8], contents_hash: u64) -> Digest {
-    Digest::of(Kind::CollectionPair).bytes(key).number(contents_hash)
-}
-
-pub(super) fn finish_hash(digest: Digest, version: u64, deadline_ms: Option<u64>) -> u64 {
-    // As a deadline, `u64::MAX` is the end of time, and so equivalent to none.
-    digest.number(version).number(deadline_ms.unwrap_or(u64::MAX)).value()
 }

@@ -1,4 +1,4 @@
-//! A few rows, packed into one buffer.
+//! A row, with its hash and its size, and the *leaf* that packs a few rows into one buffer.
 //!
 //! An allocation for each key and value would cost more than most of them are long. A row is
 //! therefore a sequence of bytes, directly followed by the next row:
@@ -18,9 +18,8 @@ use std::sync::OnceLock;
 use std::{array, mem};
 
 use crate::kv::bytes::{Bytes, Slice};
-use crate::kv::digest::Digest;
-use crate::kv::store::memory::allocated_bytes;
-use crate::kv::store::row::{Header, Large, NewValue, PACKED_KEY_BYTES_MAX, Row};
+use crate::kv::collections::Collection;
+use crate::kv::digest::{Digest, Kind};
 use crate::kv::store::value::{Found, Value, Versioned};
 
 /// The first write to a leaf after a clone copies all of its rows.
@@ -28,6 +27,153 @@ pub(super) const LEAF_ROWS: usize = 16;
 
 const HAS_DEADLINE: u8 = 1;
 const HAS_DIGEST: u8 = 2;
+
+/// A longer key has an allocation of its own.
+pub(in crate::kv::store) const PACKED_KEY_BYTES_MAX: usize = u8::MAX as usize;
+
+/// A longer string has an allocation of its own.
+pub(in crate::kv::store) const PACKED_STRING_BYTES_MAX: usize = 512;
+
+/// The digest of a string up to this length is recomputed when needed. That is cheap, and caching
+/// it would enlarge a short row noticeably.
+const REHASHED_STRING_BYTES_MAX: usize = 32;
+
+/// A row's share of its leaf (7), the hash index (18), the key order (6) and the SCAN order (15).
+const ROW_OVERHEAD_BYTES: usize = 46;
+
+/// A row's share of the index of deadlines.
+const DEADLINE_OVERHEAD_BYTES: usize = 15;
+
+/// The size of the reference count in front of a string.
+const REFERENCE_COUNT_BYTES: usize = 8;
+
+/// The part of an allocation that is never touched takes no memory, in units of this size.
+const PAGE_BYTES: usize = 4096;
+
+/// A key with all that is stored about it.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::kv::store) struct Row<'a> {
+    pub(in crate::kv::store) key: Slice<'a>,
+    pub(in crate::kv::store) found: Found<'a>,
+    /// See [`Header::digest`].
+    pub(in crate::kv::store) digest: Option<Digest>,
+}
+
+/// The fields of a row besides its key and value.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::kv::store) struct Header {
+    pub(in crate::kv::store) version: u64,
+    pub(in crate::kv::store) deadline_ms: Option<u64>,
+    /// Cached digest of the key and a string. Replacing a value or changing its deadline needs the
+    /// old hash, and recomputing that would read the whole old value.
+    pub(in crate::kv::store) digest: Option<Digest>,
+}
+
+/// A key or value that is not packed into its row.
+#[derive(Clone, Debug)]
+pub(in crate::kv::store) enum Large {
+    String(Bytes),
+    Collection(Collection),
+}
+
+/// A value to be stored.
+pub(in crate::kv::store) enum NewValue<'a> {
+    Packed(&'a [u8]),
+    Large(Large),
+}
+
+impl Row<'_> {
+    pub(in crate::kv::store) fn header(&self) -> Header {
+        let Found { version, deadline_ms, .. } = self.found;
+        Header { version, deadline_ms, digest: self.digest }
+    }
+
+    /// The contribution of the row to the state hash.
+    #[inline]
+    pub(in crate::kv::store) fn hash(&self) -> u64 {
+        let digest = self.digest.unwrap_or_else(|| match self.found.value {
+            Value::String(string) => pair_digest(&self.key, &string),
+            Value::Collection(collection) => collection_digest(&self.key, collection.state_hash()),
+        });
+        finish_hash(digest, self.found.version, self.found.deadline_ms)
+    }
+
+    #[inline]
+    pub(in crate::kv::store) fn bytes(&self) -> u64 {
+        let value_bytes = match self.found.value {
+            Value::String(string) => string.len(),
+            Value::Collection(collection) => collection.bytes(),
+        };
+        (self.key.len() + value_bytes) as u64
+    }
+
+    #[inline]
+    pub(in crate::kv::store) fn elements(&self) -> u64 {
+        if let Value::Collection(it) = self.found.value { it.len() as u64 } else { 0 }
+    }
+
+    /// The memory that the row takes, with averages for what depends on history.
+    #[inline]
+    pub(in crate::kv::store) fn memory_bytes(&self) -> u64 {
+        let key = string_bytes(self.key);
+        let value = match self.found.value {
+            Value::String(string) => string_bytes(string),
+            Value::Collection(collection) => size_of::<Large>() + collection.memory_bytes(),
+        };
+        let header = with_rounding(1 + header_bytes(self.header()));
+        let deadline = self.found.deadline_ms.map_or(0, |_| DEADLINE_OVERHEAD_BYTES);
+        (ROW_OVERHEAD_BYTES + key + header + deadline + value) as u64
+    }
+}
+
+impl Header {
+    /// The header of a row with this key and value.
+    pub(in crate::kv::store) fn of(
+        key: &[u8],
+        value: &NewValue<'_>,
+        version: u64,
+        deadline_ms: Option<u64>,
+    ) -> Header {
+        let string = match value {
+            NewValue::Large(Large::String(string)) => string,
+            _ => value.packed(),
+        };
+        let digest = (string.len() > REHASHED_STRING_BYTES_MAX).then(|| pair_digest(key, string));
+        Header { version, deadline_ms, digest }
+    }
+}
+
+impl Large {
+    #[inline]
+    pub(in crate::kv::store) fn as_value(&self) -> Value<'_> {
+        match self {
+            Large::String(string) => Value::String(Slice::Shared(string)),
+            Large::Collection(collection) => Value::Collection(collection),
+        }
+    }
+}
+
+impl<'a> NewValue<'a> {
+    /// A string, for which `large` is called if it is too long to be packed.
+    pub(in crate::kv::store) fn string(
+        string: &'a [u8],
+        large: impl FnOnce() -> Bytes,
+    ) -> NewValue<'a> {
+        match string.len() <= PACKED_STRING_BYTES_MAX {
+            true => NewValue::Packed(string),
+            false => NewValue::Large(Large::String(large())),
+        }
+    }
+
+    /// The bytes that go into the row.
+    pub(in crate::kv::store) fn packed(&self) -> &'a [u8] {
+        if let NewValue::Packed(bytes) = self { bytes } else { &[] }
+    }
+
+    pub(in crate::kv::store) fn into_large(self) -> Option<Large> {
+        if let NewValue::Large(large) = self { Some(large) } else { None }
+    }
+}
 
 /// Up to [`LEAF_ROWS`] rows.
 #[derive(Debug, Default)]
@@ -257,7 +403,7 @@ fn with_capacity(bytes: &[u8], capacity: usize) -> Vec<u8> {
     copy
 }
 
-pub(in crate::kv::store) fn header_bytes(header: Header) -> usize {
+fn header_bytes(header: Header) -> usize {
     1 + 8 * (1 + usize::from(header.deadline_ms.is_some()) + usize::from(header.digest.is_some()))
 }
 
@@ -274,4 +420,43 @@ fn write_header(bytes: &mut [u8], header: Header) -> &mut [u8] {
     deadline_ms.into_iter().for_each(&mut write);
     digest.map(Digest::to_bits).into_iter().for_each(write);
     &mut bytes[end..]
+}
+
+pub(in crate::kv::store) fn pair_digest(key: &[u8], value: &[u8]) -> Digest {
+    Digest::of(Kind::Pair).bytes(key).bytes(value)
+}
+
+pub(in crate::kv::store) fn collection_digest(key: &[u8], contents_hash: u64) -> Digest {
+    Digest::of(Kind::CollectionPair).bytes(key).number(contents_hash)
+}
+
+pub(in crate::kv::store) fn finish_hash(
+    digest: Digest,
+    version: u64,
+    deadline_ms: Option<u64>,
+) -> u64 {
+    // As a deadline, `u64::MAX` is the end of time, and so equivalent to none.
+    digest.number(version).number(deadline_ms.unwrap_or(u64::MAX)).value()
+}
+
+#[inline]
+fn string_bytes(string: Slice<'_>) -> usize {
+    match string {
+        Slice::Packed(bytes) => with_rounding(bytes.len()),
+        Slice::Shared(bytes) => {
+            let bytes = REFERENCE_COUNT_BYTES + bytes.len();
+            size_of::<Large>() + allocated_bytes(bytes).min(bytes + PAGE_BYTES)
+        }
+    }
+}
+
+/// Packed bytes, with their average share of the unused end of their buffer.
+#[inline]
+fn with_rounding(bytes: usize) -> usize {
+    bytes + bytes / 8
+}
+
+/// An upper estimate of what an allocation takes: many allocators have four sizes per doubling.
+fn allocated_bytes(bytes: usize) -> usize {
+    bytes.next_multiple_of((bytes.next_power_of_two() / 8).max(16))
 }

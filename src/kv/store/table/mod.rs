@@ -19,28 +19,43 @@
 //! looks keys up in the order. That is fast enough for snapshots and slow queries. A clone that a
 //! transaction rolls back to takes over the index of the table that it replaces.
 
-mod index;
 mod leaf;
-mod rows;
+mod order;
+mod prefetch;
 mod search;
 mod tree;
+mod whole;
 
-use std::hash::{Hash, Hasher};
-use std::{iter, vec};
+use std::hash::{BuildHasher, Hasher, RandomState};
+use std::{array, vec};
 
-use super::row::{Header, Large, NewValue, Row};
+use hashbrown::HashTable;
+use triomphe::Arc;
+
 use super::scan_order::scan_position;
-use super::value::{Value, Versioned};
+use super::value::Versioned;
 use crate::kv::bytes::Bytes;
-use index::Index;
-use rows::Rows;
+use crate::kv::digest;
+use leaf::{LEAF_ROWS, Leaf};
 use tree::Tree;
 
-pub(super) use leaf::header_bytes;
-pub(super) use rows::RowNumber;
+pub(super) use leaf::{Header, Large, NewValue, PACKED_STRING_BYTES_MAX, Row};
+pub(super) use leaf::{collection_digest, finish_hash, pair_digest};
 
-/// Rows prefetched together when iterating over the whole table.
-const PREFETCH_ROWS: usize = 16;
+/// A clone increments one reference count per branch, and the first write to a branch after that
+/// increments one per leaf.
+const BRANCH_LEAVES: usize = 256;
+
+const BRANCH_ROWS: usize = LEAF_ROWS * BRANCH_LEAVES;
+
+/// The position of a row. Removing any key may change it.
+pub(super) type RowNumber = u32;
+
+/// Number of shards, a power of two.
+const SHARDS: usize = 256;
+
+/// A shard shrinks when its capacity exceeds its length by this factor.
+const SHRINK_FACTOR: usize = 4;
 
 /// A map from keys to their values.
 #[derive(Clone, Debug, Default)]
@@ -51,6 +66,8 @@ pub(super) struct Table {
     positions: Tree<u64>,
     /// Has only the rows with a deadline.
     deadlines: Tree<u64>,
+    /// The number of those rows.
+    expiring: usize,
     /// The rows prefetched for the next GETs.
     to_get: Prefetched,
     /// The rows prefetched for the next SETs.
@@ -90,22 +107,6 @@ impl Table {
         self.to_set.next(key, &self.rows).or_else(|| self.row_of(key))
     }
 
-    /// Prefetches the rows of these keys, and the start of each long string.
-    pub(super) fn prefetch_gets(&mut self, keys: &[&[u8]]) {
-        self.to_get = self.prefetch(keys, true);
-    }
-
-    /// Prefetches the rows of these keys. A SET does not wait for the bytes of a long string.
-    pub(super) fn prefetch_sets(&mut self, keys: &[&[u8]]) {
-        self.to_set = self.prefetch(keys, false);
-    }
-
-    fn prefetch(&self, keys: &[&[u8]], with_long_strings: bool) -> Prefetched {
-        let rows = self.index.probable_rows(keys);
-        self.rows.prefetch(&rows, with_long_strings);
-        Prefetched(rows.into_iter())
-    }
-
     /// Adds a key that is not in the table.
     pub(super) fn insert(&mut self, key: &[u8], header: Header, value: NewValue<'_>) -> RowNumber {
         let row = self.rows.push(key, header, value);
@@ -123,7 +124,9 @@ impl Table {
         header: Header,
         value: Option<NewValue<'_>>,
     ) -> Option<Large> {
-        self.move_deadline(row, self.get(row).found.deadline_ms, header.deadline_ms);
+        if self.expiring > 0 || header.deadline_ms.is_some() {
+            self.move_deadline(row, self.get(row).found.deadline_ms, header.deadline_ms);
+        }
         let (leaf, at) = self.rows.leaf_mut(row);
         let Some(value) = value else {
             leaf.set_header(at, header);
@@ -170,147 +173,183 @@ impl Table {
         if let Some(new_ms) = new_ms {
             self.deadlines.insert(new_ms, row, &self.rows);
         }
-    }
-
-    /// Iterates in key order, starting at `from`.
-    pub(super) fn in_key_order(&self, from: &[u8]) -> impl Iterator<Item = RowNumber> + use<'_> {
-        self.skip_keys(self.order.rank((), from, &self.rows))
-    }
-
-    /// Iterates in key order, after skipping `rank` keys.
-    pub(super) fn skip_keys(&self, rank: usize) -> impl Iterator<Item = RowNumber> {
-        self.order.iter_from(rank).map(|((), row)| row)
-    }
-
-    /// Iterates in SCAN order, starting at `position`.
-    pub(super) fn in_scan_order(&self, position: u64) -> impl Iterator<Item = (u64, RowNumber)> {
-        self.positions.iter_from(self.positions.rank(position, &[], &self.rows))
-    }
-
-    /// Iterates in the order of deadlines, starting at `from_ms`.
-    pub(super) fn in_deadline_order(&self, from_ms: u64) -> impl Iterator<Item = (u64, RowNumber)> {
-        self.deadlines.iter_from(self.deadlines_before(from_ms))
-    }
-
-    /// The number of rows with an earlier deadline.
-    pub(super) fn deadlines_before(&self, deadline_ms: u64) -> usize {
-        self.deadlines.rank(deadline_ms, &[], &self.rows)
+        self.expiring = self.deadlines.len();
     }
 
     /// The number of rows with a deadline.
     pub(super) fn deadlines(&self) -> usize {
-        self.deadlines.len()
+        self.expiring
+    }
+}
+
+/// Maps the hash of a key to its row.
+#[derive(Debug, Default)]
+struct Index {
+    /// Shards grow independently, because resizing one table of millions of keys would stall the
+    /// server. There are none before the first row, and none in a clone.
+    shards: Vec<HashTable<Slot>>,
+    /// Randomly seeded, so that clients cannot choose colliding keys (hash flooding). The state
+    /// stays deterministic because nothing depends on the order within a shard.
+    hasher: RandomState,
+}
+
+#[derive(Debug)]
+struct Slot {
+    /// Stored so that a shard can be resized without reading the keys.
+    hash: u32,
+    row: RowNumber,
+}
+
+impl Index {
+    /// Whether the index has all rows. Otherwise it has none.
+    fn is_complete(&self) -> bool {
+        !self.shards.is_empty()
     }
 
-    /// Iterates in key order and prefetches ahead, for a caller that reads every value.
-    pub(super) fn iter(&self) -> impl Iterator<Item = Row<'_>> {
-        let mut order = self.skip_keys(0);
-        let batches = iter::from_fn(move || {
-            let rows: Vec<RowNumber> = order.by_ref().take(PREFETCH_ROWS).collect();
-            self.rows.prefetch(&rows, true);
-            (!rows.is_empty()).then_some(rows)
-        });
-        batches.flatten().map(|row| self.get(row))
+    fn find(&self, key: &[u8], rows: &Rows) -> Option<RowNumber> {
+        let hash = self.hash(key);
+        let is_match = |slot: &Slot| slot.hash == hash && rows.key(slot.row) == key;
+        Some(self.shards.get(shard_of(hash))?.find(shard_hash(hash), is_match)?.row)
     }
 
-    /// Iterates in row order, which is faster than key order.
-    pub(super) fn rows(&self) -> impl Iterator<Item = Row<'_>> {
-        (0..self.rows.len()).map(|row| self.get(row))
+    fn insert(&mut self, key: &[u8], row: RowNumber) {
+        if row == 0 {
+            self.shards.resize_with(SHARDS, HashTable::new);
+        }
+        let hash = self.hash(key);
+        if let Some(shard) = self.shards.get_mut(shard_of(hash)) {
+            shard.insert_unique(shard_hash(hash), Slot { hash, row }, |slot| shard_hash(slot.hash));
+        }
     }
 
-    /// Adds a key above all others. The table is unusable until `finish_loading`.
-    pub(super) fn load(&mut self, key: &[u8], header: Header, value: NewValue<'_>) -> RowNumber {
-        let row = self.rows.push(key, header, value);
-        self.index.insert(key, row);
+    fn remove(&mut self, key: &[u8], row: RowNumber) {
+        let hash = self.hash(key);
+        if let Some(shard) = self.shards.get_mut(shard_of(hash))
+            && let Ok(slot) = shard.find_entry(shard_hash(hash), |slot| slot.row == row)
+        {
+            slot.remove();
+            if shard.len() < shard.capacity() / SHRINK_FACTOR {
+                shard.shrink_to(shard.len() * 3 / 2, |slot| shard_hash(slot.hash));
+            }
+        }
+    }
+
+    /// Records that a key has moved to another row.
+    fn relocate(&mut self, key: &[u8], from: RowNumber, to: RowNumber) {
+        let hash = self.hash(key);
+        if let Some(shard) = self.shards.get_mut(shard_of(hash))
+            && let Some(slot) = shard.find_mut(shard_hash(hash), |slot| slot.row == from)
+        {
+            slot.row = to;
+        }
+    }
+
+    fn hash(&self, key: &[u8]) -> u32 {
+        let mut hasher = self.hasher.build_hasher();
+        hasher.write(key); // no length prefix: SipHash already covers the length
+        (hasher.finish() >> 32) as u32
+    }
+
+    /// The number of rows, and the number that would fit.
+    #[cfg(test)]
+    fn len_and_capacity(&self) -> (usize, usize) {
+        let sum = |size: fn(&HashTable<Slot>) -> usize| self.shards.iter().map(size).sum();
+        (sum(HashTable::len), sum(HashTable::capacity))
+    }
+}
+
+/// The hash within a shard. `hashbrown` probes by the low bits and stores the top 7 as a tag.
+fn shard_hash(hash: u32) -> u64 {
+    digest::mix(hash.into())
+}
+
+/// Selects the shard by the middle bits, which `hashbrown` does not use.
+fn shard_of(hash: u32) -> usize {
+    (shard_hash(hash) >> 32) as usize % SHARDS
+}
+
+/// A clone has no shards: copying them would be slow, and clones look up few keys.
+impl Clone for Index {
+    fn clone(&self) -> Index {
+        Index { shards: Vec::new(), hasher: self.hasher.clone() }
+    }
+}
+
+/// A copy-on-write vector of rows that grows and shrinks at its end.
+///
+/// It is a list of branches, each holding leaves, each holding rows. The list and the branches stay
+/// in the CPU cache, so finding a row costs two cache misses: its leaf and its bytes. A clone
+/// shares them all, and the first write to a shared row copies its leaf and its branch.
+#[derive(Clone, Debug, Default)]
+struct Rows {
+    /// Every branch but the last is full, and none is empty.
+    branches: Vec<Arc<Branch>>,
+    len: RowNumber,
+}
+
+/// Every leaf is full, except the last leaf of the last branch.
+type Branch = [Option<Arc<Leaf>>; BRANCH_LEAVES];
+
+impl Rows {
+    fn len(&self) -> RowNumber {
+        self.len
+    }
+
+    #[inline]
+    fn key(&self, row: RowNumber) -> &[u8] {
+        let (leaf, at) = self.leaf(row);
+        leaf.key(at).get()
+    }
+
+    #[inline]
+    fn get(&self, row: RowNumber) -> Row<'_> {
+        let (leaf, at) = self.leaf(row);
+        leaf.get(at)
+    }
+
+    fn push(&mut self, key: &[u8], header: Header, value: NewValue<'_>) -> RowNumber {
+        let row = self.len;
+        if (row as usize).is_multiple_of(BRANCH_ROWS) {
+            self.branches.push(Arc::new(array::from_fn(|_| None)));
+        }
+        self.len = row.checked_add(1).expect("fewer than 2^32 keys fit in memory");
+        self.leaf_mut(row).0.push(key, header, value);
         row
     }
 
-    /// Builds the trees. The rows are in key order, so their numbers break ties like their keys.
-    pub(super) fn finish_loading(&mut self) {
-        let (rows, all) = (&self.rows, 0..self.rows.len());
-        self.order = Tree::from_sorted(&Vec::from_iter(all.clone().map(|row| ((), row))), rows);
-        let build = |number_of: &dyn Fn(RowNumber) -> Option<u64>| {
-            let mut entries = Vec::with_capacity(all.len());
-            entries.extend(all.clone().filter_map(|row| Some((number_of(row)?, row))));
-            entries.sort_unstable();
-            Tree::from_sorted(&entries, rows)
-        };
-        self.positions = build(&|row| Some(scan_position(rows.key(row))));
-        self.deadlines = build(&|row| rows.get(row).found.deadline_ms);
-    }
-
-    /// Takes over the hash index of another table, and corrects it for the rows that differ. That
-    /// is quick if this table is a recent clone of the other.
-    pub(super) fn take_index(&mut self, other: Table) {
-        if !other.is_indexed() {
-            return;
+    /// Removes a row and moves the last one into the gap. Returns its value if it was large.
+    fn swap_remove(&mut self, row: RowNumber) -> Option<Large> {
+        self.len -= 1;
+        let last = self.leaf_mut(self.len).0.pop();
+        let len = self.len as usize;
+        if len.is_multiple_of(BRANCH_ROWS) {
+            self.branches.pop();
+        } else if len.is_multiple_of(LEAF_ROWS) {
+            let branch = Arc::make_mut(&mut self.branches[len / BRANCH_ROWS]);
+            branch[len / LEAF_ROWS % BRANCH_LEAVES] = None;
         }
-        self.index = other.index;
-        for row in self.rows.not_shared_with(&other.rows) {
-            let [old, new] =
-                [&other.rows, &self.rows].map(|it| (row < it.len()).then(|| it.key(row)));
-            if old == new {
-                continue;
-            }
-            if let Some(old) = old {
-                self.index.remove(old, row);
-            }
-            if let Some(new) = new {
-                self.index.insert(new, row);
-            }
+        if row == self.len {
+            return last.value;
         }
+        let (leaf, at) = self.leaf_mut(row);
+        leaf.replace(at, last)
     }
 
-    /// Whether every row is in the hash index.
-    pub(super) fn is_indexed(&self) -> bool {
-        self.index.is_complete() || self.len() == 0
+    /// The leaf of a row, and the row's position in it.
+    #[inline]
+    fn leaf(&self, row: RowNumber) -> (&Arc<Leaf>, usize) {
+        let row = row as usize;
+        let leaf = &self.branches[row / BRANCH_ROWS][row / LEAF_ROWS % BRANCH_LEAVES];
+        (leaf.as_ref().expect("the row exists"), row % LEAF_ROWS)
     }
 
-    /// Frees a few thousand rows, and returns how many. Afterwards the table can only be dropped.
-    pub(super) fn free_rows(&mut self) -> usize {
-        self.rows.drop_last_branch()
-    }
-
-    /// The part of the table that is replicated state, in key order.
-    fn state(&self) -> impl Iterator<Item = impl Eq + Hash> {
-        self.skip_keys(0).map(|row| {
-            let Row { key, found, .. } = self.get(row);
-            let (string, collection) = match found.value {
-                Value::String(string) => (Some(string.get()), None),
-                Value::Collection(collection) => (None, Some(collection)),
-            };
-            (key.get(), string, collection, found.version, found.deadline_ms)
-        })
-    }
-
-    /// Asserts that the rows and the indexes agree.
-    #[cfg(test)]
-    pub(super) fn check(&self) {
-        let rows = &self.rows;
-        self.order.check(rows);
-        self.positions.check(rows);
-        self.deadlines.check(rows);
-        assert_eq!((self.order.len(), self.positions.len()), (self.len(), self.len()));
-        assert!((0..rows.len()).all(|row| self.row_of(rows.key(row)) == Some(row)));
-        assert!(self.index.len_and_capacity().0 == self.len() || !self.index.is_complete());
-        assert!(self.in_scan_order(0).all(|(at, row)| at == scan_position(rows.key(row))));
-        let deadline = |row| rows.get(row).found.deadline_ms;
-        assert!(self.in_deadline_order(0).all(|(at, row)| Some(at) == deadline(row)));
-        assert_eq!(self.deadlines(), (0..rows.len()).filter_map(deadline).count());
-    }
-}
-
-impl PartialEq for Table {
-    fn eq(&self, other: &Table) -> bool {
-        self.state().eq(other.state())
-    }
-}
-
-impl Eq for Table {}
-
-impl Hash for Table {
-    fn hash<H: Hasher>(&self, hasher: &mut H) {
-        self.state().for_each(|row| row.hash(hasher));
+    /// Like `leaf`, after creating or unsharing the leaf and its branch as needed.
+    fn leaf_mut(&mut self, row: RowNumber) -> (&mut Leaf, usize) {
+        let row = row as usize;
+        let branch = Arc::make_mut(&mut self.branches[row / BRANCH_ROWS]);
+        let leaf = Arc::make_mut(branch[row / LEAF_ROWS % BRANCH_LEAVES].get_or_insert_default());
+        leaf.drop_unpacked();
+        (leaf, row % LEAF_ROWS)
     }
 }
 

@@ -1,12 +1,13 @@
 //! Tests of the table against an ordinary ordered map.
 
 use std::collections::BTreeMap;
-use std::hash::DefaultHasher;
+use std::hash::{DefaultHasher, Hash};
+use std::iter;
 
 use fastrand::Rng;
 
+use super::leaf::{PACKED_KEY_BYTES_MAX, PACKED_STRING_BYTES_MAX};
 use super::*;
-use crate::kv::store::row::{PACKED_KEY_BYTES_MAX, PACKED_STRING_BYTES_MAX};
 
 /// A table, and a map from each key to its value, version and deadline.
 #[derive(Clone, Default)]
@@ -151,4 +152,14 @@ fn growing_and_shrinking_preserves_contents_and_frees_memory() {
     view.compare();
     view.reloaded().compare();
     assert_eq!((pair.table.len(), view.table.len() as u64), (0, KEYS));
+}
+
+#[test]
+fn colliding_keys_are_distinguished() {
+    let (mut rows, mut index) = (Rows::default(), Index::default());
+    for key in [b"b", b"a"] {
+        let header = Header { version: 1, deadline_ms: None, digest: None };
+        index.insert(b"a", rows.push(key, header, NewValue::Packed(b"")));
+    }
+    assert_eq!(index.find(b"a", &rows), Some(1));
 }

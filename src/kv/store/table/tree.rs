@@ -12,8 +12,8 @@ use std::iter;
 
 use triomphe::Arc;
 
-use super::rows::{RowNumber, Rows};
 use super::search::count_below;
+use super::{RowNumber, Rows};
 use crate::kv::bytes::Bytes;
 
 /// A node that reaches this many entries or children is rebalanced. Leaves of this width fill a
