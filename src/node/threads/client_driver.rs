@@ -17,6 +17,7 @@ use crate::node::client::{
 use crate::node::context::Node;
 use crate::node::{blocking, commands, fast_path};
 use crate::protocol::types::request::ServerCommand;
+use crate::server::Server;
 
 /// With more open connections than this, the polling thread serves them. It submits the requests of
 /// many clients together, which threads of their own cannot.
@@ -139,8 +140,13 @@ fn authenticate(node: &Node, client: &Client, credentials: LoginRequest, now: In
 
 /// Submits requests to the server, with one lock for all of them.
 pub fn submit(node: &Node, requests: &mut Vec<Submission>) {
-    if !requests.is_empty() {
-        fast_path::update(node, |it| it.submit_requests(requests.drain(..)));
+    if requests.is_empty() {
+        return;
+    }
+    let submit = |server: &mut Server| server.submit_requests(requests.drain(..));
+    match node.config.tuning.fast_paths {
+        true => fast_path::update(node, submit), // ext::fast_path
+        false => node.server.update(submit),
     }
 }
 

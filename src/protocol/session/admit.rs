@@ -103,7 +103,7 @@ impl Envelope {
 
 impl Session {
     /// Examines a request. The first of `words` is the name of the command.
-    pub(super) fn admit(&mut self, mut envelope: Envelope, words: Vec<Bytes>) -> Incoming {
+    pub(super) fn admit(&mut self, mut envelope: Envelope, words: &[Bytes]) -> Incoming {
         use ClientRequest::{Read, Write};
         let step = match self.check(&mut envelope, words) {
             Ok(Invocation::Request(request @ (Write(_) | Read(_)))) if self.is_ordinary => {
@@ -118,14 +118,14 @@ impl Session {
     pub(super) fn check(
         &mut self,
         envelope: &mut Envelope,
-        words: Vec<Bytes>,
+        words: &[Bytes],
     ) -> Result<Invocation, InvalidRequest> {
         if !self.is_ordinary {
             self.check_name(*envelope)?;
         }
         let parsed = match self.login.is_restricted {
             false => {
-                commands::parse_found(envelope.command, &words, &self.context(&QueuedScripts(self)))
+                commands::parse_found(envelope.command, words, &self.context(&QueuedScripts(self)))
             }
             true => self.parse_within_rights(*envelope, words), // ext::users
         };

@@ -145,7 +145,7 @@ impl Session {
             return Some(self.reject_malformed(decoded).into());
         };
         let mut envelope = Envelope::new(&words[0], framing, bytes);
-        let checked = self.check(&mut envelope, words);
+        let checked = self.check(&mut envelope, &words);
         let checked = checked.and_then(|it| self.without_server(it, framing));
         let step = self.dispatch(checked, envelope);
         Some(self.conclude(step, envelope).into())

@@ -175,13 +175,13 @@ impl Session {
     pub(super) fn parse_within_rights(
         &mut self,
         envelope: Envelope,
-        words: Vec<Bytes>,
+        words: &[Bytes],
     ) -> Result<(CommandId, Invocation), InvalidRequest> {
         let rights = self.login.restrictions().expect("the user is restricted");
         let checker = Checker::new(rights, self.transaction.is_open());
         let scripts = QueuedScripts(self);
         let context = Context { guard: Some(&checker), ..self.context(&scripts) };
-        let parsed = commands::parse_found(envelope.command, &words, &context);
+        let parsed = commands::parse_found(envelope.command, words, &context);
         let Some(forbidden) = checker.into_forbidden() else { return parsed };
         let user = rights.name().clone();
         self.record_denial(Some(&forbidden), &user, envelope.framing);

@@ -159,6 +159,7 @@ impl Session {
     /// The next request, or `None` until more bytes are pushed. `observe` sees the request's words
     /// before they are parsed.
     pub(crate) fn next_request(&mut self, observe: impl FnOnce(&[Bytes])) -> Option<Incoming> {
+        debug_assert!(!self.is_ordinary || self.has_ordinary_state(), "the flag is out of date");
         if self.held.is_some() {
             return self.resume_held_request(); // ext::versions
         }
@@ -172,7 +173,9 @@ impl Session {
         if !self.is_ordinary && self.may_be_outdated_for(&words) {
             return Some(self.hold(envelope, words)); // ext::versions
         }
-        Some(self.admit(envelope, words))
+        let incoming = self.admit(envelope, &words);
+        self.parser.recycle(words);
+        Some(incoming)
     }
 
     /// Signals the end of the input. Call it after `next_request` has returned `None`. Returns a

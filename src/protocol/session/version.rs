@@ -75,7 +75,7 @@ impl Session {
     pub(super) fn resume_held_request(&mut self) -> Option<Incoming> {
         let HeldRequest { envelope, words, refusal } = *self.held.take()?;
         let Some(refusal) = refusal.filter(|_| !self.needs_authentication(envelope.command)) else {
-            return Some(self.admit(envelope, words));
+            return Some(self.admit(envelope, &words));
         };
         self.select_failed |= envelope.is("SELECT");
         self.transaction.refuse();

@@ -81,8 +81,9 @@ pub enum Progress {
 
 impl Array {
     /// An array of which nothing has been received. With `is_key` it enforces the limit on keys.
-    pub fn new(is_key: Option<IsKey>) -> Array {
-        Array { is_key, ..Array::default() }
+    /// `arguments` must be empty.
+    pub fn new(is_key: Option<IsKey>, arguments: Vec<Bytes>) -> Array {
+        Array { is_key, arguments, ..Array::default() }
     }
 
     /// Consumes as much as possible from the front of `bytes`, and returns the number consumed.
@@ -285,6 +286,10 @@ fn number_line(
     invalid: Malformed,
     too_long: Malformed,
 ) -> Result<Option<(i64, usize)>, Malformed> {
+    // Most counts and lengths have one digit.
+    if let [_, digit @ b'0'..=b'9', b'\r', b'\n', ..] = bytes {
+        return Ok(Some((i64::from(digit - b'0'), 4)));
+    }
     let head = &bytes[..bytes.len().min(NUMBER_LINE_BYTES_MAX)];
     let Some(line_feed) = head.iter().position(|byte| *byte == b'\n') else {
         let is_too_long = head.len() == NUMBER_LINE_BYTES_MAX;

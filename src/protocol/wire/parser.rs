@@ -25,6 +25,9 @@ use super::text::{self, BYTE_ORDER_MARK, Line};
 /// hold on to that memory.
 const IDLE_BYTES_MAX: usize = 512;
 
+/// The most arguments for which the vector of the last request is kept.
+const SPARE_ARGUMENTS_MAX: usize = 8;
+
 /// An incremental request parser.
 #[derive(Clone)]
 pub struct Parser {
@@ -40,6 +43,8 @@ pub struct Parser {
     searched: usize,
     /// The partly received array, if any.
     array: Option<Array>,
+    /// An empty vector for the arguments of the next array, which saves an allocation.
+    spare: Vec<Bytes>,
     /// No further request may be executed.
     closed: bool,
     /// `buffer` belongs to the caller and must be returned.
@@ -104,6 +109,7 @@ impl Parser {
             start: 0,
             searched: 0,
             array: None,
+            spare: Vec::new(),
             closed: false,
             is_lent: false,
             has_explained: false,
@@ -188,7 +194,7 @@ impl Parser {
                     return Some(self.close(reason, form));
                 }
                 if *first == b'*' {
-                    self.array = Some(Array::new(self.is_key));
+                    self.array = Some(Array::new(self.is_key, std::mem::take(&mut self.spare)));
                 }
             }
             let progress = match &mut self.array {
@@ -202,6 +208,14 @@ impl Parser {
             }
         }
         None
+    }
+
+    /// Takes back the arguments of the last request, once the caller is done with them.
+    pub(crate) fn recycle(&mut self, mut arguments: Vec<Bytes>) {
+        if arguments.capacity() <= SPARE_ARGUMENTS_MAX {
+            arguments.clear();
+            self.spare = arguments;
+        }
     }
 
     /// Signals the end of the input. Call it after `decode_next` has returned `None`.

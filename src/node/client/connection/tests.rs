@@ -212,3 +212,44 @@ fn a_refused_feed_leaves_the_connection_usable() {
     assert_eq!((driver.receive(""), driver.slots()), (READ, vec![1]));
     assert!(!driver.connection.wants_changes());
 }
+
+/// A connection at the latest cluster version whose last request went straight to the gateway.
+fn ordinary() -> Driver {
+    let mut driver = driver();
+    driver.connection.settings.version.raise(crate::kv::cluster::ClusterVersion::LATEST);
+    driver.receive("INCR n\nINCR n\n");
+    driver.answer(0, 1);
+    driver.answer(1, 2);
+    assert_eq!(driver.send(), ":1\n:2\n");
+    assert!(driver.connection.is_ordinary());
+    driver
+}
+
+#[test]
+fn an_ordinary_connection_follows_maxmemory_and_then_the_size_of_the_store() {
+    let mut driver = ordinary();
+    let settings = Arc::clone(&driver.connection.settings);
+    settings.set_max_memory_bytes(100);
+    driver.receive("INCR n\n");
+    driver.answer(2, 3);
+    settings.store_bytes.store(100, std::sync::atomic::Ordering::Relaxed);
+    driver.receive("INCR n\n");
+    assert!(driver.send().starts_with(":3\n-OOM"));
+    settings.set_max_memory_bytes(0);
+    driver.receive("INCR n\n");
+    assert_eq!(driver.slots(), [0, 1, 2, 4]);
+}
+
+#[test]
+fn a_special_state_applies_to_the_very_next_request_of_an_ordinary_connection() {
+    for (requests, output, slots) in [
+        ("MULTI\nINCR n\n", "+OK\n+QUEUED\n", vec![0, 1]),
+        ("CLIENT REPLY SKIP\nINCR n\nPING\n", "+PONG\n", vec![0, 1, 3]),
+    ] {
+        let mut driver = ordinary();
+        driver.receive(requests);
+        assert_eq!(driver.slots(), slots);
+        slots[2..].iter().for_each(|slot| driver.answer(*slot, 3));
+        assert_eq!(driver.send(), output);
+    }
+}
